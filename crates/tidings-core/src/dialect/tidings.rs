@@ -193,13 +193,10 @@ impl Tidings {
     /// Returns the next deadline, apart from rounds. `carrier` is the usual one.
     pub(crate) fn next_due(&self, knowledge: &Knowledge, carrier: Carrier) -> Option<Instant> {
         let Detection { cases, suspects, refusals, .. } = &self.detection;
-        let news_due = self.news.due(knowledge, carrier);
-        let (offers_due, transfers_due) =
-            (self.replication.changes.due(knowledge, carrier), self.replication.next_transfer());
         [
-            news_due,
-            offers_due,
-            transfers_due,
+            self.news.due(knowledge, carrier),
+            self.replication.changes.due(knowledge, carrier),
+            self.replication.next_transfer(),
             self.replication.copies_due(),
             cases.next_due(),
             suspects.next_due(),
@@ -213,6 +210,9 @@ impl Tidings {
 
     /// Updates the table from this node's own state and from all members that may have changed. A member that is new to
     /// the table has taken another run's place.
+    ///
+    /// The node calls this after each input. Within an input, call it between changing members and reading the table: a
+    /// message's later entries, and the fingerprint in the reply, depend on its earlier ones.
     pub(crate) fn follow(&mut self, knowledge: &mut Knowledge, at: Moment) {
         self.follow_own(knowledge, at);
         for id in knowledge.members.take_changed() {
@@ -274,21 +274,24 @@ impl Tidings {
 
     /// Passes on any change of this node's own key-values.
     fn follow_own(&mut self, knowledge: &Knowledge, at: Moment) {
-        let state = knowledge.own.state();
-        let now = (state.max_version(), state.last_gc_version());
-        let (told_to, told_gc) = core::mem::replace(&mut self.news.told_own, now);
-        if now == (told_to, told_gc) {
+        let version = knowledge.own.state().max_version();
+        let gc_version = knowledge.own.state().last_gc_version();
+        let (told_version, told_gc_version) = self.news.told_own;
+        if version == told_version && gc_version == told_gc_version {
             return;
         }
+        self.news.told_own = (version, gc_version);
         let own = self.membership.own;
         self.membership.count_own(knowledge);
-        if now.0 != told_to && knowledge.own.has_left() {
-            let above = self.replication.changes.earlier(own).unwrap_or(told_to);
-            self.news.note(at, own, Change::OwnFarewell { above });
-        } else if now.0 != told_to {
-            self.replication.changes.note(knowledge, at.now, own, told_to);
+        if version != told_version {
+            if knowledge.own.has_left() {
+                let above = self.replication.changes.earlier(own).unwrap_or(told_version);
+                self.news.note(at, own, Change::OwnFarewell { above });
+            } else {
+                self.replication.changes.note(knowledge, at.now, own, told_version);
+            }
         }
-        if now.1 != told_gc {
+        if gc_version != told_gc_version {
             self.news.note(at, own, Change::OwnCollection);
         }
     }

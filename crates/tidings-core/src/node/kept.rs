@@ -7,7 +7,7 @@ use crate::exchange::{ExchangeId, Purpose, Via};
 use crate::pacer::Dial;
 use crate::transport::kept::LIFETIME;
 use crate::transport::link::Keeping;
-use crate::wire::tidings::{Message, Request};
+use crate::wire::tidings::Message;
 
 impl Node {
     /// Lets the node detect killed processes sooner than silent hosts, in [`Dialect::Tidings`](crate::Dialect). Off
@@ -57,9 +57,8 @@ impl Node {
         if !(self.knowledge.detects_refusals && self.knowledge.members.is_live(sender)) {
             return false;
         }
-        let is_requested = || message.request(self.knowledge.hash_of(self.id())) == Request::Probe { keeps: true };
         let replaced = match via {
-            Via::Accepted(exchange) if is_requested() && !self.datagrams.carry(exchange) => {
+            Via::Accepted(exchange) if message.asks_to_watch() && !self.datagrams.carry(exchange) => {
                 self.kept.keep_accepted(self.now, exchange, sender.clone())
             }
             Via::Dialled(exchange)

@@ -6,7 +6,7 @@
 use core::time::Duration;
 
 use super::{Node, timing};
-use crate::basics::id::NodeId;
+use crate::basics::id::{Address, NodeId};
 use crate::basics::time::{Instant, Moment};
 use crate::exchange::{ExchangeId, Next, Outcome, Priority, Purpose, Reply, Stage, Transmit, Via};
 use crate::pacer::{Carrier, Dial};
@@ -55,21 +55,38 @@ impl Node {
 
     /// Decides whether this round's random exchanges go to partners, and closes the connections that are no longer needed.
     pub(super) fn tend_pool(&mut self, at: Moment) {
-        let Node { knowledge, tidings, datagrams, .. } = self;
-        let view = tidings.as_ref().filter(|_| knowledge.pool.is_on).map(|tidings| tidings.view());
-        let needs_connection = |member: &NodeId| !datagrams.may_reach(at.now, member.gossip_advertise_addr());
-        let needs_partners = view.is_some_and(|view| {
-            !datagrams.is_used() || view.successor(knowledge).is_some_and(|(_, next)| needs_connection(&next))
-        });
-        knowledge.pool.partners.begin_round(needs_partners, knowledge.members.live_len().saturating_add(1));
-        let may_call = |member: &NodeId| view.is_some() && knowledge.members.is_live(member);
-        let is_wanted = |member: &NodeId| {
-            needs_connection(member)
-                && view.is_some_and(|view| view.is_regular(knowledge, at.now, knowledge.hash_of(member)))
-        };
-        for connection in knowledge.pool.spare(at.now, knowledge.config.gossip_interval, may_call, is_wanted) {
+        let needs_partners = self.needs_partners(at.now);
+        self.knowledge.pool.partners.begin_round(needs_partners, self.knowledge.members.live_len().saturating_add(1));
+        let is_on = self.knowledge.pool.is_on && self.tidings.is_some();
+        let spare = self.knowledge.pool.spare(
+            at.now,
+            self.knowledge.config.gossip_interval,
+            |caller| is_on && self.knowledge.members.is_live(caller),
+            |member| is_on && self.is_worth_keeping(at.now, member, member.gossip_advertise_addr()),
+        );
+        for connection in spare {
             self.close_idle(connection);
         }
+    }
+
+    /// Returns whether connections are reused, and datagrams do not reach this node's successor.
+    fn needs_partners(&self, now: Instant) -> bool {
+        let Some(tidings) = &self.tidings else { return false };
+        if !self.knowledge.pool.is_on {
+            return false;
+        }
+        if !self.datagrams.is_used() {
+            return true;
+        }
+        let successor = tidings.view().successor(&self.knowledge);
+        successor.is_some_and(|(_, id)| !self.datagrams.may_reach(now, id.gossip_advertise_addr()))
+    }
+
+    /// Returns whether this node dials `member` often, and datagrams do not reach it at `address`.
+    fn is_worth_keeping(&self, now: Instant, member: &NodeId, address: &Address) -> bool {
+        let Some(tidings) = &self.tidings else { return false };
+        !self.datagrams.may_reach(now, address)
+            && tidings.view().is_regular(&self.knowledge, now, self.knowledge.hash_of(member))
     }
 
     fn close_idle(&mut self, connection: ExchangeId) {
@@ -81,18 +98,17 @@ impl Node {
 
     /// Returns how a dial to a live member that no datagram carries uses the pool, if it does.
     pub(super) fn route(&self, now: Instant, dial: &Dial, member: &NodeId) -> Option<Route> {
-        let view = self.tidings.as_ref().filter(|_| dial.purpose.may_share_connection())?.view();
-        let is_wanted = || {
-            !self.datagrams.may_reach(now, &dial.to)
-                && view.is_regular(&self.knowledge, now, self.knowledge.hash_of(member))
-        };
-        self.knowledge.pool.route(now, member, is_wanted)
+        if self.tidings.is_none() || !dial.purpose.may_share_connection() {
+            return None;
+        }
+        self.knowledge.pool.route(now, member, || self.is_worth_keeping(now, member, &dial.to))
     }
 
     /// Sends an opening packet on an idle connection, or on a new one that it offers to keep.
     pub(super) fn send_pooled(&mut self, at: Moment, transmit: Transmit, pooled: Pooled, priority: Priority) {
         let Pooled { route, peer, patience } = pooled;
-        let (slow_at, most_bytes) = (at.now + patience, self.knowledge.config.max_payload_size);
+        let slow_at = at.now + patience;
+        let most_bytes = self.knowledge.config.max_payload_size;
         // The time since the last packet is not known yet, so allow for the longest.
         if with_keep_field(&transmit.packet, LIFETIME).len() > most_bytes {
             return self.request_connection(at, transmit, priority);
@@ -106,12 +122,14 @@ impl Node {
         self.queue_transmit(Transmit { exchange: connection, packet, ..transmit });
     }
 
+    /// Sends an opening packet on a new connection, and offers to keep that.
     fn offer(&mut self, at: Moment, transmit: Transmit, peer: NodeId, slow_at: Instant, priority: Priority) {
         self.knowledge.pool.offer(at.now, transmit.exchange, peer, slow_at);
         let packet = self.with_keep_field(&transmit.packet, Duration::ZERO);
         self.request_connection(at, Transmit { packet, ..transmit }, priority);
     }
 
+    /// Appends the field `keep` to a packet whose other bytes are already counted as sent.
     fn with_keep_field(&mut self, packet: &[u8], idle: Duration) -> bytes::Bytes {
         let longer = with_keep_field(packet, idle);
         self.knowledge.stats.bytes_sent += (longer.len() - packet.len()) as u64;
@@ -134,16 +152,18 @@ impl Node {
     /// such an exchange. The pacer is charged but not asked: without the dial, the exchange could prove nothing.
     fn redial(&mut self, at: Moment, connection: ExchangeId) -> bool {
         let Some((peer, transmit)) = self.knowledge.pool.fallback(connection) else { return false };
-        let (peer, transmit) = (peer.clone(), transmit.clone());
+        let peer = peer.clone();
+        let transmit = transmit.clone();
         let timeouts = self.tidings_timeouts().unwrap_or_else(|| self.knowledge.config.exchange_timeouts.clone());
         let timing = timing(&self.knowledge.config, at).with(&timeouts);
         let priority = self.exchanges.purpose(connection).map_or(Priority::Repair, |(_, priority)| priority);
         let Some(exchange) = self.exchanges.redial(timing, connection, false) else { return false };
         self.knowledge.pool.overtake(connection, exchange);
         let transmit = Transmit { exchange, connect_timeout: timeouts.connect, ..transmit };
-        match self.knowledge.pool.has_room() {
-            true => self.offer(at, transmit, peer, at.now, priority),
-            false => self.request_connection(at, transmit, priority),
+        if self.knowledge.pool.has_room() {
+            self.offer(at, transmit, peer, at.now, priority);
+        } else {
+            self.request_connection(at, transmit, priority);
         }
         true
     }
@@ -153,15 +173,19 @@ impl Node {
         if self.redial(at, connection) {
             self.withdraw(connection);
         }
-        let pool = &self.knowledge.pool;
+        let Some(caller) = self.knowledge.pool.caller(connection) else { return };
         // A member that has a newer connection has closed this one on purpose.
-        let caller = pool.caller(connection).filter(|caller| pool.newest_from(caller) == Some(connection));
-        let caller = caller.filter(|caller| outcome != Outcome::Cancelled && self.knowledge.members.is_live(caller));
-        let watched =
-            caller.map(|id| (self.knowledge.hash_of(id), id.clone())).filter(|(hash, _)| self.kept.watches(*hash));
-        if let Some((tidings, (hash, id))) = self.tidings.as_mut().zip(watched) {
+        let is_replaced = self.knowledge.pool.newest_from(caller) != Some(connection);
+        if is_replaced || outcome == Outcome::Cancelled || !self.knowledge.members.is_live(caller) {
+            return;
+        }
+        let hash = self.knowledge.hash_of(caller);
+        if self.kept.watches(hash)
+            && let Some(tidings) = &mut self.tidings
+        {
+            let dial = Dial::to(caller, Purpose::Keep(hash)).with(Priority::Vital);
             tidings.prober(&mut self.knowledge, at).note_hangup(hash);
-            self.want(Dial { expects_refusal: true, ..Dial::to(&id, Purpose::Keep(hash)).with(Priority::Vital) });
+            self.want(Dial { expects_refusal: true, ..dial });
         }
     }
 
@@ -171,6 +195,7 @@ impl Node {
         self.cut_overtaken(connection);
     }
 
+    /// Cuts the slow connection whose exchange has moved to `by`, if there is one.
     fn cut_overtaken(&mut self, by: ExchangeId) {
         if let Some(old) = self.knowledge.pool.overtaken_by(by) {
             self.knowledge.pool.remove(old);
@@ -203,18 +228,22 @@ impl Node {
                 if self.knowledge.pool.caller(connection).is_none() {
                     return self.exchanges.awaits_opening(connection);
                 }
-                // The peer may have ended the previous exchange without the packet that this node expected.
-                self.end_exchange(connection, Outcome::Failed);
-                if let Some((from, wrote_at)) = self.knowledge.pool.resume(connection) {
-                    // The peer wrote the packet `idle` after it had read this node's last one. TCP may have taken minutes.
-                    let may_have_waited = at.now.saturating_duration_since(wrote_at + idle);
-                    let stage = Stage::Syn { accepted_at: at.now, may_have_waited };
-                    self.exchanges.accept_again(timing(&self.knowledge.config, at), connection, from, stage);
-                    self.knowledge.stats.exchanges_accepted += 1;
-                }
+                self.accept_again(at, connection, idle);
                 false
             }
         }
+    }
+
+    /// Begins the next exchange on an accepted connection, which was `idle` for so long at the peer.
+    fn accept_again(&mut self, at: Moment, connection: ExchangeId, idle: Duration) {
+        // The peer may have ended the previous exchange without the packet that this node expected.
+        self.end_exchange(connection, Outcome::Failed);
+        let Some((from, wrote_at)) = self.knowledge.pool.resume(connection) else { return };
+        // The peer wrote the packet `idle` after it had read this node's last one. TCP may have taken minutes.
+        let may_have_waited = at.now.saturating_duration_since(wrote_at + idle);
+        let stage = Stage::Syn { accepted_at: at.now, may_have_waited };
+        self.exchanges.accept_again(timing(&self.knowledge.config, at), connection, from, stage);
+        self.knowledge.stats.exchanges_accepted += 1;
     }
 
     /// Follows up on `packet` and its `reply`: agrees to an offer, and keeps the connection when its exchange is complete.
@@ -228,10 +257,11 @@ impl Node {
     ) -> Reply {
         let connection = via.exchange();
         self.knowledge.pool.read(at.now, connection, || keep_field(packet).is_some());
-        let peer = self.exchanges.peer(connection).filter(|_| is_offer || self.knowledge.pool.has(connection));
-        let Some(peer) = peer.filter(|_| reply.rejected.is_none() && self.tidings.is_some()).cloned() else {
+        let is_pooled = is_offer || self.knowledge.pool.has(connection);
+        if !is_pooled || reply.rejected.is_some() || self.tidings.is_none() {
             return reply;
-        };
+        }
+        let Some(peer) = self.exchanges.peer(connection).cloned() else { return reply };
         if let Some(answer) = reply.packet.take() {
             let agrees = is_offer && self.agree(at, via, &peer, &answer);
             reply.packet = Some(if agrees { self.with_keep_field(&answer, Duration::ZERO) } else { answer });
@@ -246,11 +276,17 @@ impl Node {
 
     /// Returns whether this node keeps the connection that `peer` offers, and can say so in `answer`.
     fn agree(&mut self, at: Moment, via: Via, peer: &NodeId, answer: &[u8]) -> bool {
-        let (config, connection) = (&self.knowledge.config, via.exchange());
+        let config = &self.knowledge.config;
+        let connection = via.exchange();
         let fits = with_keep_field(answer, Duration::ZERO).len() <= config.max_payload_size;
         let places = (config.limits.max_accepted_exchanges, config.limits.max_accepted_exchanges_per_ip);
-        let from = self.exchanges.accepted_from(via).filter(|_| fits && self.knowledge.members.is_live(peer));
-        let agrees = from.is_some_and(|from| self.knowledge.pool.agree(at.now, connection, peer, from, places));
+        let mut agrees = false;
+        if fits
+            && self.knowledge.members.is_live(peer)
+            && let Some(from) = self.exchanges.accepted_from(via)
+        {
+            agrees = self.knowledge.pool.agree(at.now, connection, peer, from, places);
+        }
         for lost in self.knowledge.pool.surplus(peer) {
             self.close_idle(lost);
         }

@@ -82,14 +82,18 @@ impl Kept {
 
     /// Keeps a connection to the watched member. Returns the one that it replaces.
     pub(crate) fn keep_dialled(&mut self, now: Instant, exchange: ExchangeId, peer: NodeId) -> Option<ExchangeId> {
-        (self.dial_at, self.backoff) = (now + RENEWAL, Duration::ZERO);
+        self.dial_at = now + RENEWAL;
+        self.backoff = Duration::ZERO;
         self.dialled.replace(Connection { exchange, peer, since: now }).map(|connection| connection.exchange)
     }
 
     /// Keeps a watcher's connection. Returns the oldest one if there are now too many.
     pub(crate) fn keep_accepted(&mut self, now: Instant, exchange: ExchangeId, peer: NodeId) -> Option<ExchangeId> {
         self.accepted.push_back(Connection { exchange, peer, since: now });
-        (self.accepted.len() > MOST_ACCEPTED).then(|| self.accepted.pop_front())?.map(|oldest| oldest.exchange)
+        if self.accepted.len() <= MOST_ACCEPTED {
+            return None;
+        }
+        self.accepted.pop_front().map(|oldest| oldest.exchange)
     }
 
     /// Removes and returns a connection whose lifetime is over.
@@ -103,7 +107,10 @@ impl Kept {
     /// Removes a connection that has ended. Returns the watched member if it was the connection to that member.
     pub(crate) fn remove(&mut self, exchange: ExchangeId) -> Option<NodeHash> {
         self.accepted.retain(|connection| connection.exchange != exchange);
-        self.dialled.take_if(|connection| connection.exchange == exchange)?;
+        if self.dialled.as_ref()?.exchange != exchange {
+            return None;
+        }
+        self.dialled = None;
         self.dial_at = Instant::ZERO;
         self.watched
     }

@@ -112,8 +112,10 @@ impl Pool {
             accepted.is_idle = true;
             return true;
         }
-        let is_agreed = |it: &&mut Dialled| matches!(it.state, State::Talking) && it.peer == *peer;
-        let Some(dialled) = self.dialled.get_mut(&connection).filter(is_agreed) else { return false };
+        let Some(dialled) = self.dialled.get_mut(&connection) else { return false };
+        if !matches!(dialled.state, State::Talking) || dialled.peer != *peer {
+            return false;
+        }
         dialled.state = State::Idle;
         self.slow.cancel(&connection);
         true
@@ -154,7 +156,8 @@ impl Pool {
         match self.dialled.iter().find(|(_, it)| it.peer == *member && is_usable(it)) {
             Some((id, Dialled { state: State::Idle, .. })) => Some(Route::Reuse(*id)),
             Some(_) => None,
-            None => (self.is_on && self.has_room() && is_wanted()).then_some(Route::Offer),
+            None if self.is_on && self.has_room() && is_wanted() => Some(Route::Offer),
+            None => None,
         }
     }
 
@@ -229,7 +232,10 @@ impl Pool {
         match dialled.state {
             State::Offered if !agrees() => self.remove(connection),
             State::Idle => {}
-            _ => (dialled.state, dialled.read_at) = (State::Talking, now),
+            _ => {
+                dialled.state = State::Talking;
+                dialled.read_at = now;
+            }
         }
     }
 

@@ -75,7 +75,10 @@ impl Busy {
 
     /// Drops the words that no longer have any effect.
     pub(super) fn expire(&mut self, now: Instant) {
-        self.0.retain(|_, report| now < report.said_at + if report.since.is_some() { AWAITED } else { SPARED });
+        self.0.retain(|_, report| {
+            let lifetime = if report.since.is_some() { AWAITED } else { SPARED };
+            now < report.said_at + lifetime
+        });
     }
 
     pub(super) fn forget(&mut self, member: NodeHash) {
@@ -93,7 +96,8 @@ mod tests {
 
     #[test]
     fn relayed_busy_reports_do_not_extend_their_time_limits() {
-        let (mut first, mut second) = (Busy::default(), Busy::default());
+        let mut first = Busy::default();
+        let mut second = Busy::default();
         first.hear_own(secs(100), MEMBER, Some(SECOND * 5));
         for now in (101..120).map(secs) {
             first.spared(now, NodeHash(9), 16).for_each(|told| second.hear_of(now, told));

@@ -159,12 +159,8 @@ impl Prober<'_> {
 
     /// Returns a random live member to ask, other than those in `but`.
     pub(super) fn draw_helper(&mut self, but: &[NodeHash]) -> Option<Drawn> {
-        View { membership: self.membership, detection: self.detection }.draw_live(
-            self.knowledge,
-            self.at.now,
-            but,
-            NEVER,
-        )
+        let view = View { membership: self.membership, detection: self.detection };
+        view.draw_live(self.knowledge, self.at.now, but, NEVER)
     }
 
     /// Handles an answer in an exchange that this node opened. `pending` is set for the first answer.
@@ -240,39 +236,7 @@ impl Prober<'_> {
             self.detection.unanswered = self.detection.unanswered.saturating_add(1);
         }
         match purpose {
-            Purpose::Round(hash) => {
-                // A missing answer from an unreachable member proves nothing.
-                if self.detection.is_in_doubt(hash) || self.detection.one_way.is_unreachable(hash) {
-                    return;
-                }
-                if self.membership.table.id_of(hash).is_some() {
-                    self.detection.one_way.missed(hash);
-                    if self.detection.one_way.is_unreachable(hash) {
-                        let failures = self.detection.one_way.mark_unreachable(hash);
-                        let id = self.membership.table.id_of(hash).cloned();
-                        if let Some(id) = &id {
-                            self.discount(id, failures.saturating_sub(1));
-                        }
-                        return;
-                    }
-                }
-                // Neither a refusal nor a busy member says anything about packet loss.
-                let is_counted =
-                    outcome.is_none_or(|outcome| outcome.shows_loss().is_some()) && !self.may_be_late(hash);
-                let was_next = self
-                    .view()
-                    .answering_successor(self.knowledge, self.membership.own, 0)
-                    .is_some_and(|(next, _)| next == hash);
-                self.open_case(hash, sent, is_counted);
-                // Try the following member at once. If several neighbours end together, each would otherwise take
-                // another round to be missed.
-                if was_next
-                    && self.detection.is_in_doubt(hash)
-                    && let Some((hash, id)) = self.view().answering_successor(self.knowledge, self.membership.own, 0)
-                {
-                    self.want(Dial::to(&id, Purpose::Round(hash)).with(Priority::Vital));
-                }
-            }
+            Purpose::Round(hash) => self.round_failed(hash, sent, outcome),
             // When many members have vanished at once, rounds alone find too few of them.
             Purpose::News(hash) | Purpose::Ask { helper: hash, .. } if self.misses_many() => {
                 self.open_case(hash, sent, false);
@@ -291,6 +255,34 @@ impl Prober<'_> {
                 self.detection.undelivered.push_front(Undelivered { to, target, is_alive, at: then });
             }
             _ => {}
+        }
+    }
+
+    /// Handles a round's exchange that was sent to a member at `sent`, and got no answer.
+    fn round_failed(&mut self, hash: NodeHash, sent: Instant, outcome: Option<Outcome>) {
+        // A missing answer from an unreachable member proves nothing.
+        if self.detection.is_in_doubt(hash) || self.detection.one_way.is_unreachable(hash) {
+            return;
+        }
+        if let Some(id) = self.membership.table.id_of(hash) {
+            self.detection.one_way.missed(hash);
+            if self.detection.one_way.is_unreachable(hash) {
+                let failures = self.detection.one_way.mark_unreachable(hash);
+                self.discount(id, failures.saturating_sub(1));
+                return;
+            }
+        }
+        // Neither a refusal nor a busy member says anything about packet loss.
+        let is_counted = outcome.is_none_or(|outcome| outcome.shows_loss().is_some()) && !self.may_be_late(hash);
+        let was_successor = self.view().successor(self.knowledge).is_some_and(|(successor, _)| successor == hash);
+        self.open_case(hash, sent, is_counted);
+        // Try the following member at once. If several neighbours end together, each would otherwise take another round
+        // to be missed.
+        if was_successor
+            && self.detection.is_in_doubt(hash)
+            && let Some((next, id)) = self.view().successor(self.knowledge)
+        {
+            self.want(Dial::to(&id, Purpose::Round(next)).with(Priority::Vital));
         }
     }
 
@@ -340,8 +332,12 @@ impl Prober<'_> {
         };
         let complete = complete.filter(|complete| complete.failed_at >= complete.start + least);
         let verdict_at = self.early_verdict_at(hash);
-        let Some(complete) = verdict_at.and_then(|_| self.detection.cases.so_far(hash)).or(complete) else { return };
-        self.detection.is_isolated |= complete.is_lone && !is_called;
+        // A watcher with enough refusals does not wait for the rest of the evidence.
+        let early = if verdict_at.is_some() { self.detection.cases.so_far(hash) } else { None };
+        let Some(complete) = early.or(complete) else { return };
+        if complete.is_lone && !is_called {
+            self.detection.is_isolated = true;
+        }
         self.knowledge.stats.accusations += 1;
         let Some(id) = self.membership.table.id_of(hash).cloned() else { return };
         let own = self.knowledge.config.node_id.clone();
@@ -361,10 +357,11 @@ impl Prober<'_> {
     /// member about a round before, that is the start, and peers that saw it later will say so. Otherwise the start is
     /// `sent`, because the member may have called many other nodes in between.
     fn silent_since(&self, hash: NodeHash, sent: Instant) -> LastSeen {
-        let round = self.knowledge.config.gossip_interval * 3 / 2;
-        let seen = self.membership.peer(self.knowledge, hash).map(|peer| peer.pulse.last_seen());
-        let seen = seen.filter(|seen| seen.plus(round) >= LastSeen::at(sent));
-        LastSeen::at(sent).min(seen.unwrap_or(LastSeen::at(sent)))
+        let about_a_round = self.knowledge.config.gossip_interval * 3 / 2;
+        let sent = LastSeen::at(sent);
+        let Some(peer) = self.membership.peer(self.knowledge, hash) else { return sent };
+        let seen = peer.pulse.last_seen();
+        if seen.plus(about_a_round) >= sent { sent.min(seen) } else { sent }
     }
 
     /// Queues the probes that are due, directly and through other members.
@@ -400,11 +397,15 @@ impl Prober<'_> {
     fn next_helper(&mut self, target: NodeHash) -> Option<Drawn> {
         let view = View { membership: self.membership, detection: self.detection };
         let asked: Vec<NodeHash> = self.detection.cases.helpers(target).chain([target]).collect();
-        let (knowledge, at) = (&mut *self.knowledge, self.at);
-        let fresh = view.draw_answerer(knowledge, at, &asked);
-        let asks_again = fresh.is_none() && knowledge.random.chance(1, 2) && self.detection.undecided_len() > MANY;
-        let fresh = fresh.or_else(|| view.draw_live(knowledge, at.now, &asked, NEVER).filter(|_| !asks_again));
-        fresh.or_else(|| view.draw_answerer(knowledge, at, &[target]))
+        if let Some(answerer) = view.draw_answerer(self.knowledge, self.at, &asked) {
+            return Some(answerer);
+        }
+        let asks_again = self.knowledge.random.chance(1, 2) && self.detection.undecided_len() > MANY;
+        let unasked = view.draw_live(self.knowledge, self.at.now, &asked, NEVER);
+        if unasked.is_some() && !asks_again {
+            return unasked;
+        }
+        view.draw_answerer(self.knowledge, self.at, &[target])
     }
 
     /// Asks `helper`, or a random live member, to probe `target`. The answer includes what the helper knows about the
@@ -427,11 +428,13 @@ impl Prober<'_> {
         if target == self.membership.own || target == asked_by {
             return None;
         }
-        let Some(id) = self.membership.table.id_of(target).filter(|id| self.knowledge.members.get(id).is_some()) else {
-            let has_table = self.view().has_table(self.knowledge, self.at.now);
-            // Then an unknown target is not a member, or has only just joined. It may have moved, or another run may
+        let Some((id, _)) = self.membership.member(self.knowledge, target) else {
+            if !self.view().has_table(self.knowledge, self.at.now) {
+                return None;
+            }
+            // An unknown target is not a member, or has only just joined. It may have moved, or another run may
             // have its name. Report a failure, or a requester that missed the change would wait for one for ever.
-            return has_table.then(|| Report::of(target, false, self.at.now, self.at.now));
+            return Some(Report::of(target, false, self.at.now, self.at.now));
         };
         let expects_refusal = from.extras.refusing.contains(target);
         self.want(Dial { expects_refusal, ..Dial::to(id, Purpose::Relay { target, asked_by }) });
@@ -497,21 +500,20 @@ impl Prober<'_> {
 
     /// Declares dead the next member that has been suspect for long enough. Returns whether there was one.
     pub(super) fn judge_next(&mut self) -> bool {
-        let seen = |hash| Some(self.membership.peer(self.knowledge, hash)?.pulse.last_seen());
-        let (knowledge, now) = (&*self.knowledge, self.at.now);
-        let awaited_since = |hash| {
-            let peer = self.membership.peer(knowledge, hash)?;
-            let is_busy = self.detection.busy.is_awaited(now, hash) || knowledge.pacer.is_busy(now);
-            let refuses = peer.evidence().is_some_and(|evidence| evidence.port_refuses);
-            peer.account().standing().filter(|_| is_busy && !refuses).map(|accusation| accusation.silent_since)
-        };
-        let Some(hash) = self.detection.suspects.next_verdict(
-            &self.detection.cases.links,
+        let knowledge = &*self.knowledge;
+        let now = self.at.now;
+        let Detection { suspects, cases, busy, .. } = &mut *self.detection;
+        let next = suspects.next_verdict(
+            &cases.links,
             now,
             &knowledge.config,
-            seen,
-            awaited_since,
-        ) else {
+            |hash| Some(self.membership.peer(knowledge, hash)?.pulse.last_seen()),
+            |hash| {
+                let is_busy = busy.is_awaited(now, hash) || knowledge.pacer.is_busy(now);
+                if is_busy { awaited_since(self.membership.peer(knowledge, hash)?) } else { None }
+            },
+        );
+        let Some(hash) = next else {
             return false;
         };
         if let Some(id) = self.membership.table.id_of(hash) {
@@ -537,23 +539,25 @@ impl Prober<'_> {
         from: Option<Sender<'_>>,
         by: Option<Accuser<'_>>,
     ) {
-        let (unanswered, was_suspected) =
-            (self.detection.cases.unanswered(hash), self.detection.suspects.is_suspected(hash));
+        let unanswered = self.detection.cases.unanswered(hash);
+        let was_suspected = self.detection.suspects.is_suspected(hash);
         let (members, mut env) = match from {
             Some(from) => self.knowledge.members_told_by(self.at, from.id, from.source),
             None => self.knowledge.members(self.at),
         };
         members.hear_account(&mut env, id, told, by);
         let Some(peer) = self.knowledge.members.get(id) else { return };
-        let failed_at = told.accusation.filter(|_| by.is_some()).map(|accusation| accusation.failed_at);
-        if failed_at.is_some_and(|failed_at| peer.pulse.last_seen().is_later_than(failed_at)) {
+        if by.is_some()
+            && let Some(accusation) = told.accusation
+            && peer.pulse.last_seen().is_later_than(accusation.failed_at)
+        {
             // The accuser has to learn that the member was seen after the failure.
             self.news.note(self.at, hash, Change::Judged);
         }
         self.detection.follow_account(self.news, &self.knowledge.config, self.at, hash, peer, by);
-        let shut_at =
-            peer.shut_at().filter(|_| self.knowledge.detects_refusals && !self.detection.one_way.is_unreachable(hash));
-        let was_shut = shut_at.is_some_and(|then| was_suspected || peer.pulse.last_seen() > LastSeen::at(then));
+        let was_shut = self.knowledge.detects_refusals
+            && !self.detection.one_way.is_unreachable(hash)
+            && peer.shut_at().is_some_and(|then| was_suspected || peer.pulse.last_seen() > LastSeen::at(then));
         if (unanswered >= UNANSWERED || was_shut) && !self.detection.is_in_doubt(hash) {
             // The member is alive but unreachable, or was unreachable until now.
             let failures = self.detection.one_way.mark_unreachable(hash);
@@ -565,9 +569,16 @@ impl Prober<'_> {
     /// Probes a member that is listed as left but still opens exchanges long afterwards. Its farewell may have been
     /// forged.
     pub(super) fn doubt_farewell(&mut self, from: Sender<'_>) {
-        let outlives = |peer: &Peer| peer.outlives_farewell(&self.knowledge.config);
-        if self.knowledge.members.get(from.id).is_some_and(outlives) {
+        if self.knowledge.members.get(from.id).is_some_and(|peer| peer.outlives_farewell(&self.knowledge.config)) {
             self.probe_once(from.hash, from.id);
         }
     }
+}
+
+/// Returns the start of a suspect's silence, or `None` if its port refuses connections, which being busy does not explain.
+fn awaited_since(peer: &Peer) -> Option<LastSeen> {
+    if peer.evidence().is_some_and(|evidence| evidence.port_refuses) {
+        return None;
+    }
+    Some(peer.account().standing()?.silent_since)
 }

@@ -107,6 +107,7 @@ impl Step {
 }
 
 impl Tidings {
+    /// Returns a message with the next counter, and only the fields that every message has.
     pub(super) fn blank(&self, knowledge: &mut Knowledge, kind: Kind) -> Message {
         knowledge.own.heartbeat += 1;
         Message {
@@ -191,6 +192,7 @@ impl Tidings {
         self.packet(knowledge, at, message, &versions)
     }
 
+    /// Adds news to `message`, and charges it to this round's budget.
     fn tell_news(&mut self, knowledge: &mut Knowledge, at: Moment, reader: Reader<'_>, message: &mut Message) {
         let view = View { membership: &self.membership, detection: &self.detection };
         let packed = self.news.tell(view, knowledge, at, reader, message);
@@ -232,19 +234,17 @@ impl Tidings {
         if message.own.is_some() {
             answer.own = Some(self.membership.own_entry(knowledge, true));
         }
-        if let Some(size) = from.versions.pull {
-            return self.serve_piece(knowledge, at, from, message, size, answer);
-        }
-        if let Some(question) = &from.versions.ended {
-            let ended = Some(self.answer_about_ended(knowledge, at, from, question));
-            return Step { versions: Versions { ended, ..Versions::NONE }, ..Step::last(answer) };
-        }
-        let request = message.request(self.membership.own);
-        if !matches!(request, Request::Probe { .. }) {
+        let request = message.request(from.versions, self.membership.own);
+        if !matches!(request, Request::Probe | Request::Piece { .. } | Request::Ended(_)) {
             self.prober(knowledge, at).doubt_farewell(from);
         }
         match request {
-            Request::Probe { .. } => return Step::last(Message { delta: self.own_farewell(knowledge), ..answer }),
+            Request::Ended(question) => {
+                let ended = Some(self.answer_about_ended(knowledge, at, from, question));
+                return Step { versions: Versions { ended, ..Versions::NONE }, ..Step::last(answer) };
+            }
+            Request::Piece { size } => return self.serve_piece(knowledge, at, from, message, size, answer),
+            Request::Probe => return Step::last(Message { delta: self.own_farewell(knowledge), ..answer }),
             Request::ShortKeys { above } => {
                 return Step::last(Message { delta: self.replicator(knowledge, at).short_own(above), ..answer });
             }
@@ -269,7 +269,8 @@ impl Tidings {
     /// probe must carry it.
     fn own_farewell(&self, knowledge: &mut Knowledge) -> Delta {
         let Some(farewell) = knowledge.own.state().get_versioned(LEFT_KEY) else { return Delta::default() };
-        let (above, room) = (farewell.version.saturating_sub(1), knowledge.config.max_payload_size / 2);
+        let above = farewell.version.saturating_sub(1);
+        let room = knowledge.config.max_payload_size / 2;
         self.membership.keys_above(knowledge, self.membership.own, above, room).unwrap_or_default().0
     }
 
@@ -331,7 +332,7 @@ impl Tidings {
         message: &Message,
         Progress { purpose, is_first, was_announced, table_request }: Progress,
     ) -> Step {
-        let answered = purpose.filter(|_| is_first);
+        let answered = if is_first { purpose } else { None };
         if let Some(Purpose::Deliver(to)) = answered {
             knowledge.messages.outbox.exchange_over(at.now, to);
         }
@@ -432,11 +433,12 @@ impl Tidings {
     ) -> Step {
         self.take(knowledge, at, from, message, Asked::All);
         let mut more = self.blank(knowledge, Kind::More);
-        if let Some(size) = from.versions.pull {
-            return self.serve_piece(knowledge, at, from, message, size, more);
+        let follow_up = message.follow_up_of_dialler(from.versions);
+        if !matches!(follow_up, FollowUp::Piece { .. }) {
+            self.replicator(knowledge, at).finish_serving(from);
         }
-        self.replicator(knowledge, at).finish_serving(from);
-        match message.follow_up_of_dialler() {
+        match follow_up {
+            FollowUp::Piece { size } => return self.serve_piece(knowledge, at, from, message, size, more),
             FollowUp::Introduction => more.own = Some(self.membership.own_entry(knowledge, true)),
             FollowUp::Table { from: cursor } => self.serve(knowledge, at, from, cursor, &mut more),
             FollowUp::Comparison => self.compare(knowledge, at, from, message, &mut more),
@@ -465,24 +467,12 @@ impl Tidings {
         if was_alone && from.is_dialler && message.cursor.is_none() {
             self.join_through(knowledge, at, from);
         }
-        if message.fingerprint == self.membership.table.fingerprint() {
-            // Hearsay about newer versions may have been a lie. If it is true, some peer's table will differ.
-            self.replication
-                .lacking
-                .retain(|owner, lacking| lacking.is_sure || !self.membership.table.is_counted(*owner));
-            knowledge.own_is_confirmed(at, from.id, Complete(knowledge.own.state().max_version()));
-        }
-        if self.membership.agrees(from, message) {
-            // An early verdict has to reach the nodes that wait for it, however many know it already.
-            let view = View { membership: &self.membership, detection: &self.detection };
-            let is_dead = |hash: NodeHash| view.is_dead(knowledge, hash) && !self.detection.refusals.is_urgent();
-            self.news.rumours.known_elsewhere(at.now, rumours::times(self.membership.table.live()), is_dead);
-        }
+        self.hear_fingerprint(knowledge, at, from, message);
         let asked = if message.next.is_some() { Asked::All } else { asked };
         let origin = if asked == Asked::All { Origin::Asked } else { Origin::Unasked };
         // The entry in a request for short key-values is no report: its version may lie beyond a gap.
-        let wants_short_keys =
-            message.kind == Kind::Open && matches!(message.request(self.membership.own), Request::ShortKeys { .. });
+        let wants_short_keys = message.kind == Kind::Open
+            && matches!(message.request(from.versions, self.membership.own), Request::ShortKeys { .. });
         if !is_overtaken && !wants_short_keys {
             for entry in &message.rumours {
                 self.hear_entry(knowledge, at, from, entry, origin, &mut heard);
@@ -511,6 +501,23 @@ impl Tidings {
         self.hear_of_synced(knowledge, at, from, message);
         heard
     }
+
+    /// Concludes from an equal fingerprint that the sender holds this node's writes and knows its news.
+    fn hear_fingerprint(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>, message: &Message) {
+        if message.fingerprint == self.membership.table.fingerprint() {
+            // Hearsay about newer versions may have been a lie. If it is true, some peer's table will differ.
+            let table = &self.membership.table;
+            self.replication.lacking.retain(|owner, lacking| lacking.is_sure || !table.is_counted(*owner));
+            knowledge.own_is_confirmed(at, from.id, Complete(knowledge.own.state().max_version()));
+        }
+        if self.membership.agrees(from, message) {
+            let view = View { membership: &self.membership, detection: &self.detection };
+            let most = rumours::times(self.membership.table.live());
+            // An early verdict has to reach the nodes that wait for it, however many know it already.
+            let is_urgent = self.detection.refusals.is_urgent();
+            self.news.rumours.known_elsewhere(at.now, most, |hash| !is_urgent && view.is_dead(knowledge, hash));
+        }
+    }
 }
 
 /// Returns the size limit of an opening message with news, and of its answer.
@@ -521,20 +528,27 @@ fn room_for_news(opening: &Message) -> usize {
 /// Drops content that can be sent another time, other lists before key-values. Returns whether anything was left to
 /// drop.
 fn shorten(message: &mut Message) -> bool {
-    let half = |len: usize| len / 2;
-    match message {
-        // Keep the entries of a table piece, because they are never sent again.
-        Message { rumours, next: None, .. } if !rumours.is_empty() => rumours.truncate(half(rumours.len())),
-        Message { wants, .. } if !wants.is_empty() => wants.truncate(half(wants.len())),
-        Message { ranges, .. } if !ranges.is_empty() => ranges.truncate(half(ranges.len())),
-        Message { sums, .. } if !sums.is_empty() => sums.clear(),
-        Message { delta, .. } if !delta.node_deltas.is_empty() => {
-            delta.node_deltas.truncate(half(delta.node_deltas.len()));
-        }
-        Message { broadcasts, .. } if !broadcasts.is_empty() => broadcasts.clear(),
-        _ => return false,
+    // Keep the entries of a table piece, because they are never sent again.
+    if !message.rumours.is_empty() && message.next.is_none() {
+        halve(&mut message.rumours);
+    } else if !message.wants.is_empty() {
+        halve(&mut message.wants);
+    } else if !message.ranges.is_empty() {
+        halve(&mut message.ranges);
+    } else if !message.sums.is_empty() {
+        message.sums.clear();
+    } else if !message.delta.node_deltas.is_empty() {
+        halve(&mut message.delta.node_deltas);
+    } else if !message.broadcasts.is_empty() {
+        message.broadcasts.clear();
+    } else {
+        return false;
     }
     true
+}
+
+fn halve<T>(list: &mut Vec<T>) {
+    list.truncate(list.len() / 2);
 }
 
 /// Indexes the entries that name their node by hash.
@@ -548,7 +562,9 @@ pub(super) fn by_hash(entries: &[Entry]) -> BTreeMap<NodeHash, &Entry> {
 
 /// Returns whether two entries say the same about a node, ignoring ages.
 pub(super) fn says_the_same(a: &Entry, b: &Entry) -> bool {
-    use core::mem::discriminant;
-    let versions = |entry: &Entry| (entry.run, entry.incarnation, entry.max_version, entry.last_gc_version);
-    versions(a) == versions(b) && discriminant(&a.status) == discriminant(&b.status)
+    a.run == b.run
+        && a.incarnation == b.incarnation
+        && a.max_version == b.max_version
+        && a.last_gc_version == b.last_gc_version
+        && core::mem::discriminant(&a.status) == core::mem::discriminant(&b.status)
 }

@@ -13,7 +13,7 @@ use crate::suspicion::{Account, Accusation, Accuser};
 use crate::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Receipt, Report, Status};
 
 use super::news::{Change, Origin};
-use super::replication::{Lacking, Shown, Witness};
+use super::replication::{Shown, Witness};
 use super::{MemberRef, Sender, Tidings};
 
 /// The results of processing a message.
@@ -42,19 +42,18 @@ impl Tidings {
     /// Records a message as a sign of life of its sender, and applies what the sender says about itself.
     pub(super) fn hear_sender(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>, message: &Message) {
         let known = knowledge.members.get(from.id);
-        let is_same_run = known.is_some_and(|peer| !peer.is_other_run(Some(message.run)));
-        let last_counter = known.filter(|_| is_same_run).map_or(0, |peer| peer.pulse.heartbeat());
+        let same_run = known.filter(|peer| !peer.is_other_run(Some(message.run)));
         // A replayed or reordered message is not a sign of life.
-        let is_fresh = message.counter > last_counter;
-        if is_same_run && !is_fresh && from.proof == Proof::Presence {
+        let is_stale = same_run.is_some_and(|peer| message.counter <= peer.pulse.heartbeat());
+        if is_stale && from.proof == Proof::Presence {
             return;
         }
-        // Without the sender's own entry, keep the known versions. During a reset, `last_gc_version` can be ahead of
-        // the versions that have arrived.
-        let last = |peer: &Peer| (peer.heard_version.max(peer.last_gc_version), peer.last_gc_version);
-        let versions = known.filter(|_| is_same_run).map_or((0, 0), last);
-        let (max_version, last_gc_version) =
-            message.own.as_ref().map_or(versions, |own| (own.max_version, own.last_gc_version));
+        let (max_version, last_gc_version) = match (&message.own, same_run) {
+            (Some(own), _) => (own.max_version, own.last_gc_version),
+            // Keep the known versions. During a reset, `last_gc_version` can be ahead of the versions that have arrived.
+            (None, Some(peer)) => (peer.heard_version.max(peer.last_gc_version), peer.last_gc_version),
+            (None, None) => (0, 0),
+        };
         let report = NodeReport {
             id: from.id,
             run: Some(message.run),
@@ -95,9 +94,10 @@ impl Tidings {
         busy.hear_own(at.now, from.hash, from.extras.busy_for);
         // The ages in an opening message are too vague.
         if matches!(message.kind, Kind::Answer | Kind::More) {
-            let is_member = |member| member != self.membership.own && self.membership.table.is_live(member);
-            for told in from.extras.busy_members.iter().filter(|told| is_member(told.member)) {
-                busy.hear_of(from.lived, told);
+            for told in from.extras.busy_members.iter() {
+                if told.member != self.membership.own && self.membership.table.is_live(told.member) {
+                    busy.hear_of(from.lived, told);
+                }
             }
         }
     }
@@ -173,18 +173,17 @@ impl Tidings {
         }
         if hash == from.hash {
             self.hear_own_entry(knowledge, at, from, entry, origin);
-        } else if !self.hear_relayed_entry(
-            knowledge,
-            at,
-            from,
-            MemberRef { hash, id: &id },
-            Relayed { entry, origin },
-            heard,
-        ) {
-            return;
+        } else {
+            let member = MemberRef { hash, id: &id };
+            let is_member = self.hear_relayed_entry(knowledge, at, from, member, Relayed { entry, origin }, heard);
+            if !is_member {
+                return;
+            }
         }
-        let is_behind = || knowledge.members.get(&id).is_some_and(|peer| peer.complete_version < entry.max_version);
-        if origin == Origin::Asked && is_behind() && self.membership.declined_version(knowledge, at, hash).is_none() {
+        if origin == Origin::Asked
+            && knowledge.members.get(&id).is_some_and(|peer| peer.complete_version < entry.max_version)
+            && self.membership.declined_version(knowledge, at, hash).is_none()
+        {
             heard.wants.push(hash);
         }
     }
@@ -219,14 +218,8 @@ impl Tidings {
             self.news.note(at, hash, Change::Renumbered(origin));
         }
         if from.is_proved() && knowledge.members.hear_own_version(id, entry.max_version) {
-            self.replication.note_lacking(
-                &self.membership,
-                knowledge,
-                at,
-                hash,
-                Witness { hash, is_sure: true },
-                shown(origin),
-            );
+            let witness = Witness { hash, is_sure: true };
+            self.replication.note_lacking(&self.membership, knowledge, at, hash, witness, shown(origin));
         }
     }
 
@@ -252,7 +245,9 @@ impl Tidings {
         }
         let report = NodeReport { is_declared_live: !was_known, ..report_of(entry, id, from, seen_ms) };
         if !self.hear_report(knowledge, at, from, hash, &report) {
-            heard.other_runs.extend(was_known.then_some(hash));
+            if was_known {
+                heard.other_runs.push(hash);
+            }
             return false;
         }
         let Some(known) = knowledge.members.get(id).map(Peer::account) else { return false };
@@ -266,43 +261,24 @@ impl Tidings {
                 self.news.note(at, hash, Change::Renumbered(origin));
             }
         }
-        let accused = |silent_ms, failed_ms| {
-            let accusation = Accusation::new(incarnation, from.instant(silent_ms), from.instant(failed_ms));
-            Account { incarnation, accusation: Some(accusation), ..known }
-        };
-        let told = match entry.status {
-            Status::Live { seen_ms } => Account { incarnation, seen: from.instant(seen_ms), ..known },
-            // The member has already refuted this entry. Peers see that from its incarnation when they compare tables.
-            _ if incarnation < known.incarnation => known,
-            Status::Suspect { silent_ms, failed_ms } | Status::Dead { silent_ms, failed_ms } => {
-                accused(silent_ms, failed_ms)
-            }
-            Status::Replaced { silent_ms } => Account { replaced: Some(incarnation), ..accused(silent_ms, silent_ms) },
-            Status::Left { .. } => Account { incarnation, ..known },
-        };
+        let told = account_of(entry.status, incarnation, from, known);
         let by =
             Accuser { id: from.id, strength: None, is_lone: false, port_refuses: from.extras.refusing.contains(hash) };
-        let accuser = (told.accusation != known.accusation).then_some(by);
+        let accuser = if told.accusation == known.accusation { None } else { Some(by) };
         self.prober(knowledge, at).hear_account(MemberRef { hash, id }, told, Some(from), accuser);
         if by.port_refuses && incarnation >= known.incarnation {
             self.prober(knowledge, at).hear_of_refusal(MemberRef { hash, id }, entry.status);
         }
         if knowledge.members.get(id).is_some_and(|peer| peer.complete_version < entry.max_version) {
             let shown = if matches!(entry.status, Status::Left { .. }) { Shown::InTable } else { shown(origin) };
-            self.replication.note_lacking(
-                &self.membership,
-                knowledge,
-                at,
-                hash,
-                Witness { hash: from.hash, is_sure: false },
-                shown,
-            );
+            let witness = Witness { hash: from.hash, is_sure: false };
+            self.replication.note_lacking(&self.membership, knowledge, at, hash, witness, shown);
         }
         // The farewell is stuck behind key-values that do not arrive, and meanwhile this node tells newcomers that the
         // member is live.
-        let is_overdue = |lacking: &Lacking| lacking.is_overdue(at.now, &knowledge.config);
         if matches!(entry.status, Status::Left { .. }) {
-            if self.replication.lacking.get(&hash).is_some_and(is_overdue) {
+            let lacking = self.replication.lacking.get(&hash);
+            if lacking.is_some_and(|lacking| lacking.is_overdue(at.now, &knowledge.config)) {
                 self.prober(knowledge, at).open_case(hash, at.now, false);
             }
             // Otherwise the grace period would begin here only with the case, long after the member has left.
@@ -341,6 +317,25 @@ fn shown(origin: Origin) -> Shown {
     match origin {
         Origin::Unasked => Shown::InPassing,
         Origin::Asked => Shown::InTable,
+    }
+}
+
+/// Returns the `known` account of a member, with the status and incarnation that `from` reports.
+fn account_of(status: Status, incarnation: u64, from: Sender<'_>, known: Account) -> Account {
+    match status {
+        Status::Live { seen_ms } => Account { incarnation, seen: from.instant(seen_ms), ..known },
+        // The member has already refuted this entry. Peers see that from its incarnation when they compare tables.
+        _ if incarnation < known.incarnation => known,
+        Status::Suspect { silent_ms, failed_ms } | Status::Dead { silent_ms, failed_ms } => {
+            let accusation = Accusation::new(incarnation, from.instant(silent_ms), from.instant(failed_ms));
+            Account { incarnation, accusation: Some(accusation), ..known }
+        }
+        Status::Replaced { silent_ms } => {
+            let replaced_at = from.instant(silent_ms);
+            let accusation = Accusation::new(incarnation, replaced_at, replaced_at);
+            Account { incarnation, accusation: Some(accusation), replaced: Some(incarnation), ..known }
+        }
+        Status::Left { .. } => Account { incarnation, ..known },
     }
 }
 

@@ -1,7 +1,5 @@
 //! The part of an exchange that carries key-values: applies those that arrive, and adds lists and pieces to the replies.
 
-use alloc::vec::Vec;
-
 use crate::basics::identity::Proof;
 use crate::basics::protobuf::Fields;
 use crate::basics::time::Moment;
@@ -111,12 +109,14 @@ impl Tidings {
         }
         if from.versions.members.is_some() {
             step.versions.members = Some(self.membership.table.members_fingerprint());
-            let peer = knowledge.members.get(from.id).filter(|_| is_member);
-            step.versions.your_version = peer.map_or(0, |peer| peer.complete_version);
+            if is_member && let Some(peer) = knowledge.members.get(from.id) {
+                step.versions.your_version = peer.complete_version;
+            }
         }
         step
     }
 
+    /// Applies the sender's `lists`, and adds the lists that answer them to `step`.
     fn reply_to_lists(
         &mut self,
         knowledge: &mut Knowledge,
@@ -131,16 +131,22 @@ impl Tidings {
         if !may_reply || !lists.wants_reply() {
             return;
         }
-        if let (Some(Offer::Changed(listed)), false) = (&lists.offer, from.is_dialler) {
+        if !from.is_dialler
+            && roster.can_read(lists)
+            && let Some(Offer::Changed(changed)) = &lists.offer
+        {
             // The dialler cannot ask any more, so it only notes what it lacks.
-            for listed in listed.iter().filter(|_| roster.can_read(lists)) {
-                if let Some(((_, seat), Hint::Exact(version))) = roster.find(listed.name).zip(Some(listed.hint)) {
+            for listed in changed {
+                if let Hint::Exact(version) = listed.hint
+                    && let Some((_, seat)) = roster.find(listed.name)
+                {
                     self.hear_version(knowledge, at, seat.hash, version, from.hash, Shown::InPassing);
                 }
             }
         }
         let reply = step.message.get_or_insert_with(|| self.blank(knowledge, Kind::More));
-        let taken = reply.body_len() + if reply.own.is_some() { knowledge.config.cluster_id.len() } else { 0 } + AROUND;
+        let cluster_id_len = if reply.own.is_some() { knowledge.config.cluster_id.len() } else { 0 };
+        let taken = reply.body_len() + cluster_id_len + AROUND;
         let is_trusted = self.replicator(knowledge, at).trusts(from);
         let is_spent = !is_trusted && self.replication.service.for_keys(from.source) == 0;
         // A round's exchange stays short on a connection. If the path dropped it, this node would be suspected.
@@ -159,7 +165,7 @@ impl Tidings {
             self.replication.service.serve(from.source, bytes);
         }
         step.reads_on |= lists.wants_reply();
-        step.versions.lists = Some(lists).filter(|lists| !lists.is_empty());
+        step.versions.lists = if lists.is_empty() { None } else { Some(lists) };
         step.parts = parts;
     }
 
@@ -211,14 +217,8 @@ impl Tidings {
         let Some(id) = self.membership.table.id_of(owner) else { return };
         let (members, env) = knowledge.members(at);
         if members.hear_relayed_version(&env, id, version) {
-            self.replication.note_lacking(
-                &self.membership,
-                knowledge,
-                at,
-                owner,
-                Witness { hash: source, is_sure: false },
-                shown,
-            );
+            let witness = Witness { hash: source, is_sure: false };
+            self.replication.note_lacking(&self.membership, knowledge, at, owner, witness, shown);
         }
     }
 
@@ -242,8 +242,10 @@ impl Tidings {
             claim.complete_to = None;
         }
         knowledge.apply_claim(at, id, delta.run, claim, &delta.key_values, provenance);
-        let Some((before, peer)) = before.zip(knowledge.members.get(id)) else { return };
-        let (from, version) = (before.complete_version, peer.complete_version);
+        let Some(before) = before else { return };
+        let Some(peer) = knowledge.members.get(id) else { return };
+        let from = before.complete_version;
+        let version = peer.complete_version;
         let is_doubtful = peer.has_doubtful_farewell();
         if version == from {
             let is_declined = self.membership.declined_version(knowledge, at, owner).is_some();
@@ -259,9 +261,14 @@ impl Tidings {
         } else if peer.is_leaving() {
             let above = self.replication.changes.earlier(owner).unwrap_or(from).min(from);
             self.news.note(at, owner, Change::Left { above });
-        } else if from > 0 || (knowledge.catch_up.is_synced() && !self.news.rumours.carry_keys(owner)) {
-            // What a joining node fetches is news to nobody else.
+        } else if from > 0 {
             self.replication.changes.note(knowledge, at.now, owner, from.min(version));
+        } else if knowledge.catch_up.is_synced() {
+            // What a joining node fetches is news to nobody else. A synced one passes an owner's first key-values on.
+            let go_with_join = self.news.rumours.carry_keys(owner);
+            if !go_with_join {
+                self.replication.changes.note(knowledge, at.now, owner, 0);
+            }
         }
         if version != from {
             self.replication.lacking.entry(owner).and_modify(|lacking| lacking.advance(at.now));
@@ -290,7 +297,8 @@ impl Tidings {
         mut reply: Message,
     ) -> Step {
         let mut replicator = self.replicator(knowledge, at);
-        let (is_trusted, served) = (replicator.trusts(from), replicator.serve(from, size, message));
+        let is_trusted = replicator.trusts(from);
+        let served = replicator.serve(from, size, message);
         // A reader that answers at its address gets the full rate.
         if !is_trusted && message.kind == Kind::Open && knowledge.members.is_live(from.id) {
             self.prober(knowledge, at).probe_once(from.hash, from.id);
@@ -298,7 +306,8 @@ impl Tidings {
         match served {
             Ok(delta) if !delta.node_deltas.is_empty() => {
                 // The reader knows this node, and a large value needs all the room.
-                (reply.delta, reply.own) = (delta, None);
+                reply.delta = delta;
+                reply.own = None;
                 Step { is_transfer: true, ..Step::new(reply, true) }
             }
             Ok(_) => {
@@ -323,14 +332,14 @@ impl Tidings {
         message: &Message,
     ) -> Step {
         let goes_on = from.reads_lists && !message.delta.node_deltas.is_empty();
-        let referrals: Option<&Vec<NodeHash>> = from.versions.referrals.as_ref();
-        let wants_more = self.replicator(knowledge, at).hear_piece(server, referrals.map(Vec::as_slice), goes_on);
+        let referrals = from.versions.referrals.as_deref();
+        let wants_more = self.replicator(knowledge, at).hear_piece(server, referrals, goes_on);
         if !goes_on {
             return Step::END;
         }
         // The last message frees this node's place, and shows the server how much of its own key-values has arrived.
         let mut more = self.blank(knowledge, Kind::More);
-        let pull = wants_more.then(|| self.replicator(knowledge, at).ask_for_piece(server, &mut more)).flatten();
+        let pull = if wants_more { self.replicator(knowledge, at).ask_for_piece(server, &mut more) } else { None };
         Step {
             versions: Versions { pull, ..Versions::default() },
             is_transfer: true,

@@ -258,10 +258,12 @@ impl Tidings {
         from: Sender<'_>,
         purpose: Purpose,
     ) {
-        let is_asked = |member| member == from.hash && self.membership.table.is_live(member);
+        if !self.membership.table.is_live(from.hash) {
+            return;
+        }
         match purpose {
-            Purpose::ListEnded(member) if is_asked(member) => self.hear_page(knowledge, at, from),
-            Purpose::CompareEnded { with, first, last } if is_asked(with) => {
+            Purpose::ListEnded(member) if member == from.hash => self.hear_page(knowledge, at, from),
+            Purpose::CompareEnded { with, first, last } if with == from.hash => {
                 self.last_writes.note_answer(with, first, last);
                 let Some(answer) = &from.versions.ended else { return };
                 for (owner, theirs) in by_hash(&answer.entries) {

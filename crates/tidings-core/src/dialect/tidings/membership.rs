@@ -85,6 +85,11 @@ impl Membership {
         knowledge.members.get(self.table.id_of(hash)?)
     }
 
+    /// Returns the member with this hash, and its id.
+    pub(super) fn member<'a>(&self, knowledge: &'a Knowledge, hash: NodeHash) -> Option<(&'a NodeId, &'a Peer)> {
+        knowledge.members.get_full(self.table.id_of(hash)?)
+    }
+
     /// Returns the version up to which this node declines a member's key-values, because they exceed its limits.
     pub(super) fn declined_version(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> Option<u64> {
         knowledge.members.declined_version(at.now, &knowledge.config, self.table.id_of(hash)?)
@@ -94,12 +99,12 @@ impl Membership {
     pub(crate) fn last_counter(&self, knowledge: &Knowledge, hash: NodeHash, run: Run) -> Option<u64> {
         let peer = self.peer(knowledge, hash)?;
         let counter = peer.pulse.heartbeat();
-        (peer.run() == Some(run) && counter > 0).then_some(counter)
+        if peer.run() == Some(run) && counter > 0 { Some(counter) } else { None }
     }
 
     /// Returns the member that is dialled for this purpose, if it is known.
     pub(crate) fn dialled<'a>(&self, knowledge: &'a Knowledge, purpose: Purpose) -> Option<(&'a NodeId, &'a Peer)> {
-        knowledge.members.get_full(self.table.id_of(purpose.dialled()?)?)
+        self.member(knowledge, purpose.dialled()?)
     }
 
     /// Returns whether peers have had time to learn this node's id.
@@ -115,7 +120,10 @@ impl Membership {
 
     /// Records that a peer has accepted a connection for `purpose`, and that its next message did not arrive in time.
     pub(crate) fn note_timeout(&mut self, knowledge: &Knowledge, purpose: Purpose) {
-        self.wants_short_table |= purpose.reconciles() && (!self.has_joined() || knowledge.catch_up.is_seeking());
+        let needs_table = !self.has_joined() || knowledge.catch_up.is_seeking();
+        if needs_table && purpose.reconciles() {
+            self.wants_short_table = true;
+        }
     }
 
     /// Returns whether this node has fetched the list of members.
@@ -123,6 +131,7 @@ impl Membership {
         self.cursor.is_none()
     }
 
+    /// Updates this node's own part of the fingerprint.
     pub(super) fn count_own(&mut self, knowledge: &Knowledge) {
         let state = knowledge.own.state();
         let counted = Counted {
@@ -148,8 +157,10 @@ impl Membership {
             // The farewell is one of the member's key-values, and every node that holds it stops counting the member.
             Liveness::Left => return None,
             Liveness::Dead => {
-                let accusation = peer.account().standing().filter(|_| peer.was_live())?;
-                let silence = Some(accusation.silent_since.silence(at.now)).filter(|silence| *silence < FADE)?;
+                let silence = peer.account().standing()?.silent_since.silence(at.now);
+                if !peer.was_live() || silence >= FADE {
+                    return None;
+                }
                 CountedAs::Dead { fades_at: at.now + (FADE - silence) + Duration::from_millis(1) }
             }
         };
@@ -162,6 +173,7 @@ impl Membership {
         })
     }
 
+    /// Returns this node's entry about itself. With `is_in_full`, it has the id instead of the hash.
     pub(super) fn own_entry(&self, knowledge: &Knowledge, is_in_full: bool) -> Entry {
         let state = knowledge.own.state();
         Entry {
@@ -177,10 +189,12 @@ impl Membership {
     /// Starts to report the former member `id` as replaced, if it lately was. Otherwise a peer that missed the end
     /// would keep listing the run as live. Returns whether there is news.
     pub(super) fn add_obituary(&mut self, knowledge: &Knowledge, now: Instant, hash: NodeHash, id: &NodeId) -> bool {
-        let has_room = self.obituaries.len() < MOST_OBITUARIES;
-        let replaced = knowledge.members.replaced_run(id).filter(|run| has_room && is_young(knowledge, now, run));
-        self.obituaries.extend(replaced.map(|run| (hash, run.clone())));
-        replaced.is_some()
+        let Some(run) = knowledge.members.replaced_run(id) else { return false };
+        if self.obituaries.len() >= MOST_OBITUARIES || !is_young(knowledge, now, run) {
+            return false;
+        }
+        self.obituaries.insert(hash, run.clone());
+        true
     }
 
     pub(super) fn expire_obituaries(&mut self, knowledge: &Knowledge, now: Instant) {
@@ -216,6 +230,7 @@ impl Membership {
         self.agreed >= QUIET_ROUNDS || knowledge.rounds >= FIRST_FULL_ROUNDS
     }
 
+    /// Returns whether all peers have lately shown the same fingerprint, so that a round needs few exchanges.
     pub(super) fn is_quiet(&self, knowledge: &Knowledge) -> bool {
         self.agreed >= QUIET_ROUNDS && knowledge.rounds >= FIRST_FULL_ROUNDS
     }
@@ -245,9 +260,15 @@ impl Membership {
 
     /// Returns the member that this node watches.
     pub(crate) fn watched(&self, knowledge: &Knowledge) -> Option<Drawn> {
-        let mut before = self.table.predecessors(self.own, MOST_LOOKED_AT).take_while(|_| knowledge.detects_refusals);
-        let is_live = |id| knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer));
-        before.find(|(_, id)| is_live(id)).map(|(hash, id)| (hash, id.clone()))
+        if !knowledge.detects_refusals {
+            return None;
+        }
+        for (hash, id) in self.table.predecessors(self.own, MOST_LOOKED_AT) {
+            if knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer)) {
+                return Some((hash, id.clone()));
+            }
+        }
+        None
     }
 
     /// Checks the table against the members, for `invariants`.
@@ -255,8 +276,7 @@ impl Membership {
         if self.own != knowledge.hash_of(&knowledge.config.node_id) {
             return Err("the cached hash of this node does not match its id");
         }
-        let is_known = |id: &NodeId| *id == knowledge.config.node_id || knowledge.members.get(id).is_some();
-        if !self.table.ids().all(is_known) {
+        if self.table.ids().any(|id| *id != knowledge.config.node_id && knowledge.members.get(id).is_none()) {
             return Err("the table holds a node that is not a member");
         }
         if !self.table.is_consistent() {
@@ -264,10 +284,12 @@ impl Membership {
         }
         // A live member's part of the fingerprint does not depend on the time.
         let at = Moment { now: Instant::ZERO, active: Instant::ZERO };
-        let is_up_to_date =
-            |(id, peer): (&NodeId, &Peer)| self.table.has(knowledge.hash_of(id), self.counted(at, peer));
-        let mut live = knowledge.members.with_liveness(Liveness::Live);
-        if live.all(is_up_to_date) { Ok(()) } else { Err("the row of a live member is out of date") }
+        for (id, peer) in knowledge.members.with_liveness(Liveness::Live) {
+            if !self.table.has(knowledge.hash_of(id), self.counted(at, peer)) {
+                return Err("the row of a live member is out of date");
+            }
+        }
+        Ok(())
     }
 
     /// Returns a small delta of a node's key-values above `from`, and its length. Returns `None` if the delta would fit
@@ -284,7 +306,7 @@ impl Membership {
         let (id, run, state) = if hash == self.own {
             (&config.node_id, Some(*run), &**own.state())
         } else {
-            let Some((id, peer)) = self.table.id_of(hash).and_then(|id| Some((id, members.get(id)?))) else {
+            let Some((id, peer)) = self.table.id_of(hash).and_then(|id| members.get_full(id)) else {
                 return Some((Delta::default(), 0));
             };
             (id, peer.run(), &*peer.state)
@@ -292,7 +314,10 @@ impl Membership {
         let known = Known::new(from, state.last_gc_version());
         let Some(news) = news_of(id, run, state, Some(known)) else { return Some((Delta::default(), 0)) };
         if let Some((whole, len)) = pack_whole(&news, NEWS_KEYS, &Sizes) {
-            return (len <= room).then(|| (Delta { node_deltas: vec![whole] }, len));
+            if len > room {
+                return None;
+            }
+            return Some((Delta { node_deltas: vec![whole] }, len));
         }
         let packed = pack(&[news], Budget::of(room), &Sizes, random);
         Some((packed.delta, packed.len))

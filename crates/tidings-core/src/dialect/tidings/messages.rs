@@ -39,7 +39,8 @@ pub(crate) struct Messenger<'a> {
 impl Messenger<'_> {
     /// Sends a message to one member.
     pub(crate) fn send(&mut self, to: &NodeId, body: &[u8]) -> Result<MessageId, MessageError> {
-        let (len, limit) = (body.len(), longest_message(self.knowledge));
+        let len = body.len();
+        let limit = longest_message(self.knowledge);
         if len > limit {
             return Err(MessageError::TooLong { len, limit });
         }
@@ -68,7 +69,8 @@ impl Messenger<'_> {
     /// Sends a message to all other members. With a `timeout`, it is a query, and this node waits that long for
     /// answers.
     pub(crate) fn broadcast(&mut self, body: &[u8], timeout: Option<Duration>) -> Result<MessageId, MessageError> {
-        let (len, limit) = (body.len(), MAX_BROADCAST_BYTES);
+        let len = body.len();
+        let limit = MAX_BROADCAST_BYTES;
         if len > limit {
             return Err(MessageError::TooLong { len, limit });
         }
@@ -92,7 +94,8 @@ impl Messenger<'_> {
         let MessageKind::Query { query: MessageId(answers), until } = query.kind else {
             return Err(MessageError::NotAsked);
         };
-        let (len, limit) = (body.len(), longest_message(self.knowledge));
+        let len = body.len();
+        let limit = longest_message(self.knowledge);
         if len > limit {
             return Err(MessageError::TooLong { len, limit });
         }
@@ -163,6 +166,7 @@ impl Messenger<'_> {
         Some(receipt)
     }
 
+    /// Delivers the broadcasts in `message` that are new here, and has them passed on.
     fn hear_broadcasts(&mut self, from: Sender<'_>, message: &Message) {
         // Copies that wait in the sockets of one starved node after another would otherwise outlive the memory of their ids.
         let is_busy = self.knowledge.pacer.is_busy(self.at.now);
@@ -178,7 +182,9 @@ impl Messenger<'_> {
             };
             let from = author.clone();
             let noted = self.knowledge.messages.broadcasts.hear(self.at, teller, broadcast, waited);
-            self.knowledge.stats.broadcasts_dropped += u64::from(noted == Noted::TooMany);
+            if noted == Noted::TooMany {
+                self.knowledge.stats.broadcasts_dropped += 1;
+            }
             if noted != Noted::New {
                 continue;
             }

@@ -10,14 +10,14 @@ use crate::basics::time::{Instant, Moment};
 use crate::exchange::Priority;
 use crate::knowledge::Knowledge;
 use crate::pacer::Carrier;
-use crate::wire::tidings::{Entry, Message, Named, NodeHash, entry_len};
+use crate::wire::tidings::{Entry, Message, NodeHash, entry_len};
 
 use super::exchange::{BRIEF, ENVELOPE, USUAL, says_the_same};
 use super::membership::NEWS_KEYS;
 use super::reconcile::range_len;
 use super::replication::add_short_state;
 use super::rumours::{self, Rumour, Rumours};
-use super::view::View;
+use super::view::{View, subject_of};
 pub(super) use change::{Change, Origin};
 
 /// The number of members that a wave goes to. News of a killed process goes to one more.
@@ -101,7 +101,9 @@ impl News {
 
     /// Begins a wave if one is due, and returns its priority.
     pub(super) fn begin_wave(&mut self, knowledge: &mut Knowledge, now: Instant, carrier: Carrier) -> Option<Priority> {
-        self.due(knowledge, carrier).filter(|due| *due <= now)?;
+        if self.due(knowledge, carrier)? > now {
+            return None;
+        }
         knowledge.pacer.news_sent(now);
         self.rumours.pass_on();
         self.waiting.take().map(|(_, priority)| priority)
@@ -118,7 +120,7 @@ impl News {
         message: &mut Message,
     ) -> Packed {
         let room = reader.most_bytes.saturating_sub(ENVELOPE + knowledge.config.cluster_id.len() + taken(message));
-        let heard = reader.has_sent.map(|sent| Heard::of(view, knowledge, sent));
+        let heard = reader.has_sent.map(|sent| ReaderKnows::of(view, knowledge, sent));
         let mut packer =
             Packer { view, at, message, heard, room, keys_len: 0, named: Vec::new(), newcomers: Vec::new() };
         let mut told = Vec::new();
@@ -162,26 +164,23 @@ fn taken(message: &Message) -> usize {
     let entries_len = message.own.iter().chain(&message.rumours).map(entry_len).sum::<usize>();
     let ranges_len = message.ranges.iter().map(range_len).sum::<usize>();
     // If key-values make the message long anyway, they do not count against the room for news.
-    let keys_len = Some(message.delta.body_len()).filter(|len| *len < USUAL).unwrap_or(0);
+    let delta_len = message.delta.body_len();
+    let keys_len = if delta_len < USUAL { delta_len } else { 0 };
     entries_len + 4 * message.sums.len() + 8 * message.wants.len() + ranges_len + keys_len
 }
 
 /// What a reader's last message shows that it knows.
-struct Heard<'a> {
+struct ReaderKnows<'a> {
     entries: BTreeMap<NodeHash, &'a Entry>,
     farewells: BTreeSet<NodeHash>,
     has_same_fingerprint: bool,
 }
 
-impl<'a> Heard<'a> {
-    fn of(view: View<'_>, knowledge: &Knowledge, message: &'a Message) -> Heard<'a> {
-        let hash_of = |entry: &Entry| match &entry.node {
-            Named::Hash(hash) => *hash,
-            Named::Id(id) => knowledge.hash_of(id),
-        };
+impl<'a> ReaderKnows<'a> {
+    fn of(view: View<'_>, knowledge: &Knowledge, message: &'a Message) -> ReaderKnows<'a> {
         let farewells = message.delta.node_deltas.iter().filter(|delta| delta.has_farewell());
-        Heard {
-            entries: message.rumours.iter().map(|entry| (hash_of(entry), entry)).collect(),
+        ReaderKnows {
+            entries: message.rumours.iter().map(|entry| (subject_of(knowledge, entry), entry)).collect(),
             farewells: farewells.map(|delta| knowledge.hash_of(&delta.node_id)).collect(),
             has_same_fingerprint: message.fingerprint == view.membership.table.fingerprint(),
         }
@@ -203,7 +202,7 @@ struct Packer<'a> {
     at: Moment,
     message: &'a mut Message,
     /// See [`Reader::has_sent`].
-    heard: Option<Heard<'a>>,
+    heard: Option<ReaderKnows<'a>>,
     /// The bytes that are left.
     room: usize,
     /// The bytes of the key-values added so far.
@@ -223,7 +222,7 @@ impl Packer<'_> {
         let mut is_told = false;
         if rumour.is_entry && (self.heard.is_some() || !rumour.is_aged) {
             let entry = self.new_entry(knowledge, hash, rumour.is_in_full);
-            let replacement = entry.as_ref().and_then(|_| self.view.replacement_of(knowledge, self.at, hash));
+            let replacement = if entry.is_some() { self.view.replacement_of(knowledge, self.at, hash) } else { None };
             let is_join = entry.is_some() && rumour.is_join();
             is_told = self.add_entries(hash, [entry, replacement]);
             if is_told && is_join {
@@ -268,13 +267,19 @@ impl Packer<'_> {
     fn new_entry(&self, knowledge: &Knowledge, hash: NodeHash, is_in_full: bool) -> Option<Entry> {
         let theirs = self.heard.as_ref().and_then(|heard| heard.entries.get(&hash));
         let entry = self.view.entry(knowledge, self.at, hash, is_in_full)?;
-        theirs.is_none_or(|theirs| !says_the_same(theirs, &entry)).then_some(entry)
+        if theirs.is_some_and(|theirs| says_the_same(theirs, &entry)) {
+            return None;
+        }
+        Some(entry)
     }
 
     /// Adds the entries of a node and of its successor, both or neither. Returns whether they fit.
     fn add_entries(&mut self, hash: NodeHash, entries: [Option<Entry>; 2]) -> bool {
-        let Some(room) = self.room.checked_sub(entries.iter().flatten().map(entry_len).sum()) else { return false };
-        self.room = room;
+        let len: usize = entries.iter().flatten().map(entry_len).sum();
+        if len > self.room {
+            return false;
+        }
+        self.room -= len;
         self.message.rumours.extend(entries.into_iter().flatten());
         self.named.push(hash);
         true

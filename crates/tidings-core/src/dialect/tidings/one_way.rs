@@ -68,15 +68,22 @@ struct Caller {
 }
 
 impl Caller {
+    fn is_unreachable(&self) -> bool {
+        self.misses >= UNREACHABLE_AFTER
+    }
+
+    /// Records a call, and updates the mean and deviation of the gaps. `interval` is the length of a round.
     fn called(&mut self, now: Instant, interval: Duration) {
         let gap = now.saturating_duration_since(self.called_at);
         // Several calls in one round count as one.
         if gap * 2 < interval {
             return;
         }
-        (self.calls, self.called_at) = (self.calls.saturating_add(1), now);
+        self.calls = self.calls.saturating_add(1);
+        self.called_at = now;
         if self.calls <= 2 {
-            (self.mean, self.deviation) = (gap.min(interval * 2), interval / 2);
+            self.mean = gap.min(interval * 2);
+            self.deviation = interval / 2;
             return;
         }
         let off = gap.abs_diff(self.mean);
@@ -112,7 +119,8 @@ impl OneWay {
         });
         for hash in callers {
             let caller = self.callers.entry(*hash).or_default();
-            if !core::mem::replace(&mut caller.is_expected, true) {
+            if !caller.is_expected {
+                caller.is_expected = true;
                 caller.called_at = caller.called_at.max(now);
             }
         }
@@ -129,9 +137,8 @@ impl OneWay {
     /// Records that a member has answered.
     pub(super) fn answered(&mut self, by: NodeHash) {
         self.unanswered_rounds = 0;
-        let was_shut =
-            |caller: &Caller| caller.is_expected && (caller.misses >= UNREACHABLE_AFTER || caller.has_reopened);
-        if let Some(caller) = self.callers.remove(&by).filter(was_shut) {
+        let Some(caller) = self.callers.remove(&by) else { return };
+        if caller.is_expected && (caller.is_unreachable() || caller.has_reopened) {
             self.callers.insert(by, Caller { misses: 0, has_reopened: true, ..caller });
         }
     }
@@ -158,14 +165,12 @@ impl OneWay {
 
     /// Returns whether a member is alive but unreachable from this node.
     pub(super) fn is_unreachable(&self, hash: NodeHash) -> bool {
-        self.callers.get(&hash).is_some_and(|caller| caller.misses >= UNREACHABLE_AFTER)
+        self.callers.get(&hash).is_some_and(Caller::is_unreachable)
     }
 
     /// Returns whether a member is unreachable, is expected to call in each round, and has called.
     pub(super) fn is_awaited(&self, hash: NodeHash) -> bool {
-        self.callers
-            .get(&hash)
-            .is_some_and(|caller| caller.misses >= UNREACHABLE_AFTER && caller.is_expected && caller.calls > 0)
+        self.callers.get(&hash).is_some_and(|caller| caller.is_unreachable() && caller.is_expected && caller.calls > 0)
     }
 
     /// Returns whether an expected caller was unreachable and is now reachable again.
@@ -175,7 +180,7 @@ impl OneWay {
 
     /// Returns the unreachable members.
     pub(super) fn unreachable(&self) -> impl Iterator<Item = NodeHash> {
-        self.callers.iter().filter(|(_, caller)| caller.misses >= UNREACHABLE_AFTER).map(|(hash, _)| *hash)
+        self.callers.iter().filter(|(_, caller)| caller.is_unreachable()).map(|(hash, _)| *hash)
     }
 
     pub(super) fn has_unreachable(&self) -> bool {
@@ -197,21 +202,29 @@ impl OneWay {
     /// regular callers count, because it does not know which members the others can dial.
     pub(super) fn missing(&self, now: Instant, interval: Duration) -> Vec<Missing> {
         let cannot_dial_out = self.cannot_dial_out(now, interval);
-        let callers = self.callers.iter().filter(|(_, caller)| !cannot_dial_out || caller.is_regular(interval));
-        let missing = callers.filter_map(|(hash, caller)| {
-            let (patience, silence) = (caller.patience(interval), now.saturating_duration_since(caller.called_at));
-            let is_missing = silence > patience;
-            let is_long = caller.is_regular(interval) || silence > patience * 3 / 2;
-            (is_missing && (caller.is_expected || caller.misses >= UNREACHABLE_AFTER && caller.is_regular(interval)))
-                .then_some(Missing { hash: *hash, called_at: caller.called_at, is_long })
-        });
-        missing.collect()
+        let mut missing = Vec::new();
+        for (hash, caller) in &self.callers {
+            let is_regular = caller.is_regular(interval);
+            if cannot_dial_out && !is_regular {
+                continue;
+            }
+            let should_call = caller.is_expected || (caller.is_unreachable() && is_regular);
+            let patience = caller.patience(interval);
+            let silence = now.saturating_duration_since(caller.called_at);
+            if should_call && silence > patience {
+                let is_long = is_regular || silence > patience * 3 / 2;
+                missing.push(Missing { hash: *hash, called_at: caller.called_at, is_long });
+            }
+        }
+        missing
     }
 
     /// Restarts the wait for a missing member that turned out to be alive and calling others.
     pub(super) fn excuse(&mut self, now: Instant, hash: NodeHash) {
         if let Some(caller) = self.callers.get_mut(&hash) {
-            (caller.calls, caller.called_at, caller.excuses) = (0, now, caller.excuses.saturating_add(1));
+            caller.calls = 0;
+            caller.called_at = now;
+            caller.excuses = caller.excuses.saturating_add(1);
         }
     }
 }

@@ -37,31 +37,38 @@ impl View<'_> {
     /// Returns a partner to dial instead of a random member, or that member if it becomes a partner or none will do. A
     /// busy partner will do only if the member or this node is busy too.
     fn prefer_partner(&self, knowledge: &mut Knowledge, now: Instant, but: &[NodeHash], drawn: Drawn) -> Drawn {
+        let (member, _) = drawn;
         // An unreachable member is drawn in order to try it.
-        if !knowledge.pool.partners.are_used() || self.detection.one_way.is_unreachable(drawn.0) {
+        if !knowledge.pool.partners.are_used() || self.detection.one_way.is_unreachable(member) {
             return drawn;
         }
-        let mut partners: Vec<NodeHash> = knowledge.pool.partners.iter().collect();
-        for lost in partners.extract_if(.., |partner| !self.answers(knowledge, *partner)).collect::<Vec<_>>() {
-            knowledge.pool.partners.remove(lost);
+        let lost: Vec<NodeHash> =
+            knowledge.pool.partners.iter().filter(|hash| !self.answers(knowledge, *hash)).collect();
+        for partner in lost {
+            knowledge.pool.partners.remove(partner);
         }
-        if knowledge.pool.partners.adopt(drawn.0, knowledge.members.live_len() + 1) {
+        if knowledge.pool.partners.adopt(member, knowledge.members.live_len() + 1) {
             return drawn;
         }
-        let is_idle = |member: &NodeHash| !self.detection.busy.is_spared(now, *member);
-        partners.retain(|partner| !but.contains(partner));
-        if partners.iter().any(is_idle) || (is_idle(&drawn.0) && !knowledge.pacer.is_busy(now)) {
-            partners.retain(is_idle);
+        let busy = &self.detection.busy;
+        let mut partners: Vec<NodeHash> = knowledge.pool.partners.iter().filter(|hash| !but.contains(hash)).collect();
+        let are_all_busy = partners.iter().all(|partner| busy.is_spared(now, *partner));
+        let takes_busy = are_all_busy && (busy.is_spared(now, member) || knowledge.pacer.is_busy(now));
+        if !takes_busy {
+            partners.retain(|partner| !busy.is_spared(now, *partner));
         }
-        let partner = partners.get(knowledge.random.index(partners.len()));
-        partner.and_then(|hash| Some((*hash, self.membership.table.id_of(*hash)?.clone()))).unwrap_or(drawn)
+        if let Some(&partner) = partners.get(knowledge.random.index(partners.len()))
+            && let Some(id) = self.membership.table.id_of(partner)
+        {
+            return (partner, id.clone());
+        }
+        drawn
     }
 
     /// Returns whether a member is live and has not failed to answer the last dial.
     fn answers(&self, knowledge: &Knowledge, member: NodeHash) -> bool {
-        let peer = self.membership.table.id_of(member).and_then(|id| Some((id, knowledge.members.get(id)?)));
-        peer.is_some_and(|(id, peer)| is_wanted(&knowledge.config, id, peer) && !peer.has_failed())
-            && !self.detection.is_in_doubt(member)
+        let Some((id, peer)) = self.membership.member(knowledge, member) else { return false };
+        is_wanted(&knowledge.config, id, peer) && !peer.has_failed() && !self.detection.is_in_doubt(member)
     }
 
     /// Returns this node's successor: the member that it calls in each round.
@@ -71,9 +78,8 @@ impl View<'_> {
 
     /// Returns whether this node dials a member so often that a connection to it is worth keeping.
     pub(crate) fn is_regular(&self, knowledge: &Knowledge, now: Instant, member: NodeHash) -> bool {
-        let is_it = |drawn: Option<Drawn>| drawn.is_some_and(|(hash, _)| hash == member);
         knowledge.pool.partners.contains(member)
-            || is_it(self.successor(knowledge))
-            || is_it(self.idle_successor(knowledge, now))
+            || self.successor(knowledge).is_some_and(|(hash, _)| hash == member)
+            || self.idle_successor(knowledge, now).is_some_and(|(hash, _)| hash == member)
     }
 }

@@ -82,24 +82,28 @@ impl Tidings {
         room: usize,
     ) -> Vec<Range> {
         let (first, last) = NodeHash::range_of(bucket);
-        let entry_of = |(hash, _)| {
-            let mut entry = self.view().entry(knowledge, at, hash, false)?;
+        let mut all = Vec::new();
+        for (hash, _) in self.membership.table.counted(first, last) {
+            let Some(mut entry) = self.view().entry(knowledge, at, hash, false) else { continue };
             // Claim to hold declined versions, so that peers do not send them. Only the owner has to know that they did
             // not arrive.
-            if let Some(refused) = self.membership.declined_version(knowledge, at, hash).filter(|_| hash != reader) {
-                entry.max_version = refused;
+            if hash != reader
+                && let Some(declined) = self.membership.declined_version(knowledge, at, hash)
+            {
+                entry.max_version = declined;
             }
-            Some((hash, entry))
-        };
-        let all: Vec<(NodeHash, Entry)> = self.membership.table.counted(first, last).filter_map(entry_of).collect();
+            all.push((hash, entry));
+        }
         let whole = fitting(&all, first, last, room);
         if whole.to == last {
             return vec![whole];
         }
         // A leaving node starts with its own entry, because it has no later chance to show it.
-        let is_leaving = knowledge.own.has_left();
-        let own = all.iter().position(|(hash, _)| is_leaving && *hash == self.membership.own);
-        let (before, behind) = all.split_at(own.unwrap_or_else(|| knowledge.random.index(all.len())));
+        let start = match all.iter().position(|(hash, _)| *hash == self.membership.own) {
+            Some(own) if knowledge.own.has_left() => own,
+            _ => knowledge.random.index(all.len()),
+        };
+        let (before, behind) = all.split_at(start);
         let from = before.last().map_or(first, |(hash, _)| NodeHash(hash.0.saturating_add(1)));
         let behind = fitting(behind, from, last, room);
         if behind.entries.is_empty() {
@@ -150,16 +154,17 @@ impl Tidings {
                     // This node may not speak of the member. Ask for it as for an unknown one, so that the sender checks it.
                     let is_listed_live =
                         entry_of_theirs.is_some_and(|theirs| matches!(theirs.status, Status::Live { .. }));
-                    heard.wants.extend((is_listed_live && !wanted.contains(&hash)).then_some(hash));
+                    if is_listed_live && !wanted.contains(&hash) {
+                        heard.wants.push(hash);
+                    }
                     continue;
                 };
                 let differs = entry_of_theirs.is_none_or(|theirs| !says_the_same(theirs, &ours));
-                let is_ahead = |known: &Known| {
-                    ours.max_version > known.complete_version || ours.last_gc_version > known.last_gc_version
-                };
-                let known = entry_of_theirs.copied().map(known_of);
-                if ours.max_version > 0 && hash != from.hash && known.as_ref().is_none_or(is_ahead) {
-                    lacking.push((hash, known.unwrap_or_default()));
+                let known = entry_of_theirs.copied().map(known_of).unwrap_or_default();
+                let is_ahead =
+                    ours.max_version > known.complete_version || ours.last_gc_version > known.last_gc_version;
+                if ours.max_version > 0 && hash != from.hash && is_ahead {
+                    lacking.push((hash, known));
                 }
                 if differs || wanted.contains(&hash) {
                     let len = entry_len(&ours);
@@ -204,11 +209,17 @@ impl Tidings {
     /// Dials one long-silent member among those whose run a peer does not know. The peer may just be new. But the
     /// member may also have moved or restarted without this node noticing, and then no other node watches that run.
     pub(super) fn doubt(&mut self, knowledge: &mut Knowledge, at: Moment, unknown: impl Iterator<Item = NodeHash>) {
-        let silent = unknown.filter(|hash| !self.detection.is_in_doubt(*hash)).filter_map(|hash| {
-            let (id, peer) = self.membership.table.id_of(hash).zip(self.membership.peer(knowledge, hash))?;
-            (peer.silence(at.now) > FADE && is_wanted(&knowledge.config, id, peer)).then_some((hash, id))
-        });
-        let silent: Vec<(NodeHash, &NodeId)> = silent.collect();
+        let mut silent: Vec<(NodeHash, &NodeId)> = Vec::new();
+        for hash in unknown {
+            if !self.detection.is_in_doubt(hash)
+                && let Some(id) = self.membership.table.id_of(hash)
+                && let Some(peer) = knowledge.members.get(id)
+                && peer.silence(at.now) > FADE
+                && is_wanted(&knowledge.config, id, peer)
+            {
+                silent.push((hash, id));
+            }
+        }
         if !silent.is_empty() {
             let (hash, id) = silent[knowledge.random.index(silent.len())];
             knowledge.pacer.want(at.now, Dial::to(id, Purpose::Round(hash)).with(Priority::Repair));

@@ -78,6 +78,11 @@ impl Refusals {
         self.verdicts.next()
     }
 
+    /// Returns the last hangup, if it was that of `member`.
+    pub(super) fn hangup_of(&self, member: NodeHash) -> Option<&Hangup> {
+        self.hangup.as_ref().filter(|hangup| hangup.member == member)
+    }
+
     /// Returns whether an accusation or an early verdict has to reach all members at once.
     pub(super) fn is_urgent(&self) -> bool {
         !self.roles.is_empty()
@@ -93,8 +98,9 @@ impl Refusals {
 
     /// Drops the early verdict on a member that is no longer accused.
     pub(super) fn forget(&mut self, member: NodeHash) {
-        if let Some(Role::Watcher { .. }) = self.roles.remove(&member) {
-            self.hangup.take_if(|hangup| hangup.member == member);
+        let was_watcher = matches!(self.roles.remove(&member), Some(Role::Watcher { .. }));
+        if was_watcher && self.hangup_of(member).is_some() {
+            self.hangup = None;
         }
         self.verdicts.cancel(&member);
     }
@@ -102,13 +108,17 @@ impl Refusals {
     /// Handles a call from a member, which cancels its hangup. A call right after the hangup does not, because it may
     /// be the member's last message.
     pub(super) fn called(&mut self, now: Instant, by: NodeHash) {
-        self.hangup.take_if(|hangup| hangup.member == by && now > hangup.at + BATCH);
+        if self.hangup_of(by).is_some_and(|hangup| now > hangup.at + BATCH) {
+            self.hangup = None;
+        }
     }
 
     /// Records that `member` refused a probe that `by` sent at `sent`. `by` dialled this node to report it, so a live
     /// `member` could call this node too.
     pub(super) fn confirm(&mut self, member: NodeHash, by: NodeHash, sent: Instant) {
-        if let Some(hangup) = self.hangup.as_mut().filter(|hangup| hangup.member == member && sent >= hangup.at)
+        if let Some(hangup) = &mut self.hangup
+            && hangup.member == member
+            && sent >= hangup.at
             && hangup.confirmed_by.len() < CONFIRMATIONS
         {
             hangup.confirmed_by.insert(by);
@@ -138,9 +148,10 @@ impl Prober<'_> {
 
     /// Returns the hangup of a member if it is recent and the member has not been seen since.
     fn hangup(&self, member: NodeHash) -> Option<&Hangup> {
-        let hangup = self.detection.refusals.hangup.as_ref().filter(|hangup| hangup.member == member)?;
+        let hangup = self.detection.refusals.hangup_of(member)?;
         let is_silent = self.membership.peer(self.knowledge, member)?.pulse.last_seen() <= LastSeen::at(hangup.at);
-        (is_silent && self.at.now < hangup.at + self.knowledge.config.detection.suspicion_time).then_some(hangup)
+        let is_recent = self.at.now < hangup.at + self.knowledge.config.detection.suspicion_time;
+        if is_silent && is_recent { Some(hangup) } else { None }
     }
 
     /// Returns whether a member refused this node's last dial, and refusals count as evidence.
@@ -175,18 +186,7 @@ impl Prober<'_> {
             return;
         }
         let Some(hangup) = self.hangup(member) else {
-            let count = if self.is_refused_by(member) {
-                CALLED
-            } else {
-                usize::from(self.knowledge.detects_refusals && self.detection.cases.is_time_for_watchers(member))
-            };
-            let behind: Vec<_> =
-                self.membership.table.successors(member, count).map(|(hash, id)| (hash, id.clone())).collect();
-            for helper in behind {
-                if ![self.membership.own, member].contains(&helper.0) {
-                    self.ask_about(member, Some(helper));
-                }
-            }
+            self.ask_successors(member);
             return;
         };
         let mut asked: Vec<NodeHash> = hangup.confirmed_by.iter().copied().chain([member]).collect();
@@ -197,17 +197,41 @@ impl Prober<'_> {
         }
     }
 
+    /// Asks the peers that a member may call: several if its port refuses, and otherwise at most its watcher.
+    fn ask_successors(&mut self, member: NodeHash) {
+        let count = if self.is_refused_by(member) {
+            CALLED
+        } else if self.knowledge.detects_refusals && self.detection.cases.is_time_for_watchers(member) {
+            1
+        } else {
+            return;
+        };
+        for (helper, id) in self.membership.table.successors(member, count) {
+            if helper != self.membership.own && helper != member {
+                self.ask_about(member, Some((helper, id.clone())));
+            }
+        }
+    }
+
     /// Returns when the watcher's verdict on a member is due, or `None` if it has too few refusals to accuse.
     pub(super) fn early_verdict_at(&self, member: NodeHash) -> Option<Instant> {
-        let (hangup, peer) = self.hangup(member).zip(self.membership.peer(self.knowledge, member))?;
-        let others = self.membership.table.live().saturating_sub(1 + self.detection.undecided_len());
-        let is_confirmed =
-            hangup.confirmed_by.len() >= others.clamp(usize::from(self.membership.table.live() > 2), CONFIRMATIONS);
-        let (round, usual) = (round_of(self.knowledge, peer), self.knowledge.config.detection.suspicion_time);
+        let hangup = self.hangup(member)?;
+        let peer = self.membership.peer(self.knowledge, member)?;
+        let live = self.membership.table.live();
+        let answering = live.saturating_sub(1 + self.detection.undecided_len());
+        // In a cluster of two, nobody can confirm.
+        let fewest = if live > 2 { 1 } else { 0 };
+        let is_confirmed = hangup.confirmed_by.len() >= answering.clamp(fewest, CONFIRMATIONS);
+        let still_refuses = peer.refused_at().is_some_and(|refused_at| refused_at >= hangup.at + BATCH);
+        if !is_confirmed || !still_refuses {
+            return None;
+        }
+        let round = round_of(self.knowledge, peer);
+        let usual = self.knowledge.config.detection.suspicion_time;
         let silence = time_to_refute(&self.knowledge.config).max(round * 3 / 2).max(usual * 3 / 8);
         // On a lossy network, the member's call may need several tries.
         let due = hangup.at + silence + usual.mul_f64(self.detection.cases.links.failure_ratio());
-        (is_confirmed && peer.refused_at() >= Some(hangup.at + BATCH)).then(|| due.max(self.at.now + round))
+        Some(due.max(self.at.now + round))
     }
 
     /// Starts the wait for a call from the watched member, which this node has just accused.
@@ -245,10 +269,16 @@ impl Prober<'_> {
             let role = if is_witness { Role::Witness { heard_at } } else { Role::Bystander { heard_at } };
             self.detection.refusals.roles.insert(member, role);
         }
-        let Some(peer) = self.knowledge.members.get(id).filter(|_| matches!(status, Status::Dead { .. })) else {
-            return;
-        };
-        let (round, time_to_refute) = (round_of(self.knowledge, peer), time_to_refute(&self.knowledge.config));
+        if matches!(status, Status::Dead { .. }) {
+            self.follow_early_verdict(member);
+        }
+    }
+
+    /// Sets the time at which a witness or a bystander follows the watcher's verdict on a member.
+    fn follow_early_verdict(&mut self, member: NodeHash) {
+        let Some(peer) = self.membership.peer(self.knowledge, member) else { return };
+        let round = round_of(self.knowledge, peer);
+        let time_to_refute = time_to_refute(&self.knowledge.config);
         let due = match self.detection.refusals.roles.get(&member) {
             Some(Role::Witness { heard_at }) => *heard_at + round.max(time_to_refute * 2 / 3),
             Some(Role::Bystander { heard_at }) => *heard_at + round.max(time_to_refute),
@@ -263,8 +293,10 @@ impl Prober<'_> {
             let Some(id) = self.membership.table.id_of(member).cloned() else { continue };
             let refused_at = self.knowledge.members.get(&id).and_then(Peer::refused_at);
             match self.detection.refusals.roles.get(&member) {
-                Some(Role::Watcher { .. }) => self
-                    .want(Dial { expects_refusal: true, ..Dial::to(&id, Purpose::Keep(member)).with(Priority::Vital) }),
+                Some(Role::Watcher { .. }) => {
+                    let dial = Dial::to(&id, Purpose::Keep(member)).with(Priority::Vital);
+                    self.want(Dial { expects_refusal: true, ..dial });
+                }
                 Some(Role::Witness { heard_at }) if refused_at < Some(*heard_at) => {}
                 Some(_) => self.judge_early(member),
                 None => {}
@@ -272,6 +304,7 @@ impl Prober<'_> {
         }
     }
 
+    /// Declares a suspect dead before its silence would, and spreads that.
     fn judge_early(&mut self, member: NodeHash) {
         // A challenger for the member's name may be the same process at another port.
         let is_unclaimed = self.membership.peer(self.knowledge, member).is_some_and(|peer| peer.challenger().is_none());

@@ -79,10 +79,11 @@ impl Replication {
 
     /// Records whether a member reads lists.
     pub(super) fn hear_revision(&mut self, member: NodeHash, reads_lists: bool) {
-        match reads_lists {
-            true => self.without_lists.remove(&member),
-            false => self.without_lists.insert(member),
-        };
+        if reads_lists {
+            self.without_lists.remove(&member);
+        } else {
+            self.without_lists.insert(member);
+        }
     }
 
     /// Drops all that is recorded of a member.

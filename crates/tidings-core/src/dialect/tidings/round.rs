@@ -14,7 +14,7 @@ use crate::wire::tidings::NodeHash;
 use super::Tidings;
 use super::membership::is_wanted;
 use super::news::NEWS_TO;
-use super::view::{Among, NEVER, View};
+use super::view::{Among, NEVER};
 
 /// A seed is tried about once in this many rounds, in case the cluster has split.
 const SEED_ROUNDS: usize = 60;
@@ -61,9 +61,9 @@ impl Tidings {
         self.membership.agreed = self.membership.agreed.saturating_add(1);
         self.maintain(knowledge, at);
         self.prober(knowledge, at).look_for_missing();
-        let is_any_out_of_date =
-            || knowledge.members.with_liveness(Liveness::Live).any(|(_, peer)| self.membership.is_out_of_date(peer));
-        if self.membership.stopped_at.is_some() && !is_any_out_of_date() {
+        if self.membership.stopped_at.is_some()
+            && !knowledge.members.with_liveness(Liveness::Live).any(|(_, peer)| self.membership.is_out_of_date(peer))
+        {
             self.membership.stopped_at = None;
         }
         self.membership.expire_obituaries(knowledge, at.now);
@@ -71,12 +71,7 @@ impl Tidings {
         // If all members are unreachable, the fault is probably this node's, and ends for all of them at once.
         let has_peers = self.call_members(knowledge, at, count, SELDOM)
             || (self.detection.one_way.has_unreachable() && self.call_members(knowledge, at, 1, 1));
-        self.membership.moved.take_if(|moved| moved.until <= at.now);
-        if let Some(watcher) = self.membership.moved.as_ref().and_then(|moved| moved.watcher.as_ref()) {
-            knowledge
-                .pacer
-                .want(at.now, Dial::to(watcher, Purpose::News(knowledge.hash_of(watcher))).with(Priority::Vital));
-        }
+        self.call_former_watcher(knowledge, at);
         self.follow_lead(knowledge, at);
         self.prober(knowledge, at).try_dead();
         self.prober(knowledge, at).try_next_unreachable();
@@ -93,6 +88,17 @@ impl Tidings {
         is_alone
     }
 
+    /// Calls the watcher of this node's former id, for a while after it has moved.
+    fn call_former_watcher(&mut self, knowledge: &mut Knowledge, at: Moment) {
+        let Some(moved) = &self.membership.moved else { return };
+        if moved.until <= at.now {
+            self.membership.moved = None;
+        } else if let Some(watcher) = &moved.watcher {
+            let dial = Dial::to(watcher, Purpose::News(knowledge.hash_of(watcher)));
+            knowledge.pacer.want(at.now, dial.with(Priority::Vital));
+        }
+    }
+
     /// Returns how many exchanges this round opens. The first is with the next member, so every member is asked in
     /// every round. The others are with random members, so that news reaches all nodes; a quiet node needs few of them.
     fn exchanges_of_round(&self, knowledge: &mut Knowledge) -> usize {
@@ -104,7 +110,8 @@ impl Tidings {
             return count;
         }
         let random = count.saturating_sub(1).max(1);
-        1 + random / RANDOM_ROUNDS + usize::from(knowledge.random.chance(random % RANDOM_ROUNDS, RANDOM_ROUNDS))
+        let rounds_up = knowledge.random.chance(random % RANDOM_ROUNDS, RANDOM_ROUNDS);
+        1 + random / RANDOM_ROUNDS + usize::from(rounds_up)
     }
 
     /// Returns a seed if it is time to try one. While no live member is known at the seed's address, about one node of
@@ -115,11 +122,11 @@ impl Tidings {
             return None;
         }
         let seed = seeds[knowledge.random.index(seeds.len())];
-        let there = || knowledge.members.at(seed).take(MOST_AT_A_SEED);
         let live = self.membership.table.live().clamp(1, SEED_ROUNDS);
-        let is_met = live == SEED_ROUNDS || there().any(|(_, peer)| peer.liveness() == Liveness::Live);
+        let is_met = live == SEED_ROUNDS
+            || knowledge.members.at(seed).take(MOST_AT_A_SEED).any(|(_, peer)| peer.liveness() == Liveness::Live);
         let one_in = if is_met { SEED_ROUNDS } else { live };
-        knowledge.random.chance(1, one_in).then(|| seed.clone())
+        if knowledge.random.chance(1, one_in) { Some(seed.clone()) } else { None }
     }
 
     /// Returns the purpose of an exchange with a seed. A quiet node treats a seed that is a member like any other
@@ -145,8 +152,10 @@ impl Tidings {
         for position in from..from.saturating_add(SWEEP).min(knowledge.members.len()) {
             let Some((id, peer)) = knowledge.members.at_position(position) else { break };
             let max_interval = knowledge.config.max_interval();
-            let unproved = peer.challenger().filter(|of| of.is_worth_asking(at.active, max_interval));
-            if let Some(challenger) = unproved.filter(|_| asked < MOST_ASKED) {
+            if asked < MOST_ASKED
+                && let Some(challenger) = peer.challenger()
+                && challenger.is_worth_asking(at.active, max_interval)
+            {
                 asked += 1;
                 knowledge.pacer.want(at.now, Dial::to(challenger.id(), Purpose::Try));
             }
@@ -175,16 +184,16 @@ impl Tidings {
     fn call_members(&mut self, knowledge: &mut Knowledge, at: Moment, count: usize, one_in: usize) -> bool {
         let view = self.view();
         let trusts_order = self.membership.is_settled(knowledge) && !view.is_mostly_unanswered(knowledge);
-        let next = trusts_order.then(|| view.answering_successor(knowledge, self.membership.own, 0));
-        let Some((first, id)) = next.flatten().or_else(|| view.draw_any_partner(knowledge, at.now, &[], one_in)) else {
+        let next = if trusts_order { view.successor(knowledge) } else { None };
+        let Some((first, id)) = next.or_else(|| view.draw_any_partner(knowledge, at.now, &[], one_in)) else {
             return false;
         };
         knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(first)).with(Priority::Vital));
         let differs = !self.membership.is_quiet(knowledge);
         if knowledge.pacer.is_busy(at.now) {
             // A busy member passes on neither that this node lives, nor that it is busy.
-            if let Some((hash, id)) =
-                view.idle_successor(knowledge, at.now).filter(|_| self.detection.busy.is_spared(at.now, first))
+            if self.detection.busy.is_spared(at.now, first)
+                && let Some((hash, id)) = view.idle_successor(knowledge, at.now)
             {
                 knowledge.pacer.want(at.now, Dial::to(&id, Purpose::News(hash)).with(Priority::Vital));
             }
@@ -204,8 +213,9 @@ impl Tidings {
         }
         // The call to a busy member may compare no tables either.
         let is_brief = self.detection.busy.is_awaited(at.now, first);
+        let count = if is_brief && differs { count.max(2) } else { count };
         let mut drawn = vec![first];
-        for _ in 1..count.max(1 + usize::from(is_brief && differs)) {
+        for _ in 1..count {
             let Some((hash, id)) = view.draw_partner(knowledge, at.now, &drawn, one_in) else { break };
             drawn.push(hash);
             knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(hash)));
@@ -243,11 +253,18 @@ impl Tidings {
         let knows_order = self.membership.is_settled(knowledge)
             || (self.membership.has_joined() && !self.news.rumours.has_newcomers());
         let trusts_order = knows_order && !view.is_mostly_unanswered(knowledge);
-        let mut next = trusts_order.then(|| view.idle_successor(knowledge, at.now)).flatten();
+        let mut next = if trusts_order { view.idle_successor(knowledge, at.now) } else { None };
         let mut drawn: Vec<NodeHash> = Vec::new();
-        for _ in 0..NEWS_TO + u32::from(self.detection.refusals.is_urgent()) {
-            let draw = if takes_busy { View::draw_any_partner } else { View::draw_partner };
-            let Some((hash, id)) = next.take().or_else(|| draw(&view, knowledge, at.now, &drawn, NEVER)) else { break };
+        let count = if self.detection.refusals.is_urgent() { NEWS_TO + 1 } else { NEWS_TO };
+        for _ in 0..count {
+            let recipient = if next.is_some() {
+                next.take()
+            } else if takes_busy {
+                view.draw_any_partner(knowledge, at.now, &drawn, NEVER)
+            } else {
+                view.draw_partner(knowledge, at.now, &drawn, NEVER)
+            };
+            let Some((hash, id)) = recipient else { break };
             drawn.push(hash);
             knowledge.pacer.want(at.now, Dial::to(&id, Purpose::News(hash)).with(priority));
         }

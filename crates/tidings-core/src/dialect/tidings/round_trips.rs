@@ -19,7 +19,8 @@ impl RoundTrips {
     /// Records that an exchange was answered after `time`.
     pub(super) fn took(&mut self, time: Duration) {
         if !self.is_measured() {
-            (self.mean, self.deviation) = (time, time / 2);
+            self.mean = time;
+            self.deviation = time / 2;
             return;
         }
         let off = self.mean.abs_diff(time);

@@ -72,7 +72,9 @@ pub(super) struct Rumours {
 impl Rumours {
     /// Only this and [`Rumours::take`] change the queue.
     fn put(&mut self, hash: NodeHash, rumour: Rumour) {
-        self.aged += usize::from(rumour.is_aged);
+        if rumour.is_aged {
+            self.aged += 1;
+        }
         self.order.insert((rumour.transmits, hash));
         self.of.insert(hash, rumour);
     }
@@ -80,13 +82,18 @@ impl Rumours {
     fn take(&mut self, hash: NodeHash) -> Option<Rumour> {
         let rumour = self.of.remove(&hash)?;
         self.order.remove(&(rumour.transmits, hash));
-        self.aged = self.aged.saturating_sub(usize::from(rumour.is_aged));
+        if rumour.is_aged {
+            self.aged = self.aged.saturating_sub(1);
+        }
         Some(rumour)
     }
 
+    /// Queues a node's rumour as never told, after `add` has put the news in it.
     fn begin(&mut self, hash: NodeHash, add: impl FnOnce(&mut Rumour)) {
         let mut rumour = Rumour { transmits: 0, is_passed_on: false, ..self.take(hash).unwrap_or_default() };
-        if let Some(&(_, most_sent)) = self.order.last().filter(|_| self.of.len() >= MAX_RUMOURS) {
+        if self.of.len() >= MAX_RUMOURS
+            && let Some(&(_, most_sent)) = self.order.last()
+        {
             self.remove(most_sent);
         }
         add(&mut rumour);
@@ -138,7 +145,9 @@ impl Rumours {
     /// because the next member may lack them, whatever others know.
     pub(super) fn pass_on(&mut self) {
         let early = self.recent.iter().filter(|(_, hash, rumour)| !rumour.is_passed_on && !self.of.contains_key(hash));
-        for (_, hash, rumour) in early.take(MAX_RUMOURS.saturating_sub(self.of.len())).copied().collect::<Vec<_>>() {
+        let room = MAX_RUMOURS.saturating_sub(self.of.len());
+        let returning: Vec<_> = early.take(room).copied().collect();
+        for (_, hash, rumour) in returning {
             self.put(hash, rumour);
         }
         let recent = self.recent.iter_mut().map(|(.., rumour)| rumour);

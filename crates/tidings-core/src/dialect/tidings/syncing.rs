@@ -113,7 +113,9 @@ impl Tidings {
     ) -> Option<NodeHash> {
         let covers = |cursor: NodeHash| first <= cursor && next.is_none_or(|next| cursor < next);
         let mut wanted = None;
-        self.membership.wants_short_table &= next.is_some();
+        if next.is_none() {
+            self.membership.wants_short_table = false;
+        }
         if self.membership.cursor.is_some_and(covers) {
             self.membership.cursor = next;
             wanted = next;

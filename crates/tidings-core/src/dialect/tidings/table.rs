@@ -83,6 +83,22 @@ impl Row {
         Row { id: id.clone(), digest: 0, member: 0, run: Run::FIRST, version: 0 }
     }
 
+    /// Sets what the row adds to the fingerprints, which is nothing for `None`.
+    fn set(&mut self, hash: NodeHash, counted: Option<Counted>) {
+        let Some(counted) = counted else {
+            *self = Row::new(&self.id);
+            return;
+        };
+        self.digest = digest_of(hash, counted);
+        self.member = short(digest_of(hash, Counted { complete_version: 0, ..counted }));
+        self.run = counted.run;
+        self.version = counted.complete_version;
+    }
+
+    fn sums(&self) -> Sums {
+        Sums { all: self.digest, members: self.member }
+    }
+
     fn is_live(&self) -> bool {
         self.digest & LIVE != 0
     }
@@ -138,19 +154,21 @@ impl Table {
 
     /// Sets a node's part of the fingerprint. With `None`, the node does not count but can still be looked up by hash.
     pub(super) fn put(&mut self, hash: NodeHash, id: &NodeId, counted: Option<Counted>) {
-        let digest = counted.map_or(0, |counted| digest_of(hash, counted));
         let row = self.rows.entry(hash).or_insert_with(|| Row::new(id));
         // On a hash collision, the first id keeps the row.
         if row.id != *id {
             return;
         }
-        let before = Sums { all: row.digest, members: row.member };
-        let member = counted.map_or(0, |counted| short(digest_of(hash, Counted { complete_version: 0, ..counted })));
-        (row.digest, row.member) = (digest, member);
-        (row.run, row.version) = counted.map_or((Run::FIRST, 0), |counted| (counted.run, counted.complete_version));
-        let is_live = row.is_live();
-        self.live = (self.live + usize::from(is_live)).saturating_sub(usize::from(before.all & LIVE != 0));
-        self.count(hash, before, Sums { all: digest, members: member });
+        let before = row.sums();
+        if row.is_live() {
+            self.live = self.live.saturating_sub(1);
+        }
+        row.set(hash, counted);
+        if row.is_live() {
+            self.live += 1;
+        }
+        let after = row.sums();
+        self.count(hash, before, after);
         match counted {
             Some(Counted { counted_as: CountedAs::Dead { fades_at }, .. }) => self.fading.set(hash, fades_at),
             _ => self.fading.cancel(&hash),
@@ -160,11 +178,14 @@ impl Table {
     /// Removes a node that is no longer known.
     pub(super) fn remove(&mut self, hash: NodeHash) {
         let Some(row) = self.rows.remove(&hash) else { return };
-        self.live = self.live.saturating_sub(usize::from(row.is_live()));
-        self.count(hash, Sums { all: row.digest, members: row.member }, Sums::default());
+        if row.is_live() {
+            self.live = self.live.saturating_sub(1);
+        }
+        self.count(hash, row.sums(), Sums::default());
         self.fading.cancel(&hash);
     }
 
+    /// Replaces a node's part in the sums of its bucket, and in the total.
     fn count(&mut self, hash: NodeHash, before: Sums, now: Sums) {
         for sums in self.sums.get_mut(hash.bucket()).into_iter().chain([&mut self.total]) {
             sums.all = sums.all.wrapping_add(now.all.wrapping_sub(before.all));
@@ -216,8 +237,8 @@ impl Table {
 
     /// Returns the counted nodes with hashes in `from..=to`.
     pub(super) fn counted(&self, from: NodeHash, to: NodeHash) -> impl Iterator<Item = (NodeHash, &NodeId)> {
-        let rows = (from <= to).then(|| self.rows.range(from..=to));
-        rows.into_iter().flatten().filter(|(_, row)| row.digest != 0).map(|(hash, row)| (*hash, &row.id))
+        let rows = self.rows.range(from..).take_while(move |(hash, _)| **hash <= to);
+        rows.filter(|(_, row)| row.digest != 0).map(|(hash, row)| (*hash, &row.id))
     }
 
     /// Returns all nodes from the hash `from` on, counted or not.
@@ -261,8 +282,13 @@ impl Table {
 
     /// Returns the buckets whose sums differ from `sums`.
     pub(super) fn differing(&self, scope: Scope, sums: &[u32]) -> Vec<usize> {
-        let differ = |bucket: &usize| self.sums.get(*bucket).map(|own| own.of(scope)) != sums.get(*bucket).copied();
-        (0..BUCKETS).filter(differ).collect()
+        let mut differing = Vec::new();
+        for (bucket, own) in self.sums.iter().enumerate() {
+            if sums.get(bucket) != Some(&own.of(scope)) {
+                differing.push(bucket);
+            }
+        }
+        differing
     }
 
     /// Removes and returns the next dead member that is due to drop out of the fingerprint.
@@ -282,6 +308,7 @@ fn short(sum: u64) -> u32 {
     (sum ^ sum >> 32) as u32
 }
 
+/// Returns a node's part of the fingerprint: a hash of its fields, with the flags `COUNTS` and `LIVE` in the lowest bits.
 fn digest_of(hash: NodeHash, counted: Counted) -> u64 {
     let mut mixer = Mixer::default();
     let Counted { run, incarnation, counted_as, complete_version, last_gc_version } = counted;
@@ -293,7 +320,7 @@ fn digest_of(hash: NodeHash, counted: Counted) -> u64 {
     for number in [hash.0, run.number().into(), incarnation, status, complete_version, last_gc_version] {
         mixer.number(number);
     }
-    mixer.finish() & !LIVE | live | COUNTS
+    (mixer.finish() & !LIVE) | live | COUNTS
 }
 
 #[cfg(test)]
@@ -351,7 +378,8 @@ mod tests {
 
     #[test]
     fn uncounted_and_removed_members_give_the_same_fingerprint() {
-        let (mut faded, mut gone) = (table((0..9).map(|n| (n, 1))), table((0..9).map(|n| (n, 1))));
+        let mut faded = table((0..9).map(|n| (n, 1)));
+        let mut gone = table((0..9).map(|n| (n, 1)));
         let node = id("n3", 1);
         let hash = hash_of("c", &node);
         faded.put(hash, &node, None);

@@ -101,8 +101,10 @@ impl World {
 
     /// A node finds out something about X: that it lives, refutes, is silent or was replaced.
     fn find_out(&mut self, incarnation: &mut u64) {
-        let (now, hash) = (LastSeen::at(self.now), hash_of("default-cluster", &id("x", 1)));
-        let (finder, what) = (self.random.index(NODES), self.random.index(6));
+        let now = LastSeen::at(self.now);
+        let hash = hash_of("default-cluster", &id("x", 1));
+        let finder = self.random.index(NODES);
+        let what = self.random.index(6);
         let failed_at = LastSeen::at(self.now - self.transit());
         let silent_since = LastSeen::at(failed_at.instant() - self.transit() * 5);
         let Party { id: own, knowledge, tidings } = &mut self.parties[finder];

@@ -56,8 +56,8 @@ impl View<'_> {
         let id = self.membership.table.id_of(hash)?;
         let peer = knowledge.members.get(id)?;
         let seen_ms = millis(peer.silence(at.now));
-        let accusation =
-            peer.account().standing().filter(|_| peer.was_live() && !self.detection.suspects.is_lone(hash));
+        let may_accuse = peer.was_live() && !self.detection.suspects.is_lone(hash);
+        let accusation = if may_accuse { peer.account().standing() } else { None };
         let ages = accusation.map(|accusation| {
             // A silence that starts after the failure would read as a newer accusation, which the refutation would not
             // cover.
@@ -118,10 +118,14 @@ impl View<'_> {
         if let Some(RunId { id, .. }) = self.membership.obituaries.get(&hash) {
             return self.namesake_of(knowledge, at, id);
         }
-        let accused = self.membership.table.id_of(hash).filter(|_| self.detection.suspects.is_suspected(hash))?;
+        if !self.detection.suspects.is_suspected(hash) {
+            return None;
+        }
+        let accused = self.membership.table.id_of(hash)?;
         let is_replaced = knowledge.members.get(accused)?.account().is_replaced();
-        let is_later = |node: &Named| matches!(node, Named::Id(id) if id.generation_id() > accused.generation_id());
-        self.namesake_of(knowledge, at, accused).filter(|entry| is_replaced || is_later(&entry.node))
+        let namesake = self.namesake_of(knowledge, at, accused)?;
+        let is_later = matches!(&namesake.node, Named::Id(id) if id.generation_id() > accused.generation_id());
+        if is_replaced || is_later { Some(namesake) } else { None }
     }
 
     /// Returns what a packet says beside `message`. A busy node spends no bytes on other busy members.
@@ -133,42 +137,51 @@ impl View<'_> {
         unsynced: Option<Unsynced>,
     ) -> Told {
         let busy_for = knowledge.pacer.busy_since(at.now).map(|since| at.now.saturating_duration_since(since));
-        let is_relayed = busy_for.is_none() && matches!(message.kind, Kind::Answer | Kind::More);
-        // Each message starts elsewhere in the order of hashes, so that all members get their turn.
-        let first = NodeHash(message.counter.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-        let busy_members = self.detection.busy.spared(at.now, first, if is_relayed { MOST_BUSY } else { 0 }).collect();
+        let mut busy_members = Vec::new();
+        if busy_for.is_none() && matches!(message.kind, Kind::Answer | Kind::More) {
+            busy_members.extend(self.detection.busy.spared(at.now, starting_hash(message), MOST_BUSY));
+        }
         Told { refusing: self.refusing(knowledge, message), busy_for, busy_members, unsynced }
     }
 
     /// Returns the members to flag as refusing in a message: accused or probed members whose ports refuse connections,
     /// and live members that are unreachable and whose calls this node awaits.
     fn refusing(&self, knowledge: &Knowledge, message: &Message) -> Vec<NodeHash> {
-        let peer = |member: &NodeHash| self.membership.peer(knowledge, *member);
-        let hash = |node: &Named| match node {
-            Named::Hash(hash) => *hash,
-            Named::Id(id) => knowledge.hash_of(id),
+        let mut refusing = Vec::new();
+        let probed = match message.report {
+            Some(report) if matches!(report.outcome, ProbeOutcome::Failed { .. }) => Some(report.target),
+            _ => message.ask,
         };
-        let failed = message.report.filter(|report| matches!(report.outcome, ProbeOutcome::Failed { .. }));
-        let probed = failed
-            .map(|report| report.target)
-            .or(message.ask)
-            .filter(|of| peer(of).and_then(Peer::refused_at).is_some());
         // If the message also has an entry for the probed member, the reader would apply the flag to that entry.
-        let probed = probed.filter(|of| message.rumours.iter().all(|entry| hash(&entry.node) != *of));
-        let listed = message.rumours.iter().filter_map(|entry| {
-            let member = hash(&entry.node);
-            let refuses = match entry.status {
-                Status::Suspect { .. } | Status::Dead { .. } => peer(&member)?.evidence()?.port_refuses,
-                Status::Live { .. } => {
-                    knowledge.detects_refusals
-                        && self.detection.one_way.is_awaited(member)
-                        && !self.detection.is_in_doubt(member)
-                }
-                _ => false,
-            };
-            refuses.then_some(member)
-        });
-        probed.into_iter().chain(listed).collect()
+        if let Some(probed) = probed
+            && self.membership.peer(knowledge, probed).and_then(Peer::refused_at).is_some()
+            && message.rumours.iter().all(|entry| subject_of(knowledge, entry) != probed)
+        {
+            refusing.push(probed);
+        }
+        for entry in &message.rumours {
+            let member = subject_of(knowledge, entry);
+            if self.is_refusing(knowledge, member, entry.status) {
+                refusing.push(member);
+            }
+        }
+        refusing
+    }
+
+    /// Returns whether a member that a message lists with `status` is flagged as refusing.
+    fn is_refusing(&self, knowledge: &Knowledge, member: NodeHash, status: Status) -> bool {
+        match status {
+            Status::Suspect { .. } | Status::Dead { .. } => {
+                let evidence = self.membership.peer(knowledge, member).and_then(Peer::evidence);
+                evidence.is_some_and(|evidence| evidence.port_refuses)
+            }
+            Status::Live { .. } => {
+                knowledge.detects_refusals
+                    && self.detection.one_way.is_awaited(member)
+                    && !self.detection.is_in_doubt(member)
+            }
+            Status::Left { .. } | Status::Replaced { .. } => false,
+        }
     }
 
     /// Returns the first member after `of` in hash order that answers this node, skipping `skipped` such members. `of`
@@ -193,7 +206,10 @@ impl View<'_> {
 
     /// Returns this node's watcher: the member that it calls in each round, and that keeps a connection to it.
     pub(crate) fn watcher(&self, knowledge: &Knowledge) -> Option<NodeId> {
-        self.successor(knowledge).filter(|_| knowledge.detects_refusals).map(|(_, id)| id)
+        if !knowledge.detects_refusals {
+            return None;
+        }
+        self.successor(knowledge).map(|(_, id)| id)
     }
 
     /// Returns whether this node has the list of members. One that can dial nobody never fetches it, but its callers have
@@ -283,10 +299,13 @@ impl View<'_> {
 
     /// Returns a random live member that has answered lately, is not busy, and is not in `but`.
     pub(super) fn draw_answerer(&self, knowledge: &mut Knowledge, at: Moment, but: &[NodeHash]) -> Option<Drawn> {
-        let Membership { table, .. } = self.membership;
-        let is_idle = |hash| !self.detection.busy.is_spared(at.now, hash);
-        let is_eligible = |hash: &NodeHash| !but.contains(hash) && table.is_live(*hash) && is_idle(*hash);
-        let answerers: Vec<NodeHash> = self.detection.cases.links.answerers(at.now).filter(is_eligible).collect();
+        let table = &self.membership.table;
+        let mut answerers = Vec::new();
+        for hash in self.detection.cases.links.answerers(at.now) {
+            if !but.contains(&hash) && table.is_live(hash) && !self.detection.busy.is_spared(at.now, hash) {
+                answerers.push(hash);
+            }
+        }
         let drawn = *answerers.get(knowledge.random.index(answerers.len()))?;
         table.id_of(drawn).map(|id| (drawn, id.clone()))
     }
@@ -296,15 +315,14 @@ impl View<'_> {
     /// all members in between are unreachable.
     pub(super) fn expected_callers(&self, knowledge: &Knowledge) -> Vec<NodeHash> {
         let mut expected = Vec::new();
-        for (hash, id) in self
-            .membership
-            .table
-            .predecessors(self.membership.own, MOST_LOOKED_AT)
-            .take_while(|(hash, _)| *hash != self.membership.own)
-        {
-            let peer =
-                knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live && peer.run().is_some());
-            let Some(peer) = peer else { continue };
+        for (hash, id) in self.membership.table.predecessors(self.membership.own, MOST_LOOKED_AT) {
+            if hash == self.membership.own {
+                break;
+            }
+            let Some(peer) = knowledge.members.get(id) else { continue };
+            if peer.liveness() != Liveness::Live || peer.run().is_none() {
+                continue;
+            }
             let is_unreachable = self.detection.one_way.is_unreachable(hash);
             if is_unreachable || self.detection.one_way.has_reopened(hash) || peer.round_trip().is_none() {
                 expected.push(hash);
@@ -330,10 +348,26 @@ impl View<'_> {
     /// Returns how many live members this node reaches, and how many formerly live members have died since `then`.
     pub(crate) fn reach(&self, knowledge: &Knowledge, then: Instant) -> (usize, usize) {
         let live = self.membership.known_live(knowledge).saturating_sub(1);
-        let is_lost = |peer: &&Peer| peer.was_live() && peer.liveness() == Liveness::Dead && peer.since() >= then;
-        let lost =
-            self.dead(knowledge).filter_map(|hash| self.membership.peer(knowledge, hash)).filter(is_lost).count();
+        let lost = self
+            .dead(knowledge)
+            .filter_map(|hash| self.membership.peer(knowledge, hash))
+            .filter(|peer| peer.was_live() && peer.liveness() == Liveness::Dead && peer.since() >= then)
+            .count();
         // An isolated node reaches no member, even before it has made any verdict.
         if self.detection.is_isolated { (0, live + lost) } else { (live, lost) }
     }
+}
+
+/// Returns the hash of the node that an entry is about.
+pub(super) fn subject_of(knowledge: &Knowledge, entry: &Entry) -> NodeHash {
+    match &entry.node {
+        Named::Hash(hash) => *hash,
+        Named::Id(id) => knowledge.hash_of(id),
+    }
+}
+
+/// Returns where a list in `message` starts in the order of hashes. Each message starts elsewhere, so that all members
+/// get their turn.
+pub(super) fn starting_hash(message: &Message) -> NodeHash {
+    NodeHash(message.counter.wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }

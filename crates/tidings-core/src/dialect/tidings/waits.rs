@@ -68,14 +68,18 @@ impl Detection {
             let is_worth_it =
                 matches!(dial.purpose, Purpose::Probe(_)) || (dial.priority == Priority::Vital && !is_peer_busy);
             let falls_back = carrier == Carrier::Datagrams && is_worth_it;
-            return Waits { until_fallback: falls_back.then_some(until_late * 3 / 4), until_late, is_for_busy };
+            let until_fallback = if falls_back { Some(until_late * 3 / 4) } else { None };
+            return Waits { until_fallback, until_late, is_for_busy };
         }
-        let until_fallback = (carrier == Carrier::Datagrams && dial.purpose.is_repeated()).then(|| {
-            let round_trip = peer.filter(|_| !is_peer_busy).and_then(|(_, peer)| peer.round_trip());
-            round_trip.map_or(self.in_datagrams.timeout(SHORTEST), |usual| SHORTEST.max(usual * 5 / 4))
-        });
+        if carrier != Carrier::Datagrams || !dial.purpose.is_repeated() {
+            return Waits { until_fallback: None, until_late: timeout, is_for_busy };
+        }
+        let until_fallback = match peer.and_then(|(_, peer)| peer.round_trip()) {
+            Some(round_trip) if !is_peer_busy => SHORTEST.max(round_trip * 5 / 4),
+            _ => self.in_datagrams.timeout(SHORTEST),
+        };
         // A connection takes twice as many round trips as the datagram before it.
-        let until_late = timeout.max(until_fallback.unwrap_or_default() * 8 / 3);
-        Waits { until_fallback, until_late, is_for_busy }
+        let until_late = timeout.max(until_fallback * 8 / 3);
+        Waits { until_fallback: Some(until_fallback), until_late, is_for_busy }
     }
 }

@@ -36,24 +36,15 @@ impl Prober<'_> {
         let Some(peer) = self.knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live) else {
             return;
         };
-        let (config, members, seen) = (&self.knowledge.config, self.knowledge.members.len(), peer.pulse.last_seen());
-        let rounds = |count| config.gossip_interval.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX));
-        let until_asked = rounds(members * ASK_ROUNDS_PER_MEMBER).max(config.max_interval());
-        let between_calls = match self.knowledge.pool.has_regular_callers() {
-            true => rounds(Partners::rounds_between_calls(members)),
-            false => Duration::ZERO,
-        };
-        let between_calls = between_calls.max(rounds((members * RANDOM_ROUNDS).div_ceil(config.gossip_count)));
-        let until_dead = between_calls.saturating_mul(MOST_MISSED_CALLS).max(config.max_interval() * 4);
-        // Time does not count if this node was paused, or did not know the member yet.
-        let known_for = self.at.active.saturating_duration_since(peer.pulse.first_heard());
+        let config = &self.knowledge.config;
+        let seen = peer.pulse.last_seen();
         let silence = seen.silence(self.at.now);
-        let is_missed_for =
-            |time| silence.min(known_for) > time && !self.detection.cases.links.is_before_pause(self.at.now - time);
-        let is_missed = is_missed_for(until_asked.saturating_add(until_asked / 2));
+        let until_asked = self.rounds(self.knowledge.members.len() * ASK_ROUNDS_PER_MEMBER).max(config.max_interval());
+        let until_dead = self.time_between_calls().saturating_mul(MOST_MISSED_CALLS).max(config.max_interval() * 4);
+        let is_missed = self.is_missed_for(peer, until_asked.saturating_add(until_asked / 2));
         let can_ask = !self.detection.one_way.cannot_dial_out(self.at.now, config.gossip_interval);
         // Callers compare tables with this node, so they would have named a member that is out of date if it lived.
-        if is_missed_for(until_dead) || (is_missed && !can_ask && self.membership.is_out_of_date(peer)) {
+        if self.is_missed_for(peer, until_dead) || (is_missed && !can_ask && self.membership.is_out_of_date(peer)) {
             self.declare_dead(id);
         } else if silence > until_asked && can_ask {
             if is_missed {
@@ -61,9 +52,31 @@ impl Prober<'_> {
             }
             // The member most likely calls its successor, but it may be unable to.
             let asks_successor = self.knowledge.random.chance(1, 2);
-            let helper = self.view().answering_successor(self.knowledge, hash, 0).filter(|_| asks_successor);
+            let helper = if asks_successor { self.view().answering_successor(self.knowledge, hash, 0) } else { None };
             self.ask_about(hash, helper);
         }
+    }
+
+    /// Returns whether a member has been silent for longer than `time`, while this node knew it and was not paused.
+    fn is_missed_for(&self, peer: &Peer, time: Duration) -> bool {
+        let known_for = self.at.active.saturating_duration_since(peer.pulse.first_heard());
+        let silence = peer.pulse.last_seen().silence(self.at.now);
+        silence.min(known_for) > time && !self.detection.cases.links.is_before_pause(self.at.now - time)
+    }
+
+    /// Returns the mean time until a given quiet member chooses this node for a random exchange.
+    fn time_between_calls(&self) -> Duration {
+        let members = self.knowledge.members.len();
+        let mut rounds = (members * RANDOM_ROUNDS).div_ceil(self.knowledge.config.gossip_count);
+        if self.knowledge.pool.has_regular_callers() {
+            rounds = rounds.max(Partners::rounds_between_calls(members));
+        }
+        self.rounds(rounds)
+    }
+
+    /// Returns how long `count` rounds take.
+    fn rounds(&self, count: usize) -> Duration {
+        self.knowledge.config.gossip_interval.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX))
     }
 
     /// Declares a member dead that has been silent for the whole grace period, if this node has stalled for half of it.
@@ -75,8 +88,11 @@ impl Prober<'_> {
         if self.detection.stalls.lasted(self.at.now) < grace / 2 {
             return;
         }
-        let peer = self.knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live);
-        let Some(known) = peer.filter(|peer| peer.silence(self.at.now) >= grace).map(Peer::account) else { return };
+        let Some(peer) = self.knowledge.members.get(id) else { return };
+        if peer.liveness() != Liveness::Live || peer.silence(self.at.now) < grace {
+            return;
+        }
+        let known = peer.account();
         if known.standing().is_none() {
             let own = self.knowledge.config.node_id.clone();
             let accusation = Some(Accusation::new(known.incarnation, known.seen, known.seen));
@@ -119,8 +135,8 @@ impl Prober<'_> {
         if !self.detection.one_way.has_unreachable() || !self.knowledge.random.chance(1, one_in) {
             return;
         }
-        let next = self.membership.table.successors(self.membership.own, 1).next();
-        if let Some((hash, id)) = next.filter(|(hash, _)| self.detection.one_way.is_unreachable(*hash)) {
+        let Some((hash, id)) = self.membership.table.successors(self.membership.own, 1).next() else { return };
+        if self.detection.one_way.is_unreachable(hash) {
             self.want(Dial::to(id, Purpose::Round(hash)).with(Priority::Repair));
         }
     }
@@ -131,8 +147,8 @@ impl Prober<'_> {
         if dead.is_empty() || !self.knowledge.random.chance(4 * dead.len(), self.membership.table.live().max(1)) {
             return;
         }
-        let hash = dead.get(self.knowledge.random.index(dead.len())).copied().unwrap_or_default();
-        if let Some(id) = self.membership.table.id_of(hash).filter(|id| self.knowledge.members.get(id).is_some()) {
+        let hash = dead[self.knowledge.random.index(dead.len())];
+        if let Some((id, _)) = self.membership.member(self.knowledge, hash) {
             self.want(Dial::to(id, Purpose::Try));
         }
     }

@@ -1,15 +1,20 @@
 //! What a message asks of its reader.
 //!
 //! The wire has a single message type with optional fields. This is the only code that tells the request from them.
+//!
+//! An offer of versions is not among the requests, because it accompanies one: [`Request::Sums`] in a round, and
+//! otherwise [`Request::News`].
 
 use crate::state::LastHeld;
-use crate::wire::tidings::{Kind, Message, Named, NodeHash};
+use crate::wire::tidings::{Ended, Kind, Message, Named, NodeHash, PieceSize, Versions};
 
 /// What a dialler asks for in the message that opens an exchange.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Request {
-    /// A sign of life. With `keeps`, the dialler wants to keep the connection open.
-    Probe { keeps: bool },
+pub(crate) enum Request<'a> {
+    /// A sign of life. See also [`Message::asks_to_watch`].
+    Probe,
+    /// The first piece of a transfer: key-values of the nodes in `wants`.
+    Piece { size: PieceSize },
     /// The reader's own short key-values above the last one that the dialler holds. The message's only entry carries that
     /// version, in the field that otherwise means a complete copy.
     ShortKeys { above: LastHeld },
@@ -17,6 +22,8 @@ pub(crate) enum Request {
     Table { from: NodeHash },
     /// The sums of the reader's buckets, if the fingerprints differ.
     Sums,
+    /// What the reader holds of members that have ended.
+    Ended(&'a Ended),
     /// Only the reader's news.
     News,
 }
@@ -29,6 +36,10 @@ pub(crate) enum FollowUp {
     /// A piece of the reader's table. Only diallers ask for this.
     Table {
         from: NodeHash,
+    },
+    /// The next piece of a transfer. Only diallers ask for this.
+    Piece {
+        size: PieceSize,
     },
     /// The differences between the message's ranges and the reader's table. Only diallers ask for this.
     Comparison,
@@ -43,26 +54,47 @@ pub(crate) enum FollowUp {
 
 impl Message {
     /// Returns the request of a message that opens an exchange with the node `reader`.
-    pub(crate) fn request(&self, reader: NodeHash) -> Request {
-        match (self.kind, self.known, self.cursor) {
-            (Kind::Probe, ..) => Request::Probe { keeps: self.more },
-            (_, 0, _) if *self.wants == [reader] => {
-                let held = self.rumours.iter().find(|entry| matches!(entry.node, Named::Hash(hash) if hash == reader));
-                Request::ShortKeys { above: LastHeld(held.map_or(0, |entry| entry.max_version)) }
-            }
-            (_, 0, _) => Request::News,
-            (_, _, Some(from)) => Request::Table { from },
-            (_, _, None) => Request::Sums,
+    pub(crate) fn request<'a>(&self, versions: &'a Versions, reader: NodeHash) -> Request<'a> {
+        if let Some(size) = versions.pull {
+            return Request::Piece { size };
         }
+        if let Some(question) = &versions.ended {
+            return Request::Ended(question);
+        }
+        if self.kind == Kind::Probe {
+            return Request::Probe;
+        }
+        // Only a dialler that compares tables says how many members it knows.
+        if self.known > 0 {
+            return match self.cursor {
+                Some(from) => Request::Table { from },
+                None => Request::Sums,
+            };
+        }
+        if *self.wants == [reader] {
+            let held = self.rumours.iter().find(|entry| entry.node == Named::Hash(reader));
+            return Request::ShortKeys { above: LastHeld(held.map_or(0, |entry| entry.max_version)) };
+        }
+        Request::News
+    }
+
+    /// Returns whether this is the probe of a watcher, which wants to keep the connection open.
+    pub(crate) fn asks_to_watch(&self) -> bool {
+        self.kind == Kind::Probe && self.more
     }
 
     /// Returns the request of a dialler's later message.
-    pub(crate) fn follow_up_of_dialler(&self) -> FollowUp {
-        match self.cursor {
-            _ if self.who => FollowUp::Introduction,
-            Some(from) => FollowUp::Table { from },
-            None if !self.ranges.is_empty() => FollowUp::Comparison,
-            None => FollowUp::Nothing,
+    pub(crate) fn follow_up_of_dialler(&self, versions: &Versions) -> FollowUp {
+        if let Some(size) = versions.pull {
+            FollowUp::Piece { size }
+        } else if self.who {
+            FollowUp::Introduction
+        } else if let Some(from) = self.cursor {
+            FollowUp::Table { from }
+        } else if !self.ranges.is_empty() {
+            FollowUp::Comparison
+        } else {
+            FollowUp::Nothing
         }
     }
 

@@ -10,6 +10,7 @@ use crate::knowledge::Knowledge;
 use crate::pacer::{Bucket, Carrier, Dial, SOON};
 use crate::wire::tidings::{NodeHash, Slice};
 
+use super::super::membership::Drawn;
 use super::super::view::NEVER;
 use super::Replicator;
 
@@ -73,12 +74,14 @@ impl Changes {
         let first = Change { at: now, earlier: before, earlier_at: now, untold: before, offers: 0 };
         let change = self.of.entry(owner).or_insert(first);
         if change.earlier_at + recent(knowledge) <= now {
-            (change.earlier, change.earlier_at) = (before, now);
+            change.earlier = before;
+            change.earlier_at = now;
         }
         if change.offers == 0 {
             change.untold = before;
         }
-        (change.at, change.offers) = (now, OFFERS);
+        change.at = now;
+        change.offers = OFFERS;
         self.waiting.get_or_insert(now);
     }
 
@@ -96,6 +99,7 @@ impl Changes {
         !self.of.is_empty()
     }
 
+    /// Returns whether so few owners have changed that offers carry the key-values themselves.
     pub(super) fn are_lone(&self) -> bool {
         self.of.len() <= MOST_LONE
     }
@@ -135,7 +139,9 @@ impl Changes {
 
     /// Returns up to `MOST_SLICES` slices that have changes to offer, and the most offers that one of these needs.
     fn untold(&mut self, bits: u32) -> (Vec<Slice>, u8) {
-        let (mut slices, mut most, mut next) = (Vec::new(), 0, self.next);
+        let mut slices = Vec::new();
+        let mut most = 0;
+        let mut next = self.next;
         for (owner, change) in self.from(self.next).filter(|(_, change)| change.offers > 0) {
             let slice = Slice::of(owner, bits);
             if !slices.contains(&slice) {
@@ -155,15 +161,18 @@ impl Changes {
 impl Replicator<'_> {
     /// Queues the waves that are due. `carrier` is the usual one.
     pub(in super::super) fn offer_changes(&mut self, carrier: Carrier) {
-        let (now, membership) = (self.at.now, self.view.membership);
+        let now = self.at.now;
+        let membership = self.view.membership;
         let changes = &mut self.replication.changes;
         if changes.due(self.knowledge, carrier).is_none_or(|due| due > now) {
             return;
         }
         changes.expire(self.knowledge, now);
         // The answers to further offers show who holds this node's own writes.
-        let is_unconfirmed = || self.knowledge.replicated_version() < self.knowledge.own.state().max_version();
-        if let Some(own) = changes.of.get_mut(&membership.own).filter(|own| own.offers == 0 && is_unconfirmed()) {
+        if let Some(own) = changes.of.get_mut(&membership.own)
+            && own.offers == 0
+            && self.knowledge.replicated_version() < self.knowledge.own.state().max_version()
+        {
             own.offers = 1;
         }
         let (slices, waves) = changes.untold(membership.table.slice_bits());
@@ -174,33 +183,45 @@ impl Replicator<'_> {
         let pause = pause(self.knowledge, carrier);
         // The first wave after a rest goes to the next member, so that a lone change misses nobody.
         let is_rested = changes.waves.opens_at(Duration::ZERO) <= now || (changes.are_lone() && waves == OFFERS);
-        let mut next = (is_rested && self.view.knows_order(self.knowledge))
-            .then(|| self.view.idle_successor(self.knowledge, now))
-            .flatten();
+        let mut successor = None;
+        if is_rested && self.view.knows_order(self.knowledge) {
+            successor = self.view.idle_successor(self.knowledge, now);
+        }
         let mut drawn = Vec::new();
         for _ in 0..waves {
-            if changes.due(self.knowledge, carrier).is_some_and(|due| due > now) {
+            if self.replication.changes.due(self.knowledge, carrier).is_some_and(|due| due > now) {
                 break;
             }
-            changes.waves.add(now, pause, pause * u32::from(OFFERS));
-            let next = next.take();
-            for slice in slices.iter().copied().filter(|_| membership.has_joined()) {
-                let but = if slices.len() == 1 { &drawn[..] } else { &[] };
-                let draw = || match self.knowledge.pacer.is_busy(now) {
-                    true => self.view.draw_any_partner(self.knowledge, now, but, NEVER),
-                    false => self.view.draw_partner(self.knowledge, now, but, NEVER),
-                };
-                let Some((to, id)) = next.clone().or_else(draw) else {
-                    changes.offered(slice);
-                    continue;
-                };
-                drawn.push(to);
-                // Under steady writes, the next offer makes up for a lost one.
-                let is_repeated = changes.are_lone()
-                    || changes.unanswered >= MOST_UNANSWERED
-                    || self.replication.without_lists.contains(&to);
-                self.knowledge.pacer.want(now, Dial::to(&id, Purpose::Offer { to, slice, is_repeated }));
+            self.replication.changes.waves.add(now, pause, pause * u32::from(OFFERS));
+            if membership.has_joined() {
+                self.queue_wave(&slices, successor.take(), &mut drawn);
             }
+        }
+    }
+
+    /// Queues one offer of each slice, to `successor` or else to random members, and adds the recipients to `drawn`.
+    fn queue_wave(&mut self, slices: &[Slice], successor: Option<Drawn>, drawn: &mut Vec<NodeHash>) {
+        let now = self.at.now;
+        let changes = &mut self.replication.changes;
+        for &slice in slices {
+            let but = if slices.len() == 1 { &drawn[..] } else { &[] };
+            let recipient = if successor.is_some() {
+                successor.clone()
+            } else if self.knowledge.pacer.is_busy(now) {
+                self.view.draw_any_partner(self.knowledge, now, but, NEVER)
+            } else {
+                self.view.draw_partner(self.knowledge, now, but, NEVER)
+            };
+            let Some((to, id)) = recipient else {
+                changes.offered(slice);
+                continue;
+            };
+            drawn.push(to);
+            // Under steady writes, the next offer makes up for a lost one.
+            let is_repeated = changes.are_lone()
+                || changes.unanswered >= MOST_UNANSWERED
+                || self.replication.without_lists.contains(&to);
+            self.knowledge.pacer.want(now, Dial::to(&id, Purpose::Offer { to, slice, is_repeated }));
         }
     }
 }

@@ -52,10 +52,14 @@ impl Replicator<'_> {
     /// If a wave is due, queues an offer for each missing copy, to members that have not confirmed one.
     pub(in super::super) fn ask_for_copies(&mut self) {
         let now = self.at.now;
-        let Some(wanted) = self.replication.wanted_copies.take_if(|wanted| wanted.next_wave <= now) else { return };
+        let Some(wanted) = self.replication.wanted_copies else { return };
+        if wanted.next_wave > now {
+            return;
+        }
         let holders = self.knowledge.holders_of(wanted.version);
         let mut covered: Vec<NodeHash> = holders.map(|holder| self.knowledge.hash_of(holder)).collect();
         if covered.len() >= wanted.count || wanted.until <= now || self.knowledge.own.has_left() {
+            self.replication.wanted_copies = None;
             return;
         }
         self.replication.wanted_copies = Some(WantedCopies { next_wave: now + PAUSE, ..wanted });

@@ -28,7 +28,7 @@ pub(super) fn news_for<'a>(
     if owner == membership.own {
         return news_of(&knowledge.config.node_id, Some(knowledge.run), knowledge.own.state(), Some(known));
     }
-    let (id, peer) = knowledge.members.get_full(membership.table.id_of(owner)?)?;
+    let (id, peer) = membership.member(knowledge, owner)?;
     news_of(id, peer.run(), &peer.state, Some(known))
 }
 
@@ -95,18 +95,21 @@ impl Replicator<'_> {
         // A single value may be as large as a packet that holds nothing else.
         let single = self.knowledge.config.max_payload_size.saturating_sub(ENVELOPE);
         let room = size.map_or(SHORT, |size| size.bytes.clamp(SHORT, single.max(SHORT)));
+        // The news borrows all of `knowledge`, so draw from a copy of its generator, and store that at the end.
         let mut random = self.knowledge.random.clone();
         let (before, behind) = lacking.split_at(random.index(lacking.len()));
-        let news = behind.iter().chain(before);
         let deletions_known: BTreeMap<NodeHash, u64> = reader.versions.deletions_known.iter().copied().collect();
         let ended = reader.versions.ended.as_ref().map(|ended| by_hash(&ended.entries)).unwrap_or_default();
-        let news = news.filter_map(|(owner, known)| {
-            let known = ended.get(owner).copied().map_or(*known, known_of);
-            let knows_deletions_to = deletions_known.get(owner).copied().unwrap_or(0);
-            news_for(self.view.membership, self.knowledge, *owner, Known { knows_deletions_to, ..known })
-        });
-        let (mut delta, mut len, mut large, mut left_out) = (Delta::default(), 0, Vec::new(), 0);
-        for news in news {
+        let mut delta = Delta::default();
+        let mut len = 0;
+        let mut large = Vec::new();
+        let mut left_out = 0;
+        for &(owner, mut known) in behind.iter().chain(before) {
+            if let Some(entry) = ended.get(&owner) {
+                known = known_of(entry);
+            }
+            known.knows_deletions_to = deletions_known.get(&owner).copied().unwrap_or(0);
+            let Some(news) = news_for(self.view.membership, self.knowledge, owner, known) else { continue };
             if room - len < NEWS_KEYS / 8 {
                 left_out += 1;
                 break;
@@ -121,7 +124,8 @@ impl Replicator<'_> {
             }
         }
         if left_out == 0 && !large.is_empty() {
-            let (usual, of_all) = (room - len, large.len());
+            let usual = room - len;
+            let of_all = large.len();
             draw(&mut large, usual, &Sizes, &mut random);
             let packed = pack(&large, Budget { usual, single: single.saturating_sub(len) }, &Sizes, &mut random);
             left_out += packed.truncated + (of_all - large.len()) as u64;
@@ -141,12 +145,15 @@ impl Replicator<'_> {
 fn keep_first(delta: &mut Delta, most: usize) {
     let mut left = most.max(1);
     delta.node_deltas.retain_mut(|node_delta| {
-        let (is_kept, kept) = (left > 0, left.max(MOST_IN_A_BATCH));
+        if left == 0 {
+            return false;
+        }
+        let kept = left.max(MOST_IN_A_BATCH);
         if node_delta.key_values.len() > kept {
             node_delta.key_values.truncate(kept);
             node_delta.max_version = Some(node_delta.last_sent());
         }
         left = left.saturating_sub(node_delta.key_values.len());
-        is_kept
+        true
     });
 }

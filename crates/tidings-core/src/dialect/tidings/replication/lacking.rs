@@ -41,7 +41,9 @@ pub(in super::super) struct Lacking {
 impl Lacking {
     /// Records that some of the key-values have arrived.
     pub(in super::super) fn advance(&mut self, now: Instant) {
-        (self.since, self.invited_until, self.failures) = (now, now, 0);
+        self.since = now;
+        self.invited_until = now;
+        self.failures = 0;
     }
 }
 
@@ -75,9 +77,7 @@ impl Replication {
         Witness { hash: source, is_sure }: Witness,
         shown: Shown,
     ) {
-        let Some((id, peer)) = membership.table.id_of(owner).and_then(|id| knowledge.members.get_full(id)) else {
-            return;
-        };
+        let Some((id, peer)) = membership.member(knowledge, owner) else { return };
         if peer.heard_version <= peer.complete_version {
             return;
         }
@@ -92,8 +92,8 @@ impl Replication {
             Shown::InTable => at.now + REST_OF_EXCHANGE,
             Shown::AsLong => at.now,
         };
-        let (since, invited_until) = (at.now, at.now);
-        let new = Lacking { since, is_sure, source, due, failures: 0, is_unreached: false, invited_until };
+        let new =
+            Lacking { since: at.now, is_sure, source, due, failures: 0, is_unreached: false, invited_until: at.now };
         let lacking = self.lacking.entry(owner).or_insert(new);
         lacking.is_sure |= is_sure;
         if shown != Shown::InPassing {

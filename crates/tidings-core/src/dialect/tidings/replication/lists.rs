@@ -13,6 +13,7 @@ use crate::wire::aiocluster::size::Sizes;
 use crate::wire::tidings::{Hint, Listed, Lists, Message, NodeHash, Offer, Slice, Update};
 
 use super::super::membership::NEWS_KEYS;
+use super::super::view::starting_hash;
 use super::Replicator;
 use super::changes::{Change, recent};
 use super::giving::news_for;
@@ -48,6 +49,31 @@ pub(in super::super) struct Reply {
     pub(in super::super) parts: Vec<Lists>,
 }
 
+/// The bytes that are still free in a reply's packet, and in each further datagram that it may use.
+struct FreeRoom {
+    in_packet: usize,
+    in_parts: Vec<usize>,
+}
+
+impl Reply {
+    /// Adds an update to the first datagram that has room for it. Returns whether there was one.
+    fn add_update(&mut self, roster: &Roster, update: Update, free: &mut FreeRoom) -> bool {
+        let len = update.len(roster.is_by_place());
+        if len <= free.in_packet {
+            free.in_packet -= len;
+            self.lists.updates.push(update);
+            return true;
+        }
+        let Some(part) = free.in_parts.iter().position(|free| len <= *free) else { return false };
+        while self.parts.len() <= part {
+            self.parts.push(roster.lists());
+        }
+        free.in_parts[part] -= len;
+        self.parts[part].updates.push(update);
+        true
+    }
+}
+
 impl Replicator<'_> {
     /// Returns the offer of an exchange that this node opens, if it makes one.
     pub(in super::super) fn offer(&mut self, purpose: Purpose, message: &mut Message) -> Option<Lists> {
@@ -70,32 +96,40 @@ impl Replicator<'_> {
         self.knowledge.stats.work.visit(roster.len());
         let changed = self.changed(&roster).count();
         // A place takes as many bytes as an abbreviated version.
-        let offer = match is_exact || 2 * changed >= roster.len() {
-            true => Offer::All(roster.seats.iter().map(|seat| self.hint(seat, is_exact)).collect()),
-            false => {
-                Offer::Changed(self.changed(&roster).map(|(place, _)| self.listed(&roster, place, false)).collect())
-            }
+        let offer = if is_exact || 2 * changed >= roster.len() {
+            Offer::All(roster.seats.iter().map(|seat| self.hint(seat, is_exact)).collect())
+        } else {
+            Offer::Changed(self.changed(&roster).map(|(place, _)| self.listed(&roster, place, false)).collect())
         };
         Some(Lists { offer: Some(offer), ..roster.lists() })
     }
 
     /// Returns the slice that a round compares in full: in turn one with a recent change, and each of all.
     fn slice_of_round(&mut self) -> Slice {
-        let (bits, rounds) = (self.view.membership.table.slice_bits(), self.knowledge.rounds);
+        let bits = self.view.membership.table.slice_bits();
+        let rounds = self.knowledge.rounds;
+        // A counter with its bits reversed visits every prefix in turn, whatever their length.
         let in_turn = NodeHash((rounds / 2).reverse_bits());
-        let changed = self.replication.changes.from(in_turn).next().filter(|_| rounds.is_multiple_of(2));
-        Slice::of(changed.map_or(in_turn, |(owner, _)| owner), bits)
+        if rounds.is_multiple_of(2)
+            && let Some((owner, _)) = self.replication.changes.from(in_turn).next()
+        {
+            return Slice::of(owner, bits);
+        }
+        Slice::of(in_turn, bits)
     }
 
     /// Adds the short key-values that this node has yet to pass on to `message`, its own first, in the form of revision 1.
     pub(in super::super) fn add_changes(&mut self, reader: NodeHash, message: &mut Message) {
-        let (changes, membership) = (&self.replication.changes, self.view.membership);
-        let first = NodeHash(message.counter.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let changes = &self.replication.changes;
+        let membership = self.view.membership;
+        let first = starting_hash(message);
         let others = changes.from(first).filter(|(owner, _)| *owner != membership.own);
         let all = changes.get(membership.own).map(|own| (membership.own, own)).into_iter().chain(others);
         let mut room = NEWS_KEYS.saturating_sub(message.delta.body_len());
-        for (owner, change) in all.take(MOST_CONSIDERED).filter(|(owner, change)| change.offers > 0 && *owner != reader)
-        {
+        for (owner, change) in all.take(MOST_CONSIDERED) {
+            if change.offers == 0 || owner == reader {
+                continue;
+            }
             let known = Known::new(change.untold, 0);
             let news = news_for(membership, self.knowledge, owner, known);
             if let Some((delta, len)) = news.and_then(|news| pack_whole(&news, room, &Sizes)) {
@@ -121,14 +155,16 @@ impl Replicator<'_> {
     /// Abbreviates an owner's version, unless peers may be far from it.
     fn hint(&self, seat: &Seat, is_exact: bool) -> Hint {
         let version = self.shown_version(seat);
-        let is_fast = |change: &Change| version.abs_diff(change.earlier) >= Hint::NEAR;
-        let is_far = || {
-            self.replication.changes.get(seat.hash).is_some_and(is_fast)
-                || self.replication.lacking.contains_key(&seat.hash)
-        };
-        if is_exact || is_far() { Hint::Exact(version) } else { Hint::low(version) }
+        if is_exact || self.replication.lacking.contains_key(&seat.hash) {
+            return Hint::Exact(version);
+        }
+        match self.replication.changes.get(seat.hash) {
+            Some(change) if version.abs_diff(change.earlier) >= Hint::NEAR => Hint::Exact(version),
+            _ => Hint::low(version),
+        }
     }
 
+    /// Returns the name and the version of the owner at `place`, as a list shows them.
     fn listed(&self, roster: &Roster, place: usize, is_exact: bool) -> Listed {
         Listed { name: roster.name(place), hint: self.hint(&roster.seats[place], is_exact) }
     }
@@ -144,8 +180,9 @@ impl Replicator<'_> {
     ) -> Reply {
         let mut reply = Reply { lists: roster.lists(), parts: Vec::new() };
         if !roster.can_read(theirs) {
-            let offer = theirs.offer.as_ref().filter(|_| is_acceptor);
-            reply.lists.offer = offer.map(|offer| self.counter_offer(roster, offer, room));
+            if is_acceptor && let Some(offer) = &theirs.offer {
+                reply.lists.offer = Some(self.counter_offer(roster, offer, room));
+            }
             return reply;
         }
         let held = self.held_by_peer(roster, theirs);
@@ -174,9 +211,10 @@ impl Replicator<'_> {
             }
             Some(Offer::Changed(changed)) => {
                 // The peer would list an owner if it had the change that has just arrived here.
-                let is_new = |change: &Change| self.at.now < change.at + recent(self.knowledge) / 2;
-                for (place, change) in self.changed(roster).filter(|(_, change)| is_new(change)) {
-                    held[place] = Some(change.earlier);
+                for (place, change) in self.changed(roster) {
+                    if self.at.now < change.at + recent(self.knowledge) / 2 {
+                        held[place] = Some(change.earlier);
+                    }
                 }
                 listed = changed;
             }
@@ -195,8 +233,9 @@ impl Replicator<'_> {
     fn counter_offer(&mut self, roster: &Roster, theirs: &Offer, room: Room) -> Offer {
         let is_exact = matches!(theirs, Offer::All(hints) if hints.iter().all(|hint| matches!(hint, Hint::Exact(_))));
         let first = self.knowledge.random.index(roster.len());
-        let is_listed = |place: &usize| is_exact || self.replication.changes.get(roster.seats[*place].hash).is_some();
-        let places = (first..roster.len()).chain(0..first).filter(is_listed);
+        let places = (first..roster.len())
+            .chain(0..first)
+            .filter(|place| is_exact || self.replication.changes.get(roster.seats[*place].hash).is_some());
         let most = room.in_packet.min(room.in_part).saturating_sub(EMPTY_LISTS) / TAGGED;
         Offer::Changed(places.take(most).map(|place| self.listed(roster, place, is_exact)).collect())
     }
@@ -204,35 +243,36 @@ impl Replicator<'_> {
     /// Adds to `reply` the key-values of each place above the version beside it. Each owner's go whole or not at all, so
     /// that a batch arrives in one step.
     fn give(&mut self, roster: &Roster, behind: &[(usize, u64)], room: Room, reply: &mut Reply) {
-        let taken = reply.lists.body_len() + EMPTY_LISTS;
-        // Some room stays free for the list of owners that are too long.
-        let for_long = behind.len().min(MOST_LONG / 4) * TAGGED;
-        let mut left = vec![room.in_packet.saturating_sub(taken + for_long)];
-        let in_part = room.in_part.saturating_sub(EMPTY_LISTS);
+        // Some room stays free for the first owners that are too long.
+        let reserved = behind.len().min(MOST_LONG / 4);
+        let taken = reply.lists.body_len() + EMPTY_LISTS + reserved * TAGGED;
+        let mut free = FreeRoom {
+            in_packet: room.in_packet.saturating_sub(taken),
+            in_parts: vec![room.in_part.saturating_sub(EMPTY_LISTS); room.parts],
+        };
+        // A delta is longer than the update that is made of it.
+        let longest_delta = 2 * room.in_part.saturating_sub(EMPTY_LISTS);
         let mut misfits = 0;
         for &(place, held) in behind {
-            let (name, seat) = (roster.name(place), roster.seats[place]);
+            let name = roster.name(place);
+            let seat = roster.seats[place];
             let known = Known::new(held, 0);
             let Some(news) = news_for(self.view.membership, self.knowledge, seat.hash, known) else { continue };
             // The peer may be in the middle of a reset, which only a transfer can continue.
-            let whole = (news.from == held).then(|| pack_whole(&news, 2 * in_part, &Sizes)).flatten();
-            let update = whole.map(|(delta, _)| update_of(name, delta));
-            let len = update.as_ref().map_or(usize::MAX, |update| update.len(roster.is_by_place()));
-            self.knowledge.stats.work.visit(1 + update.as_ref().map_or(0, |update| update.key_values.len()));
-            let mut bin = left.iter().position(|left| len <= *left);
-            if bin.is_none() && len <= in_part && reply.parts.len() < room.parts {
-                bin = Some(left.len());
-                left.push(in_part);
-                reply.parts.push(roster.lists());
+            let whole = if news.from == held { pack_whole(&news, longest_delta, &Sizes) } else { None };
+            self.knowledge.stats.work.visit(1);
+            if let Some((delta, _)) = whole {
+                self.knowledge.stats.work.visit(delta.key_values.len());
+                if reply.add_update(roster, update_of(name, delta), &mut free) {
+                    continue;
+                }
             }
-            if let Some((bin, update)) = bin.zip(update) {
-                left[bin] -= len;
-                bin.checked_sub(1).map_or(&mut reply.lists, |part| &mut reply.parts[part]).updates.push(update);
-                continue;
-            }
-            if misfits < MOST_LONG / 4 || left[0] >= TAGGED {
-                left[0] -= if misfits < MOST_LONG / 4 { 0 } else { TAGGED };
-                reply.lists.long.push(Listed { name, hint: Hint::Exact(seat.version) });
+            let long = Listed { name, hint: Hint::Exact(seat.version) };
+            if misfits < reserved {
+                reply.lists.long.push(long);
+            } else if free.in_packet >= TAGGED {
+                free.in_packet -= TAGGED;
+                reply.lists.long.push(long);
             }
             misfits += 1;
             if misfits == MOST_LONG {

@@ -20,6 +20,12 @@ impl Seat {
     fn tag(&self) -> u64 {
         self.hash.0 ^ u64::from(self.run.number())
     }
+
+    /// Returns this member's part of the roster's sum: the two halves of a product of its tag, folded together.
+    fn checksum(&self) -> u64 {
+        let product = u128::from(self.tag()) * 0x9e37_79b9_7f4a_7c15;
+        u64::try_from(((product >> 64) ^ product) & u128::from(u64::MAX)).unwrap_or_default()
+    }
 }
 
 /// The members of a slice. A member's *place* is its index.
@@ -34,21 +40,22 @@ pub(in super::super) struct Roster {
 impl Roster {
     /// Lists the members of `slice`, to be named by place.
     pub(super) fn of(table: &Table, slice: Slice) -> Roster {
-        let members = || table.slice(slice).take(MOST_LISTED);
-        let mut seats = Vec::with_capacity(members().count());
-        seats.extend(members().map(|(hash, run, version)| Seat { hash, run, version }));
-        let mixed = |seat: &Seat| {
-            let product = u128::from(seat.tag()) * 0x9e37_79b9_7f4a_7c15;
-            u64::try_from((product >> 64 ^ product) & u128::from(u64::MAX)).unwrap_or_default()
-        };
-        Roster { slice, sum: Some(seats.iter().map(mixed).fold(0, u64::wrapping_add)), seats }
+        let mut seats = Vec::with_capacity(table.slice(slice).take(MOST_LISTED).count());
+        for (hash, run, version) in table.slice(slice).take(MOST_LISTED) {
+            seats.push(Seat { hash, run, version });
+        }
+        let sum = seats.iter().map(Seat::checksum).fold(0, u64::wrapping_add);
+        Roster { slice, seats, sum: Some(sum) }
     }
 
     /// Lists the members that a peer's `lists` are about. They are named by place if both nodes have the same, and
     /// otherwise by tag.
     pub(in super::super) fn for_reading(table: &Table, lists: &Lists) -> Roster {
-        let roster = Roster::of(table, lists.slice);
-        Roster { sum: roster.sum.filter(|sum| lists.sum == Some(*sum)), ..roster }
+        let mut roster = Roster::of(table, lists.slice);
+        if roster.sum != lists.sum {
+            roster.sum = None;
+        }
+        roster
     }
 
     pub(in super::super) fn len(&self) -> usize {
@@ -69,20 +76,23 @@ impl Roster {
         Lists::new(self.slice, self.sum)
     }
 
+    /// Returns the name that lists use for the member at `place`.
     pub(super) fn name(&self, place: usize) -> u64 {
+        debug_assert!(place < self.len(), "the place is not of this roster");
         if self.is_by_place() { place as u64 } else { self.seats.get(place).map_or(0, Seat::tag) }
     }
 
     /// Returns the member with this name, and its place.
     pub(in super::super) fn find(&self, name: u64) -> Option<(usize, Seat)> {
-        let place = match self.is_by_place() {
-            true => usize::try_from(name).ok()?,
-            false => {
-                let first = self.seats.partition_point(|seat| seat.hash.0 >> 32 < name >> 32);
-                let mut alike = self.seats.iter().skip(first).take_while(|seat| seat.hash.0 >> 32 == name >> 32);
-                first + alike.position(|seat| seat.tag() == name)?
-            }
-        };
+        let place = if self.is_by_place() { usize::try_from(name).ok()? } else { self.place_of_tag(name)? };
         Some((place, *self.seats.get(place)?))
+    }
+
+    fn place_of_tag(&self, tag: u64) -> Option<usize> {
+        // The upper half of a tag is that of the hash, by which the roster is sorted.
+        let prefix = tag >> 32;
+        let first = self.seats.partition_point(|seat| seat.hash.0 >> 32 < prefix);
+        let mut alike = self.seats.iter().skip(first).take_while(|seat| seat.hash.0 >> 32 == prefix);
+        Some(first + alike.position(|seat| seat.tag() == tag)?)
     }
 }

@@ -90,7 +90,8 @@ mod tests {
 
     #[test]
     fn greedy_host_is_limited_from_the_next_round() {
-        let (greedy, other) = (Source::of_host(0, "greedy"), Source::of_host(0, "other"));
+        let greedy = Source::of_host(0, "greedy");
+        let other = Source::of_host(0, "other");
         let mut service = Service::default();
         assert_eq!(take_all(&mut service, greedy), A_ROUND, "nobody else asks");
         service.serve(other, 0);

@@ -1,6 +1,7 @@
 //! Serves the transfers that peers pull.
 
 use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -87,7 +88,12 @@ impl Serving {
         };
         self.refusals = self.refusals.wrapping_add(1);
         let members: Vec<NodeHash> = finished.chain([long.reader]).collect();
-        members.get(self.refusals % (members.len() + 1)).copied().into_iter().collect()
+        // The turn after the last member's is this node's own.
+        let turn = self.refusals % (members.len() + 1);
+        match members.get(turn) {
+            Some(member) => vec![*member],
+            None => Vec::new(),
+        }
     }
 }
 
@@ -113,11 +119,14 @@ impl Replicator<'_> {
         size: PieceSize,
         message: &Message,
     ) -> Result<Delta, Vec<NodeHash>> {
-        let (now, host, is_trusted) = (self.at.now, reader.source, self.trusts(reader));
+        let now = self.at.now;
+        let host = reader.source;
+        let is_trusted = self.trusts(reader);
         let last = self.replication.serving.places.remove(&reader.exchange);
         let is_admitted = last.is_some() || self.replication.serving.admits(now, host);
         let left = self.budget(is_trusted).for_keys(host);
         if !is_admitted || left == 0 {
+            // Note that this host has asked, so that the others have to share with it.
             self.replication.serving.budget.serve(host, 0);
             self.budget(is_trusted).serve(host, 0);
             return Err(self.replication.serving.refer(now, reader.hash));
@@ -126,8 +135,8 @@ impl Replicator<'_> {
             self.pack(reader, &wants_of(message), Some(PieceSize { bytes: size.bytes.min(left), ..size }));
         self.budget(is_trusted).serve(host, len);
         let is_fast = last.is_some_and(|last| now < last.sent_at + FAST);
-        let place =
-            Place { reader: reader.hash, host, sent_at: now, slow_bytes: if is_fast || !is_trusted { 0 } else { len } };
+        let slow_bytes = if is_fast || !is_trusted { 0 } else { len };
+        let place = Place { reader: reader.hash, host, sent_at: now, slow_bytes };
         self.replication.serving.places.insert(reader.exchange, place);
         Ok(delta)
     }

@@ -4,6 +4,7 @@
 //! and asks the owner directly for its short key-values if none of them arrive otherwise.
 
 use alloc::vec;
+use alloc::vec::Vec;
 
 use crate::basics::time::Instant;
 use crate::config::Config;
@@ -42,41 +43,39 @@ impl Lacking {
 impl Replicator<'_> {
     /// Dials one owner whose key-values are overdue, if it has newer ones than any that this node holds.
     pub(in super::super) fn fetch_short(&mut self) {
-        let waiting = || {
-            self.replication
-                .lacking
-                .iter()
-                .filter(|(hash, lacking)| {
-                    self.view.membership.table.is_live(**hash)
-                        && lacking.is_overdue(self.at.now, &self.knowledge.config)
-                })
-                .map(|(hash, _)| *hash)
-        };
-        let count = waiting().count();
-        if count == 0 {
+        let membership = self.view.membership;
+        let mut overdue = Vec::new();
+        for (owner, lacking) in &self.replication.lacking {
+            if membership.table.is_live(*owner) && lacking.is_overdue(self.at.now, &self.knowledge.config) {
+                overdue.push(*owner);
+            }
+        }
+        if overdue.is_empty() {
             return;
         }
-        let first = self.knowledge.random.index(count);
-        let has_more = |hash: &NodeHash| {
-            self.view
-                .membership
-                .peer(self.knowledge, *hash)
-                .is_some_and(|peer| peer.heard_version > peer.state.last_held().0)
-        };
-        let chosen = waiting().skip(first).chain(waiting().take(first)).find(has_more);
-        if let Some((hash, id)) = chosen.and_then(|hash| Some((hash, self.view.membership.table.id_of(hash)?))) {
-            self.knowledge.pacer.want(self.at.now, Dial::to(id, Purpose::Fetch(hash)));
+        let first = self.knowledge.random.index(overdue.len());
+        overdue.rotate_left(first);
+        for owner in overdue {
+            if let Some((id, peer)) = membership.member(self.knowledge, owner)
+                && peer.heard_version > peer.state.last_held().0
+            {
+                let dial = Dial::to(id, Purpose::Fetch(owner));
+                self.knowledge.pacer.want(self.at.now, dial);
+                return;
+            }
         }
     }
 
     /// Fills `message` with a request to `owner` for its key-values above the highest version held here.
     pub(in super::super) fn ask_for_short(&self, owner: NodeHash, message: &mut Message) {
         message.wants = vec![owner];
-        let held = self.view.membership.peer(self.knowledge, owner).map(|peer| peer.state.last_held());
+        let Some(peer) = self.view.membership.peer(self.knowledge, owner) else { return };
+        let Some(entry) = self.view.entry(self.knowledge, self.at, owner, false) else { return };
         // An opening message must not carry an accusation.
-        let entry = self.view.entry(self.knowledge, self.at, owner, false);
-        let entry = entry.filter(|entry| matches!(entry.status, Status::Live { .. })).zip(held);
-        message.rumours.extend(entry.map(|(entry, LastHeld(held))| Entry { max_version: held, ..entry }));
+        if matches!(entry.status, Status::Live { .. }) {
+            let LastHeld(held) = peer.state.last_held();
+            message.rumours.push(Entry { max_version: held, ..entry });
+        }
     }
 
     /// Returns this node's own key-values above the version that the sender holds, starting at the first short one.
@@ -86,10 +85,8 @@ impl Replicator<'_> {
             .news(held, state.max_version())
             .take_while(|entry| entry.key.len() + entry.value.value.len() + AROUND > SHORT_ALONE);
         let from = long.last().map_or(held, |entry| entry.value.version);
-        self.view
-            .membership
-            .keys_above(self.knowledge, self.view.membership.own, from, SHORT_ALONE)
-            .unwrap_or_default()
-            .0
+        let membership = self.view.membership;
+        let (delta, _) = membership.keys_above(self.knowledge, membership.own, from, SHORT_ALONE).unwrap_or_default();
+        delta
     }
 }

@@ -77,8 +77,13 @@ pub(super) struct Transfers {
 
 impl Default for Transfers {
     fn default() -> Transfers {
-        let (pulls, fruitless) = Default::default();
-        Transfers { pulls, due: None, piece: FIRST_PIECE, fruitless, asked_at: Instant::ZERO }
+        Transfers {
+            pulls: BTreeMap::new(),
+            due: None,
+            piece: FIRST_PIECE,
+            fruitless: Bucket::default(),
+            asked_at: Instant::ZERO,
+        }
     }
 }
 
@@ -106,10 +111,11 @@ impl Replicator<'_> {
     /// Queues the transfers that are due.
     pub(in super::super) fn begin_transfers(&mut self) {
         let now = self.at.now;
-        if self.replication.transfers.due.take_if(|due| *due <= now).is_none()
-            || self.knowledge.own.has_left()
-            || !self.view.membership.has_joined()
-        {
+        if self.replication.transfers.due.is_none_or(|due| due > now) {
+            return;
+        }
+        self.replication.transfers.due = None;
+        if self.knowledge.own.has_left() || !self.view.membership.has_joined() {
             return;
         }
         self.release_stalled();
@@ -119,17 +125,28 @@ impl Replicator<'_> {
                 return;
             }
             let allowed_at = self.replication.transfers.fruitless.opens_at(self.knowledge.config.gossip_interval);
-            let Some(size) = self.next_size(FIRST_PIECE).filter(|_| allowed_at <= now) else {
-                return self.replication.transfers.look_at(allowed_at.max(now + ROOM_POLL));
+            let size = match self.next_size(FIRST_PIECE) {
+                Some(size) if allowed_at <= now => size,
+                _ => {
+                    self.replication.transfers.look_at(allowed_at.max(now + ROOM_POLL));
+                    return;
+                }
             };
-            let mut servers = owners.iter().take(MOST_OWNERS).map(|owner| self.server_for(*owner)).enumerate();
-            let Some((first, (server, id))) = servers.find_map(|(index, server)| Some((index, server?))) else {
-                return;
-            };
+            let Some((first, (server, id))) = self.first_with_server(&owners) else { return };
             owners.rotate_left(first);
             self.claim(server, &owners, size);
             self.knowledge.pacer.want(now, Dial::to(&id, Purpose::Transfer(server)));
         }
+    }
+
+    /// Returns the index of the first owner for which a server is free, and that server.
+    fn first_with_server(&mut self, owners: &[NodeHash]) -> Option<(usize, Drawn)> {
+        for (index, owner) in owners.iter().take(MOST_OWNERS).enumerate() {
+            if let Some(server) = self.server_for(*owner) {
+                return Some((index, server));
+            }
+        }
+        None
     }
 
     /// Lets other transfers ask for the owners that a silent server was to relay. Its exchange ends only at the deadline,
@@ -145,13 +162,15 @@ impl Replicator<'_> {
 
     /// Returns the owners that a transfer may ask for now: live ones first, then by the versions that they lack.
     fn due_owners(&mut self) -> Vec<NodeHash> {
-        let (membership, now) = (self.view.membership, self.at.now);
+        let membership = self.view.membership;
+        let now = self.at.now;
+        // Each round starts elsewhere in the order of hashes, so that all owners get their turn.
         let first = NodeHash(self.knowledge.rounds.reverse_bits());
         let lacking = self.replication.lacking.range(first..).chain(self.replication.lacking.range(..first));
-        let (mut owners, mut next) = (Vec::new(), None::<Instant>);
+        let mut owners = Vec::new();
         for (owner, lacking) in lacking.take(MOST_CONSIDERED) {
             if lacking.due > now {
-                next = Some(next.map_or(lacking.due, |next| next.min(lacking.due)));
+                self.replication.transfers.look_at(lacking.due);
             } else if !self.replication.transfers.is_under_way(*owner)
                 && membership.declined_version(self.knowledge, self.at, *owner).is_none()
                 && let Some(peer) = membership.peer(self.knowledge, *owner)
@@ -159,53 +178,54 @@ impl Replicator<'_> {
                 owners.push((peer.has_ended(), peer.heard_version.saturating_sub(peer.complete_version), *owner));
             }
         }
-        if let Some(next) = next {
-            self.replication.transfers.look_at(next);
-        }
         owners.sort_unstable();
         owners.into_iter().map(|(_, _, owner)| owner).collect()
     }
 
     /// Returns a member that this node can dial.
     fn dialable(&self, member: NodeHash) -> Option<Drawn> {
-        let (id, peer) = self.knowledge.members.get_full(self.view.membership.table.id_of(member)?)?;
+        let (id, peer) = self.view.membership.member(self.knowledge, member)?;
         let answers = !self.view.detection.one_way.is_unreachable(member) && !self.view.detection.is_in_doubt(member);
-        (answers && is_wanted(&self.knowledge.config, id, peer)).then(|| (member, id.clone()))
+        if answers && is_wanted(&self.knowledge.config, id, peer) { Some((member, id.clone())) } else { None }
     }
 
     /// Returns the peer to ask for an owner's key-values: the one that showed them, or the owner, and after failures
     /// also any member. Returns `None` if these serve this node already.
     fn server_for(&mut self, owner: NodeHash) -> Option<Drawn> {
         let lacking = self.replication.lacking.get(&owner)?;
-        let known = match lacking.failures % 3 {
-            0 => [Some(lacking.source), Some(owner)],
-            1 => [Some(owner), Some(lacking.source)],
-            _ => [None, None],
+        let preferred: &[NodeHash] = match lacking.failures % 3 {
+            0 => &[lacking.source, owner],
+            1 => &[owner, lacking.source],
+            _ => &[],
         };
-        let known: Vec<Drawn> = known.into_iter().flatten().filter_map(|member| self.dialable(member)).collect();
+        let dialable: Vec<Drawn> = preferred.iter().filter_map(|member| self.dialable(*member)).collect();
         let serving: Vec<NodeHash> = self.replication.transfers.pulls.keys().copied().collect();
-        match known.is_empty() {
-            true => self.view.draw_live(self.knowledge, self.at.now, &serving, NEVER),
-            false => known.into_iter().find(|(member, _)| !serving.contains(member)),
+        if dialable.is_empty() {
+            return self.view.draw_live(self.knowledge, self.at.now, &serving, NEVER);
         }
+        dialable.into_iter().find(|(member, _)| !serving.contains(member))
     }
 
     /// Returns the size of the next piece, at most `most` bytes. Returns `None` while events wait to be read.
     fn next_size(&self, most: usize) -> Option<PieceSize> {
-        let (transfers, pulls) = (&self.replication.transfers, MOST_PULLS as usize);
+        let transfers = &self.replication.transfers;
+        let pulls = MOST_PULLS as usize;
         let bytes = transfers.piece.min(most);
-        match self.knowledge.replication_settings.event_room {
-            None => Some(PieceSize { bytes, key_values: None }),
-            Some(room) if room.events >= pulls && room.bytes >= pulls * SHORT_PIECE => {
-                Some(PieceSize { bytes: bytes.min(room.bytes / pulls), key_values: Some(room.events / pulls) })
-            }
-            Some(_) => (self.at.now >= transfers.asked_at + self.knowledge.config.gossip_interval / MOST_PULLS)
-                .then_some(PieceSize { bytes: transfers.piece.min(LEAST_PIECE), key_values: None }),
+        let Some(room) = self.knowledge.replication_settings.event_room else {
+            return Some(PieceSize { bytes, key_values: None });
+        };
+        if room.events >= pulls && room.bytes >= pulls * SHORT_PIECE {
+            return Some(PieceSize { bytes: bytes.min(room.bytes / pulls), key_values: Some(room.events / pulls) });
         }
+        if self.at.now < transfers.asked_at + self.knowledge.config.gossip_interval / MOST_PULLS {
+            return None;
+        }
+        Some(PieceSize { bytes: transfers.piece.min(LEAST_PIECE), key_values: None })
     }
 
     /// Reserves a share of `owners` for the next piece from `server`, and leaves the rest to transfers yet to begin.
     fn claim(&mut self, server: NodeHash, owners: &[NodeHash], PieceSize { bytes, key_values }: PieceSize) {
+        debug_assert!(!self.replication.transfers.pulls.contains_key(&server), "two pieces from one server at once");
         let free = (MOST_PULLS as usize).saturating_sub(self.replication.transfers.pulls.len()).max(1);
         let share = if owners.len() > MOST_OWNERS { MOST_OWNERS } else { owners.len().div_ceil(free) };
         let mut owners = owners[..share].to_vec();
@@ -226,14 +246,16 @@ impl Replicator<'_> {
         }
         let from = NodeHash(self.knowledge.random.below(u64::MAX));
         let members = table.successors(from, MOST_GUESSED).map(|(hash, _)| hash);
-        let is_uncopied = |member: &NodeHash| {
-            let peer = self.view.membership.peer(self.knowledge, *member);
-            peer.is_some_and(|peer| peer.complete_version == 0 && peer.heard_version == 0)
-                && !self.replication.transfers.is_under_way(*member)
-        };
-        members.filter(is_uncopied).take(MOST_OWNERS - owners.len()).collect()
+        members.filter(|member| self.is_uncopied(*member)).take(MOST_OWNERS - owners.len()).collect()
     }
 
+    /// Returns whether this node has neither got, heard of nor asked for any key-value of a member.
+    fn is_uncopied(&self, member: NodeHash) -> bool {
+        let Some(peer) = self.view.membership.peer(self.knowledge, member) else { return false };
+        peer.complete_version == 0 && peer.heard_version == 0 && !self.replication.transfers.is_under_way(member)
+    }
+
+    /// Returns the `complete_version` and the `last_gc_version` of this node's replica of an owner.
     fn versions_of(&self, owner: NodeHash) -> (u64, u64) {
         let peer = self.view.membership.peer(self.knowledge, owner);
         peer.map_or((0, 0), |peer| (peer.complete_version, peer.last_gc_version))
@@ -296,17 +318,22 @@ impl Replicator<'_> {
             self.fail(&pull, referrals, false);
             return false;
         }
-        let (took, piece) = (now.saturating_duration_since(pull.asked_at), &mut self.replication.transfers.piece);
+        let took = now.saturating_duration_since(pull.asked_at);
+        let piece = &mut self.replication.transfers.piece;
         if took < QUICK {
             *piece = (*piece).max(pull.size.saturating_mul(2)).min(self.knowledge.config.max_payload_size);
         } else if took > QUICK * 4 {
             *piece = (pull.size / 2).max(SHORT_PIECE);
         }
-        let owners = if goes_on { self.due_owners() } else { Vec::new() };
-        match self.next_size(usize::MAX).filter(|_| !owners.is_empty()) {
-            Some(size) => self.claim(server, &owners, size),
-            None => return false,
+        if !goes_on {
+            return false;
         }
+        let owners = self.due_owners();
+        if owners.is_empty() {
+            return false;
+        }
+        let Some(size) = self.next_size(usize::MAX) else { return false };
+        self.claim(server, &owners, size);
         true
     }
 
@@ -323,7 +350,8 @@ impl Replicator<'_> {
 
     /// Postpones the owners of a piece that did not come.
     fn fail(&mut self, pull: &Pull, referrals: Option<&[NodeHash]>, is_unreached: bool) {
-        let (now, round) = (self.at.now, self.knowledge.config.gossip_interval);
+        let now = self.at.now;
+        let round = self.knowledge.config.gossip_interval;
         self.replication.transfers.fruitless.add(now, round / MOST_PULLS, 2 * round);
         let referral = referrals.and_then(|members| members.get(self.knowledge.random.index(members.len())));
         for (owner, _) in &pull.owners {
@@ -333,7 +361,9 @@ impl Replicator<'_> {
             // The count keeps turning, because it also selects the next server.
             lacking.failures = lacking.failures.checked_add(1).unwrap_or(u8::MAX - 2);
             if let Some(referral) = referral {
-                (lacking.source, lacking.failures, lacking.due) = (*referral, 0, now);
+                lacking.source = *referral;
+                lacking.failures = 0;
+                lacking.due = now;
             }
         }
     }
@@ -346,7 +376,8 @@ impl Replicator<'_> {
         if self.replication.lacking.is_empty() && !is_unproved {
             return None;
         }
-        let (now, is_dialable) = (self.at.now, self.dialable(caller).is_some());
+        let now = self.at.now;
+        let is_dialable = self.dialable(caller).is_some();
         let invited = self.replication.lacking.iter().take(MOST_CONSIDERED).filter(|(owner, lacking)| {
             (lacking.source == caller || **owner == caller)
                 && (lacking.is_unreached || !is_dialable)
@@ -354,7 +385,10 @@ impl Replicator<'_> {
                 && !self.replication.transfers.is_under_way(**owner)
         });
         let invited: Vec<NodeHash> = invited.map(|(owner, _)| *owner).take(MOST_OWNERS / 4).collect();
-        let size = self.next_size(LEAST_PIECE).filter(|_| is_unproved || !invited.is_empty())?;
+        if invited.is_empty() && !is_unproved {
+            return None;
+        }
+        let size = self.next_size(LEAST_PIECE)?;
         for owner in invited {
             self.want(owner, message);
             self.replication.lacking.entry(owner).and_modify(|lacking| lacking.invited_until = now + INVITATION);

@@ -146,3 +146,25 @@ fn only_the_pacing_module_starts_exchanges() {
         assert_eq!(files.iter().filter(calls).collect::<Vec<_>>(), [&source.join("node/pacing.rs")], "{call}");
     }
 }
+
+#[test]
+fn modules_of_the_tidings_dialect_have_no_import_cycle() {
+    let dialect = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/dialect/tidings");
+    let mut files = Vec::new();
+    rust_files(&dialect, &mut files);
+    let mut arrows: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for file in files {
+        let place = file.strip_prefix(&dialect).expect("a source").with_extension("");
+        let module = place.iter().next().expect("a name").to_string_lossy().into_owned();
+        // Rewrite the paths as if the dialect were the crate's root.
+        let to_dialect = "super::".repeat(place.iter().count());
+        let code = code(&fs::read_to_string(&file).expect("a source is text"))
+            .replace("crate::dialect::tidings::", &to_dialect)
+            .replace("crate::", "")
+            .replace(&to_dialect, "crate::");
+        arrows.entry(module).or_default().extend(named(&code));
+    }
+    assert!(arrows["replication"].contains("view"), "{arrows:?}");
+    let cycles = in_cycles(arrows);
+    assert!(cycles.is_empty(), "move what they share to a module below: {cycles:#?}");
+}

@@ -17,6 +17,8 @@
 
 mod busy;
 mod detection;
+mod early_verdicts;
+mod entries;
 mod exchange;
 mod hear;
 mod inheritance;
@@ -27,40 +29,41 @@ mod messages;
 mod news;
 mod one_way;
 mod partners;
+mod prober;
 mod reconcile;
 mod refusals;
 mod replication;
 mod round;
 mod round_trips;
 mod rumours;
+mod sender;
+mod sizes;
+mod step;
 mod syncing;
 mod table;
 mod view;
 mod waits;
 mod watch;
 
-use core::time::Duration;
-
 use crate::basics::id::NodeId;
-use crate::basics::identity::Proof;
-use crate::basics::time::{Instant, LastSeen, Moment};
-use crate::exchange::{ExchangeId, Priority, Purpose, Source};
+use crate::basics::time::{Instant, Moment};
+use crate::exchange::{Priority, Purpose};
 use crate::knowledge::Knowledge;
-use crate::members::Provenance;
 use crate::pacer::Carrier;
-use crate::wire::tidings::{Extras, NodeHash, Versions};
+use crate::wire::tidings::NodeHash;
 
-use detection::{Detection, Prober};
-pub(crate) use exchange::{Opened, Progress, Step};
+use detection::Detection;
 use inheritance::Inheritance;
 pub(crate) use key_values::MOST_DATAGRAMS;
 use last_writes::LastWrites;
 use membership::{Membership, Moved};
 pub(crate) use messages::Messenger;
 use news::{Change, News, Origin};
+use prober::Prober;
 use refusals::Refusals;
 use replication::{Replication, Replicator};
-use table::Scope;
+pub(crate) use sender::Sender;
+pub(crate) use step::{Opened, Progress, Step};
 use view::View;
 
 /// The minimum `max_payload_size`: a normal message, the Syn that precedes it when the peer is unknown, and room for
@@ -84,58 +87,6 @@ pub(crate) struct Tidings {
 struct MemberRef<'a> {
     hash: NodeHash,
     id: &'a NodeId,
-}
-
-/// The sender of a message, and when it wrote the message.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Sender<'a> {
-    pub(crate) id: &'a NodeId,
-    pub(crate) hash: NodeHash,
-    /// The host that the message came from.
-    pub(crate) source: Source,
-    /// The proof of the sender's identity.
-    pub(crate) proof: Proof,
-    /// The sender was alive at `lived - slack` or later.
-    pub(crate) lived: Instant,
-    pub(crate) slack: Duration,
-    /// How long before `lived` the message may have been written. It is added to every age in the message.
-    pub(crate) transit: Duration,
-    pub(crate) extras: Extras<'a>,
-    pub(crate) versions: &'a Versions,
-    /// Whether the sender speaks revision 2 or later.
-    pub(crate) reads_lists: bool,
-    pub(crate) exchange: ExchangeId,
-    /// Whether the sender has opened the exchange.
-    pub(crate) is_dialler: bool,
-    /// The most bytes of a reply in one datagram. `None` on a connection.
-    pub(crate) datagram_room: Option<usize>,
-}
-
-impl Sender<'_> {
-    /// Returns whether the sender has proved its identity.
-    fn is_proved(&self) -> bool {
-        Provenance::Own(self.proof).is_proved()
-    }
-
-    /// Returns whether the sender is synced. Versions of tidings that do not say so count as synced.
-    fn is_synced(&self) -> bool {
-        self.extras.unsynced.is_none()
-    }
-
-    /// Returns what the exchange compares. Its dialler has chosen that.
-    fn scope(&self) -> Scope {
-        if self.versions.members.is_some() { Scope::Members } else { Scope::All }
-    }
-
-    fn seen(&self) -> LastSeen {
-        LastSeen::reported(self.lived, self.slack)
-    }
-
-    /// Converts an age in the message to a local instant. The result is never later than the true instant.
-    fn instant(&self, age_ms: u64) -> LastSeen {
-        let age = Duration::from_millis(age_ms).saturating_add(self.transit);
-        LastSeen::reported(self.lived, age)
-    }
 }
 
 impl Tidings {
@@ -242,7 +193,9 @@ impl Tidings {
         match knowledge.members.get(id) {
             Some(peer) => {
                 self.membership.obituaries.remove(&hash);
-                self.detection.follow_account(&mut self.news, &knowledge.config, at, hash, peer, None);
+                if self.detection.follow_account(&knowledge.config, at, hash, peer, None) {
+                    self.news.note(at, hash, Change::Judged);
+                }
                 let counted = self.membership.counted(at, peer);
                 self.membership.table.put(hash, id, counted);
                 self.last_writes.follow(hash, peer, counted.is_some());

@@ -1,6 +1,5 @@
 //! Creates and processes the messages of an exchange.
 
-use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -16,8 +15,7 @@ use crate::messages::WIRE_OVERHEAD;
 use crate::reconcile::Delta;
 use crate::state::{Complete, LEFT_KEY};
 use crate::wire::tidings::{
-    Entry, FollowUp, Kind, Lists, Message, Named, NodeHash, Packet, REVISION, Report, Request, Versions, encode_with,
-    entry_len,
+    FollowUp, Kind, Lists, Message, Packet, REVISION, Report, Request, Versions, encode_with, entry_len,
 };
 
 use super::hear::Heard;
@@ -25,37 +23,18 @@ use super::key_values::Giver;
 use super::messages::longest_message;
 use super::news::{Missed, Origin, Reader};
 use super::replication::wants_of;
+use super::sender::Sender;
+use super::sizes::{BRIEF, ENVELOPE, USUAL};
+use super::step::{Opened, Progress, Step};
 use super::table::Scope;
 use super::view::View;
-use super::{Sender, Tidings, rumours};
-
-/// The size limit of a normal message. Key-values and table pieces may exceed it.
-pub(super) const USUAL: usize = 1_200;
-
-/// The most bytes that a message needs apart from its lists.
-pub(super) const ENVELOPE: usize = 100;
-
-/// The size limit of a message that requests a relayed probe or reports its result. There are many of these when many
-/// members vanish at once.
-pub(super) const BRIEF: usize = 240;
+use super::{Tidings, rumours};
 
 /// One in this many messages carries this node's settings, as does every message that introduces it.
 const TELLS_SETTINGS: u64 = 16;
 
 /// A write that no peer has confirmed within a round plus this time may be too long for the path.
 const UNCONFIRMED: Duration = Duration::from_secs(2);
-
-/// An exchange that this node is about to open.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Opened {
-    pub(crate) purpose: Purpose,
-    /// Whether the peer probably knows this node by its hash.
-    pub(crate) is_known: bool,
-    /// The longest time that the opening message can be under way.
-    pub(crate) void_after: Duration,
-    /// Whether a round's exchange only carries news, and compares no tables.
-    pub(crate) is_brief: bool,
-}
 
 /// The part of a message that this node had asked for. Entries in it are not passed on as news: other nodes ask for
 /// themselves.
@@ -66,44 +45,6 @@ enum Asked {
     All,
     /// The sender's own short key-values. The sender may have skipped longer ones before them.
     ShortKeys,
-}
-
-/// The state of an exchange that this node opened, when a message arrives in it.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Progress {
-    pub(crate) purpose: Option<Purpose>,
-    /// Whether the message is the first answer.
-    pub(crate) is_first: bool,
-    /// Whether the opening message announced that more would follow.
-    pub(crate) was_announced: bool,
-    /// The hash from which this node's last message asked for the peer's table, if it did.
-    pub(crate) table_request: Option<NodeHash>,
-}
-
-/// The next step of an exchange: the message to send, if any, and whether to wait for another.
-pub(crate) struct Step {
-    pub(crate) message: Option<Message>,
-    pub(crate) versions: Versions,
-    /// The further datagrams of the message.
-    pub(crate) parts: Vec<Lists>,
-    pub(crate) reads_on: bool,
-    /// Whether a piece of a transfer has just arrived, or is sent.
-    pub(crate) is_transfer: bool,
-}
-
-impl Step {
-    /// Sends nothing, and ends the exchange.
-    pub(super) const END: Step =
-        Step { message: None, versions: Versions::NONE, parts: Vec::new(), reads_on: false, is_transfer: false };
-
-    pub(super) fn new(message: Message, reads_on: bool) -> Step {
-        Step { message: Some(message), reads_on, ..Step::END }
-    }
-
-    /// Sends `message`, and ends the exchange.
-    pub(super) fn last(message: Message) -> Step {
-        Step::new(message, false)
-    }
 }
 
 impl Tidings {
@@ -549,22 +490,4 @@ fn shorten(message: &mut Message) -> bool {
 
 fn halve<T>(list: &mut Vec<T>) {
     list.truncate(list.len() / 2);
-}
-
-/// Indexes the entries that name their node by hash.
-pub(super) fn by_hash(entries: &[Entry]) -> BTreeMap<NodeHash, &Entry> {
-    let hashed = entries.iter().filter_map(|entry| match &entry.node {
-        Named::Hash(hash) => Some((*hash, entry)),
-        Named::Id(_) => None,
-    });
-    hashed.collect()
-}
-
-/// Returns whether two entries say the same about a node, ignoring ages.
-pub(super) fn says_the_same(a: &Entry, b: &Entry) -> bool {
-    a.run == b.run
-        && a.incarnation == b.incarnation
-        && a.max_version == b.max_version
-        && a.last_gc_version == b.last_gc_version
-        && core::mem::discriminant(&a.status) == core::mem::discriminant(&b.status)
 }

@@ -14,7 +14,8 @@ use crate::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Receipt, Repor
 
 use super::news::{Change, Origin};
 use super::replication::{Shown, Witness};
-use super::{MemberRef, Sender, Tidings};
+use super::sender::Sender;
+use super::{MemberRef, Tidings};
 
 /// The results of processing a message.
 #[derive(Debug, Default)]

@@ -12,9 +12,10 @@ use crate::knowledge::Knowledge;
 use crate::status::snapshot::Liveness;
 use crate::wire::tidings::{Ended, Entry, Named, NodeHash, Status, entry_len};
 
+use super::Tidings;
 use super::hear::report_of;
 use super::last_writes::Turn;
-use super::{Sender, Tidings};
+use super::sender::Sender;
 
 /// The search ends when this many members have listed all their ended members.
 const SOURCES: u8 = 16;

@@ -9,10 +9,12 @@ use crate::members::Provenance;
 use crate::reconcile::{Known, NodeDelta};
 use crate::wire::tidings::{Hint, Kind, Lists, Message, NodeHash, Offer, PieceSize, Versions};
 
-use super::exchange::USUAL;
+use super::Tidings;
 use super::news::Change;
 use super::replication::{Reply, Room, Roster, Shown, Witness, add_short_state};
-use super::{Sender, Step, Tidings};
+use super::sender::Sender;
+use super::sizes::USUAL;
+use super::step::Step;
 
 /// The most datagrams of one reply.
 pub(crate) const MOST_DATAGRAMS: usize = 8;

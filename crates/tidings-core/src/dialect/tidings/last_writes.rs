@@ -16,10 +16,11 @@ use crate::state::LEFT_KEY;
 use crate::status::snapshot::Liveness;
 use crate::wire::tidings::{Ended, Entry, Message, Named, NodeHash, Status, Versions};
 
-use super::exchange::by_hash;
+use super::Tidings;
+use super::entries::by_hash;
 use super::membership::{MOST_LOOKED_AT, is_wanted};
 use super::replication::Shown;
-use super::{Sender, Tidings};
+use super::sender::Sender;
 
 /// The most copies in one question, which then fits in a datagram.
 const MOST_SHOWN: usize = 24;

@@ -15,7 +15,8 @@ use crate::status::snapshot::Liveness;
 use crate::wire::aiocluster::size::Sizes;
 use crate::wire::tidings::{Entry, Message, Named, NodeHash, Status};
 
-use super::Sender;
+use super::sender::Sender;
+use super::sizes::NEWS_KEYS;
 use super::table::{Counted, CountedAs, FADE, Table};
 
 /// A node is quiet after this many rounds in which no peer showed a different fingerprint.
@@ -29,9 +30,6 @@ const FIRST_FULL_ROUNDS: u64 = 20;
 
 /// The most members to examine when searching for the next member that answers, or for this node's callers.
 pub(super) const MOST_LOOKED_AT: usize = 16;
-
-/// The most bytes of a message that key-values may take when they are passed on as news.
-pub(super) const NEWS_KEYS: usize = 480;
 
 /// The most runs that this node reports as replaced at one time.
 const MOST_OBITUARIES: usize = 256;

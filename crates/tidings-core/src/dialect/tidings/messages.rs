@@ -16,10 +16,10 @@ use crate::messages::{
 use crate::pacer::Dial;
 use crate::wire::tidings::{Entry, Message, Named, Receipt, Refusal, Status, entry_len};
 
-use super::Sender;
-use super::exchange::ENVELOPE;
 use super::membership::Membership;
 use super::news::News;
+use super::sender::Sender;
+use super::sizes::ENVELOPE;
 
 /// The longest time that a query waits for answers.
 const LONGEST_QUERY: Duration = Duration::from_secs(3_600);

@@ -12,11 +12,10 @@ use crate::knowledge::Knowledge;
 use crate::pacer::Carrier;
 use crate::wire::tidings::{Entry, Message, NodeHash, entry_len};
 
-use super::exchange::{BRIEF, ENVELOPE, USUAL, says_the_same};
-use super::membership::NEWS_KEYS;
-use super::reconcile::range_len;
+use super::entries::says_the_same;
 use super::replication::add_short_state;
 use super::rumours::{self, Rumour, Rumours};
+use super::sizes::{BRIEF, ENVELOPE, NEWS_KEYS, USUAL, range_len};
 use super::view::{View, subject_of};
 pub(super) use change::{Change, Origin};
 

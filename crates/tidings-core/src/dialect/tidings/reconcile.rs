@@ -12,20 +12,16 @@ use crate::pacer::Dial;
 use crate::reconcile::Known;
 use crate::wire::tidings::{Entry, Message, NodeHash, Range, Status, entry_len};
 
-use super::exchange::{ENVELOPE, USUAL, by_hash, says_the_same};
+use super::Tidings;
+use super::entries::{by_hash, known_of, says_the_same};
 use super::hear::Heard;
 use super::membership::is_wanted;
 use super::news::Origin;
 use super::replication::{SHORT_PART, SHORT_PIECE};
+use super::sender::Sender;
+use super::sizes::{ENVELOPE, PIECE, RANGE_LEN, USUAL, range_len};
 use super::table::FADE;
 use super::view::NEVER;
-use super::{Sender, Tidings};
-
-/// The size limit of a table piece for a peer that is joining or far behind.
-pub(super) const PIECE: usize = 24 << 10;
-
-/// The bytes of a range without its entries.
-const RANGE_LEN: usize = 24;
 
 /// A node that differs from its peer in more buckets than this is far behind.
 const FAR_BEHIND: usize = 24;
@@ -287,14 +283,4 @@ fn fitting(nodes: &[(NodeHash, Entry)], from: NodeHash, to: NodeHash, room: usiz
         range.entries.push(entry.clone());
     }
     range
-}
-
-/// Returns the versions of a node's key-values that the entry's sender holds.
-pub(super) fn known_of(entry: &Entry) -> Known {
-    Known::new(entry.max_version, entry.last_gc_version)
-}
-
-/// Returns the encoded size of a range.
-pub(super) fn range_len(range: &Range) -> usize {
-    RANGE_LEN + range.entries.iter().map(entry_len).sum::<usize>()
 }

@@ -1,66 +1,39 @@
-//! Detects a killed process sooner than a silent host: the operating system closes its connections and refuses new
-//! ones.
-//!
-//! A firewall or a proxy can do the same for a live member. But that member still calls its *watcher* in each round:
-//! the next member in hash order, which keeps a connection to it. So only the watcher may start an early verdict, and
-//! only once for each connection that ends. The watcher accuses the member when several nodes are refused, and declares
-//! it dead if no call arrives. Other nodes follow that verdict: *witnesses* if their own dial was refused, *bystanders*
-//! after the time to refute.
-//!
-//! All of this only brings forward what [`Suspects`](crate::suspicion::Suspects) would do by silence alone.
+//! The state of [early verdicts](super::early_verdicts).
 
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::basics::time::{Instant, LastSeen, Timers};
-use crate::exchange::{Priority, Purpose};
-use crate::knowledge::Knowledge;
-use crate::members::Peer;
-use crate::pacer::Dial;
-use crate::suspicion::{BATCH, time_to_refute};
-use crate::wire::tidings::{NodeHash, Status};
-
-use super::MemberRef;
-use super::detection::Prober;
-use super::news::Change;
+use crate::basics::time::{Instant, Timers};
+use crate::suspicion::BATCH;
+use crate::wire::tidings::NodeHash;
 
 /// The number of other nodes that must be refused before the watcher accuses. If fewer answer, all of them must be.
-const CONFIRMATIONS: usize = 4;
-
-/// The approximate number of nodes that dial an accused member, whatever the size of the cluster.
-const WITNESSES: usize = 100;
-
-/// A member calls its first reachable successor in hash order, which is nearly always among this many.
-const CALLED: usize = 3;
-
-/// If more members than this do not answer, their cases need the whole probe budget.
-const MOST_CASES: usize = 8;
+pub(super) const CONFIRMATIONS: usize = 4;
 
 /// The state of early verdicts on members whose ports refuse connections.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Refusals {
-    hangup: Option<Hangup>,
-    roles: BTreeMap<NodeHash, Role>,
+    pub(super) hangup: Option<Hangup>,
+    pub(super) roles: BTreeMap<NodeHash, Role>,
     /// When a suspect may be declared dead early.
-    verdicts: Timers<NodeHash>,
+    pub(super) verdicts: Timers<NodeHash>,
 }
 
 /// The end of the connection to the watched member.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-struct Hangup {
-    member: NodeHash,
-    at: Instant,
+pub(super) struct Hangup {
+    pub(super) member: NodeHash,
+    pub(super) at: Instant,
     /// The other nodes that the member has refused since.
-    confirmed_by: BTreeSet<NodeHash>,
+    pub(super) confirmed_by: BTreeSet<NodeHash>,
 }
 
 /// This node's part in the early verdict on a suspect.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-enum Role {
+pub(super) enum Role {
     /// A refused dial from `due` on decides the verdict. A process that is back by then has restarted, not died.
     Watcher {
         due: Instant,
@@ -124,203 +97,4 @@ impl Refusals {
             hangup.confirmed_by.insert(by);
         }
     }
-}
-
-impl Prober<'_> {
-    /// Handles the end of the connection that was kept to a member.
-    pub(crate) fn hung_up(&mut self, member: NodeHash) {
-        self.note_hangup(member);
-        self.open_case(member, self.at.now, false);
-    }
-
-    /// Handles the end of the connection that a member has kept to this node. Members close those for many reasons, so the
-    /// case waits until a dial has failed.
-    pub(crate) fn note_hangup(&mut self, member: NodeHash) {
-        self.detection.refusals.hangup = Some(Hangup { member, at: self.at.now, confirmed_by: BTreeSet::new() });
-    }
-
-    /// Handles the failure of that dial.
-    pub(super) fn confirm_hangup(&mut self, member: NodeHash) {
-        if self.hangup(member).is_some() && !self.detection.is_in_doubt(member) {
-            self.open_case(member, self.at.now, false);
-        }
-    }
-
-    /// Returns the hangup of a member if it is recent and the member has not been seen since.
-    fn hangup(&self, member: NodeHash) -> Option<&Hangup> {
-        let hangup = self.detection.refusals.hangup_of(member)?;
-        let is_silent = self.membership.peer(self.knowledge, member)?.pulse.last_seen() <= LastSeen::at(hangup.at);
-        let is_recent = self.at.now < hangup.at + self.knowledge.config.detection.suspicion_time;
-        if is_silent && is_recent { Some(hangup) } else { None }
-    }
-
-    /// Returns whether a member refused this node's last dial, and refusals count as evidence.
-    pub(super) fn is_refused_by(&self, member: NodeHash) -> bool {
-        self.knowledge.detects_refusals
-            && self.membership.peer(self.knowledge, member).and_then(Peer::refused_at).is_some()
-    }
-
-    /// Returns whether there are signs that a member's process has ended.
-    pub(super) fn expects_refusal(&self, member: NodeHash) -> bool {
-        let evidence = self.membership.peer(self.knowledge, member).and_then(Peer::evidence);
-        let is_reported = evidence.is_some_and(|evidence| evidence.port_refuses);
-        is_reported || self.is_refused_by(member) || self.hangup(member).is_some()
-    }
-
-    /// Handles a member's refusal of a dial that started at `sent`.
-    pub(super) fn refused(&mut self, member: NodeHash, sent: Instant) {
-        if self.hangup(member).is_none() {
-            return;
-        }
-        match self.detection.refusals.roles.get(&member) {
-            Some(Role::Watcher { due }) if sent >= *due => self.judge_early(member),
-            // The member's last message may have closed the earlier case.
-            _ => self.open_case(member, self.at.now, false),
-        }
-    }
-
-    /// Asks more peers about a case. The watcher asks for the confirmations that it still needs; any other node asks
-    /// the peers that the member may call.
-    pub(super) fn ask_to_confirm(&mut self, member: NodeHash) {
-        if self.detection.undecided_len() > MOST_CASES {
-            return;
-        }
-        let Some(hangup) = self.hangup(member) else {
-            self.ask_successors(member);
-            return;
-        };
-        let mut asked: Vec<NodeHash> = hangup.confirmed_by.iter().copied().chain([member]).collect();
-        while asked.len() <= CONFIRMATIONS {
-            let Some(helper) = self.draw_helper(&asked) else { return };
-            asked.push(helper.0);
-            self.ask_about(member, Some(helper));
-        }
-    }
-
-    /// Asks the peers that a member may call: several if its port refuses, and otherwise at most its watcher.
-    fn ask_successors(&mut self, member: NodeHash) {
-        let count = if self.is_refused_by(member) {
-            CALLED
-        } else if self.knowledge.detects_refusals && self.detection.cases.is_time_for_watchers(member) {
-            1
-        } else {
-            return;
-        };
-        for (helper, id) in self.membership.table.successors(member, count) {
-            if helper != self.membership.own && helper != member {
-                self.ask_about(member, Some((helper, id.clone())));
-            }
-        }
-    }
-
-    /// Returns when the watcher's verdict on a member is due, or `None` if it has too few refusals to accuse.
-    pub(super) fn early_verdict_at(&self, member: NodeHash) -> Option<Instant> {
-        let hangup = self.hangup(member)?;
-        let peer = self.membership.peer(self.knowledge, member)?;
-        let live = self.membership.table.live();
-        let answering = live.saturating_sub(1 + self.detection.undecided_len());
-        // In a cluster of two, nobody can confirm.
-        let fewest = if live > 2 { 1 } else { 0 };
-        let is_confirmed = hangup.confirmed_by.len() >= answering.clamp(fewest, CONFIRMATIONS);
-        let still_refuses = peer.refused_at().is_some_and(|refused_at| refused_at >= hangup.at + BATCH);
-        if !is_confirmed || !still_refuses {
-            return None;
-        }
-        let round = round_of(self.knowledge, peer);
-        let usual = self.knowledge.config.detection.suspicion_time;
-        let silence = time_to_refute(&self.knowledge.config).max(round * 3 / 2).max(usual * 3 / 8);
-        // On a lossy network, the member's call may need several tries.
-        let due = hangup.at + silence + usual.mul_f64(self.detection.cases.links.failure_ratio());
-        Some(due.max(self.at.now + round))
-    }
-
-    /// Starts the wait for a call from the watched member, which this node has just accused.
-    pub(super) fn await_call(&mut self, member: NodeHash, due: Instant) {
-        if self.detection.suspects.is_suspected(member) {
-            self.detection.refusals.roles.insert(member, Role::Watcher { due });
-            self.detection.refusals.verdicts.set(member, due);
-        }
-    }
-
-    /// Handles a peer's report that a member's port refuses connections.
-    pub(super) fn hear_of_refusal(&mut self, MemberRef { hash: member, id }: MemberRef<'_>, status: Status) {
-        if let Status::Live { .. } = status {
-            // The member is unreachable but calls the sender, which will notice if the calls stop.
-            if self.detection.cases.unanswered(member) > 0
-                && self.hangup(member).is_none()
-                && !self.detection.one_way.is_unreachable(member)
-            {
-                self.detection.cases.close(member);
-                self.detection.one_way.mark_unreachable(member);
-            }
-            return;
-        }
-        let may_hurry = self.knowledge.detects_refusals
-            && self.detection.suspects.may_hurry(self.at.now, member, &self.knowledge.config);
-        if !may_hurry || self.detection.one_way.is_unreachable(member) {
-            return;
-        }
-        if !self.detection.refusals.roles.contains_key(&member) && self.detection.undecided_len() <= MOST_CASES {
-            let heard_at = self.at.now;
-            let is_witness = self.knowledge.random.chance(WITNESSES, self.membership.table.live().max(WITNESSES));
-            if is_witness {
-                self.probe_once(member, id);
-            }
-            let role = if is_witness { Role::Witness { heard_at } } else { Role::Bystander { heard_at } };
-            self.detection.refusals.roles.insert(member, role);
-        }
-        if matches!(status, Status::Dead { .. }) {
-            self.follow_early_verdict(member);
-        }
-    }
-
-    /// Sets the time at which a witness or a bystander follows the watcher's verdict on a member.
-    fn follow_early_verdict(&mut self, member: NodeHash) {
-        let Some(peer) = self.membership.peer(self.knowledge, member) else { return };
-        let round = round_of(self.knowledge, peer);
-        let time_to_refute = time_to_refute(&self.knowledge.config);
-        let due = match self.detection.refusals.roles.get(&member) {
-            Some(Role::Witness { heard_at }) => *heard_at + round.max(time_to_refute * 2 / 3),
-            Some(Role::Bystander { heard_at }) => *heard_at + round.max(time_to_refute),
-            _ => return,
-        };
-        self.detection.refusals.verdicts.set(member, due.max(self.at.now));
-    }
-
-    /// Makes the early verdicts that are due.
-    pub(super) fn judge_refusing(&mut self) {
-        while let Some((_, member)) = self.detection.refusals.verdicts.pop(self.at.now) {
-            let Some(id) = self.membership.table.id_of(member).cloned() else { continue };
-            let refused_at = self.knowledge.members.get(&id).and_then(Peer::refused_at);
-            match self.detection.refusals.roles.get(&member) {
-                Some(Role::Watcher { .. }) => {
-                    let dial = Dial::to(&id, Purpose::Keep(member)).with(Priority::Vital);
-                    self.want(Dial { expects_refusal: true, ..dial });
-                }
-                Some(Role::Witness { heard_at }) if refused_at < Some(*heard_at) => {}
-                Some(_) => self.judge_early(member),
-                None => {}
-            }
-        }
-    }
-
-    /// Declares a suspect dead before its silence would, and spreads that.
-    fn judge_early(&mut self, member: NodeHash) {
-        // A challenger for the member's name may be the same process at another port.
-        let is_unclaimed = self.membership.peer(self.knowledge, member).is_some_and(|peer| peer.challenger().is_none());
-        if is_unclaimed
-            && self.detection.suspects.may_hurry(self.at.now, member, &self.knowledge.config)
-            && let Some(id) = self.membership.table.id_of(member).cloned()
-        {
-            self.detection.suspects.decide(member, self.at.now);
-            self.declare_dead(&id);
-
-            self.news.note(self.at, member, Change::Judged);
-        }
-    }
-}
-
-/// Returns how long a member may take from one call to the next.
-fn round_of(knowledge: &Knowledge, peer: &Peer) -> Duration {
-    knowledge.config.gossip_interval.max(peer.settings().unwrap_or_default().gossip_interval())
 }

@@ -8,9 +8,10 @@ use crate::knowledge::catch_up::{Lead, PATIENCE, may_be_running};
 use crate::pacer::Dial;
 use crate::wire::tidings::{Message, NodeHash, SyncedMember, Unsynced};
 
+use super::Tidings;
 use super::membership::is_wanted;
 use super::replication::{Shown, Witness};
-use super::{Sender, Tidings};
+use super::sender::Sender;
 
 /// A lead to an unknown member counts for this many rounds. When many nodes start at once, it spreads ahead of that
 /// member's entry.

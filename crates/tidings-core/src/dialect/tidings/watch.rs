@@ -14,8 +14,8 @@ use crate::transport::pool::Partners;
 use crate::wire::tidings::NodeHash;
 
 use super::MemberRef;
-use super::detection::Prober;
 use super::one_way::Missing;
+use super::prober::Prober;
 use super::round::{RANDOM_ROUNDS, SELDOM};
 
 /// This node asks about an unreachable member after this many silent rounds per member. So the questions about all of

@@ -8,10 +8,10 @@ use crate::reconcile::{Budget, Delta, Known, News, draw, news_of, pack, pack_who
 use crate::wire::aiocluster::size::Sizes;
 use crate::wire::tidings::{Message, NodeHash, PieceSize};
 
-use super::super::Sender;
-use super::super::exchange::{ENVELOPE, USUAL, by_hash};
-use super::super::membership::{Membership, NEWS_KEYS};
-use super::super::reconcile::{PIECE, known_of};
+use super::super::entries::{by_hash, known_of};
+use super::super::membership::Membership;
+use super::super::sender::Sender;
+use super::super::sizes::{ENVELOPE, NEWS_KEYS, PIECE, USUAL};
 use super::Replicator;
 use super::short::{SHORT, SHORT_PART};
 

@@ -12,7 +12,7 @@ use crate::reconcile::{Known, NodeDelta, pack_whole};
 use crate::wire::aiocluster::size::Sizes;
 use crate::wire::tidings::{Hint, Listed, Lists, Message, NodeHash, Offer, Slice, Update};
 
-use super::super::membership::NEWS_KEYS;
+use super::super::sizes::NEWS_KEYS;
 use super::super::view::starting_hash;
 use super::Replicator;
 use super::changes::{Change, recent};

@@ -12,7 +12,7 @@ use crate::pacer::Handshake;
 use crate::reconcile::Delta;
 use crate::wire::tidings::{MOST_REFERRALS, Message, NodeHash, PieceSize};
 
-use super::super::Sender;
+use super::super::sender::Sender;
 use super::giving::wants_of;
 use super::service::{PART_OF_A_HOST, Service};
 use super::{Replication, Replicator};

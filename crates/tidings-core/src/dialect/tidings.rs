@@ -58,7 +58,7 @@ pub(crate) use key_values::MOST_DATAGRAMS;
 use last_writes::LastWrites;
 use membership::{Membership, Moved};
 pub(crate) use messages::Messenger;
-use news::{Change, News, Origin};
+use news::{Change, NewsQueue, Origin};
 use prober::Prober;
 use refusals::Refusals;
 use replication::{Replication, Replicator};
@@ -77,7 +77,7 @@ pub(crate) struct Tidings {
     pub(crate) membership: Membership,
     pub(crate) detection: Detection,
     pub(crate) replication: Replication,
-    news: News,
+    news: NewsQueue,
     last_writes: LastWrites,
     inheritance: Inheritance,
 }

@@ -19,12 +19,12 @@ use crate::wire::tidings::{
 };
 
 use super::hear::Heard;
-use super::key_values::Giver;
+use super::key_values::DeltaSource;
 use super::messages::longest_message;
 use super::news::{Missed, Origin, Reader};
 use super::replication::wants_of;
 use super::sender::Sender;
-use super::sizes::{BRIEF, ENVELOPE, USUAL};
+use super::sizes::{BRIEF_MESSAGE, ENVELOPE, USUAL_MESSAGE};
 use super::step::{Opened, Progress, Step};
 use super::table::Scope;
 use super::view::View;
@@ -70,10 +70,10 @@ impl Tidings {
         let settings = if tells_settings { knowledge.settings() } else { Settings::default() };
         let mut packet = Packet { cluster_id, message: Message { settings, ..message } };
         let told = self.view().extras(knowledge, at, &packet.message, self.unsynced(knowledge, at));
-        let mut bytes = encode_with(&packet, versions, &told, USUAL - ENVELOPE);
+        let mut bytes = encode_with(&packet, versions, &told, USUAL_MESSAGE - ENVELOPE);
         // Each list is sized on its own, so a large value may leave no room for the others.
         while bytes.len() > knowledge.config.max_payload_size && shorten(&mut packet.message) {
-            bytes = encode_with(&packet, versions, &told, USUAL - ENVELOPE);
+            bytes = encode_with(&packet, versions, &told, USUAL_MESSAGE - ENVELOPE);
         }
         let stats = &mut knowledge.stats;
         stats.bytes_sent += bytes.len() as u64;
@@ -137,7 +137,7 @@ impl Tidings {
     fn tell_news(&mut self, knowledge: &mut Knowledge, at: Moment, reader: Reader<'_>, message: &mut Message) {
         let view = View { membership: &self.membership, detection: &self.detection };
         let packed = self.news.tell(view, knowledge, at, reader, message);
-        self.replication.service.tell(packed.bytes);
+        self.replication.budget.charge_unrequested(packed.bytes);
         for owner in packed.keys_to_offer {
             self.replication.changes.note(knowledge, at.now, owner, 0);
         }
@@ -197,7 +197,7 @@ impl Tidings {
         answer.rumours.extend(self.view().namesake_of(knowledge, at, from.id));
         answer.report = heard.report.or_else(|| self.detection.undelivered(from.hash, at.now));
         match request {
-            Request::Table { from: cursor } => self.serve(knowledge, at, from, cursor, &mut answer),
+            Request::Table { from: cursor } => self.serve_table(knowledge, at, from, cursor, &mut answer),
             Request::Sums if !self.membership.agrees(from, message) => {
                 self.show_sums(knowledge, at, from.scope(), &mut answer)
             }
@@ -239,14 +239,14 @@ impl Tidings {
         message: &Message,
         mut answer: Message,
     ) -> Step {
-        if self.replication.service.for_keys(from.source) > 0 {
+        if self.replication.budget.for_keys(from.source) > 0 {
             answer.delta = self.replicator(knowledge, at).wanted(from, message);
         } else if !message.wants.is_empty() {
-            self.replication.service.serve(from.source, 0);
+            self.replication.budget.charge(from.source, 0);
         }
         if answer.next.is_none() {
             // While many nodes join through this one, it leaves spreading news to the other members.
-            let most_bytes = if self.replication.service.is_crowded() { 0 } else { room_for_news(message) };
+            let most_bytes = if self.replication.budget.is_crowded() { 0 } else { room_for_news(message) };
             let may_have_missed = self.missed_by(knowledge, at, from, message);
             self.tell_news(knowledge, at, Reader { may_have_missed, ..Reader::of(message, most_bytes) }, &mut answer);
         }
@@ -280,7 +280,9 @@ impl Tidings {
         let asked = match answered {
             _ if message.kind != Kind::Answer => Asked::All,
             // A short table is passed on. If many nodes are starting, the first ones would otherwise know only the seed.
-            _ if table_request.is_some() && message.rumours.iter().map(entry_len).sum::<usize>() > USUAL => Asked::All,
+            _ if table_request.is_some() && message.rumours.iter().map(entry_len).sum::<usize>() > USUAL_MESSAGE => {
+                Asked::All
+            }
             Some(Purpose::Fetch(_)) => Asked::ShortKeys,
             _ => Asked::Nothing,
         };
@@ -321,7 +323,12 @@ impl Tidings {
         let is_wanted = follow_up == FollowUp::Reply && !matches!(answered, Some(Purpose::Keep(_)));
         if (was_announced || is_wanted) && message.kind == Kind::Answer {
             let is_brief = matches!(answered, Some(Purpose::Ask { .. } | Purpose::Report { .. }));
-            self.tell_news(knowledge, at, Reader::of(message, if is_brief { BRIEF } else { USUAL }), &mut more);
+            self.tell_news(
+                knowledge,
+                at,
+                Reader::of(message, if is_brief { BRIEF_MESSAGE } else { USUAL_MESSAGE }),
+                &mut more,
+            );
             return Step::last(more);
         }
         Step::END
@@ -339,7 +346,7 @@ impl Tidings {
         more.known = u32::try_from(self.membership.table.live()).unwrap_or(u32::MAX);
         more.cursor = self.membership.cursor;
         self.add_own_keys(knowledge, &mut more);
-        self.tell_news(knowledge, at, Reader::of(message, USUAL), &mut more);
+        self.tell_news(knowledge, at, Reader::of(message, USUAL_MESSAGE), &mut more);
         Step::new(more, true)
     }
 
@@ -357,7 +364,7 @@ impl Tidings {
         if from.scope() == Scope::All && !differing.contains(&self.membership.own.bucket()) {
             knowledge.own_is_confirmed(at, from.id, Complete(knowledge.own.state().max_version()));
         }
-        let reader = Reader { may_have_missed: Missed::Buckets(&differing), ..Reader::of(message, USUAL) };
+        let reader = Reader { may_have_missed: Missed::Buckets(&differing), ..Reader::of(message, USUAL_MESSAGE) };
         self.tell_news(knowledge, at, reader, &mut more);
         // If the tables have converged since the opening message, the peer has nothing to reply.
         let reads_on = !more.ranges.is_empty();
@@ -381,7 +388,7 @@ impl Tidings {
         match follow_up {
             FollowUp::Piece { size } => return self.serve_piece(knowledge, at, from, message, size, more),
             FollowUp::Introduction => more.own = Some(self.membership.own_entry(knowledge, true)),
-            FollowUp::Table { from: cursor } => self.serve(knowledge, at, from, cursor, &mut more),
+            FollowUp::Table { from: cursor } => self.serve_table(knowledge, at, from, cursor, &mut more),
             FollowUp::Comparison => self.compare(knowledge, at, from, message, &mut more),
             _ => return Step::END,
         }
@@ -425,7 +432,7 @@ impl Tidings {
             self.hear_delta(
                 knowledge,
                 at,
-                Giver { hash: from.hash, proof: from.proof },
+                DeltaSource { hash: from.hash, proof: from.proof },
                 owner,
                 delta,
                 asked == Asked::ShortKeys,
@@ -463,7 +470,7 @@ impl Tidings {
 
 /// Returns the size limit of an opening message with news, and of its answer.
 fn room_for_news(opening: &Message) -> usize {
-    if opening.ask.is_some() || opening.report.is_some() { BRIEF } else { USUAL }
+    if opening.ask.is_some() || opening.report.is_some() { BRIEF_MESSAGE } else { USUAL_MESSAGE }
 }
 
 /// Drops content that can be sent another time, other lists before key-values. Returns whether anything was left to

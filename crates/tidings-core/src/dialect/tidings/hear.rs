@@ -13,7 +13,7 @@ use crate::suspicion::{Account, Accusation, Accuser};
 use crate::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Receipt, Report, Status};
 
 use super::news::{Change, Origin};
-use super::replication::{Shown, Witness};
+use super::replication::{SeenIn, VersionSource};
 use super::sender::Sender;
 use super::{MemberRef, Tidings};
 
@@ -80,8 +80,8 @@ impl Tidings {
         self.hear_busy(at, from, message);
         if let Some(own) = &message.own {
             knowledge.members.hear_incarnation(from.id, own.incarnation, from.is_proved());
-            let witness = Witness { hash: from.hash, is_sure: from.is_proved() };
-            self.replication.note_lacking(&self.membership, knowledge, at, from.hash, witness, Shown::InPassing);
+            let source = VersionSource { hash: from.hash, is_sure: from.is_proved() };
+            self.replication.note_lacking(&self.membership, knowledge, at, from.hash, source, SeenIn::News);
         }
         self.prober(knowledge, at).hear_alive(from, MemberRef { hash: from.hash, id: from.id }, from.seen());
         if is_new && knowledge.members.is_live(from.id) {
@@ -219,8 +219,8 @@ impl Tidings {
             self.news.note(at, hash, Change::Renumbered(origin));
         }
         if from.is_proved() && knowledge.members.hear_own_version(id, entry.max_version) {
-            let witness = Witness { hash, is_sure: true };
-            self.replication.note_lacking(&self.membership, knowledge, at, hash, witness, shown(origin));
+            let source = VersionSource { hash, is_sure: true };
+            self.replication.note_lacking(&self.membership, knowledge, at, hash, source, seen_in(origin));
         }
     }
 
@@ -271,9 +271,9 @@ impl Tidings {
             self.prober(knowledge, at).hear_of_refusal(MemberRef { hash, id }, entry.status);
         }
         if knowledge.members.get(id).is_some_and(|peer| peer.complete_version < entry.max_version) {
-            let shown = if matches!(entry.status, Status::Left { .. }) { Shown::InTable } else { shown(origin) };
-            let witness = Witness { hash: from.hash, is_sure: false };
-            self.replication.note_lacking(&self.membership, knowledge, at, hash, witness, shown);
+            let seen_in = if matches!(entry.status, Status::Left { .. }) { SeenIn::Table } else { seen_in(origin) };
+            let source = VersionSource { hash: from.hash, is_sure: false };
+            self.replication.note_lacking(&self.membership, knowledge, at, hash, source, seen_in);
         }
         // The farewell is stuck behind key-values that do not arrive, and meanwhile this node tells newcomers that the
         // member is live.
@@ -313,11 +313,11 @@ impl Tidings {
     }
 }
 
-/// Returns how an entry shows its version.
-fn shown(origin: Origin) -> Shown {
+/// Returns where an entry of this origin was seen.
+fn seen_in(origin: Origin) -> SeenIn {
     match origin {
-        Origin::Unasked => Shown::InPassing,
-        Origin::Asked => Shown::InTable,
+        Origin::Unasked => SeenIn::News,
+        Origin::Asked => SeenIn::Table,
     }
 }
 

@@ -81,7 +81,7 @@ impl Tidings {
         cursor: NodeHash,
         request: &Ended,
     ) -> Ended {
-        let room = PAGE.min(knowledge.config.max_payload_size / 2).min(self.replication.service.for_table(from.source));
+        let room = PAGE.min(knowledge.config.max_payload_size / 2).min(self.replication.budget.for_table(from.source));
         let within = Duration::from_millis(request.within_ms).saturating_add(from.transit);
         let last = request.known.get(Ended::MOST_ITEMS - 1).copied().unwrap_or(NodeHash(u64::MAX));
         let mut page = Ended::default();
@@ -112,7 +112,7 @@ impl Tidings {
             len += entry_len(&entry);
             page.entries.push(entry);
         }
-        self.replication.service.serve(from.source, len);
+        self.replication.budget.charge(from.source, len);
         page
     }
 

@@ -11,9 +11,9 @@ use crate::wire::tidings::{Hint, Kind, Lists, Message, NodeHash, Offer, PieceSiz
 
 use super::Tidings;
 use super::news::Change;
-use super::replication::{Reply, Room, Roster, Shown, Witness, add_short_state};
+use super::replication::{Reply, Room, Roster, SeenIn, VersionSource, add_short_state};
 use super::sender::Sender;
-use super::sizes::USUAL;
+use super::sizes::USUAL_MESSAGE;
 use super::step::Step;
 
 /// The most datagrams of one reply.
@@ -24,7 +24,7 @@ const AROUND: usize = 64;
 
 /// The peer that key-values came from, and the proof of its identity.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Giver {
+pub(super) struct DeltaSource {
     pub(super) hash: NodeHash,
     pub(super) proof: Proof,
 }
@@ -73,7 +73,7 @@ impl Tidings {
 
     /// Adds this node's key-values to a `message` that introduces it, if they are short.
     pub(super) fn add_own_keys(&self, knowledge: &Knowledge, message: &mut Message) {
-        add_short_state(&self.membership, knowledge, self.membership.own, USUAL, message);
+        add_short_state(&self.membership, knowledge, self.membership.own, USUAL_MESSAGE, message);
     }
 
     /// Handles the lists of `message`, and completes the `step` that replies to it.
@@ -128,7 +128,7 @@ impl Tidings {
         lists: &Lists,
         step: &mut Step,
     ) {
-        let roster = self.hear_lists(knowledge, at, Giver { hash: from.hash, proof: from.proof }, lists);
+        let roster = self.hear_lists(knowledge, at, DeltaSource { hash: from.hash, proof: from.proof }, lists);
         let may_reply = if from.is_dialler { message.kind == Kind::Open } else { message.kind == Kind::Answer };
         if !may_reply || !lists.wants_reply() {
             return;
@@ -140,9 +140,9 @@ impl Tidings {
             // The dialler cannot ask any more, so it only notes what it lacks.
             for listed in changed {
                 if let Hint::Exact(version) = listed.hint
-                    && let Some((_, seat)) = roster.find(listed.name)
+                    && let Some((_, replica)) = roster.find(listed.name)
                 {
-                    self.hear_version(knowledge, at, seat.hash, version, from.hash, Shown::InPassing);
+                    self.hear_version(knowledge, at, replica.hash, version, from.hash, SeenIn::News);
                 }
             }
         }
@@ -150,21 +150,21 @@ impl Tidings {
         let cluster_id_len = if reply.own.is_some() { knowledge.config.cluster_id.len() } else { 0 };
         let taken = reply.body_len() + cluster_id_len + AROUND;
         let is_trusted = self.replicator(knowledge, at).trusts(from);
-        let is_spent = !is_trusted && self.replication.service.for_keys(from.source) == 0;
+        let is_spent = !is_trusted && self.replication.budget.for_keys(from.source) == 0;
         // A round's exchange stays short on a connection. If the path dropped it, this node would be suspected.
         let packets = if is_spent || (from.datagram_room.is_none() && message.known > 0) { 1 } else { MOST_DATAGRAMS };
-        let room = match from.datagram_room.map(|room| room.min(USUAL)) {
+        let room = match from.datagram_room.map(|room| room.min(USUAL_MESSAGE)) {
             Some(room) => Room { in_packet: room.saturating_sub(taken), in_part: room, parts: packets - 1 },
             None => {
-                let room = (packets * USUAL).min(knowledge.config.max_payload_size / 2);
-                Room { in_packet: room.saturating_sub(taken), in_part: USUAL, parts: 0 }
+                let room = (packets * USUAL_MESSAGE).min(knowledge.config.max_payload_size / 2);
+                Room { in_packet: room.saturating_sub(taken), in_part: USUAL_MESSAGE, parts: 0 }
             }
         };
         let Reply { lists, parts } =
             self.replicator(knowledge, at).reply(&roster, from.hash, lists, from.is_dialler, room);
         if !is_trusted {
             let bytes = parts.iter().chain([&lists]).map(Lists::body_len).sum();
-            self.replication.service.serve(from.source, bytes);
+            self.replication.budget.charge(from.source, bytes);
         }
         step.reads_on |= lists.wants_reply();
         step.versions.lists = if lists.is_empty() { None } else { Some(lists) };
@@ -172,15 +172,15 @@ impl Tidings {
     }
 
     /// Applies the updates in `lists`, and notes the owners that were too long. Returns the members of their slice.
-    fn hear_lists(&mut self, knowledge: &mut Knowledge, at: Moment, giver: Giver, lists: &Lists) -> Roster {
+    fn hear_lists(&mut self, knowledge: &mut Knowledge, at: Moment, source: DeltaSource, lists: &Lists) -> Roster {
         let roster = Roster::for_reading(&self.membership.table, lists);
         knowledge.stats.work.visit(roster.len());
         if !roster.can_read(lists) {
             return roster;
         }
         for update in &lists.updates {
-            let Some((_, seat)) = roster.find(update.name) else { continue };
-            let Some(id) = self.membership.id_of(knowledge, seat.hash) else { continue };
+            let Some((_, replica)) = roster.find(update.name) else { continue };
+            let Some(id) = self.membership.id_of(knowledge, replica.hash) else { continue };
             let delta = NodeDelta {
                 node_id: id.clone(),
                 from_version_excluded: update.from,
@@ -188,22 +188,22 @@ impl Tidings {
                 key_values: update.key_values.clone(),
                 max_version: Some(update.to),
                 sender_complete_version: Some(update.as_of),
-                run: Some(seat.run),
+                run: Some(replica.run),
             };
-            self.hear_delta(knowledge, at, giver, seat.hash, &delta, false);
+            self.hear_delta(knowledge, at, source, replica.hash, &delta, false);
         }
         for long in &lists.long {
-            if let Some((_, seat)) = roster.find(long.name) {
-                self.hear_version(knowledge, at, seat.hash, long.hint.resolve(0), giver.hash, Shown::AsLong);
+            if let Some((_, replica)) = roster.find(long.name) {
+                self.hear_version(knowledge, at, replica.hash, long.hint.resolve(0), source.hash, SeenIn::LongList);
             }
         }
         self.follow(knowledge, at);
         roster
     }
 
-    /// Applies a further datagram of a reply from `giver`.
-    pub(crate) fn hear_part(&mut self, knowledge: &mut Knowledge, at: Moment, giver: NodeHash, lists: &Lists) {
-        self.hear_lists(knowledge, at, Giver { hash: giver, proof: Proof::Presence }, lists);
+    /// Applies a further datagram of a reply from `source`.
+    pub(crate) fn hear_part(&mut self, knowledge: &mut Knowledge, at: Moment, source: NodeHash, lists: &Lists) {
+        self.hear_lists(knowledge, at, DeltaSource { hash: source, proof: Proof::Presence }, lists);
     }
 
     /// Records that `source` holds `version` of `owner`.
@@ -214,13 +214,13 @@ impl Tidings {
         owner: NodeHash,
         version: u64,
         source: NodeHash,
-        shown: Shown,
+        seen_in: SeenIn,
     ) {
         let Some(id) = self.membership.table.id_of(owner) else { return };
         let (members, env) = knowledge.members(at);
         if members.hear_relayed_version(&env, id, version) {
-            let witness = Witness { hash: source, is_sure: false };
-            self.replication.note_lacking(&self.membership, knowledge, at, owner, witness, shown);
+            let source = VersionSource { hash: source, is_sure: false };
+            self.replication.note_lacking(&self.membership, knowledge, at, owner, source, seen_in);
         }
     }
 
@@ -230,14 +230,14 @@ impl Tidings {
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
-        giver: Giver,
+        source: DeltaSource,
         owner: NodeHash,
         delta: &NodeDelta,
         are_short_keys: bool,
     ) {
         let id = &delta.node_id;
         let before = knowledge.members.get(id).filter(|peer| !peer.is_other_run(delta.run)).map(|peer| peer.replica());
-        let provenance = if owner == giver.hash { Provenance::Own(giver.proof) } else { Provenance::Relay };
+        let provenance = if owner == source.hash { Provenance::Own(source.proof) } else { Provenance::Relay };
         let mut claim = delta.claim();
         let follows = before.is_some_and(|before| claim.from <= before.complete_version);
         if are_short_keys && provenance.is_proved() && !follows {
@@ -283,8 +283,8 @@ impl Tidings {
             // Nothing else would bring the farewell soon: nodes that hold it no longer list its owner. And what
             // was left out is requested at once if room has been made for it.
             let is_urgent = delta.has_farewell() || (follows && knowledge.members.waits_for_room(id));
-            let shown = if is_urgent { Shown::AsLong } else { Shown::InPassing };
-            self.hear_version(knowledge, at, owner, claim.as_of, giver.hash, shown);
+            let seen_in = if is_urgent { SeenIn::LongList } else { SeenIn::News };
+            self.hear_version(knowledge, at, owner, claim.as_of, source.hash, seen_in);
         }
     }
 

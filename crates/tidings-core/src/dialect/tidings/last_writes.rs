@@ -19,7 +19,7 @@ use crate::wire::tidings::{Ended, Entry, Message, Named, NodeHash, Status, Versi
 use super::Tidings;
 use super::entries::by_hash;
 use super::membership::{MOST_LOOKED_AT, is_wanted};
-use super::replication::Shown;
+use super::replication::SeenIn;
 use super::sender::Sender;
 
 /// The most copies in one question, which then fits in a datagram.
@@ -286,7 +286,7 @@ impl Tidings {
     ) {
         knowledge.stats.work.visit(1);
         if self.ended_entry(knowledge, at, owner).is_some_and(|ours| is_ahead(theirs, &ours)) {
-            self.hear_version(knowledge, at, owner, theirs.max_version, from.hash, Shown::AsLong);
+            self.hear_version(knowledge, at, owner, theirs.max_version, from.hash, SeenIn::LongList);
         }
     }
 

@@ -17,7 +17,7 @@ use crate::pacer::Dial;
 use crate::wire::tidings::{Entry, Message, Named, Receipt, Refusal, Status, entry_len};
 
 use super::membership::Membership;
-use super::news::News;
+use super::news::NewsQueue;
 use super::sender::Sender;
 use super::sizes::ENVELOPE;
 
@@ -31,7 +31,7 @@ const BETWEEN_ANSWERS: Duration = Duration::from_millis(1);
 /// User messages during one input. Their state is in [`Knowledge`], because it outlasts a change of dialect.
 pub(crate) struct Messenger<'a> {
     pub(super) membership: &'a Membership,
-    pub(super) news: &'a mut News,
+    pub(super) news: &'a mut NewsQueue,
     pub(super) knowledge: &'a mut Knowledge,
     pub(super) at: Moment,
 }

@@ -15,7 +15,7 @@ use crate::wire::tidings::{Entry, Message, NodeHash, entry_len};
 use super::entries::says_the_same;
 use super::replication::add_short_state;
 use super::rumours::{self, Rumour, Rumours};
-use super::sizes::{BRIEF, ENVELOPE, NEWS_KEYS, USUAL, range_len};
+use super::sizes::{BRIEF_MESSAGE, ENVELOPE, NEWS_KEYS, USUAL_MESSAGE, range_len};
 use super::view::{View, subject_of};
 pub(super) use change::{Change, Origin};
 
@@ -31,7 +31,7 @@ const SMALLEST_ENTRY: usize = 40;
 /// The news that waits to be passed on.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) struct News {
+pub(crate) struct NewsQueue {
     pub(super) rumours: Rumours,
     /// This node's `max_version` and `last_gc_version` when they were last passed on.
     pub(super) told_own: (u64, u64),
@@ -85,7 +85,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-impl News {
+impl NewsQueue {
     /// Asks for a wave of news.
     pub(super) fn hurry(&mut self, now: Instant, priority: Priority) {
         let (_, highest) = self.waiting.get_or_insert((now, priority));
@@ -129,7 +129,7 @@ impl News {
                 break;
             }
             // A brief message has no room for a newcomer's key-values, and the join would spread without them.
-            if rumour.is_join() && reader.most_bytes <= BRIEF {
+            if rumour.is_join() && reader.most_bytes <= BRIEF_MESSAGE {
                 continue;
             }
             // A recent rumour may be in the queue again, and so come up twice.
@@ -151,7 +151,7 @@ impl News {
         for hash in told {
             self.rumours.count(at.now, hash, 1, most);
         }
-        if reader.most_bytes >= USUAL {
+        if reader.most_bytes >= USUAL_MESSAGE {
             message.broadcasts = knowledge.messages.broadcasts.tell(at.now, most);
         }
         Packed { bytes, keys_to_offer }
@@ -164,7 +164,7 @@ fn taken(message: &Message) -> usize {
     let ranges_len = message.ranges.iter().map(range_len).sum::<usize>();
     // If key-values make the message long anyway, they do not count against the room for news.
     let delta_len = message.delta.body_len();
-    let keys_len = if delta_len < USUAL { delta_len } else { 0 };
+    let keys_len = if delta_len < USUAL_MESSAGE { delta_len } else { 0 };
     entries_len + 4 * message.sums.len() + 8 * message.wants.len() + ranges_len + keys_len
 }
 

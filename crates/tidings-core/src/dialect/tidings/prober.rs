@@ -15,7 +15,7 @@ use crate::wire::tidings::{NodeHash, ProbeOutcome, Report};
 use super::MemberRef;
 use super::detection::{Detection, Undelivered};
 use super::membership::{Drawn, Membership};
-use super::news::{Change, News};
+use super::news::{Change, NewsQueue};
 use super::sender::Sender;
 use super::view::{NEVER, View};
 
@@ -37,7 +37,7 @@ const UNANSWERED: u32 = 3;
 pub(crate) struct Prober<'a> {
     pub(super) detection: &'a mut Detection,
     pub(super) membership: &'a Membership,
-    pub(super) news: &'a mut News,
+    pub(super) news: &'a mut NewsQueue,
     pub(super) knowledge: &'a mut Knowledge,
     pub(super) at: Moment,
 }

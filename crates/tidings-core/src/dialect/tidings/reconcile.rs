@@ -19,7 +19,7 @@ use super::membership::is_wanted;
 use super::news::Origin;
 use super::replication::{SHORT_PART, SHORT_PIECE};
 use super::sender::Sender;
-use super::sizes::{ENVELOPE, PIECE, RANGE_LEN, USUAL, range_len};
+use super::sizes::{ENVELOPE, RANGE_LEN, TABLE_PIECE, USUAL_MESSAGE, range_len};
 use super::table::FADE;
 use super::view::NEVER;
 
@@ -46,7 +46,8 @@ impl Tidings {
         // When many members vanish at once, tables differ until every node has heard of them all. That news is already
         // spreading, so this node is not far behind.
         let is_far = buckets.len() > FAR_BEHIND && self.news.rumours.aged() < FAR_BEHIND;
-        let mut room = if is_far { PIECE.min(knowledge.config.max_payload_size / 2) } else { USUAL - ENVELOPE };
+        let mut room =
+            if is_far { TABLE_PIECE.min(knowledge.config.max_payload_size / 2) } else { USUAL_MESSAGE - ENVELOPE };
         let first = knowledge.random.index(buckets.len());
         buckets.rotate_left(first);
         if knowledge.own.has_left() {
@@ -123,7 +124,8 @@ impl Tidings {
         more: &mut Message,
     ) {
         let is_far = message.ranges.len() > FAR_BEHIND;
-        let mut room = if is_far { PIECE.min(knowledge.config.max_payload_size / 3) } else { USUAL - ENVELOPE };
+        let mut room =
+            if is_far { TABLE_PIECE.min(knowledge.config.max_payload_size / 3) } else { USUAL_MESSAGE - ENVELOPE };
         let mut heard = Heard::default();
         let mut lacking: Vec<(NodeHash, Known)> = Vec::new();
         let shown = message.ranges.iter().map(|range| range.entries.len()).sum::<usize>();
@@ -186,7 +188,7 @@ impl Tidings {
         message: &Message,
         more: &mut Message,
     ) {
-        let mut room = if message.wants.len() > 64 { PIECE } else { USUAL - ENVELOPE };
+        let mut room = if message.wants.len() > 64 { TABLE_PIECE } else { USUAL_MESSAGE - ENVELOPE };
         let shown = by_hash(&message.rumours);
         for hash in &message.wants {
             let theirs = shown.get(hash);
@@ -233,7 +235,7 @@ impl Tidings {
 
     /// Adds a table piece for a joining node to `message`. If this round's budget is used up, refers the node
     /// to other members instead.
-    pub(super) fn serve(
+    pub(super) fn serve_table(
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
@@ -241,8 +243,8 @@ impl Tidings {
         cursor: NodeHash,
         message: &mut Message,
     ) {
-        let served = self.replication.service.for_table(from.source);
-        let mut piece = PIECE.min(knowledge.config.max_payload_size / 2).min(served);
+        let served = self.replication.budget.for_table(from.source);
+        let mut piece = TABLE_PIECE.min(knowledge.config.max_payload_size / 2).min(served);
         if from.versions.short_table || (!from.reads_lists && knowledge.random.chance(1, SHORT_PART)) {
             piece = piece.min(SHORT_PIECE);
         }
@@ -258,7 +260,7 @@ impl Tidings {
             room -= len;
             message.rumours.push(entry);
         }
-        self.replication.service.serve(from.source, piece - room);
+        self.replication.budget.charge(from.source, piece - room);
         if message.rumours.is_empty() && message.next.is_some() {
             message.next = Some(cursor);
             for _ in 0..PASSED_ON_TO {

@@ -4,13 +4,13 @@
 //! asks for what it lacks itself ([`lists`]). What does not fit in datagrams is pulled over a connection ([`transfers`],
 //! [`serving`]). Once nothing has changed for a while, comparing tables finds whatever is still missing.
 
+mod budget;
 mod changes;
 mod copies;
 mod giving;
 mod lacking;
 mod lists;
 mod roster;
-mod service;
 mod serving;
 mod short;
 mod transfers;
@@ -22,13 +22,13 @@ use crate::knowledge::Knowledge;
 use crate::wire::tidings::NodeHash;
 
 use super::view::View;
+use budget::SendBudget;
 use changes::Changes;
 use copies::WantedCopies;
 pub(super) use giving::{add_short_state, wants_of};
-pub(super) use lacking::{Lacking, Shown, Witness};
+pub(super) use lacking::{Lacking, SeenIn, VersionSource};
 pub(super) use lists::{Reply, Room};
 pub(super) use roster::Roster;
-use service::Service;
 use serving::Serving;
 pub(super) use short::{SHORT_PART, SHORT_PIECE};
 use transfers::Transfers;
@@ -46,7 +46,7 @@ pub(crate) struct Replication {
     serving: Serving,
     wanted_copies: Option<WantedCopies>,
     /// This round's byte budget for tables, and for the key-values of peers that are not trusted or pull no pieces.
-    pub(super) service: Service,
+    pub(super) budget: SendBudget,
 }
 
 impl Replication {
@@ -68,7 +68,7 @@ impl Replication {
 
     /// Renews the budgets, and looks again at what is missing.
     pub(super) fn begin_round(&mut self, knowledge: &Knowledge, now: Instant) {
-        self.service.begin_round(service::A_ROUND);
+        self.budget.begin_round(budget::A_ROUND);
         self.serving.begin_round(knowledge);
         self.changes.expire(knowledge, now);
         self.transfers.expire(&knowledge.config, now);

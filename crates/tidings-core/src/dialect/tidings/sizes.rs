@@ -3,20 +3,20 @@
 use crate::wire::tidings::{Range, entry_len};
 
 /// The size limit of a normal message. Key-values and table pieces may exceed it.
-pub(super) const USUAL: usize = 1_200;
+pub(super) const USUAL_MESSAGE: usize = 1_200;
 
 /// The most bytes that a message needs apart from its lists.
 pub(super) const ENVELOPE: usize = 100;
 
 /// The size limit of a message that requests a relayed probe or reports its result. There are many of these when many
 /// members vanish at once.
-pub(super) const BRIEF: usize = 240;
+pub(super) const BRIEF_MESSAGE: usize = 240;
 
 /// The most bytes of a message that key-values may take when they are passed on as news.
 pub(super) const NEWS_KEYS: usize = 480;
 
 /// The size limit of a table piece for a peer that is joining or far behind.
-pub(super) const PIECE: usize = 24 << 10;
+pub(super) const TABLE_PIECE: usize = 24 << 10;
 
 /// The bytes of a range without its entries.
 pub(super) const RANGE_LEN: usize = 24;

@@ -10,7 +10,7 @@ use crate::wire::tidings::{Message, NodeHash, SyncedMember, Unsynced};
 
 use super::Tidings;
 use super::membership::is_wanted;
-use super::replication::{Shown, Witness};
+use super::replication::{SeenIn, VersionSource};
 use super::sender::Sender;
 
 /// A lead to an unknown member counts for this many rounds. When many nodes start at once, it spreads ahead of that
@@ -134,10 +134,10 @@ impl Tidings {
     /// Takes the versions that a synced member has shown as the goal, and asks it for those that are missing.
     fn take_goal(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>) {
         knowledge.catch_up.set_goal(at.now, &knowledge.members);
-        let witness = Witness { hash: from.hash, is_sure: false };
+        let source = VersionSource { hash: from.hash, is_sure: false };
         for owner in knowledge.catch_up.owners() {
             let owner = knowledge.hash_of(owner);
-            self.replication.note_lacking(&self.membership, knowledge, at, owner, witness, Shown::InTable);
+            self.replication.note_lacking(&self.membership, knowledge, at, owner, source, SeenIn::Table);
         }
     }
 }

@@ -5,7 +5,7 @@ use crate::dialect::tidings::rumours::Topic;
 use crate::exchange::Priority;
 use crate::wire::tidings::NodeHash;
 
-use super::News;
+use super::NewsQueue;
 
 /// How this node has learned of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub(in crate::dialect::tidings) enum Change {
     OwnFarewell { above: u64 },
 }
 
-impl News {
+impl NewsQueue {
     /// Queues a change of the node `hash` if it is news, and asks for a wave.
     pub(in crate::dialect::tidings) fn note(&mut self, at: Moment, hash: NodeHash, change: Change) {
         match change {

@@ -33,7 +33,7 @@ const MOST_UNANSWERED: u8 = 3;
 /// The recent change of one owner.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(super) struct Change {
+pub(super) struct RecentChange {
     pub(super) at: Instant,
     /// The version that this node held at `earlier_at`, before its recent changes. A peer that has seen none of them
     /// probably holds the same.
@@ -49,7 +49,7 @@ pub(super) struct Change {
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(in super::super) struct Changes {
-    of: BTreeMap<NodeHash, Change>,
+    of: BTreeMap<NodeHash, RecentChange>,
     /// Since when changes have waited for a wave.
     waiting: Option<Instant>,
     waves: Bucket,
@@ -71,7 +71,7 @@ fn pause(knowledge: &Knowledge, carrier: Carrier) -> Duration {
 impl Changes {
     /// Records that the copy of `owner` has advanced from the version `before`.
     pub(in super::super) fn note(&mut self, knowledge: &Knowledge, now: Instant, owner: NodeHash, before: u64) {
-        let first = Change { at: now, earlier: before, earlier_at: now, untold: before, offers: 0 };
+        let first = RecentChange { at: now, earlier: before, earlier_at: now, untold: before, offers: 0 };
         let change = self.of.entry(owner).or_insert(first);
         if change.earlier_at + recent(knowledge) <= now {
             change.earlier = before;
@@ -104,7 +104,7 @@ impl Changes {
         self.of.len() <= MOST_LONE
     }
 
-    pub(super) fn get(&self, owner: NodeHash) -> Option<&Change> {
+    pub(super) fn get(&self, owner: NodeHash) -> Option<&RecentChange> {
         self.of.get(&owner)
     }
 
@@ -114,7 +114,7 @@ impl Changes {
     }
 
     /// Returns the changes from `first` on, wrapping around at the end.
-    pub(super) fn from(&self, first: NodeHash) -> impl Iterator<Item = (NodeHash, &Change)> {
+    pub(super) fn from(&self, first: NodeHash) -> impl Iterator<Item = (NodeHash, &RecentChange)> {
         self.of.range(first..).chain(self.of.range(..first)).map(|(owner, change)| (*owner, change))
     }
 

@@ -11,7 +11,7 @@ use crate::wire::tidings::{Message, NodeHash, PieceSize};
 use super::super::entries::{by_hash, known_of};
 use super::super::membership::Membership;
 use super::super::sender::Sender;
-use super::super::sizes::{ENVELOPE, NEWS_KEYS, PIECE, USUAL};
+use super::super::sizes::{ENVELOPE, NEWS_KEYS, TABLE_PIECE, USUAL_MESSAGE};
 use super::Replicator;
 use super::short::{SHORT, SHORT_PART};
 
@@ -70,8 +70,8 @@ impl Replicator<'_> {
             return Delta::default();
         }
         let most = self.knowledge.config.max_payload_size;
-        let room = most.saturating_sub(PIECE.min(most / 2) + USUAL);
-        let room = room.min(self.replication.service.for_keys(reader.source)).max(SHORT);
+        let room = most.saturating_sub(TABLE_PIECE.min(most / 2) + USUAL_MESSAGE);
+        let room = room.min(self.replication.budget.for_keys(reader.source)).max(SHORT);
         let size = match reader.versions.pull {
             Some(size) => Some(PieceSize { bytes: size.bytes.min(room), ..size }),
             None if reader.reads_lists || self.knowledge.random.chance(1, SHORT_PART) => None,
@@ -79,7 +79,7 @@ impl Replicator<'_> {
         };
         let (delta, len) = self.pack(reader, lacking, size);
         if len > 0 {
-            self.replication.service.serve(reader.source, len);
+            self.replication.budget.charge(reader.source, len);
         }
         delta
     }

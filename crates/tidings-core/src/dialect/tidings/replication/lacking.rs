@@ -47,20 +47,20 @@ impl Lacking {
     }
 }
 
-/// How this node learned of a newer version, which decides how soon it asks for a transfer.
+/// Where this node has seen a newer version, which decides how soon it asks for a transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in super::super) enum Shown {
+pub(in super::super) enum SeenIn {
     /// In news. The key-values are probably short, and on their way.
-    InPassing,
+    News,
     /// In a table, or in a comparison of tables.
-    InTable,
+    Table,
     /// The peer has said that the key-values are too long for its reply.
-    AsLong,
+    LongList,
 }
 
 /// The peer that has shown a newer version.
 #[derive(Clone, Copy, Debug)]
-pub(in super::super) struct Witness {
+pub(in super::super) struct VersionSource {
     pub(in super::super) hash: NodeHash,
     /// Whether the peer is the owner, and has proved it.
     pub(in super::super) is_sure: bool,
@@ -74,8 +74,8 @@ impl Replication {
         knowledge: &Knowledge,
         at: Moment,
         owner: NodeHash,
-        Witness { hash: source, is_sure }: Witness,
-        shown: Shown,
+        VersionSource { hash: source, is_sure }: VersionSource,
+        seen_in: SeenIn,
     ) {
         let Some((id, peer)) = membership.member(knowledge, owner) else { return };
         if peer.heard_version <= peer.complete_version {
@@ -87,16 +87,16 @@ impl Replication {
         if !is_wanted || membership.declined_version(knowledge, at, owner).is_some() {
             return;
         }
-        let due = match shown {
-            Shown::InPassing => at.now + knowledge.config.gossip_interval,
-            Shown::InTable => at.now + REST_OF_EXCHANGE,
-            Shown::AsLong => at.now,
+        let due = match seen_in {
+            SeenIn::News => at.now + knowledge.config.gossip_interval,
+            SeenIn::Table => at.now + REST_OF_EXCHANGE,
+            SeenIn::LongList => at.now,
         };
         let new =
             Lacking { since: at.now, is_sure, source, due, failures: 0, is_unreached: false, invited_until: at.now };
         let lacking = self.lacking.entry(owner).or_insert(new);
         lacking.is_sure |= is_sure;
-        if shown != Shown::InPassing {
+        if seen_in != SeenIn::News {
             // A peer that has just failed to serve is not asked sooner because it repeats its offer.
             if lacking.failures == 0 || lacking.source != source {
                 lacking.due = lacking.due.min(due);

@@ -15,9 +15,9 @@ use crate::wire::tidings::{Hint, Listed, Lists, Message, NodeHash, Offer, Slice,
 use super::super::sizes::NEWS_KEYS;
 use super::super::view::starting_hash;
 use super::Replicator;
-use super::changes::{Change, recent};
+use super::changes::{RecentChange, recent};
 use super::giving::news_for;
-use super::roster::{Roster, Seat};
+use super::roster::{Replica, Roster};
 
 /// The most owners that one reply names as too long.
 const MOST_LONG: usize = 32;
@@ -97,7 +97,7 @@ impl Replicator<'_> {
         let changed = self.changed(&roster).count();
         // A place takes as many bytes as an abbreviated version.
         let offer = if is_exact || 2 * changed >= roster.len() {
-            Offer::All(roster.seats.iter().map(|seat| self.hint(seat, is_exact)).collect())
+            Offer::All(roster.replicas.iter().map(|replica| self.hint(replica, is_exact)).collect())
         } else {
             Offer::Changed(self.changed(&roster).map(|(place, _)| self.listed(&roster, place, false)).collect())
         };
@@ -140,25 +140,25 @@ impl Replicator<'_> {
     }
 
     /// Returns the places of the owners that have changed recently.
-    fn changed<'a>(&'a self, roster: &'a Roster) -> impl Iterator<Item = (usize, &'a Change)> {
-        let seats = roster.seats.iter().enumerate();
-        seats.filter_map(|(place, seat)| Some((place, self.replication.changes.get(seat.hash)?)))
+    fn changed<'a>(&'a self, roster: &'a Roster) -> impl Iterator<Item = (usize, &'a RecentChange)> {
+        let replicas = roster.replicas.iter().enumerate();
+        replicas.filter_map(|(place, replica)| Some((place, self.replication.changes.get(replica.hash)?)))
     }
 
     /// Returns the version that this node shows of an owner. It claims to hold declined versions, so that peers do not
     /// send them.
-    fn shown_version(&self, seat: &Seat) -> u64 {
-        let declined = self.view.membership.declined_version(self.knowledge, self.at, seat.hash);
-        declined.unwrap_or(seat.version)
+    fn shown_version(&self, replica: &Replica) -> u64 {
+        let declined = self.view.membership.declined_version(self.knowledge, self.at, replica.hash);
+        declined.unwrap_or(replica.version)
     }
 
     /// Abbreviates an owner's version, unless peers may be far from it.
-    fn hint(&self, seat: &Seat, is_exact: bool) -> Hint {
-        let version = self.shown_version(seat);
-        if is_exact || self.replication.lacking.contains_key(&seat.hash) {
+    fn hint(&self, replica: &Replica, is_exact: bool) -> Hint {
+        let version = self.shown_version(replica);
+        if is_exact || self.replication.lacking.contains_key(&replica.hash) {
             return Hint::Exact(version);
         }
-        match self.replication.changes.get(seat.hash) {
+        match self.replication.changes.get(replica.hash) {
             Some(change) if version.abs_diff(change.earlier) >= Hint::NEAR => Hint::Exact(version),
             _ => Hint::low(version),
         }
@@ -166,7 +166,7 @@ impl Replicator<'_> {
 
     /// Returns the name and the version of the owner at `place`, as a list shows them.
     fn listed(&self, roster: &Roster, place: usize, is_exact: bool) -> Listed {
-        Listed { name: roster.name(place), hint: self.hint(&roster.seats[place], is_exact) }
+        Listed { name: roster.name(place), hint: self.hint(&roster.replicas[place], is_exact) }
     }
 
     /// Builds the reply to the lists of `reader`. Only an acceptor may ask, or make an offer of its own.
@@ -187,12 +187,12 @@ impl Replicator<'_> {
         }
         let held = self.held_by_peer(roster, theirs);
         let mut behind = Vec::new();
-        for (place, (seat, held)) in roster.seats.iter().zip(held).enumerate() {
-            let Some(held) = held.filter(|held| *held != seat.version) else { continue };
-            if held < seat.version && seat.hash != reader {
+        for (place, (replica, held)) in roster.replicas.iter().zip(held).enumerate() {
+            let Some(held) = held.filter(|held| *held != replica.version) else { continue };
+            if held < replica.version && replica.hash != reader {
                 behind.push((place, held));
-            } else if is_acceptor && seat.hash != self.view.membership.own && held > self.shown_version(seat) {
-                reply.lists.asks.push(self.listed(roster, place, held - seat.version >= Hint::NEAR));
+            } else if is_acceptor && replica.hash != self.view.membership.own && held > self.shown_version(replica) {
+                reply.lists.asks.push(self.listed(roster, place, held - replica.version >= Hint::NEAR));
             }
         }
         self.give(roster, &behind, room, &mut reply);
@@ -205,8 +205,8 @@ impl Replicator<'_> {
         let mut listed = &[][..];
         match &lists.offer {
             Some(Offer::All(hints)) if roster.is_by_place() => {
-                for ((held, seat), hint) in held.iter_mut().zip(&roster.seats).zip(hints) {
-                    *held = Some(hint.resolve(seat.version));
+                for ((held, replica), hint) in held.iter_mut().zip(&roster.replicas).zip(hints) {
+                    *held = Some(hint.resolve(replica.version));
                 }
             }
             Some(Offer::Changed(changed)) => {
@@ -221,8 +221,8 @@ impl Replicator<'_> {
             _ => {}
         }
         for Listed { name, hint } in listed.iter().chain(&lists.asks) {
-            if let Some((place, seat)) = roster.find(*name) {
-                held[place] = Some(hint.resolve(seat.version));
+            if let Some((place, replica)) = roster.find(*name) {
+                held[place] = Some(hint.resolve(replica.version));
             }
         }
         held
@@ -235,7 +235,7 @@ impl Replicator<'_> {
         let first = self.knowledge.random.index(roster.len());
         let places = (first..roster.len())
             .chain(0..first)
-            .filter(|place| is_exact || self.replication.changes.get(roster.seats[*place].hash).is_some());
+            .filter(|place| is_exact || self.replication.changes.get(roster.replicas[*place].hash).is_some());
         let most = room.in_packet.min(room.in_part).saturating_sub(EMPTY_LISTS) / TAGGED;
         Offer::Changed(places.take(most).map(|place| self.listed(roster, place, is_exact)).collect())
     }
@@ -255,9 +255,9 @@ impl Replicator<'_> {
         let mut misfits = 0;
         for &(place, held) in behind {
             let name = roster.name(place);
-            let seat = roster.seats[place];
+            let replica = roster.replicas[place];
             let known = Known::new(held, 0);
-            let Some(news) = news_for(self.view.membership, self.knowledge, seat.hash, known) else { continue };
+            let Some(news) = news_for(self.view.membership, self.knowledge, replica.hash, known) else { continue };
             // The peer may be in the middle of a reset, which only a transfer can continue.
             let whole = if news.from == held { pack_whole(&news, longest_delta, &Sizes) } else { None };
             self.knowledge.stats.work.visit(1);
@@ -267,7 +267,7 @@ impl Replicator<'_> {
                     continue;
                 }
             }
-            let long = Listed { name, hint: Hint::Exact(seat.version) };
+            let long = Listed { name, hint: Hint::Exact(replica.version) };
             if misfits < reserved {
                 reply.lists.long.push(long);
             } else if free.in_packet >= TAGGED {

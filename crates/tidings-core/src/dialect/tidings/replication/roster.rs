@@ -9,13 +9,13 @@ use super::super::table::Table;
 
 /// A member of a slice, and the version up to which this node holds its key-values.
 #[derive(Clone, Copy, Debug)]
-pub(in super::super) struct Seat {
+pub(in super::super) struct Replica {
     pub(in super::super) hash: NodeHash,
     pub(in super::super) run: Run,
     pub(super) version: u64,
 }
 
-impl Seat {
+impl Replica {
     /// Returns the name of this run among nodes that may list other members. A run number takes only the lower half.
     fn tag(&self) -> u64 {
         self.hash.0 ^ u64::from(self.run.number())
@@ -32,7 +32,7 @@ impl Seat {
 #[derive(Clone, Debug)]
 pub(in super::super) struct Roster {
     slice: Slice,
-    pub(super) seats: Vec<Seat>,
+    pub(super) replicas: Vec<Replica>,
     /// The sum over the members, if owners are named by place.
     sum: Option<u64>,
 }
@@ -40,12 +40,12 @@ pub(in super::super) struct Roster {
 impl Roster {
     /// Lists the members of `slice`, to be named by place.
     pub(super) fn of(table: &Table, slice: Slice) -> Roster {
-        let mut seats = Vec::with_capacity(table.slice(slice).take(MOST_LISTED).count());
+        let mut replicas = Vec::with_capacity(table.slice(slice).take(MOST_LISTED).count());
         for (hash, run, version) in table.slice(slice).take(MOST_LISTED) {
-            seats.push(Seat { hash, run, version });
+            replicas.push(Replica { hash, run, version });
         }
-        let sum = seats.iter().map(Seat::checksum).fold(0, u64::wrapping_add);
-        Roster { slice, seats, sum: Some(sum) }
+        let sum = replicas.iter().map(Replica::checksum).fold(0, u64::wrapping_add);
+        Roster { slice, replicas, sum: Some(sum) }
     }
 
     /// Lists the members that a peer's `lists` are about. They are named by place if both nodes have the same, and
@@ -59,7 +59,7 @@ impl Roster {
     }
 
     pub(in super::super) fn len(&self) -> usize {
-        self.seats.len()
+        self.replicas.len()
     }
 
     /// Returns whether this roster tells what the names in `lists` stand for.
@@ -79,20 +79,20 @@ impl Roster {
     /// Returns the name that lists use for the member at `place`.
     pub(super) fn name(&self, place: usize) -> u64 {
         debug_assert!(place < self.len(), "the place is not of this roster");
-        if self.is_by_place() { place as u64 } else { self.seats.get(place).map_or(0, Seat::tag) }
+        if self.is_by_place() { place as u64 } else { self.replicas.get(place).map_or(0, Replica::tag) }
     }
 
     /// Returns the member with this name, and its place.
-    pub(in super::super) fn find(&self, name: u64) -> Option<(usize, Seat)> {
+    pub(in super::super) fn find(&self, name: u64) -> Option<(usize, Replica)> {
         let place = if self.is_by_place() { usize::try_from(name).ok()? } else { self.place_of_tag(name)? };
-        Some((place, *self.seats.get(place)?))
+        Some((place, *self.replicas.get(place)?))
     }
 
     fn place_of_tag(&self, tag: u64) -> Option<usize> {
         // The upper half of a tag is that of the hash, by which the roster is sorted.
         let prefix = tag >> 32;
-        let first = self.seats.partition_point(|seat| seat.hash.0 >> 32 < prefix);
-        let mut alike = self.seats.iter().skip(first).take_while(|seat| seat.hash.0 >> 32 == prefix);
-        Some(first + alike.position(|seat| seat.tag() == tag)?)
+        let first = self.replicas.partition_point(|replica| replica.hash.0 >> 32 < prefix);
+        let mut alike = self.replicas.iter().skip(first).take_while(|replica| replica.hash.0 >> 32 == prefix);
+        Some(first + alike.position(|replica| replica.tag() == tag)?)
     }
 }

@@ -13,8 +13,8 @@ use crate::reconcile::Delta;
 use crate::wire::tidings::{MOST_REFERRALS, Message, NodeHash, PieceSize};
 
 use super::super::sender::Sender;
+use super::budget::{PART_OF_A_HOST, SendBudget};
 use super::giving::wants_of;
-use super::service::{PART_OF_A_HOST, Service};
 use super::{Replication, Replicator};
 
 /// The most transfers that this node serves at a time.
@@ -55,7 +55,7 @@ pub(super) struct Serving {
     /// The number of refusals so far, by which readers are spread over the members.
     refusals: usize,
     /// This round's budget for trusted readers.
-    budget: Service,
+    trusted_budget: SendBudget,
 }
 
 impl Serving {
@@ -63,13 +63,13 @@ impl Serving {
         let bytes = u128::from(knowledge.replication_settings.transfer_rate)
             * knowledge.config.gossip_interval.as_micros()
             / 1_000_000;
-        self.budget.begin_round(usize::try_from(bytes).unwrap_or(usize::MAX).max(1));
+        self.trusted_budget.begin_round(usize::try_from(bytes).unwrap_or(usize::MAX).max(1));
     }
 
     /// Returns whether a new transfer for `host` may begin.
     fn admits(&self, now: Instant, host: Source) -> bool {
         let its_own = self.places.values().filter(|place| place.host == host).count();
-        let is_shared = its_own < self.places.len() || self.budget.is_shared_with(host);
+        let is_shared = its_own < self.places.len() || self.trusted_budget.is_shared_with(host);
         let under_way = self.places.values().filter(|place| now < place.sent_at + LONGEST_HOLD);
         self.places.len() < PLACES
             && (its_own < PLACES / PART_OF_A_HOST || !is_shared)
@@ -127,13 +127,13 @@ impl Replicator<'_> {
         let left = self.budget(is_trusted).for_keys(host);
         if !is_admitted || left == 0 {
             // Note that this host has asked, so that the others have to share with it.
-            self.replication.serving.budget.serve(host, 0);
-            self.budget(is_trusted).serve(host, 0);
+            self.replication.serving.trusted_budget.charge(host, 0);
+            self.budget(is_trusted).charge(host, 0);
             return Err(self.replication.serving.refer(now, reader.hash));
         }
         let (delta, len) =
             self.pack(reader, &wants_of(message), Some(PieceSize { bytes: size.bytes.min(left), ..size }));
-        self.budget(is_trusted).serve(host, len);
+        self.budget(is_trusted).charge(host, len);
         let is_fast = last.is_some_and(|last| now < last.sent_at + FAST);
         let slow_bytes = if is_fast || !is_trusted { 0 } else { len };
         let place = Place { reader: reader.hash, host, sent_at: now, slow_bytes };
@@ -151,7 +151,7 @@ impl Replicator<'_> {
         }
     }
 
-    fn budget(&mut self, is_trusted: bool) -> &mut Service {
-        if is_trusted { &mut self.replication.serving.budget } else { &mut self.replication.service }
+    fn budget(&mut self, is_trusted: bool) -> &mut SendBudget {
+        if is_trusted { &mut self.replication.serving.trusted_budget } else { &mut self.replication.budget }
     }
 }

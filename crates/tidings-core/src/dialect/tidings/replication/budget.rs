@@ -17,7 +17,7 @@ const MAX_UNCROWDED_HOSTS: usize = 4;
 /// The budget that remains until the next round.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(in super::super) struct Service {
+pub(in super::super) struct SendBudget {
     left: usize,
     /// The bytes sent to each host. A host that asked and got nothing is listed with 0.
     taken: BTreeMap<Source, usize>,
@@ -25,15 +25,15 @@ pub(in super::super) struct Service {
     is_shared: bool,
 }
 
-impl Default for Service {
-    fn default() -> Service {
-        Service { left: A_ROUND, taken: BTreeMap::new(), is_shared: false }
+impl Default for SendBudget {
+    fn default() -> SendBudget {
+        SendBudget { left: A_ROUND, taken: BTreeMap::new(), is_shared: false }
     }
 }
 
-impl Service {
+impl SendBudget {
     pub(in super::super) fn begin_round(&mut self, budget: usize) {
-        *self = Service { left: budget, taken: BTreeMap::new(), is_shared: self.taken.len() > 1 };
+        *self = SendBudget { left: budget, taken: BTreeMap::new(), is_shared: self.taken.len() > 1 };
     }
 
     /// Returns whether other hosts than `host` have asked lately.
@@ -61,14 +61,14 @@ impl Service {
     }
 
     /// Records that a host made a request and was sent `bytes`.
-    pub(in super::super) fn serve(&mut self, host: Source, bytes: usize) {
+    pub(in super::super) fn charge(&mut self, host: Source, bytes: usize) {
         let taken = self.taken.entry(host).or_default();
         *taken = taken.saturating_add(bytes);
-        self.tell(bytes);
+        self.charge_unrequested(bytes);
     }
 
     /// Charges `bytes` to the budget but to no host, as for unrequested news.
-    pub(in super::super) fn tell(&mut self, bytes: usize) {
+    pub(in super::super) fn charge_unrequested(&mut self, bytes: usize) {
         self.left = self.left.saturating_sub(bytes);
     }
 }
@@ -78,11 +78,11 @@ mod tests {
     use super::*;
     use alloc::format;
 
-    fn take_all(service: &mut Service, host: Source) -> usize {
+    fn take_all(budget: &mut SendBudget, host: Source) -> usize {
         let mut sent = 0;
         for _ in 0..1_000 {
-            let bytes = service.for_keys(host).min(40 << 10);
-            service.serve(host, bytes);
+            let bytes = budget.for_keys(host).min(40 << 10);
+            budget.charge(host, bytes);
             sent += bytes;
         }
         sent
@@ -92,21 +92,21 @@ mod tests {
     fn greedy_host_is_limited_from_the_next_round() {
         let greedy = Source::of_host(0, "greedy");
         let other = Source::of_host(0, "other");
-        let mut service = Service::default();
-        assert_eq!(take_all(&mut service, greedy), A_ROUND, "nobody else asks");
-        service.serve(other, 0);
-        assert!(!service.is_crowded());
-        service.begin_round(A_ROUND);
-        assert_eq!(take_all(&mut service, greedy), A_ROUND / PART_OF_A_HOST);
-        assert!(service.for_table(other) >= 64 << 10 && service.for_keys(other) >= 64 << 10, "{service:?}");
+        let mut budget = SendBudget::default();
+        assert_eq!(take_all(&mut budget, greedy), A_ROUND, "nobody else asks");
+        budget.charge(other, 0);
+        assert!(!budget.is_crowded());
+        budget.begin_round(A_ROUND);
+        assert_eq!(take_all(&mut budget, greedy), A_ROUND / PART_OF_A_HOST);
+        assert!(budget.for_table(other) >= 64 << 10 && budget.for_keys(other) >= 64 << 10, "{budget:?}");
     }
 
     #[test]
     fn half_the_serving_budget_is_reserved_for_key_values() {
-        let mut service = Service::default();
-        (0..12).for_each(|host| service.serve(Source::of_host(0, &format!("host {host}")), 20 << 10));
+        let mut budget = SendBudget::default();
+        (0..12).for_each(|host| budget.charge(Source::of_host(0, &format!("host {host}")), 20 << 10));
         let next = Source::of_host(0, "next");
-        assert_eq!((service.for_table(next), service.is_crowded()), (0, true));
-        assert!(service.for_keys(next) > 40 << 10);
+        assert_eq!((budget.for_table(next), budget.is_crowded()), (0, true));
+        assert!(budget.for_keys(next) > 40 << 10);
     }
 }

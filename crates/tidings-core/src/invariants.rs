@@ -110,8 +110,10 @@ pub fn check(node: &Node) -> Result<(), Violation> {
     let idle = idle.map_err(|what| Violation { invariant: 7, message: format!("{}: pool: {what}", node.id()) })?;
     bounded("accepted exchanges", node.exchanges().accepted() + idle, limits.max_accepted_exchanges)?;
     bounded("dialled exchanges", node.exchanges().dialled(), knowledge.config.max_dialled())?;
-    let open =
-        limits.max_accepted_exchanges + knowledge.config.max_dialled() + crate::transport::kept::MOST + MOST_GIVEN_UP;
+    let open = limits.max_accepted_exchanges
+        + knowledge.config.max_dialled()
+        + crate::transport::pool::MOST_WATCHING
+        + MOST_GIVEN_UP;
     bounded(
         "connections waiting to be aborted",
         node.exchanges().aborts().len(),

@@ -30,7 +30,6 @@ use crate::status::event::{Event, EventKind};
 use crate::status::stats::Stats;
 use crate::suspicion::{ActiveClock, InputGaps};
 use crate::transport::datagrams::Datagrams;
-use crate::transport::kept::Kept;
 
 /// The shortest delay that counts as a pause of this process. Shorter ones are normal scheduler jitter.
 const MIN_PAUSE: Duration = Duration::from_millis(250);
@@ -53,7 +52,6 @@ pub struct Node {
     tidings: Option<Box<Tidings>>,
     exchanges: Exchanges,
     datagrams: Datagrams,
-    kept: Kept,
     /// The undrained transmits, each after the latest exchange id at the time when it was queued.
     transmits: VecDeque<(ExchangeId, Transmit)>,
     seeds: Vec<Address>,
@@ -97,7 +95,6 @@ impl Node {
             exchanges: Exchanges::default(),
             // A separate generator, so that using datagrams does not affect the node's other random draws.
             datagrams: Datagrams::new(Random::from_seed(seed.map(|byte| !byte))),
-            kept: Kept::default(),
             transmits: VecDeque::new(),
             seeds: Vec::new(),
             seed_search: SeedSearch::default(),
@@ -160,7 +157,7 @@ impl Node {
         self.input(now, |node, at| {
             node.lose_pooled(at, exchange, outcome);
             node.close(exchange, outcome);
-            let watched = node.kept.remove(exchange);
+            let watched = node.knowledge.pool.watch.remove(exchange);
             if outcome != Outcome::Cancelled
                 && let Some(member) = watched
                 && let Some(tidings) = &mut node.tidings

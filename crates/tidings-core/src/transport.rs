@@ -1,7 +1,6 @@
 //! What carries exchanges, apart from a connection of their own: datagrams, and connections that stay open.
 
 pub(crate) mod datagrams;
-pub(crate) mod kept;
 #[cfg(feature = "key")]
 pub(crate) mod keys;
 pub(crate) mod link;

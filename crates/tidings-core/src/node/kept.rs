@@ -5,8 +5,8 @@ use crate::basics::id::NodeId;
 use crate::basics::time::{Instant, Moment};
 use crate::exchange::{ExchangeId, Purpose, Via};
 use crate::pacer::Dial;
-use crate::transport::kept::LIFETIME;
 use crate::transport::link::Keeping;
+use crate::transport::pool::LIFETIME;
 use crate::wire::tidings::Message;
 
 impl Node {
@@ -24,7 +24,7 @@ impl Node {
     /// [`Node::reuse_connections`]. A shutdown need not wait for it.
     #[must_use]
     pub fn is_kept(&self, exchange: ExchangeId) -> bool {
-        self.kept.peer(exchange).or_else(|| self.knowledge.pool.idle_peer(exchange)).is_some()
+        self.knowledge.pool.idle_peer(exchange).is_some()
     }
 
     /// Returns what [`Link::reply`](crate::Link::reply) needs to know about the connection of this exchange.
@@ -37,15 +37,19 @@ impl Node {
     /// per round.
     pub(super) fn renew_kept(&mut self, at: Moment) {
         let watched = self.tidings.as_ref().and_then(|tidings| tidings.membership.watched(&self.knowledge));
-        let former = self.kept.watch(watched.as_ref().map(|(hash, _)| *hash));
-        let is_calling = watched.as_ref().is_some_and(|(_, id)| self.knowledge.pool.newest_from(id).is_some());
-        let former = former.or_else(|| is_calling.then(|| self.kept.release())?);
-        for exchange in former.into_iter().chain(core::iter::from_fn(|| self.kept.next_expired(at.now))) {
-            self.exchanges.abort_idle(exchange, LIFETIME);
+        let is_settled = self.tidings.as_ref().is_some_and(|tidings| tidings.membership.is_settled(&self.knowledge));
+        let pool = &mut self.knowledge.pool;
+        let is_calling = watched.as_ref().is_some_and(|(_, id)| pool.newest_from(id).is_some());
+        if let Some(former) = pool.watch.set_member(watched.as_ref().map(|(hash, _)| *hash), is_calling) {
+            self.exchanges.abort_idle(former, LIFETIME);
         }
-        if let Some((hash, id)) = watched.filter(|_| !is_calling)
-            && self.tidings.as_ref().is_some_and(|tidings| tidings.membership.is_settled(&self.knowledge))
-            && self.kept.schedule_dial(at.now, self.knowledge.config.gossip_interval)
+        while let Some(expired) = pool.watch.next_expired(at.now) {
+            self.exchanges.abort_idle(expired, LIFETIME);
+        }
+        if let Some((hash, id)) = watched
+            && is_settled
+            && !is_calling
+            && pool.watch.schedule_dial(at.now, self.knowledge.config.gossip_interval)
         {
             self.want(Dial::to(&id, Purpose::Keep(hash)));
         }
@@ -59,14 +63,14 @@ impl Node {
         }
         let replaced = match via {
             Via::Accepted(exchange) if message.asks_to_watch() && !self.datagrams.carry(exchange) => {
-                self.kept.keep_accepted(self.now, exchange, sender.clone())
+                self.knowledge.pool.watch.keep_accepted(self.now, exchange, sender.clone())
             }
             Via::Dialled(exchange)
                 if message.more
                     && answered == Some(Purpose::Keep(message.sender))
-                    && self.kept.watches(message.sender) =>
+                    && self.knowledge.pool.watch.watches(message.sender) =>
             {
-                self.kept.keep_dialled(self.now, exchange, sender.clone())
+                self.knowledge.pool.watch.keep_dialled(self.now, exchange, sender.clone())
             }
             _ => return false,
         };

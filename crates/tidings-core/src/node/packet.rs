@@ -35,7 +35,7 @@ impl Node {
                 Some(rejected) => node.count_rejected(rejected),
                 None => node.hear_answer(at, via),
             }
-            if node.kept.peer(via.exchange()).is_none() {
+            if node.knowledge.pool.watch.peer(via.exchange()).is_none() {
                 return node.after_packet(at, via, packet, is_offer, reply);
             }
             node.close(via.exchange(), Outcome::Done);

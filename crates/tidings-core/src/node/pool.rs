@@ -10,8 +10,7 @@ use crate::basics::id::{Address, NodeId};
 use crate::basics::time::{Instant, Moment};
 use crate::exchange::{ExchangeId, Next, Outcome, Priority, Purpose, Reply, Stage, Transmit, Via};
 use crate::pacer::{Carrier, Dial};
-use crate::transport::kept::LIFETIME;
-use crate::transport::pool::Route;
+use crate::transport::pool::{LIFETIME, Route};
 use crate::wire::tidings::{keep_field, with_keep_field};
 
 /// How an opening packet uses the pool.
@@ -180,7 +179,7 @@ impl Node {
             return;
         }
         let hash = self.knowledge.hash_of(caller);
-        if self.kept.watches(hash)
+        if self.knowledge.pool.watch.watches(hash)
             && let Some(tidings) = &mut self.tidings
         {
             let dial = Dial::to(caller, Purpose::Keep(hash)).with(Priority::Vital);

@@ -173,10 +173,7 @@ impl Node {
     /// [`Node::handle_closed`].
     #[must_use]
     pub fn exchange_peer(&self, exchange: ExchangeId) -> Option<&NodeId> {
-        self.exchanges
-            .peer(exchange)
-            .or_else(|| self.kept.peer(exchange))
-            .or_else(|| self.knowledge.pool.idle_peer(exchange))
+        self.exchanges.peer(exchange).or_else(|| self.knowledge.pool.idle_peer(exchange))
     }
 
     fn as_member(&self, now: Instant) -> Member {

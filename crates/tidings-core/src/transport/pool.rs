@@ -1,8 +1,10 @@
-//! The connections that carry one exchange after another, where datagrams carry none.
+//! All connections that stay open after an exchange. Where datagrams carry no exchanges, most of them carry one after
+//! another. Those of [`watch`] only show when a process ends.
 //!
 //! A connection keeps the id of its first exchange, and every later exchange on it runs under that id.
 
 mod partners;
+mod watch;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -12,9 +14,16 @@ use core::time::Duration;
 use crate::basics::id::{Address, NodeId};
 use crate::basics::time::{Instant, Timers};
 use crate::exchange::{ExchangeId, Transmit, caller_network};
-use crate::transport::kept::{LIFETIME, RENEWAL};
 
 pub(crate) use partners::Partners;
+pub(crate) use watch::MOST_WATCHING;
+use watch::Watch;
+
+/// A connection is replaced after this time, before common firewalls forget it.
+pub(crate) const RENEWAL: Duration = Duration::from_secs(200);
+
+/// The age at which a connection that was not replaced is closed, because the peer may have vanished.
+pub(crate) const LIFETIME: Duration = Duration::from_secs(400);
 
 /// The most connections in the pool that this node has dialled. It needs one for each partner and for the next member,
 /// and more while those change.
@@ -36,6 +45,7 @@ pub(crate) struct Pool {
     /// See [`Node::reuse_connections`](crate::Node::reuse_connections).
     pub(crate) is_on: bool,
     pub(crate) partners: Partners,
+    pub(crate) watch: Watch,
     dialled: BTreeMap<ExchangeId, Dialled>,
     accepted: BTreeMap<ExchangeId, Accepted>,
     /// When the exchange on a dialled connection becomes slow. Until then, other dials to its member wait for it.
@@ -94,13 +104,20 @@ pub(crate) enum Route {
 impl Pool {
     /// Returns the peer of a connection that is between two exchanges, as far as the caller knows.
     pub(crate) fn idle_peer(&self, connection: ExchangeId) -> Option<&NodeId> {
-        let dialled = self.dialled.get(&connection);
-        let dialled = dialled.filter(|it| matches!(it.state, State::Idle | State::Asking { is_sent: false, .. }));
-        let accepted = || self.accepted.get(&connection).filter(|it| it.is_idle);
-        dialled.map(|it| &it.peer).or_else(|| accepted().map(|it| &it.peer))
+        if let Some(dialled) = self.dialled.get(&connection)
+            && matches!(dialled.state, State::Idle | State::Asking { is_sent: false, .. })
+        {
+            return Some(&dialled.peer);
+        }
+        if let Some(accepted) = self.accepted.get(&connection)
+            && accepted.is_idle
+        {
+            return Some(&accepted.peer);
+        }
+        self.watch.peer(connection)
     }
 
-    /// Returns whether both sides have agreed to keep this connection.
+    /// Returns whether both sides have agreed to use this connection again.
     pub(crate) fn has(&self, connection: ExchangeId) -> bool {
         self.accepted.contains_key(&connection)
             || self.dialled.get(&connection).is_some_and(|it| !matches!(it.state, State::Offered))
@@ -121,7 +138,7 @@ impl Pool {
         true
     }
 
-    /// Removes a connection that has ended.
+    /// Removes a reusable connection that has ended. A watcher's outlives its exchange; see [`Watch::remove`].
     pub(crate) fn remove(&mut self, connection: ExchangeId) {
         self.accepted.remove(&connection);
         self.dialled.remove(&connection);

@@ -1,5 +1,5 @@
-//! Idle connections that stay open after their exchange. The operating system closes them when a process ends, so the
-//! peer notices within milliseconds.
+//! The connections between members and their watchers, which carry nothing after their first exchange. The operating
+//! system closes them when a process ends, so the watcher notices within milliseconds.
 
 use alloc::collections::VecDeque;
 use core::time::Duration;
@@ -9,23 +9,19 @@ use crate::basics::time::Instant;
 use crate::exchange::ExchangeId;
 use crate::wire::tidings::NodeHash;
 
-/// A connection is replaced after this time, before common firewalls forget it.
-pub(crate) const RENEWAL: Duration = Duration::from_secs(200);
-
-/// The age at which a connection that was not replaced is closed, because the peer may have vanished.
-pub(crate) const LIFETIME: Duration = Duration::from_secs(400);
+use super::{LIFETIME, RENEWAL};
 
 /// The maximum number of connections kept for watchers. A node has one watcher, but while members come and go, several
 /// may assume that role.
 const MOST_ACCEPTED: usize = 3;
 
-/// The maximum number of connections that a node keeps.
-pub(crate) const MOST: usize = MOST_ACCEPTED + 1;
+/// The maximum number of these connections.
+pub(crate) const MOST_WATCHING: usize = MOST_ACCEPTED + 1;
 
-/// A node's idle connections. If a method returns an exchange, the caller must close its connection.
+/// The watchers' part of the pool. If a method returns an exchange, the caller must close its connection.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) struct Kept {
+pub(crate) struct Watch {
     /// The member that this node watches, and the connection to it.
     watched: Option<NodeHash>,
     dialled: Option<Connection>,
@@ -44,24 +40,22 @@ struct Connection {
     since: Instant,
 }
 
-impl Kept {
+impl Watch {
     /// Returns the peer of a connection, if the connection is kept.
     pub(crate) fn peer(&self, exchange: ExchangeId) -> Option<&NodeId> {
         let mut all = self.dialled.iter().chain(&self.accepted);
         all.find(|connection| connection.exchange == exchange).map(|connection| &connection.peer)
     }
 
-    /// Sets the watched member. If it has changed, returns the connection to the previous one.
-    pub(crate) fn watch(&mut self, member: Option<NodeHash>) -> Option<ExchangeId> {
-        if core::mem::replace(&mut self.watched, member) == member {
+    /// Sets the watched member. Returns the dialled connection if it is no longer needed: the member has changed, or
+    /// `is_calling` on a reusable connection, whose end shows the same.
+    pub(crate) fn set_member(&mut self, member: Option<NodeHash>, is_calling: bool) -> Option<ExchangeId> {
+        if self.watched == member && !is_calling {
             return None;
         }
-        self.release()
-    }
-
-    /// Returns the connection to the watched member, which is not needed while that member keeps one to this node.
-    pub(crate) fn release(&mut self) -> Option<ExchangeId> {
-        (self.dial_at, self.backoff) = Default::default();
+        self.watched = member;
+        self.dial_at = Instant::ZERO;
+        self.backoff = Duration::ZERO;
         self.dialled.take().map(|connection| connection.exchange)
     }
 

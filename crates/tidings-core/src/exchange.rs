@@ -337,6 +337,8 @@ impl Exchanges {
 
     /// Gives a transfer time for its next piece, after one of `bytes`. A transfer that is slower than `LEAST_RATE` uses
     /// up its total timeout, so that a slow peer holds no place for ever.
+    ///
+    /// Protocol: `slowest-transfer`.
     pub(crate) fn prolong(&mut self, timing: Timing<'_>, id: ExchangeId, bytes: usize) {
         /// In bytes per second.
         const LEAST_RATE: u32 = 4 << 10;

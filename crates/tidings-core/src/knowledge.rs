@@ -157,6 +157,8 @@ impl Knowledge {
 
     /// Returns the name to demand of the certificate at a peer's address. If the peer is not live, its name is demanded
     /// only half of the time: it may be gone for good, and its name would lock out a successor at that address.
+    ///
+    /// Protocol: `server-name`.
     pub(crate) fn demanded(&mut self, tls_name: Option<String>, is_live: bool) -> Option<String> {
         let tls_name = tls_name?;
         if is_live || self.random.chance(1, 2) { Some(tls_name) } else { None }

@@ -166,6 +166,8 @@ impl Pacer {
 
     /// Removes and returns the next dial that may be opened now. Dials for which `is_blocked` holds keep waiting. The
     /// caller must [`charge`](Pacer::charge) for what it opens.
+    ///
+    /// Protocol: `dial-priorities`.
     pub(crate) fn release(&mut self, now: Instant, is_blocked: impl Fn(&Dial) -> bool) -> Option<Dial> {
         let has_probes = self.probes.opens_at(PROBE_BURST) <= now;
         let is_ready = |dial: &Dial| (has_probes || !dial.purpose.is_in_probe_budget()) && !is_blocked(dial);
@@ -204,6 +206,8 @@ impl Pacer {
     }
 
     /// Counts a probe against `detection.probe_budget`.
+    ///
+    /// Protocol: `probe-budget`.
     pub(crate) fn charge_probe(&mut self, now: Instant, config: &Config) {
         self.probes.add(now, Duration::from_secs(1) / config.detection.probe_budget.max(1), Duration::from_secs(2));
     }
@@ -257,6 +261,8 @@ impl Pacer {
     }
 
     /// Returns the time between waves of `count` dials over `carrier` with which they take half of the allowance.
+    ///
+    /// Protocol: `news-share`.
     pub(crate) fn pause_for(&self, count: u32, carrier: Carrier, config: &Config) -> Duration {
         self.allowance.time_for(2 * count * self.cost(carrier), config)
     }

@@ -1,4 +1,6 @@
 //! Counts the work done for inputs. Unlike time, it is the same on every machine, so tests can bound it.
+//!
+//! Protocol: `work`.
 
 use core::ops::{AddAssign, Sub};
 

@@ -174,6 +174,8 @@ impl Tidings {
     }
 
     /// Handles a change of this node's id, caused by a new advertised address.
+    ///
+    /// Protocol: `move`.
     pub(crate) fn moved(&mut self, knowledge: &Knowledge, at: Moment) {
         let until = at.now + knowledge.config.detection.suspicion_time;
         self.membership.moved = Some(Moved { watcher: self.view().watcher(knowledge), until });
@@ -259,6 +261,8 @@ impl Tidings {
     }
 
     /// Handles the end of a pause of this process that began at `stopped_at`.
+    ///
+    /// Protocol: `own-pause`.
     pub(crate) fn woke(&mut self, knowledge: &Knowledge, at: Moment, stopped_at: Instant) {
         self.detection.cases.wake(at.now);
         self.detection.refusals = Refusals::default();

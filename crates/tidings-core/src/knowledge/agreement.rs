@@ -64,6 +64,8 @@ impl Agreement {
 
     /// Handles a peer's claim, written at `written` or up to `transit` before. Only claims from proved senders count,
     /// so that a stranger cannot choose the cluster's dialect.
+    ///
+    /// Protocol: `dialect-counter`.
     pub(crate) fn hear(
         &mut self,
         now: Instant,
@@ -91,6 +93,7 @@ impl Agreement {
         (1..1 << 31).contains(&changes.wrapping_sub(self.changes))
     }
 
+    /// Protocol: `return-limit`.
     fn change_to(&mut self, now: Instant, changes: u32) -> ClaimEffect {
         let before = self.dialect();
         self.changes = changes;
@@ -127,6 +130,8 @@ impl Agreement {
     }
 
     /// Returns to the tidings dialect if no node has needed aiocluster's for long enough. Called once per round.
+    ///
+    /// Protocol: `dialect-return`.
     pub(crate) fn return_if_quiet(&mut self, now: Instant) -> ClaimEffect {
         let is_quiet = self.aiocluster_heard.is_none_or(|heard| heard.silence(now) >= QUIET);
         if self.dialect() == Dialect::Tidings || !is_quiet || now < self.stays_until {

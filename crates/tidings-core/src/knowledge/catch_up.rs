@@ -129,6 +129,8 @@ impl CatchUp {
 }
 
 /// Returns whether a member is worth waiting for: it is live, or has lately fallen silent for an unknown reason.
+///
+/// Protocol: `goal-patience`.
 pub(crate) fn may_be_running(peer: &Peer, now: Instant, is_isolated: bool) -> bool {
     match peer.liveness() {
         Liveness::Live | Liveness::Suspect => true,

@@ -40,6 +40,8 @@ impl Knowledge {
     }
 
     /// Like `own_is_held`, for a peer that has heard of the version `heard`, and whose copy is at `held`.
+    ///
+    /// Protocol: `self-correction`, `republish`.
     pub(crate) fn own_version_is_held(
         &mut self,
         at: Moment,

@@ -1,4 +1,6 @@
 //! Which members hold this node's writes, and how long it takes until the first confirms one.
+//!
+//! Protocol: `confirmation`.
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;

@@ -1,4 +1,6 @@
 //! Binds names to certificates.
+//!
+//! Protocol: `name-binding`.
 
 use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};

@@ -1,4 +1,6 @@
 //! The runs that have ended: replaced by another run of their name, or forgotten. Old reports must not bring them back.
+//!
+//! Protocol: `stay-forgotten`.
 
 use alloc::collections::BTreeMap;
 

@@ -53,6 +53,7 @@ impl Members {
         if is_known || was_bound { Ok(()) } else { Err(ForgetError::Unknown { node: id.clone() }) }
     }
 
+    /// Protocol: `binding-stays`.
     pub(super) fn forget(&mut self, env: &mut Env<'_>, id: &NodeId) {
         env.stats.work.visit(1);
         let Some(position) = self.peers.position(id) else { return };

@@ -201,6 +201,8 @@ impl Peer {
 
     /// Returns whether a relayed version is plausible: the peer can have reached it since it was last heard, or it is
     /// the first version heard of. The latter does not apply once the peer has proved itself.
+    ///
+    /// Protocol: `hearsay-limit`.
     pub(crate) fn believes_version(&self, version: u64, env: &Env<'_>) -> bool {
         self.is_within(HEARSAY_STEP, version, env)
     }

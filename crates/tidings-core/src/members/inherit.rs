@@ -10,6 +10,8 @@ impl Members {
     /// Lists an unknown run as dead since `ended_at`, without an event. Returns whether it was admitted.
     ///
     /// The run challenges no name, takes no other node's place, and does not return if it was forgotten here.
+    ///
+    /// Protocol: `fetched-age`, `fetched-slots`.
     pub(crate) fn inherit(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>, ended_at: LastSeen) -> bool {
         let id = report.id;
         let is_name_taken = id.name() == env.config.node_id.name()
@@ -37,6 +39,8 @@ impl Members {
 
 impl Peer {
     /// Returns whether the peer was admitted as an ended member, and has not been live since.
+    ///
+    /// Protocol: `fetched-stays-ended`.
     pub(crate) fn is_inherited(&self) -> bool {
         !self.was_live() && self.cold().is_some_and(|cold| cold.is_inherited)
     }

@@ -449,6 +449,8 @@ impl Peer {
 
     /// Returns whether the peer is listed as left but was seen alive after its farewell must have ended. The farewell
     /// may then be forged.
+    ///
+    /// Protocol: `stay-left`.
     pub(crate) fn outlives_farewell(&self, config: &Config) -> bool {
         self.liveness() == Liveness::Left
             && self.pulse.last_seen() > LastSeen::at(self.since + config.longest_farewell())

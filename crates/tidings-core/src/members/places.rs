@@ -1,5 +1,7 @@
 //! Assigns the limited places among the members. Most are for nodes that have been live here, few for those known
 //! only by hearsay.
+//!
+//! Protocol: `member-slots`.
 
 use alloc::vec::Vec;
 

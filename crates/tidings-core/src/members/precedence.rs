@@ -25,6 +25,8 @@ pub(crate) enum Provenance {
 
 impl Provenance {
     /// Returns whether the report comes from the node itself, with proof. Only such a report may lower known values.
+    ///
+    /// Protocol: `proof`.
     pub(crate) fn is_proved(self) -> bool {
         matches!(self, Provenance::Own(Proof::Address | Proof::Certificate))
     }
@@ -81,6 +83,8 @@ pub(super) enum Ruling {
 ///
 /// The holder had started when this node first heard of it. So a challenger that passes did not end before the holder
 /// began, whatever the clocks and addresses. A pause of this process only makes a report seem older.
+///
+/// Protocol: `dated-proof`.
 pub(super) fn is_dated_since(env: &Env<'_>, report: &NodeReport<'_>, first_heard: Instant) -> bool {
     let Some(silence) = report.silence else {
         // aiocluster's relays never state an age. A tidings node omits it only if it has no sign of life to report.
@@ -95,6 +99,8 @@ pub(super) fn is_dated_since(env: &Env<'_>, report: &NodeReport<'_>, first_heard
 /// A run that overlapped with the holder may have ended first, and nobody probes a challenger. So hearsay counts only
 /// if the challenger was seen after the holder, unless a successor is expected. If probes decide, a former holder must
 /// have been seen later even if it has a proof.
+///
+/// Protocol: `overlapping-runs`.
 pub(super) fn weigh<'a>(holder: Standing<'_>, challenger: Standing<'a>, history: History) -> Standing<'a> {
     let is_mere_hearsay = challenger.proof.is_none() && !history.is_successor_expected;
     let must_outlast = is_mere_hearsay || (history.was_replaced && history.is_by_verdict);
@@ -114,6 +120,8 @@ pub(super) fn weigh<'a>(holder: Standing<'_>, challenger: Standing<'a>, history:
 /// - If both have proved themselves, a former holder wins only if it is the later run, so that two processes behind one
 ///   address do not alternate. At two addresses without certificates the majority decides, because anybody can answer
 ///   under any name at an address of their own. A run that was voted out needs a majority to return.
+///
+/// Protocol: `precedence`, `replacement`.
 pub(super) fn rule(holder: Standing<'_>, challenger: Standing<'_>, history: History) -> Ruling {
     let yields = |yields| if yields { Ruling::Yields } else { Ruling::Holds };
     let proof = challenger.proof.filter(|proof| *proof > Proof::Presence);

@@ -99,6 +99,8 @@ impl Members {
 
     /// Returns the version up to which this node declines a member's key-values. Returns `None` if there is room again,
     /// or if later versions exist, which may be small or be the member's farewell.
+    ///
+    /// Protocol: `kept-out`.
     pub(crate) fn declined_version(&self, now: Instant, config: &Config, owner: &NodeId) -> Option<u64> {
         let shortage = self.room.shortages.get(owner)?;
         let declined = shortage.declined?;
@@ -158,6 +160,8 @@ impl Members {
     }
 
     /// Forgets ended members until at least `needed` bytes are free, unless all of them together hold too few.
+    ///
+    /// Protocol: `make-room`, `forget-whole`.
     fn make_room(&mut self, env: &mut Env<'_>, needed: usize) {
         let config = env.config;
         if needed <= self.unused_bytes(&config.limits) {
@@ -175,6 +179,8 @@ impl Members {
 
     /// Returns the members to forget now, so that `wanted` bytes become free: those that have left before the dead, and
     /// the longest gone first. Returns none if not even `needed` bytes would become free.
+    ///
+    /// Protocol: `forget-delay`, `forget-if-enough`.
     fn choose_ended(&self, env: &Env<'_>, needed: usize, wanted: usize) -> Vec<NodeId> {
         // In aiocluster's dialect, a member that is not live yet may be a newcomer.
         let has_ended = |peer: &Peer| peer.liveness() != Liveness::Live && !peer.was_never_live();

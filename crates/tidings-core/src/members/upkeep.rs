@@ -34,6 +34,8 @@ impl Members {
     }
 
     /// Confirms the doubtful farewell of a node that did not answer. Returns whether there was one.
+    ///
+    /// Protocol: `relayed-farewell`.
     pub(crate) fn confirm_farewell(&mut self, env: &mut Env<'_>, id: &NodeId) -> bool {
         let Some(position) = self.peers.position(id) else { return false };
         let is_doubtful = self.peers.at(position).is_some_and(|(_, peer)| peer.has_doubtful_farewell());

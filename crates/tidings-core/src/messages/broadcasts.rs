@@ -1,4 +1,6 @@
 //! Broadcasts that this node is spreading.
+//!
+//! Protocol: `broadcast`.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -64,6 +66,8 @@ impl Broadcasts {
     }
 
     /// Handles a broadcast received from `teller`, and relays it if it is new. The packet has `waited` to be read.
+    ///
+    /// Protocol: `broadcast-rate`.
     pub(crate) fn hear(&mut self, at: Moment, teller: NodeHash, broadcast: &Broadcast, waited: Duration) -> Noted {
         let Broadcast { author, id, age_ms, wait_ms, body } = broadcast;
         let age = Duration::from_millis((*age_ms).into()).saturating_add(waited);

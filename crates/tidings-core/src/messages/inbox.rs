@@ -1,4 +1,6 @@
 //! The inbox: received messages that the user has not read yet.
+//!
+//! Protocol: `inbox`.
 
 use alloc::collections::{BTreeMap, VecDeque};
 

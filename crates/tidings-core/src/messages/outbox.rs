@@ -1,4 +1,6 @@
 //! The outbox: messages to single members that are not acknowledged yet.
+//!
+//! Protocol: `outbox`.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;

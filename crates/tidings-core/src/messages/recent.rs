@@ -1,4 +1,6 @@
 //! The ids of recently accepted messages, so that no message is accepted twice.
+//!
+//! Protocol: `duplicates`.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use core::time::Duration;

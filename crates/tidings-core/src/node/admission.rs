@@ -25,6 +25,8 @@ impl Node {
 
     /// Checks that the peer may use `id`, and returns whether its certificate proves that id. Call this first: a peer
     /// with a false identity gets no answer.
+    ///
+    /// Protocol: `tls-name`.
     pub(super) fn identify(&mut self, at: Moment, id: &NodeId, peer: &PeerIdentity) -> Result<bool, Rejected> {
         if let Err(held) = peer.check(id) {
             return Err(Rejected::WrongName { claimed_id: id.clone(), held: held.clone() });

@@ -40,6 +40,8 @@ impl Node {
 
     /// Handles a peer's claim about the cluster's dialect. `claim` is `None` if the peer speaks only aiocluster's.
     /// Returns whether this node changed its dialect.
+    ///
+    /// Protocol: `proved-switch`.
     pub(super) fn hear_claim(&mut self, at: Moment, from: Claimant<'_>, claim: Option<DialectClaim>) -> bool {
         if self.config().dialect.is_some() {
             return false;
@@ -66,6 +68,8 @@ impl Node {
     }
 
     /// Switches this node to the dialect that the cluster now speaks. Live members stay live.
+    ///
+    /// Protocol: `live-through-switch`.
     pub(super) fn change_dialect(&mut self, at: Moment) {
         let dialect = self.dialect();
         let (members, mut env) = self.knowledge.members(at);
@@ -120,6 +124,8 @@ impl Node {
 
     /// Builds the opening packet for a peer whose dialect is unknown: a Syn followed by `message`. An aiocluster node reads
     /// the Syn, and a tidings node reads `message`.
+    ///
+    /// Protocol: `greeting`.
     pub(super) fn greet(&mut self, at: Moment, to: &Address, message: &Bytes) -> Bytes {
         let syn = self.aiocluster.syn(&mut self.knowledge, at, to, false);
         [&syn[..], message].concat().into()

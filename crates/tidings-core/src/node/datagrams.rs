@@ -108,6 +108,8 @@ impl Node {
 
     /// Accepts an exchange that a peer opens with a datagram, if the source address is proved and the datagram is neither
     /// a replay nor too old. If any of that is in doubt, sends the peer a token to return.
+    ///
+    /// Protocol: `address-token`, `replayed-question`.
     fn accept_question(
         &mut self,
         at: Moment,
@@ -244,6 +246,8 @@ impl Node {
 
     /// Handles a packet that continues, over a connection, an exchange that began in datagrams. Returns `None` for any
     /// other packet.
+    ///
+    /// Protocol: `resume`.
     pub(super) fn take_resumed(&mut self, at: Moment, via: Via, packet: &[u8], peer: &PeerIdentity) -> Option<Reply> {
         match (via, datagram::decode(packet)?) {
             (Via::Accepted(connection), (number, Body::Resume(rest))) => {

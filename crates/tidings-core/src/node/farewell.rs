@@ -50,6 +50,8 @@ impl Node {
 
     /// Turns to other members in place of those that hang. After the farewell, cuts the dials that hang instead: the
     /// caller would wait for them before it stops.
+    ///
+    /// Protocol: `farewell-timeout`.
     pub(super) fn pass_over_hanging(&mut self, at: Moment) {
         if !self.knowledge.own.has_left() {
             return;

@@ -77,6 +77,8 @@ impl Node {
     }
 
     /// Founds a cluster if the time has come, and otherwise dials a few seeds. Called once per round.
+    ///
+    /// Protocol: `founding`.
     pub(super) fn found_or_ask_seeds(&mut self, at: Moment) {
         if !self.may_found(at) {
             self.founding = Founding::default();
@@ -117,6 +119,8 @@ impl Node {
     }
 
     /// Dials the next seed that may lead to an unknown member. The caller rotates the addresses of a name.
+    ///
+    /// Protocol: `ask-seeds`.
     fn ask_next_seed(&mut self, at: Moment) {
         let knowledge = &mut self.knowledge;
         let avoided = self.own_addresses.avoided(at.now);

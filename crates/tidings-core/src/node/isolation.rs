@@ -1,4 +1,6 @@
 //! Tells whether this node is cut off: whether most members vanished at about the same time.
+//!
+//! Protocol: `isolation`.
 
 use core::time::Duration;
 

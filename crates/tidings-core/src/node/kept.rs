@@ -57,6 +57,8 @@ impl Node {
 
     /// Keeps the connection open if `message` requests that or agrees to it, and returns whether it is kept. `answered`
     /// is the exchange's purpose if `message` is its first answer.
+    ///
+    /// Protocol: `watch-connection`.
     pub(super) fn keep(&mut self, via: Via, sender: &NodeId, message: &Message, answered: Option<Purpose>) -> bool {
         if !(self.knowledge.detects_refusals && self.knowledge.members.is_live(sender)) {
             return false;

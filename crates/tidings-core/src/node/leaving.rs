@@ -1,4 +1,6 @@
 //! The state of a graceful leave: which members to notify next, and when enough of them know. `farewell.rs` drives it.
+//!
+//! Protocol: `farewell`.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -76,6 +78,8 @@ impl Leaving {
 
     /// Returns the addresses to dial now: members that stay and were not tried yet, as many as still have to be
     /// notified. `open` is the number of farewells that are under way. The addresses in `hanging` come last.
+    ///
+    /// Protocol: `tell-watcher`.
     pub(crate) fn targets(
         &mut self,
         members: &Members,

@@ -103,6 +103,8 @@ impl Node {
 
     /// Returns whether a connection may be opened beside one that hangs. Under heavy packet loss, that one is more likely
     /// waiting for a retransmission than for the member, so a second one is an independent try.
+    ///
+    /// Protocol: `repeat-under-loss`.
     fn may_repeat(&self, now: Instant) -> bool {
         self.loses_much() && !self.knowledge.pacer.is_busy(now)
     }
@@ -118,6 +120,8 @@ impl Node {
 
     /// Returns whether a connection that the member has accepted and not answered takes the place of this probe. A
     /// stopped process accepts connections too, so each timeout that passes counts as a failed probe.
+    ///
+    /// Protocol: `one-connection`.
     fn count_waiting_as_probe(&mut self, at: Moment, dial: &Dial) -> bool {
         if !dial.purpose.is_probe() {
             return false;
@@ -165,6 +169,8 @@ impl Node {
     }
 
     /// Returns whether a place is free for `dial`. If none is, an unanswered exchange that matters less gives up its own.
+    ///
+    /// Protocol: `yield-slot`.
     fn make_room(&mut self, dial: &Dial) -> bool {
         // Connections that the caller has yet to cut count too.
         let uncut = self.exchanges.aborts().len();
@@ -225,6 +231,8 @@ impl Node {
 
     /// Returns whether a question whose datagram has no answer yet may be repeated over a connection. One connection
     /// tells a refusal from silence for all probes of a member, except under heavy packet loss.
+    ///
+    /// Protocol: `probe-fallback`.
     pub(super) fn may_fall_back(&self, now: Instant, exchange: ExchangeId) -> bool {
         let Some(this) = self.exchanges.unanswered().find(|other| other.id == exchange) else { return false };
         // Each failed probe is evidence. If UDP is blocked, one lost segment would otherwise fail all probes of a case.
@@ -275,6 +283,8 @@ fn gives_way(other: &Unanswered<'_>, dial: &Dial) -> bool {
 }
 
 /// Returns whether `dial` waits for the outcome of such a connection. A probe does not if that already gives its result.
+///
+/// Protocol: `one-connection`.
 fn must_wait(exchanges: &Exchanges, dial: &Dial) -> bool {
     hanging(exchanges, &dial.to, dial.purpose).is_some_and(|other| match dial.purpose {
         Purpose::Probe(_) => false,

@@ -149,6 +149,8 @@ impl Node {
 
     /// Moves an exchange that waits for its first answer on a reused connection to a new one. Returns whether there was
     /// such an exchange. The pacer is charged but not asked: without the dial, the exchange could prove nothing.
+    ///
+    /// Protocol: `redial`.
     fn redial(&mut self, at: Moment, connection: ExchangeId) -> bool {
         let Some((peer, transmit)) = self.knowledge.pool.fallback(connection) else { return false };
         let peer = peer.clone();
@@ -168,6 +170,8 @@ impl Node {
     }
 
     /// Handles the end of a connection, before its exchange is closed.
+    ///
+    /// Protocol: `shared-watch`.
     pub(super) fn lose_pooled(&mut self, at: Moment, connection: ExchangeId, outcome: Outcome) {
         if self.redial(at, connection) {
             self.withdraw(connection);
@@ -234,6 +238,8 @@ impl Node {
     }
 
     /// Begins the next exchange on an accepted connection, which was `idle` for so long at the peer.
+    ///
+    /// Protocol: `idle-time`.
     fn accept_again(&mut self, at: Moment, connection: ExchangeId, idle: Duration) {
         // The peer may have ended the previous exchange without the packet that this node expected.
         self.end_exchange(connection, Outcome::Failed);
@@ -246,6 +252,8 @@ impl Node {
     }
 
     /// Follows up on `packet` and its `reply`: agrees to an offer, and keeps the connection when its exchange is complete.
+    ///
+    /// Protocol: `keep-field`.
     pub(super) fn after_packet(
         &mut self,
         at: Moment,

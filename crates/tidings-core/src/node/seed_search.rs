@@ -1,4 +1,6 @@
 //! Dials seeds one after another until one answers.
+//!
+//! Protocol: `seed-search`.
 
 use alloc::vec::Vec;
 use core::time::Duration;

@@ -157,6 +157,8 @@ impl Node {
     }
 
     /// Handles one packet of this dialect, and finds its sender.
+    ///
+    /// Protocol: `rejection`.
     pub(super) fn take_tidings(&mut self, at: Moment, incoming: Incoming<'_>, stage: Stage) -> Result<Reply, Rejected> {
         let known = |encoded: &[u8]| aiocluster::known_id(&self.knowledge.members, self.id(), encoded);
         let decoded = decode_known(incoming.packet, &self.config().limits.decode.with_any_length(), &known)
@@ -330,6 +332,8 @@ impl Node {
     }
 
     /// Returns the sender's id, or `None` if its hash is unknown and the message does not contain the full id.
+    ///
+    /// Protocol: `node-hash`.
     fn sender_of_message(&self, stage: &Stage, message: &Message) -> Result<Option<NodeId>, DecodeError> {
         let is_sender = |id: &&NodeId| self.knowledge.hash_of(id) == message.sender;
         if let Some(id) = introduced(message) {

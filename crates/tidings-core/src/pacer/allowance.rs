@@ -61,6 +61,8 @@ impl Allowance {
     }
 
     /// Halves the allowance, at most once in a period. `connection` is the cost of a connection.
+    ///
+    /// Protocol: `allowance-decrease`.
     pub(super) fn halve(&mut self, now: Instant, connection: u32, config: &Config) {
         if self.limit.is_some_and(|(_, halved_at)| now < halved_at + period(config)) {
             return;
@@ -78,6 +80,8 @@ impl Allowance {
     }
 
     /// Halves the allowance if answers were late, or raises it if nothing was.
+    ///
+    /// Protocol: `allowance-increase`.
     pub(super) fn begin_round(&mut self, now: Instant, connection: u32, config: &Config) {
         if self.late_members.len() >= SEVERAL && self.late_surplus > 0 {
             self.halve(now, connection, config);

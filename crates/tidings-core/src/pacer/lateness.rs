@@ -1,4 +1,6 @@
 //! Tells from late timers whether this process is short of processor time.
+//!
+//! Protocol: `busy-threshold`.
 
 use core::time::Duration;
 

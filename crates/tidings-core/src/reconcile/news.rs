@@ -43,6 +43,8 @@ pub(crate) struct News<'a> {
 ///
 /// The peer's replica is reset if it has missed tombstones that were collected here. Returns `None` if the peer lacks
 /// nothing, or if this copy is older than the peer's `last_gc_version`.
+///
+/// Protocol: `delta`.
 pub(crate) fn news_of<'a>(
     node_id: &'a NodeId,
     run: Option<Run>,

@@ -88,6 +88,8 @@ pub(crate) fn draw(news: &mut Vec<News<'_>>, room: usize, lengths: &impl Lengths
 ///
 /// A node's key-values are packed in order of version. The `max_version` of a truncated delta is that of its last
 /// key-value.
+///
+/// Protocol: `fair-packing`.
 pub(crate) fn pack(news: &[News<'_>], budget: Budget, lengths: &impl Lengths, random: &mut Random) -> Packed {
     let mut order: Vec<_> = news.iter().map(|news| Measure::new(news, news.lens(lengths), lengths)).collect();
     measure(&mut order, budget.usual, lengths);
@@ -136,6 +138,8 @@ pub(crate) fn pack(news: &[News<'_>], budget: Budget, lengths: &impl Lengths, ra
 }
 
 /// Returns all news of a node and its encoded length, or `None` if it takes more than `most` bytes.
+///
+/// Protocol: `whole-batch`.
 pub(crate) fn pack_whole(news: &News<'_>, most: usize, lengths: &impl Lengths) -> Option<(NodeDelta, usize)> {
     let mut measure = Measure::new(news, news.lens(lengths), lengths);
     measure.measure_to(most, lengths);

@@ -202,6 +202,8 @@ impl NodeState {
 
     /// Applies a delta that a peer sent about this state's owner. `limits.max_state_bytes` is what the copies of other
     /// owners leave of that limit.
+    ///
+    /// Protocol: `no-gaps`.
     pub(crate) fn apply(
         &mut self,
         now: Instant,
@@ -262,6 +264,8 @@ impl NodeState {
 
     /// Resets this copy, because the sender has collected tombstones that this copy never saw. Keys that the sender
     /// does not list count as deleted.
+    ///
+    /// Protocol: `reset`.
     fn reset(&mut self, now: Instant, claim: Claim, key_values: &[KeyValueUpdate], changes: &mut Vec<KeyChange>) {
         let listed_to = match claim.complete_to {
             Some(complete_to) if claim.marks_truncation => complete_to.min(claim.last_gc),

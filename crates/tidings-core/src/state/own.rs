@@ -1,4 +1,6 @@
 //! This node's own key-values, the only ones that it writes.
+//!
+//! Protocol: `versions`.
 
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
@@ -229,6 +231,8 @@ impl OwnState {
     }
 
     /// Deletes the keys whose `Lifetime::For` has ended.
+    ///
+    /// Protocol: `lifetimes`.
     pub(crate) fn expire_lifetimes(&mut self, now: Instant, changes: &mut Vec<KeyChange>) {
         while let Some((_, key)) = self.lifetimes.pop(now) {
             self.delete(now, &key, changes);
@@ -236,6 +240,8 @@ impl OwnState {
     }
 
     /// Deletes the values and collects the tombstones whose grace period is over. Returns whether any were collected.
+    ///
+    /// Protocol: `tombstones`.
     pub(crate) fn collect(&mut self, now: Instant, grace: Duration, changes: &mut Vec<KeyChange>) -> bool {
         if self.state.has_expired(now, grace) {
             Arc::make_mut(&mut self.state).expire(now, grace, changes);

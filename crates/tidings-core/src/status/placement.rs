@@ -3,6 +3,8 @@
 //!
 //! "Placement" in `docs/protocol.md` specifies the result, and `proto/placement.json` has test vectors. The result must
 //! never change: members of different versions have to agree on it.
+//!
+//! Protocol: `placement`.
 
 use alloc::collections::{BTreeSet, BinaryHeap};
 use alloc::vec::Vec;

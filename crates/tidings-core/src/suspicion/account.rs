@@ -60,6 +60,8 @@ impl Account {
     }
 
     /// Returns the accusation, unless the node has refuted it.
+    ///
+    /// Protocol: `refutation`.
     pub(crate) fn standing(&self) -> Option<Accusation> {
         let accusation = self.accusation.filter(|accusation| accusation.incarnation >= self.incarnation)?;
         let is_refuted = self.seen.is_later_than(accusation.failed_at);

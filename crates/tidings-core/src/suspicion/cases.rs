@@ -197,6 +197,8 @@ impl Cases {
     /// Records a probe whose connection the peer closed without an answer. A node at its connection limit does that to
     /// all probes of a moment, so together they count as one failure. They do count, because a proxy does the same when
     /// the node behind it has crashed.
+    ///
+    /// Protocol: `closed-probes`.
     pub(crate) fn fail_closed_by_peer(&mut self, who: NodeHash, sent: Instant) {
         if self.open.get(&who).is_some_and(|case| case.instants & instant_of(sent) == 0) {
             self.fail(who, sent, None);
@@ -251,6 +253,8 @@ impl Cases {
     ///
     /// Probes go one at a time, so the first answer saves the rest. They are spaced so that the evidence is complete
     /// when there have been enough instants. `is_slow` means that answers may be late, which more probes would make worse.
+    ///
+    /// Protocol: `case`.
     pub(crate) fn take_turn(&mut self, now: Instant, who: NodeHash, is_slow: bool, config: &Config) -> Option<Turn> {
         let needed = config.detection.threshold / self.links.worth() / f64::from(INSTANTS);
         let a_batch = (1..MOST_A_BATCH).find(|probes| f64::from(*probes) >= needed).unwrap_or(MOST_A_BATCH);

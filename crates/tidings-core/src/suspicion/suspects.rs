@@ -97,6 +97,8 @@ impl Suspects {
 
     /// Updates the case and suspicion of `who` from its account. `by` is the accuser, if this is an accusation. Returns
     /// whether to spread the accusation or its refutation.
+    ///
+    /// Protocol: `lone-accuser`, `old-accusation`, `death-is-no-loss`.
     pub(crate) fn follow(
         &mut self,
         cases: &mut Cases,
@@ -150,6 +152,8 @@ impl Suspects {
 
     /// Ends the suspicion of a member that was last seen at `seen`, and records any false verdict. Returns whether it
     /// was suspected.
+    ///
+    /// Protocol: `flap-damping`.
     fn refute(&mut self, links: &mut Links, who: NodeHash, seen: Instant) -> bool {
         // An isolated node declares all members dead, which says nothing about them.
         let verdict = self.suspicions.get(&who).filter(|suspicion| !suspicion.is_lone).and_then(|of| of.verdict_at);
@@ -183,6 +187,8 @@ impl Suspects {
     ///
     /// `awaited_since` returns the start of a suspect's silence if it or this node is busy. The suspect then gets the
     /// longest time, for as long as that is so.
+    ///
+    /// Protocol: `verdict`.
     pub(crate) fn next_verdict(
         &mut self,
         links: &Links,

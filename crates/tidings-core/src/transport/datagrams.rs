@@ -277,6 +277,8 @@ impl Datagrams {
     ///
     /// Otherwise the question is repeated over a connection at once. Only that tells whether another node has the
     /// member's address now, or merely gets its datagrams.
+    ///
+    /// Protocol: `stray-answer`.
     pub(crate) fn answered(&mut self, now: Instant, number: u32, sender: NodeHash) -> Option<Answered> {
         let exchange = *self.dialled.get(&number)?;
         let open = self.open.get_mut(&exchange).or(self.redialled.get_mut(&exchange))?;
@@ -351,6 +353,8 @@ impl Datagrams {
 
     /// Returns how long ago, at most, a question was sent. Returns `None` unless its source is proved: by `token` if
     /// there is one, and otherwise by an earlier token.
+    ///
+    /// Protocol: `token-clock`.
     pub(crate) fn age(
         &mut self,
         now: Instant,
@@ -387,6 +391,8 @@ impl Datagrams {
     }
 
     /// Returns how long the exchange's opening datagram may have been in transit. Zero for a connection.
+    ///
+    /// Protocol: `question-transit`.
     pub(crate) fn transit(&self, exchange: ExchangeId) -> Duration {
         if self.carry(exchange) { TRANSIT } else { Duration::ZERO }
     }

@@ -1,4 +1,6 @@
 //! The keys that a node uses and accepts.
+//!
+//! Protocol: `key-ids`.
 
 mod datagram;
 mod error;
@@ -75,6 +77,8 @@ impl Key {
 }
 
 /// Derives a key for one purpose.
+///
+/// Protocol: `key-derivation`.
 fn derive(secret: &[u8; 32], purpose: &str, derived: &mut [u8; 32]) {
     FixedOutput::finalize_into(Blake2sMac256::new(secret.into()).chain_update(purpose), derived.into());
 }

@@ -147,6 +147,8 @@ impl Pool {
 
     /// Returns the idle connections to close: those that are too old, those from members for which `may_call` does not
     /// hold, and those to members for which `is_wanted` does not. `round` is the gossip interval.
+    ///
+    /// Protocol: `renewal`.
     pub(crate) fn spare(
         &self,
         now: Instant,
@@ -179,6 +181,8 @@ impl Pool {
     }
 
     /// Returns whether the connection to `address` carries an exchange that is likely to end soon.
+    ///
+    /// Protocol: `wait-for-turn`.
     pub(crate) fn is_worth_waiting(&self, address: &Address) -> bool {
         let mut in_time = self.slow.iter().filter_map(|(_, id)| self.dialled.get(id));
         in_time.any(|it| it.peer.gossip_advertise_addr() == address)
@@ -284,6 +288,8 @@ impl Pool {
     }
 
     /// Keeps a connection that `peer` has offered, if its share of the `places` (in all, and for one caller) allows.
+    ///
+    /// Protocol: `kept-slots`.
     pub(crate) fn agree(
         &mut self,
         now: Instant,

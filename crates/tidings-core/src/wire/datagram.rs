@@ -3,6 +3,8 @@
 //! A datagram starts with a kind byte. No packet can start with that byte, because protobuf has no such wire type. The
 //! dialler's number for the exchange follows in four bytes, and then the fields of that kind.
 
+// Protocol: `datagram-format`.
+
 use bytes::Bytes;
 
 use super::tidings::NodeHash;

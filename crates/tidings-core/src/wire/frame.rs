@@ -25,6 +25,8 @@
 //! # }
 //! ```
 
+// Protocol: `framing`.
+
 use alloc::vec::Vec;
 use core::fmt;
 use core::mem;

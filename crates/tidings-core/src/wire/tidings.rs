@@ -6,6 +6,8 @@
 //! As in [`aiocluster`](super::aiocluster), messages are validated once. If a message is invalid as a whole, decoding
 //! returns a [`DecodeError`](super::DecodeError); invalid entries are skipped and counted.
 
+// Protocol: `revisions`.
+
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 

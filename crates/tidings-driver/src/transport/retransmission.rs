@@ -2,6 +2,8 @@
 //!
 //! After packet loss, the dialler's kernel retransmits for minutes, even if the exchange has failed or the process has
 //! ended. The acceptor then reads the packet on a connection that is new to it, or that it has kept open.
+//!
+//! Protocol: `retransmission-limit`.
 
 use std::time::Duration;
 

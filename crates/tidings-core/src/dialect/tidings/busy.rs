@@ -2,6 +2,8 @@
 //!
 //! A busy member says so in each message, and the members that are not busy pass that on in their answers. Its own word
 //! would not be enough: by the time that a starved process has answered each peer once, their probes have buried it.
+//!
+//! Protocol: `spare-busy`.
 
 use alloc::collections::BTreeMap;
 use core::time::Duration;

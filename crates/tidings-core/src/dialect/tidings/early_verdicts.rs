@@ -77,6 +77,8 @@ impl Prober<'_> {
     }
 
     /// Handles a member's refusal of a dial that started at `sent`.
+    ///
+    /// Protocol: `silence-decides`.
     pub(super) fn refused(&mut self, member: NodeHash, sent: Instant) {
         if self.hangup(member).is_none() {
             return;
@@ -123,6 +125,8 @@ impl Prober<'_> {
     }
 
     /// Returns when the watcher's verdict on a member is due, or `None` if it has too few refusals to accuse.
+    ///
+    /// Protocol: `refusal-accusation`.
     pub(super) fn early_verdict_at(&self, member: NodeHash) -> Option<Instant> {
         let hangup = self.hangup(member)?;
         let peer = self.membership.peer(self.knowledge, member)?;
@@ -152,6 +156,8 @@ impl Prober<'_> {
     }
 
     /// Handles a peer's report that a member's port refuses connections.
+    ///
+    /// Protocol: `witnesses`.
     pub(super) fn hear_of_refusal(&mut self, MemberRef { hash: member, id }: MemberRef<'_>, status: Status) {
         if let Status::Live { .. } = status {
             // The member is unreachable but calls the sender, which will notice if the calls stop.
@@ -197,6 +203,8 @@ impl Prober<'_> {
     }
 
     /// Makes the early verdicts that are due.
+    ///
+    /// Protocol: `early-verdict`.
     pub(super) fn judge_refusing(&mut self) {
         while let Some((_, member)) = self.detection.refusals.verdicts.pop(self.at.now) {
             let Some(id) = self.membership.table.id_of(member).cloned() else { continue };

@@ -144,6 +144,8 @@ impl Tidings {
     }
 
     /// Returns which retired rumours go into the answer to the opening `message`.
+    ///
+    /// Protocol: `kept-news`.
     fn missed_by(&self, knowledge: &Knowledge, at: Moment, from: Sender<'_>, message: &Message) -> Missed<'static> {
         if self.membership.agrees(from, message) {
             Missed::None
@@ -231,6 +233,8 @@ impl Tidings {
     }
 
     /// Adds the key-values that the opening `message` wants, and news, to `answer`.
+    ///
+    /// Protocol: `ask-for-reply`.
     fn finish_answer(
         &mut self,
         knowledge: &mut Knowledge,
@@ -265,6 +269,8 @@ impl Tidings {
     }
 
     /// Handles a message in an exchange that this node opened.
+    ///
+    /// Protocol: `asked-is-no-news`.
     pub(crate) fn continue_dialled(
         &mut self,
         knowledge: &mut Knowledge,
@@ -397,6 +403,8 @@ impl Tidings {
     }
 
     /// Processes the parts that any message may hold.
+    ///
+    /// Protocol: `overtaken-opening`.
     fn take(
         &mut self,
         knowledge: &mut Knowledge,

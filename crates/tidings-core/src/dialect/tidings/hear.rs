@@ -41,6 +41,8 @@ struct Relayed<'a> {
 
 impl Tidings {
     /// Records a message as a sign of life of its sender, and applies what the sender says about itself.
+    ///
+    /// Protocol: `message-counter`.
     pub(super) fn hear_sender(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>, message: &Message) {
         let known = knowledge.members.get(from.id);
         let same_run = known.filter(|peer| !peer.is_other_run(Some(message.run)));
@@ -105,6 +107,8 @@ impl Tidings {
 
     /// Handles the answer to a probe. A member that had left would include its farewell, so an answer without one
     /// refutes the farewell.
+    ///
+    /// Protocol: `relayed-farewell`.
     pub(super) fn hear_no_farewell(
         &mut self,
         knowledge: &mut Knowledge,
@@ -225,6 +229,8 @@ impl Tidings {
     }
 
     /// Processes the sender's entry about a third node. Returns whether that node is a member here.
+    ///
+    /// Protocol: `stuck-farewell`.
     fn hear_relayed_entry(
         &mut self,
         knowledge: &mut Knowledge,
@@ -292,6 +298,8 @@ impl Tidings {
     }
 
     /// Handles a peer's entry about this node. Refutes an accusation by raising the incarnation and spreading it.
+    ///
+    /// Protocol: `self-correction`, `refutation`.
     fn refute(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>, entry: &Entry, heard: &mut Heard) {
         let own_id = knowledge.config.node_id.clone();
         let report = report_of(entry, &own_id, from, Some(0));

@@ -2,6 +2,8 @@
 //! [`Node::fetch_ended_within`](crate::Node::fetch_ended_within).
 //!
 //! Any one member may be new itself, so this node asks several. Each request names the members that it has already.
+//!
+//! Protocol: `fetch-ended`.
 
 use alloc::collections::BTreeMap;
 use core::time::Duration;
@@ -48,6 +50,8 @@ impl Inheritance {
 
 impl Tidings {
     /// Chooses the member to ask for a page. Live members' key-values come first, so an unsynced node asks nobody.
+    ///
+    /// Protocol: `fetched-slots`.
     pub(super) fn next_page(&mut self, knowledge: &mut Knowledge) -> Option<Purpose> {
         let is_over = self.inheritance.sources >= SOURCES || self.inheritance.pages >= MOST_PAGES;
         if knowledge.replication_settings.ended_since.is_none() || is_over || !knowledge.catch_up.is_done() {
@@ -73,6 +77,8 @@ impl Tidings {
     }
 
     /// Returns a page of ended members from `cursor` on, within this round's budget for tables.
+    ///
+    /// Protocol: `page-with-suspect`.
     pub(super) fn serve_page(
         &mut self,
         knowledge: &mut Knowledge,

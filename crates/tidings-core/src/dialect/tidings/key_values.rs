@@ -32,6 +32,8 @@ pub(super) struct DeltaSource {
 impl Tidings {
     /// Returns what an opening message says about key-values. While they change, the two nodes compare only their
     /// members, and leave versions to lists. A leaving node compares everything, to pass on what it knows.
+    ///
+    /// Protocol: `members-fingerprint`.
     pub(super) fn open_versions(
         &mut self,
         knowledge: &mut Knowledge,
@@ -72,6 +74,8 @@ impl Tidings {
     }
 
     /// Adds this node's key-values to a `message` that introduces it, if they are short.
+    ///
+    /// Protocol: `keys-with-join`.
     pub(super) fn add_own_keys(&self, knowledge: &Knowledge, message: &mut Message) {
         add_short_state(&self.membership, knowledge, self.membership.own, USUAL_MESSAGE, message);
     }

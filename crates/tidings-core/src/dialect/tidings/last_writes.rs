@@ -3,6 +3,8 @@
 //! A copy that may lack its owner's last writes gets a number, and a new one whenever it changes. This node shows each
 //! number once to each live member. Whichever of the two is behind then pulls the rest in a transfer. A copy that ends
 //! with its owner's farewell lacks nothing, so members that leave cost no bytes.
+//!
+//! Protocol: `last-writes`.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -65,6 +67,8 @@ pub(super) struct Turn {
 
 impl LastWrites {
     /// Follows a change of a member. `is_counted` says whether the member is part of the fingerprint.
+    ///
+    /// Protocol: `final-copy`.
     pub(super) fn follow(&mut self, hash: NodeHash, peer: &Peer, is_counted: bool) {
         if !peer.has_ended() {
             // A member that returns after so long was cut off, along with whatever its side has heard.
@@ -99,6 +103,8 @@ impl LastWrites {
     }
 
     /// Records that copies are likely to differ.
+    ///
+    /// Protocol: `ended-hurry`.
     pub(super) fn hurry(&mut self) {
         self.urgent = URGENT_MEMBERS;
     }
@@ -172,6 +178,7 @@ impl Tidings {
         }
     }
 
+    /// Protocol: `ended-interval`.
     fn next_comparison(&mut self, knowledge: &mut Knowledge) -> Option<Purpose> {
         let is_due = self.is_small() || self.last_writes.urgent > 0 || knowledge.rounds.is_multiple_of(QUIET_ROUNDS);
         if self.last_writes.owners.is_empty() || !is_due {
@@ -291,6 +298,8 @@ impl Tidings {
     }
 
     /// Returns the entry of a member for [`Ended`], or `None` unless the member has ended.
+    ///
+    /// Protocol: `ended-field`.
     pub(super) fn ended_entry(&self, knowledge: &Knowledge, at: Moment, member: NodeHash) -> Option<Entry> {
         let peer = self.membership.peer(knowledge, member).filter(|peer| peer.has_ended())?;
         let seen_ms = millis(peer.silence(at.now));

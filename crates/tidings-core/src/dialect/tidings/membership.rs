@@ -143,11 +143,15 @@ impl Membership {
     }
 
     /// Returns whether a member was last heard of before a long pause of this process, and so may have ended since.
+    ///
+    /// Protocol: `long-pause`.
     pub(super) fn is_out_of_date(&self, peer: &Peer) -> bool {
         self.stopped_at.is_some_and(|stopped_at| peer.pulse.last_seen() <= LastSeen::at(stopped_at))
     }
 
     /// Returns a member's part of the fingerprint, or `None` if it has none and is left out of table comparisons.
+    ///
+    /// Protocol: `fade`.
     pub(super) fn counted(&self, at: Moment, peer: &Peer) -> Option<Counted> {
         let counted_as = match peer.liveness() {
             Liveness::Live | Liveness::Suspect if self.is_out_of_date(peer) => return None,
@@ -186,6 +190,8 @@ impl Membership {
 
     /// Starts to report the former member `id` as replaced, if it lately was. Otherwise a peer that missed the end
     /// would keep listing the run as live. Returns whether there is news.
+    ///
+    /// Protocol: `replacement`.
     pub(super) fn add_obituary(&mut self, knowledge: &Knowledge, now: Instant, hash: NodeHash, id: &NodeId) -> bool {
         let Some(run) = knowledge.members.replaced_run(id) else { return false };
         if self.obituaries.len() >= MOST_OBITUARIES || !is_young(knowledge, now, run) {

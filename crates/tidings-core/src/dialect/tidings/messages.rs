@@ -38,6 +38,8 @@ pub(crate) struct Messenger<'a> {
 
 impl Messenger<'_> {
     /// Sends a message to one member.
+    ///
+    /// Protocol: `direct-message`.
     pub(crate) fn send(&mut self, to: &NodeId, body: &[u8]) -> Result<MessageId, MessageError> {
         let len = body.len();
         let limit = longest_message(self.knowledge);
@@ -132,6 +134,8 @@ impl Messenger<'_> {
 
     /// Processes incoming user messages and broadcasts, and receipts for this node's own messages. Returns the receipt
     /// for the incoming messages.
+    ///
+    /// Protocol: `recipient`.
     pub(super) fn hear_messages(&mut self, from: Sender<'_>, message: &Message) -> Option<Receipt> {
         if let Some(receipt) = &message.receipt {
             self.knowledge.messages.acknowledged(self.at, from.hash, &receipt.taken, receipt.refusal);
@@ -206,6 +210,8 @@ impl Messenger<'_> {
 
 /// Returns whether the sender is a live member that has proved its identity, by certificate or by answering at its
 /// address. User messages from other senders are neither accepted nor passed on.
+///
+/// Protocol: `proved-sender`.
 fn is_proven(knowledge: &Knowledge, from: Sender<'_>) -> bool {
     let Some(peer) = knowledge.members.get(from.id) else { return false };
     knowledge.members.is_live(from.id) && peer.has_proved_itself()

@@ -186,6 +186,8 @@ impl<'a> ReaderKnows<'a> {
     }
 
     /// Returns whether the rumour is only of a join or a farewell, and the reader has shown that it knows of that.
+    ///
+    /// Protocol: `skip-known-news`.
     fn knows(&self, hash: NodeHash, rumour: Rumour) -> bool {
         if rumour.is_entry {
             rumour.is_join() && self.has_same_fingerprint
@@ -214,6 +216,8 @@ struct Packer<'a> {
 
 impl Packer<'_> {
     /// Adds as much of a rumour as fits. Returns whether the rumour counts as told.
+    ///
+    /// Protocol: `no-opening-accusation`.
     fn add_rumour(&mut self, knowledge: &mut Knowledge, hash: NodeHash, rumour: Rumour) -> bool {
         if self.heard.as_ref().is_some_and(|heard| heard.knows(hash, rumour)) {
             return true;
@@ -247,6 +251,8 @@ impl Packer<'_> {
     }
 
     /// Adds the suspects that the message does not name yet, unless it opens an exchange.
+    ///
+    /// Protocol: `name-suspects`.
     fn add_suspects(&mut self, knowledge: &Knowledge) {
         if self.heard.is_none() {
             return;

@@ -97,6 +97,8 @@ impl Caller {
     }
 
     /// Returns the silence after which the member is missed.
+    ///
+    /// Protocol: `irregular-caller`.
     fn patience(&self, interval: Duration) -> Duration {
         if self.is_regular(interval) {
             (self.mean + self.deviation * DEVIATIONS).max(interval * LEAST)

@@ -36,6 +36,8 @@ impl View<'_> {
 
     /// Returns a partner to dial instead of a random member, or that member if it becomes a partner or none will do. A
     /// busy partner will do only if the member or this node is busy too.
+    ///
+    /// Protocol: `partners`, `partner-change`.
     fn prefer_partner(&self, knowledge: &mut Knowledge, now: Instant, but: &[NodeHash], drawn: Drawn) -> Drawn {
         let (member, _) = drawn;
         // An unreachable member is drawn in order to try it.

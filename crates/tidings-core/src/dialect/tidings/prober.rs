@@ -63,6 +63,8 @@ impl Prober<'_> {
     }
 
     /// Handles an answer in an exchange that this node opened. `pending` is set for the first answer.
+    ///
+    /// Protocol: `wrong-answerer`.
     pub(crate) fn answered(&mut self, pending: Option<Pending>, from: Sender<'_>, carrier: Carrier) {
         let by = from.hash;
         self.detection.cases.answered(self.at.now, by);
@@ -109,6 +111,8 @@ impl Prober<'_> {
 
     /// Handles an exchange that this node opened and that got no answer. `outcome` is `None` if the exchange is still
     /// open but has timed out.
+    ///
+    /// Protocol: `local-failure`.
     pub(crate) fn failed(&mut self, pending: Pending, outcome: Option<Outcome>) {
         let Pending { purpose, sent, .. } = pending;
         if let Purpose::Deliver(to) = purpose {
@@ -186,6 +190,8 @@ impl Prober<'_> {
     }
 
     /// Returns whether so many members do not answer that most of the cluster may have vanished.
+    ///
+    /// Protocol: `mass-failure`.
     fn misses_many(&self) -> bool {
         let missed = self.detection.undecided_len();
         missed >= MANY && missed * MANY_OF >= self.membership.table.live()
@@ -218,6 +224,8 @@ impl Prober<'_> {
     }
 
     /// Accuses a member if the evidence of its case is complete.
+    ///
+    /// Protocol: `accusation`, `refused-case`.
     fn accuse_if_complete(&mut self, hash: NodeHash) {
         let live = self.membership.known_live(self.knowledge);
         let is_called = self.detection.one_way.is_called(self.at.now, self.knowledge.config.gossip_interval);
@@ -322,6 +330,8 @@ impl Prober<'_> {
     }
 
     /// Probes `target` on behalf of the sender. Returns a report if the result is known at once.
+    ///
+    /// Protocol: `unknown-target`.
     pub(super) fn relay(&mut self, target: NodeHash, from: Sender<'_>) -> Option<Report> {
         let asked_by = from.hash;
         if target == self.membership.own || target == asked_by {
@@ -385,6 +395,8 @@ impl Prober<'_> {
     }
 
     /// Asks peers about the suspects whose verdicts are near, in case this node has missed a refutation.
+    ///
+    /// Protocol: `last-call`.
     pub(super) fn make_last_calls(&mut self) {
         // Peers send a busy node no news.
         let is_left_out = self.detection.one_way.has_unreachable() || self.knowledge.pacer.is_busy(self.at.now);
@@ -398,6 +410,8 @@ impl Prober<'_> {
     }
 
     /// Declares dead the next member that has been suspect for long enough. Returns whether there was one.
+    ///
+    /// Protocol: `busy-patience`.
     pub(super) fn judge_next(&mut self) -> bool {
         let knowledge = &*self.knowledge;
         let now = self.at.now;

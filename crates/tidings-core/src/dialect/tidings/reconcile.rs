@@ -70,6 +70,8 @@ impl Tidings {
 
     /// Returns the ranges that list a bucket's entries. If the bucket does not fit, they cover a random part, so that
     /// every entry is shown eventually. The result is empty if not even one entry fits.
+    ///
+    /// Protocol: `partial-bucket`.
     fn parts_of(
         &self,
         knowledge: &mut Knowledge,
@@ -206,6 +208,8 @@ impl Tidings {
 
     /// Dials one long-silent member among those whose run a peer does not know. The peer may just be new. But the
     /// member may also have moved or restarted without this node noticing, and then no other node watches that run.
+    ///
+    /// Protocol: `unlisted-member`.
     pub(super) fn doubt(&mut self, knowledge: &mut Knowledge, at: Moment, unknown: impl Iterator<Item = NodeHash>) {
         let mut silent: Vec<(NodeHash, &NodeId)> = Vec::new();
         for hash in unknown {
@@ -226,6 +230,8 @@ impl Tidings {
 
     /// Fetches the table from a member that has found this node alone, as peers find a seed that has restarted. A node
     /// offers no writes until it has the table, and its next round may be seconds away.
+    ///
+    /// Protocol: `join-through-caller`.
     pub(super) fn join_through(&self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>) {
         let may_dial = knowledge.members.get(from.id).is_some_and(|peer| is_wanted(&knowledge.config, from.id, peer));
         if may_dial && !self.membership.has_joined() {
@@ -235,6 +241,8 @@ impl Tidings {
 
     /// Adds a table piece for a joining node to `message`. If this round's budget is used up, refers the node
     /// to other members instead.
+    ///
+    /// Protocol: `join-budget`.
     pub(super) fn serve_table(
         &mut self,
         knowledge: &mut Knowledge,

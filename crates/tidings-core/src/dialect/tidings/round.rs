@@ -89,6 +89,8 @@ impl Tidings {
     }
 
     /// Calls the watcher of this node's former id, for a while after it has moved.
+    ///
+    /// Protocol: `tell-watcher`.
     fn call_former_watcher(&mut self, knowledge: &mut Knowledge, at: Moment) {
         let Some(moved) = &self.membership.moved else { return };
         if moved.until <= at.now {
@@ -101,6 +103,8 @@ impl Tidings {
 
     /// Returns how many exchanges this round opens. The first is with the next member, so every member is asked in
     /// every round. The others are with random members, so that news reaches all nodes; a quiet node needs few of them.
+    ///
+    /// Protocol: `random-exchanges`.
     fn exchanges_of_round(&self, knowledge: &mut Knowledge) -> usize {
         let count = knowledge.config.gossip_count;
         // Fingerprints differ for a moment with each join or leave. Further exchanges would find nothing.
@@ -116,6 +120,8 @@ impl Tidings {
 
     /// Returns a seed if it is time to try one. While no live member is known at the seed's address, about one node of
     /// the cluster tries it per round, because two halves may have formed around two seeds. Otherwise tries are rare.
+    ///
+    /// Protocol: `repair-dials`.
     fn seed_to_try(&self, knowledge: &mut Knowledge, seeds: &[Address], avoided: &[Address]) -> Option<Address> {
         let seeds: Vec<&Address> = seeds.iter().filter(|seed| !avoided.contains(seed)).collect();
         if seeds.is_empty() {
@@ -132,6 +138,8 @@ impl Tidings {
     /// Returns the purpose of an exchange with a seed. A quiet node treats a seed that is a member like any other
     /// member, so that datagrams suffice. While other nodes join, the seed may turn this node away, which must not open
     /// a case.
+    ///
+    /// Protocol: `seed-over-tcp`.
     fn purpose_at_seed(&self, knowledge: &Knowledge, seed: &Address) -> Purpose {
         let mut there = knowledge.members.at(seed).take(MOST_AT_A_SEED);
         match there.find(|(id, peer)| is_wanted(&knowledge.config, id, peer) && peer.has_proved_itself()) {
@@ -181,6 +189,8 @@ impl Tidings {
     /// Queues the `count` exchanges of a round: the vital one with the next member, the rest with random members. Random
     /// draws alone would miss one member in twenty; this way every member is some node's first choice. See `draw_live`
     /// for `one_in`. Returns whether there was any member to dial.
+    ///
+    /// Protocol: `successor-call`.
     fn call_members(&mut self, knowledge: &mut Knowledge, at: Moment, count: usize, one_in: usize) -> bool {
         let view = self.view();
         let trusts_order = self.membership.is_settled(knowledge) && !view.is_mostly_unanswered(knowledge);
@@ -246,6 +256,8 @@ impl Tidings {
 
     /// Queues a wave of news: to the next member, so that none is missed, and to random ones. Busy members are left out,
     /// unless this node is busy too and finds no others. They get the news with the call of each round.
+    ///
+    /// Protocol: `news-waves`.
     fn pass_news_on(&mut self, knowledge: &mut Knowledge, at: Moment, priority: Priority) {
         let view = self.view();
         let takes_busy = priority == Priority::Vital || knowledge.pacer.is_busy(at.now);

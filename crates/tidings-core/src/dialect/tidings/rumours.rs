@@ -129,6 +129,8 @@ impl Rumours {
 
     /// Counts `times` more transmissions of a rumour. At `most`, the rumour leaves the queue, and is kept as recent
     /// unless it depends on an age.
+    ///
+    /// Protocol: `news-repeats`.
     pub(super) fn count(&mut self, now: Instant, hash: NodeHash, times: u32, most: u32) {
         let Some(mut rumour) = self.take(hash) else { return };
         rumour.transmits = rumour.transmits.saturating_add(times);
@@ -182,12 +184,16 @@ impl Rumours {
     }
 
     /// Returns whether there is so little news that joins carry their members' short key-values.
+    ///
+    /// Protocol: `members-before-keys`.
     pub(super) fn are_few(&self) -> bool {
         self.of.len() <= FEW
     }
 
     /// Leaves a member's first key-values to the news of its join, if that has yet to be passed on. Returns whether it
     /// did.
+    ///
+    /// Protocol: `keys-with-join`.
     pub(super) fn carry_keys(&mut self, hash: NodeHash) -> bool {
         let are_few = self.are_few();
         let Some(rumour) = self.of.get_mut(&hash) else { return false };

@@ -57,6 +57,8 @@ impl Sender<'_> {
     }
 
     /// Converts an age in the message to a local instant. The result is never later than the true instant.
+    ///
+    /// Protocol: `ages`.
     pub(super) fn instant(&self, age_ms: u64) -> LastSeen {
         let age = Duration::from_millis(age_ms).saturating_add(self.transit);
         LastSeen::reported(self.lived, age)

@@ -22,6 +22,8 @@ const FOLLOWERS: usize = 16;
 
 impl Tidings {
     /// Returns what this node's packets say while newcomers must not take their goal from it.
+    ///
+    /// Protocol: `unsynced-field`, `first-node`.
     pub(super) fn unsynced(&self, knowledge: &Knowledge, at: Moment) -> Option<Unsynced> {
         let catch_up = &knowledge.catch_up;
         // A single member is the reader, which has its own key-values.
@@ -83,6 +85,8 @@ impl Tidings {
     }
 
     /// Dials the synced member that this node has heard of, or drops the lead if it is out of date.
+    ///
+    /// Protocol: `follow-lead`.
     pub(super) fn follow_lead(&self, knowledge: &mut Knowledge, at: Moment) {
         let Some(lead) = knowledge.catch_up.lead else { return };
         if !self.is_current(knowledge, at, lead) {
@@ -104,6 +108,8 @@ impl Tidings {
     /// Handles a piece of the sender's table, from `first` to before `next`. Returns where to ask for another one.
     ///
     /// Any peer's table lets this node gossip, but only a synced member's gives it a goal. So each has a cursor.
+    ///
+    /// Protocol: `goal`.
     pub(super) fn hear_table_piece(
         &mut self,
         knowledge: &mut Knowledge,

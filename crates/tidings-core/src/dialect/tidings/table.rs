@@ -309,6 +309,8 @@ fn short(sum: u64) -> u32 {
 }
 
 /// Returns a node's part of the fingerprint: a hash of its fields, with the flags `COUNTS` and `LIVE` in the lowest bits.
+///
+/// Protocol: `fingerprint`.
 fn digest_of(hash: NodeHash, counted: Counted) -> u64 {
     let mut mixer = Mixer::default();
     let Counted { run, incarnation, counted_as, complete_version, last_gc_version } = counted;

@@ -84,6 +84,8 @@ impl View<'_> {
     }
 
     /// Returns a member's entry without any accusation, which an opening message must not carry.
+    ///
+    /// Protocol: `no-opening-accusation`.
     pub(super) fn opening_entry(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> Option<Entry> {
         let peer = self.membership.peer(knowledge, hash)?;
         Some(Entry {
@@ -129,6 +131,8 @@ impl View<'_> {
     }
 
     /// Returns what a packet says beside `message`. A busy node spends no bytes on other busy members.
+    ///
+    /// Protocol: `relay-busy`.
     pub(super) fn extras(
         &self,
         knowledge: &Knowledge,
@@ -224,6 +228,8 @@ impl View<'_> {
     }
 
     /// Returns whether so few exchanges are answered that most members may be invented.
+    ///
+    /// Protocol: `prefer-proved`.
     pub(super) fn is_mostly_unanswered(&self, knowledge: &Knowledge) -> bool {
         self.detection.unanswered >= MOST_UNANSWERED && knowledge.rounds > FIRST_ROUNDS
     }

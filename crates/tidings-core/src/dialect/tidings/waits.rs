@@ -30,6 +30,8 @@ pub(crate) struct Waits {
 
 impl Detection {
     /// Returns the time after which an exchange on `carrier` counts as failed.
+    ///
+    /// Protocol: `adaptive-timeout`.
     pub(crate) fn timeout(&self, knowledge: &Knowledge, carrier: Carrier) -> Duration {
         let in_datagrams = carrier == Carrier::Datagrams && self.in_datagrams.is_measured();
         let round_trips = if in_datagrams { &self.in_datagrams } else { &self.over_connections };
@@ -43,6 +45,8 @@ impl Detection {
     }
 
     /// Returns the waits of a dial to `peer` that begins on `carrier`.
+    ///
+    /// Protocol: `tcp-fallback`, `busy-patience`.
     pub(crate) fn waits(
         &self,
         knowledge: &Knowledge,

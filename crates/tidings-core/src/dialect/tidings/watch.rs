@@ -32,6 +32,8 @@ impl Prober<'_> {
     ///
     /// After a long silence, this node asks peers about the member. They ask in the same way, so any sign of life
     /// reaches it. If none does, it opens a case. A node that can ask nobody has to wait much longer for a call.
+    ///
+    /// Protocol: `ask-about-unreachable`, `verdict-without-dials`.
     pub(super) fn look_after_unreachable(&mut self, hash: NodeHash, id: &NodeId) {
         let Some(peer) = self.knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live) else {
             return;
@@ -83,6 +85,8 @@ impl Prober<'_> {
     ///
     /// Such a node completes no case and no comparison of tables, and may miss the news of a death or a restart. It would
     /// list the member for ever. It has no evidence either, so it tells no peer.
+    ///
+    /// Protocol: `stalled-verdict`.
     pub(super) fn give_up_while_stalled(&mut self, hash: NodeHash, id: &NodeId) {
         let grace = self.knowledge.config.failure_detector.dead_node_grace_period;
         if self.detection.stalls.lasted(self.at.now) < grace / 2 {
@@ -104,6 +108,8 @@ impl Prober<'_> {
     }
 
     /// Handles unreachable members that have stopped calling this node.
+    ///
+    /// Protocol: `missing-calls`.
     pub(super) fn look_for_missing(&mut self) {
         let interval = self.knowledge.config.gossip_interval;
         let expected = if self.membership.is_settled(self.knowledge) {
@@ -142,6 +148,8 @@ impl Prober<'_> {
     }
 
     /// Occasionally dials a dead member in case it is back. The more dead members there are, the more often.
+    ///
+    /// Protocol: `repair-dials`.
     pub(super) fn try_dead(&mut self) {
         let dead: Vec<NodeHash> = self.view().dead(self.knowledge).collect();
         if dead.is_empty() || !self.knowledge.random.chance(4 * dead.len(), self.membership.table.live().max(1)) {

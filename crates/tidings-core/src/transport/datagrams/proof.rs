@@ -78,6 +78,8 @@ impl Proofs {
     /// Returns how much longer than its quickest question a question took, which the process `run` at `from` sent when
     /// its clock showed `clock_ms`. Returns `None` if the process has not returned a token from there, or its clock has
     /// since run ahead or gone back.
+    ///
+    /// Protocol: `fastest-question`.
     pub(super) fn age(&mut self, now: Instant, from: SocketAddr, run: Run, clock_ms: u32) -> Option<Duration> {
         let reading = self.proved.get_mut(&from).filter(|reading| reading.run == run)?;
         let written = reading.at + Duration::from_millis(clock_ms.wrapping_sub(reading.clock_ms).into());

@@ -53,6 +53,7 @@ impl Unheard {
         self.0.remove(node);
     }
 
+    /// Protocol: `tcp-only`.
     pub(super) fn missed(&mut self, now: Instant, node: Address, miss: Miss) {
         if self.0.len() >= MOST {
             self.0.clear();

@@ -3,6 +3,8 @@
 //! Datagrams have no handshake, so all use the same key and lack forward secrecy. Each nonce is drawn at random when
 //! its datagram is sent, so that a machine restored from a snapshot does not reuse one. At 24 bytes, random nonces do
 //! not collide.
+//!
+//! Protocol: `sealed-datagram`.
 
 use alloc::vec::Vec;
 

@@ -5,6 +5,8 @@
 //! it. It also derives session keys with forward secrecy: the cluster key does not decrypt a recorded connection.
 //!
 //! Noise is used because it needs one round trip and no certificates, and rustls does not support pre-shared keys.
+//!
+//! Protocol: `noise-handshake`.
 
 use alloc::boxed::Box;
 use alloc::string::String;

@@ -32,6 +32,8 @@ impl Partners {
 
     /// Begins a round in a cluster of `members`, and drops a partner if that is due. One that was drawn among far fewer
     /// members goes first, or the earliest members of a growing cluster would get most calls.
+    ///
+    /// Protocol: `partner-change`.
     pub(crate) fn begin_round(&mut self, are_used: bool, members: usize) {
         self.are_used = are_used;
         self.rounds_unchanged = self.rounds_unchanged.saturating_add(1);

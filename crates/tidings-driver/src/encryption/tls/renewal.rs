@@ -1,4 +1,6 @@
 //! Keeps a running node's certificates current: reloads them, follows their files, and warns of their end.
+//!
+//! Protocol: `authorities`.
 
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;

@@ -37,6 +37,8 @@ pub(in crate::dialect::tidings) enum Change {
 
 impl NewsQueue {
     /// Queues a change of the node `hash` if it is news, and asks for a wave.
+    ///
+    /// Protocol: `asked-is-no-news`.
     pub(in crate::dialect::tidings) fn note(&mut self, at: Moment, hash: NodeHash, change: Change) {
         match change {
             // Other nodes ask for themselves. Otherwise each joining node would spread the whole table.

@@ -100,6 +100,8 @@ impl Changes {
     }
 
     /// Returns whether so few owners have changed that offers carry the key-values themselves.
+    ///
+    /// Protocol: `lone-writes`.
     pub(super) fn are_lone(&self) -> bool {
         self.of.len() <= MOST_LONE
     }
@@ -138,6 +140,8 @@ impl Changes {
     }
 
     /// Returns up to `MOST_SLICES` slices that have changes to offer, and the most offers that one of these needs.
+    ///
+    /// Protocol: `slices`.
     fn untold(&mut self, bits: u32) -> (Vec<Slice>, u8) {
         let mut slices = Vec::new();
         let mut most = 0;
@@ -160,6 +164,8 @@ impl Changes {
 
 impl Replicator<'_> {
     /// Queues the waves that are due. `carrier` is the usual one.
+    ///
+    /// Protocol: `three-offers`, `seek-copies`.
     pub(in super::super) fn offer_changes(&mut self, carrier: Carrier) {
         let now = self.at.now;
         let membership = self.view.membership;
@@ -200,6 +206,8 @@ impl Replicator<'_> {
     }
 
     /// Queues one offer of each slice, to `successor` or else to random members, and adds the recipients to `drawn`.
+    ///
+    /// Protocol: `offer-fallback`.
     fn queue_wave(&mut self, slices: &[Slice], successor: Option<Drawn>, drawn: &mut Vec<NodeHash>) {
         let now = self.at.now;
         let changes = &mut self.replication.changes;

@@ -50,6 +50,8 @@ impl Replication {
 
 impl Replicator<'_> {
     /// If a wave is due, queues an offer for each missing copy, to members that have not confirmed one.
+    ///
+    /// Protocol: `seek-copies`.
     pub(in super::super) fn ask_for_copies(&mut self) {
         let now = self.at.now;
         let Some(wanted) = self.replication.wanted_copies else { return };

@@ -68,6 +68,8 @@ pub(in super::super) struct VersionSource {
 
 impl Replication {
     /// Records that this node lacks key-values of `owner`, if it does.
+    ///
+    /// Protocol: `ended-kept-out`.
     pub(in super::super) fn note_lacking(
         &mut self,
         membership: &Membership,
@@ -108,6 +110,8 @@ impl Replication {
 
     /// Stops asking for the key-values of ended members that no peer serves, and returns these members. They cannot correct
     /// a false report of their versions.
+    ///
+    /// Protocol: `ended-attempts`.
     pub(in super::super) fn give_up_ended(&mut self, membership: &Membership) -> Vec<NodeHash> {
         let mut owners = Vec::new();
         self.lacking.retain(|owner, lacking| {

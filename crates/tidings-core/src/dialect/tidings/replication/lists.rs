@@ -105,6 +105,8 @@ impl Replicator<'_> {
     }
 
     /// Returns the slice that a round compares in full: in turn one with a recent change, and each of all.
+    ///
+    /// Protocol: `exact-slice`.
     fn slice_of_round(&mut self) -> Slice {
         let bits = self.view.membership.table.slice_bits();
         let rounds = self.knowledge.rounds;
@@ -119,6 +121,8 @@ impl Replicator<'_> {
     }
 
     /// Adds the short key-values that this node has yet to pass on to `message`, its own first, in the form of revision 1.
+    ///
+    /// Protocol: `revision-one`.
     pub(in super::super) fn add_changes(&mut self, reader: NodeHash, message: &mut Message) {
         let changes = &self.replication.changes;
         let membership = self.view.membership;
@@ -153,6 +157,8 @@ impl Replicator<'_> {
     }
 
     /// Abbreviates an owner's version, unless peers may be far from it.
+    ///
+    /// Protocol: `version-hints`.
     fn hint(&self, replica: &Replica, is_exact: bool) -> Hint {
         let version = self.shown_version(replica);
         if is_exact || self.replication.lacking.contains_key(&replica.hash) {
@@ -242,6 +248,8 @@ impl Replicator<'_> {
 
     /// Adds to `reply` the key-values of each place above the version beside it. Each owner's go whole or not at all, so
     /// that a batch arrives in one step.
+    ///
+    /// Protocol: `whole-update`.
     fn give(&mut self, roster: &Roster, behind: &[(usize, u64)], room: Room, reply: &mut Reply) {
         // Some room stays free for the first owners that are too long.
         let reserved = behind.len().min(MOST_LONG / 4);

@@ -1,4 +1,6 @@
 //! The members of a slice in the order of their hashes, and the short names that two nodes derive from it.
+//!
+//! Protocol: `owner-names`.
 
 use alloc::vec::Vec;
 

@@ -67,6 +67,8 @@ impl Serving {
     }
 
     /// Returns whether a new transfer for `host` may begin.
+    ///
+    /// Protocol: `transfer-slots`, `referrals`.
     fn admits(&self, now: Instant, host: Source) -> bool {
         let its_own = self.places.values().filter(|place| place.host == host).count();
         let is_shared = its_own < self.places.len() || self.trusted_budget.is_shared_with(host);
@@ -80,6 +82,8 @@ impl Serving {
     ///
     /// On a slow link, a refusal arrives behind the long piece that caused it. The reader of that piece and this node are
     /// both free by then, so refused readers are sent to each in turn.
+    ///
+    /// Protocol: `referrals`, `referral-rotation`.
     fn refer(&mut self, now: Instant, reader: NodeHash) -> Vec<NodeHash> {
         let finished = self.finished.iter().filter(|(at, member)| now < *at + RECOMMENDED && *member != reader);
         let finished = finished.map(|(_, member)| *member);
@@ -106,6 +110,8 @@ impl Replication {
 
 impl Replicator<'_> {
     /// Returns whether a reader has the cluster's key or a certificate, or has answered at its address.
+    ///
+    /// Protocol: `stranger-budget`.
     pub(in super::super) fn trusts(&self, reader: Sender<'_>) -> bool {
         self.knowledge.pacer.handshake == Handshake::Key
             || reader.is_proved()

@@ -2,6 +2,8 @@
 //!
 //! No node can tell such a path from one that loses packets. So a node asks for short pieces after long ones have failed,
 //! and asks the owner directly for its short key-values if none of them arrive otherwise.
+//!
+//! Protocol: `short-replies`.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -42,6 +44,8 @@ impl Lacking {
 
 impl Replicator<'_> {
     /// Dials one owner whose key-values are overdue, if it has newer ones than any that this node holds.
+    ///
+    /// Protocol: `fetch-short`.
     pub(in super::super) fn fetch_short(&mut self) {
         let membership = self.view.membership;
         let mut overdue = Vec::new();

@@ -109,6 +109,8 @@ impl Transfers {
 
 impl Replicator<'_> {
     /// Queues the transfers that are due.
+    ///
+    /// Protocol: `three-pulls`.
     pub(in super::super) fn begin_transfers(&mut self) {
         let now = self.at.now;
         if self.replication.transfers.due.is_none_or(|due| due > now) {
@@ -151,6 +153,8 @@ impl Replicator<'_> {
 
     /// Lets other transfers ask for the owners that a silent server was to relay. Its exchange ends only at the deadline,
     /// which has to allow for slow links.
+    ///
+    /// Protocol: `stalled-server`.
     fn release_stalled(&mut self) {
         for (server, pull) in &mut self.replication.transfers.pulls {
             let is_silent = self.view.detection.is_in_doubt(*server) || !self.view.membership.table.is_live(*server);
@@ -207,6 +211,8 @@ impl Replicator<'_> {
     }
 
     /// Returns the size of the next piece, at most `most` bytes. Returns `None` while events wait to be read.
+    ///
+    /// Protocol: `subscriber-pace`.
     fn next_size(&self, most: usize) -> Option<PieceSize> {
         let transfers = &self.replication.transfers;
         let pulls = MOST_PULLS as usize;
@@ -238,6 +244,8 @@ impl Replicator<'_> {
 
     /// Returns further members to ask for with `owners`: those of which this node holds nothing, and no peer has shown
     /// anything. When many nodes start at once, their entries spread far ahead of their key-values.
+    ///
+    /// Protocol: `guess-owners`.
     fn uncopied_beside(&mut self, owners: &[NodeHash]) -> Vec<NodeHash> {
         let table = &self.view.membership.table;
         // In a small cluster, one comparison shows all that is missing.
@@ -289,6 +297,8 @@ impl Replicator<'_> {
 
     /// Returns the owners that `request` wants whose copies here know of later deletions than their entries show, each with
     /// that version.
+    ///
+    /// Protocol: `deletions-known`.
     pub(in super::super) fn deletions_known(&self, request: &Message) -> Vec<(NodeHash, u64)> {
         let mut known = Vec::new();
         for owner in &request.wants {
@@ -305,6 +315,8 @@ impl Replicator<'_> {
 
     /// Handles a reply of `server`, after its key-values were applied. `referrals` are those of a refusal. Returns whether
     /// to ask for another piece, which requires that the server `goes_on`.
+    ///
+    /// Protocol: `piece-size`.
     pub(in super::super) fn hear_piece(
         &mut self,
         server: NodeHash,
@@ -349,6 +361,8 @@ impl Replicator<'_> {
     }
 
     /// Postpones the owners of a piece that did not come.
+    ///
+    /// Protocol: `transfer-backoff`.
     fn fail(&mut self, pull: &Pull, referrals: Option<&[NodeHash]>, is_unreached: bool) {
         let now = self.at.now;
         let round = self.knowledge.config.gossip_interval;
@@ -370,6 +384,8 @@ impl Replicator<'_> {
 
     /// Asks a caller for a piece in its next message, if it has shown key-values that this node cannot pull. Returns the
     /// size of that piece.
+    ///
+    /// Protocol: `invitation`.
     pub(in super::super) fn invite(&mut self, caller: NodeHash, message: &mut Message) -> Option<PieceSize> {
         // A caller that has not proved itself is not believed about its own version, so only its key-values can show it.
         let is_unproved = message.wants.contains(&caller) && !self.replication.lacking.contains_key(&caller);

@@ -354,6 +354,14 @@ impl Recorder {
         self.step(now, || Input::FetchEndedWithin { window }, |node| node.fetch_ended_within(now, window))
     }
 
+    /// See [`Node::publish_authorities`].
+    ///
+    /// # Errors
+    /// The same as for [`Node::publish_authorities`].
+    pub fn publish_authorities(&mut self, now: Instant, ids: &str) -> Result<u64, SetError> {
+        self.step(now, || Input::PublishAuthorities { ids }, |node| node.publish_authorities(now, ids))
+    }
+
     /// See [`Node::ask_for_copies`].
     pub fn ask_for_copies(&mut self, now: Instant, version: u64, count: usize) {
         self.step(now, || Input::AskForCopies { version, count }, |node| node.ask_for_copies(now, version, count));

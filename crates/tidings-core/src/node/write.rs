@@ -6,7 +6,7 @@ use super::Node;
 use crate::basics::time::Instant;
 use crate::dialect::aiocluster;
 use crate::knowledge::Knowledge;
-use crate::state::{Batch, Change, Lifetime, OwnState, SetError, VersionedValue, check_key};
+use crate::state::{AUTHORITIES_KEY, Batch, Change, Lifetime, OwnState, SetError, VersionedValue, check_key};
 
 impl Node {
     /// Sets one of this node's keys and returns its version.
@@ -49,6 +49,23 @@ impl Node {
         check_key(key)?;
         self.input(now, |node, at| {
             Ok(node.knowledge.change_own(at, |own, changes| own.delete_after_ttl(at.now, key, changes)))
+        })
+    }
+
+    /// Publishes the ids of this node's TLS authorities under [`AUTHORITIES_KEY`], and returns the version. A driver with
+    /// TLS calls this; docs/protocol.md describes the text.
+    ///
+    /// # Errors
+    /// Returns an error if the text exceeds a limit. The ids that were published before are then withdrawn.
+    pub fn publish_authorities(&mut self, now: Instant, ids: &str) -> Result<u64, SetError> {
+        self.input(now, |node, at| {
+            let knowledge = &mut node.knowledge;
+            if let Err(error) = check_limits(knowledge, &knowledge.own, AUTHORITIES_KEY, ids, Lifetime::Forever) {
+                knowledge.change_own(at, |own, changes| own.delete(at.now, AUTHORITIES_KEY, changes));
+                return Err(error);
+            }
+            Ok(knowledge
+                .change_own(at, |own, changes| own.set(at.now, AUTHORITIES_KEY, ids, Lifetime::Forever, changes)))
         })
     }
 
@@ -123,6 +140,17 @@ pub(super) fn check_set(
     value: &str,
     lifetime: Lifetime,
 ) -> Result<(), SetError> {
+    check_key(key)?;
+    check_limits(knowledge, own, key, value, lifetime)
+}
+
+fn check_limits(
+    knowledge: &Knowledge,
+    own: &OwnState,
+    key: &str,
+    value: &str,
+    lifetime: Lifetime,
+) -> Result<(), SetError> {
     let packet_len = aiocluster::packet_len_with(knowledge, key, value);
-    own.check_set(key, value, lifetime, packet_len, knowledge.config.max_payload_size, &knowledge.config.limits)
+    own.check_limits(key, value, lifetime, packet_len, knowledge.config.max_payload_size, &knowledge.config.limits)
 }

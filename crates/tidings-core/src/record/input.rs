@@ -206,6 +206,11 @@ pub enum Input<'a> {
         /// The time before the node's start.
         window: Duration,
     },
+    /// [`Node::publish_authorities`].
+    PublishAuthorities {
+        /// The ids of the authorities.
+        ids: &'a str,
+    },
 }
 
 fn as_bytes<S: Serializer>(bytes: &&[u8], serializer: S) -> Result<S::Ok, S::Error> {
@@ -254,6 +259,7 @@ impl Input<'_> {
             Input::SetTransferRate { rate } => Answer::from(&node.set_transfer_rate(now, *rate)),
             Input::AskForCopies { version, count } => Answer::from(&node.ask_for_copies(now, *version, *count)),
             Input::FetchEndedWithin { window } => Answer::from(&node.fetch_ended_within(now, *window)),
+            Input::PublishAuthorities { ids } => Answer::from(&node.publish_authorities(now, ids)),
             Input::SetEventRoom { room } => Answer::from(&node.set_event_room(now, *room)),
             Input::ReuseConnections { is_on } => Answer::from(&node.reuse_connections(now, *is_on)),
         };
@@ -303,6 +309,7 @@ impl fmt::Display for Input<'_> {
             Input::SetTransferRate { rate } => write!(f, "set the transfer rate to {rate} bytes a second"),
             Input::AskForCopies { version, count } => write!(f, "ask for {count} copies of version {version}"),
             Input::FetchEndedWithin { window } => write!(f, "fetch the members that ended within {window:?}"),
+            Input::PublishAuthorities { ids } => write!(f, "publish the authorities {ids:?}"),
             Input::SetEventRoom { room } => write!(f, "the room for events is {room:?}"),
             Input::SetHandshake { handshake } => write!(f, "the handshake of connections is {handshake:?}"),
             Input::Established { exchange } => write!(f, "{exchange} is accepted by the peer's host"),

@@ -18,7 +18,7 @@ use crate::config::limits::Limits;
 /// [`NodeState::iter`] skips them.
 pub const RESERVED_PREFIX: &str = "tidings.";
 
-/// The only reserved key that a caller may write. A driver with TLS publishes the ids of its authorities there.
+/// The reserved key that [`Node::publish_authorities`](crate::Node::publish_authorities) writes.
 pub const AUTHORITIES_KEY: &str = "tidings.tls";
 
 /// The reserved key with which a node announces that it leaves. A key survives Python relays, which drop unknown

@@ -9,7 +9,7 @@ use core::fmt;
 use core::time::Duration;
 
 use super::entry::{ENTRY_OVERHEAD, entry_bytes};
-use super::node_state::{AUTHORITIES_KEY, KeyChange, LEFT_KEY, NodeState, RESERVED_PREFIX};
+use super::node_state::{KeyChange, LEFT_KEY, NodeState, RESERVED_PREFIX};
 use super::value::ValueStatus;
 use crate::basics::time::{Instant, Timers};
 use crate::config::limits::Limits;
@@ -293,9 +293,9 @@ impl OwnState {
         Arc::make_mut(&mut self.state).move_past(version);
     }
 
-    /// Checks that the key may be written and that the value fits the limits. `packet_bytes` is the size of a packet
+    /// Checks that the key-value fits the limits. `packet_bytes` is the size of a packet
     /// that carries only this key-value.
-    pub(crate) fn check_set(
+    pub(crate) fn check_limits(
         &self,
         key: &str,
         value: &str,
@@ -304,7 +304,6 @@ impl OwnState {
         max_payload_size: usize,
         limits: &Limits,
     ) -> Result<(), SetError> {
-        check_key(key)?;
         let named = || key.to_string();
         if lifetime == Lifetime::For(Duration::ZERO) {
             return Err(SetError::ZeroLifetime { key: named() });
@@ -341,7 +340,7 @@ impl OwnState {
 
 /// Returns an error if the key is reserved for the protocol.
 pub(crate) fn check_key(key: &str) -> Result<(), SetError> {
-    if key.starts_with(RESERVED_PREFIX) && key != AUTHORITIES_KEY {
+    if key.starts_with(RESERVED_PREFIX) {
         return Err(SetError::ReservedKey { key: key.to_string() });
     }
     Ok(())

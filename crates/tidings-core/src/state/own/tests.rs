@@ -52,7 +52,8 @@ impl Own {
     }
 
     fn check_set(&self, key: &str, value: &str, lifetime: Lifetime, packet_bytes: usize) -> Result<(), SetError> {
-        self.own.check_set(key, value, lifetime, packet_bytes, 1_000, &self.limits)
+        check_key(key)?;
+        self.own.check_limits(key, value, lifetime, packet_bytes, 1_000, &self.limits)
     }
 
     fn error(&self, key: &str, value: &str) -> String {
@@ -188,7 +189,7 @@ fn reserved_keys_are_unwritable_and_hidden() {
     let mut own = Own::default();
     own.own.mark_left(secs(0));
     assert_eq!((own.own.state().get(LEFT_KEY), own.own.state().len()), (Some("1"), 0));
-    for key in [LEFT_KEY, RESERVED_PREFIX, "tidings.x"] {
+    for key in [LEFT_KEY, crate::AUTHORITIES_KEY, RESERVED_PREFIX, "tidings.x"] {
         assert_eq!(own.check_set(key, "1", Lifetime::Forever, 10), Err(SetError::ReservedKey { key: key.into() }));
         assert!(check_key(key).is_err());
     }

@@ -5,7 +5,7 @@
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use tidings_core::{AUTHORITIES_KEY, Lifetime, Node};
+use tidings_core::{AUTHORITIES_KEY, Node};
 use tracing::{debug, info};
 
 use super::trust::Trust;
@@ -69,10 +69,9 @@ fn authorities_of_peers(node: &Node) -> Vec<(String, Trust)> {
 fn publish(shared: &Shared, tls: &Endpoint) {
     let Some(trust) = tls.trust() else { return };
     let text = trust.to_string();
-    if let Err(error) = shared.with_node(|node, now| node.set(now, AUTHORITIES_KEY, &text, Lifetime::Forever)) {
+    if let Err(error) = shared.with_node(|node, now| node.publish_authorities(now, &text)) {
         // Tight limits must not prevent a renewal. Without the key, peers only lack their check.
         debug!(%error, "the ids of the authorities are not published");
-        let _ = shared.with_node(|node, now| node.delete(now, AUTHORITIES_KEY));
     }
 }
 

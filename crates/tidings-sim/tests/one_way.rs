@@ -32,13 +32,16 @@ fn walled_cluster(seed: u64, nodes: usize, walled: usize, dials: Dials) -> World
         config.seeds = vec![address(0)];
         world.add(config).expect("a valid config");
     }
-    // Connections to a host that is gone hang.
+    // A host without a process refuses connections, and those to a host that is gone hang.
     let mut nowhere = config(nodes, 1);
     nowhere.seeds.clear();
     let nowhere = world.add(nowhere).expect("a valid config");
-    world.power_off(nowhere);
+    match dials {
+        Dials::Refused => world.crash(nowhere),
+        Dials::Dropped => world.power_off(nowhere),
+    }
     for index in nodes - walled..nodes {
-        world.route(address(index), if dials == Dials::Refused { &[] } else { std::slice::from_ref(&nowhere) });
+        world.route(address(index), &[nowhere]);
     }
     world
 }

@@ -18,7 +18,7 @@ fn pair(advertised: Address) -> World {
     for (name, advertised) in [("a", address(0)), ("b", advertised)] {
         let mut config = Config::new(NodeId::with_tls_name(name, 1, advertised, Some(name.to_owned())));
         config.seeds = vec![address(0)];
-        let index = world.add(config).unwrap();
+        let index = world.add(config).expect("a valid config");
         world.set_identity(index, certificate(name));
     }
     world.run_until(world.now() + SETTLE);
@@ -28,8 +28,8 @@ fn pair(advertised: Address) -> World {
 /// Returns how the dials from `a` to `b` fail.
 fn failure(mut world: World) -> Outcome {
     world.run_until(world.now() + Duration::from_secs(2));
-    let member = world.node(0).unwrap().member(world.local_now(0), "b").unwrap();
-    member.contact.connection_failure.unwrap().outcome
+    let member = world.node(0).expect("a runs").member(world.local_now(0), "b").expect("a lists b");
+    member.contact.connection_failure.expect("a dial has failed").outcome
 }
 
 #[test]

@@ -25,7 +25,7 @@ fn holds(reader: &Cluster, owner: &Cluster, key: &str) -> bool {
 /// Lets `a` leave right after a long write, and checks that `b` has the write when `leave` returns.
 fn assert_leave_delivers(mut sim: Sim, pods: &Pods) {
     let leaver = pods.node("a");
-    leaver.set("last", "x".repeat(5_000)).unwrap();
+    leaver.set("last", "x".repeat(5_000)).expect("a valid key-value");
     let report = sim.block_on(2 * SECOND, async move { leaver.leave().await });
     assert_eq!((report.notified, report.timed_out), (1, false));
     assert!(holds(&pods.node("b"), &pods.node("a"), "last"));

@@ -141,8 +141,12 @@ fn entry(line: &str) -> Option<Entry<'_>> {
     }
     let name = line.split([' ', '[']).next()?;
     let needs_value = line[name.len()..].starts_with(" <");
-    let choices = placeholder.filter(|inner| inner.contains('|')).map(|inner| inner.split('|').collect());
-    Some(Entry { name, needs_value, choices: choices.unwrap_or_default(), default: None })
+    let mut choices = Vec::new();
+    if let Some(alternatives) = placeholder.filter(|inner| inner.contains('|')) {
+        // In `HOST:PORT|auto`, only `auto` is to be typed as it stands.
+        choices.extend(alternatives.split('|').filter(|choice| !choice.starts_with(char::is_uppercase)));
+    }
+    Some(Entry { name, needs_value, choices, default: None })
 }
 
 fn bracketed<'a>(line: &'a str, start: &str) -> Option<&'a str> {

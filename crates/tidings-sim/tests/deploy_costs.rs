@@ -1,5 +1,7 @@
 //! What a rolling deploy costs, and how soon members know a newcomer. The phases are those of `tidings-bench fleet`.
 
+#![expect(clippy::print_stdout, reason = "the figures help to compare two versions")]
+
 use std::time::Duration;
 
 use tidings_core::{Config, EventKind, Instant, NodeId};

@@ -1,5 +1,6 @@
 //! Runs the example `mio` of tidings-core among real agents: `cargo build --example mio && cargo test --test mio`.
-#![cfg(all(test, unix))]
+#![cfg(unix)]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 #[expect(dead_code, reason = "the other tests of the program use the rest")]
 #[path = "program/support.rs"]

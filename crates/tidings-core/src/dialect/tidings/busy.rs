@@ -8,7 +8,7 @@
 use alloc::collections::BTreeMap;
 use core::time::Duration;
 
-use crate::basics::time::Instant;
+use crate::basics::time::{Instant, LastSeen};
 use crate::wire::tidings::{BusyMember, NodeHash};
 
 /// A member is spared for this long after it last said that it is busy.
@@ -24,7 +24,8 @@ const AWAITED: Duration = Duration::from_secs(30);
 struct BusyReport {
     /// Since when the member has been busy. `None` if it has recovered, so that older hearsay is ignored.
     since: Option<Instant>,
-    said_at: Instant,
+    /// This may precede the start of this node's clock.
+    said_at: LastSeen,
 }
 
 /// The members that have been busy lately.
@@ -36,13 +37,13 @@ impl Busy {
     /// Records a member's own word: for how long it has been busy, or `None` if it is not.
     pub(super) fn hear_own(&mut self, now: Instant, member: NodeHash, busy_for: Option<Duration>) {
         if busy_for.is_some() || self.0.contains_key(&member) {
-            self.0.insert(member, BusyReport { since: busy_for.map(|time| now - time), said_at: now });
+            self.0.insert(member, BusyReport { since: busy_for.map(|time| now - time), said_at: LastSeen::at(now) });
         }
     }
 
     /// Records hearsay from a message that was written no earlier than `written`.
     pub(super) fn hear_of(&mut self, written: Instant, BusyMember { member, age, busy_for }: BusyMember) {
-        let said_at = written - age;
+        let said_at = LastSeen::reported(written, age);
         if self.0.get(&member).is_none_or(|known| known.said_at < said_at) {
             self.0.insert(member, BusyReport { since: Some(written - busy_for), said_at });
         }
@@ -50,7 +51,7 @@ impl Busy {
 
     /// Returns since when a member has been busy, if it has said so lately. It then gets no work that others can do.
     pub(crate) fn since(&self, now: Instant, member: NodeHash) -> Option<Instant> {
-        self.0.get(&member).filter(|report| now < report.said_at + SPARED)?.since
+        self.0.get(&member).filter(|report| report.said_at.silence(now) < SPARED)?.since
     }
 
     /// Returns whether any member has been busy lately.
@@ -64,14 +65,14 @@ impl Busy {
 
     /// Returns whether a member may still be busy, and so gets more time to answer.
     pub(super) fn is_awaited(&self, now: Instant, member: NodeHash) -> bool {
-        self.0.get(&member).is_some_and(|report| report.since.is_some() && now < report.said_at + AWAITED)
+        self.0.get(&member).is_some_and(|report| report.since.is_some() && report.said_at.silence(now) < AWAITED)
     }
 
     /// Returns the spared members among the first `most` records from `first` on, wrapping around at the end.
     pub(super) fn spared(&self, now: Instant, first: NodeHash, most: usize) -> impl Iterator<Item = BusyMember> {
         self.0.range(first..).chain(self.0.range(..first)).take(most).filter_map(move |(member, report)| {
             let busy_for = now.saturating_duration_since(self.since(now, *member)?);
-            Some(BusyMember { member: *member, age: now.saturating_duration_since(report.said_at), busy_for })
+            Some(BusyMember { member: *member, age: report.said_at.silence(now), busy_for })
         })
     }
 
@@ -79,7 +80,7 @@ impl Busy {
     pub(super) fn expire(&mut self, now: Instant) {
         self.0.retain(|_, report| {
             let lifetime = if report.since.is_some() { AWAITED } else { SPARED };
-            now < report.said_at + lifetime
+            report.said_at.silence(now) < lifetime
         });
     }
 
@@ -109,6 +110,15 @@ mod tests {
             assert_eq!([109, 110].map(|now| busy.since(secs(now), MEMBER)), [Some(secs(95)), None]);
             assert_eq!([129, 130].map(|now| busy.is_awaited(secs(now), MEMBER)), [true, false]);
         }
+    }
+
+    #[test]
+    fn busy_report_from_before_this_nodes_start_keeps_its_age() {
+        let mut busy = Busy::default();
+        busy.hear_of(secs(1), BusyMember { member: MEMBER, age: SECOND * 8, busy_for: SECOND * 9 });
+        assert_eq!(busy.spared(secs(2), MEMBER, 1).next().map(|told| told.age), Some(SECOND * 9));
+        assert!(!busy.is_spared(secs(3), MEMBER));
+        assert_eq!([22, 23].map(|now| busy.is_awaited(secs(now), MEMBER)), [true, false]);
     }
 
     #[test]

@@ -173,3 +173,19 @@ fn name_is_bound_to_the_certificate_that_used_it() {
     assert_eq!(call(&mut other, &PeerIdentity::Anonymous), (2, 0), "it is told once");
     assert!(world.node.is_live(&owner.id) && !world.node.is_live(&other.id));
 }
+
+/// Peers have forgotten the member, so none of them reports its death.
+#[test]
+fn node_paused_for_a_grace_period_dials_members_that_no_peer_mentions() {
+    let mut world = World::with(in_ring_order(2), |config| {
+        // With one exchange per round, the node calls only the first peer.
+        config.gossip_count = 1;
+        config.seeds.truncate(1);
+        config.failure_detector.dead_node_grace_period = Duration::from_secs(30);
+    });
+    world.peers[1].is_silent = true;
+    world.now += Duration::from_secs(60);
+    world.call(0);
+    world.pass(Duration::from_secs(20));
+    assert!(!world.node.is_live(&world.peers[1].id));
+}

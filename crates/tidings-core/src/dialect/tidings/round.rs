@@ -170,7 +170,11 @@ impl Tidings {
             let id = id.clone();
             let hash = knowledge.hash_of(&id);
             // Only the member can confirm an implausible version, and kept connections may never lead to it.
-            if peer.is_doubted && is_wanted(&knowledge.config, &id, peer) && asked < MOST_ASKED {
+            // Nor does any call lead to a member that is out of date, and peers may have forgotten its end.
+            let is_unchecked = self.membership.is_out_of_date(peer)
+                && !self.detection.is_in_doubt(hash)
+                && !self.detection.one_way.is_unreachable(hash);
+            if (peer.is_doubted || is_unchecked) && is_wanted(&knowledge.config, &id, peer) && asked < MOST_ASKED {
                 asked += 1;
                 knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(hash)).with(Priority::Repair));
             }

@@ -21,6 +21,9 @@ const DRIFT: Duration = Duration::from_millis(250);
 /// The most that is taken off an age as an error of the reading.
 const MOST_ERROR: Duration = Duration::from_secs(5);
 
+/// Nothing is taken off the age of a question that took this much longer than the quickest.
+const MOST_DELAY: Duration = Duration::from_secs(10);
+
 /// The maximum number of proved addresses remembered. Beyond it, all must be proved again.
 const MOST: usize = 1 << 14;
 
@@ -88,7 +91,10 @@ impl Proofs {
         }
         let age = now.saturating_duration_since(written);
         reading.least_age = reading.least_age.min(age);
-        Some(age - reading.least_age + DRIFT)
+        // If this process is the starved one, even the quickest question was late. So one that is late in any case gets no
+        // benefit of the doubt.
+        let delay = age - reading.least_age;
+        Some(if delay > MOST_DELAY { age } else { delay } + DRIFT)
     }
 }
 
@@ -116,8 +122,15 @@ mod tests {
         proofs.note(from, run, 3_000, secs(0));
         assert_eq!(proofs.age(secs(3), from, run, 3_000), Some(DRIFT));
         assert_eq!(proofs.age(secs(20), from, run, 10_000), Some(Duration::from_secs(10) + DRIFT));
+    }
+
+    #[test]
+    fn very_late_question_keeps_its_whole_age() {
+        let mut proofs = Proofs::new(&mut random(1));
+        let from = "10.0.0.1:7000".parse().unwrap();
+        let run = Run::new(1).unwrap();
         proofs.note(from, run, 30_000, secs(30));
-        assert_eq!(proofs.age(secs(90), from, run, 30_000), Some(Duration::from_secs(55) + DRIFT), "a late datagram");
+        assert_eq!(proofs.age(secs(90), from, run, 30_000), Some(Duration::from_secs(60) + DRIFT));
     }
 
     #[test]

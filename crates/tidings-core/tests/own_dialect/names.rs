@@ -102,3 +102,32 @@ fn stale_challenger_is_dialled_promptly_but_not_repeatedly() {
     world.pass(Duration::from_secs(9));
     assert!(world.peers[100].heard.len() <= 4, "three questions, and one of the sweep");
 }
+
+/// The node has missed the holder's farewell, and its peers list only the successor.
+#[test]
+fn challenged_holder_that_a_peer_does_not_list_is_dialled_at_once() {
+    let mut world = World::with(in_ring_order(2), |config| config.gossip_count = 1);
+    let successor = NodeId::new(world.peers[1].id.name(), 2, Address::new("elsewhere", 7000));
+    world.call(1);
+    world.peers[1].is_silent = true;
+    world.peers.push(Peer { is_silent: true, ..Peer::new(successor, 3) });
+    world.call(2);
+    world.peers[0].wants = vec![world.peers[1].hash()];
+    world.pass(Duration::from_secs(1));
+    assert!(!world.peers[1].heard.is_empty());
+}
+
+#[test]
+fn busy_holder_gets_no_extra_time_once_it_is_reported_replaced() {
+    const BUSY_FOR_A_MILLISECOND: &[u8] = &[128, 7, 1];
+    let (mut world, holder) = relay_and_holder();
+    world.peers[1].appendix = BUSY_FOR_A_MILLISECOND.to_vec();
+    world.pass(Duration::from_secs(3));
+    world.peers[1].is_silent = true;
+    world.pass(Duration::from_secs(1));
+    let successor = hear_of_rival(&mut world, 0);
+    world.peers[0].says = vec![entry(&holder, world.peers[1].run, 0, Status::Replaced { silent_ms: 0 })];
+    world.call(0);
+    world.pass(Duration::from_secs(5));
+    assert!(world.node.is_live(&successor));
+}

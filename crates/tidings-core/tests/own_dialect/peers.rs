@@ -37,6 +37,8 @@ pub(crate) struct Peer {
     pub(crate) says: Vec<Entry>,
     /// What it says of itself where it compares tables, instead of introducing itself.
     pub(crate) shows: Option<Entry>,
+    /// The nodes that it asks for in its next message.
+    pub(crate) wants: Vec<NodeHash>,
     /// What it was told.
     pub(crate) heard: Vec<Message>,
     /// What its table is, by the sums in its answers.
@@ -58,6 +60,7 @@ impl Peer {
             counter: 0,
             says: Vec::new(),
             shows: None,
+            wants: Vec::new(),
             heard: Vec::new(),
             sums: Vec::new(),
             is_silent: false,
@@ -91,6 +94,7 @@ impl Peer {
             void_after_ms: if kind == Kind::Open { 50 } else { 0 },
             own: self.shows.is_none().then(|| entry(&self.id, self.run, 0, LIVE)),
             rumours: self.shows.iter().cloned().chain(std::mem::take(&mut self.says)).collect(),
+            wants: std::mem::take(&mut self.wants),
             sums: if kind == Kind::Answer { self.sums.clone() } else { Vec::new() },
             delta: Delta { node_deltas: self.farewell.iter().filter(|_| kind == Kind::Answer).cloned().collect() },
             ..Message::new(kind, self.hash(), self.run, self.counter)

@@ -490,9 +490,11 @@ impl Prober<'_> {
     }
 }
 
-/// Returns the start of a suspect's silence, or `None` if its port refuses connections, which being busy does not explain.
+/// Returns the start of a suspect's silence, or `None` if being busy does not explain it: the suspect's port refuses
+/// connections, or a successor has taken its name elsewhere.
 fn awaited_since(peer: &Peer) -> Option<LastSeen> {
-    if peer.evidence().is_some_and(|evidence| evidence.port_refuses) {
+    let has_successor = peer.account().is_replaced() && peer.challenger().is_some();
+    if has_successor || peer.evidence().is_some_and(|evidence| evidence.port_refuses) {
         return None;
     }
     Some(peer.account().standing()?.silent_since)

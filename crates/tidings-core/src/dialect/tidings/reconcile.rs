@@ -208,6 +208,7 @@ impl Tidings {
 
     /// Dials one long-silent member among those whose run a peer does not know. The peer may just be new. But the
     /// member may also have moved or restarted without this node noticing, and then no other node watches that run.
+    /// If another id claims its name, that is likely, so any silence suffices.
     ///
     /// Protocol: `unlisted-member`.
     pub(super) fn doubt(&mut self, knowledge: &mut Knowledge, at: Moment, unknown: impl Iterator<Item = NodeHash>) {
@@ -216,7 +217,7 @@ impl Tidings {
             if !self.detection.is_in_doubt(hash)
                 && let Some(id) = self.membership.table.id_of(hash)
                 && let Some(peer) = knowledge.members.get(id)
-                && peer.silence(at.now) > FADE
+                && (peer.silence(at.now) > FADE || peer.challenger().is_some_and(|challenger| challenger.id() != id))
                 && is_wanted(&knowledge.config, id, peer)
             {
                 silent.push((hash, id));

@@ -14,6 +14,8 @@ use crate::users::{Guarantee, secs};
 /// The sum of the default `leave_timeout` and `shutdown_timeout`.
 const LONGEST_STOP: Duration = secs(10);
 const HEALTHY_STOP: Duration = secs(2);
+/// For how long a false verdict slows the next one.
+const LENIENCY: Duration = secs(300);
 
 impl History {
     /// Checks a change of a member's state in the view of `me`.
@@ -48,7 +50,8 @@ impl History {
         for (other, subject) in self.processes.iter().enumerate() {
             let is_live = observer.lists_as_live(other);
             let Some(stopped_at) = subject.stopped_at() else {
-                if !is_live && now > self.joinable_at(me).max(self.joinable_at(other)) + PATIENCE {
+                let due = self.joinable_at(me).max(self.joinable_at(other)) + PATIENCE;
+                if !is_live && now > due && !self.may_await_name(me, other) {
                     self.violate(Guarantee::Membership, me, format_args!("does not list {subject} as live"));
                 }
                 continue;
@@ -62,6 +65,19 @@ impl History {
                 self.violate(Guarantee::Membership, me, format_args!("has not forgotten {subject}"));
             }
         }
+    }
+
+    /// Returns whether `me` may still give the benefit of the doubt to a former process with the name of `successor`.
+    fn may_await_name(&self, me: usize, successor: usize) -> bool {
+        let successor = &self.processes[successor];
+        let is_lenient = self.healed_at.is_some_and(|at| !at.is_zero() && successor.started_at < at + LENIENCY);
+        let mut processes = self.processes.iter().enumerate();
+        is_lenient
+            && processes.any(|(index, former)| {
+                former.name == successor.name
+                    && former.host != successor.host
+                    && self.processes[me].lists_as_live(index)
+            })
     }
 
     /// The time since which a running process and another one among its seeds have both been running.

@@ -18,10 +18,9 @@ from tidings._types import (
     VersionedValue,
 )
 
-MAX_COPIES: int
+__all__ = ["MAX_COPIES", "VERSION", "Draft", "Feed", "Running", "Values", "check", "join_threads", "owners"]
 
-__all__ = ["VERSION", "Draft", "Feed", "Running", "Values", "check", "join_threads", "owners"]
-
+MAX_COPIES: Final[int]
 VERSION: Final[str]
 
 def check(settings: dict[str, Any], preset: str, protocol: dict[str, Any]) -> None: ...

@@ -17,6 +17,7 @@ PRESET = "the argument preset"
 PROTOCOL = "a part of the argument protocol"
 
 HANDLE_LACKS = {
+    "check_set": "serves the agent's data directory; set() raises the same errors",
     "builder": "the constructor takes the settings",
     "delete_after_ttl": "it is for aiocluster's programs, which have tidings.aiocluster; set takes a lifetime",
     "force_set_keys": "set_keys(force=True)",
@@ -35,6 +36,7 @@ HANDLE_LACKS = {
 }
 
 BUILDER_LACKS = {
+    "network": "takes an object that implements a Rust trait",
     "connect_timeout": PROTOCOL,
     "detection": PROTOCOL,
     "dial_allowed": PROTOCOL,

@@ -15,6 +15,10 @@ pub fn slow_links(cluster: &Cluster) -> Option<Warning> {
     }
     let limit = cluster.config().detection.probe_timeout;
     let exchanges = cluster.recent_exchanges();
+    // The usual case needs no snapshot, whose cost grows with the cluster.
+    if exchanges.iter().filter(|exchange| exchange.duration > limit).count() < SAMPLES {
+        return None;
+    }
     let mut measured = 0;
     let mut slow = Vec::new();
     for member in cluster.snapshot().live().filter(|member| member.busy_for.is_none()) {

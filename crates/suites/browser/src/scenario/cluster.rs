@@ -71,7 +71,10 @@ pub(super) fn keys(stage: &Stage) -> Result<()> {
     all_live(&tab, &["one", "two"])?;
     listening(&tab)?;
 
+    tab.click("#rows tr[data-name=one] button")?;
     agents[1].api.set("colour", "green")?;
+    tab.until("the key's column", "!!document.querySelector('#rows td[data-of=\"key:colour\"]')")?;
+    tab.holds("a new column leaves the focus in its row", "document.activeElement.matches('#rows button')")?;
     tab.until("the event", &in_log("two set colour to green"))?;
     tab.click("#rows tr[data-name=two]")?;
     let shown = "document.querySelector('#key-rows tr[data-key=colour]')?.cells[1].textContent";

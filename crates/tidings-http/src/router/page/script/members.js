@@ -111,9 +111,8 @@ class Members {
     }));
     if (!this.columns.some(({ by }) => by === this.#sort.by)) this.#sort = { by: "state", down: false };
     this.#markHead();
-    // Rebuild the rows with the new columns.
+    for (const row of this.#rows.values()) row.setColumns(this.columns);
     const members = [...this.#rows.values()].map((row) => row.member);
-    this.#rows.clear();
     if (members.length) this.show(members, this);
   }
 
@@ -214,21 +213,29 @@ class Members {
 
 class MemberRow {
   constructor(columns) {
-    this.columns = columns;
     this.button = make("button");
     this.button.type = "button";
     this.mark_ = make("i", "mark");
     this.mark_.setAttribute("aria-hidden", "true");
     this.state = make("span");
     this.found = make("span", "found");
-    this.cells = columns.map(({ by, kind }) => {
-      const cell = make("td", kind);
-      cell.dataset.of = by;
-      if (by === "name") cell.append(this.button, this.found);
-      if (by === "state") cell.append(make("span", "badge", this.mark_, this.state));
-      return cell;
-    });
-    this.element = make("tr", "", ...this.cells);
+    this.element = make("tr", "", ...BEFORE_KEYS.map((column) => this.#cell(column)));
+    this.setColumns(columns);
+  }
+
+  /** Keeps the row and its first cells, so that a new column takes away neither the focus nor a click. */
+  setColumns(columns) {
+    this.columns = columns;
+    for (const cell of [...this.element.cells].slice(BEFORE_KEYS.length)) cell.remove();
+    this.element.append(...columns.slice(BEFORE_KEYS.length).map((column) => this.#cell(column)));
+  }
+
+  #cell({ by, kind }) {
+    const cell = make("td", kind);
+    cell.dataset.of = by;
+    if (by === "name") cell.append(this.button, this.found);
+    if (by === "state") cell.append(make("span", "badge", this.mark_, this.state));
+    return cell;
   }
 
   show(member, shared) {
@@ -246,7 +253,7 @@ class MemberRow {
     const mark = `mark ${state}${heat}`;
     if (this.mark_.className !== mark) this.mark_.className = mark;
     this.columns.forEach(({ by, says }, i) => {
-      const cell = by === "name" ? this.button : by === "state" ? this.state : this.cells[i];
+      const cell = by === "name" ? this.button : by === "state" ? this.state : this.element.cells[i];
       tell(cell, says(member, shared));
     });
   }

@@ -132,7 +132,12 @@ impl History {
             }
             Shortage::Bandwidth => rate = Some(THIN / 2),
         }
-        let others = self.running().filter(|(other, _)| *other != me);
+        // The link also carries the state of a member that has stopped, if `me` did not know that at the start.
+        let was_live = |other| {
+            self.processes[me].listed.get(&other).is_some_and(|listed| listed.member.is_live() || listed.since > start)
+        };
+        let others = self.processes.iter().enumerate();
+        let others = others.filter(|(other, process)| *other != me && (process.is_running() || was_live(*other)));
         let states = others.filter_map(|(other, process)| process.listed.get(&other));
         let bytes: usize = states.map(|own| own.member.state.bytes()).sum();
         let transfer = rate.map_or(Duration::ZERO, |rate| Duration::from_millis(1_000 * bytes as u64 / rate));

@@ -33,10 +33,10 @@ impl Node {
 
     /// Returns after how long without an answer a leaving node stops counting on a dial.
     fn farewell_patience(&self) -> Duration {
-        match &self.tidings {
-            Some(tidings) => tidings.detection.timeout(&self.knowledge, Carrier::Connection),
-            None => self.config().detection.probe_timeout,
-        }
+        let shortest = self.config().detection.probe_timeout;
+        let Some(tidings) = &self.tidings else { return shortest };
+        // Connections are rare, so their timeout may still reflect packet loss that ended long ago.
+        tidings.detection.timeout(&self.knowledge, Carrier::Connection).min(shortest.saturating_mul(2))
     }
 
     /// Returns when the next dial of a leaving node counts as hanging, if that is after `last_input`.

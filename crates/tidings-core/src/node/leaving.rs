@@ -50,7 +50,7 @@ pub(crate) struct Leaving {
     first: Option<Address>,
     notified: BTreeSet<NodeId>,
     tried: BTreeSet<Address>,
-    /// The members that have answered with an earlier version.
+    /// The members that have answered with an earlier version in this round.
     behind: BTreeSet<NodeId>,
     deadline: Instant,
 }
@@ -118,6 +118,7 @@ impl Leaving {
     /// Allows another try at the members that could not be reached. Called once per round.
     pub(crate) fn try_again(&mut self) {
         self.tried.clear();
+        self.behind.clear();
     }
 
     pub(crate) fn is_over(&self, now: Instant, members: &Members, config: &Config) -> bool {
@@ -307,6 +308,19 @@ mod tests {
         let (mut farewell, members) = farewell_to(1);
         farewell.exchange_over(Some((id("n0", 1), VERSION - 1)), false);
         assert_eq!((farewell.notified(&members), farewell.is_over(NOW, &members)), (0, false));
+    }
+
+    #[test]
+    fn member_that_is_behind_is_asked_twice_in_each_round() {
+        let (mut farewell, members) = farewell_to(1);
+        for _round in 0..2 {
+            for _ in 0..2 {
+                assert_eq!(farewell.targets(&members, &mut random(1)).len(), 1);
+                farewell.exchange_over(Some((id("n0", 1), VERSION - 1)), true);
+            }
+            assert_eq!(farewell.targets(&members, &mut random(1)), []);
+            farewell.farewell.try_again();
+        }
     }
 
     /// The node says that it leaves as well.

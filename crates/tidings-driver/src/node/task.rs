@@ -47,7 +47,7 @@ async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
 
     let deadline = R::now() + shared.timeouts.shutdown;
     let over = or(shared.idle(), shared.cancelled.wait());
-    let finished = by::<R, _>(deadline, or(over, turns::<R>(shared, port))).await;
+    let finished = by::<R, _>(R::now() + time_for_exchanges(shared), or(over, turns::<R>(shared, port))).await;
     let exchanges_cancelled = shared.open_exchanges();
     if finished.is_none() {
         debug!(exchanges_cancelled, "exchanges did not finish in time");
@@ -65,6 +65,17 @@ async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     let report = ShutdownReport { exchanges_cancelled, tasks_unfinished: shared.background.running() };
     let report = shared.report.get_or_init(|| report);
     info!(cut_off = report.exchanges_cancelled, unfinished = report.tasks_unfinished, "node stopped");
+}
+
+/// Returns how long open exchanges may go on once the node stops. After a successful farewell, peers hold all its
+/// writes, so a silent member's connection is not worth the whole `shutdown_timeout`.
+fn time_for_exchanges(shared: &Shared) -> Duration {
+    let has_notified_enough = shared.notified.get().is_some_and(|(notified, missing)| *notified > 0 && *missing == 0);
+    if !has_notified_enough {
+        return shared.timeouts.shutdown;
+    }
+    let probe_timeout = shared.read(|node, _| node.config().detection.probe_timeout);
+    shared.timeouts.shutdown.min(probe_timeout.saturating_mul(2))
 }
 
 /// Regularly writes the recording to its file, forever.

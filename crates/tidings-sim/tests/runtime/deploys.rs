@@ -40,6 +40,19 @@ fn notified_member_holds_the_last_write() {
 }
 
 #[test]
+fn leave_does_not_wait_for_a_silent_caller() {
+    let (mut sim, pods) = cluster(1, &["a", "b"], |builder| builder);
+    let leaver = pods.node("a");
+    let report = sim.block_on(2 * SECOND, async move {
+        let address = Simulated::resolve("a", 7000).await.unwrap()[0];
+        let _silent = Simulated::connect(address).await.unwrap();
+        Simulated::sleep(SECOND / 10).await;
+        leaver.leave().await
+    });
+    assert_eq!((report.notified, report.timed_out, report.shutdown.exchanges_cancelled), (1, false, 1));
+}
+
+#[test]
 fn node_that_has_not_fetched_the_table_delivers_its_last_write() {
     for seed in 0..5 {
         let (mut sim, pods) = cluster(seed, &["a"], |builder| builder.transport(Transport::Tcp));

@@ -117,7 +117,7 @@ impl Replicator<'_> {
             return;
         }
         self.replication.transfers.due = None;
-        if self.knowledge.own.has_left() || !self.view.membership.has_joined() {
+        if !self.view.membership.has_joined() {
             return;
         }
         self.release_stalled();
@@ -176,6 +176,7 @@ impl Replicator<'_> {
             if lacking.due > now {
                 self.replication.transfers.look_at(lacking.due);
             } else if !self.replication.transfers.is_under_way(*owner)
+                && self.still_needs(*owner)
                 && membership.declined_version(self.knowledge, self.at, *owner).is_none()
                 && let Some(peer) = membership.peer(self.knowledge, *owner)
             {
@@ -184,6 +185,12 @@ impl Replicator<'_> {
         }
         owners.sort_unstable();
         owners.into_iter().map(|(_, _, owner)| owner).collect()
+    }
+
+    /// Returns whether this node has a use for an owner's key-values. A leaving node needs only those of a member that
+    /// has stopped answering: they may end in a farewell, without which it would report a death.
+    fn still_needs(&self, owner: NodeHash) -> bool {
+        !self.knowledge.own.has_left() || self.view.detection.is_in_doubt(owner)
     }
 
     /// Returns a member that this node can dial.

@@ -13,7 +13,7 @@ fn node(name: &str) -> Builder {
 }
 
 #[tokio::test]
-async fn members_are_found_by_name_key_or_event() {
+async fn members_can_be_looked_up_by_name_or_by_key_value() {
     let one = node("one").start().await.expect("a node starts");
     let mut events = one.subscribe();
     let seed = one.local_addr().to_string();

@@ -125,7 +125,7 @@ fn held_seed_returns_after_its_release() {
 }
 
 #[test]
-fn a_client_sees_refusals_and_can_leave() {
+fn turmoil_client_is_refused_at_closed_ports_and_can_join_and_leave() {
     let mut hosts = Hosts::start(simulation(3), |builder| builder);
     hosts.sim.client("visitor", async {
         let closed = Turmoil::connect((turmoil::lookup("a"), 1).into()).await;

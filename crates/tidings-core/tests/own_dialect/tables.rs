@@ -56,7 +56,7 @@ fn process_with_a_duplicate_name_can_finish_its_exchange() {
 }
 
 #[test]
-fn table_sent_in_pieces_is_complete() {
+fn joiner_gets_every_member_when_the_member_table_spans_several_packets() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     let others: Vec<NodeId> = (0..2_000).map(|number| id(&format!("other-{number}"), 1)).collect();
     let run = world.peers[0].run;

@@ -176,7 +176,7 @@ fn member_forgotten_while_leaving_does_not_return() {
 
 /// The tidings dialect carries no votes, so a run that waited for a majority would wait for ever.
 #[test]
-fn later_conflicting_run_regains_its_name_without_a_vote() {
+fn later_of_two_runs_regains_the_name_by_answering_after_a_false_death() {
     let (mut world, later) = (World::new(), id("a", 2));
     let earlier = NodeId::new("a", 1, Address::new("elsewhere", 7000));
     for counter in 1..40 {

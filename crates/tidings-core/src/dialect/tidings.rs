@@ -187,8 +187,9 @@ impl Tidings {
         self.news.note(at, self.membership.own, Change::Appeared(Origin::Unasked));
     }
 
-    /// Updates the table and the detection state for one node. Returns whether the node is a member that was not in the
-    /// table before.
+    /// Updates the table, detection and replication from one node's record, and queues any news of a verdict. If the
+    /// node is no longer a member, drops its state, and may report it as replaced. Returns whether the node is a member
+    /// that was not in the table before.
     fn sync_member(&mut self, knowledge: &Knowledge, at: Moment, id: &NodeId) -> bool {
         let hash = knowledge.hash_of(id);
         let was_known = self.membership.table.id_of(hash).is_some();
@@ -207,7 +208,7 @@ impl Tidings {
                 !was_known
             }
             None => {
-                let is_told = was_known && !self.detection.suspects.is_lone(hash);
+                let may_report = was_known && !self.detection.suspects.is_lone(hash);
                 self.replication.forget(hash);
                 self.last_writes.forget(hash);
                 self.membership.table.remove(hash);
@@ -215,7 +216,7 @@ impl Tidings {
                 self.detection.one_way.forget(hash);
                 self.detection.busy.forget(hash);
                 self.detection.refusals.forget(hash);
-                if is_told && self.membership.add_obituary(knowledge, at.now, hash, id) {
+                if may_report && self.membership.add_obituary(knowledge, at.now, hash, id) {
                     self.news.note(at, hash, Change::Judged);
                 }
                 // Keep spreading the news that this run was replaced.
@@ -254,13 +255,14 @@ impl Tidings {
     /// Returns whether this node has news that an opening message cannot carry, and will send it after the answer.
     pub(crate) fn has_more(&self, purpose: Purpose) -> bool {
         use Purpose::{Deliver, Fetch, Keep, Probe, Relay, Transfer};
-        let is_followed = !matches!(purpose, Probe(_) | Relay { .. } | Deliver(_) | Fetch(_) | Keep(_) | Transfer(_));
-        is_followed
+        let may_go_on = !matches!(purpose, Probe(_) | Relay { .. } | Deliver(_) | Fetch(_) | Keep(_) | Transfer(_));
+        may_go_on
             && !purpose.is_about_ended()
             && (self.news.rumours.aged() > 0 || self.detection.suspects.awaiting_verdict_len() > 0)
     }
 
-    /// Handles the end of a pause of this process that began at `stopped_at`.
+    /// Handles the end of a pause of this process that began at `stopped_at`. After a pause of a whole grace period,
+    /// live members leave the fingerprint until they are heard of again.
     ///
     /// Protocol: `own-pause`.
     pub(crate) fn woke(&mut self, knowledge: &Knowledge, at: Moment, stopped_at: Instant) {

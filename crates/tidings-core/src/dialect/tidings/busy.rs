@@ -54,7 +54,7 @@ impl Busy {
         self.0.get(&member).filter(|report| report.said_at.silence(now) < SPARED)?.since
     }
 
-    /// Returns whether any member has been busy lately.
+    /// Returns whether any member has been busy lately, even if it has recovered.
     pub(crate) fn has_any(&self) -> bool {
         !self.0.is_empty()
     }

@@ -106,7 +106,7 @@ impl Detection {
     }
 
     /// Removes and returns a stored probe result for the requester `to`, which was unreachable.
-    pub(super) fn undelivered(&mut self, to: NodeHash, now: Instant) -> Option<Report> {
+    pub(super) fn take_undelivered(&mut self, to: NodeHash, now: Instant) -> Option<Report> {
         let position = self.undelivered.iter().position(|report| report.to == to)?;
         let Undelivered { target, is_alive, at, .. } = self.undelivered.remove(position)?;
         Some(Report::of(target, is_alive, at, now))

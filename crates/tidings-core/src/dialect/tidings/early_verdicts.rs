@@ -48,7 +48,7 @@ impl Prober<'_> {
         self.detection.refusals.hangup = Some(Hangup { member, at: self.at.now, confirmed_by: BTreeSet::new() });
     }
 
-    /// Handles the failure of that dial.
+    /// Handles a failed dial for a kept connection: opens a case if the member has hung up and is not in doubt yet.
     pub(super) fn confirm_hangup(&mut self, member: NodeHash) {
         if self.hangup(member).is_some() && !self.detection.is_in_doubt(member) {
             self.open_case(member, self.at.now, false);
@@ -76,7 +76,8 @@ impl Prober<'_> {
         is_reported || self.is_refused_by(member) || self.hangup(member).is_some()
     }
 
-    /// Handles a member's refusal of a dial that started at `sent`.
+    /// Handles a member's refusal of a dial that started at `sent`. It counts only after a hangup. If the watcher's
+    /// verdict was due by `sent`, it brings that verdict; otherwise it opens a case.
     ///
     /// Protocol: `silence-decides`.
     pub(super) fn refused(&mut self, member: NodeHash, sent: Instant) {
@@ -155,7 +156,9 @@ impl Prober<'_> {
         }
     }
 
-    /// Handles a peer's report that a member's port refuses connections.
+    /// Handles a peer's report that a member's port refuses connections. If `status` is live, this node may drop its
+    /// case and mark the member as unreachable. Otherwise it may become a witness, which probes the member, or a
+    /// bystander. If `status` is dead, either one schedules its own verdict.
     ///
     /// Protocol: `witnesses`.
     pub(super) fn hear_of_refusal(&mut self, MemberRef { hash: member, id }: MemberRef<'_>, status: Status) {
@@ -202,7 +205,8 @@ impl Prober<'_> {
         self.detection.refusals.verdicts.set(member, due.max(self.at.now));
     }
 
-    /// Makes the early verdicts that are due.
+    /// Acts on the early verdicts that are due. The watcher dials once more, and leaves the verdict to that refusal. A
+    /// witness judges only if it was refused since it heard the report; a bystander needs no refusal.
     ///
     /// Protocol: `early-verdict`.
     pub(super) fn judge_refusing(&mut self) {
@@ -221,7 +225,8 @@ impl Prober<'_> {
         }
     }
 
-    /// Declares a suspect dead before its silence would, and spreads that.
+    /// Declares a suspect dead before its silence would, and spreads that. Does nothing if the suspect has a
+    /// challenger, or its verdict may not be hurried.
     fn judge_early(&mut self, member: NodeHash) {
         // A challenger for the member's name may be the same process at another port.
         let is_unclaimed = self.membership.peer(self.knowledge, member).is_some_and(|peer| peer.challenger().is_none());

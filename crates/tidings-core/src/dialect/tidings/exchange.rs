@@ -59,12 +59,13 @@ impl Tidings {
         }
     }
 
-    /// Encodes a message. A message that introduces this node also carries the cluster id.
+    /// Encodes a message, shortened if it exceeds `max_payload_size`, and counts its bytes as sent. A message that
+    /// introduces this node also carries the cluster id.
     pub(crate) fn packet(&self, knowledge: &mut Knowledge, at: Moment, message: Message, versions: &Versions) -> Bytes {
-        let is_introduced = message.own.is_some();
-        let cluster_id = if is_introduced { knowledge.config.cluster_id.as_str().into() } else { Arc::default() };
+        let introduces_self = message.own.is_some();
+        let cluster_id = if introduces_self { knowledge.config.cluster_id.as_str().into() } else { Arc::default() };
         // The member's watcher needs its gossip interval, and is the reader of the answer that keeps a connection.
-        let tells_settings = is_introduced
+        let tells_settings = introduces_self
             || (message.kind == Kind::Answer && message.more)
             || message.counter.is_multiple_of(TELLS_SETTINGS);
         let settings = if tells_settings { knowledge.settings() } else { Settings::default() };
@@ -197,7 +198,7 @@ impl Tidings {
         // seen.
         answer.rumours.extend(message.ask.and_then(|target| self.view().entry(knowledge, at, target, false)));
         answer.rumours.extend(self.view().namesake_of(knowledge, at, from.id));
-        answer.report = heard.report.or_else(|| self.detection.undelivered(from.hash, at.now));
+        answer.report = heard.report.or_else(|| self.detection.take_undelivered(from.hash, at.now));
         match request {
             Request::Table { from: cursor } => self.serve_table(knowledge, at, from, cursor, &mut answer),
             Request::Sums if !self.membership.agrees(from, message) => {
@@ -232,7 +233,8 @@ impl Tidings {
         }
     }
 
-    /// Adds the key-values that the opening `message` wants, and news, to `answer`.
+    /// Adds the key-values that the opening `message` wants, and news, to `answer`. Asks for a reply if a dial to the
+    /// sender has failed, or the sender is in doubt.
     ///
     /// Protocol: `ask-for-reply`.
     fn finish_answer(
@@ -326,8 +328,8 @@ impl Tidings {
             return Step::last(more);
         }
         // In the answer to a `Keep`, the same field says that the connection stays open.
-        let is_wanted = follow_up == FollowUp::Reply && !matches!(answered, Some(Purpose::Keep(_)));
-        if (was_announced || is_wanted) && message.kind == Kind::Answer {
+        let wants_reply = follow_up == FollowUp::Reply && !matches!(answered, Some(Purpose::Keep(_)));
+        if (was_announced || wants_reply) && message.kind == Kind::Answer {
             let is_brief = matches!(answered, Some(Purpose::Ask { .. } | Purpose::Report { .. }));
             self.tell_news(
                 knowledge,
@@ -434,7 +436,7 @@ impl Tidings {
                 self.hear_entry(knowledge, at, from, entry, origin, &mut heard);
             }
         }
-        self.doubt(knowledge, at, heard.other_runs.drain(..));
+        self.dial_one_unlisted(knowledge, at, heard.other_runs.drain(..));
         for delta in &message.delta.node_deltas {
             let owner = knowledge.hash_of(&delta.node_id);
             self.hear_delta(
@@ -471,7 +473,7 @@ impl Tidings {
             let most = rumours::times(self.membership.table.live());
             // An early verdict has to reach the nodes that wait for it, however many know it already.
             let is_urgent = self.detection.refusals.is_urgent();
-            self.news.rumours.known_elsewhere(at.now, most, |hash| !is_urgent && view.is_dead(knowledge, hash));
+            self.news.rumours.count_as_known(at.now, most, |hash| !is_urgent && view.is_dead(knowledge, hash));
         }
     }
 }
@@ -481,8 +483,8 @@ fn room_for_news(opening: &Message) -> usize {
     if opening.ask.is_some() || opening.report.is_some() { BRIEF_MESSAGE } else { USUAL_MESSAGE }
 }
 
-/// Drops content that can be sent another time, other lists before key-values. Returns whether anything was left to
-/// drop.
+/// Halves or clears one list whose content can be sent another time; key-values and broadcasts go last. Returns whether
+/// anything was left to drop.
 fn shorten(message: &mut Message) -> bool {
     // Keep the entries of a table piece, because they are never sent again.
     if !message.rumours.is_empty() && message.next.is_none() {

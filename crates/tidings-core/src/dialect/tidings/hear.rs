@@ -117,10 +117,10 @@ impl Tidings {
         from: Sender<'_>,
         message: &Message,
     ) {
-        let says_so = message.delta.node_deltas.iter().any(|delta| delta.node_id == *from.id);
+        let has_own_delta = message.delta.node_deltas.iter().any(|delta| delta.node_id == *from.id);
         let is_twin = knowledge.members.get(from.id).is_some_and(|peer| peer.is_other_run(Some(message.run)));
         // A `who` answer proves nothing: a peer that does not know this node sends only its introduction.
-        if probed != from.hash || is_twin || says_so || message.who || !from.is_proved() {
+        if probed != from.hash || is_twin || has_own_delta || message.who || !from.is_proved() {
             return;
         }
         let (members, mut env) = knowledge.members(at);
@@ -156,7 +156,8 @@ impl Tidings {
         is_known
     }
 
-    /// Processes the sender's entry about one node.
+    /// Processes the sender's entry about one node. Adds the node to `heard.wants` if it is named by an unknown hash,
+    /// or if this node asked for the entry and lacks key-values that it shows.
     pub(super) fn hear_entry(
         &mut self,
         knowledge: &mut Knowledge,
@@ -228,7 +229,8 @@ impl Tidings {
         }
     }
 
-    /// Processes the sender's entry about a third node. Returns whether that node is a member here.
+    /// Processes the sender's entry about a third node. Returns whether that node is now a member, with the entry's
+    /// run.
     ///
     /// Protocol: `stuck-farewell`.
     fn hear_relayed_entry(
@@ -297,7 +299,9 @@ impl Tidings {
         true
     }
 
-    /// Handles a peer's entry about this node. Refutes an accusation by raising the incarnation and spreading it.
+    /// Handles a peer's entry about this node's id. One of another run reports a namesake. Otherwise it shows which
+    /// writes the peer holds. If it accuses the current incarnation or shows a higher one, the incarnation rises, once
+    /// per message. After a rise or any accusation, this node spreads its own entry.
     ///
     /// Protocol: `self-correction`, `refutation`.
     fn refute(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>, entry: &Entry, heard: &mut Heard) {
@@ -310,8 +314,8 @@ impl Tidings {
         knowledge.own_is_held(at, from.id, &report, false);
         let is_accused = !matches!(entry.status, Status::Live { .. } | Status::Left { .. });
         let own = knowledge.own.incarnation;
-        let is_raised = entry.incarnation > own || (is_accused && entry.incarnation == own);
-        if is_raised && heard.raised.insert(self.membership.own) {
+        let must_rise = entry.incarnation > own || (is_accused && entry.incarnation == own);
+        if must_rise && heard.raised.insert(self.membership.own) {
             knowledge.own.incarnation = members::followed(own, entry.incarnation) + 1;
         } else if !is_accused {
             return;

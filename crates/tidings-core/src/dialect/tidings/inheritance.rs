@@ -142,7 +142,8 @@ impl Tidings {
         self.follow(knowledge, at);
     }
 
-    /// Admits the member of a page's entry, and plans the transfer of its key-values.
+    /// Admits the member of a page's entry if it has died or left since `ended_since`, and plans the transfer of its
+    /// key-values.
     fn inherit(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>, entry: &Entry) {
         let Named::Id(id) = &entry.node else { return };
         let (seen_ms, ended_ms) = match entry.status {

@@ -210,7 +210,8 @@ impl Tidings {
         self.hear_lists(knowledge, at, DeltaSource { hash: source, proof: Proof::Presence }, lists);
     }
 
-    /// Records that `source` holds `version` of `owner`.
+    /// Handles the claim that `source` holds `version` of `owner`. If that is plausible and newer than the replica,
+    /// notes the lack, so that a transfer follows.
     pub(super) fn hear_version(
         &mut self,
         knowledge: &mut Knowledge,
@@ -228,8 +229,9 @@ impl Tidings {
         }
     }
 
-    /// Applies the delta of one owner. With `are_short_keys`, it is the owner's answer to a request for short key-values,
-    /// and may have skipped longer ones before them.
+    /// Applies the delta of one owner, queues what peers should hear of it, and notes what is still lacking. With
+    /// `are_short_keys`, it is the owner's answer to a request for short key-values, and may have skipped longer ones
+    /// before them.
     pub(super) fn hear_delta(
         &mut self,
         knowledge: &mut Knowledge,
@@ -243,8 +245,8 @@ impl Tidings {
         let before = knowledge.members.get(id).filter(|peer| !peer.is_other_run(delta.run)).map(|peer| peer.replica());
         let provenance = if owner == source.hash { Provenance::Own(source.proof) } else { Provenance::Relay };
         let mut claim = delta.claim();
-        let follows = before.is_some_and(|before| claim.from <= before.complete_version);
-        if are_short_keys && provenance.is_proved() && !follows {
+        let has_no_gap = before.is_some_and(|before| claim.from <= before.complete_version);
+        if are_short_keys && provenance.is_proved() && !has_no_gap {
             claim.complete_to = None;
         }
         knowledge.apply_claim(at, id, delta.run, claim, &delta.key_values, provenance);
@@ -255,11 +257,11 @@ impl Tidings {
         let is_doubtful = peer.has_doubtful_farewell();
         if version == from {
             let is_declined = self.membership.declined_version(knowledge, at, owner).is_some();
-            if is_declined || (follows && claim.complete_to > Some(version)) {
+            if is_declined || (has_no_gap && claim.complete_to > Some(version)) {
                 // The delta was not accepted. Stop asking, or peers would resend it for ever.
                 self.replication.lacking.remove(&owner);
             }
-            if follows && !knowledge.members.waits_for_room(id) {
+            if has_no_gap && !knowledge.members.waits_for_room(id) {
                 return;
             }
         } else if peer.is_inherited() {
@@ -286,7 +288,7 @@ impl Tidings {
         if claim.as_of > version {
             // Nothing else would bring the farewell soon: nodes that hold it no longer list its owner. And what
             // was left out is requested at once if room has been made for it.
-            let is_urgent = delta.has_farewell() || (follows && knowledge.members.waits_for_room(id));
+            let is_urgent = delta.has_farewell() || (has_no_gap && knowledge.members.waits_for_room(id));
             let seen_in = if is_urgent { SeenIn::LongList } else { SeenIn::News };
             self.hear_version(knowledge, at, owner, claim.as_of, source.hash, seen_in);
         }

@@ -66,7 +66,9 @@ pub(super) struct Turn {
 }
 
 impl LastWrites {
-    /// Follows a change of a member. `is_counted` says whether the member is part of the fingerprint.
+    /// Numbers the copy of an ended member once it has left the fingerprint (`is_counted` is false), and again when it
+    /// changes. A copy that is complete up to its farewell gets no number, unless the farewell came late. A member that
+    /// returns loses its number.
     ///
     /// Protocol: `final-copy`.
     pub(super) fn follow(&mut self, hash: NodeHash, peer: &Peer, is_counted: bool) {
@@ -138,6 +140,8 @@ impl LastWrites {
         Some(Purpose::CompareEnded { with, first: *first, last: end - 1 })
     }
 
+    /// Records that `member` has compared the copies `first..=last`. While comparing is urgent, it keeps the turn until
+    /// it has compared all.
     fn note_answer(&mut self, member: NodeHash, first: u64, last: u64) {
         let compared = self.compared.entry(member).or_insert((first, last));
         *compared = (compared.0.min(first), compared.1.max(last));
@@ -178,6 +182,9 @@ impl Tidings {
         }
     }
 
+    /// Chooses the member to compare copies with, and returns its question. A large cluster compares only once in
+    /// `QUIET_ROUNDS` rounds, unless it is urgent.
+    ///
     /// Protocol: `ended-interval`.
     fn next_comparison(&mut self, knowledge: &mut Knowledge) -> Option<Purpose> {
         let is_due = self.is_small() || self.last_writes.urgent > 0 || knowledge.rounds.is_multiple_of(QUIET_ROUNDS);
@@ -194,7 +201,8 @@ impl Tidings {
         self.membership.table.live() <= MOST_LOOKED_AT
     }
 
-    /// Chooses a member that answers this node: the next in hash order, or a random one in a large cluster.
+    /// Chooses a member that answers this node and passes `has_question`. The search in hash order starts at the last
+    /// member if its turn continues; otherwise after it, or at random in a large cluster.
     pub(super) fn next_turn(
         &self,
         knowledge: &mut Knowledge,
@@ -239,7 +247,8 @@ impl Tidings {
         }
     }
 
-    /// Answers a question about ended members.
+    /// Answers a question about ended members: with a page if it has a cursor, and otherwise with the entries of the
+    /// shown copies that are ahead here. Plans transfers for those that are behind.
     pub(super) fn answer_about_ended(
         &mut self,
         knowledge: &mut Knowledge,

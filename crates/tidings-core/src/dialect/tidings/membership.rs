@@ -117,6 +117,7 @@ impl Membership {
     }
 
     /// Records that a peer has accepted a connection for `purpose`, and that its next message did not arrive in time.
+    /// If this node needs a table and the exchange could have brought one, it turns to short pieces.
     pub(crate) fn note_timeout(&mut self, knowledge: &Knowledge, purpose: Purpose) {
         let needs_table = !self.has_joined() || knowledge.catch_up.is_seeking();
         if needs_table && purpose.reconciles() {
@@ -252,7 +253,7 @@ impl Membership {
         }
     }
 
-    /// Resets the count of quiet rounds if the sender's fingerprint differs.
+    /// Counts a message with the same fingerprint. One that differs resets that count, and the count of quiet rounds.
     pub(super) fn note_agreement(&mut self, from: Sender<'_>, message: &Message) {
         if self.agrees(from, message) {
             self.agreeing_messages = self.agreeing_messages.saturating_add(1);
@@ -262,7 +263,8 @@ impl Membership {
         }
     }
 
-    /// Returns the member that this node watches.
+    /// Returns the member that this node watches: the nearest gossip peer before it in hash order. A node that cannot
+    /// detect refusals watches none.
     pub(crate) fn watched(&self, knowledge: &Knowledge) -> Option<Drawn> {
         if !knowledge.detects_refusals {
             return None;
@@ -296,9 +298,9 @@ impl Membership {
         Ok(())
     }
 
-    /// Returns a small delta of a node's key-values above `from`, and its length. Returns `None` if the delta would fit
-    /// whole in a message with less other news, but not in `room`: key-values written in one step must arrive in one
-    /// step.
+    /// Returns a delta of a node's key-values above `from`, and its length; it is empty if there are none. One of up to
+    /// `NEWS_KEYS` bytes is never cut, because key-values written in one step must arrive in one step: if it exceeds
+    /// `room`, the result is `None`. A longer one is cut to `room`.
     pub(super) fn keys_above(
         &self,
         knowledge: &mut Knowledge,

@@ -120,7 +120,8 @@ impl Messenger<'_> {
         Ok(())
     }
 
-    /// Opens exchanges for the user messages that are due.
+    /// Queues dials for the user messages that are due. Gives up those that have expired, or whose recipient is not
+    /// live.
     pub(super) fn deliver(&mut self) {
         self.knowledge.messages.expire(self.at);
         for hash in self.knowledge.messages.outbox.take_due(self.at.now) {

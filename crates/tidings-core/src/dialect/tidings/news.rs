@@ -278,7 +278,7 @@ impl Packer<'_> {
         Some(entry)
     }
 
-    /// Adds the entries of a node and of its successor, both or neither. Returns whether they fit.
+    /// Adds the entries of a node and of the run that replaces it, both or neither. Returns whether they fit.
     fn add_entries(&mut self, hash: NodeHash, entries: [Option<Entry>; 2]) -> bool {
         let len: usize = entries.iter().flatten().map(entry_len).sum();
         if len > self.room {

@@ -136,7 +136,8 @@ impl OneWay {
         }
     }
 
-    /// Records that a member has answered.
+    /// Records that a member has answered, which ends its tracking. Only an expected caller that was unreachable stays,
+    /// as reopened.
     pub(super) fn answered(&mut self, by: NodeHash) {
         self.unanswered_rounds = 0;
         let Some(caller) = self.callers.remove(&by) else { return };

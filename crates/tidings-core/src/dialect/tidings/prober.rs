@@ -161,7 +161,8 @@ impl Prober<'_> {
         }
     }
 
-    /// Handles a round's exchange that was sent to a member at `sent`, and got no answer.
+    /// Handles a round's exchange that was sent to a member at `sent`, and got no answer. Opens a case, unless the
+    /// member is in doubt already, or counts as unreachable with this miss.
     fn round_failed(&mut self, hash: NodeHash, sent: Instant, outcome: Option<Outcome>) {
         // A missing answer from an unreachable member proves nothing.
         if self.detection.is_in_doubt(hash) || self.detection.one_way.is_unreachable(hash) {
@@ -197,8 +198,9 @@ impl Prober<'_> {
         missed >= MANY && missed * MANY_OF >= self.membership.table.live()
     }
 
-    /// Opens a case on a member that did not answer a message sent at `sent`, unless the member was seen since. With
-    /// `is_counted`, the failure counts towards this node's failure ratio.
+    /// Opens a case on a member that did not answer a message sent at `sent`, and accuses it if the evidence is
+    /// complete. No case opens if the member was seen since or is accused, or if this node can dial nobody or is behind
+    /// with its probes. `is_counted` says whether the failure belongs in this node's failure ratio.
     pub(super) fn open_case(&mut self, hash: NodeHash, sent: Instant, is_counted: bool) {
         let peer = self.membership.peer(self.knowledge, hash);
         let Some(seen) = peer.map(|peer| peer.pulse.last_seen()) else { return };
@@ -329,7 +331,8 @@ impl Prober<'_> {
         self.want(Dial { expects_refusal: self.expects_refusal(hash), ..Dial::to(id, Purpose::Probe(hash)) });
     }
 
-    /// Probes `target` on behalf of the sender. Returns a report if the result is known at once.
+    /// Queues a probe of `target` on behalf of the sender, unless it is one of the two. Returns a report, of a failure,
+    /// only if this node has the table and does not know `target`.
     ///
     /// Protocol: `unknown-target`.
     pub(super) fn relay(&mut self, target: NodeHash, from: Sender<'_>) -> Option<Report> {
@@ -350,6 +353,7 @@ impl Prober<'_> {
         None
     }
 
+    /// Queues a dial that tells `asked_by` the result of the probe that it asked for.
     fn report(&mut self, target: NodeHash, asked_by: NodeHash, is_alive: bool, at: Instant) {
         if let Some(id) = self.membership.table.id_of(asked_by) {
             self.want(Dial::to(id, Purpose::Report { to: asked_by, target, is_alive, at }));
@@ -444,7 +448,8 @@ impl Prober<'_> {
     }
 
     /// Merges an account of a member, which is this node's own unless it comes `from` a peer. `by` is the accuser, if
-    /// the account brings a new accusation.
+    /// the account brings a new accusation. Queues any news that results. A member that is now out of doubt, although
+    /// this node's dials have failed, is marked as unreachable and probed once more.
     pub(super) fn hear_account(
         &mut self,
         MemberRef { hash, id }: MemberRef<'_>,
@@ -491,10 +496,10 @@ impl Prober<'_> {
 }
 
 /// Returns the start of a suspect's silence, or `None` if being busy does not explain it: the suspect's port refuses
-/// connections, or a successor has taken its name elsewhere.
+/// connections, or another run has taken its name elsewhere.
 fn awaited_since(peer: &Peer) -> Option<LastSeen> {
-    let has_successor = peer.account().is_replaced() && peer.challenger().is_some();
-    if has_successor || peer.evidence().is_some_and(|evidence| evidence.port_refuses) {
+    let has_replacement = peer.account().is_replaced() && peer.challenger().is_some();
+    if has_replacement || peer.evidence().is_some_and(|evidence| evidence.port_refuses) {
         return None;
     }
     Some(peer.account().standing()?.silent_since)

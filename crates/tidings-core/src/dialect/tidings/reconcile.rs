@@ -129,7 +129,7 @@ impl Tidings {
         let mut room =
             if is_far { TABLE_PIECE.min(knowledge.config.max_payload_size / 3) } else { USUAL_MESSAGE - ENVELOPE };
         let mut heard = Heard::default();
-        let mut lacking: Vec<(NodeHash, Known)> = Vec::new();
+        let mut sender_lacks: Vec<(NodeHash, Known)> = Vec::new();
         let shown = message.ranges.iter().map(|range| range.entries.len()).sum::<usize>();
         let mut left = shown + MOST_COMPARED;
         for range in &message.ranges {
@@ -164,7 +164,7 @@ impl Tidings {
                 let is_ahead =
                     ours.max_version > known.complete_version || ours.last_gc_version > known.last_gc_version;
                 if ours.max_version > 0 && hash != from.hash && is_ahead {
-                    lacking.push((hash, known));
+                    sender_lacks.push((hash, known));
                 }
                 if differs || wanted.contains(&hash) {
                     let len = entry_len(&ours);
@@ -178,10 +178,11 @@ impl Tidings {
         }
         heard.wants.truncate(room / 8);
         more.wants = heard.wants;
-        more.delta = self.replicator(knowledge, at).keys_of(from, &lacking);
+        more.delta = self.replicator(knowledge, at).keys_of(from, &sender_lacks);
     }
 
-    /// Fills `more` with the entries and key-values that the sender asked for.
+    /// Fills `more` with the entries and key-values that the sender asked for. May also dial one member that the sender
+    /// does not know.
     pub(super) fn give(
         &mut self,
         knowledge: &mut Knowledge,
@@ -203,7 +204,7 @@ impl Tidings {
         }
         more.delta = self.replicator(knowledge, at).wanted(from, message);
         let unknown = message.wants.iter().copied().filter(|hash| !shown.contains_key(hash));
-        self.doubt(knowledge, at, unknown);
+        self.dial_one_unlisted(knowledge, at, unknown);
     }
 
     /// Dials one long-silent member among those whose run a peer does not know. The peer may just be new. But the
@@ -211,7 +212,12 @@ impl Tidings {
     /// If another id claims its name, that is likely, so any silence suffices.
     ///
     /// Protocol: `unlisted-member`.
-    pub(super) fn doubt(&mut self, knowledge: &mut Knowledge, at: Moment, unknown: impl Iterator<Item = NodeHash>) {
+    pub(super) fn dial_one_unlisted(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        unknown: impl Iterator<Item = NodeHash>,
+    ) {
         let mut silent: Vec<(NodeHash, &NodeId)> = Vec::new();
         for hash in unknown {
             if !self.detection.is_in_doubt(hash)

@@ -129,9 +129,9 @@ impl Tidings {
         }
         let seed = seeds[knowledge.random.index(seeds.len())];
         let live = self.membership.table.live().clamp(1, SEED_ROUNDS);
-        let is_met = live == SEED_ROUNDS
+        let tries_rarely = live == SEED_ROUNDS
             || knowledge.members.at(seed).take(MOST_AT_A_SEED).any(|(_, peer)| peer.liveness() == Liveness::Live);
-        let one_in = if is_met { SEED_ROUNDS } else { live };
+        let one_in = if tries_rarely { SEED_ROUNDS } else { live };
         if knowledge.random.chance(1, one_in) { Some(seed.clone()) } else { None }
     }
 
@@ -148,7 +148,8 @@ impl Tidings {
         }
     }
 
-    /// Expires grace periods, and sweeps a few members.
+    /// Expires grace periods, and sweeps the next `SWEEP` members. The sweep checks doubtful challengers, versions and
+    /// farewells by dialling, and may declare a member dead that has long been silent.
     fn maintain(&mut self, knowledge: &mut Knowledge, at: Moment) {
         knowledge.collect_own(at, false);
         let from = if self.membership.swept < knowledge.members.len() { self.membership.swept } else { 0 };
@@ -190,9 +191,10 @@ impl Tidings {
         }
     }
 
-    /// Queues the `count` exchanges of a round: the vital one with the next member, the rest with random members. Random
-    /// draws alone would miss one member in twenty; this way every member is some node's first choice. See `draw_live`
-    /// for `one_in`. Returns whether there was any member to dial.
+    /// Queues the `count` exchanges of a round: the vital one with the next member, the rest with random members.
+    /// Random draws alone would miss one member in twenty; this way every member is some node's first choice. Until
+    /// this node trusts the order, the vital one is random too. A busy node ignores `count`. See `draw_live` for
+    /// `one_in`. Returns whether there was any member to dial.
     ///
     /// Protocol: `successor-call`.
     fn call_members(&mut self, knowledge: &mut Knowledge, at: Moment, count: usize, one_in: usize) -> bool {
@@ -246,7 +248,7 @@ impl Tidings {
         }
         self.prober(knowledge, at).judge_refusing();
         self.follow(knowledge, at);
-        while let Some(id) = self.membership.table.next_faded(at.now) {
+        while let Some(id) = self.membership.table.pop_faded(at.now) {
             self.sync_member(knowledge, at, &id);
         }
         self.messenger(knowledge, at).deliver();
@@ -258,8 +260,8 @@ impl Tidings {
         self.replicator(knowledge, at).begin_transfers();
     }
 
-    /// Queues a wave of news: to the next member, so that none is missed, and to random ones. Busy members are left out,
-    /// unless this node is busy too and finds no others. They get the news with the call of each round.
+    /// Queues a wave of news: to the next member, so that none is missed, and to random ones. Busy members get the news
+    /// with the call of each round instead. They are a last resort only if the news is vital, or this node is busy too.
     ///
     /// Protocol: `news-waves`.
     fn pass_news_on(&mut self, knowledge: &mut Knowledge, at: Moment, priority: Priority) {

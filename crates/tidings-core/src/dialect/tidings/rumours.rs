@@ -160,7 +160,7 @@ impl Rumours {
 
     /// Counts all rumours as told a few more times, because a peer has the same fingerprint. A fingerprint has no ages,
     /// so among aged rumours it confirms only deaths.
-    pub(super) fn known_elsewhere(&mut self, now: Instant, most: u32, is_dead: impl Fn(NodeHash) -> bool) {
+    pub(super) fn count_as_known(&mut self, now: Instant, most: u32, is_dead: impl Fn(NodeHash) -> bool) {
         const TIMES: u32 = 3;
         let known = self.of.iter().filter(|(hash, rumour)| !rumour.is_aged || is_dead(**hash));
         for hash in known.map(|(hash, _)| *hash).collect::<Vec<_>>() {
@@ -253,9 +253,9 @@ mod tests {
         rumours.add(NodeHash(2), Topic::Silence);
         rumours.add(NodeHash(3), Topic::Silence);
         let is_dead = |hash| hash == NodeHash(3);
-        (0..2).for_each(|_| rumours.known_elsewhere(secs(1), 7, is_dead));
+        (0..2).for_each(|_| rumours.count_as_known(secs(1), 7, is_dead));
         assert_eq!(rumours.iter().count(), 3);
-        rumours.known_elsewhere(secs(1), 7, is_dead);
+        rumours.count_as_known(secs(1), 7, is_dead);
         assert_eq!(rumours.iter().map(|(hash, _)| hash.0).collect::<Vec<_>>(), [2], "a suspicion is in no fingerprint");
         assert_eq!(rumours.aged(), 1);
         rumours.count(secs(1), NodeHash(2), 1, 1);
@@ -268,7 +268,7 @@ mod tests {
         rumours.add_farewell(NodeHash(1), 5);
         rumours.pass_on();
         rumours.add_farewell(NodeHash(2), 5);
-        rumours.known_elsewhere(secs(1), 3, |_| false);
+        rumours.count_as_known(secs(1), 3, |_| false);
         assert_eq!(rumours.iter().count(), 0);
         rumours.pass_on();
         assert_eq!(rumours.iter().map(|(hash, _)| hash.0).collect::<Vec<_>>(), [2]);

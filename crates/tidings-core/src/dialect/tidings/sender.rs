@@ -52,6 +52,7 @@ impl Sender<'_> {
         if self.versions.members.is_some() { Scope::Members } else { Scope::All }
     }
 
+    /// Returns the latest instant at which the sender was surely alive.
     pub(super) fn seen(&self) -> LastSeen {
         LastSeen::reported(self.lived, self.slack)
     }

@@ -37,7 +37,8 @@ impl Tidings {
         Some(Unsynced { lead })
     }
 
-    /// Handles what a message says of synced members: that its sender is one, or which one it has heard of.
+    /// Handles what a message says of synced members: that its sender is one, or which one it has heard of. Takes the
+    /// goal from a synced sender that holds the same. Keeps the most recent lead, and may follow the first one at once.
     pub(super) fn hear_of_synced(
         &mut self,
         knowledge: &mut Knowledge,
@@ -84,7 +85,8 @@ impl Tidings {
         }
     }
 
-    /// Dials the synced member that this node has heard of, or drops the lead if it is out of date.
+    /// Drops the lead if it is out of date. Otherwise a node that seeks a goal dials the lead's member, with a chance
+    /// that lets about `FOLLOWERS` nodes of the cluster do so.
     ///
     /// Protocol: `follow-lead`.
     pub(super) fn follow_lead(&self, knowledge: &mut Knowledge, at: Moment) {

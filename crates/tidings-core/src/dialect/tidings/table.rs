@@ -186,10 +186,10 @@ impl Table {
     }
 
     /// Replaces a node's part in the sums of its bucket, and in the total.
-    fn count(&mut self, hash: NodeHash, before: Sums, now: Sums) {
+    fn count(&mut self, hash: NodeHash, before: Sums, after: Sums) {
         for sums in self.sums.get_mut(hash.bucket()).into_iter().chain([&mut self.total]) {
-            sums.all = sums.all.wrapping_add(now.all.wrapping_sub(before.all));
-            sums.members = sums.members.wrapping_add(now.members.wrapping_sub(before.members));
+            sums.all = sums.all.wrapping_add(after.all.wrapping_sub(before.all));
+            sums.members = sums.members.wrapping_add(after.members.wrapping_sub(before.members));
         }
     }
 
@@ -246,13 +246,15 @@ impl Table {
         self.rows.range(from..).map(|(hash, row)| (*hash, &row.id))
     }
 
-    /// Returns up to `count` live nodes after `hash` in hash order, wrapping around at the end.
+    /// Returns up to `count` live nodes after `hash` in hash order, wrapping around at the end. The last may be `hash`
+    /// itself.
     pub(super) fn successors(&self, hash: NodeHash, count: usize) -> impl Iterator<Item = (NodeHash, &NodeId)> {
         let behind = self.rows.range(hash..).filter(move |(other, _)| **other != hash);
         live(behind.chain(self.rows.range(..=hash))).take(count)
     }
 
-    /// Returns up to `count` live nodes before `hash`, nearest first, wrapping around at the start.
+    /// Returns up to `count` live nodes before `hash`, nearest first, wrapping around at the start. The last may be
+    /// `hash` itself.
     pub(super) fn predecessors(&self, hash: NodeHash, count: usize) -> impl Iterator<Item = (NodeHash, &NodeId)> {
         let before = self.rows.range(..hash).rev();
         live(before.chain(self.rows.range(hash..).rev())).take(count)
@@ -291,8 +293,8 @@ impl Table {
         differing
     }
 
-    /// Removes and returns the next dead member that is due to drop out of the fingerprint.
-    pub(super) fn next_faded(&mut self, now: Instant) -> Option<NodeId> {
+    /// Pops the next timer that is due, and returns its dead member. The caller takes that out of the fingerprint.
+    pub(super) fn pop_faded(&mut self, now: Instant) -> Option<NodeId> {
         let (_, hash) = self.fading.pop(now)?;
         self.id_of(hash).cloned()
     }
@@ -397,8 +399,8 @@ mod tests {
         let node = id("n1", 1);
         let dead = Counted { counted_as: CountedAs::Dead { fades_at: secs(30) }, ..counted(1) };
         table.put(hash_of("c", &node), &node, Some(dead));
-        assert_eq!((table.next_due(), table.next_faded(secs(29))), (Some(secs(30)), None));
-        assert_eq!((table.next_faded(secs(30)), table.next_faded(secs(30))), (Some(node), None));
+        assert_eq!((table.next_due(), table.pop_faded(secs(29))), (Some(secs(30)), None));
+        assert_eq!((table.pop_faded(secs(30)), table.pop_faded(secs(30))), (Some(node), None));
     }
 
     #[test]

@@ -222,7 +222,8 @@ impl View<'_> {
         self.membership.has_joined() || self.detection.one_way.cannot_dial_out(now, knowledge.config.gossip_interval)
     }
 
-    /// Returns whether the next member relies on this node for changes. It does however new this node is.
+    /// Returns whether this node can tell which member is next in hash order: it has the table, and no sign that most
+    /// members are invented. That member then relies on it for changes, however new this node is.
     pub(super) fn knows_order(&self, knowledge: &Knowledge) -> bool {
         self.membership.has_joined() && !self.is_mostly_unanswered(knowledge)
     }
@@ -340,7 +341,7 @@ impl View<'_> {
         expected
     }
 
-    /// Returns whether an accused run has ended: it is dead, or has just left or been replaced.
+    /// Returns whether a run is accused and has ended: it is dead, or has just left or been replaced.
     pub(super) fn is_dead(&self, knowledge: &Knowledge, hash: NodeHash) -> bool {
         self.detection.suspects.is_suspected(hash)
             && self.membership.peer(knowledge, hash).is_none_or(|peer| peer.liveness() != Liveness::Live)
@@ -351,7 +352,8 @@ impl View<'_> {
         self.detection.suspects.accused().filter(|hash| self.is_dead(knowledge, *hash))
     }
 
-    /// Returns how many live members this node reaches, and how many formerly live members have died since `then`.
+    /// Returns how many live members this node reaches, and how many formerly live members have died since `then`. An
+    /// isolated node counts all live members among the latter.
     pub(crate) fn reach(&self, knowledge: &Knowledge, then: Instant) -> (usize, usize) {
         let live = self.membership.known_live(knowledge).saturating_sub(1);
         let lost = self

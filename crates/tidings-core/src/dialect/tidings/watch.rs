@@ -31,7 +31,8 @@ impl Prober<'_> {
     /// That node may have restarted, or may not have expected the calls yet.
     ///
     /// After a long silence, this node asks peers about the member. They ask in the same way, so any sign of life
-    /// reaches it. If none does, it opens a case. A node that can ask nobody has to wait much longer for a call.
+    /// reaches it. If none does, it opens a case. After a much longer silence, it declares the member dead
+    /// without one, which is all that a node can do that can ask nobody.
     ///
     /// Protocol: `ask-about-unreachable`, `verdict-without-dials`.
     pub(super) fn look_after_unreachable(&mut self, hash: NodeHash, id: &NodeId) {
@@ -107,7 +108,8 @@ impl Prober<'_> {
         self.declare_dead(id);
     }
 
-    /// Handles unreachable members that have stopped calling this node.
+    /// Updates which members should call this node, and handles those that have stopped. One that was seen well after
+    /// its last call is excused. About any other, this node asks a peer, or opens a case once the silence is long.
     ///
     /// Protocol: `missing-calls`.
     pub(super) fn look_for_missing(&mut self) {

@@ -139,7 +139,8 @@ impl Changes {
         Some((since + SOON).max(self.waves.opens_at(pause(knowledge, carrier) * u32::from(OFFERS - 1))))
     }
 
-    /// Returns up to `MOST_SLICES` slices that have changes to offer, and the most offers that one of these needs.
+    /// Returns up to `MOST_SLICES` slices that have changes to offer, and the most offers that one of these needs. The
+    /// next call starts at the first slice that did not fit.
     ///
     /// Protocol: `slices`.
     fn untold(&mut self, bits: u32) -> (Vec<Slice>, u8) {

@@ -75,7 +75,9 @@ impl Reply {
 }
 
 impl Replicator<'_> {
-    /// Returns the offer of an exchange that this node opens, if it makes one.
+    /// Returns the offer of an exchange that this node opens, if it makes one. Unless the exchange is a round's, counts
+    /// the slice as offered. Lone changes in such an offer, and any for a peer that reads no lists, go into `message`
+    /// as key-values.
     pub(in super::super) fn offer(&mut self, purpose: Purpose, message: &mut Message) -> Option<Lists> {
         let (to, slice, is_exact) = match purpose {
             Purpose::Offer { to, slice, .. } => (to, slice, false),

@@ -217,7 +217,8 @@ impl Replicator<'_> {
         dialable.into_iter().find(|(member, _)| !serving.contains(member))
     }
 
-    /// Returns the size of the next piece, at most `most` bytes. Returns `None` while events wait to be read.
+    /// Returns the size of the next piece: at most `most` bytes, and a share of the room for events. Without such room,
+    /// returns `None`, except for `MOST_PULLS` pieces a round of up to `LEAST_PIECE` bytes, whatever `most` is.
     ///
     /// Protocol: `subscriber-pace`.
     fn next_size(&self, most: usize) -> Option<PieceSize> {
@@ -367,7 +368,7 @@ impl Replicator<'_> {
         self.fail(&pull, None, true);
     }
 
-    /// Postpones the owners of a piece that did not come.
+    /// Postpones the owners of a piece that did not come. With a referral, they are due at once, from that member.
     ///
     /// Protocol: `transfer-backoff`.
     fn fail(&mut self, pull: &Pull, referrals: Option<&[NodeHash]>, is_unreached: bool) {

@@ -290,7 +290,7 @@ impl fmt::Display for Dialect {
 }
 
 impl Config {
-    /// What stands in for settings that a file leaves out. It is refused unless the file names the node.
+    /// Returns the defaults for settings that a file leaves out. Their id is invalid, so the file must name the node.
     #[cfg(feature = "serde")]
     fn nameless() -> Config {
         Config::new(NodeId::new("", 0, Address::new("", 0)))
@@ -324,9 +324,9 @@ impl Config {
     /// The first field that is outside its range.
     pub(crate) fn check(&self, smallest_payload: usize) -> Result<(), ConfigError> {
         let max_name = self.limits.decode.max_name_bytes;
-        text("node_id.name", self.node_id.name(), max_name)?;
+        check_name("node_id.name", self.node_id.name(), max_name)?;
         let address = self.node_id.gossip_advertise_addr();
-        text("node_id.gossip_advertise_addr.host", address.host(), max_name)?;
+        check_name("node_id.gossip_advertise_addr.host", address.host(), max_name)?;
         within("node_id.gossip_advertise_addr.port", address.port(), 1..=u16::MAX)?;
         if address.to_socket_addr().is_some_and(|address| address.ip().is_unspecified()) {
             let allowed = String::from("an address that other nodes can dial");
@@ -334,14 +334,14 @@ impl Config {
             return Err(ConfigError { field, value: format!("{:?}", address.host()), allowed });
         }
         if let Some(tls_name) = self.node_id.tls_name() {
-            text("node_id.tls_name", tls_name, max_name)?;
+            check_name("node_id.tls_name", tls_name, max_name)?;
         }
         if self.strict_node_names && self.node_id.tls_name() != Some(self.node_id.name()) {
             let value = format!("{:?} with the tls_name {:?}", self.node_id.name(), self.node_id.tls_name());
             let allowed = String::from("the same as node_id.tls_name, because strict_node_names is set");
             return Err(ConfigError { field: "node_id.name", value, allowed });
         }
-        text("cluster_id", &self.cluster_id, max_name)?;
+        check_name("cluster_id", &self.cluster_id, max_name)?;
         self.check_seeds(&self.seeds)?;
         within("gossip_interval", self.gossip_interval, MILLISECOND..=Duration::from_secs(3600))?;
         within("gossip_count", self.gossip_count, 1..=64)?;
@@ -354,10 +354,10 @@ impl Config {
         self.limits.validate(self.max_payload_size)
     }
 
-    /// Whether these may be seeds, also instead of those that are set.
+    /// Fails at the first of `seeds` that has an invalid host or port, or that `dial_allowed` excludes.
     pub(crate) fn check_seeds(&self, seeds: &[Address]) -> Result<(), ConfigError> {
         for seed in seeds {
-            text("seeds.host", seed.host(), self.limits.decode.max_name_bytes)?;
+            check_name("seeds.host", seed.host(), self.limits.decode.max_name_bytes)?;
             if seed.is_srv_with_port() {
                 let allowed = String::from("dnssrv+NAME without a port, because the SRV records have the ports");
                 return Err(ConfigError { field: "seeds", value: seed.to_string(), allowed });
@@ -373,8 +373,8 @@ impl Config {
         Ok(())
     }
 
-    /// Returns whether `dial_allowed` includes this address. For a host name, only the port is checked: the caller that
-    /// resolves the name has to ask [`Config::allows_dial_to`].
+    /// Returns whether `dial_allowed` permits this address. For a host name, only the port is checked, and for an SRV
+    /// name nothing: the caller that resolves the name has to ask [`Config::allows_dial_to`].
     pub(crate) fn allows_dial(&self, address: &Address) -> bool {
         let rules = &self.dial_allowed;
         rules.is_empty()
@@ -434,7 +434,7 @@ impl FailureDetectorConfig {
 }
 
 /// Fails unless `value` is 1 to `max` bytes long, of characters that a name may hold.
-fn text(field: &'static str, value: &str, max: usize) -> Result<(), ConfigError> {
+fn check_name(field: &'static str, value: &str, max: usize) -> Result<(), ConfigError> {
     let is_of_length = (1..=max).contains(&value.len());
     let allowed = match refused_char(value) {
         None if is_of_length => return Ok(()),

@@ -46,7 +46,7 @@ const OVERHEAD: usize = 128;
 /// The limits on remembered ids of direct messages. A duplicate can arrive for as long as the sender retries, plus the
 /// duration of one exchange. Ids are kept for longer as far as there is room; see `LATE_COPY_SECONDS`. The counts
 /// allow about 2,000 messages per second from one member, and 8,000 from all. Each id takes about 60 bytes.
-const SENT: Bounds = Bounds { seconds: 30, of_one: 1 << 16, of_all: 1 << 18 };
+const DIRECT: Bounds = Bounds { seconds: 30, of_one: 1 << 16, of_all: 1 << 18 };
 
 /// How long ids are kept while there is room, or for three times `exchange_timeouts.total` if that is longer. The
 /// sender's kernel goes on repeating lost segments for minutes after the exchange has failed.
@@ -114,8 +114,9 @@ impl Messages {
         }
     }
 
-    /// Accepts a direct message or an answer to a query. Returns a refusal if there is no room; the sender then
-    /// retries.
+    /// Puts a direct message in the inbox, or an answer to a query among the responses. `Ok` means that it is to be
+    /// acknowledged, even if it was dropped as a duplicate or as an answer that no query takes. Refuses a direct
+    /// message if there is no room for it or its id; the sender then retries.
     pub(crate) fn take(
         &mut self,
         at: Moment,
@@ -139,8 +140,9 @@ impl Messages {
             return Err(Refusal::Full);
         }
         let seconds = LATE_COPY_SECONDS.max(3 * config.exchange_timeouts.total.as_secs());
-        let noted = match self.taken.note(at.active, &Bounds { seconds, ..SENT }, hash, message.id) {
-            Noted::TooMany => self.taken.note(at.active, &SENT, hash, message.id),
+        let noted = match self.taken.note(at.active, &Bounds { seconds, ..DIRECT }, hash, message.id) {
+            // Make room: forget the ids that were kept only against late copies.
+            Noted::TooMany => self.taken.note(at.active, &DIRECT, hash, message.id),
             noted => noted,
         };
         match noted {
@@ -189,7 +191,7 @@ impl Messages {
         self.inbox.check(limits)?;
         self.outbox.check()?;
         self.broadcasts.check()?;
-        self.taken.check(&SENT)
+        self.taken.check(&DIRECT)
     }
 }
 

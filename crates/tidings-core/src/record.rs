@@ -433,7 +433,8 @@ impl Deref for Recorder {
 }
 
 impl Log {
-    /// Appends a record, unless the buffer is full or the recording already has a gap.
+    /// Appends a record, unless the buffer is full or the recording already has a gap. A record that is lost begins a
+    /// gap, and nothing is recorded after it.
     fn record(&mut self, write: impl FnOnce(&mut Writer, &mut Vec<u8>) -> Result<(), postcard::Error>) {
         self.has_gap |= self.buffer.len() >= self.max_buffered;
         if !self.has_gap {

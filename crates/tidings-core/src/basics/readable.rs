@@ -7,7 +7,7 @@ use core::fmt::Display;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// `value` as the text that it prints, or else as these `parts`.
+/// Serialises `value` as its `Display` text in human-readable formats, and as `parts` in binary ones.
 pub(crate) fn serialize<S: Serializer>(
     value: &impl Display,
     parts: impl Serialize,

@@ -78,7 +78,8 @@ impl Random {
         items.truncate(count);
     }
 
-    /// Moves `count` elements, chosen with equal chances, to the front of `items` (all of them if there are fewer).
+    /// Shuffles `count` elements, chosen with equal chances, to the front of `items` (all of them if there are fewer).
+    /// The others stay in `items`, behind them.
     pub(crate) fn choose<T>(&mut self, items: &mut [T], count: usize) {
         for position in 0..count.min(items.len()) {
             let other = position + self.index(items.len() - position);

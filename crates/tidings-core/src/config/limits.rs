@@ -95,7 +95,7 @@ impl Limits {
         within("limits.decode.max_node_deltas", self.decode.max_node_deltas, 1..=1_000_000)?;
         within("limits.decode.max_key_values", self.decode.max_key_values, 1..=10_000_000)?;
         within("limits.max_nodes", self.max_nodes, 1..=1_000_000)?;
-        self.digests_hold_all_nodes()?;
+        self.check_digest_limit()?;
         within("limits.max_forgotten_nodes", self.max_forgotten_nodes, 1..=1_000_000)?;
         within("limits.max_keys_per_node", self.max_keys_per_node, 1..=10_000_000)?;
         within("limits.max_state_bytes_per_node", self.max_state_bytes_per_node as u64, 1..=16 << 30)?;
@@ -109,7 +109,7 @@ impl Limits {
 
     /// Checks that a digest with `max_nodes` other nodes is read completely. Otherwise, this node would never hear of
     /// the nodes past the limit.
-    fn digests_hold_all_nodes(&self) -> Result<(), ConfigError> {
+    fn check_digest_limit(&self) -> Result<(), ConfigError> {
         let entries = self.decode.max_digest_entries;
         let nodes = self.max_nodes;
         if entries > nodes {

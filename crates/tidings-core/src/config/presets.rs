@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use crate::config::{Config, DetectionConfig, ExchangeTimeouts, FailureDetectorConfig};
 
-/// What each of these sets; all else stays as it is. Give all nodes of a cluster the same.
+/// The settings that a preset replaces. Give all nodes of a cluster the same.
 struct Preset {
     gossip_interval: Duration,
     exchange_timeouts: ExchangeTimeouts,
@@ -24,6 +24,7 @@ impl Preset {
         }
     }
 
+    /// Returns `config` with this preset's settings, and all others unchanged.
     fn of(self, config: Config) -> Config {
         let Preset { gossip_interval, exchange_timeouts, phi_threshold, initial_interval, detection } = self;
         let failure_detector = FailureDetectorConfig { phi_threshold, initial_interval, ..config.failure_detector };

@@ -65,7 +65,8 @@ impl Broadcasts {
         true
     }
 
-    /// Handles a broadcast received from `teller`, and relays it if it is new. The packet has `waited` to be read.
+    /// Handles a broadcast received from `teller`, and queues it for relaying if it is new and within the rate limits.
+    /// An expired one counts as `Known`. `waited` is how long the packet lay unread, which adds to the age.
     ///
     /// Protocol: `broadcast-rate`.
     pub(crate) fn hear(&mut self, at: Moment, teller: NodeHash, broadcast: &Broadcast, waited: Duration) -> Noted {
@@ -92,6 +93,7 @@ impl Broadcasts {
         noted
     }
 
+    /// Queues a broadcast for spreading. If the queue is full, the one that was sent most often gives way.
     fn pass_on(&mut self, broadcast: Passing) {
         if self.on_their_way.len() >= MOST_ON_THEIR_WAY {
             let most_told = (0..self.on_their_way.len()).max_by_key(|position| self.on_their_way[*position].told);
@@ -102,7 +104,8 @@ impl Broadcasts {
         self.on_their_way.push(broadcast);
     }
 
-    /// Returns the broadcasts for the next packet, the least often sent first. Each is sent up to `most` times.
+    /// Returns the broadcasts for the next packet, the least often sent first, and counts them as sent. Drops those
+    /// that have expired or were already sent `most` times.
     pub(crate) fn tell(&mut self, now: Instant, most: u32) -> Vec<Broadcast> {
         let is_over =
             |passing: &Passing| passing.until.is_some_and(|until| until <= now) || passing.sent_at + LIFE <= now;

@@ -14,7 +14,7 @@ use crate::config::limits::Limits;
 pub(super) struct Inbox {
     queue: VecDeque<Message>,
     bytes: usize,
-    bytes_of: BTreeMap<NodeId, usize>,
+    bytes_by_sender: BTreeMap<NodeId, usize>,
 }
 
 fn bytes_of(message: &Message) -> usize {
@@ -22,28 +22,30 @@ fn bytes_of(message: &Message) -> usize {
 }
 
 impl Inbox {
+    /// Returns whether, with `message`, the inbox stays within its limit and the sender within half of it. An empty
+    /// inbox takes a message of any size.
     pub(super) fn has_room_for(&self, message: &Message, limits: &Limits) -> bool {
-        let new = bytes_of(message);
+        let added = bytes_of(message);
         let max = limits.max_queued_message_bytes;
-        let its_own = self.bytes_of.get(&message.from).copied().unwrap_or(0);
-        self.queue.is_empty() || (self.bytes + new <= max && its_own + new <= max / 2)
+        let of_sender = self.bytes_by_sender.get(&message.from).copied().unwrap_or(0);
+        self.queue.is_empty() || (self.bytes + added <= max && of_sender + added <= max / 2)
     }
 
     pub(super) fn push(&mut self, message: Message) {
-        let new = bytes_of(&message);
-        self.bytes += new;
-        *self.bytes_of.entry(message.from.clone()).or_default() += new;
+        let added = bytes_of(&message);
+        self.bytes += added;
+        *self.bytes_by_sender.entry(message.from.clone()).or_default() += added;
         self.queue.push_back(message);
     }
 
     pub(super) fn pop(&mut self) -> Option<Message> {
         let message = self.queue.pop_front()?;
-        let old = bytes_of(&message);
-        debug_assert!(old <= self.bytes, "every queued message is counted");
-        self.bytes = self.bytes.saturating_sub(old);
-        match self.bytes_of.get_mut(&message.from) {
-            Some(bytes) if *bytes > old => *bytes -= old,
-            _ => drop(self.bytes_of.remove(&message.from)),
+        let freed = bytes_of(&message);
+        debug_assert!(freed <= self.bytes, "every queued message is counted");
+        self.bytes = self.bytes.saturating_sub(freed);
+        match self.bytes_by_sender.get_mut(&message.from) {
+            Some(bytes) if *bytes > freed => *bytes -= freed,
+            _ => drop(self.bytes_by_sender.remove(&message.from)),
         }
         Some(message)
     }
@@ -54,7 +56,7 @@ impl Inbox {
 
     pub(super) fn check(&self, limits: &Limits) -> Result<(), &'static str> {
         let bytes: usize = self.queue.iter().map(bytes_of).sum();
-        if bytes != self.bytes || self.bytes_of.values().copied().fold(0, usize::saturating_add) != bytes {
+        if bytes != self.bytes || self.bytes_by_sender.values().copied().fold(0, usize::saturating_add) != bytes {
             return Err("the inbox does not match its counters");
         }
         let is_within = self.queue.len() <= 1 || bytes <= limits.max_queued_message_bytes;

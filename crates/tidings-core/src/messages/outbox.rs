@@ -81,6 +81,7 @@ impl Outbox {
         true
     }
 
+    /// Returns when the next message expires or the next try is due. A member with an open exchange has no try due.
     pub(super) fn next_due(&self) -> Option<Instant> {
         let due = |queue: &Queue| if queue.is_open { queue.due } else { queue.due.min(queue.next_try) };
         self.of.values().map(due).min()
@@ -100,7 +101,8 @@ impl Outbox {
         due
     }
 
-    /// Returns the next messages for a member that fit in `room` bytes.
+    /// Returns a member's unexpired messages in order, until one does not fit in what is left of `room` bytes or the
+    /// batch is full. They stay queued.
     pub(crate) fn batch(&self, to: NodeHash, now: Instant, mut room: usize) -> Vec<UserMessage> {
         let Some(queue) = self.of.get(&to) else { return Vec::new() };
         let mut batch = Vec::new();
@@ -125,7 +127,8 @@ impl Outbox {
         }
     }
 
-    /// Removes the messages that a member has acknowledged. Returns the ids to report to the user.
+    /// Removes the messages that a member has acknowledged. Returns the ids to report to the user. If the member took
+    /// some and refused none, the rest are due without a pause.
     pub(super) fn acknowledged(
         &mut self,
         now: Instant,
@@ -136,13 +139,13 @@ impl Outbox {
         let Some(queue) = self.of.get_mut(&by) else { return Vec::new() };
         queue.refusal = refusal;
         let is_taken = |message: &Outgoing| taken.contains(&message.id);
-        let over: Vec<Outgoing> = queue.waiting.iter().filter(|message| is_taken(message)).cloned().collect();
+        let removed: Vec<Outgoing> = queue.waiting.iter().filter(|message| is_taken(message)).cloned().collect();
         queue.waiting.retain(|message| !is_taken(message));
-        if !over.is_empty() && refusal.is_none() {
+        if !removed.is_empty() && refusal.is_none() {
             queue.pause = FIRST_PAUSE;
             queue.next_try = now;
         }
-        self.over(by, over)
+        self.note_removed(by, removed)
     }
 
     /// Removes the messages that were not acknowledged in time. Returns the ids to report to the user, each with the
@@ -154,9 +157,9 @@ impl Outbox {
         for to in members {
             let Some(queue) = self.of.get_mut(&to) else { continue };
             let refusal = queue.refusal;
-            let over: Vec<Outgoing> = queue.waiting.iter().filter(|message| message.due <= now).cloned().collect();
+            let removed: Vec<Outgoing> = queue.waiting.iter().filter(|message| message.due <= now).cloned().collect();
             queue.waiting.retain(|message| message.due > now);
-            expired.extend(self.over(to, over).into_iter().map(|id| (id, refusal)));
+            expired.extend(self.note_removed(to, removed).into_iter().map(|id| (id, refusal)));
         }
         expired
     }
@@ -164,8 +167,8 @@ impl Outbox {
     /// Removes all messages to a member. Returns the ids to report to the user.
     pub(super) fn give_up(&mut self, to: NodeHash) -> Vec<u64> {
         let Some(queue) = self.of.get_mut(&to) else { return Vec::new() };
-        let over = core::mem::take(&mut queue.waiting).into();
-        self.over(to, over)
+        let removed = core::mem::take(&mut queue.waiting).into();
+        self.note_removed(to, removed)
     }
 
     pub(super) fn clear(&mut self) -> Vec<u64> {
@@ -175,7 +178,7 @@ impl Outbox {
 
     /// Updates the byte count and the deadline after `messages` were removed from a member's queue. Returns the ids to
     /// report to the user: all except those of answers to queries.
-    fn over(&mut self, to: NodeHash, messages: Vec<Outgoing>) -> Vec<u64> {
+    fn note_removed(&mut self, to: NodeHash, messages: Vec<Outgoing>) -> Vec<u64> {
         let freed: usize = messages.iter().map(|message| weight(&message.body)).sum();
         debug_assert!(freed <= self.bytes, "every waiting message is counted");
         self.bytes = self.bytes.saturating_sub(freed);

@@ -65,6 +65,7 @@ impl Queries {
         self.0.values().map(|query| query.until).min()
     }
 
+    /// Removes the queries whose deadline has come, and returns their ids.
     pub(super) fn expire(&mut self, now: Instant) -> Vec<MessageId> {
         let over: Vec<u64> = self.0.iter().filter(|(_, query)| query.until <= now).map(|(id, _)| *id).collect();
         for id in &over {

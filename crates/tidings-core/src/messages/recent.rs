@@ -39,8 +39,10 @@ impl Recent {
         self.ids.contains(&(author, id))
     }
 
+    /// Forgets all ids older than `bounds` allows, and then remembers this one, unless it is known or a limit is
+    /// reached.
     pub(super) fn note(&mut self, active: Instant, bounds: &Bounds, author: NodeHash, id: u64) -> Noted {
-        self.forget(active, bounds);
+        self.forget_expired(active, bounds);
         if self.holds(author, id) {
             return Noted::Known;
         }
@@ -54,7 +56,7 @@ impl Recent {
         Noted::New
     }
 
-    fn forget(&mut self, active: Instant, bounds: &Bounds) {
+    fn forget_expired(&mut self, active: Instant, bounds: &Bounds) {
         let memory = Duration::from_secs(bounds.seconds);
         while let Some((_, author, id)) = self.order.front().copied().filter(|(at, ..)| *at + memory < active) {
             self.order.pop_front();

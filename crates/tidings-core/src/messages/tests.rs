@@ -106,7 +106,7 @@ fn duplicates_are_detected_throughout_the_retry_period() {
 fn long_retries_do_not_lower_the_rate_of_messages() {
     let (mut messages, from, mut config) = (Messages::default(), id("a", 1), with(&Limits::default()));
     config.exchange_timeouts.total = Duration::from_secs(3_600);
-    for number in 0..=u64::from(SENT.of_one) {
+    for number in 0..=u64::from(DIRECT.of_one) {
         assert_eq!(messages.take(at(secs(number / 1_000)), &from, &message(number, "body"), &config), Ok(()));
         assert!(messages.receive().is_some());
     }

@@ -87,6 +87,7 @@ impl Writer {
         )
     }
 
+    /// Appends `payload` with its header. After an error, `buffer` is unchanged.
     pub(super) fn append(&mut self, buffer: &mut Vec<u8>, payload: &impl Serialize) -> Result<(), postcard::Error> {
         let start = buffer.len();
         buffer.extend_from_slice(&[0; HEADER_LEN]);
@@ -134,7 +135,7 @@ pub(super) struct Frames<'a> {
 }
 
 impl<'a> Frames<'a> {
-    /// Returns the next payload, or `None` if no complete record is left.
+    /// Returns the next payload, or `None` if no complete record is left. `step` only labels an error.
     pub(super) fn next(&mut self, step: u64) -> Result<Option<&'a [u8]>, ReadError> {
         let rest = self.bytes.get(self.at..).unwrap_or_default();
         let damaged = |why| ReadError::Damaged { step, at_byte: self.at, why };

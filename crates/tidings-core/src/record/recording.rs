@@ -162,6 +162,7 @@ impl<'a> Steps<'a> {
         self.end
     }
 
+    /// Reads the next record. At the end, returns `None`, and marks the recording as truncated if bytes are left over.
     fn next_record(&mut self) -> Result<Option<Record<'a>>, ReadError> {
         let mut frames = Frames { bytes: self.bytes, at: self.at, records: self.records };
         let Some(payload) = frames.next(self.steps + 1)? else {

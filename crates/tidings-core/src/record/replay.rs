@@ -37,7 +37,8 @@ impl Step<'_> {
         ReplayedStep { output, packets }
     }
 
-    /// Compares the recorded outputs with those of a replay, and returns the difference if there is one.
+    /// Compares the recorded outputs with those of a replay, and returns the difference if there is one. A step whose
+    /// outputs were not recorded never differs.
     #[must_use]
     pub fn difference(&self, fed: &ReplayedStep) -> Option<Difference> {
         let recorded = self.output.as_ref().filter(|recorded| **recorded != fed.output)?;
@@ -167,6 +168,7 @@ pub fn play(bytes: &[u8]) -> Result<Replayed, ReadError> {
     play_while(bytes, |_| true)
 }
 
+/// Replays steps for as long as `goes_on` accepts the first difference found so far.
 fn play_while(bytes: &[u8], goes_on: impl Fn(&Option<Box<Difference>>) -> bool) -> Result<Replayed, ReadError> {
     let mut recording = Recording::new(bytes)?;
     let node = recording.start();

@@ -65,7 +65,7 @@ pub(crate) struct KeyChange {
 
 impl KeyChange {
     /// Returns whether users can see the change. A new version alone is not visible.
-    fn is_seen(&self) -> bool {
+    fn is_visible(&self) -> bool {
         fn seen(value: &VersionedValue) -> Option<(&str, ValueStatus)> {
             if value.is_readable() { Some((&value.value, value.status)) } else { None }
         }
@@ -185,7 +185,8 @@ impl NodeState {
         between(&self.by_version, from, up_to)
     }
 
-    /// Writes the owner's next version of `key`.
+    /// Stores `key` under the next version, and returns that version. Only for this node's own state: replicas get
+    /// their versions from deltas. Checks no limits.
     pub(crate) fn write(
         &mut self,
         now: Instant,
@@ -200,8 +201,12 @@ impl NodeState {
         version
     }
 
-    /// Applies a delta that a peer sent about this state's owner. `limits.max_state_bytes` is what the copies of other
-    /// owners leave of that limit.
+    /// Applies a delta that a peer sent about this state's owner. A delta that claims to be complete is ignored if it
+    /// comes from too old a copy or would leave a gap. If its sender has collected deletions that this copy missed, it
+    /// resets the copy if it starts at version 0, and is ignored otherwise. A delta that may have holes adds
+    /// key-values, but never raises `max_version`. Nor does that rise past a key-value that a limit keeps out.
+    ///
+    /// `limits.max_state_bytes` is what the copies of other owners leave of that limit.
     ///
     /// Protocol: `no-gaps`.
     pub(crate) fn apply(
@@ -213,7 +218,7 @@ impl NodeState {
         changes: &mut Vec<KeyChange>,
     ) -> Applied {
         let mut applied = Applied::default();
-        let told_before = changes.len();
+        let first_change = changes.len();
         if claim.complete_to.is_some() {
             if claim.as_of < self.last_gc_version {
                 return Applied { ignored: true, ..applied };
@@ -257,13 +262,14 @@ impl NodeState {
             self.follow_gc(now, claim.last_gc, changes);
         }
         if applied.reset {
-            merge_changes(changes, told_before);
+            merge_changes(changes, first_change);
         }
         applied
     }
 
-    /// Resets this copy, because the sender has collected tombstones that this copy never saw. Keys that the sender
-    /// does not list count as deleted.
+    /// Resets this copy, because the sender has collected tombstones that this copy never saw. Keys up to
+    /// `claim.last_gc` that the sender does not list count as deleted. If it marks truncation, that holds only as far
+    /// as its delta is complete. The caller stores `key_values`.
     ///
     /// Protocol: `reset`.
     fn reset(&mut self, now: Instant, claim: Claim, key_values: &[KeyValueUpdate], changes: &mut Vec<KeyChange>) {
@@ -308,7 +314,8 @@ impl NodeState {
         }
     }
 
-    /// Drops the tombstones the owner has collected, if this copy has seen all of them.
+    /// Raises `last_gc_version` to `last_gc`, and drops the tombstones and the values with a grace period up to there.
+    /// Does nothing unless this copy knows all deletions up to `last_gc`.
     pub(crate) fn follow_gc(&mut self, now: Instant, last_gc: u64, changes: &mut Vec<KeyChange>) {
         if last_gc <= self.last_gc_version || last_gc > self.knows_deletions_to() {
             return;
@@ -317,8 +324,8 @@ impl NodeState {
         self.last_gc_version = last_gc;
     }
 
-    /// Removes the tombstones with versions in `(from, up_to]`, and the values in that range whose grace period has
-    /// ended at the owner.
+    /// Removes all tombstones and all values with a grace period whose versions are in `(from, up_to]`, whatever their
+    /// age here.
     fn drop_collected(&mut self, now: Instant, from: u64, up_to: u64, changes: &mut Vec<KeyChange>) {
         let doomed: Vec<Arc<Entry>> = between(&self.ending, from, up_to).cloned().collect();
         for entry in doomed {
@@ -328,7 +335,7 @@ impl NodeState {
 
     /// Returns whether [`NodeState::expire`] has anything to do.
     pub(crate) fn has_expired(&self, now: Instant, grace: Duration) -> bool {
-        self.waiting.iter().next().is_some_and(|longest| is_over(longest, now, grace))
+        self.waiting.iter().next().is_some_and(|longest| is_past_grace(longest, now, grace))
     }
 
     /// Returns when [`NodeState::expire`] next has something to do.
@@ -336,12 +343,12 @@ impl NodeState {
         self.waiting.iter().next().map(|entry| entry.value.changed_at + grace)
     }
 
-    /// Deletes the values whose grace period is over.
+    /// Turns the values whose grace period is over into tombstones of the same version.
     ///
     /// An expired tombstone is kept, but not checked again: the owner collects it on its own schedule, and replicas
     /// follow the owner.
     pub(crate) fn expire(&mut self, now: Instant, grace: Duration, changes: &mut Vec<KeyChange>) {
-        let over = self.waiting.iter().take_while(|entry| is_over(entry, now, grace));
+        let over = self.waiting.iter().take_while(|entry| is_past_grace(entry, now, grace));
         let over: Vec<Arc<Entry>> = over.cloned().collect();
         for entry in over {
             if entry.value.is_readable() {
@@ -356,7 +363,7 @@ impl NodeState {
     /// Returns the highest tombstone version such that the grace period has ended for all tombstones up to it, or
     /// `None` if there is none.
     pub(crate) fn collectable(&self, now: Instant, grace: Duration) -> Option<u64> {
-        let over = self.ending.iter().take_while(|entry| is_over(entry, now, grace));
+        let over = self.ending.iter().take_while(|entry| is_past_grace(entry, now, grace));
         over.last().map(|entry| entry.value.version)
     }
 
@@ -368,11 +375,12 @@ impl NodeState {
     }
 
     /// Gives new versions like `assign_new_versions`, but only to values that are in their grace period.
-    pub(crate) fn reversion_fading(&mut self, up_to: u64) {
+    pub(crate) fn renew_fading(&mut self, up_to: u64) {
         let fading = between(&self.ending, 0, up_to).filter(|entry| entry.value.is_readable());
         self.renew(fading.cloned().collect());
     }
 
+    /// Stores each entry again under the next version, without restarting its grace period. Returns their number.
     fn renew(&mut self, live: Vec<Arc<Entry>>) -> usize {
         let count = live.len();
         for entry in live {
@@ -383,8 +391,8 @@ impl NodeState {
         count
     }
 
-    /// Moves every live key above `version`, and forces a reset of every replica that is at or below it. Such replicas
-    /// hold data from an earlier run of this node, or invented data.
+    /// Moves every live key above `version`, drops all tombstones, and raises `last_gc_version` above all versions so
+    /// far. That resets the replicas, which may hold data from an earlier run of this node, or invented data.
     pub(crate) fn move_past(&mut self, version: u64) {
         let floor = version.max(self.max_version).saturating_add(1);
         let tombstones = self.ending.iter().filter(|entry| !entry.value.is_readable());
@@ -410,7 +418,7 @@ impl NodeState {
         self.known_to = 0;
     }
 
-    /// Checks `update`, which would replace `held`, against the limits.
+    /// Returns the first limit that `update` would exceed by replacing `held`, or `None` if it fits.
     fn excess(&self, update: &KeyValueUpdate, held: Option<&Entry>, limits: &Limits) -> Option<Excess> {
         let bytes = self.bytes - held.map_or(0, Entry::bytes) + entry_bytes(&update.key, &update.value);
         let limit = if &*update.key == LEFT_KEY {
@@ -450,18 +458,19 @@ impl NodeState {
         self.put(Entry { key: update.key.clone(), value }, changes);
     }
 
-    /// Stores an entry in all indexes.
+    /// Stores an entry in all indexes, replacing any with the same key or version. Adds what users can see to
+    /// `changes`.
     fn put(&mut self, new: Entry, changes: &mut Vec<KeyChange>) {
         let new = Arc::new(new);
         let old = self.by_key.insert(new.clone());
         if let Some(old) = &old {
             self.by_version.remove(&old.value.version);
-            self.gone(old);
+            self.note_removed(old);
         }
         // Only a corrupt owner gives two keys the same version. The key received later wins.
         if let Some(other) = self.by_version.insert(new.clone()) {
             self.by_key.remove(&other.key);
-            self.gone(&other);
+            self.note_removed(&other);
             changes.extend(deletion(new.value.changed_at, &other));
         }
         self.bytes += new.bytes();
@@ -471,7 +480,7 @@ impl NodeState {
         }
         let old = old.map(|old| old.value.clone());
         let change = KeyChange { key: new.key.clone(), old, new: new.value.clone() };
-        if change.is_seen() {
+        if change.is_visible() {
             changes.push(change);
         }
     }
@@ -479,12 +488,12 @@ impl NodeState {
     fn remove(&mut self, key: &str) -> Option<Arc<Entry>> {
         let old = self.by_key.remove(key)?;
         self.by_version.remove(&old.value.version);
-        self.gone(&old);
+        self.note_removed(&old);
         Some(old)
     }
 
     /// Updates `bytes`, `ending` and `waiting` after an entry was removed from `by_key` and `by_version`.
-    fn gone(&mut self, old: &Entry) {
+    fn note_removed(&mut self, old: &Entry) {
         self.bytes -= old.bytes();
         if old.value.status != ValueStatus::Set {
             self.ending.remove(&old.value.version);
@@ -530,7 +539,7 @@ fn between(tree: &Tree<ByVersion>, from: u64, up_to: u64) -> impl Iterator<Item 
     entries.into_iter().flatten().take_while(move |entry| entry.value.version <= up_to)
 }
 
-fn is_over(entry: &Entry, now: Instant, grace: Duration) -> bool {
+fn is_past_grace(entry: &Entry, now: Instant, grace: Duration) -> bool {
     entry.value.changed_at + grace <= now
 }
 
@@ -560,7 +569,7 @@ fn merge_changes(changes: &mut Vec<KeyChange>, start: usize) {
             }
         }
     }
-    changes.extend(merged.into_iter().filter(KeyChange::is_seen));
+    changes.extend(merged.into_iter().filter(KeyChange::is_visible));
 }
 
 #[cfg(feature = "record")]

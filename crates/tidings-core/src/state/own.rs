@@ -171,7 +171,8 @@ impl OwnState {
         &self.state
     }
 
-    /// Sets a key and returns its version. The version stays the same if nothing changed.
+    /// Sets a key, replaces its lifetime, and returns its version. The same value keeps its version, unless the old or
+    /// the new lifetime is `GracePeriod`. The caller checks the limits.
     pub(crate) fn set(
         &mut self,
         now: Instant,
@@ -253,7 +254,7 @@ impl OwnState {
 
     /// Gives new versions to the values at or below `up_to` that are in their grace period.
     pub(crate) fn keep_fading(&mut self, up_to: u64) {
-        Arc::make_mut(&mut self.state).reversion_fading(up_to);
+        Arc::make_mut(&mut self.state).renew_fading(up_to);
     }
 
     /// Collects this node's tombstones up to `last_gc`, because a peer has already done so.
@@ -293,8 +294,8 @@ impl OwnState {
         Arc::make_mut(&mut self.state).move_past(version);
     }
 
-    /// Checks that the key-value fits the limits. `packet_bytes` is the size of a packet
-    /// that carries only this key-value.
+    /// Checks that the key-value fits the limits, and that its lifetime is not zero. `packet_bytes` is the size of a
+    /// packet that carries only this key-value.
     pub(crate) fn check_limits(
         &self,
         key: &str,

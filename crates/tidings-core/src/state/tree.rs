@@ -102,15 +102,16 @@ impl<O: Order> Tree<O> {
 
     /// Returns all entries in order.
     pub(super) fn iter(&self) -> Iter<'_> {
-        self.iter_where(&|_| Ordering::Greater)
+        self.seek(&|_| Ordering::Greater)
     }
 
     /// Returns the entries at or after `key`, in order.
     pub(super) fn iter_from(&self, key: &O::Key) -> Iter<'_> {
-        self.iter_where(&|entry| O::against(entry, key))
+        self.seek(&|entry| O::against(entry, key))
     }
 
-    fn iter_where(&self, probe: &impl Fn(&Entry) -> Ordering) -> Iter<'_> {
+    /// Returns the entries in order, from the first for which `probe` is not `Less`.
+    fn seek(&self, probe: &impl Fn(&Entry) -> Ordering) -> Iter<'_> {
         let mut iter = Iter { branches: Vec::new(), leaf: [].iter() };
         let mut node = self.root.as_deref();
         while let Some(at) = node {
@@ -277,6 +278,7 @@ fn join_neighbour(children: &mut Vec<Child>, at: usize) {
     }
 }
 
+/// Appends `right` to `left`. If that makes more than `MAX` items, splits off the second half and returns it.
 fn join<T: Clone>(left: &mut Vec<T>, right: &[T]) -> Option<Vec<T>> {
     left.extend_from_slice(right);
     let rest = if left.len() > MAX { Some(left.split_off(left.len() / 2)) } else { None };

@@ -150,7 +150,8 @@ pub enum EventKind {
         /// The new dialect.
         dialect: Dialect,
     },
-    /// The node has finished leaving, after a call to `leave`.
+    /// The node has finished leaving, after a call to `leave`. Both counts cover only members that this node may dial
+    /// (see `dial_allowed`) and that are not known to be leaving too.
     LeaveFinished {
         /// The number of nodes that this node notified itself.
         notified: usize,
@@ -328,7 +329,7 @@ impl EventKind {
         }
     }
 
-    /// How much memory it may be all that holds on to, in bytes: key-values are shared with a state until they change there.
+    /// Returns the bytes of the ids, keys and values that the event keeps alive, even if a state still shares them.
     fn bytes(&self) -> usize {
         let of_value = |value: &VersionedValue| value.value.len();
         match self {
@@ -381,6 +382,7 @@ pub(crate) struct EventQueue {
 }
 
 impl EventQueue {
+    /// Numbers and queues an event. Drops the oldest ones to make room, but never the new one, however large it is.
     pub(crate) fn push(&mut self, kind: EventKind, limits: &Limits, stats: &mut Stats) {
         self.last_sequence += 1;
         stats.events += 1;

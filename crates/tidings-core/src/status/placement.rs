@@ -47,7 +47,7 @@ impl Snapshot {
         mut condition: impl FnMut(&Member) -> bool,
     ) -> Vec<&Member> {
         let rank = |member, score| if condition(member) { Some(Reverse(score)) } else { None };
-        first(key.as_ref(), count, self.candidates(), rank)
+        best_ranked(key.as_ref(), count, self.candidates(), rank)
     }
 
     /// Like [`owners`](Snapshot::owners), but each member is the primary owner of a share of the keys in proportion to
@@ -66,7 +66,7 @@ impl Snapshot {
         count: usize,
         mut weight: impl FnMut(&Member) -> u32,
     ) -> Vec<&Member> {
-        first(key.as_ref(), count, self.candidates(), |member, score| weighted(score, weight(member)))
+        best_ranked(key.as_ref(), count, self.candidates(), |member, score| weighted(score, weight(member)))
     }
 
     /// Like [`owners_weighted`](Snapshot::owners_weighted), but no two owners publish the same value in the key
@@ -112,13 +112,13 @@ pub fn owners_among<'a>(
     weights: impl IntoIterator<Item = (&'a str, u32)>,
 ) -> Vec<&'a str> {
     let candidates = weights.into_iter().map(|(name, weight)| (name.as_bytes(), (name, weight)));
-    let owners = first(key.as_ref(), count, candidates, |(_, weight), score| weighted(score, weight));
+    let owners = best_ranked(key.as_ref(), count, candidates, |(_, weight), score| weighted(score, weight));
     owners.into_iter().map(|(name, _)| name).collect()
 }
 
 /// Returns the `count` candidates of the lowest rank, in order. `rank` gets each candidate's score, and returns `None` to
 /// leave the candidate out. Candidates are sorted by name, so their index breaks ties.
-fn first<'a, T: Copy, R: Ord>(
+fn best_ranked<'a, T: Copy, R: Ord>(
     key: &[u8],
     count: usize,
     candidates: impl Iterator<Item = (&'a [u8], T)>,

@@ -261,7 +261,7 @@ impl DialFailure {
     }
 }
 
-/// A member by its name, which is one's alone.
+/// Serialises an id as its name, which is unique within a snapshot.
 #[cfg(feature = "serde")]
 fn name_of<S: serde::Serializer>(id: &Option<NodeId>, serializer: S) -> Result<S::Ok, S::Error> {
     serde::Serialize::serialize(&id.as_ref().map(NodeId::name), serializer)

@@ -98,6 +98,7 @@ struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
+    /// Reads the next field's number and what follows it. Returns `None` if the field is malformed or truncated.
     #[inline(always)]
     fn part(&mut self) -> Option<(u32, Part<'a>)> {
         let key = u32::try_from(self.varint()?).ok()?;

@@ -112,7 +112,8 @@ impl Address {
     }
 }
 
-/// The host without its brackets, if `text` is a host without a port.
+/// The host without its brackets, if `text` is a host without a port. An IPv6 address without brackets does not count
+/// if it could also be an address and a port, like `::1:7000`.
 fn host_alone(text: &str) -> Option<&str> {
     if let Some(host) = text.strip_prefix('[') {
         return host.strip_suffix(']').filter(|host| is_ipv6(host));
@@ -130,7 +131,8 @@ fn is_ipv6(host: &str) -> bool {
     ip.parse::<Ipv6Addr>().is_ok()
 }
 
-/// The last label of a name is never a number. Resolvers take `7000` and `10.7` for IPv4 addresses.
+/// Returns whether `text` looks like a DNS name. Its last label must not be a number, because resolvers take `7000` and
+/// `10.7` for IPv4 addresses.
 fn is_dns_name(text: &str) -> bool {
     let is_label = |label: &str| !label.is_empty() && label.chars().all(|c| c.is_alphanumeric() || "-_".contains(c));
     let mut labels = text.strip_suffix('.').unwrap_or(text).rsplit('.');

@@ -75,8 +75,7 @@ pub(super) fn encode(
     (field.into_boxed_slice(), Places { begin, name_end, name_len: short(name.len()), tls_name })
 }
 
-/// Returns the name in an encoded id. Returns `None` if the id does not start with its name, as this node's encodings
-/// do.
+/// Returns the name in an encoded id, or `None` if the name is not its first field. This node always writes it first.
 #[inline]
 pub(crate) fn name(id: &[u8]) -> Option<&[u8]> {
     const KEY: u64 = (NAME as u64) << 3 | LENGTH_DELIMITED;

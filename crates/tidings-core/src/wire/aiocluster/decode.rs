@@ -97,8 +97,8 @@ impl Body {
                 }
                 (tag::message::DELTA, Value::Bytes(delta)) if has_delta => {
                     // The delta names the same strangers as the digest, so reuse their ids.
-                    let is_told = |encoded: &[u8]| Some((self.digest.stranger(encoded)?, Subject::Stranger));
-                    self.delta.read(delta, limits, &|encoded| is_told(encoded).or_else(|| known(encoded)))?;
+                    let in_digest = |encoded: &[u8]| Some((self.digest.stranger(encoded)?, Subject::Stranger));
+                    self.delta.read(delta, limits, &|encoded| in_digest(encoded).or_else(|| known(encoded)))?;
                 }
                 _ => {}
             }

@@ -64,6 +64,8 @@ impl DigestReader {
         self.subjects.reserve(count);
     }
 
+    /// Adds an entry to the digest, or skips it if it is invalid, repeats a node or exceeds the limit. An invalid first
+    /// entry is an error, because it has to identify the sender.
     fn read_entry(&mut self, bytes: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> Result<(), DecodeError> {
         if self.digest.entries.len() >= limits.max_digest_entries {
             self.cut_off = true;
@@ -71,7 +73,7 @@ impl DigestReader {
             return Ok(());
         }
         match node_digest(bytes, limits, known)? {
-            Some((entry, subject)) if self.is_new(&entry.node_id, subject) => self.digest.entries.push(entry),
+            Some((entry, subject)) if self.note_subject(&entry.node_id, subject) => self.digest.entries.push(entry),
             None if self.digest.entries.is_empty() => return Err(DecodeError::NoSender),
             _ => self.skipped += 1,
         }
@@ -79,7 +81,7 @@ impl DigestReader {
     }
 
     /// Records the node that the next entry describes. Returns `false` if an earlier entry describes the same node.
-    fn is_new(&mut self, node_id: &NodeId, subject: Subject) -> bool {
+    fn note_subject(&mut self, node_id: &NodeId, subject: Subject) -> bool {
         if subject == Subject::Stranger {
             if self.strangers.is_empty() {
                 // If one node is unknown, most are: this node has just joined, or the sender is from another partition.
@@ -332,6 +334,8 @@ pub(in crate::wire) fn find_node_id(
     }))
 }
 
+/// Decodes an id. Returns `None` if it lacks a name, a host or a valid port, or if a text is too long or has a refused
+/// character. Malformed protobuf or UTF-8 is an error.
 fn node_id(encoded: &[u8], limits: &DecodeLimits) -> Result<Option<NodeId>, DecodeError> {
     const MESSAGE: &str = "NodeIdPb";
     let mut name = &[][..];
@@ -364,12 +368,12 @@ fn node_id(encoded: &[u8], limits: &DecodeLimits) -> Result<Option<NodeId>, Deco
         Ok(())
     })?;
     let port = u16::try_from(port).unwrap_or(0);
-    let mut is_right = !name.is_empty() && !host.is_empty() && port != 0;
+    let mut is_valid = !name.is_empty() && !host.is_empty() && port != 0;
     for bytes in [name, host, tls_name] {
-        is_right &= is_plain(bytes) || refused_char(text(MESSAGE, bytes)?).is_none();
-        is_right &= bytes.len() <= limits.max_name_bytes;
+        is_valid &= is_plain(bytes) || refused_char(text(MESSAGE, bytes)?).is_none();
+        is_valid &= bytes.len() <= limits.max_name_bytes;
     }
-    if !is_right {
+    if !is_valid {
         return Ok(None);
     }
     let written = if is_in_order { Some(encoded) } else { None };

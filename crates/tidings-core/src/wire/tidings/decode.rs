@@ -127,6 +127,7 @@ impl Reader<'_> {
         Ok(())
     }
 
+    /// Adds a range to the message, or skips it if it is reversed, overlaps an earlier one, or is one too many.
     fn range(&mut self, body: &[u8]) -> Result<(), DecodeError> {
         let mut from = NodeHash(0);
         let mut to = NodeHash(0);
@@ -159,6 +160,7 @@ impl Reader<'_> {
         Ok(entry)
     }
 
+    /// Checks the kind, revisions, sender, run and counter. Returns the message and the number of skipped parts.
     fn finish(self) -> Result<(Message, usize), DecodeError> {
         let Reader { message, kind, sender, run, .. } = self;
         let kind = match kind {
@@ -227,6 +229,8 @@ fn numbers(bytes: &[u8], most: usize) -> (impl Iterator<Item = u64>, usize) {
     (taken.iter().copied().map(u64::from_le_bytes), whole.len() - taken.len() + usize::from(!rest.is_empty()))
 }
 
+/// Decodes an entry, which names its node by id or, without one, by hash. Returns `None` if it has no run, an invalid
+/// id, an unknown status or a number out of range.
 pub(super) fn entry(body: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> Result<Option<Entry>, DecodeError> {
     let mut id = Cow::Borrowed(&[][..]);
     let mut hash = NodeHash(0);

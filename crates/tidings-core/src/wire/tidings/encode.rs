@@ -16,7 +16,8 @@ pub fn encode(packet: &Packet) -> Bytes {
     encode_with(packet, &Versions::NONE, &Told::default(), 0)
 }
 
-/// Encodes a packet like [`encode`], and appends its [`Versions`] and [`Extras`]; see there for `room`.
+/// Encodes a packet like [`encode`], and appends its [`Versions`] and [`Extras`]. `room` limits only the busy members:
+/// they are added while the packet stays within that many bytes.
 pub(crate) fn encode_with(
     Packet { cluster_id, message }: &Packet,
     versions: &Versions,

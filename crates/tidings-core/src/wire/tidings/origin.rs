@@ -25,7 +25,7 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    /// Reads the fields without decoding the rest. Returns `None` if the packet holds no message.
+    /// Reads the fields without decoding the rest. Returns `None` if the packet is malformed, or has no sender or run.
     pub(crate) fn of(packet: &[u8]) -> Option<Origin> {
         let mut sender = None;
         let mut run = None;

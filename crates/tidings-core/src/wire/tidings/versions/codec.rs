@@ -254,7 +254,7 @@ impl Versions {
     }
 }
 
-/// Reads a list of at most [`MOST_LISTED`] items.
+/// Reads a list of at most [`MOST_LISTED`] items. A longer list or an invalid item is an error.
 fn items<'a, T>(list: &'a [u8], mut item: impl FnMut(&mut Rest<'a>) -> Option<T>) -> Result<Vec<T>, DecodeError> {
     let mut rest = Rest(list);
     let mut items = Vec::new();
@@ -267,7 +267,8 @@ fn items<'a, T>(list: &'a [u8], mut item: impl FnMut(&mut Rest<'a>) -> Option<T>
     Ok(items)
 }
 
-/// Reads a list whose items begin with the name of an owner.
+/// Reads a list whose items begin with the name of an owner. With `by_place`, that is written as the number of places
+/// skipped since the previous item, and otherwise as eight bytes.
 fn named<'a, T>(
     list: &'a [u8],
     by_place: bool,
@@ -319,7 +320,8 @@ impl<'a> Rest<'a> {
         }
     }
 
-    /// Reads an update. It ends early if the packet holds too many key-values.
+    /// Reads an update, or returns `None` if it is malformed. Key-values beyond `count.left` are read but skipped, and
+    /// `to` is then lowered to the last version kept.
     fn update(&mut self, name: u64, count: &mut Count) -> Option<Update> {
         let from = self.above(0)?;
         let head = self.varint()?;

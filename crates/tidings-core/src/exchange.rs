@@ -107,11 +107,11 @@ struct Exchange {
     is_established: bool,
     wait: Wait,
     /// Whether no node has answered at the dialled address yet.
-    is_unanswered: bool,
+    is_silent: bool,
     /// When this node last sent a packet. Round trips are measured from here.
     asked_at: Instant,
     /// Whether the peer may already have written its answer, so that the connection only fetches it.
-    is_answered: bool,
+    only_fetches: bool,
     /// The peer, once it has identified itself.
     peer: Option<NodeId>,
 }
@@ -179,9 +179,9 @@ impl Exchange {
             carried_since: timing.now,
             is_established: false,
             wait: Wait::Over,
-            is_unanswered: false,
+            is_silent: false,
             asked_at: timing.now,
-            is_answered: false,
+            only_fetches: false,
             peer: None,
         }
     }
@@ -210,7 +210,7 @@ impl Exchanges {
     ) -> ExchangeId {
         let exchange = Exchange {
             to: Some(to),
-            is_unanswered: true,
+            is_silent: true,
             step: Deadline::Connect,
             stale_after: timing.now + timing.timeouts.connect,
             purpose: Some(purpose),
@@ -224,7 +224,7 @@ impl Exchanges {
     /// Returns the number of open exchanges with this purpose that have an answer, or have waited less than `patience`.
     pub(crate) fn under_way(&self, purpose: Purpose, now: Instant, patience: Duration) -> usize {
         let open = self.open.values().filter(|exchange| exchange.purpose == Some(purpose));
-        open.filter(|exchange| !exchange.is_unanswered || now < exchange.sent + patience).count()
+        open.filter(|exchange| !exchange.is_silent || now < exchange.sent + patience).count()
     }
 
     /// Returns why an open exchange was dialled, and with which priority.
@@ -285,7 +285,7 @@ impl Exchanges {
     }
 
     /// Records that a dialled exchange is connected, and starts the packet timeout. Returns whether to send the opening
-    /// packet.
+    /// packet: false, with no timeout started, if the packet is stale or the exchange was not connecting.
     pub(crate) fn connected(&mut self, timing: Timing<'_>, id: ExchangeId) -> bool {
         let Some(exchange) = self.open.get_mut(&id).filter(|exchange| exchange.step == Deadline::Connect) else {
             return false;
@@ -295,10 +295,10 @@ impl Exchanges {
         if timing.now > exchange.stale_after {
             // The delay is local, so it counts against neither the network nor the peer.
             exchange.measures_reach = false;
-            exchange.is_unanswered = false;
+            exchange.is_silent = false;
             return false;
         }
-        if !exchange.is_answered {
+        if !exchange.only_fetches {
             exchange.asked_at = timing.now;
             if let Stage::Message { asked_at, .. } = &mut exchange.stage {
                 *asked_at = timing.now;
@@ -322,6 +322,7 @@ impl Exchanges {
         }
     }
 
+    /// Returns whether the exchange is open, and its packet is recent enough to be sent or resent.
     pub(crate) fn is_fresh(&self, id: ExchangeId, now: Instant) -> bool {
         self.open.get(&id).is_some_and(|exchange| now <= exchange.stale_after)
     }
@@ -444,13 +445,13 @@ impl Exchanges {
         self.accepted
     }
 
-    /// Moves a dialled exchange to a new connection, and returns its new id. `is_answered`: the connection
+    /// Moves a dialled exchange to a new connection, and returns its new id. `only_fetches`: the connection
     /// only fetches an answer that the peer has already written.
-    pub(crate) fn redial(&mut self, timing: Timing<'_>, id: ExchangeId, is_answered: bool) -> Option<ExchangeId> {
+    pub(crate) fn redial(&mut self, timing: Timing<'_>, id: ExchangeId, only_fetches: bool) -> Option<ExchangeId> {
         self.renumber(timing, id, |exchange| {
             exchange.step = Deadline::Connect;
             exchange.carried_since = timing.now;
-            exchange.is_answered = is_answered;
+            exchange.only_fetches = only_fetches;
         })
     }
 
@@ -570,7 +571,7 @@ impl Exchanges {
     /// itself.
     pub(crate) fn answered(&mut self, id: ExchangeId, now: Instant) -> Option<(NodeId, Duration)> {
         let exchange = self.open.get_mut(&id)?;
-        exchange.is_unanswered = false;
+        exchange.is_silent = false;
         let asked_at = core::mem::replace(&mut exchange.asked_at, now);
         Some((exchange.peer.clone()?, now.saturating_duration_since(asked_at)))
     }
@@ -598,8 +599,8 @@ impl Exchanges {
     pub(crate) fn close(&mut self, id: ExchangeId) -> Option<Closed> {
         let was_postponed = self.open.get(&id)?.wait == Wait::Postponed;
         let pending = self.take_pending(id);
-        let Exchange { stage, measures_reach, to, is_unanswered, .. } = self.remove(id)?;
-        let unanswered = if is_unanswered { to } else { None };
+        let Exchange { stage, measures_reach, to, is_silent, .. } = self.remove(id)?;
+        let unanswered = if is_silent { to } else { None };
         Some(Closed { stage, measures_reach, unanswered, pending, was_postponed })
     }
 

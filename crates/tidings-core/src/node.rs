@@ -134,7 +134,7 @@ impl Node {
     pub fn handle_connected(&mut self, now: Instant, exchange: ExchangeId) -> bool {
         self.input(now, |node, at| {
             let mut timeouts = node.tidings_timeouts();
-            if !node.knowledge.pool.send(exchange) {
+            if !node.knowledge.pool.mark_sent(exchange) {
                 node.exchanges.established(exchange);
             } else if let Some(timeouts) = &mut timeouts {
                 // The pool decides how long a connection that is used again may be silent.
@@ -180,13 +180,13 @@ impl Node {
                 node.tend_pool(at);
                 node.run_round(at);
                 node.renew_kept(at);
-                node.look_at_reach();
+                node.update_isolation();
             } else {
                 node.knowledge.refresh_due(at);
             }
             node.search_seeds(at);
             node.wake_tidings(at);
-            node.finish_farewell();
+            node.finish_farewell_if_over();
         });
     }
 
@@ -370,9 +370,10 @@ impl Node {
 
     // ---- wiring ----
 
-    /// Runs a call that brings the time. Afterwards, the fingerprint and the news follow all changes.
+    /// Advances the time to `now`, and runs `act`. Afterwards, the fingerprint and the news follow all changes, and the
+    /// queued dials are opened as far as the pacer allows.
     fn input<T>(&mut self, now: Instant, act: impl FnOnce(&mut Node, Moment) -> T) -> T {
-        let at = self.moment(now);
+        let at = self.advance_time(now);
         let done = act(self, at);
         self.follow_and_dial();
         self.pass_over_hanging(at);
@@ -380,7 +381,7 @@ impl Node {
     }
 
     /// Advances the node's time, never backwards, and detects a pause of this process.
-    fn moment(&mut self, now: Instant) -> Moment {
+    fn advance_time(&mut self, now: Instant) -> Moment {
         let before = self.now;
         // Time stops just before its end, so that a timer set for later is never due at once.
         self.now = self.now.max(now).min(Instant::FAR_FUTURE - Duration::from_nanos(1));
@@ -429,7 +430,8 @@ impl Node {
         self.input_gaps.longest_wait(at.now, self.knowledge.pacer.busy_since(at.now))
     }
 
-    /// Accepts an exchange that the peer opened up to `may_have_waited` ago.
+    /// Accepts an exchange that the peer opened up to `may_have_waited` ago. Returns `None` if no place is free; idle
+    /// connections of the pool hold places too. Raises the heartbeat in either case.
     fn accept_after(&mut self, at: Moment, from: IpAddr, may_have_waited: Duration) -> Option<ExchangeId> {
         let limits = &self.knowledge.config.limits;
         let (held, held_by_ip) = self.knowledge.pool.held_places(from);
@@ -445,7 +447,7 @@ impl Node {
         accepted
     }
 
-    /// Ends an exchange together with its connection.
+    /// Ends an exchange, and removes its connection from the pool. It does not ask the caller to cut that connection.
     fn close(&mut self, exchange: ExchangeId, outcome: Outcome) {
         // The failure of a connection that was used before says nothing about the peer.
         let outcome = if self.knowledge.pool.is_asking(exchange) { Outcome::Cancelled } else { outcome };
@@ -508,7 +510,8 @@ impl Node {
         }
     }
 
-    /// Records a failed dial for the member at `address`, where no valid answer arrived.
+    /// Records a failed dial for the member at `address`, where no valid answer arrived. A cancelled dial does not
+    /// count.
     fn miss_answer(&mut self, address: &Address, outcome: Outcome, carrier: Carrier) {
         let outcome = match outcome {
             Outcome::Cancelled => return,
@@ -528,6 +531,7 @@ impl Node {
         }
     }
 
+    /// Closes the exchanges whose deadline has passed as timed out, and has the caller cut their connections.
     fn end_overdue(&mut self, at: Moment) {
         for exchange in self.exchanges.overdue(at.active) {
             if self.withdraw(exchange) {

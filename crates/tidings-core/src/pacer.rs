@@ -130,7 +130,8 @@ pub(crate) struct Pacer {
 impl Pacer {
     // ---- dials ----
 
-    /// Queues a dial, unless one with the same address and purpose waits with the same priority.
+    /// Queues a dial. Drops it if the queue of its priority is full, or holds one with the same address and purpose.
+    /// Deliveries and transfers are always queued.
     pub(crate) fn want(&mut self, now: Instant, dial: Dial) {
         let dials = &mut self.queues[dial.priority as usize].dials;
         let is_same = |(_, other): &(Instant, Dial)| other.purpose == dial.purpose && other.to == dial.to;
@@ -164,8 +165,9 @@ impl Pacer {
         self.queues.iter().map(|queue| queue.dials.len()).sum()
     }
 
-    /// Removes and returns the next dial that may be opened now. Dials for which `is_blocked` holds keep waiting. The
-    /// caller must [`charge`](Pacer::charge) for what it opens.
+    /// Removes and returns the next dial that may be opened now. Vital ones go first, whatever the allowance; then a
+    /// priority that was passed over too often; then the most urgent. Probes beyond their budget keep waiting, as do
+    /// dials for which `is_blocked` holds. The caller must [`charge`](Pacer::charge) for what it opens.
     ///
     /// Protocol: `dial-priorities`.
     pub(crate) fn release(&mut self, now: Instant, is_blocked: impl Fn(&Dial) -> bool) -> Option<Dial> {
@@ -279,7 +281,8 @@ impl Pacer {
 
     // ---- lateness ----
 
-    /// Records that this node runs later than its timer was set for, by `late`. Returns whether it becomes busy.
+    /// Records that this node runs later than its timer was set for, by `late`. If it is busy then, halves the
+    /// allowance, at most once in a period. Returns whether it has just become busy.
     pub(crate) fn ran_late(&mut self, now: Instant, late: Duration, config: &Config) -> bool {
         let was_busy = self.is_busy(now - late);
         self.lateness.note(now, late);

@@ -75,13 +75,13 @@ impl Deadlines {
         self.spared_until = active;
     }
 
-    fn valid(&self) -> &Timers<ExchangeId> {
+    fn in_force(&self) -> &Timers<ExchangeId> {
         if self.is_crowded { &self.crowded } else { &self.usual }
     }
 
     /// Returns an exchange's deadline.
     pub(super) fn of(&self, exchange: ExchangeId) -> Option<Instant> {
-        self.valid().get(&exchange)
+        self.in_force().get(&exchange)
     }
 
     /// Returns an exchange's deadlines, whichever applies.
@@ -91,7 +91,7 @@ impl Deadlines {
 
     /// Returns the next deadline.
     pub(super) fn next(&self) -> Option<Instant> {
-        self.valid().next().map(|due| self.spared_until.max(due))
+        self.in_force().next().map(|due| self.spared_until.max(due))
     }
 
     /// Returns the exchanges whose deadline has passed, earliest first.
@@ -99,7 +99,7 @@ impl Deadlines {
         if active < self.spared_until {
             return Vec::new();
         }
-        self.valid().iter().take_while(|(due, _)| *due <= active).map(|(_, exchange)| *exchange).collect()
+        self.in_force().iter().take_while(|(due, _)| *due <= active).map(|(_, exchange)| *exchange).collect()
     }
 
     /// Returns whether exactly these exchanges have deadlines.

@@ -53,7 +53,8 @@ impl Unanswered<'_> {
 }
 
 impl Exchanges {
-    /// Returns whether the peer's host has yet to accept the connection of a dialled exchange.
+    /// Returns whether this is an unanswered dial of the tidings dialect for which the peer's host has accepted no new
+    /// connection. That includes one in datagrams or on a reused connection.
     pub(crate) fn is_connecting(&self, id: ExchangeId) -> bool {
         self.unanswered().any(|other| other.id == id && !other.is_established)
     }
@@ -85,7 +86,9 @@ impl Exchanges {
         }
     }
 
-    /// Returns the exchanges that wait for their first answer, late or not, oldest first.
+    /// Returns the dials of the tidings dialect that wait for their first answer, late or not, in order of id. Serves
+    /// to choose dials to cancel, and to avoid a second connection beside one that hangs. `silent` covers both
+    /// dialects.
     pub(crate) fn unanswered(&self) -> impl Iterator<Item = Unanswered<'_>> {
         self.open.iter().filter(|(_, exchange)| exchange.wait != Wait::Over).filter_map(|(id, exchange)| {
             Some(Unanswered {
@@ -102,11 +105,11 @@ impl Exchanges {
     /// Returns the exchanges of either dialect that no node has answered yet, with their addresses and the times of their
     /// dials.
     pub(crate) fn silent(&self) -> impl Iterator<Item = (ExchangeId, &Address, Instant)> {
-        let silent = self.open.iter().filter(|(_, exchange)| exchange.is_unanswered);
+        let silent = self.open.iter().filter(|(_, exchange)| exchange.is_silent);
         silent.filter_map(|(id, exchange)| Some((*id, exchange.to.as_ref()?, exchange.sent)))
     }
 
-    /// Returns whether the exchange waits for its first answer.
+    /// Returns whether the exchange is a dial of the tidings dialect that waits for its first answer.
     pub(crate) fn is_unanswered(&self, id: ExchangeId) -> bool {
         self.open.get(&id).is_some_and(|exchange| exchange.wait != Wait::Over)
     }
@@ -126,8 +129,9 @@ impl Exchanges {
         })
     }
 
-    /// Marks the next exchange whose first answer is overdue as late, and returns it with the dialled address.
-    pub(crate) fn next_late(&mut self, now: Instant) -> Option<(ExchangeId, Address, Pending)> {
+    /// Marks the next exchange whose first answer is overdue as late, and returns it with the dialled address. The
+    /// result's `is_late` is false, because this is the first report.
+    pub(crate) fn mark_next_late(&mut self, now: Instant) -> Option<(ExchangeId, Address, Pending)> {
         let (_, id) = self.late.pop(now)?;
         let exchange = self.open.get_mut(&id)?;
         exchange.wait = Wait::Late { counted_to: now };

@@ -39,7 +39,8 @@ impl Node {
     }
 
     /// Admits the peer as `id`, and returns the proof of its identity. `dialled` is the address that this node dialled,
-    /// or `None` on an accepted exchange.
+    /// or `None` on an accepted exchange. Rejects an answer from the wrong node for that address. If `is_certified`,
+    /// binds the name to the certificate.
     pub(super) fn admit(
         &mut self,
         dialled: Option<&Address>,
@@ -83,8 +84,9 @@ impl Node {
     }
 
     /// Returns whether the answer came from a different node than the member known at the dialled address. It is not
-    /// wrong if no member is known there (a seed may be reached under any name), or if the node advertises that address
-    /// (it may have restarted). Members that were live there and no longer are do not count.
+    /// wrong if no member is known there (a seed may be reached under any name), if the node advertises that address
+    /// (it may have restarted), or if its name is known there. Members that were live there and no longer are do not
+    /// count.
     fn is_wrong_peer(&self, dialled: &Address, got: &NodeId) -> bool {
         if got.gossip_advertise_addr() == dialled {
             return false;

@@ -94,7 +94,7 @@ impl Node {
             self.allow_for_connecting(at, exchange);
         }
         if let Some(packet) = packet
-            && !self.datagrams.go_on(exchange, &packet, next)
+            && !self.datagrams.send_packet(exchange, &packet, next)
         {
             if let Via::Dialled(exchange) = via {
                 self.resume(at, exchange, &packet);
@@ -158,6 +158,7 @@ impl Node {
         }
     }
 
+    /// Reads who sent a packet. If that fails, counts the packet as malformed.
     fn origin_of(&mut self, packet: &[u8]) -> Option<Origin> {
         let origin = Origin::of(packet);
         self.knowledge.stats.rejected.malformed += u64::from(origin.is_none());
@@ -189,9 +190,10 @@ impl Node {
         self.knowledge.stats.datagrams_unanswered += 1;
     }
 
-    /// Repeats over connections the questions whose datagrams got no answer in time. Whichever answer comes first is used.
+    /// Repeats over connections the questions whose datagrams got no answer in time, where `may_fall_back` allows it.
+    /// Whichever answer comes first is used.
     pub(super) fn fall_back_to_connections(&mut self, at: Moment) {
-        while let Some(exchange) = self.datagrams.next_silent(at.now) {
+        while let Some(exchange) = self.datagrams.pop_silent(at.now) {
             if self.may_fall_back(at.now, exchange) {
                 self.connect(at, exchange, false, |node, connection| node.datagrams.redial(exchange, connection));
             }
@@ -199,7 +201,7 @@ impl Node {
     }
 
     /// Cuts a connection that repeats a question, because the answer to the datagram has arrived. Returns the id under
-    /// which the exchange continues.
+    /// which the exchange continues. If it no longer waits for an answer, leaves the connection and returns `None`.
     fn return_to_datagrams(&mut self, at: Moment, connection: ExchangeId) -> Option<ExchangeId> {
         if !self.exchanges.is_unanswered(connection) {
             self.datagrams.leave_to(connection);
@@ -231,13 +233,13 @@ impl Node {
         &mut self,
         at: Moment,
         exchange: ExchangeId,
-        is_answered: bool,
+        only_fetches: bool,
         transmit: impl FnOnce(&mut Node, ExchangeId) -> Option<Transmit>,
     ) {
         let timeouts = self.tidings_timeouts().unwrap_or_else(|| self.knowledge.config.exchange_timeouts.clone());
         let timing = timing(&self.knowledge.config, at).with(&timeouts);
         if let Some((_, priority)) = self.exchanges.purpose(exchange)
-            && let Some(connection) = self.exchanges.redial(timing, exchange, is_answered)
+            && let Some(connection) = self.exchanges.redial(timing, exchange, only_fetches)
             && let Some(transmit) = transmit(self, connection)
         {
             self.request_connection(at, Transmit { connect_timeout: timeouts.connect, ..transmit }, priority);

@@ -326,7 +326,7 @@ impl Endpoint {
 /// Starts the link, with the keys of this moment. A dial that fails thus costs no cryptography.
 fn begin(connection: &mut Connection, cx: &Context<'_>, encryption: &mut Encryption) {
     encryption.protect(cx.node.config(), &mut connection.link);
-    connection.is_revoked = false;
+    connection.closes_when_idle = false;
     connection.stage = Stage::Open;
 }
 

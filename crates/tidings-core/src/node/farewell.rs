@@ -27,7 +27,7 @@ impl Node {
             node.leaving = Some(Leaving::new(at.now, version, &node.knowledge.config, watcher));
             node.follow_and_dial();
             node.dial_for_farewell(at);
-            node.finish_farewell();
+            node.finish_farewell_if_over();
         });
     }
 
@@ -48,8 +48,8 @@ impl Node {
         self.exchanges.silent().map(|(_, _, sent)| sent + patience).filter(|at| *at > last_input).min()
     }
 
-    /// Turns to other members in place of those that hang. After the farewell, cuts the dials that hang instead: the
-    /// caller would wait for them before it stops.
+    /// While this node leaves, turns to other members in place of those that hang. After the farewell, cuts the dials
+    /// that hang instead: the caller would wait for them before it stops.
     ///
     /// Protocol: `farewell-timeout`.
     pub(super) fn pass_over_hanging(&mut self, at: Moment) {
@@ -68,6 +68,8 @@ impl Node {
         }
     }
 
+    /// While this node leaves, dials as many members as still have to be notified. A farewell that hangs stays open,
+    /// but no longer counts as under way.
     pub(super) fn dial_for_farewell(&mut self, at: Moment) {
         let patience = self.farewell_patience();
         let Knowledge { members, config, random, .. } = &mut self.knowledge;
@@ -83,16 +85,18 @@ impl Node {
         self.release_dials(at);
     }
 
+    /// Continues a leave, if there is one, after any exchange has ended. `acknowledged`: the peer, and the version up
+    /// to which it holds this node's key-values.
     pub(super) fn go_on_with_farewell(&mut self, acknowledged: Option<(NodeId, u64)>) {
         let at = self.last_moment();
         if let Some(leaving) = &mut self.leaving {
             leaving.exchange_over(acknowledged);
             self.dial_for_farewell(at);
-            self.finish_farewell();
+            self.finish_farewell_if_over();
         }
     }
 
-    pub(super) fn finish_farewell(&mut self) {
+    pub(super) fn finish_farewell_if_over(&mut self) {
         let Knowledge { members, config, .. } = &self.knowledge;
         if let Some(leaving) = self.leaving.take_if(|leaving| leaving.is_over(self.now, members, config)) {
             let notified = leaving.notified(members, config);

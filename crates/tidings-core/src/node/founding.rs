@@ -102,7 +102,8 @@ impl Node {
         }
     }
 
-    /// Notes a message of `peer`. `tried` is the dialled address, if the message is the answer to a `Try`.
+    /// Notes a message of `peer` while this node may found a cluster. After a seed's answer, dials the next seed, up to
+    /// `DIALS` times a round. `tried` is the dialled address, if the message is the answer to a `Try`.
     pub(super) fn hear_while_founding(&mut self, at: Moment, peer: NodeHash, tried: Option<&Address>) {
         if !self.may_found(at) {
             return;

@@ -39,8 +39,9 @@ impl Isolation {
         self.reachable.saturating_mul(2) < self.known
     }
 
-    /// Returns the instant from which deaths count as lost members. It does not advance while this node is isolated.
-    pub(crate) fn counts_from(&mut self, now: Instant, config: &Config) -> Instant {
+    /// Advances and returns the instant from which deaths count as lost members, and ages `most_live`. Both stand still
+    /// while this node is isolated.
+    pub(crate) fn advance_window(&mut self, now: Instant, config: &Config) -> Instant {
         if !self.is_isolated() {
             let together = TOGETHER.max(config.gossip_interval.saturating_mul(TOGETHER_ROUNDS));
             self.counts_from = self.counts_from.max(now - together);
@@ -90,7 +91,7 @@ mod tests {
     /// Notes these numbers in each of these seconds, and returns the events.
     fn events(isolation: &mut Isolation, seconds: core::ops::Range<u64>, live: usize, lost: usize) -> usize {
         let note = |second| {
-            isolation.counts_from(secs(second), &config("a"));
+            isolation.advance_window(secs(second), &config("a"));
             isolation.note(live, lost)
         };
         seconds.filter_map(note).count()
@@ -114,13 +115,13 @@ mod tests {
     #[test]
     fn dead_members_count_for_one_minute_unless_possibly_isolated() {
         let (mut isolation, mut config) = (Isolation::default(), config("a"));
-        assert_eq!(isolation.counts_from(secs(100), &config), secs(40));
+        assert_eq!(isolation.advance_window(secs(100), &config), secs(40));
         isolation.note(4, 0);
         isolation.note(1, 3);
-        assert_eq!(isolation.counts_from(secs(4_000), &config), secs(40));
+        assert_eq!(isolation.advance_window(secs(4_000), &config), secs(40));
         isolation.note(3, 3);
-        assert_eq!(isolation.counts_from(secs(4_000), &config), secs(3_940));
+        assert_eq!(isolation.advance_window(secs(4_000), &config), secs(3_940));
         config.gossip_interval = Duration::from_secs(10);
-        assert_eq!(isolation.counts_from(secs(5_000), &config), secs(4_400));
+        assert_eq!(isolation.advance_window(secs(5_000), &config), secs(4_400));
     }
 }

@@ -47,7 +47,7 @@ pub(crate) struct Leaving {
     /// The version of this node's farewell key.
     version: u64,
     /// The watcher, which is notified first: it would take the end of the process for a crash at once.
-    first: Option<Address>,
+    watcher: Option<Address>,
     notified: BTreeSet<NodeId>,
     tried: BTreeSet<Address>,
     /// The members that have answered with an earlier version in this round.
@@ -57,9 +57,9 @@ pub(crate) struct Leaving {
 
 impl Leaving {
     pub(crate) fn new(now: Instant, version: u64, config: &Config, watcher: Option<NodeId>) -> Leaving {
-        let first = watcher.map(|id| id.gossip_advertise_addr().clone());
+        let watcher = watcher.map(|id| id.gossip_advertise_addr().clone());
         let deadline = now + config.longest_farewell();
-        Leaving { version, first, notified: BTreeSet::new(), tried: BTreeSet::new(), behind: BTreeSet::new(), deadline }
+        Leaving { version, watcher, notified: BTreeSet::new(), tried: BTreeSet::new(), behind: BTreeSet::new(), deadline }
     }
 
     /// Returns the version of this node's farewell key.
@@ -76,8 +76,9 @@ impl Leaving {
         candidates(members, config).iter().filter(|id| self.notified.contains(*id)).count()
     }
 
-    /// Returns the addresses to dial now: members that stay and were not tried yet, as many as still have to be
-    /// notified. `open` is the number of farewells that are under way. The addresses in `hanging` come last.
+    /// Chooses the addresses to dial now, and marks them as tried. They belong to members that stay and were not tried
+    /// in this round: as many as still have to be notified, less the `open` farewells that are under way, and within
+    /// the round's limit on tries. Addresses in `hanging` come last; otherwise the watcher comes first.
     ///
     /// Protocol: `tell-watcher`.
     pub(crate) fn targets(
@@ -97,7 +98,7 @@ impl Leaving {
         let mut targets: Vec<Address> = untold.map(|id| id.gossip_advertise_addr().clone()).collect();
         targets.retain(|address| !self.tried.contains(address));
         random.choose(&mut targets, missing);
-        targets.sort_by_key(|address| (hanging.contains(&address), Some(address) != self.first.as_ref()));
+        targets.sort_by_key(|address| (hanging.contains(&address), Some(address) != self.watcher.as_ref()));
         targets.truncate(missing);
         self.tried.extend(targets.iter().cloned());
         targets
@@ -121,6 +122,8 @@ impl Leaving {
         self.behind.clear();
     }
 
+    /// Returns true at the deadline, or earlier once enough of the members that may be dialled know of the farewell. If
+    /// live members stay but none may be dialled, only the deadline ends the leave.
     pub(crate) fn is_over(&self, now: Instant, members: &Members, config: &Config) -> bool {
         if now >= self.deadline {
             return true;
@@ -134,7 +137,7 @@ impl Leaving {
         !is_waiting
     }
 
-    /// Returns how many live members should have been notified and were not.
+    /// Returns how many more members should have been notified, or 0 if no live member stays and may be dialled.
     pub(crate) fn missing_live(&self, members: &Members, config: &Config) -> usize {
         let is_live = |id: &&NodeId| members.get(id).is_some_and(|peer| peer.liveness() == Liveness::Live);
         if candidates(members, config).iter().any(is_live) { self.missing(members, config) } else { 0 }

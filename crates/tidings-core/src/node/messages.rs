@@ -94,6 +94,7 @@ impl Node {
         self.knowledge.messages.next_response()
     }
 
+    /// Runs `act` as an input. Returns an error instead if this node has left, or speaks aiocluster's dialect.
     fn with_messages<T>(
         &mut self,
         now: Instant,

@@ -51,7 +51,8 @@ impl Node {
         self.knowledge.pacer.busy_since(now.max(self.now))
     }
 
-    /// Handles an input that comes `late` after the node's timer was due. That time does not count against peers.
+    /// Handles an input that comes `late` after the node's timer was due: peers get that much longer to answer, and
+    /// this node may become busy. Does nothing below `LATE`, or unless the node detects lateness.
     pub(super) fn note_lateness(&mut self, late: Duration) {
         if late >= LATE && self.knowledge.pacer.detects_lateness {
             self.knowledge.stats.timers_late += 1;
@@ -70,7 +71,8 @@ impl Node {
         self.knowledge.pacer.want(self.now, dial);
     }
 
-    /// Opens the queued dials, as far as the pacer allows.
+    /// Drops the expired dials, and opens the others as far as the pacer allows. One that needs a connection may stay
+    /// queued behind an earlier exchange with its member. One that is released and cannot be opened is dropped.
     pub(super) fn release_dials(&mut self, at: Moment) {
         if self.knowledge.pacer.waiting() == 0 {
             return;
@@ -109,6 +111,7 @@ impl Node {
         self.loses_much() && !self.knowledge.pacer.is_busy(now)
     }
 
+    /// Returns whether many of this node's exchanges fail. Always false in aiocluster's dialect.
     pub(super) fn loses_much(&self) -> bool {
         self.tidings.as_ref().is_some_and(|tidings| tidings.detection.loses_much())
     }
@@ -118,8 +121,9 @@ impl Node {
         self.open_exchange(at, Dial::new(to, Purpose::Try).with(Priority::Vital))
     }
 
-    /// Returns whether a connection that the member has accepted and not answered takes the place of this probe. A
-    /// stopped process accepts connections too, so each timeout that passes counts as a failed probe.
+    /// Lets a connection that the member has accepted and not answered take the place of this probe. Returns whether
+    /// there is one, so that `dial` need not be opened. A stopped process accepts connections too, so this reports a
+    /// failed probe if a further timeout has passed, and at once for a relayed probe.
     ///
     /// Protocol: `one-connection`.
     fn count_waiting_as_probe(&mut self, at: Moment, dial: &Dial) -> bool {
@@ -168,7 +172,8 @@ impl Node {
         Some(exchange)
     }
 
-    /// Returns whether a place is free for `dial`. If none is, an unanswered exchange that matters less gives up its own.
+    /// If all places for `dial` are taken, tries to cancel one unanswered exchange that matters less, preferably a late
+    /// one. Returns whether `dial` may be opened now.
     ///
     /// Protocol: `yield-slot`.
     fn make_room(&mut self, dial: &Dial) -> bool {
@@ -229,8 +234,9 @@ impl Node {
         self.transmits.push_back((self.exchanges.last_id(), transmit));
     }
 
-    /// Returns whether a question whose datagram has no answer yet may be repeated over a connection. One connection
-    /// tells a refusal from silence for all probes of a member, except under heavy packet loss.
+    /// Returns whether a question whose datagram has no answer yet may be repeated over a connection: the pacer must
+    /// allow it, and no other connection may stand in for it. One connection tells a refusal from silence for all
+    /// probes of a member, except under heavy packet loss.
     ///
     /// Protocol: `probe-fallback`.
     pub(super) fn may_fall_back(&self, now: Instant, exchange: ExchangeId) -> bool {
@@ -282,7 +288,8 @@ fn gives_way(other: &Unanswered<'_>, dial: &Dial) -> bool {
     other.purpose.is_gossip() == dial.purpose.is_gossip() && (is_spent || is_outranked)
 }
 
-/// Returns whether `dial` waits for the outcome of such a connection. A probe does not if that already gives its result.
+/// Returns whether `dial` stays queued because its peer has accepted a connection for the same purpose and not
+/// answered. This node's own probe never waits, and a relayed one only until that connection is late.
 ///
 /// Protocol: `one-connection`.
 fn must_wait(exchanges: &Exchanges, dial: &Dial) -> bool {

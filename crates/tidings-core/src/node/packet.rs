@@ -43,6 +43,7 @@ impl Node {
         })
     }
 
+    /// Restarts the exchange's packet timeout, and passes the packet to its dialect.
     fn take_packet(&mut self, at: Moment, via: Via, packet: &[u8], peer: &PeerIdentity) -> Result<Reply, Rejected> {
         self.knowledge.stats.bytes_received += packet.len() as u64;
         self.knowledge.stats.work.touch(packet.len());

@@ -138,7 +138,7 @@ impl Node {
     /// Dials again for the exchanges that a connection has left unanswered for too long. Whichever answer comes first is
     /// used.
     pub(super) fn overtake_slow(&mut self, at: Moment) {
-        while let Some(connection) = self.knowledge.pool.next_slow(at.now) {
+        while let Some(connection) = self.knowledge.pool.pop_slow(at.now) {
             let was_sent = !self.is_kept(connection);
             if self.redial(at, connection) && !was_sent {
                 self.withdraw(connection);
@@ -169,7 +169,9 @@ impl Node {
         true
     }
 
-    /// Handles the end of a connection, before its exchange is closed.
+    /// Handles the end of a connection, before its exchange is closed. An exchange that still waits for its first
+    /// answer on a reused connection moves to a new one. If the watched member has hung up its newest connection to
+    /// this node, dials it to see whether its process has ended.
     ///
     /// Protocol: `shared-watch`.
     pub(super) fn lose_pooled(&mut self, at: Moment, connection: ExchangeId, outcome: Outcome) {
@@ -208,8 +210,9 @@ impl Node {
 
     // ---- packets ----
 
-    /// Prepares for a packet that may be on a connection of the pool: it may begin an exchange, or win a race. Returns
-    /// whether it is the first on its connection and offers to keep it.
+    /// Prepares for a packet that may be on a connection of the pool. If this node dialled two connections for the
+    /// exchange, this one wins and the other is cut. On a kept one that it accepted, the packet may begin the next
+    /// exchange. Returns whether the packet is the first on an accepted connection and offers to keep it.
     pub(super) fn before_packet(&mut self, at: Moment, via: Via, packet: &[u8]) -> bool {
         let connection = via.exchange();
         if !self.knowledge.pool.is_on && !self.knowledge.pool.has(connection) {
@@ -281,7 +284,8 @@ impl Node {
         reply
     }
 
-    /// Returns whether this node keeps the connection that `peer` offers, and can say so in `answer`.
+    /// Keeps the connection that `peer` offers if `peer` is live, the pool has a place, and `answer` has room to say
+    /// so. Returns whether it is kept. In either case, closes the surplus idle connections from `peer`.
     fn agree(&mut self, at: Moment, via: Via, peer: &NodeId, answer: &[u8]) -> bool {
         let config = &self.knowledge.config;
         let connection = via.exchange();

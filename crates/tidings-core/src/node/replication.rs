@@ -140,8 +140,9 @@ impl Node {
         live.map(|(_, peer)| peer.heard_version.saturating_sub(peer.complete_version)).fold(0, u64::saturating_add)
     }
 
-    /// Releases what a transfer holds on either side, because its exchange is about to be closed. After a timeout, the
-    /// next pieces are shorter.
+    /// Called for every exchange that is about to be closed. Releases what a transfer holds on either side; after a
+    /// timeout, the next pieces are shorter. If another dial timed out once connected, a joining node may ask for a
+    /// shorter member table.
     pub(super) fn end_transfer(&mut self, exchange: ExchangeId, outcome: Outcome) {
         let at = self.last_moment();
         let Some(tidings) = &mut self.tidings else { return };

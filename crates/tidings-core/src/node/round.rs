@@ -21,7 +21,7 @@ const FIRST_DIAL: Duration = Duration::from_millis(10);
 const FIRST_DIAL_SPREAD: Duration = Duration::from_millis(40);
 
 impl Node {
-    /// Has a new node search its seeds without waiting for a round.
+    /// Has a new node search its seeds without waiting for a round, unless it has no other node to join.
     pub(super) fn plan_first_dial(&mut self) {
         let own = [self.id().gossip_advertise_addr().clone()];
         if !self.knowledge.catch_up.is_first() {
@@ -30,6 +30,8 @@ impl Node {
         }
     }
 
+    /// Runs a round in the cluster's dialect, retries an unfinished farewell, and schedules the next round. Missed
+    /// rounds are not made up for.
     pub(super) fn run_round(&mut self, at: Moment) {
         let interval = self.knowledge.config.gossip_interval;
         self.next_round += interval;
@@ -103,9 +105,9 @@ impl Node {
     }
 
     /// Checks whether this node is cut off from most of the members that it knew, and emits an event if that changed.
-    pub(super) fn look_at_reach(&mut self) {
+    pub(super) fn update_isolation(&mut self) {
         let members = &self.knowledge.members;
-        let then = self.isolation.counts_from(self.now, &self.knowledge.config);
+        let then = self.isolation.advance_window(self.now, &self.knowledge.config);
         let (live, lost) = match &self.tidings {
             Some(tidings) => tidings.view().reach(&self.knowledge, then),
             None => (members.live_len(), members.lost_since(then)),
@@ -136,8 +138,8 @@ impl Node {
         let tls_name = peer.and_then(|(id, _)| id.tls_name()).map(String::from);
         let tls_name = self.knowledge.demanded(tls_name, to_live);
         // A failed exchange with a peer that is probably dead says nothing about this node's own health.
-        let counts = to_live && !is_overdue;
-        let exchange = self.exchanges.dial(timing(&self.knowledge.config, at), to.clone(), purpose, counts);
+        let measures_reach = to_live && !is_overdue;
+        let exchange = self.exchanges.dial(timing(&self.knowledge.config, at), to.clone(), purpose, measures_reach);
         let connect_timeout = self.knowledge.config.exchange_timeouts.connect;
         Some(Transmit { exchange, to, tls_name, packet, connect_timeout })
     }

@@ -45,8 +45,10 @@ impl Node {
         self.knowledge.own.incarnation
     }
 
+    /// Reports each dial whose first answer has become late as failed, then runs the timers of the tidings dialect. A
+    /// late exchange stays open, except for a transfer that is still connecting.
     pub(super) fn wake_tidings(&mut self, at: Moment) {
-        while let Some((exchange, to, pending)) = self.exchanges.next_late(at.now) {
+        while let Some((exchange, to, pending)) = self.exchanges.mark_next_late(at.now) {
             if !pending.purpose.is_worth_waiting() && pending.purpose.is_repeated() {
                 self.miss_answer(&to, Outcome::TimedOut, self.datagrams.carrier(exchange));
             }
@@ -73,7 +75,7 @@ impl Node {
         self.follow_and_dial();
         if self.tidings.as_ref().is_some_and(|tidings| tidings.detection.is_isolated() && !self.isolation.is_isolated())
         {
-            self.look_at_reach();
+            self.update_isolation();
         }
     }
 
@@ -156,7 +158,8 @@ impl Node {
         })
     }
 
-    /// Handles one packet of this dialect, and finds its sender.
+    /// Decodes and checks one packet of this dialect, and handles its message. If the sender is unknown, asks for its
+    /// id instead.
     ///
     /// Protocol: `rejection`.
     pub(super) fn take_tidings(&mut self, at: Moment, incoming: Incoming<'_>, stage: Stage) -> Result<Reply, Rejected> {
@@ -324,6 +327,7 @@ impl Node {
         Ok(self.exchanges.wait_for(via, stage, answer))
     }
 
+    /// Builds a packet that introduces this node, and asks the peer for its id. Returns `None` in aiocluster's dialect.
     fn who_are_you(&mut self, kind: Kind) -> Option<Bytes> {
         let at = self.last_moment();
         let tidings = self.tidings.as_mut()?;
@@ -331,7 +335,8 @@ impl Node {
         Some(tidings.packet(&mut self.knowledge, at, message, &Versions::NONE))
     }
 
-    /// Returns the sender's id, or `None` if its hash is unknown and the message does not contain the full id.
+    /// Returns the sender's id, or `None` if its hash is unknown and the message does not contain the full id. Returns
+    /// an error if that id does not match the hash.
     ///
     /// Protocol: `node-hash`.
     fn sender_of_message(&self, stage: &Stage, message: &Message) -> Result<Option<NodeId>, DecodeError> {

@@ -50,7 +50,7 @@ impl Allowance {
         self.bucket.opens_at(BURST)
     }
 
-    /// Returns how long this node needs to earn `cost`.
+    /// Returns how long this node needs to earn `cost`. Zero if there is no limit.
     pub(super) fn time_for(&self, cost: u32, config: &Config) -> Duration {
         self.limit.map_or(Duration::ZERO, |(limit, _)| period(config).saturating_mul(cost) / limit.max(1))
     }
@@ -60,7 +60,8 @@ impl Allowance {
         self.bucket.add(now, self.time_for(cost, config), MOST_OWED);
     }
 
-    /// Halves the allowance, at most once in a period. `connection` is the cost of a connection.
+    /// Sets the allowance to half of itself, or of the recent spending if that is less, down to a floor. Does so at
+    /// most once in a period. `connection` is the cost of a connection.
     ///
     /// Protocol: `allowance-decrease`.
     pub(super) fn halve(&mut self, now: Instant, connection: u32, config: &Config) {
@@ -79,7 +80,8 @@ impl Allowance {
         }
     }
 
-    /// Halves the allowance if answers were late, or raises it if nothing was.
+    /// Halves the allowance if most answers of the last round were late, from several members. Raises it unless it was
+    /// halved within the last period, and lifts the limit at `UNLIMITED`.
     ///
     /// Protocol: `allowance-increase`.
     pub(super) fn begin_round(&mut self, now: Instant, connection: u32, config: &Config) {

@@ -110,7 +110,8 @@ impl Backoff {
         self.longest_wait = self.longest_wait.max(not_before);
     }
 
-    /// Returns whether `address` is backing off and must not be dialled now.
+    /// Returns whether `address` is backing off and must not be dialled now. A live node that has answered there before
+    /// is held back only after `PATIENCE` failures in a row.
     pub(crate) fn is_held_back(&self, now: Instant, address: &Address, is_live: bool) -> bool {
         // Fast path: usually no address is backing off.
         if now >= self.longest_wait {

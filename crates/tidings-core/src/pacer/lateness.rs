@@ -28,6 +28,7 @@ pub(super) struct Lateness {
 }
 
 impl Lateness {
+    /// Adds a timer that ran `late`. The sum starts anew if timers had been on time for `MEMORY`.
     pub(super) fn note(&mut self, now: Instant, late: Duration) {
         let due = now - late;
         if self.sum.is_zero() || due >= self.last_at + MEMORY {

@@ -305,7 +305,7 @@ impl Datagrams {
         self.silent.next()
     }
 
-    pub(crate) fn next_silent(&mut self, now: Instant) -> Option<ExchangeId> {
+    pub(crate) fn pop_silent(&mut self, now: Instant) -> Option<ExchangeId> {
         self.silent.pop(now).map(|(_, exchange)| exchange)
     }
 
@@ -328,7 +328,8 @@ impl Datagrams {
         }
     }
 
-    /// Leaves a repeated question to its connection. Returns the question if a datagram was still awaited.
+    /// Stops waiting for a datagram that answers the question repeated on `connection`. Returns the question if such a
+    /// datagram was still awaited.
     pub(crate) fn leave_to(&mut self, connection: ExchangeId) -> Option<Repeated> {
         let Open { number, side, .. } = self.redialled.remove(&connection)?;
         self.dialled.remove(&number);
@@ -352,7 +353,8 @@ impl Datagrams {
     // ---- exchanges that peers open ----
 
     /// Returns how long ago, at most, a question was sent. Returns `None` unless its source is proved: by `token` if
-    /// there is one, and otherwise by an earlier token.
+    /// there is one, and otherwise by an earlier token. A valid `token` is remembered with the sender's clock, to date
+    /// its later questions.
     ///
     /// Protocol: `token-clock`.
     pub(crate) fn age(
@@ -427,8 +429,9 @@ impl Datagrams {
         }
     }
 
-    /// Sends this node's next packet. Returns `false` if it is too long, so that the exchange needs a connection.
-    pub(crate) fn go_on(&mut self, exchange: ExchangeId, packet: &Bytes, next: Next) -> bool {
+    /// Sends this node's next packet. Returns `false` if it is too long, so that the exchange needs a connection. An
+    /// acceptor then holds the packet, and asks the dialler to connect; a dialler sends nothing.
+    pub(crate) fn send_packet(&mut self, exchange: ExchangeId, packet: &Bytes, next: Next) -> bool {
         let fits = self.fits(packet);
         let Some(Open { number, sent, side, .. }) = self.open.get_mut(&exchange) else { return false };
         let (to, body) = match side {

@@ -243,6 +243,8 @@ impl Link {
         self.incoming.bytes().len() + self.decrypted.bytes().len()
     }
 
+    /// Returns the peer's packet if it is complete, and takes the turn. Bytes behind it are an error unless the
+    /// connection is reusable. So are any on an idle connection, unless the peer may open the next exchange.
     fn read_packet(&mut self) -> Result<Option<Bytes>, LinkError> {
         let peer_may_open = self.is_reusable && !self.is_dialler;
         if self.phase == LinkPhase::Idle && !peer_may_open && self.unread() > 0 {

@@ -146,7 +146,8 @@ impl Pool {
     }
 
     /// Returns the idle connections to close: those that are too old, those from members for which `may_call` does not
-    /// hold, and those to members for which `is_wanted` does not. `round` is the gossip interval.
+    /// hold, and those to members for which `is_wanted` does not. One that this node dialled must also have been idle
+    /// for `SPARE_ROUNDS`. `round` is the gossip interval.
     ///
     /// Protocol: `renewal`.
     pub(crate) fn spare(
@@ -169,7 +170,8 @@ impl Pool {
 
     // ---- connections that this node has dialled ----
 
-    /// Returns how a dial to `member` can use the pool, if it can.
+    /// Returns how a dial to `member` can use the pool: on its idle connection or, if it has no usable one and
+    /// `is_wanted` holds, on a new one. Returns `None` if its connection is in use, or no new one is to be kept.
     pub(crate) fn route(&self, now: Instant, member: &NodeId, is_wanted: impl FnOnce() -> bool) -> Option<Route> {
         let is_usable = |it: &Dialled| it.is_current(now) && !matches!(it.state, State::Overtaken { .. });
         match self.dialled.iter().find(|(_, it)| it.peer == *member && is_usable(it)) {
@@ -209,7 +211,7 @@ impl Pool {
     }
 
     /// Records that the caller sends a connection's opening packet. Returns whether the connection is used again.
-    pub(crate) fn send(&mut self, connection: ExchangeId) -> bool {
+    pub(crate) fn mark_sent(&mut self, connection: ExchangeId) -> bool {
         let Some(Dialled { state: State::Asking { is_sent, .. }, .. }) = self.dialled.get_mut(&connection) else {
             return false;
         };
@@ -222,7 +224,8 @@ impl Pool {
         self.fallback(connection).is_some()
     }
 
-    /// Returns the peer of such an exchange, and what opens the exchange on a new connection.
+    /// If an exchange waits for its first answer on this reused connection, returns its peer, and what opens it on a
+    /// new connection.
     pub(crate) fn fallback(&self, connection: ExchangeId) -> Option<(&NodeId, &Transmit)> {
         match self.dialled.get(&connection)? {
             Dialled { peer, state: State::Asking { fallback, .. }, .. } => Some((peer, fallback)),
@@ -265,7 +268,7 @@ impl Pool {
         self.slow.next()
     }
 
-    pub(crate) fn next_slow(&mut self, now: Instant) -> Option<ExchangeId> {
+    pub(crate) fn pop_slow(&mut self, now: Instant) -> Option<ExchangeId> {
         self.slow.pop(now).map(|(_, connection)| connection)
     }
 

@@ -57,7 +57,7 @@ pub(super) struct Connection {
     /// The peer has closed its side.
     pub(super) is_at_end: bool,
     /// The keys have changed since the handshake began, so no further exchange may begin.
-    pub(super) is_revoked: bool,
+    pub(super) closes_when_idle: bool,
     has_warned: bool,
 }
 
@@ -72,7 +72,7 @@ impl Connection {
             opening: None,
             is_writing: false,
             is_at_end: false,
-            is_revoked: false,
+            closes_when_idle: false,
             has_warned: false,
         }
     }
@@ -116,13 +116,14 @@ impl Connection {
         }
     }
 
-    /// Notes that the node has ended the exchange.
+    /// Warns of a seed that has timed out, after the node has ended the exchange. The caller removes the connection.
     pub(super) fn abort(&mut self, cx: &mut Context<'_>, deadline: Deadline) {
         if deadline != Deadline::Superseded {
             self.warn_of_seed(cx, Outcome::TimedOut);
         }
     }
 
+    /// Closes the connection because the driver has a bug. Warns of that, unless the exchange has already finished.
     pub(super) fn misuse(&mut self, cx: &mut Context<'_>, problem: &'static str) {
         if matches!(self.stage, Stage::Connecting | Stage::Securing | Stage::Open) {
             self.warn(cx, Warning::Misuse(problem));
@@ -161,7 +162,7 @@ impl Connection {
             self.link.handshake()?;
             return Ok(self.link.phase() != LinkPhase::Handshake);
         }
-        if self.link.phase() == LinkPhase::Idle && self.is_revoked {
+        if self.link.phase() == LinkPhase::Idle && self.closes_when_idle {
             self.close(cx, Outcome::Cancelled);
         } else if let Some(packet) = self.link.poll_packet()? {
             self.answer(cx, &packet)?;
@@ -182,6 +183,7 @@ impl Connection {
         Ok(())
     }
 
+    /// Passes a packet to the node, and its reply to the link. A rejected packet causes a warning, not an error.
     fn answer(&mut self, cx: &mut Context<'_>, packet: &[u8]) -> Result<(), LinkError> {
         let reply = cx.node.handle_packet(cx.now, self.via, packet, &self.identity);
         self.link.reply(&reply, cx.node.keeping(self.via.exchange()))?;
@@ -196,6 +198,7 @@ impl Connection {
         Ok(())
     }
 
+    /// Ends the connection after an error of its link. Warns, unless it was idle or the hangup is routine.
     fn fail(&mut self, cx: &mut Context<'_>, error: LinkError) {
         let outcome = self.link.outcome(error.outcome());
         // Diallers often hang up, when a datagram has brought the answer. An acceptor that says nothing may lack the key.
@@ -211,6 +214,8 @@ impl Connection {
         }
     }
 
+    /// Shuts down the sending side, and waits up to `LINGER` for the peer to close. The node gets `outcome` now if it
+    /// dialled, and otherwise when the connection is closed.
     fn finish(&mut self, cx: &mut Context<'_>, outcome: Outcome) {
         let unreported = match self.via {
             // A slow close must not count against the peer's health.
@@ -225,7 +230,7 @@ impl Connection {
         cx.outputs.push_back(Output::Finish { connection: self.id() });
     }
 
-    /// Ends the connection. `outcome` counts only if the exchange has not finished.
+    /// Ends the connection, and tells the node unless `finish` has. While the connection lingers, `outcome` is ignored.
     fn close(&mut self, cx: &mut Context<'_>, outcome: Outcome) {
         debug_assert_ne!(self.stage, Stage::Closed);
         let unreported = match self.stage {

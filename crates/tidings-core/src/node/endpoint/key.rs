@@ -33,7 +33,8 @@ impl Endpoint {
         self.force_set_keys(now, keys)
     }
 
-    /// Like [`Endpoint::set_keys`], even if that shuts out the members that [`Node::members_cut_off_by`] names.
+    /// Like [`Endpoint::set_keys`], even if that shuts out the members that [`Node::members_cut_off_by`] names. Open
+    /// exchanges still finish with the old keys; each existing connection closes once it is idle.
     ///
     /// # Errors
     /// Returns an error if the ids cannot be published. The current keys stay in use.
@@ -42,7 +43,7 @@ impl Endpoint {
         self.encryption.keys = Some(keys);
         self.declare_channels(now);
         for (id, connection) in &mut self.connections {
-            connection.is_revoked = true;
+            connection.closes_when_idle = true;
             self.ready.insert(*id);
         }
         self.settle(now);

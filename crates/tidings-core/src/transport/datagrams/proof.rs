@@ -78,9 +78,10 @@ impl Proofs {
         self.proved.insert(from, Reading { run, clock_ms, at, least_age: MOST_ERROR });
     }
 
-    /// Returns how much longer than its quickest question a question took, which the process `run` at `from` sent when
-    /// its clock showed `clock_ms`. Returns `None` if the process has not returned a token from there, or its clock has
-    /// since run ahead or gone back.
+    /// Returns the age of a question that the process `run` at `from` sent when its clock showed `clock_ms`: how much
+    /// longer it took than the quickest one, or all its time if that delay exceeds `MOST_DELAY`, plus `DRIFT`. Notes a
+    /// new quickest one. Returns `None` if the process has not returned a token from there, or its clock has since run
+    /// ahead or gone back.
     ///
     /// Protocol: `fastest-question`.
     pub(super) fn age(&mut self, now: Instant, from: SocketAddr, run: Run, clock_ms: u32) -> Option<Duration> {

@@ -53,6 +53,9 @@ impl Unheard {
         self.0.remove(node);
     }
 
+    /// Counts a datagram that `node` did not answer. After enough in a row, or one stray, only connections are used
+    /// with it for a time that doubles with each further miss.
+    ///
     /// Protocol: `tcp-only`.
     pub(super) fn missed(&mut self, now: Instant, node: Address, miss: Miss) {
         if self.0.len() >= MOST {

@@ -70,7 +70,7 @@ impl Key {
         }
     }
 
-    /// Returns whether this key fits. If not, the datagram is unchanged, so the next key can be tried.
+    /// Decrypts in place, and returns whether this key fits. If not, the datagram is unchanged for the next key.
     fn decrypt(&self, cluster_id: &str, datagram: &mut [u8]) -> bool {
         let Some((nonce, rest)) = datagram.split_first_chunk_mut::<NONCE>() else { return false };
         let Some((content, tag)) = rest.split_last_chunk_mut::<TAG>() else { return false };

@@ -84,6 +84,8 @@ fn greet(key: &Key, cluster_id: &str, ephemeral: Ephemeral, outgoing: &mut Vec<u
     Ok(Layer::Greeting(Greeting::Dialler(Box::new(noise))))
 }
 
+/// Reads whether the acceptor has the dialler's key, and returns the next layer: still the greeting if bytes are
+/// missing.
 fn read_verdict(mut noise: Box<HandshakeState>, incoming: &mut Buffer) -> Result<Layer, LinkError> {
     if incoming.bytes().first().is_some_and(|verdict| *verdict != WELCOME) {
         return Err(LinkError::KeyRefused);
@@ -103,6 +105,8 @@ pub(super) struct Acceptor {
 }
 
 impl Acceptor {
+    /// Tries each accepted key on the dialler's first message, writes the verdict, and returns the next layer: still
+    /// the greeting if bytes are missing. A peer that begins no handshake gets plaintext, if the keys allow that.
     fn read_hello(self, incoming: &mut Buffer, outgoing: &mut Vec<u8>) -> Result<Layer, LinkError> {
         if incoming.bytes().first().is_some_and(|first| *first != GREETING[0]) {
             return if self.keys.accepts_plaintext() { Ok(Layer::Plaintext) } else { Err(LinkError::KeyMissing) };

@@ -47,8 +47,9 @@ impl Watch {
         all.find(|connection| connection.exchange == exchange).map(|connection| &connection.peer)
     }
 
-    /// Sets the watched member. Returns the dialled connection if it is no longer needed: the member has changed, or
-    /// `is_calling` on a reusable connection, whose end shows the same.
+    /// Sets the watched member. `is_calling`: it keeps a reusable connection to this node, whose end reveals a killed
+    /// process just as well. If so, or if the member has changed, resets the wait between dials, and removes and
+    /// returns the dialled connection.
     pub(crate) fn set_member(&mut self, member: Option<NodeHash>, is_calling: bool) -> Option<ExchangeId> {
         if self.watched == member && !is_calling {
             return None;

@@ -306,13 +306,13 @@ pub fn determinism(now: Instant, a: &Node, b: &Node) -> Result<(), Violation> {
     same("events", drained(&mut nodes, Node::poll_event))
 }
 
-/// 10. Passes `packet` to a copy of `node`, and checks that it does not panic and that a rejected packet changes
-///     nothing but counters.
+/// Invariant 10: passes `packet` to a copy of `node`, and checks that it does not panic and that a rejected packet
+/// changes no member. Also checks invariants 7 and 14, whether the packet is rejected or not.
 ///
 /// Returns the copy and its reply.
 ///
 /// # Errors
-/// Returns what a rejected packet changed.
+/// Returns the first violation.
 pub fn rejection(now: Instant, node: &Node, via: Via, packet: &[u8]) -> Result<(Node, Reply), Violation> {
     let mut after = node.clone();
     let reply = after.handle_packet(now, via, packet, &PeerIdentity::default());

@@ -176,7 +176,8 @@ impl Knowledge {
         holders.filter(move |(held, _)| *held >= Complete(version)).map(|(_, holder)| holder)
     }
 
-    /// See [`Node::replicated_version`](crate::Node::replicated_version).
+    /// Returns the highest version of this node that `REPLICAS` live members hold, or all of them if there are fewer.
+    /// With no live member, that is its latest. See [`Node::replicated_version`](crate::Node::replicated_version).
     pub(crate) fn replicated_version(&self) -> u64 {
         let mut held = self.confirmation.live_holders(&self.members).map(|(Complete(version), _)| version);
         match self.members.with_liveness(Liveness::Live).take(REPLICAS).count().checked_sub(1) {
@@ -202,7 +203,8 @@ impl Knowledge {
         members.refresh_due(&mut env);
     }
 
-    /// Applies a peer's delta for one owner.
+    /// Applies a peer's delta for the owner `id`, and notes what the limits kept out. Drops the delta if it is about
+    /// this node, an unknown node or another run, or if its versions are implausible and not the owner's proved word.
     pub(crate) fn apply_claim(
         &mut self,
         at: Moment,

@@ -229,7 +229,7 @@ impl Members {
     }
 
     /// Applies a delta to the state of the peer at `position`, within the per-peer and total limits. Returns `None` if
-    /// there is no such peer.
+    /// there is no such peer. A farewell from the proved owner itself counts as confirmed.
     pub(crate) fn apply(
         &mut self,
         env: &mut Env<'_>,
@@ -243,14 +243,14 @@ impl Members {
         let limits = Limits { max_state_bytes: taken.saturating_add(self.unused_bytes(limits)), ..limits.clone() };
         let now = env.now;
         let last = if provenance.is_proved() { key_values.last().map_or(0, |last| last.version) } else { 0 };
-        let says_so = |update: &KeyValueUpdate| *update.key == *LEFT_KEY && update.status != ValueStatus::Deleted;
+        let is_farewell = |update: &KeyValueUpdate| *update.key == *LEFT_KEY && update.status != ValueStatus::Deleted;
         self.change_keys_then(
             env,
             position,
             |state, changes| state.apply(now, claim, key_values, &limits, changes),
             |peer| {
                 peer.heard_version = peer.heard_version.max(peer.complete_version).max(last);
-                if provenance.is_proved() && key_values.iter().any(says_so) {
+                if provenance.is_proved() && key_values.iter().any(is_farewell) {
                     peer.confirm_farewell();
                 }
             },

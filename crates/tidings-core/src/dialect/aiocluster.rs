@@ -156,6 +156,7 @@ impl Aiocluster {
         count
     }
 
+    /// Recomputes the version up to which unmarked peers may be sent this node's key-values.
     fn update_released(&mut self, knowledge: &mut Knowledge, at: Moment) {
         let Knowledge { own, members, config, stats, .. } = knowledge;
         self.released = unmarked::version_to_release(own.state(), members, at.active, config);
@@ -255,11 +256,12 @@ pub(crate) fn apply(knowledge: &mut Knowledge, at: Moment, delta: &Delta, sender
     }
 }
 
+/// Encodes `message` and counts it as sent. Only a Syn or SynAck carries this node's settings and dialect claim.
 fn packet(knowledge: &mut Knowledge, at: Moment, message: Outgoing<'_>) -> Bytes {
-    let is_introduced = matches!(message, Outgoing::Syn(_) | Outgoing::SynAck(..));
-    let settings = if is_introduced { knowledge.settings() } else { Settings::default() };
+    let introduces_self = matches!(message, Outgoing::Syn(_) | Outgoing::SynAck(..));
+    let settings = if introduces_self { knowledge.settings() } else { Settings::default() };
     let speaks_tidings = knowledge.config.dialect != Some(Dialect::Aiocluster);
-    let dialect = if is_introduced && speaks_tidings { Some(knowledge.agreement.claim(at.now)) } else { None };
+    let dialect = if introduces_self && speaks_tidings { Some(knowledge.agreement.claim(at.now)) } else { None };
     knowledge.stats.packets_sent.count(message.kind());
     let bytes = Bytes::from(envelope(&knowledge.config, message, settings, dialect).to_vec());
     let stats = &mut knowledge.stats;

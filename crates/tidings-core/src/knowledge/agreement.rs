@@ -88,11 +88,14 @@ impl Agreement {
         self.change_to(now, claim.changes)
     }
 
-    /// Returns whether `changes` is ahead of this node's count.
+    /// Returns whether `changes` is ahead of this node's count. Counts wrap around.
     pub(crate) fn is_later(&self, changes: u32) -> bool {
         (1..1 << 31).contains(&changes.wrapping_sub(self.changes))
     }
 
+    /// Adopts a peer's higher count of changes, and postpones this node's own return to the tidings dialect. Returns
+    /// `Changed` only if the dialect differs afterwards.
+    ///
     /// Protocol: `return-limit`.
     fn change_to(&mut self, now: Instant, changes: u32) -> ClaimEffect {
         let before = self.dialect();
@@ -119,7 +122,7 @@ impl Agreement {
     }
 
     /// Handles a sign of life from a node that speaks only aiocluster's dialect: it has proved itself, or is live by
-    /// its heartbeats.
+    /// its heartbeats. Switches to that dialect at once.
     pub(crate) fn hear_aiocluster(&mut self, now: Instant) -> ClaimEffect {
         self.aiocluster_heard = Some(LastSeen::at(now));
         if self.dialect() == Dialect::Tidings {
@@ -145,11 +148,11 @@ impl Agreement {
 
     /// Returns whether a peer may be asked about the dialect now, and if so starts the wait for the next question.
     pub(crate) fn may_ask(&mut self, now: Instant) -> bool {
-        let may_ask = self.asked_at.is_none_or(|at| now >= at + BETWEEN_QUESTIONS);
-        if may_ask {
+        let is_due = self.asked_at.is_none_or(|at| now >= at + BETWEEN_QUESTIONS);
+        if is_due {
             self.asked_at = Some(now);
         }
-        may_ask
+        is_due
     }
 }
 

@@ -90,7 +90,8 @@ impl CatchUp {
         goal.iter().map(|(owner, _)| owner)
     }
 
-    /// Drops from the goal what has arrived, and what cannot arrive any more.
+    /// Drops from the goal what has arrived or cannot arrive any more, up to the first owner that is still worth
+    /// waiting for. Once the goal is empty, this node is synced.
     pub(crate) fn follow(&mut self, now: Instant, members: &Members, config: &Config, is_isolated: bool) {
         let Phase::Fetching { since, goal } = &mut self.phase else { return };
         while let Some((owner, version)) = goal.last() {

@@ -29,7 +29,8 @@ pub(crate) struct Claims {
 }
 
 impl Knowledge {
-    /// Handles the claim of the peer `by` about which versions of this node's key-values it holds.
+    /// Handles the claim of the peer `by` about which versions of this node's key-values it holds. A version that this
+    /// run has reached counts as confirmed by that peer.
     ///
     /// Only this node writes them, so a higher version is from an earlier run, forged or corrupt. This node then moves
     /// past the claim, in steps that all peers believe, which supersedes the false data. `is_of_earlier_run` means that
@@ -60,12 +61,12 @@ impl Knowledge {
         if version.saturating_sub(own_version) > FARTHEST_CLAIM {
             self.refuse_claim(own_version, version);
         } else if is_of_earlier_run || version > own_version {
-            if self.try_republish(at) {
+            if self.take_turn_to_republish(at) {
                 let reached = version.min(own_version + OWN_VERSIONS_STEP);
                 self.own.move_past(reached + MOST_UNHEARD_VERSIONS);
                 self.stats.republished += 1;
             }
-        } else if held.last_gc_version > own_gc && self.try_republish(at) {
+        } else if held.last_gc_version > own_gc && self.take_turn_to_republish(at) {
             // This node never collected that far. At most, an aiocluster node did so by its own clock.
             if self.dialect() == Dialect::Tidings {
                 self.own.keep_fading(held.last_gc_version);
@@ -76,7 +77,7 @@ impl Knowledge {
         }
     }
 
-    /// Counts a claim that is too high to move past, and tells the user once.
+    /// Counts a claim that is too far ahead, and tells the user unless it repeats the last such claim.
     pub(crate) fn refuse_claim(&mut self, own: u64, claimed: u64) {
         self.stats.versions_refused += 1;
         if self.claims.refused.replace(claimed) != Some(claimed) {
@@ -84,7 +85,8 @@ impl Knowledge {
         }
     }
 
-    fn try_republish(&mut self, at: Moment) -> bool {
+    /// Returns whether the caller may republish now, and if so starts the wait for the next time.
+    fn take_turn_to_republish(&mut self, at: Moment) -> bool {
         let pause = self.config.gossip_interval * ROUNDS_BETWEEN;
         if self.claims.published_at.is_some_and(|published_at| at.now < published_at + pause) {
             return false;

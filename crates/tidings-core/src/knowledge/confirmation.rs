@@ -46,7 +46,8 @@ impl Confirmation {
         self.last = Some(write);
     }
 
-    /// Records that another node has this node's key-values up to `version`.
+    /// Ends the measurement if another node's `version` includes the measured write. The latest write is measured next,
+    /// unless it is included too.
     pub(crate) fn heard(&mut self, now: Instant, version: u64, stats: &mut Stats) {
         let Some(write) = self.waiting.filter(|write| write.version <= version) else { return };
         let took = now.saturating_duration_since(write.at);
@@ -55,7 +56,8 @@ impl Confirmation {
         self.waiting = self.last.filter(|write| write.version > version);
     }
 
-    /// Records that `holder` has this node's key-values up to `version`.
+    /// Records that `holder` has this node's key-values up to `version`. Keeps only the `MAX_COPIES` members with the
+    /// highest versions.
     pub(crate) fn held_by(&mut self, members: &Members, holder: &NodeId, version: Complete) {
         let Some(peer) = members.get(holder) else { return };
         let is_holder = |other: &RunId| other.id == *holder && other.run == peer.run();

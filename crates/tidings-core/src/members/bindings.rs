@@ -34,7 +34,8 @@ pub(super) struct Binding {
 const TOLD_AGAIN_AFTER: Duration = Duration::from_secs(3_600);
 
 impl Bindings {
-    /// Binds the name of a node that has shown its certificate. Binds no new names once there are `max`.
+    /// Binds the name of a node that has shown its certificate. Binds no new names once there are `max`. A name that
+    /// belongs to another certificate stays with it.
     pub(super) fn bind(&mut self, id: &NodeId, max: usize) {
         if id.tls_name().is_none() {
             return;
@@ -73,6 +74,7 @@ impl Bindings {
 }
 
 impl Binding {
+    /// Returns whether `id` has the owner's `tls_name`.
     fn is_of(&self, id: &NodeId) -> bool {
         let tls_names = self.owner.tls_name().zip(id.tls_name());
         tls_names.is_some_and(|(owner, other)| owner.eq_ignore_ascii_case(other))

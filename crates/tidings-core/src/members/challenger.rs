@@ -100,6 +100,7 @@ impl Challenger {
         self.hear_proof(env, report.provenance, is_current);
     }
 
+    /// Records a report's proof. Unless the report `is_current`, the run's own word counts only as presence.
     fn hear_proof(&mut self, env: &Env<'_>, provenance: Provenance, is_current: bool) {
         self.may_be_predecessor &= !is_current;
         let provenance = match provenance {
@@ -124,6 +125,8 @@ impl Challenger {
         self.proof.in_force(env.active, env.detector.max_interval())
     }
 
+    /// Returns the challenger's standing against the holder. Its signs of life do not count while it may be a
+    /// predecessor.
     pub(super) fn standing(&self, env: &Env<'_>) -> Standing<'_> {
         let beats = self.is_alive(env) && !self.may_be_predecessor;
         Standing { id: &self.id, run: self.run, beats, seen: self.pulse.last_seen(), proof: self.valid_proof(env) }

@@ -70,8 +70,8 @@ impl Peer {
         self.cold().is_some_and(|cold| cold.failure.is_some())
     }
 
-    /// Returns whether to ask the peer to confirm its farewell: it is still live, or it has outlived the farewell
-    /// without confirming it.
+    /// Returns whether to ask the peer if its farewell is real: it is still live, or it has outlived the farewell. The
+    /// latter needs a sign of life since the last dial if that failed, and otherwise an unconfirmed farewell.
     pub(crate) fn is_to_confirm_farewell(&self, config: &Config) -> bool {
         let is_open = match self.cold().and_then(|cold| cold.failure) {
             Some(failure) => self.pulse.last_seen().instant() > failure.at,

@@ -152,6 +152,7 @@ impl EndedRuns {
         }
     }
 
+    /// Turns a replaced run into a forgotten one, which counts as last seen now.
     fn forget_replaced(&mut self, env: &Env<'_>, run: &RunId) {
         if let Some(row) = self.rows.remove(run) {
             let fate = Fate::Forgotten(Signs::new(env, LastSeen::at(env.now)));
@@ -215,7 +216,7 @@ impl EndedRuns {
     /// It is back if it is another run, reports a higher heartbeat itself or disproves the remembered one, is reported
     /// alive since, or has had enough heartbeats. An earlier generation of a forgotten node must show the same. By
     /// heartbeats alone it returns only if they go on for a long time, because its last ones may still be in transit.
-    pub(super) fn lets_return(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> bool {
+    pub(super) fn decide_return(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> bool {
         let Some((run, heartbeat, mut signs)) = self.forgotten(report.id) else {
             let is_welcome = matches!(report.provenance, Provenance::Own(_)) || !self.has_later(report.id);
             if !is_welcome {
@@ -255,7 +256,7 @@ impl EndedRuns {
         self.forgotten_len() < env.config.limits.max_forgotten_nodes
     }
 
-    /// Returns whether a later generation of `id`'s name is remembered.
+    /// Returns whether a later generation of `id`'s name is among the forgotten runs.
     pub(super) fn has_later(&self, id: &NodeId) -> bool {
         // Few ids share a generation (they differ in address, say), so a short scan is enough.
         const MOST_SCANNED: usize = 4;

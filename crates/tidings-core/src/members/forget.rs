@@ -36,7 +36,8 @@ impl core::error::Error for ForgetError {}
 
 impl Members {
     /// Forgets a node that an operator knows will not return, and releases its name's certificate binding. The binding
-    /// can outlast the node's record.
+    /// can outlast the node's record. Fails if any run of that name is a live member, or if there is neither record nor
+    /// binding.
     pub(crate) fn forget_for_good(&mut self, env: &mut Env<'_>, id: &NodeId) -> Result<(), ForgetError> {
         if let Some((holder, _)) = self.holder_of(id).and_then(|position| self.peers.at(position))
             && self.is_live(holder)
@@ -53,6 +54,9 @@ impl Members {
         if is_known || was_bound { Ok(()) } else { Err(ForgetError::Unknown { node: id.clone() }) }
     }
 
+    /// Moves a member to the forgotten runs, and emits `NodeForgotten` if users knew of it. Its name stays bound to its
+    /// certificate.
+    ///
     /// Protocol: `binding-stays`.
     pub(super) fn forget(&mut self, env: &mut Env<'_>, id: &NodeId) {
         env.stats.work.visit(1);

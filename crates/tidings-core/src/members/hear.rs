@@ -27,7 +27,7 @@ impl Members {
             let has_taken_over = self.hear_of_challenger(env, position, report);
             return if has_taken_over { Some(position) } else { None };
         }
-        if !self.is_welcome(env, report) {
+        if !self.decide_admission(env, report) {
             return None;
         }
         let Some(position) = self.take_place(env, report) else {
@@ -39,7 +39,8 @@ impl Members {
         Some(position)
     }
 
-    /// Handles a report about the node that was at `position` when the message was decoded.
+    /// Handles a report about the node that was at `position` when the message was decoded. If the report is about
+    /// another run of that name, that run is heard as a challenger.
     pub(crate) fn hear_of_peer(&mut self, env: &mut Env<'_>, position: usize, report: &NodeReport<'_>) {
         let heard = self.change(position, |id, peer| {
             let is_reported = id == report.id && !peer.is_other_run(report.run);
@@ -102,7 +103,8 @@ impl Members {
         });
     }
 
-    /// Records a version that a proved member has reported of itself. Returns whether `id` is a member.
+    /// Raises the highest version heard of a member, without checking that it is plausible. Returns whether `id` is a
+    /// member.
     pub(crate) fn hear_own_version(&mut self, id: &NodeId, max_version: u64) -> bool {
         self.change_by_id(id, |peer| peer.heard_version = peer.heard_version.max(max_version)).is_some()
     }
@@ -116,8 +118,8 @@ impl Members {
         is_new && self.hear_own_version(id, version)
     }
 
-    /// Drops the tombstones of the peer at `position` up to `last_gc_version`, as their owner has done. Returns whether
-    /// the replica advanced.
+    /// Drops the tombstones of the peer at `position` up to `last_gc_version`, as their owner has done, if the replica
+    /// is complete that far. Returns whether the replica advanced.
     #[inline]
     pub(crate) fn follow_gc(&mut self, env: &mut Env<'_>, position: usize, last_gc_version: u64) -> bool {
         let Some((_, peer)) = self.peers.at(position) else { return false };
@@ -143,12 +145,13 @@ impl Members {
     }
 
     /// Returns whether an unknown node may be admitted: it has not ended, and if it was forgotten, it may return.
-    fn is_welcome(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> bool {
-        if is_ended(env, report) {
+    /// Records a forgotten node's heartbeats, which count towards its return.
+    fn decide_admission(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> bool {
+        if is_reported_ended(env, report) {
             env.stats.departed_ignored += 1;
             return false;
         }
-        self.ended.lets_return(env, report)
+        self.ended.decide_return(env, report)
     }
 
     /// Returns the holder of `name`.
@@ -163,7 +166,7 @@ impl Members {
 }
 
 impl Peer {
-    /// Applies a report about this run.
+    /// Applies a report about this run. An implausible heartbeat only marks the peer as doubted.
     #[inline]
     fn hear(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> LifeSign {
         let heard = self.pulse.hear(env, report);
@@ -213,6 +216,8 @@ impl Peer {
         self.is_within(OWN_VERSIONS_STEP + HEARSAY_STEP, version, env)
     }
 
+    /// Returns whether `version` is at most `step` above the known one, plus a margin that grows with the peer's
+    /// silence. The first version of a peer that has not proved itself always passes.
     fn is_within(&self, step: u64, version: u64, env: &Env<'_>) -> bool {
         // With this cap, hearsay cannot get further ahead than the owner will follow.
         const MOST_SECS: u64 = 60;
@@ -224,12 +229,12 @@ impl Peer {
     }
 }
 
-/// Returns whether a relay reports the node as silent for longer than a live node can be. The node's own word never
-/// counts as such a report.
+/// Returns whether a relay reports the node as silent for longer than a live node can be, without declaring it live.
+/// The node's own word never counts as such a report.
 ///
 /// The limit is more than `max_interval`, because a reported silence includes the time that messages may have been in
 /// transit. A node that hears of another only through Syns overestimates its silence by about twelve seconds.
-pub(super) fn is_ended(env: &Env<'_>, report: &NodeReport<'_>) -> bool {
+pub(super) fn is_reported_ended(env: &Env<'_>, report: &NodeReport<'_>) -> bool {
     let allowed = env.detector.max_interval() * UNPROVEN_INTERVALS + report.allowance;
     let is_silent = report.silence.is_some_and(|silence| silence > allowed);
     is_silent && !matches!(report.provenance, Provenance::Own(_)) && !report.is_declared_live

@@ -67,7 +67,7 @@ impl Members {
         self.listed.echoed.set(position, rank.is_none() && peer.is_relayed(env));
     }
 
-    /// Records that an aiocluster node relayed a report about the peer at `position`.
+    /// Updates the sets after an aiocluster node relayed the peer at `position`, so that an unlisted peer is echoed.
     pub(super) fn note_relayed(&mut self, env: &Env<'_>, position: usize) {
         if !self.listed.contains(position) {
             self.note(env, position);

@@ -12,7 +12,7 @@ use crate::basics::time::Instant;
 use crate::members::challenger::Challenger;
 use crate::members::conflict::Conflict;
 use crate::members::ended::{EndedRun, RunId};
-use crate::members::hear::is_ended;
+use crate::members::hear::is_reported_ended;
 use crate::members::precedence::{History, Ruling, is_dated_since, is_later, rule, weigh};
 use crate::members::{Env, Members, NodeReport, Peer};
 use crate::status::event::EventKind;
@@ -39,7 +39,8 @@ struct Contest {
 }
 
 impl Peer {
-    /// Weighs the holder `id` against its challenger, if it has one, and reports any conflict.
+    /// Weighs the holder `id` against its challenger, if it has one, and reports any conflict. A challenger that wins
+    /// is taken out of this record, and the caller must install it.
     fn contest(&mut self, env: &mut Env<'_>, id: &NodeId) -> Option<Contest> {
         let mut challenger = self.take_challenger()?;
         let standing = self.standing(id, env);
@@ -114,7 +115,7 @@ impl Members {
                 Some(challenger) if !challenger.goes_on_as(report) && !challenger.gives_way(env, report.provenance) => {
                     return false;
                 }
-                _ if is_ended(env, report) || is_old_news => {
+                _ if is_reported_ended(env, report) || is_old_news => {
                     env.stats.departed_ignored += 1;
                     return false;
                 }
@@ -145,7 +146,8 @@ impl Members {
         true
     }
 
-    /// Replaces the node at `position` with its challenger.
+    /// Replaces the node at `position` with its challenger. If that is the same process at a new address, it keeps its
+    /// key-values; any other run starts with none.
     fn take_over(&mut self, env: &mut Env<'_>, position: usize, challenger: Challenger) {
         let Some((old_id, old)) = self.peers.at(position) else { return };
         let old_id = old_id.clone();
@@ -190,7 +192,7 @@ impl Members {
         match &mut self.namesake {
             Some(namesake) if namesake.is(report) => namesake.hear(env, report, true),
             Some(namesake) if !namesake.gives_way(env, report.provenance) => return,
-            _ if is_ended(env, report) => {
+            _ if is_reported_ended(env, report) => {
                 env.stats.departed_ignored += 1;
                 return;
             }
@@ -199,6 +201,8 @@ impl Members {
         self.settle_namesake(env);
     }
 
+    /// Emits `NodeConflict` once if another process with this node's name keeps running, and drops its record when it
+    /// has long been silent.
     pub(super) fn settle_namesake(&mut self, env: &mut Env<'_>) {
         let Some(namesake) = &mut self.namesake else { return };
         namesake.conflict_reported &= namesake.is_alive(env);

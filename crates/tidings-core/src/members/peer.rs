@@ -300,7 +300,8 @@ impl Peer {
         Account { incarnation: self.incarnation, seen: self.pulse.last_seen(), accusation, replaced }
     }
 
-    /// Merges an account that another node sent.
+    /// Merges an account that another node sent. The accusation is stored only if it stands. The peer's life does not
+    /// change here.
     pub(super) fn merge(&mut self, env: &Env<'_>, told: Account) {
         let mut account = self.account();
         account.merge(told);
@@ -333,7 +334,8 @@ impl Peer {
         self.complete_version <= known.complete_version && self.last_gc_version <= known.last_gc_version
     }
 
-    /// Returns whether the peer was heard of but has not been live yet.
+    /// Returns whether the peer was heard of but has not been live yet. Unlike `!was_live()`, this is false for a peer
+    /// that has left or is inherited.
     pub(crate) fn was_never_live(&self) -> bool {
         self.liveness() == Liveness::Dead && !self.has_ended()
     }
@@ -395,7 +397,8 @@ impl Peer {
         Run::differ(self.run, run)
     }
 
-    /// Updates the peer's run number and proof from a report, first-hand or relayed.
+    /// Updates the peer's run number and proof from a report, first-hand or relayed. A relay can only fill in a missing
+    /// run number. Once the peer has proved itself, only its proved word changes the number.
     pub(super) fn hear_who_it_is(&mut self, env: &Env<'_>, report: &NodeReport<'_>) {
         let is_own_word = matches!(report.provenance, Provenance::Own(_));
         self.proof.hear(env.active, env.detector.max_interval(), report.provenance);
@@ -523,8 +526,8 @@ impl Peer {
         }
     }
 
-    /// Returns whether the peer is live but has been silent for most of the time until it is declared dead, or until
-    /// its farewell is believed.
+    /// Returns whether the peer is live but its phi is above two thirds of the threshold, or one third if it has a
+    /// farewell. It will soon be declared dead, or its farewell believed.
     pub(crate) fn is_overdue(&self, active: Instant, detector: &Detector) -> bool {
         let most = if self.is_leaving() { 1.0 / 3.0 } else { 2.0 / 3.0 };
         self.liveness() == Liveness::Live

@@ -36,7 +36,7 @@ impl Members {
         let spoke = matches!(report.provenance, Provenance::Own(_));
         let has_room =
             self.peers.len() < env.config.limits.max_nodes && self.unproven.len() < most_unproven(env.config);
-        let position = if has_room { self.peers.len() } else { self.place_to_give(env, spoke)? };
+        let position = if has_room { self.peers.len() } else { self.vacate_place(env, spoke)? };
         let report = &report.with_at_least(self.ended.heartbeat_of(report));
         let id = report.id.clone();
         let mut peer = Peer::new(env, report, self.no_state.clone());
@@ -71,12 +71,12 @@ impl Members {
         self.peers.len() < config.limits.max_nodes / 2 && self.unproven.len() < most_unproven(config) / 2
     }
 
-    /// Picks an unproven node to evict, and returns its position.
+    /// Picks a node to evict, takes it out of `unproven`, and returns its position, which the caller must fill.
     ///
     /// A host that has reported fewer unproven nodes than another takes a place from that one, so no host can fill all
     /// places. If no host has clearly more, the oldest node is the candidate. A newcomer that `spoke` itself evicts it
     /// if it was known only by hearsay or for longer than `max_interval`; any other newcomer only if both hold.
-    fn place_to_give(&mut self, env: &Env<'_>, spoke: bool) -> Option<usize> {
+    fn vacate_place(&mut self, env: &Env<'_>, spoke: bool) -> Option<usize> {
         let position = match self.unproven.first_of_larger(env.source) {
             Some(position) => position,
             None => {

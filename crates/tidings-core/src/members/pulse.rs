@@ -120,8 +120,8 @@ impl Pulse {
         self.is_by_verdict
     }
 
-    /// Like `is_alive`, for a run that is never probed. No probe would notice its end, so it counts as alive only
-    /// for `max_interval` of silence.
+    /// Like `is_alive`, for a run that is never probed. If probes decide, none would notice its end, so it counts as
+    /// alive only for `max_interval` of silence.
     pub(super) fn is_alive_unasked(&self, env: &Env<'_>) -> bool {
         self.is_alive(env) && (!self.is_by_verdict || self.silence(env.now) <= env.detector.max_interval())
     }

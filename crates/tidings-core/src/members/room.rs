@@ -159,7 +159,8 @@ impl Members {
         }
     }
 
-    /// Forgets ended members until at least `needed` bytes are free, unless all of them together hold too few.
+    /// If fewer than `needed` bytes are free, forgets ended members to free that many, or a sixteenth of the limit if
+    /// that is more. Forgets none if all together hold too few, and spares those that have only just ended.
     ///
     /// Protocol: `make-room`, `forget-whole`.
     fn make_room(&mut self, env: &mut Env<'_>, needed: usize) {

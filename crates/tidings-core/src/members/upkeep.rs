@@ -46,8 +46,8 @@ impl Members {
         is_doubtful
     }
 
-    /// Handles a node that was asked at `asked_at` and answered without a farewell. A farewell stored before then is
-    /// forged, and is removed. Returns whether there was one.
+    /// Handles a node that was asked at `asked_at` and answered without a farewell. A farewell stored by then is
+    /// forged: it is removed, and the node's key-values are fetched anew. Returns whether there was one.
     pub(crate) fn deny_farewell(&mut self, env: &mut Env<'_>, id: &NodeId, asked_at: Instant) -> bool {
         let Some(position) = self.peers.position(id) else { return false };
         let Some((_, peer)) = self.peers.at(position) else { return false };
@@ -124,6 +124,8 @@ impl Members {
         }
     }
 
+    /// Weighs the challenger of the node at `position` again, or drops it if it is spent. Without a challenger, the
+    /// name's conflict ends.
     fn refresh_challenger(&mut self, env: &mut Env<'_>, position: usize) {
         let Some((id, peer)) = self.peers.at(position) else { return };
         let is_spent = peer.challenger().map(|challenger| challenger.is_spent(env));

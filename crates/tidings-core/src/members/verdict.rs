@@ -12,7 +12,8 @@ impl Members {
         self.peers.position(id)
     }
 
-    /// Merges an account of a member. `by` is the accuser, if this is an accusation.
+    /// Merges an account of a member. `by` is the accuser, if this is an accusation. A live member becomes suspect only
+    /// if no accusation stood before, and the new one has an accuser.
     pub(crate) fn hear_account(&mut self, env: &mut Env<'_>, id: &NodeId, told: Account, by: Option<Accuser<'_>>) {
         let Some(position) = self.peers.position(id) else { return };
         self.change(position, |id, peer| {

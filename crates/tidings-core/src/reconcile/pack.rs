@@ -52,7 +52,8 @@ impl Budget {
 const LARGEST_PART: usize = 8;
 
 /// Keeps the news of a random selection of nodes if not all of it fits in `room`. Peers that are asked at the same time
-/// then send different news, instead of all sending the same small part of every node's.
+/// then send different news, instead of all sending the same small part of every node's. The selection is consecutive
+/// from a random start, and has at least one node.
 pub(crate) fn draw(news: &mut Vec<News<'_>>, room: usize, lengths: &impl Lengths, random: &mut Random) {
     let first = random.index(news.len());
     news.rotate_left(first);

@@ -50,6 +50,7 @@ struct Case {
     evidence: f64,
     /// The nodes whose probes have failed. The default hash stands for this node.
     paths: BTreeSet<NodeHash>,
+    /// The instants at which any node's probes failed, as a bit set.
     instants: u64,
     /// The instants at which this node's own probes failed, as a bit set.
     own_instants: u64,
@@ -107,7 +108,7 @@ impl Cases {
         self.probes.next()
     }
 
-    /// Records that `who` has answered this node.
+    /// Records that `who` has answered this node. An open case stays open, but its count of `unanswered` starts again.
     pub(crate) fn answered(&mut self, now: Instant, who: NodeHash) {
         self.links.answered(now, who);
         if let Some(case) = self.open.get_mut(&who) {
@@ -179,7 +180,8 @@ impl Cases {
         self.open.get(&who).is_some_and(|case| (3..=6).contains(&case.batches))
     }
 
-    /// Records a failed probe that was sent at `sent`. `relay` is the node that sent it, unless this node did.
+    /// Records a failed probe that was sent at `sent`. `relay` is the node that sent it, unless this node did. Does
+    /// nothing unless a case is open that had started by then.
     pub(crate) fn fail(&mut self, who: NodeHash, sent: Instant, relay: Option<NodeHash>) {
         let worth = self.links.worth();
         let Some(case) = self.open.get_mut(&who).filter(|case| sent >= case.start) else { return };
@@ -205,8 +207,9 @@ impl Cases {
         }
     }
 
-    /// Returns the case's evidence if it suffices for an accusation. `live` is the number of live nodes, including this
-    /// one. `is_called` says whether other nodes dial this node.
+    /// Returns the case's evidence if it suffices for an accusation: it is strong enough, from enough nodes and
+    /// instants. The case stays open. `live` is the number of live nodes, including this one. `is_called` says whether
+    /// other nodes dial this node.
     pub(crate) fn complete(
         &self,
         now: Instant,
@@ -257,21 +260,21 @@ impl Cases {
     /// Protocol: `case`.
     pub(crate) fn take_turn(&mut self, now: Instant, who: NodeHash, is_slow: bool, config: &Config) -> Option<Turn> {
         let needed = config.detection.threshold / self.links.worth() / f64::from(INSTANTS);
-        let a_batch = (1..MOST_A_BATCH).find(|probes| f64::from(*probes) >= needed).unwrap_or(MOST_A_BATCH);
-        let a_batch = if is_slow { 1 } else { a_batch };
+        let per_batch = (1..MOST_A_BATCH).find(|probes| f64::from(*probes) >= needed).unwrap_or(MOST_A_BATCH);
+        let per_batch = if is_slow { 1 } else { per_batch };
         let batch = if is_slow { BATCH * SLOWER } else { BATCH };
         let case = self.open.get_mut(&who)?;
         let begins_batch = case.probes_left == 0;
         case.batches = case.batches.saturating_add(u32::from(begins_batch));
-        let probes_left = if begins_batch { a_batch } else { case.probes_left.min(a_batch) };
+        let probes_left = if begins_batch { per_batch } else { case.probes_left.min(per_batch) };
         case.probes_left = probes_left - 1;
         // A relayed probe counts only if both the request and the report arrive, so most probes are direct.
-        let asks_helper = (a_batch - case.probes_left) % 2 == 1;
+        let asks_helper = (per_batch - case.probes_left) % 2 == 1;
         if case.batches > MAX_BATCHES {
             self.open.remove(&who);
             return None;
         }
-        self.probes.set(who, now + batch / a_batch);
+        self.probes.set(who, now + batch / per_batch);
         let asks_successors = self.open.len() <= MOST_WITH_EXTRA_QUESTIONS && self.is_time_for_watchers(who);
         let successors = if asks_successors { 1 + usize::from(self.links.is_lossy()) } else { 0 };
         Some(Turn { begins_batch, asks_helper, successors })

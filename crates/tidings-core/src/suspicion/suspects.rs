@@ -165,13 +165,16 @@ impl Suspects {
         self.end_suspicion(links, who)
     }
 
-    /// Returns the time until a verdict, in multiples of `suspicion_time`.
+    /// Returns the time until a verdict, in multiples of `suspicion_time`. Each recent false verdict adds one, up to
+    /// `MOST_LENIENCY`, and a lone accusation doubles the result.
     fn patience(&self, now: Instant, who: NodeHash, is_lone: bool) -> u32 {
         let false_verdicts = self.false_verdicts.get(&who).filter(|(_, until)| now < *until);
         let patience = false_verdicts.map_or(1, |(times, _)| times.saturating_add(1).min(MOST_LENIENCY));
         if is_lone { 2 * patience } else { patience }
     }
 
+    /// Drops a suspicion and its timers, and counts again the failure that it took out of the failure ratio. Returns
+    /// whether there was one.
     fn end_suspicion(&mut self, links: &mut Links, who: NodeHash) -> bool {
         let Some(suspicion) = self.suspicions.remove(&who) else { return false };
         if suspicion.is_uncounted {
@@ -237,8 +240,8 @@ impl Suspects {
     }
 
     /// Returns the next suspect whose verdict is near, and how many nodes to ask about it so that one is likely to
-    /// answer. It is worth asking only if this node may have missed a refutation: its links are lossy, or it
-    /// `is_left_out` by some members when they pass news on.
+    /// answer. The number is 0 unless this node may have missed a refutation: its links are lossy, or it `is_left_out`
+    /// by some members when they pass news on.
     pub(crate) fn next_last_call(&mut self, links: &Links, now: Instant, is_left_out: bool) -> Option<(NodeHash, u32)> {
         let (_, who) = self.last_calls.pop(now)?;
         let enough = (1..8).find(|asked| f64::from(*asked) * links.worth() >= 2.0).unwrap_or(8);
@@ -265,6 +268,8 @@ pub(crate) fn time_to_refute(config: &Config) -> Duration {
     FLOOR.max(config.gossip_interval * 3 / 2)
 }
 
+/// Returns when a verdict is due: `times` the `suspicion_time` after the `start` of the silence, but no sooner than
+/// `time_to_refute` from `now`.
 fn due_of(now: Instant, start: LastSeen, times: u32, config: &Config) -> Instant {
     start.plus(config.detection.suspicion_time * times).instant().max(now + time_to_refute(config))
 }

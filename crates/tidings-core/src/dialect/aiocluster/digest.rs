@@ -159,7 +159,7 @@ impl<'a> Page<'a> {
     }
 
     /// Returns the reader if digests for other peers no longer list it.
-    fn readers_beyond<'m>(&self, members: &'m Members) -> impl Iterator<Item = (&'m NodeId, &'m Peer)> {
+    fn unlisted_reader<'m>(&self, members: &'m Members) -> impl Iterator<Item = (&'m NodeId, &'m Peer)> {
         let node = match self.reader {
             Reader::Node(node) if !members.is_listed(node) => members.get_full(node),
             Reader::Node(_) | Reader::At(_) => None,
@@ -167,6 +167,8 @@ impl<'a> Page<'a> {
         node.into_iter()
     }
 
+    /// Builds a member's entry. The versions and the heartbeat that it shows depend on whether the member is the
+    /// reader.
     #[inline]
     fn entry(&self, id: &NodeId, peer: &Peer) -> NodeDigest {
         let (max_version, complete_version) =
@@ -219,7 +221,7 @@ impl Aiocluster {
 
     /// Returns the full digest for `reader`, or `None` if it exceeds `room`. It has this node's own entry and those of
     /// all listed members. A reader that has long been dead still gets its own entry, which it needs if it restarted
-    /// with the same generation.
+    /// with the same generation. Challengers follow, and for a Python reader as many echoes as fit.
     pub(super) fn whole_digest(
         &self,
         knowledge: &mut Knowledge,
@@ -236,7 +238,7 @@ impl Aiocluster {
         let page = Page::new(members, &env, reader);
         let mut digest = EncodedDigest::new(&own_entry, members.listed_len(), room);
         env.stats.work.visit(members.listed_len() + members.challengers_looked_at());
-        for (id, peer) in page.readers_beyond(members).chain(members.listed()) {
+        for (id, peer) in page.unlisted_reader(members).chain(members.listed()) {
             digest.push(&page.entry(id, peer));
             if digest.len() > room {
                 env.stats.work.touch(digest.len());
@@ -332,9 +334,10 @@ impl Aiocluster {
         digest
     }
 
-    fn tell_truncation(&mut self, knowledge: &mut Knowledge, left_out: usize, is_usual: bool) {
+    /// Counts a truncated digest. Emits `DigestTruncated` for the first one that had the usual room.
+    fn tell_truncation(&mut self, knowledge: &mut Knowledge, left_out: usize, had_usual_room: bool) {
         knowledge.stats.digests_truncated += 1;
-        if is_usual && !self.digest_truncation_reported {
+        if had_usual_room && !self.digest_truncation_reported {
             self.digest_truncation_reported = true;
             let max_payload_size = knowledge.config.max_payload_size;
             knowledge.emit(EventKind::DigestTruncated { left_out, max_payload_size });

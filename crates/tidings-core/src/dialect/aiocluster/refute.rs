@@ -11,7 +11,9 @@ use crate::members::NodeReport;
 use super::Aiocluster;
 
 impl Aiocluster {
-    /// Handles the report of the peer `by` about this node, and refutes it where it is false.
+    /// Handles the report of the peer `by` about this node. A report with another run number is about a namesake.
+    /// Otherwise this node moves towards a heartbeat or version above its own, in bounded steps, so it may take several
+    /// reports to pass one.
     pub(super) fn refute(&mut self, knowledge: &mut Knowledge, at: Moment, by: &NodeId, said: &NodeReport<'_>) {
         if said.run.is_some_and(|run| run != knowledge.run) {
             let (members, mut env) = knowledge.members(at);
@@ -20,13 +22,14 @@ impl Aiocluster {
         // Only this node raises its heartbeat. So a report with a higher heartbeat and no run number is about an
         // earlier run. The peer's key-values may be from that run too, even if the versions of both runs agree.
         let is_from_earlier_run = said.run.is_none() && said.heartbeat > knowledge.own.heartbeat;
-        self.step_past(knowledge, at, said.heartbeat);
+        self.raise_heartbeat_towards(knowledge, at, said.heartbeat);
 
         knowledge.own_is_held(at, by, said, is_from_earlier_run);
     }
 
-    /// Moves this node's heartbeat past a claim, however far ahead, in steps small enough that all peers accept them.
-    fn step_past(&mut self, knowledge: &mut Knowledge, at: Moment, claimed: u64) {
+    /// If `claimed` is above this node's heartbeat, raises the heartbeat towards `claimed + 1`: by at most `OWN_STEP`
+    /// and at most once a second, so that all peers accept it. A claim too far ahead is also reported to the user.
+    fn raise_heartbeat_towards(&mut self, knowledge: &mut Knowledge, at: Moment, claimed: u64) {
         const PAUSE: Duration = Duration::from_secs(1);
         let own = knowledge.own.heartbeat;
         if claimed <= own || self.stepped_at.is_some_and(|stepped_at| at.now < stepped_at + PAUSE) {

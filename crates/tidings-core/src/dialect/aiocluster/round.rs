@@ -123,7 +123,9 @@ impl<'a> Round<'a> {
         if answered.is_empty() { self.candidates(Liveness::Dead, Peer::was_live).addresses } else { answered }
     }
 
-    /// Draws the round's regular partners: from `live`, or from `dead` while no member is live.
+    /// Draws the round's regular partners: from `live`, or from `dead` while no member is live. About a third are
+    /// members that have answered lately (or were once live). If no partner's address is proven, one such member may be
+    /// added.
     fn choose_partners(&self, live: &[&'a Address], dead: &[&'a Address], random: &mut Random) -> Vec<&'a Address> {
         let backoff = self.dialling.backoff;
         let mut proven = if live.is_empty() {
@@ -131,7 +133,7 @@ impl<'a> Round<'a> {
         } else {
             self.candidates(Liveness::Live, |peer| peer.answers(self.at.active, self.config)).addresses
         };
-        let count = live_count(self.members, self.dialling.hanging, self.at, self.config);
+        let count = partner_count(self.members, self.dialling.hanging, self.at, self.config);
         let of_proven = count / ANSWERING_PART + usize::from(random.chance(count % ANSWERING_PART, ANSWERING_PART));
         random.choose(&mut proven, of_proven.max(1));
         let reserve = if of_proven == 0 { proven.first().copied() } else { None };
@@ -151,7 +153,7 @@ impl<'a> Round<'a> {
         targets
     }
 
-    /// Draws one of `dead`, which must not be empty.
+    /// Draws one of `dead`, which must not be empty. Prefers members that were once live here.
     fn choose_dead(&self, dead: &[&'a Address], random: &mut Random) -> &'a Address {
         let once_live = self.once_live();
         let (numerator, denominator) = DEAD_ONCE_LIVE;
@@ -190,7 +192,8 @@ impl<'a> Round<'a> {
     }
 }
 
-/// Returns `targets` without duplicates, and without the unproven addresses that exceed the allowance.
+/// Returns `targets` without duplicates, and without the unproven addresses that exceed the allowance. Seeds need no
+/// allowance.
 fn within_allowance(targets: &[&Address], seeds: &[&Address], backoff: &Backoff, stats: &mut Stats) -> Vec<Address> {
     let mut allowance = backoff.allowance();
     let mut allowed = Vec::new();
@@ -210,8 +213,9 @@ fn within_allowance(targets: &[&Address], seeds: &[&Address], backoff: &Backoff,
     allowed
 }
 
-/// Returns how many live nodes a round dials.
-fn live_count(members: &Members, hanging: usize, at: Moment, config: &Config) -> usize {
+/// Returns how many partners a round dials: `gossip_count`, or up to `MOST_WHILE_UNANSWERED` while exchanges hang or
+/// live members refuse.
+fn partner_count(members: &Members, hanging: usize, at: Moment, config: &Config) -> usize {
     if config.gossip_count >= MOST_WHILE_UNANSWERED {
         return config.gossip_count;
     }

@@ -89,7 +89,7 @@ impl Members {
         let is_live = peer.liveness() == Liveness::Live;
         let (old_id, old) = self.peers.replace(position, id, peer)?;
         self.live.set(position, is_live);
-        self.unlist(position, &old_id, &old);
+        self.unindex(position, &old_id, &old);
         self.addresses.insert(&address, position);
         self.count_keys(env, position);
         Some((old_id, old))
@@ -99,7 +99,7 @@ impl Members {
     pub(in crate::members) fn remove(&mut self, position: usize) -> Option<Peer> {
         let (id, peer) = self.peers.swap_remove(position)?;
         let last = self.peers.len();
-        self.unlist(position, &id, &peer);
+        self.unindex(position, &id, &peer);
         self.live.swap_removed(position, last);
         self.unproven.swap_removed(position, last);
         self.listed.swap_removed(position, last);
@@ -121,7 +121,7 @@ impl Members {
     }
 
     /// Removes the member that was at `position` from the totals, timers and indexes.
-    fn unlist(&mut self, position: usize, id: &NodeId, peer: &Peer) {
+    fn unindex(&mut self, position: usize, id: &NodeId, peer: &Peer) {
         self.state_bytes -= peer.state.bytes();
         self.room.forget(id);
         self.conflicts.remove(id);

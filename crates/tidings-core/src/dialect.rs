@@ -16,7 +16,7 @@ pub(crate) mod tidings;
 /// off to match.
 pub(crate) fn tidings_of(knowledge: &mut Knowledge) -> Option<Box<tidings::Tidings>> {
     let is_spoken = knowledge.dialect() == config::Dialect::Tidings;
-    knowledge.members.note_changes(is_spoken);
+    knowledge.members.set_change_tracking(is_spoken);
     if is_spoken { Some(Box::new(tidings::Tidings::new(knowledge))) } else { None }
 }
 

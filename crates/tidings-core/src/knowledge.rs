@@ -165,7 +165,7 @@ impl Knowledge {
     }
 
     /// Records that `holder` has this node's key-values up to `version`.
-    pub(crate) fn own_is_confirmed(&mut self, at: Moment, holder: &NodeId, version: Complete) {
+    pub(crate) fn confirm_own(&mut self, at: Moment, holder: &NodeId, version: Complete) {
         self.confirmation.heard(at.now, version.0, &mut self.stats);
         self.confirmation.held_by(&self.members, holder, version);
     }

@@ -74,13 +74,13 @@ impl Random {
 
     /// Keeps `count` elements, chosen with equal chances (all of them if there are fewer).
     pub(crate) fn keep<T>(&mut self, items: &mut Vec<T>, count: usize) {
-        self.choose(items, count);
+        self.shuffle_to_front(items, count);
         items.truncate(count);
     }
 
     /// Shuffles `count` elements, chosen with equal chances, to the front of `items` (all of them if there are fewer).
     /// The others stay in `items`, behind them.
-    pub(crate) fn choose<T>(&mut self, items: &mut [T], count: usize) {
+    pub(crate) fn shuffle_to_front<T>(&mut self, items: &mut [T], count: usize) {
         for position in 0..count.min(items.len()) {
             let other = position + self.index(items.len() - position);
             items.swap(position, other);
@@ -121,7 +121,7 @@ mod tests {
         let mut first = [0_u32; 5];
         for _ in 0..5_000 {
             let mut items = [0, 1, 2, 3, 4];
-            random.choose(&mut items, 2);
+            random.shuffle_to_front(&mut items, 2);
             first[items[0]] += 1;
         }
         assert!(first.iter().all(|count| (850..1_150).contains(count)), "{first:?}");

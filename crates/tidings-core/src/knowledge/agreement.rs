@@ -147,7 +147,7 @@ impl Agreement {
     }
 
     /// Returns whether a peer may be asked about the dialect now, and if so starts the wait for the next question.
-    pub(crate) fn may_ask(&mut self, now: Instant) -> bool {
+    pub(crate) fn take_turn_to_ask(&mut self, now: Instant) -> bool {
         let is_due = self.asked_at.is_none_or(|at| now >= at + BETWEEN_QUESTIONS);
         if is_due {
             self.asked_at = Some(now);

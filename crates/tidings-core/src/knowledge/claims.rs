@@ -35,15 +35,15 @@ impl Knowledge {
     /// Only this node writes them, so a higher version is from an earlier run, forged or corrupt. This node then moves
     /// past the claim, in steps that all peers believe, which supersedes the false data. `is_of_earlier_run` means that
     /// the peer knows an earlier run of this node and cannot tell the two apart.
-    pub(crate) fn own_is_held(&mut self, at: Moment, by: &NodeId, held: &NodeReport<'_>, is_of_earlier_run: bool) {
+    pub(crate) fn hear_own_held(&mut self, at: Moment, by: &NodeId, held: &NodeReport<'_>, is_of_earlier_run: bool) {
         let known = Known::new(held.complete_version, held.last_gc_version);
-        self.own_version_is_held(at, by, held.max_version, known, is_of_earlier_run);
+        self.hear_own_version_held(at, by, held.max_version, known, is_of_earlier_run);
     }
 
-    /// Like `own_is_held`, for a peer that has heard of the version `heard`, and whose copy is at `held`.
+    /// Like `hear_own_held`, for a peer that has heard of the version `heard`, and whose copy is at `held`.
     ///
     /// Protocol: `self-correction`, `republish`.
-    pub(crate) fn own_version_is_held(
+    pub(crate) fn hear_own_version_held(
         &mut self,
         at: Moment,
         by: &NodeId,
@@ -56,7 +56,7 @@ impl Knowledge {
         let own_version = state.max_version();
         let own_gc = state.last_gc_version();
         if !is_of_earlier_run && version <= own_version {
-            self.own_is_confirmed(at, by, Complete(held.complete_version));
+            self.confirm_own(at, by, Complete(held.complete_version));
         }
         if version.saturating_sub(own_version) > FARTHEST_CLAIM {
             self.refuse_claim(own_version, version);

@@ -105,7 +105,7 @@ impl Members {
 
     /// Raises the highest version heard of a member, without checking that it is plausible. Returns whether `id` is a
     /// member.
-    pub(crate) fn hear_own_version(&mut self, id: &NodeId, max_version: u64) -> bool {
+    pub(crate) fn raise_heard_version(&mut self, id: &NodeId, max_version: u64) -> bool {
         self.change_by_id(id, |peer| peer.heard_version = peer.heard_version.max(max_version)).is_some()
     }
 
@@ -115,7 +115,7 @@ impl Members {
             .peers
             .get(id)
             .is_some_and(|peer| peer.complete_version < version && peer.believes_version(version, env));
-        is_new && self.hear_own_version(id, version)
+        is_new && self.raise_heard_version(id, version)
     }
 
     /// Drops the tombstones of the peer at `position` up to `last_gc_version`, as their owner has done, if the replica

@@ -81,7 +81,7 @@ impl Node {
                 for (id, _) in live {
                     self.backoff.answered(id.gossip_advertise_addr());
                 }
-                members.note_changes(false);
+                members.set_change_tracking(false);
                 self.tidings = None;
                 self.knowledge.pacer.clear();
                 self.exchanges.forget_pending();
@@ -89,7 +89,7 @@ impl Node {
             }
             Dialect::Tidings => {
                 members.go_by_verdicts(&mut env);
-                members.note_changes(true);
+                members.set_change_tracking(true);
                 self.tidings = Some(Box::new(Tidings::resume(&self.knowledge, at)));
             }
         }
@@ -116,7 +116,7 @@ impl Node {
         let is_proven =
             self.backoff.is_proven(&to) || self.peer_at(&to).is_some_and(|(_, peer)| peer.has_proved_itself());
         let may_dial = (is_proven || self.backoff.allowance() > 0) && !self.backoff.is_held_back(at.now, &to, false);
-        if !may_dial || !self.knowledge.agreement.may_ask(at.now) {
+        if !may_dial || !self.knowledge.agreement.take_turn_to_ask(at.now) {
             return;
         }
         self.want(Dial::new(to, Purpose::Try));

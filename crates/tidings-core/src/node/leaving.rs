@@ -59,7 +59,14 @@ impl Leaving {
     pub(crate) fn new(now: Instant, version: u64, config: &Config, watcher: Option<NodeId>) -> Leaving {
         let watcher = watcher.map(|id| id.gossip_advertise_addr().clone());
         let deadline = now + config.longest_farewell();
-        Leaving { version, watcher, notified: BTreeSet::new(), tried: BTreeSet::new(), behind: BTreeSet::new(), deadline }
+        Leaving {
+            version,
+            watcher,
+            notified: BTreeSet::new(),
+            tried: BTreeSet::new(),
+            behind: BTreeSet::new(),
+            deadline,
+        }
     }
 
     /// Returns the version of this node's farewell key.
@@ -97,7 +104,7 @@ impl Leaving {
         let untold = candidates(members, config).into_iter().filter(|id| !self.notified.contains(*id));
         let mut targets: Vec<Address> = untold.map(|id| id.gossip_advertise_addr().clone()).collect();
         targets.retain(|address| !self.tried.contains(address));
-        random.choose(&mut targets, missing);
+        random.shuffle_to_front(&mut targets, missing);
         targets.sort_by_key(|address| (hanging.contains(&address), Some(address) != self.watcher.as_ref()));
         targets.truncate(missing);
         self.tried.extend(targets.iter().cloned());

@@ -90,7 +90,7 @@ impl Node {
     fn begin_seed_search(&mut self, from: Instant, avoided: &[Address], dialled: usize) {
         let mut seeds: Vec<Address> = self.seeds.iter().filter(|seed| !avoided.contains(seed)).cloned().collect();
         let others = seeds.len().saturating_sub(1);
-        self.knowledge.random.choose(&mut seeds, others);
+        self.knowledge.random.shuffle_to_front(&mut seeds, others);
         // A seed whose dial hangs may have lost a packet or restarted. In the tidings dialect, dial it again, last.
         seeds.sort_by_key(|seed| self.exchanges.is_dialling(seed));
         seeds.retain(|seed| self.tidings.is_some() || !self.exchanges.is_dialling(seed));

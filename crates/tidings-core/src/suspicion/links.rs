@@ -88,7 +88,7 @@ impl Links {
     }
 
     /// Returns whether `sent` is before the end of this process's last pause.
-    pub(crate) fn is_before_pause(&self, sent: Instant) -> bool {
+    pub(crate) fn is_before_waking(&self, sent: Instant) -> bool {
         self.woke_at.is_some_and(|woke_at| sent < woke_at)
     }
 }

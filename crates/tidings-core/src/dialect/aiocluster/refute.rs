@@ -24,7 +24,7 @@ impl Aiocluster {
         let is_from_earlier_run = said.run.is_none() && said.heartbeat > knowledge.own.heartbeat;
         self.raise_heartbeat_towards(knowledge, at, said.heartbeat);
 
-        knowledge.own_is_held(at, by, said, is_from_earlier_run);
+        knowledge.hear_own_held(at, by, said, is_from_earlier_run);
     }
 
     /// If `claimed` is above this node's heartbeat, raises the heartbeat towards `claimed + 1`: by at most `OWN_STEP`

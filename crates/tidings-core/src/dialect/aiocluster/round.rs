@@ -135,7 +135,7 @@ impl<'a> Round<'a> {
         };
         let count = partner_count(self.members, self.dialling.hanging, self.at, self.config);
         let of_proven = count / ANSWERING_PART + usize::from(random.chance(count % ANSWERING_PART, ANSWERING_PART));
-        random.choose(&mut proven, of_proven.max(1));
+        random.shuffle_to_front(&mut proven, of_proven.max(1));
         let reserve = if of_proven == 0 { proven.first().copied() } else { None };
         proven.truncate(of_proven);
         let mut targets = proven;

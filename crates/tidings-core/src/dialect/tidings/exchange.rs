@@ -370,7 +370,7 @@ impl Tidings {
         let differing = self.membership.table.differing(from.scope(), &message.sums);
         self.show_differing(knowledge, at, from.hash, differing.clone(), &mut more);
         if from.scope() == Scope::All && !differing.contains(&self.membership.own.bucket()) {
-            knowledge.own_is_confirmed(at, from.id, Complete(knowledge.own.state().max_version()));
+            knowledge.confirm_own(at, from.id, Complete(knowledge.own.state().max_version()));
         }
         let reader = Reader { may_have_missed: Missed::Buckets(&differing), ..Reader::of(message, USUAL_MESSAGE) };
         self.tell_news(knowledge, at, reader, &mut more);
@@ -466,7 +466,7 @@ impl Tidings {
             // Hearsay about newer versions may have been a lie. If it is true, some peer's table will differ.
             let table = &self.membership.table;
             self.replication.lacking.retain(|owner, lacking| lacking.is_sure || !table.is_counted(*owner));
-            knowledge.own_is_confirmed(at, from.id, Complete(knowledge.own.state().max_version()));
+            knowledge.confirm_own(at, from.id, Complete(knowledge.own.state().max_version()));
         }
         if self.membership.agrees(from, message) {
             let view = View { membership: &self.membership, detection: &self.detection };

@@ -223,7 +223,7 @@ impl Tidings {
         if members.follow_gc(&mut env, position, entry.last_gc_version) {
             self.news.note(at, hash, Change::Renumbered(origin));
         }
-        if from.is_proved() && knowledge.members.hear_own_version(id, entry.max_version) {
+        if from.is_proved() && knowledge.members.raise_heard_version(id, entry.max_version) {
             let source = VersionSource { hash, is_sure: true };
             self.replication.note_lacking(&self.membership, knowledge, at, hash, source, seen_in(origin));
         }
@@ -311,7 +311,7 @@ impl Tidings {
             let (members, mut env) = knowledge.members(at);
             return members.hear_of_namesake(&mut env, &report);
         }
-        knowledge.own_is_held(at, from.id, &report, false);
+        knowledge.hear_own_held(at, from.id, &report, false);
         let is_accused = !matches!(entry.status, Status::Live { .. } | Status::Left { .. });
         let own = knowledge.own.incarnation;
         let must_rise = entry.incarnation > own || (is_accused && entry.incarnation == own);

@@ -94,7 +94,7 @@ impl Tidings {
             self.replication.hear_revision(from.hash, from.reads_lists);
             if from.versions.your_version > 0 {
                 let held = Known::new(from.versions.your_version, 0);
-                knowledge.own_version_is_held(at, from.id, held.complete_version, held, false);
+                knowledge.hear_own_version_held(at, from.id, held.complete_version, held, false);
             }
         }
         if let Some(lists) = &from.versions.lists {

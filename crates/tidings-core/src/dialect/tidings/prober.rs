@@ -119,7 +119,7 @@ impl Prober<'_> {
             return self.knowledge.messages.outbox.exchange_over(self.at.now, to);
         }
         // This node's own faults are no evidence against a peer.
-        if self.detection.cases.links.is_before_pause(sent)
+        if self.detection.cases.links.is_before_waking(sent)
             || matches!(outcome, Some(Outcome::NotOpened | Outcome::Cancelled))
         {
             return;

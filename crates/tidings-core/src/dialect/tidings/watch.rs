@@ -64,7 +64,7 @@ impl Prober<'_> {
     fn is_missed_for(&self, peer: &Peer, time: Duration) -> bool {
         let known_for = self.at.active.saturating_duration_since(peer.pulse.first_heard());
         let silence = peer.pulse.last_seen().silence(self.at.now);
-        silence.min(known_for) > time && !self.detection.cases.links.is_before_pause(self.at.now - time)
+        silence.min(known_for) > time && !self.detection.cases.links.is_before_waking(self.at.now - time)
     }
 
     /// Returns the mean time until a given quiet member chooses this node for a random exchange.

@@ -130,7 +130,7 @@ impl Members {
     }
 
     /// Turns the list of `take_changed` on or off.
-    pub(crate) fn note_changes(&mut self, is_asked_for: bool) {
+    pub(crate) fn set_change_tracking(&mut self, is_asked_for: bool) {
         self.peers.changed = if is_asked_for { Some(Vec::new()) } else { None };
     }
 

@@ -162,7 +162,12 @@ impl Suspects {
             self.false_verdicts.retain(|_, (_, until)| seen < *until);
             self.false_verdicts.insert(who, (times, seen + LENIENCY));
         }
-        self.end_suspicion(links, who)
+        let Some(suspicion) = self.end_suspicion(who) else { return false };
+        // The member lives, so the failure was the network's after all.
+        if suspicion.is_uncounted {
+            links.exchange_failed();
+        }
+        true
     }
 
     /// Returns the time until a verdict, in multiples of `suspicion_time`. Each recent false verdict adds one, up to
@@ -173,16 +178,12 @@ impl Suspects {
         if is_lone { 2 * patience } else { patience }
     }
 
-    /// Drops a suspicion and its timers, and counts again the failure that it took out of the failure ratio. Returns
-    /// whether there was one.
-    fn end_suspicion(&mut self, links: &mut Links, who: NodeHash) -> bool {
-        let Some(suspicion) = self.suspicions.remove(&who) else { return false };
-        if suspicion.is_uncounted {
-            links.exchange_failed();
-        }
+    /// Removes a suspicion and its timers.
+    fn end_suspicion(&mut self, who: NodeHash) -> Option<Suspicion> {
+        let suspicion = self.suspicions.remove(&who)?;
         self.last_calls.cancel(&who);
         self.verdicts.cancel(&who);
-        true
+        Some(suspicion)
     }
 
     /// Returns the next suspect to declare dead. `seen` returns when a member was last seen. A later sign of life
@@ -258,7 +259,7 @@ impl Suspects {
     pub(crate) fn forget(&mut self, cases: &mut Cases, who: NodeHash) {
         self.false_verdicts.remove(&who);
         cases.close(who);
-        self.end_suspicion(&mut cases.links, who);
+        self.end_suspicion(who);
     }
 }
 

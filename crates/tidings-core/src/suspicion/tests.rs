@@ -246,6 +246,16 @@ fn failures_of_ended_nodes_do_not_affect_loss_estimate() {
     assert!(suspect.cases.links.failure_ratio() > (quiet + doubtful) / 2.0, "it lives, so the link was bad");
 }
 
+#[test]
+fn forgetting_a_suspect_does_not_raise_the_loss_estimate() {
+    let mut suspect = Suspect::seen_at(9_000);
+    suspect.cases.open(at(10_500), X, at(10_000), true);
+    suspect.is_accused(12_500, 10_000, 12_000, false);
+    let before = suspect.cases.links.failure_ratio();
+    suspect.suspects.forget(&mut suspect.cases, X);
+    assert!(suspect.cases.links.failure_ratio() <= before);
+}
+
 /// Returns the times of the next probes against X, in milliseconds, each with whether a helper is asked too.
 fn turns(cases: &mut Cases, is_slow: bool, count: usize) -> Vec<(u64, bool)> {
     let next = || {

@@ -214,6 +214,7 @@ impl Peer {
                 replaced: None,
                 evidence: None,
                 failure: None,
+                connection_failure: None,
                 ..cold
             })),
             // The accusation, the proof and the doubt applied to the old address.

@@ -138,6 +138,19 @@ fn second_move_is_followed_while_the_first_is_pending() {
 }
 
 #[test]
+fn moved_member_does_not_keep_the_connection_failure_of_its_old_address() {
+    let mut world = World::new();
+    let old = id("a", 5);
+    let new = NodeId::new("a", 6, Address::new("new", 7000));
+    world.is_told(&old, run_of(1), 1);
+    world.second(&[]);
+    world.members.connected(&old, Instant::ZERO, Some(crate::exchange::Outcome::TimedOut));
+    world.is_answered_by(&new, run_of(1), 2);
+    assert!(world.events().contains(&"a moved to new:7000".into()));
+    assert!(world.members.get(&new).unwrap().cold().unwrap().connection_failure.is_none());
+}
+
+#[test]
 fn left_member_returns_only_if_seen_after_leaving() {
     let (mut world, a) = (World::new(), id("a", 5));
     world.is_told(&a, run_of(1), 0);

@@ -57,6 +57,9 @@ impl fmt::Display for ReadError {
                 write!(f, "the recording starts with a state that no node of this version can have, as {what}; ")?;
                 ReplayedBy(FORMAT).fmt(f)
             }
+            ReadError::Damaged { step: 0, at_byte, why } => {
+                write!(f, "step 0: the record at byte {at_byte} is damaged ({why}); no step can be replayed without it")
+            }
             ReadError::Damaged { step, at_byte, why } => {
                 write!(
                     f,

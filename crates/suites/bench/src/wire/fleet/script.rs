@@ -18,8 +18,9 @@ use crate::wire::{Setup, median};
 
 const BETWEEN_STARTS: Duration = Duration::from_millis(100);
 const BETWEEN_REPLACEMENTS: Duration = Duration::from_secs(1);
-/// How long the nodes may take to agree on their members after a change.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// How long the nodes may take to agree on their members after a change. serf repairs a missed join only in a full
+/// exchange, which each of 100 nodes starts every 90 s.
+const PATIENCE: Duration = Duration::from_secs(300);
 /// How often their reports are read meanwhile. Each report has its own time.
 const POLL: Duration = Duration::from_millis(250);
 

@@ -66,7 +66,7 @@ pub(crate) use report::NodeReport;
 pub use room::KeptOut;
 use room::Room;
 use unproven::Unproven;
-pub(crate) use verdict::followed;
+pub(crate) use verdict::capped_incarnation;
 
 /// The most members to examine among those that advertise one address. Any number of them may claim it.
 const MOST_AT_ONE_ADDRESS: usize = 64;

@@ -57,7 +57,7 @@ impl CatchUp {
 
     /// Records whether this node has no other node to join, unless it has found its cluster already.
     pub(crate) fn set_first(&mut self, is_first: bool) {
-        if self.is_seeking() && self.lead.is_none() {
+        if self.seeks_goal() && self.lead.is_none() {
             self.is_first = is_first;
         }
     }
@@ -72,13 +72,13 @@ impl CatchUp {
 
     /// Records that synced members have shown their tables below `cursor`.
     pub(crate) fn advance(&mut self, cursor: NodeHash) {
-        debug_assert!(self.is_seeking());
+        debug_assert!(self.seeks_goal());
         self.phase = Phase::Seeking { cursor };
     }
 
     /// Ends the search, and takes the versions that this node has heard of as its goal.
     pub(crate) fn set_goal(&mut self, now: Instant, members: &Members) {
-        debug_assert!(self.is_seeking());
+        debug_assert!(self.seeks_goal());
         let behind = members.iter().filter(|(_, peer)| peer.heard_version > peer.complete_version);
         let goal = behind.map(|(id, peer)| (id.clone(), peer.heard_version)).collect();
         self.phase = Phase::Fetching { since: now, goal };
@@ -115,7 +115,7 @@ impl CatchUp {
         self.is_first
     }
 
-    pub(crate) fn is_seeking(&self) -> bool {
+    pub(crate) fn seeks_goal(&self) -> bool {
         self.cursor().is_some()
     }
 

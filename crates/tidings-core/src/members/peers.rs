@@ -99,7 +99,9 @@ impl Peers {
     fn replace(&mut self, position: usize, id: NodeId, peer: Peer) -> Option<(NodeId, Peer)> {
         note(&mut self.changed, &id);
         let old = core::mem::replace(self.peers.get_index_mut(position)?.1, peer);
-        let ByName(old_id) = self.peers.replace_index(position, ByName(id)).ok()?;
+        let replaced = self.peers.replace_index(position, ByName(id));
+        debug_assert!(replaced.is_ok(), "two members with one name");
+        let ByName(old_id) = replaced.ok()?;
         note(&mut self.changed, &old_id);
         Some((old_id, old))
     }

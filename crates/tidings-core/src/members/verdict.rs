@@ -83,7 +83,7 @@ impl Members {
             peer.incarnation = if is_own_word && known.abs_diff(claimed) > INCARNATION_STEP {
                 claimed
             } else {
-                known.max(followed(known, claimed))
+                known.max(capped_incarnation(known, claimed))
             };
             peer.incarnation > known
         });
@@ -96,6 +96,6 @@ impl Members {
 const INCARNATION_STEP: u64 = 1 << 20;
 
 /// Returns the `claimed` incarnation, capped at one step above `known`.
-pub(crate) fn followed(known: u64, claimed: u64) -> u64 {
+pub(crate) fn capped_incarnation(known: u64, claimed: u64) -> u64 {
     claimed.min(known.saturating_add(INCARNATION_STEP))
 }

@@ -55,7 +55,7 @@ impl Node {
     /// Returns whether this node has joined other nodes, and has heard of no synced one.
     fn may_found(&self, at: Moment) -> bool {
         let catch_up = &self.knowledge.catch_up;
-        catch_up.is_seeking()
+        catch_up.seeks_goal()
             && catch_up.lead.is_none()
             && self.tidings.as_ref().is_some_and(|tidings| tidings.view().has_table(&self.knowledge, at.now))
     }
@@ -66,7 +66,7 @@ impl Node {
         let takes_any_table = match self.tidings {
             Some(_) => catch_up.is_first() && self.may_found(at),
             // aiocluster's dialect cannot say who is synced.
-            None => catch_up.is_seeking() && self.knowledge.members.live_len() > 0,
+            None => catch_up.seeks_goal() && self.knowledge.members.live_len() > 0,
         };
         let knowledge = &mut self.knowledge;
         if takes_any_table {

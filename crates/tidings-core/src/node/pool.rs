@@ -266,7 +266,7 @@ impl Node {
         mut reply: Reply,
     ) -> Reply {
         let connection = via.exchange();
-        self.knowledge.pool.read(at.now, connection, || keep_field(packet).is_some());
+        self.knowledge.pool.note_packet(at.now, connection, || keep_field(packet).is_some());
         let is_pooled = is_offer || self.knowledge.pool.has(connection);
         if !is_pooled || reply.rejected.is_some() || self.tidings.is_none() {
             return reply;

@@ -57,7 +57,7 @@ pub(crate) struct Pool {
 struct Dialled {
     peer: NodeId,
     opened_at: Instant,
-    /// When this node read the peer's last packet.
+    /// When this node read the peer's last packet. Idle time counts from here.
     read_at: Instant,
     state: State,
 }
@@ -251,7 +251,8 @@ impl Pool {
     }
 
     /// Records a packet on a dialled connection. If it is the first, `agrees` says whether the peer keeps the connection.
-    pub(crate) fn read(&mut self, now: Instant, connection: ExchangeId, agrees: impl FnOnce() -> bool) {
+    /// An answer ends the need for a redial, even a late one. An idle connection has no exchange, so it stays idle.
+    pub(crate) fn note_packet(&mut self, now: Instant, connection: ExchangeId, agrees: impl FnOnce() -> bool) {
         let Some(dialled) = self.dialled.get_mut(&connection) else { return };
         match dialled.state {
             State::Offered if !agrees() => self.remove(connection),

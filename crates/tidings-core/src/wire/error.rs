@@ -46,7 +46,8 @@ pub enum DecodeError {
         /// This node's current revision.
         own: u32,
     },
-    /// The digest's first entry, which must identify the sender, is missing or invalid.
+    /// The digest's first entry, which must identify the sender, is missing or invalid. In the tidings dialect, the
+    /// sender's hash, run or counter is.
     NoSender,
 }
 
@@ -84,7 +85,8 @@ impl fmt::Display for DecodeError {
             ),
             DecodeError::NoSender => f.write_str(
                 "the digest's first entry does not identify the sender, or has a value out of range; the packet was \
-                 ignored; the first entry must describe the sender, with a name, a host and a port",
+                 ignored; the first entry must describe the sender, with a name, a host and a port (in the tidings \
+                 dialect, the message needs the sender's hash, run and counter)",
             ),
         }
     }

@@ -311,7 +311,7 @@ impl Tidings {
         let follow_up = message.follow_up_of_acceptor();
         match follow_up {
             FollowUp::Introduction => return self.introduce_and_repeat(knowledge, at, message, more),
-            FollowUp::Ranges if from.is_synced() && knowledge.catch_up.is_seeking() && !knowledge.own.has_left() => {
+            FollowUp::Ranges if from.is_synced() && knowledge.catch_up.seeks_goal() && !knowledge.own.has_left() => {
                 // A comparison may be cut short, so only the table gives this node its goal.
                 return Step::new(Message { cursor: knowledge.catch_up.cursor(), ..more }, true);
             }
@@ -465,7 +465,7 @@ impl Tidings {
         if message.fingerprint == self.membership.table.fingerprint() {
             // Hearsay about newer versions may have been a lie. If it is true, some peer's table will differ.
             let table = &self.membership.table;
-            self.replication.lacking.retain(|owner, lacking| lacking.is_sure || !table.is_counted(*owner));
+            self.replication.lacking.retain(|owner, lacking| lacking.is_sure || !table.is_in_fingerprint(*owner));
             knowledge.confirm_own(at, from.id, Complete(knowledge.own.state().max_version()));
         }
         if self.membership.agrees(from, message) {

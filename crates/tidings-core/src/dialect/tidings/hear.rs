@@ -262,7 +262,7 @@ impl Tidings {
         let Some(known) = knowledge.members.get(id).map(Peer::account) else { return false };
         // One message raises an incarnation by at most one step, however often it repeats the entry.
         let may_rise = !heard.raised.contains(&hash);
-        let incarnation = members::followed(known.incarnation, entry.incarnation);
+        let incarnation = members::capped_incarnation(known.incarnation, entry.incarnation);
         let incarnation = if may_rise { incarnation } else { incarnation.min(known.incarnation) };
         if incarnation > known.incarnation {
             heard.raised.insert(hash);
@@ -316,7 +316,7 @@ impl Tidings {
         let own = knowledge.own.incarnation;
         let must_rise = entry.incarnation > own || (is_accused && entry.incarnation == own);
         if must_rise && heard.raised.insert(self.membership.own) {
-            knowledge.own.incarnation = members::followed(own, entry.incarnation) + 1;
+            knowledge.own.incarnation = members::capped_incarnation(own, entry.incarnation) + 1;
         } else if !is_accused {
             return;
         }

@@ -57,7 +57,7 @@ impl Tidings {
             Purpose::ListEnded(member) => versions.ended = self.ask_for_page(knowledge, at, member),
             Purpose::Farewell { .. } => versions.members = None,
             // If anything differs, the acceptor then reads on, and this node can ask for its table.
-            _ if purpose.reconciles() && knowledge.catch_up.is_seeking() => versions.members = None,
+            _ if purpose.reconciles() && knowledge.catch_up.seeks_goal() => versions.members = None,
             _ if has_offer && self.membership.has_joined() => {
                 versions.lists = self.replicator(knowledge, at).offer(purpose, message)
             }

@@ -66,12 +66,11 @@ pub(super) struct Turn {
 }
 
 impl LastWrites {
-    /// Numbers the copy of an ended member once it has left the fingerprint (`is_counted` is false), and again when it
-    /// changes. A copy that is complete up to its farewell gets no number, unless the farewell came late. A member that
-    /// returns loses its number.
+    /// Numbers the copy of an ended member once it has left the fingerprint, and again when it changes. A copy that is
+    /// complete up to its farewell gets no number, unless the farewell came late. A member that returns loses its number.
     ///
     /// Protocol: `final-copy`.
-    pub(super) fn follow(&mut self, hash: NodeHash, peer: &Peer, is_counted: bool) {
+    pub(super) fn follow(&mut self, hash: NodeHash, peer: &Peer, is_in_fingerprint: bool) {
         if !peer.has_ended() {
             // A member that returns after so long was cut off, along with whatever its side has heard.
             if self.remove(hash) {
@@ -82,7 +81,7 @@ impl LastWrites {
         self.compared.remove(&hash);
         let version = peer.complete_version;
         let before = self.copies.get(&hash).map(|copy| copy.version);
-        if is_counted || before == Some(version) {
+        if is_in_fingerprint || before == Some(version) {
             return;
         }
         // What this node gets late, others may lack too.
@@ -157,7 +156,7 @@ impl Tidings {
     /// Queues this round's question about ended members, if one is due.
     pub(super) fn ask_about_ended(&mut self, knowledge: &mut Knowledge, at: Moment) {
         // The member that showed these versions may be gone, or may have lied. Find out anew who has them.
-        for owner in self.replication.give_up_ended(&self.membership) {
+        for owner in self.replication.drop_unserved_claims(&self.membership) {
             if let Some(copy) = self.last_writes.copies.get(&owner) {
                 self.last_writes.renumber(owner, copy.version);
                 self.last_writes.hurry();
@@ -166,7 +165,7 @@ impl Tidings {
         if self.detection.is_isolated {
             self.last_writes.hurry();
         }
-        if knowledge.catch_up.is_seeking() || knowledge.own.has_left() {
+        if knowledge.catch_up.seeks_goal() || knowledge.own.has_left() {
             return;
         }
         let question = if knowledge.rounds.is_multiple_of(2) {
@@ -240,7 +239,7 @@ impl Tidings {
         request: &Message,
         versions: &mut Versions,
     ) {
-        for owner in request.wants.iter().filter(|owner| !self.membership.table.is_counted(**owner)) {
+        for owner in request.wants.iter().filter(|owner| !self.membership.table.is_in_fingerprint(**owner)) {
             if let Some(entry) = self.ended_entry(knowledge, at, *owner) {
                 versions.ended.get_or_insert_default().entries.push(entry);
             }

@@ -119,7 +119,7 @@ impl Membership {
     /// Records that a peer has accepted a connection for `purpose`, and that its next message did not arrive in time.
     /// If this node needs a table and the exchange could have brought one, it turns to short pieces.
     pub(crate) fn note_timeout(&mut self, knowledge: &Knowledge, purpose: Purpose) {
-        let needs_table = !self.has_joined() || knowledge.catch_up.is_seeking();
+        let needs_table = !self.has_joined() || knowledge.catch_up.seeks_goal();
         if needs_table && purpose.reconciles() {
             self.wants_short_table = true;
         }

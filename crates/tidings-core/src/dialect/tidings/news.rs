@@ -109,7 +109,8 @@ impl NewsQueue {
     }
 
     /// Adds news to `message`: first the queued rumours, least told first; then recent rumours that the reader may have
-    /// missed; then every suspect without a verdict. Key-values of newcomers take the room that is left.
+    /// missed; then every suspect without a verdict. Key-values of newcomers take the room that is left. Broadcasts
+    /// have room of their own. Everything that is added counts as told once more.
     pub(super) fn tell(
         &mut self,
         view: View<'_>,
@@ -142,7 +143,7 @@ impl NewsQueue {
         let mut keys_to_offer = Vec::new();
         for hash in core::mem::take(&mut packer.newcomers) {
             let is_carried = self.rumours.are_few() && packer.add_keys(knowledge, hash);
-            if !is_carried && self.rumours.release_keys(hash) {
+            if !is_carried && self.rumours.stop_carrying_keys(hash) {
                 keys_to_offer.push(hash);
             }
         }

@@ -202,7 +202,7 @@ impl Rumours {
     }
 
     /// Takes back [`Rumours::carry_keys`]. Returns whether the key-values had relied on the rumour.
-    pub(super) fn release_keys(&mut self, hash: NodeHash) -> bool {
+    pub(super) fn stop_carrying_keys(&mut self, hash: NodeHash) -> bool {
         self.of.get_mut(&hash).is_some_and(|rumour| core::mem::take(&mut rumour.carries_keys))
     }
 

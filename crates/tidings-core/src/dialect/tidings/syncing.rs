@@ -26,9 +26,9 @@ impl Tidings {
     /// Protocol: `unsynced-field`, `first-node`.
     pub(super) fn unsynced(&self, knowledge: &Knowledge, at: Moment) -> Option<Unsynced> {
         let catch_up = &knowledge.catch_up;
-        // A single member is the reader, which has its own key-values.
+        // The count includes this node. A sole other member is the recipient, which has its own key-values.
         let holds_all = self.replication.lacking.is_empty() || self.membership.table.live() <= 2;
-        let begins_cluster = catch_up.is_first() && catch_up.is_seeking() && catch_up.lead.is_none();
+        let begins_cluster = catch_up.is_first() && catch_up.seeks_goal() && catch_up.lead.is_none();
         if catch_up.is_done() || (begins_cluster && holds_all) {
             return None;
         }
@@ -49,7 +49,7 @@ impl Tidings {
         if knowledge.catch_up.is_done() {
             return;
         }
-        if from.is_synced() && knowledge.catch_up.is_seeking() {
+        if from.is_synced() && knowledge.catch_up.seeks_goal() {
             let holds_the_same = message.fingerprint == self.membership.table.fingerprint();
             // Only a dialler can ask for a table.
             let cannot_ask = self.detection.one_way.cannot_dial_out(at.now, knowledge.config.gossip_interval);
@@ -95,7 +95,7 @@ impl Tidings {
             knowledge.catch_up.lead = None;
             return;
         }
-        if !knowledge.catch_up.is_seeking() || !knowledge.random.chance(FOLLOWERS, self.membership.table.live()) {
+        if !knowledge.catch_up.seeks_goal() || !knowledge.random.chance(FOLLOWERS, self.membership.table.live()) {
             return;
         }
         let purpose = Purpose::Round(lead.member);

@@ -218,7 +218,7 @@ impl Table {
     }
 
     /// Returns whether the node with this hash is part of the fingerprint.
-    pub(super) fn is_counted(&self, hash: NodeHash) -> bool {
+    pub(super) fn is_in_fingerprint(&self, hash: NodeHash) -> bool {
         self.rows.get(&hash).is_some_and(|row| row.digest != 0)
     }
 

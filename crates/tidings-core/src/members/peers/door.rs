@@ -63,7 +63,7 @@ impl Members {
             then(peer);
             result
         });
-        self.count_keys(env, position);
+        self.track_bytes_and_expiry(env, position);
         self.refresh(env, position);
         result
     }
@@ -74,10 +74,11 @@ impl Members {
         self.addresses.insert(id.gossip_advertise_addr(), position);
         self.live.set(position, peer.liveness() == Liveness::Live);
         self.peers.push(id, peer);
-        self.count_keys(env, position);
+        self.track_bytes_and_expiry(env, position);
     }
 
-    /// Puts another member at `position` and returns the old one. No other member may have the new one's name.
+    /// Puts another member at `position`, and returns the old one: a run that is replaced, or a member that is evicted
+    /// from a full table. No other member may have the new one's name.
     pub(in crate::members) fn replace(
         &mut self,
         env: &Env<'_>,
@@ -91,7 +92,7 @@ impl Members {
         self.live.set(position, is_live);
         self.unindex(position, &old_id, &old);
         self.addresses.insert(&address, position);
-        self.count_keys(env, position);
+        self.track_bytes_and_expiry(env, position);
         Some((old_id, old))
     }
 
@@ -111,7 +112,7 @@ impl Members {
     }
 
     /// Adds the key-values of the member at `position` to the total, and sets the timer of the next one to expire.
-    fn count_keys(&mut self, env: &Env<'_>, position: usize) {
+    fn track_bytes_and_expiry(&mut self, env: &Env<'_>, position: usize) {
         let Some((id, peer)) = self.peers.at(position) else { return };
         self.state_bytes += peer.state.bytes();
         match peer.state.next_end(env.config.marked_for_deletion_grace_period) {

@@ -16,6 +16,7 @@ pub(super) fn parse(text: &str) -> Result<Keys, KeysError> {
     Keys::collect(words)
 }
 
+/// Parses the word `plaintext`, or a key.
 fn entry(word: &str) -> Result<Entry, &'static str> {
     if word == PLAINTEXT_ID {
         return Ok(Entry::Plaintext);

@@ -85,7 +85,7 @@ impl Replication {
         }
         // Nobody makes room for an ended member.
         let is_wanted =
-            membership.table.is_counted(owner) || (peer.has_ended() && !knowledge.members.waits_for_room(id));
+            membership.table.is_in_fingerprint(owner) || (peer.has_ended() && !knowledge.members.waits_for_room(id));
         if !is_wanted || membership.declined_version(knowledge, at, owner).is_some() {
             return;
         }
@@ -108,14 +108,14 @@ impl Replication {
         self.transfers.look_at(lacking.due);
     }
 
-    /// Stops asking for the key-values of ended members that no peer serves, and returns these members. They cannot correct
-    /// a false report of their versions.
+    /// Stops asking for the key-values of members outside the fingerprint that no peer serves: they cannot correct a
+    /// false report of their versions. Returns these members, so that the caller looks for another holder.
     ///
     /// Protocol: `ended-attempts`.
-    pub(in super::super) fn give_up_ended(&mut self, membership: &Membership) -> Vec<NodeHash> {
+    pub(in super::super) fn drop_unserved_claims(&mut self, membership: &Membership) -> Vec<NodeHash> {
         let mut owners = Vec::new();
         self.lacking.retain(|owner, lacking| {
-            let is_hopeless = lacking.failures >= ATTEMPTS_FOR_ENDED && !membership.table.is_counted(*owner);
+            let is_hopeless = lacking.failures >= ATTEMPTS_FOR_ENDED && !membership.table.is_in_fingerprint(*owner);
             if is_hopeless {
                 owners.push(*owner);
             }

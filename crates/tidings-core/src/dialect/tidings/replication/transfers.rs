@@ -297,7 +297,8 @@ impl Replicator<'_> {
         let Some(entry) = self.view.opening_entry(self.knowledge, self.at, owner) else { return };
         message.wants.push(owner);
         // The entry says "live". The versions of members that have left the fingerprint go into `Ended` instead.
-        if self.view.membership.table.is_counted(owner) && !message.rumours.iter().any(|other| other.node == entry.node)
+        if self.view.membership.table.is_in_fingerprint(owner)
+            && !message.rumours.iter().any(|other| other.node == entry.node)
         {
             message.rumours.push(entry);
         }

@@ -91,6 +91,11 @@ impl Suspects {
         self.suspicions.keys().copied()
     }
 
+    /// Returns when `who` was declared dead, if that verdict stands.
+    pub(crate) fn verdict_at(&self, who: NodeHash) -> Option<Instant> {
+        self.suspicions.get(&who)?.verdict_at
+    }
+
     fn awaits_verdict(&self, who: NodeHash) -> bool {
         self.verdicts.get(&who).is_some()
     }

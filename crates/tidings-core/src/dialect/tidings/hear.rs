@@ -243,8 +243,10 @@ impl Tidings {
         heard: &mut Heard,
     ) -> bool {
         let was_known = knowledge.members.get(id).is_some();
+        let is_outdated = self.is_outdated_by_verdict(knowledge, from, hash, entry);
         // An accusation gives only a lower bound on the silence. It does not say that the member was alive just before.
         let seen_ms = match entry.status {
+            Status::Live { .. } if is_outdated => None,
             Status::Live { seen_ms } | Status::Left { seen_ms } => Some(seen_ms),
             Status::Suspect { .. } | Status::Dead { .. } | Status::Replaced { .. } => None,
         };
@@ -270,7 +272,7 @@ impl Tidings {
                 self.news.note(at, hash, Change::Renumbered(origin));
             }
         }
-        let told = account_of(entry.status, incarnation, from, known);
+        let told = if is_outdated { known } else { account_of(entry.status, incarnation, from, known) };
         let by =
             Accuser { id: from.id, strength: None, is_lone: false, port_refuses: from.extras.refusing.contains(hash) };
         let accuser = if told.accusation == known.accusation { None } else { Some(by) };
@@ -297,6 +299,20 @@ impl Tidings {
             self.news.note(at, hash, Change::Appeared(origin));
         }
         true
+    }
+
+    /// Returns whether `entry` relays a sign of life of a killed process that is too old to overturn the verdict. Each
+    /// starved relay dates an accusation earlier, until the member's real last sign of life seems to refute it.
+    ///
+    /// Protocol: `stay-killed`.
+    fn is_outdated_by_verdict(&self, knowledge: &Knowledge, from: Sender<'_>, hash: NodeHash, entry: &Entry) -> bool {
+        let Status::Live { seen_ms } = entry.status else { return false };
+        let Some(verdict_at) = self.detection.suspects.verdict_at(hash) else { return false };
+        let Some(peer) = self.membership.peer(knowledge, hash) else { return false };
+        let was_killed = peer.evidence().is_some_and(|evidence| evidence.port_refuses);
+        let is_unrefuted = peer.run() == Some(entry.run) && entry.incarnation <= peer.incarnation;
+        let silence = from.instant(seen_ms).silence(verdict_at);
+        was_killed && is_unrefuted && silence >= knowledge.config.detection.suspicion_time
     }
 
     /// Handles a peer's entry about this node's id. One of another run reports a namesake. Otherwise it shows which

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidings_core::wire::tidings::{Entry, Kind, Message, Named, NodeHash, ProbeOutcome, Report, hash_of};
+use tidings_core::wire::tidings::{Entry, Kind, Message, Named, NodeHash, ProbeOutcome, Report, Status, hash_of};
 use tidings_core::{Config, ExchangeId, Lifetime, Liveness, Outcome, PeerIdentity, Via};
 
 use crate::peers::*;
@@ -219,6 +219,37 @@ fn extra_time_from_false_verdict_survives_a_closed_port() {
     // Twice the suspicion time, from its last sign of life. That may be a little before the connection ends.
     let lenient = kill_watched(&mut world, delay);
     assert!((Duration::from_secs(6)..=Duration::from_secs(8)).contains(&lenient), "{lenient:?}");
+}
+
+/// A member is declared dead on an accusation that slow relays have dated 10 s back. Then a peer says that it was seen
+/// `seen_ms` ago. Returns its liveness after that.
+fn liveness_after_relayed_sign_of_life(port_refuses: bool, incarnation: u64, seen_ms: u64) -> Option<Liveness> {
+    let mut world = ring(6);
+    let member = Peer::new(id("killed", 1), 9);
+    let accused = Status::Suspect { silent_ms: 11_000, failed_ms: 10_000 };
+    let relay = |world: &mut World, entries: &[Entry]| {
+        world.peers[0].says = entries.to_vec();
+        time_until(world, World::pass, |world| world.peers[0].says.is_empty());
+    };
+    let liveness = |world: &World| world.node.snapshot(world.now).get(&member.id).map(|member| member.liveness);
+    world.pass(ROUND * 30);
+    if port_refuses {
+        world.peers[0].appendix = refusing(member.hash());
+    }
+    let known = entry(&member.id, member.run, 0, Status::Live { seen_ms: 20_000 });
+    relay(&mut world, &[known, entry(&member.id, member.run, 0, accused)]);
+    time_until(&mut world, World::pass, |world| liveness(world) == Some(Liveness::Dead));
+
+    relay(&mut world, &[entry(&member.id, member.run, incarnation, Status::Live { seen_ms })]);
+    liveness(&world)
+}
+
+#[test]
+fn old_relayed_sign_of_life_does_not_revive_a_killed_process() {
+    assert_eq!(liveness_after_relayed_sign_of_life(true, 0, 9_000), Some(Liveness::Dead));
+    assert_eq!(liveness_after_relayed_sign_of_life(true, 0, 2_000), Some(Liveness::Live), "a recent one does");
+    assert_eq!(liveness_after_relayed_sign_of_life(true, 1, 9_000), Some(Liveness::Live), "so does a refutation");
+    assert_eq!(liveness_after_relayed_sign_of_life(false, 0, 9_000), Some(Liveness::Live), "it was only silent");
 }
 
 // ---- key-values that do not arrive ----

@@ -23,7 +23,7 @@ fn partial_digests_cause_no_false_deaths() {
     assert!(report.rounds_to_converge.is_some(), "the cluster did not converge");
 }
 
-/// If nodes ask only for the key-values that peers have shown, half of the copies are still missing after 3 s.
+/// If nodes ask only for the key-values that peers have shown, about a sixth of the copies are still missing after 2 s.
 #[test]
 fn keys_keep_up_when_200_nodes_start_together() {
     const NODES: usize = 200;
@@ -39,11 +39,11 @@ fn keys_keep_up_when_200_nodes_start_together() {
                 .expect("it fits");
         }
     }
-    world.run_until(Instant::from_secs(3));
+    world.run_until(Instant::from_secs(2));
     let nodes: Vec<_> = (0..NODES).filter_map(|index| world.node(index)).collect();
     let pairs = nodes.iter().flat_map(|reader| nodes.iter().filter_map(|owner| reader.node_state(owner.id())));
     let copies = pairs.filter(|state| state.max_version() == 10).count();
-    assert!(copies * 100 >= NODES * NODES * 80, "{copies} of {} copies after 3 s", NODES * NODES);
+    assert!(copies * 100 >= NODES * NODES * 95, "{copies} of {} copies after 2 s", NODES * NODES);
 }
 
 /// Starts all nodes at once with one seed node, at 50 % loss, in five runs. Returns how many exchanges the seed

@@ -107,3 +107,27 @@ fn dead_seeds_cause_no_dial_storm_on_the_survivor() {
     let (with_none, with_four) = (busiest_second(0), busiest_second(4));
     assert!(with_four * 4 <= with_none * 5, "{with_four} connections in a second, {with_none} without dead seeds");
 }
+
+/// The newcomers' seed is new itself, and cannot fetch the old member's long value. So it can only name that member.
+#[test]
+fn newcomers_sync_promptly_through_an_unsynced_seed() {
+    for seed in 0..5 {
+        let mut world = World::new(seed, LinkConfig::default());
+        let add = |world: &mut World, seed_node: usize| {
+            let mut config = config(world.len(), 1);
+            config.dialect = Some(Dialect::Tidings);
+            config.seeds = vec![address(seed_node)];
+            world.add(config).expect("a valid config")
+        };
+        let old = add(&mut world, 0);
+        set(&mut world, old, "long", &"x".repeat(20_000));
+        let unsynced = add(&mut world, old);
+        world.network().set_longest_packet(unsynced, Some(10_000));
+        world.run_until(secs(25));
+        let newcomers: Vec<usize> = (0..8).map(|_| add(&mut world, unsynced)).collect();
+        let took = time_until(&mut world, Duration::from_secs(10), |world| {
+            newcomers.iter().all(|index| world.node(*index).is_some_and(|node| node.is_synced()))
+        });
+        assert!(took.is_some_and(|took| took <= Duration::from_millis(700)), "seed {seed}: {took:?}");
+    }
+}

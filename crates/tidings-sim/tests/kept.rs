@@ -40,10 +40,6 @@ fn times(world: &mut World, seconds: u64, code: &str) -> Vec<f64> {
     times
 }
 
-fn total(world: &World, count: impl Fn(&tidings_core::Stats) -> u64) -> u64 {
-    world.running().filter_map(|index| world.node(index)).map(|node| count(node.stats())).sum()
-}
-
 fn forty(tls: bool, hosts: impl FnOnce(&mut Hosts)) -> Setup {
     let mut setup = Setup::from(Scenario { nodes: 40, tls, checks: Checks::Off, ..Scenario::default() });
     setup.scenario.duration = Duration::from_secs(100);
@@ -207,5 +203,34 @@ fn connections_are_reused_only_when_udp_is_blocked() {
         times(&mut world, 300, "");
         let (reused, opened) = (total(&world, |it| it.connections_reused), total(&world, |it| it.connections_opened));
         assert!(if is_reused { reused > 2 * opened } else { reused == 0 }, "{dropped}: {reused} and {opened}");
+    }
+}
+
+#[test]
+fn overlapping_exchanges_wait_for_the_kept_connection() {
+    for seed in 0..3 {
+        let mut world = settled(seed, 6, plain);
+        world.network().configure(with_latency("40ms..60ms"));
+        write_steadily(&mut world, 0..6, 5);
+        let before = total(&world, |stats| stats.connections_opened);
+        write_steadily(&mut world, 0..6, 20);
+        let opened = total(&world, |stats| stats.connections_opened) - before;
+        assert!(opened <= 10, "seed {seed}: {opened} new connections");
+    }
+}
+
+#[test]
+fn offers_do_not_go_to_dead_partners() {
+    for seed in 0..3 {
+        let mut world = settled(seed, 16, plain);
+        for victim in 8..16 {
+            world.crash(victim);
+        }
+        times(&mut world, 10, "");
+        let before = total(&world, |stats| stats.exchanges_failed);
+        write_steadily(&mut world, 0..8, 10);
+        let failed = total(&world, |stats| stats.exchanges_failed) - before;
+        // Each survivor still dials one dead member a round, in case it is back.
+        assert!(failed <= 120, "seed {seed}: {failed} exchanges failed");
     }
 }

@@ -24,6 +24,7 @@ mod messages;
 mod moves;
 mod one_way;
 mod outcomes;
+mod pacing;
 mod presets;
 mod refusals;
 mod regressions;

@@ -2,6 +2,10 @@
 //! measurements.
 #![allow(clippy::print_stdout, reason = "docs/benchmarks.md quotes these figures")]
 
+mod limits;
+mod offers;
+mod transfers;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -45,7 +49,7 @@ fn settled(seed: u64, nodes: usize, links: LinkConfig) -> World {
 }
 
 fn lan() -> LinkConfig {
-    LinkConfig { latency: "50us..200us".parse().expect("a latency"), ..LinkConfig::default() }
+    with_latency("50us..200us")
 }
 
 /// Whether every running node holds the latest version of every other.

@@ -1,9 +1,10 @@
 //! Helpers that build small clusters, and inspect the nodes' views of each other.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::{Config, Dialect, EventKind, Instant, Lifetime, Liveness, Node, NodeId};
+use tidings_core::{Config, Dialect, EventKind, Instant, Lifetime, Liveness, Node, NodeId, Stats};
 use tidings_sim::{LinkConfig, World, address};
 
 /// The id of a node's run.
@@ -143,4 +144,25 @@ pub(crate) fn obituaries(world: &mut World) -> Vec<(usize, EventKind)> {
 
 pub(crate) fn liveness(world: &World, index: usize, id: &NodeId) -> Option<Liveness> {
     world.node(index)?.snapshot(world.local_now(index)).get(id).map(|member| member.liveness)
+}
+
+/// Returns the sum of a counter over all running nodes.
+pub(crate) fn total(world: &World, count: impl Fn(&Stats) -> u64) -> u64 {
+    world.running().filter_map(|index| world.node(index)).map(|node| count(node.stats())).sum()
+}
+
+/// Runs for `seconds`, in which each of `writers` changes a key five times a second.
+pub(crate) fn write_steadily(world: &mut World, writers: Range<usize>, seconds: u32) {
+    for _ in 0..5 * seconds {
+        let now = world.now().as_nanos().to_string();
+        for writer in writers.clone() {
+            set(world, writer, "load", &now);
+        }
+        world.run_until(world.now() + Duration::from_millis(200));
+    }
+}
+
+/// Returns links that differ from the default in their one-way latency, such as `40ms..60ms`.
+pub(crate) fn with_latency(latency: &str) -> LinkConfig {
+    LinkConfig { latency: latency.parse().expect("a latency"), ..LinkConfig::default() }
 }

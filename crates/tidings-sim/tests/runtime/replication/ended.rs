@@ -109,3 +109,20 @@ fn fetched_member_joins_if_it_returns_or_restarts() {
     sim.restart("restarted");
     sim.run_until(5 * SECOND, || newcomer.live_nodes().len() == 5);
 }
+
+#[test]
+fn newcomer_fetches_a_member_that_was_suspect_when_it_joined() {
+    for seed in 0..3 {
+        let mut sim = Sim::new(seed);
+        let a =
+            start_with(&mut sim, "a", |builder| builder.config(|config| config.detection.suspicion_time = 10 * SECOND));
+        let writer = start(&mut sim, "writer");
+        fill(&writer, 1, 10);
+        sim.run_for(25 * SECOND);
+        sim.pause("writer");
+        sim.run_until(MINUTE, || liveness(&a, "writer") == Some(Liveness::Suspect));
+        let newcomer = start_fetching(&mut sim, "newcomer");
+        sim.run_until(MINUTE, || liveness(&a, "writer") == Some(Liveness::Dead));
+        sim.run_until(5 * SECOND, || has_all(&newcomer, &writer));
+    }
+}

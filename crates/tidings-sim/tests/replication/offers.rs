@@ -1,0 +1,83 @@
+//! Offers that are lost, that mislead, or that cannot list all members.
+
+use tidings_core::wire::tidings::hash_of;
+use tidings_core::{Config, Dialect};
+use tidings_sim::LinkConfig;
+
+use super::{SECOND, empty, settled, time_of};
+use crate::common::*;
+
+#[test]
+fn lost_offers_of_steady_writers_are_not_repeated_over_tcp() {
+    for seed in 0..3 {
+        let mut world = settled(seed, 12, LinkConfig { loss: 0.1, ..LinkConfig::default() });
+        write_steadily(&mut world, 0..12, 2);
+        let before = total(&world, |stats| stats.connections_opened);
+        write_steadily(&mut world, 0..12, 10);
+        let opened = total(&world, |stats| stats.connections_opened) - before;
+        assert!(opened <= 100, "seed {seed}: {opened} connections");
+    }
+}
+
+/// Versions that differ by 128 have the same abbreviation, and steady writes keep nodes from comparing full fingerprints.
+#[test]
+fn replica_128_versions_behind_catches_up_while_others_write() {
+    for seed in 0..5 {
+        let mut world = cluster(seed, 8, |config| {
+            config.dialect = Some(Dialect::Tidings);
+            // An accusation would make the nodes compare their tables.
+            config.detection.threshold = 100.0;
+        });
+        let owner = world.node(6).expect("a running node").id().clone();
+        world.network().separate(&[7], 1);
+        for count in 1..=128 {
+            set(&mut world, 6, "count", &count.to_string());
+        }
+        for second in 0..7 {
+            if second == 4 {
+                world.network().heal();
+            }
+            set(&mut world, 7, "second", &second.to_string());
+            write_steadily(&mut world, 0..6, 1);
+        }
+        assert_eq!(value(&world, 7, &owner, "count").as_deref(), Some("128"), "seed {seed}");
+    }
+}
+
+#[test]
+fn writer_repeats_lost_offers_until_its_write_is_replicated() {
+    for seed in 0..5 {
+        let mut world = settled(seed, 12, LinkConfig::default());
+        world.network().separate(&[1], 1);
+        set(&mut world, 1, "key", "value");
+        world.run_until(world.now() + SECOND / 5);
+        world.network().heal();
+        let took =
+            time_of(&mut world, |world| world.node(1).is_some_and(|node| node.replicated_version() == node.version()));
+        assert!(took <= SECOND * 2 / 5, "seed {seed}: {took:?}");
+    }
+}
+
+/// One list has room for 512 members. The writers are the last in the order of hashes.
+#[test]
+fn writes_spread_in_a_cluster_too_large_for_one_offer() {
+    const NODES: usize = 530;
+    let mut world = empty(1, LinkConfig::default());
+    for index in 0..NODES {
+        world.add(Config { dialect: Some(Dialect::Tidings), ..config(index, 1) }).expect("a valid config");
+    }
+    let introduction = world.introduction().expect("running nodes");
+    for index in 0..NODES {
+        world.introduce(index, &introduction);
+        world.take_events();
+    }
+    let mut nodes: Vec<usize> = (0..NODES).collect();
+    nodes.sort_by_cached_key(|index| hash_of(&config(*index, 1).cluster_id, &id(*index, 1)));
+    let writers = &nodes[NODES - 10..];
+    for writer in writers {
+        set(&mut world, *writer, "key", "value");
+    }
+    world.run_until(world.now() + SECOND * 3 / 2);
+    let copies = world.take_events().iter().filter(|(_, event)| event.kind.code() == "key-changed").count();
+    assert!(copies * 100 >= writers.len() * NODES * 90, "{copies} copies");
+}

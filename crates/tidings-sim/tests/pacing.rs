@@ -114,3 +114,19 @@ fn call_to_the_successor_takes_the_only_slot_from_an_offer() {
     let completed = exchanges_beside_vanished_hosts(1);
     assert!(completed >= 110, "{completed} exchanges");
 }
+
+/// An accusation needs relayed probes, which would expire behind the messages.
+#[test]
+fn kill_is_detected_while_all_members_are_busy_sending_messages() {
+    for seed in 0..3 {
+        let mut world = settled(seed, |_| {});
+        let survivors: Vec<usize> = (1..NODES).collect();
+        for index in &survivors {
+            world.delay_timers(*index, LATE);
+        }
+        send_to_all(&mut world, &survivors, 15);
+        world.crash(0);
+        send_to_all(&mut world, &survivors, 30);
+        assert!(agree(&world, &survivors), "seed {seed}");
+    }
+}

@@ -51,10 +51,10 @@ pub(crate) enum Priority {
     Probe,
     /// News of members.
     Members,
-    /// Key-values, and messages of users.
-    Data,
     /// Probes for other nodes, and their results.
     Relay,
+    /// Key-values, and messages of users.
+    Data,
     /// Seeds, dead members, and key-values that regular exchanges have not brought.
     Repair,
 }

@@ -54,11 +54,6 @@ step_interface() {
     program tidings-released interface --program "$target/debug/tidings" --simulator "$target/debug/tidings-sim"
 }
 
-# Agents of the released versions and of this one in one cluster, without encryption and with a key.
-step_upgrade() {
-    program tidings-released upgrade --program "$target/debug/tidings" --cluster tidings --cluster tidings-key
-}
-
 # With the real aiocluster; the command makes its own Python environment.
 step_interop() {
     program tidings-interop record --check
@@ -187,6 +182,7 @@ step_interop-all() {
     optimised tidings-interop run
 }
 
+# Agents of the released versions and of this one in one cluster.
 step_upgrade-all() {
     optimised tidings-released upgrade --program "$target/simulation/tidings"
 }

@@ -235,7 +235,7 @@ impl EndedRuns {
         let says_so = matches!(report.provenance, Provenance::Own(_))
             && report.is_news(heartbeat, signs.last_seen)
             && !is_leaving;
-        let has_returned = is_other_run || says_so || report.lived_after(signs.last_seen);
+        let has_returned = is_other_run || says_so || report.lived_after(self.presumed_end(env, report.id, signs));
         let is_beat = !has_returned && signs.count_beat(env, report.heartbeat.saturating_sub(heartbeat));
         if is_beat {
             self.update(&RunId { id: report.id.clone(), run }, report.heartbeat, signs);
@@ -256,13 +256,28 @@ impl EndedRuns {
         self.forgotten_len() < env.config.limits.max_forgotten_nodes
     }
 
+    /// Returns the instant after which a forgotten run must have been seen to return by hearsay: its last sign of life,
+    /// or the time when a later generation was forgotten. It may have run unnoticed until that generation began.
+    fn presumed_end(&self, env: &Env<'_>, id: &NodeId, signs: Signs) -> LastSeen {
+        let Some(forgotten_at) = self.later(id).and_then(|later| self.order.get(later)) else { return signs.last_seen };
+        signs.last_seen.max(LastSeen::reported(env.now, env.active.saturating_duration_since(forgotten_at)))
+    }
+
     /// Returns whether a later generation of `id`'s name is among the forgotten runs.
     pub(super) fn has_later(&self, id: &NodeId) -> bool {
+        self.later(id).is_some()
+    }
+
+    /// Returns the next later generation of `id`'s name among the forgotten runs.
+    fn later(&self, id: &NodeId) -> Option<&NodeId> {
         // Few ids share a generation (they differ in address, say), so a short scan is enough.
         const MOST_SCANNED: usize = 4;
         let of_name = self.rows_from(id).take_while(|(other, _)| other.id.name() == id.name());
         let forgotten = of_name.filter(|(other, row)| other.id != *id && row.signs().is_some());
-        forgotten.take(MOST_SCANNED).any(|(other, _)| other.id.generation_id() > id.generation_id())
+        forgotten
+            .take(MOST_SCANNED)
+            .map(|(other, _)| &other.id)
+            .find(|other| other.generation_id() > id.generation_id())
     }
 
     /// Returns whether the report says nothing newer than what was known when the node was forgotten.

@@ -151,6 +151,27 @@ fn moved_member_does_not_keep_the_connection_failure_of_its_old_address() {
 }
 
 #[test]
+fn old_hearsay_does_not_revive_a_forgotten_run_after_its_successor_was_forgotten_too() {
+    let mut world = World::new();
+    let earlier = id("a", 1);
+    let later = id("a", 2);
+    for (node, run) in [(&earlier, run_of(1)), (&later, run_of(2))] {
+        world.is_told(node, run, 0);
+        world.second(&[]);
+        world.is_found_dead(node);
+        while world.liveness(node).is_some() {
+            world.silence(1);
+        }
+    }
+    world.silence(2);
+    world.is_told(&earlier, run_of(1), 10);
+    assert_eq!(world.liveness(&earlier), None);
+    world.is_told(&earlier, run_of(1), 0);
+    world.second(&[]);
+    assert_eq!(world.liveness(&earlier), Some(Liveness::Live), "it still runs");
+}
+
+#[test]
 fn left_member_returns_only_if_seen_after_leaving() {
     let (mut world, a) = (World::new(), id("a", 5));
     world.is_told(&a, run_of(1), 0);

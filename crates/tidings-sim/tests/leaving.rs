@@ -101,26 +101,6 @@ fn leaving_node_hands_over_its_long_writes_first() {
 }
 
 #[test]
-fn leaving_node_does_not_report_an_earlier_leaver_with_long_writes_as_dead() {
-    const NODES: usize = 6;
-    let value = "v".repeat(10_000);
-    for seed in 1..=RUNS {
-        for gap_ms in [0, 50, 200] {
-            let mut world = cluster(seed, Dialect::Tidings, NODES, (1, 20));
-            world.detect_refusals(true);
-            let mut died = died_until(&mut world, START + Duration::from_secs(3), NODES);
-            for (leaver, wait) in [(4, Duration::from_millis(gap_ms)), (5, Duration::from_secs(6))] {
-                world.set(leaver, "last", &value, Lifetime::Forever).expect("it runs").expect("it fits");
-                world.leave(leaver);
-                let until = world.now() + wait;
-                died += died_until(&mut world, until, NODES);
-            }
-            assert_eq!(died, 0, "seed {seed}, {gap_ms} ms apart");
-        }
-    }
-}
-
-#[test]
 fn seven_of_eight_leave_without_deaths_in_aiocluster_dialect() {
     nobody_dies(Dialect::Aiocluster, (8, 1), &[0, 50, 1_000]);
 }

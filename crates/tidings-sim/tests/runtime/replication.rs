@@ -3,6 +3,7 @@
 mod arrival;
 mod batches;
 mod copies;
+mod duplicates;
 mod ended;
 mod room;
 mod subscribers;

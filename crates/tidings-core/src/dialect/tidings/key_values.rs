@@ -102,7 +102,9 @@ impl Tidings {
         }
         let Some(reply) = &mut step.message else { return step };
         step.versions.short_table = reply.cursor.is_some() && self.membership.wants_short_table;
-        if from.is_dialler && message.kind != Kind::Probe && from.versions.pull.is_none() && reply.sums.is_empty() {
+        let can_send_piece = from.is_dialler && message.kind != Kind::Probe && from.versions.pull.is_none();
+        // This node drops the key-values of a caller that is no member, and so would ask for them at every call.
+        if can_send_piece && is_member && reply.sums.is_empty() {
             step.versions.pull = self.replicator(knowledge, at).invite(from.hash, reply);
             step.reads_on |= step.versions.pull.is_some();
         }

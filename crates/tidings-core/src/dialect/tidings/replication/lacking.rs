@@ -34,7 +34,7 @@ pub(in super::super) struct Lacking {
     pub(super) failures: u8,
     /// Whether the last of these got no answer.
     pub(super) is_unreached: bool,
-    /// When a caller may be asked for a piece again.
+    /// The end of the wait for a piece that a caller was asked for. Until then, nobody is asked again.
     pub(super) invited_until: Instant,
 }
 

@@ -173,8 +173,9 @@ impl Replicator<'_> {
         let lacking = self.replication.lacking.range(first..).chain(self.replication.lacking.range(..first));
         let mut owners = Vec::new();
         for (owner, lacking) in lacking.take(MOST_CONSIDERED) {
-            if lacking.due > now {
-                self.replication.transfers.look_at(lacking.due);
+            let due = lacking.due.max(lacking.invited_until);
+            if due > now {
+                self.replication.transfers.look_at(due);
             } else if !self.replication.transfers.is_under_way(*owner)
                 && self.still_needs(*owner)
                 && membership.declined_version(self.knowledge, self.at, *owner).is_none()

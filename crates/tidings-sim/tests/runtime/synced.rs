@@ -122,6 +122,26 @@ fn newcomers_wait_for_a_listed_seed_that_pauses_for_four_seconds() {
     }
 }
 
+#[test]
+fn a_seed_that_was_paused_for_a_grace_period_does_not_make_a_newcomer_synced_early() {
+    let short_grace =
+        |builder: Builder| builder.config(|config| config.failure_detector.dead_node_grace_period = 30 * SECOND);
+    for seed in 1..=3 {
+        let mut sim = Sim::new(seed);
+        let pods = Pods::default();
+        pods.start(&mut sim, "seed", short_grace);
+        pods.start(&mut sim, "old", move |builder| short_grace(builder).seed("seed:7000").key_value("role", "db"));
+        sim.run_for(10 * SECOND);
+        sim.pause("seed");
+        sim.run_for(40 * SECOND);
+        pods.start(&mut sim, "new", move |builder| short_grace(builder).seed("seed:7000"));
+        sim.run_for(SECOND);
+        sim.resume("seed");
+        let took = sync(&mut sim, &pods, &["new"], 1);
+        assert!(took <= 5 * SECOND, "seed {seed}: {took:?}");
+    }
+}
+
 /// Starts a slow owner and the node "new", and runs until that holds the first few keys.
 fn begin_transfer(sim: &mut Sim) -> Pods {
     let pods = Pods::default();

@@ -23,13 +23,17 @@ const FOLLOWERS: usize = 16;
 impl Tidings {
     /// Returns what this node's packets say while newcomers must not take their goal from it.
     ///
-    /// Protocol: `unsynced-field`, `first-node`.
+    /// Protocol: `unsynced-field`, `first-node`, `partial-table`.
     pub(super) fn unsynced(&self, knowledge: &Knowledge, at: Moment) -> Option<Unsynced> {
         let catch_up = &knowledge.catch_up;
         // The count includes this node. A sole other member is the recipient, which has its own key-values.
         let holds_all = self.replication.lacking.is_empty() || self.membership.table.live() <= 2;
         let begins_cluster = catch_up.is_first() && catch_up.seeks_goal() && catch_up.lead.is_none();
         if catch_up.is_done() || (begins_cluster && holds_all) {
+            if self.membership.stopped_at.is_some() {
+                // After a long pause, the table omits live members. The lead makes newcomers wait and ask again.
+                return Some(Unsynced { lead: Some(SyncedMember { member: self.membership.own, age_ms: 0 }) });
+            }
             return None;
         }
         let lead =

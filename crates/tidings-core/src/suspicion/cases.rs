@@ -221,8 +221,7 @@ impl Cases {
         let case = self.open.get(&who)?;
         let others = self.links.answerers(now).filter(|other| *other != who).count();
         let most = live.saturating_sub(2).max(1);
-        let is_lone = others == 0;
-        let paths = if is_lone { 1 } else { PATHS.min(others + 1).max(2).min(most) };
+        let paths = if others == 0 { 1 } else { PATHS.min(others + 1).max(2).min(most) };
         let is_complete = case.evidence >= config.detection.threshold
             && case.paths.len() >= paths
             && case.instants.count_ones() >= INSTANTS;
@@ -231,7 +230,9 @@ impl Cases {
         }
         let Case { start, failed_at, evidence, .. } = *case;
         // A lack of answers does not mean isolation if the other nodes cannot be dialled either.
-        Some(Complete { start, failed_at, evidence, is_lone: is_lone && live > 2 && !(case.is_missing && is_called) })
+        let has_only_callers = case.is_missing && is_called;
+        let is_lone = others == 0 && live > 2 && !has_only_callers;
+        Some(Complete { start, failed_at, evidence, is_lone })
     }
 
     /// Returns the case's evidence so far, for a caller that accuses on other grounds.

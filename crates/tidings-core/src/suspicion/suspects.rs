@@ -213,12 +213,13 @@ impl Suspects {
             let awaited = match awaited_since(who) {
                 Some(since) => {
                     let longest = since.plus(config.detection.suspicion_time * MOST_LENIENCY).instant();
+                    // Look again soon: the wait ends when neither node is busy any more.
                     longest.min(now + BATCH * SLOWER)
                 }
                 None => Instant::ZERO,
             };
             let later = usual.max(rested).max(awaited);
-            if later > due && later > now {
+            if later > now {
                 self.verdicts.set(who, later);
                 continue;
             }

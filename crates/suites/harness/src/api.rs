@@ -33,7 +33,7 @@ impl Api {
         format!("{}{path}", self.url)
     }
 
-    /// Returns the response's status and body. Fails with a [`ureq::Error`] if there is no complete response.
+    /// Returns the response's status and body. Fails with a `ureq::Error` if there is no complete response.
     pub fn request(&self, method: &str, path: &str, body: &str) -> Result<(u16, String)> {
         let url = self.url(path);
         self.send(method, &url, body).with_context(|| format!("{method} {url}"))

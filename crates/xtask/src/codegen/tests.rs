@@ -50,6 +50,7 @@ const OWN_TYPES: &[&str] = &[
     "TidingsPacketPb",
     "TidingsPb",
     "VersionsPb",
+    "EndedPb",
     "KindPb",
     "StatusPb",
     "EntryPb",

@@ -61,7 +61,8 @@ pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, control }:
         }
         if open.is_connected.load(Ordering::Relaxed) {
             open.shared.unconnected.remove(&transmit.to);
-        } else if matches!(end, Some(Err(Failure::ConnectTimedOut))) {
+        } else if matches!(end, Some(Err(Failure::ConnectTimedOut | Failure::Superseded))) {
+            // The core supersedes a transfer's dial as soon as it is late, so that dial never times out.
             open.shared.unconnected.insert(&transmit.to);
         }
         go_on::<R>(open, end, left).await;
@@ -562,7 +563,9 @@ impl Drop for Open {
         if self.direction == Direction::Dialled && reason == Outcome::Done {
             self.note_failing_datagrams();
         }
-        if matches!(reason, Outcome::TimedOut | Outcome::Refused | Outcome::Unreachable) {
+        let has_connected = self.is_connected.load(Ordering::Relaxed);
+        let was_cut_while_connecting = reason == Outcome::Cancelled && !has_connected;
+        if was_cut_while_connecting || matches!(reason, Outcome::TimedOut | Outcome::Refused | Outcome::Unreachable) {
             self.note_missing_values();
         }
         let peer = peer.or_else(|| self.control.abort()?.peer.clone());

@@ -9,7 +9,7 @@ use crate::node::Shared;
 
 const MOST_ADDRESSES: usize = 256;
 
-/// The addresses whose last dial timed out before TCP had connected, which takes only short packets.
+/// The addresses whose last dial was given up before TCP had connected, which takes only short packets.
 #[derive(Debug, Default)]
 pub(crate) struct Unconnected(Mutex<VecDeque<Address>>);
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tidings_core::Outcome;
 use tidings_sim::LinkConfig;
 use tidings_sim::runtime::{Carrier, Sim};
 
@@ -30,6 +31,18 @@ fn check_arrival_after(begin: impl Fn(&mut Sim), end: impl Fn(&mut Sim)) {
 #[test]
 fn long_value_arrives_within_5_s_after_tcp_was_blocked() {
     check_arrival_after(|sim| sim.block(Carrier::Tcp, NAMES, NAMES), Sim::heal);
+}
+
+#[test]
+fn every_reader_of_a_long_value_reports_that_tcp_to_its_owner_is_blocked() {
+    let mut sim = Sim::new(1);
+    let [readers @ .., owner] = quiet_cluster(&mut sim, NAMES);
+    sim.block(Carrier::Tcp, NAMES, ["d"]);
+    fill(&owner, 1, 5_000);
+    sim.run_for(12 * SECOND);
+    for reader in &readers {
+        assert_eq!(reader.tcp_failure("d"), Some(Outcome::TimedOut), "{}", reader.name());
+    }
 }
 
 #[test]

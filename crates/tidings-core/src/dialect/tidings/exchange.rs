@@ -118,10 +118,13 @@ impl Tidings {
         message.cursor = self.membership.table_request(purpose);
         let versions = self.open_versions(knowledge, at, purpose, &mut message);
         if let Purpose::Deliver(to) = purpose {
-            let room = longest_message(knowledge) + WIRE_OVERHEAD;
-            message.messages = knowledge.messages.outbox.batch(to, at.now, room);
-            // Name the recipient, because its address may have passed to another process.
-            message.rumours.extend(self.view().opening_entry(knowledge, at, to));
+            // Name the recipient, because its address may have passed to another process. One that was forgotten while
+            // the dial waited cannot be named, so its messages stay here.
+            if self.membership.peer(knowledge, to).is_some() {
+                let room = longest_message(knowledge) + WIRE_OVERHEAD;
+                message.messages = knowledge.messages.outbox.batch(to, at.now, room);
+                message.rumours.extend(self.view().opening_entry(knowledge, at, to));
+            }
         } else if kind == Kind::Open
             && !purpose.is_about_ended()
             && !matches!(purpose, Purpose::Fetch(_) | Purpose::Transfer(_))

@@ -66,6 +66,8 @@ pub(super) struct Process {
     /// The task that waits for `stop`.
     pub(super) main_task: Option<Waker>,
     pub(super) is_paused: bool,
+    /// When its last pause ended.
+    pub(super) resumed_at: Option<Duration>,
     pub(super) writes: Writes,
     pub(super) batches: Vec<Batched>,
     pub(super) goal: Goal,
@@ -108,6 +110,7 @@ impl Process {
             stop: None,
             main_task: None,
             is_paused: false,
+            resumed_at: None,
             writes: Writes::default(),
             batches: Vec::new(),
             goal,

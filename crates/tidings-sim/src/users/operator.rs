@@ -343,8 +343,9 @@ impl Operator {
         let mut history = self.history.lock();
         history.trace(format_args!("operator: heals"));
         history.healed_at = Some(self.sim.elapsed());
-        for process in &mut history.processes {
+        for process in history.processes.iter_mut().filter(|process| process.is_paused) {
             process.is_paused = false;
+            process.resumed_at = Some(self.sim.elapsed());
         }
     }
 }

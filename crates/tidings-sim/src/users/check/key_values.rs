@@ -148,6 +148,8 @@ impl History {
     pub(super) fn check_expiry(&self, me: usize, snapshot: &Snapshot) {
         /// A node looks for ended grace periods once a round.
         const ROUNDS: Duration = secs(2);
+        /// The driver's shortest sleep.
+        const TIMER: Duration = Duration::from_millis(1);
         let has_run_rounds = self.healed_at.is_some_and(|at| elapsed() > at + ROUNDS);
         // At the instant at which a pause ends, the process has not run yet.
         let has_just_resumed = self.healed_at == Some(elapsed());
@@ -158,7 +160,9 @@ impl History {
                 let Some(write) = process.writes.get(held.version) else { continue };
                 let is_late = match write.lifetime {
                     Lifetime::Forever => false,
-                    Lifetime::For(lifetime) if *owner == me => !has_just_resumed && elapsed() > write.at + lifetime,
+                    Lifetime::For(lifetime) if *owner == me => {
+                        !has_just_resumed && elapsed() > write.at + lifetime + TIMER
+                    }
                     Lifetime::For(lifetime) => self.is_overdue(me, *owner, write.at + lifetime),
                     Lifetime::GracePeriod => {
                         has_run_rounds && snapshot.at > held.changed_at + self.settings.tombstone_grace + ROUNDS

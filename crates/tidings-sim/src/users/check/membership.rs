@@ -16,6 +16,8 @@ const LONGEST_STOP: Duration = secs(10);
 const HEALTHY_STOP: Duration = secs(2);
 /// For how long a false verdict slows the next one.
 const LENIENCY: Duration = secs(300);
+/// For how long after a pause a member that has stopped may stay live, because its peers take it for busy.
+const AFTER_PAUSE: Duration = secs(40);
 
 impl History {
     /// Checks a change of a member's state in the view of `me`.
@@ -56,7 +58,8 @@ impl History {
                 }
                 continue;
             };
-            if is_live && now > stopped_at.max(observer.started_at) + DETECTION {
+            let may_seem_busy = subject.resumed_at.is_some_and(|at| at <= stopped_at && now <= at + AFTER_PAUSE);
+            if is_live && !may_seem_busy && now > stopped_at.max(observer.started_at) + DETECTION {
                 self.violate(Guarantee::Membership, me, format_args!("still lists {subject} as live"));
             }
             if let Some(listed) = observer.listed.get(&other)

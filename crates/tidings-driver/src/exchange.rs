@@ -27,6 +27,7 @@ use crate::network::{Destination, NetworkStream};
 use crate::node::{Dial, Shared};
 use crate::runtime::Runtime;
 use crate::runtime::deadline::{by, next, within};
+use crate::runtime::tally::Counted;
 use crate::seeds::Dialled;
 use crate::stats::history::{Direction, ExchangeOutcome, RecentExchange};
 use crate::transport::connection::{Connection, Failure, Stream, Traffic, in_words};
@@ -53,7 +54,9 @@ enum Left {
 pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, control }: Dial) {
     let open = Open::new(shared, transmit.exchange, control, Direction::Dialled, transmit.to.clone());
     let span = debug_span!(parent: &shared.span, "exchange", direction = "outbound", peer = %transmit.to);
+    let counted = shared.connections.add();
     let task = async move {
+        let _counted = counted;
         let mut left = Left::Nothing;
         let end = unless_aborted(&open, dialled::<R>(&open, &transmit, &mut left)).await;
         if matches!(&end, Some(Err(failure)) if failure.concerns_peer()) {
@@ -81,7 +84,9 @@ pub(crate) fn accept<R: Runtime>(shared: &Arc<Shared>, stream: NetworkStream, pe
         return;
     };
     let open = Open::new(shared, exchange, control, Direction::Accepted, Address::new(from.to_string(), peer.port()));
+    let counted = shared.connections.add();
     let task = async move {
+        let _counted = counted;
         let mut left = Left::Nothing;
         let end = unless_aborted(&open, accepted::<R>(&open, stream, &mut left)).await;
         go_on::<R>(open, end, left).await;
@@ -376,6 +381,7 @@ struct Open {
     outcome: (ExchangeOutcome, Outcome),
     /// The reason for a failure, as text.
     reason: String,
+    _counted: Counted,
 }
 
 impl Open {
@@ -386,7 +392,6 @@ impl Open {
         direction: Direction,
         address: Address,
     ) -> Open {
-        shared.exchange_opened();
         match direction {
             Direction::Dialled => shared.counters.dialled.increment(),
             Direction::Accepted => shared.counters.accepted.increment(),
@@ -403,6 +408,7 @@ impl Open {
             traffic: Traffic::default(),
             outcome: (ExchangeOutcome::Cancelled, Outcome::Cancelled),
             reason: "this node was shut down".to_owned(),
+            _counted: shared.exchanges.add(),
         }
     }
 
@@ -587,6 +593,5 @@ impl Drop for Open {
             bytes_sent: self.traffic.sent.get(),
             bytes_received: self.traffic.received.get(),
         });
-        self.shared.exchange_closed();
     }
 }

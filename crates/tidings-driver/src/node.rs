@@ -8,7 +8,6 @@ pub(crate) mod task;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -30,12 +29,12 @@ use crate::exchange::log_limiter::LogLimiter;
 use crate::exchange::unconnected::Unconnected;
 use crate::names::Names;
 use crate::network::erased::AnyNetwork;
-use crate::node::background::BackgroundTasks;
 use crate::notices::Notices;
 use crate::record::{Machine, Recording};
 use crate::runtime::Sleep;
 use crate::runtime::clock::Clock;
 use crate::runtime::signal::Signal;
+use crate::runtime::tally::Tally;
 use crate::seeds::{self, Dialled, Seeds};
 use crate::stats::history::{Direction, History};
 use crate::stats::{Counters, DriverStats};
@@ -96,7 +95,11 @@ pub(crate) struct Shared {
     /// Raised when the last handle is dropped, so that the shutdown stops waiting for background tasks.
     pub(crate) orphaned: Signal,
     /// The tasks that call the hooks and write the file of remembered members.
-    pub(crate) background: BackgroundTasks,
+    pub(crate) background: Arc<Tally>,
+    /// The open exchanges on connections, dialled and accepted.
+    pub(crate) exchanges: Arc<Tally>,
+    /// The tasks of connections. Those of kept and closing connections run without an open exchange.
+    pub(crate) connections: Arc<Tally>,
     /// Raised when the node's task has ended.
     pub(crate) stopped: Signal,
     /// Raised on the core's `LeaveFinished` event. `notified` then holds the numbers of notified and missing peers.
@@ -106,8 +109,6 @@ pub(crate) struct Shared {
     /// `None`: the node is not recorded.
     pub(crate) recording: Option<Recording>,
     pub(crate) log_limiter: LogLimiter,
-    open: AtomicUsize,
-    idle: Event,
     core: Mutex<Core>,
 }
 
@@ -202,15 +203,15 @@ impl Shared {
             stopping: Signal::default(),
             cancelled: Signal::default(),
             orphaned: Signal::default(),
-            background: BackgroundTasks::default(),
+            background: Arc::default(),
+            exchanges: Arc::default(),
+            connections: Arc::default(),
             stopped: Signal::default(),
             left: Signal::default(),
             notified: OnceLock::new(),
             report: OnceLock::new(),
             recording: settings.recording,
             log_limiter: LogLimiter::default(),
-            open: AtomicUsize::new(0),
-            idle: Event::new(),
             core: Mutex::new(Core {
                 node,
                 outbox: Vec::new(),
@@ -464,35 +465,7 @@ impl Shared {
     pub(crate) fn driver_stats(&self) -> DriverStats {
         let dialled = self.history.counts(Direction::Dialled);
         let accepted = self.history.counts(Direction::Accepted);
-        self.counters.read(self.open_exchanges() as u64, self.protection.handshakes(), dialled, accepted)
-    }
-
-    /// Returns the number of open exchanges, dialled and accepted.
-    pub(crate) fn open_exchanges(&self) -> usize {
-        self.open.load(Ordering::SeqCst)
-    }
-
-    pub(crate) fn exchange_opened(&self) {
-        self.open.fetch_add(1, Ordering::SeqCst);
-    }
-
-    pub(crate) fn exchange_closed(&self) {
-        let before = self.open.fetch_sub(1, Ordering::SeqCst);
-        debug_assert!(before > 0, "an exchange is closed once, after it was opened");
-        if before == 1 {
-            self.idle.notify(usize::MAX);
-        }
-    }
-
-    /// Waits until no exchange is open.
-    pub(crate) async fn idle(&self) {
-        while self.open_exchanges() > 0 {
-            let listener = self.idle.listen();
-            if self.open_exchanges() == 0 {
-                return;
-            }
-            listener.await;
-        }
+        self.counters.read(self.exchanges.count() as u64, self.protection.handshakes(), dialled, accepted)
     }
 
     /// Returns the result of `work`, or `None` if `deadline` passes or the node stops first. Unlike

@@ -8,6 +8,7 @@ pub(crate) mod host;
 #[cfg(test)]
 pub(crate) mod mock;
 pub(crate) mod signal;
+pub(crate) mod tally;
 
 use std::collections::BTreeMap;
 use std::future::{self, Future};

@@ -10,3 +10,4 @@ mod readme;
 mod replication;
 mod runtime;
 mod services_page;
+mod slow_tasks;

@@ -19,7 +19,7 @@ use crate::encryption::key::Keyring;
 use crate::encryption::tls::Endpoint;
 use crate::names::Names;
 use crate::names::lookups::check_seeds;
-use crate::node::background::{BackgroundTasks, while_running};
+use crate::node::background::{awaited_at_shutdown, while_running};
 use crate::node::task::{accept, run};
 use crate::node::{Shared, SharedSettings};
 use crate::record::{self, RecordFile};
@@ -116,11 +116,11 @@ impl<R: Runtime> Builder<R> {
         }
         if !self.hooks.is_empty() {
             let hooks = self.hooks.subscribe(&shared);
-            BackgroundTasks::spawn_blocking::<R>(&shared, hooks).map_err(StartError::Hooks)?;
+            R::spawn_blocking(awaited_at_shutdown(&shared, hooks)).map_err(StartError::Hooks)?;
         }
         shared.expect_members(remembered.as_ref().is_some_and(Remembered::has_members));
         if let Some(remembered) = remembered {
-            BackgroundTasks::spawn::<R>(&shared, remember::<R>(Arc::clone(&shared), remembered));
+            R::spawn(awaited_at_shutdown(&shared, remember::<R>(Arc::clone(&shared), remembered)));
         }
         #[cfg(feature = "tls-no-provider")]
         crate::encryption::tls::renewal::start::<R>(&shared);

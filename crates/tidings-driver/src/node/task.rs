@@ -46,23 +46,25 @@ async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     shared.stop_sending();
 
     let deadline = R::now() + shared.timeouts.shutdown;
-    let over = or(shared.idle(), shared.cancelled.wait());
+    let over = or(shared.exchanges.ended(), shared.cancelled.wait());
     let finished = by::<R, _>(R::now() + time_for_exchanges(shared), or(over, turns::<R>(shared, port))).await;
-    let exchanges_cancelled = shared.open_exchanges();
+    let exchanges_cancelled = shared.exchanges.count();
     if finished.is_none() {
         debug!(exchanges_cancelled, "exchanges did not finish in time");
     }
     shared.cancelled.raise();
-    shared.idle().await;
+    // Each connection reports its close to the core, and the recording must contain that input.
+    shared.connections.ended().await;
 
     if let Some(recording) = &shared.recording {
         recording.end();
-        by::<R, _>(deadline, recording.ended()).await;
+        // A stalled process may get here after the deadline. The writer still gets its share.
+        by::<R, _>(deadline.max(R::now() + time_for_recording(shared)), recording.ended()).await;
     }
     // Subscribers can still read buffered events after the bus closes. Wait for the hooks to handle theirs.
     shared.bus.close();
     by::<R, _>(deadline, or(shared.background.ended(), shared.orphaned.wait())).await;
-    let report = ShutdownReport { exchanges_cancelled, tasks_unfinished: shared.background.running() };
+    let report = ShutdownReport { exchanges_cancelled, tasks_unfinished: shared.background.count() };
     let report = shared.report.get_or_init(|| report);
     info!(cut_off = report.exchanges_cancelled, unfinished = report.tasks_unfinished, "node stopped");
 }
@@ -70,12 +72,18 @@ async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
 /// Returns how long open exchanges may go on once the node stops. After a successful farewell, peers hold all its
 /// writes, so a silent member's connection is not worth the whole `shutdown_timeout`.
 fn time_for_exchanges(shared: &Shared) -> Duration {
+    let longest = shared.timeouts.shutdown.saturating_sub(time_for_recording(shared));
     let has_notified_enough = shared.notified.get().is_some_and(|(notified, missing)| *notified > 0 && *missing == 0);
     if !has_notified_enough {
-        return shared.timeouts.shutdown;
+        return longest;
     }
     let probe_timeout = shared.read(|node, _| node.config().detection.probe_timeout);
-    shared.timeouts.shutdown.min(probe_timeout.saturating_mul(2))
+    longest.min(probe_timeout.saturating_mul(2))
+}
+
+/// Returns the part of `shutdown_timeout` that is reserved for the last write of the recording.
+fn time_for_recording(shared: &Shared) -> Duration {
+    if shared.recording.is_some() { shared.timeouts.shutdown / 5 } else { Duration::ZERO }
 }
 
 /// Regularly writes the recording to its file, forever.

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant, SystemTime};
 
 use futures_lite::future::zip;
-use tidings_driver::{Cluster, DatagramSocket, Runtime, StartError, Transport};
+use tidings_driver::{Builder, Cluster, DatagramSocket, Runtime, StartError, Transport};
 
 use crate::key::{KeyFile, OLD};
 use crate::peer::ANY_PORT;
@@ -20,10 +20,15 @@ use crate::{node, sees, start, value_at};
 /// Starts three members with the given transports and waits until they see each other.
 async fn members<R: Runtime>(file: &KeyFile, transports: [Transport; 3]) -> [Cluster<R>; 3] {
     let member = |name, transport| node::<R>(name).key_file(file.path()).transport(transport);
-    let n1 = start(member("n1", transports[0])).await;
+    cluster_of([member("n1", transports[0]), member("n2", transports[1]), member("n3", transports[2])]).await
+}
+
+/// Starts three nodes and waits until they see each other.
+async fn cluster_of<R: Runtime>([n1, n2, n3]: [Builder<R>; 3]) -> [Cluster<R>; 3] {
+    let n1 = start(n1).await;
     let seed = n1.local_addr().to_string();
-    let n2 = start(member("n2", transports[1]).seed(&seed)).await;
-    let n3 = start(member("n3", transports[2]).seed(&seed)).await;
+    let n2 = start(n2.seed(&seed)).await;
+    let n3 = start(n3.seed(&seed)).await;
     let members = [n1, n2, n3];
     until::<R>("all nodes see each other", || members.iter().all(|a| members.iter().all(|b| sees(a, b)))).await;
     members
@@ -120,7 +125,9 @@ pub async fn datagram_flood_is_rate_limited<R: Runtime>() {
 /// Replayed datagrams have no effect.
 pub async fn replayed_datagrams_change_nothing<R: Runtime>() {
     let file = KeyFile::new(&[OLD]);
-    let members = members::<Replayed<R>>(&file, [Transport::Udp; 3]).await;
+    let member = |name| node::<Replayed<R>>(name).key_file(file.path()).transport(Transport::Udp);
+    // With rounds of 50 ms, the copies would be a flood: an unoptimised build needs half a core to read them.
+    let members = cluster_of(["n1", "n2", "n3"].map(|name| member(name).gossip_interval(Duration::from_secs(1)))).await;
     news_travels(&members).await;
     some_come(&members).await;
     let accepted: u64 = members.iter().map(|node| node.stats().core.exchanges_accepted).sum();

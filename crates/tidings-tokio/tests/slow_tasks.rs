@@ -61,8 +61,8 @@ fn recording_path(name: &str) -> PathBuf {
 
 /// Reads a file and removes it.
 fn take(path: &Path) -> Vec<u8> {
-    let bytes = fs::read(path).unwrap();
-    fs::remove_file(path).unwrap();
+    let bytes = fs::read(path).expect("the recording exists");
+    fs::remove_file(path).expect("the test owns the file");
     bytes
 }
 

@@ -51,7 +51,7 @@ step_released() {
 
 # The commands, flags, settings, routes and metrics of the released programs.
 step_interface() {
-    program tidings-released interface --program "$target/debug/tidings" --simulator "$target/debug/tidings-sim"
+    program tidings-released interface --skip-covered --program "$target/debug/tidings" --simulator "$target/debug/tidings-sim"
 }
 
 # With the real aiocluster; the command makes its own Python environment.
@@ -180,6 +180,11 @@ step_faults-all() {
 
 step_interop-all() {
     optimised tidings-interop run
+}
+
+# Also of the releases that a later one covers.
+step_interface-all() {
+    program tidings-released interface --program "$target/debug/tidings" --simulator "$target/debug/tidings-sim"
 }
 
 # Agents of the released versions and of this one in one cluster.

@@ -11,7 +11,7 @@ use tidings_harness::Release;
 pub enum Command {
     /// Write the files of each released commit to the build folder, and print the paths
     Source,
-    /// Build each released commit in the build folder, and print the paths of the agent binaries
+    /// Build each released commit that no later one covers, and print the paths of the agent binaries
     Program,
 }
 
@@ -20,6 +20,7 @@ pub fn run(command: &Command) -> Result<()> {
     for release in Release::all() {
         let path = match command {
             Command::Source => release.source()?,
+            Command::Program if release.is_covered() => continue,
             Command::Program => release.program("tidings")?.path().to_owned(),
         };
         writeln!(std::io::stdout(), "{}", path.display())?;

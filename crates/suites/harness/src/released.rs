@@ -15,13 +15,27 @@ const PROGRAMS: [&str; 2] = ["tidings", "tidings-sim"];
 
 /// A commit that counts as released, so every later commit must stay compatible with it. Displays as its short id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Release(&'static str);
+pub struct Release {
+    commit: &'static str,
+    is_covered: bool,
+}
 
 impl Release {
     /// Returns the releases listed in `crates/suites/released/commits.txt`, oldest first.
     pub fn all() -> impl Iterator<Item = Release> {
         let lines = include_str!("../../released/commits.txt").lines().map(str::trim);
-        lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(Release)
+        lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(|line| {
+            match line.strip_suffix(" covered") {
+                Some(commit) => Release { commit, is_covered: true },
+                None => Release { commit: line, is_covered: false },
+            }
+        })
+    }
+
+    /// Returns whether a comparison with the next release's interface checks all of this one's too.
+    #[must_use]
+    pub fn is_covered(self) -> bool {
+        self.is_covered
     }
 
     /// Unpacks the release's source into the build folder and returns its path. Fails if the clone lacks the commit.
@@ -71,7 +85,7 @@ impl Release {
         fs::create_dir_all(&new).with_context(|| format!("cannot make {}", new.display()))?;
         // Git would resolve a relative path against the repository.
         let new = std::path::absolute(new)?;
-        unpack(self.0, &repository(), &new)?;
+        unpack(self.commit, &repository(), &new)?;
         Ok(new)
     }
 
@@ -82,7 +96,7 @@ impl Release {
 
 impl fmt::Display for Release {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:.7}", self.0)
+        write!(f, "{:.7}", self.commit)
     }
 }
 

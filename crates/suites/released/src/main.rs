@@ -31,6 +31,9 @@ enum Command {
         /// Check this `tidings-sim` binary instead of building one
         #[arg(long, value_name = "PATH")]
         simulator: Option<PathBuf>,
+        /// Leave out the releases that commits.txt marks as covered by a later one
+        #[arg(long)]
+        skip_covered: bool,
     },
     /// Replace agents of each release one by one, and go back, in several clusters side by side; and change a cluster's key
     Upgrade {
@@ -55,9 +58,10 @@ fn main() -> ExitCode {
 fn run(Arguments { program, command }: Arguments) -> Result<ExitCode> {
     let agent = program.map_or_else(Program::build, Program::at)?;
     let outcomes = match command {
-        Command::Interface { simulator } => {
+        Command::Interface { simulator, skip_covered } => {
             let simulator = simulator.map_or_else(|| Program::build_named("tidings-sim"), Program::at)?;
             Release::all()
+                .filter(|it| !(skip_covered && it.is_covered()))
                 .map(|it| (format!("the interface of {it}"), interface::check(it, &agent, &simulator)))
                 .collect()
         }

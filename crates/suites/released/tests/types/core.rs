@@ -7,6 +7,17 @@ use std::hash::Hash;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 
 fn fields_and_variants_are_no_more_than_they_were() {
+    let _ = |tidings_core::ConnectionId(_), tidings_core::Keeping { is_kept: _, is_reusable: _ }| ();
+    let _ = |value: tidings_core::KeysError| match value {
+        tidings_core::KeysError::Empty | tidings_core::KeysError::Invalid { fault: _, line: _ } => (),
+    };
+    let _ = |value: tidings_core::LinkPhase| match value {
+        tidings_core::LinkPhase::Finished
+        | tidings_core::LinkPhase::Handshake
+        | tidings_core::LinkPhase::Idle
+        | tidings_core::LinkPhase::OurTurn
+        | tidings_core::LinkPhase::TheirTurn => (),
+    };
     let _ = |value: tidings_core::Recipient| match value {
         tidings_core::Recipient::Node(_) | tidings_core::Recipient::Source(_) => (),
     };

@@ -1,10 +1,11 @@
-//! A runtime and a socket of the user's, with no more than was required when each was first released.
+//! A runtime, a socket and a network of the user's, with no more than was required when each was first released.
 
 use std::io;
 use std::net::SocketAddr;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
+use tidings_driver::network::{Destination, Network, NetworkStream};
 use tidings_driver::{DatagramSocket, Runtime};
 use tidings_tokio::Tokio;
 
@@ -50,6 +51,30 @@ impl DatagramSocket for Own {
 
     fn send(&self, _: &[u8], _: SocketAddr) -> io::Result<()> {
         Ok(())
+    }
+}
+
+impl Network for Own {
+    type Listener = ();
+
+    fn local_addr(&self) -> SocketAddr {
+        ([127, 0, 0, 1], 0).into()
+    }
+
+    fn has_certificates(&self) -> bool {
+        false
+    }
+
+    async fn bind(&self, address: SocketAddr) -> io::Result<((), SocketAddr)> {
+        Ok(((), address))
+    }
+
+    async fn accept(&self, (): &mut ()) -> io::Result<(NetworkStream, SocketAddr)> {
+        std::future::pending().await
+    }
+
+    async fn connect(&self, _: &Destination) -> io::Result<NetworkStream> {
+        std::future::pending().await
     }
 }
 

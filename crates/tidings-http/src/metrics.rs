@@ -1,6 +1,7 @@
 //! A node's metrics for Prometheus.
 
-mod output;
+#[cfg_attr(not(feature = "router"), allow(unreachable_pub, reason = "only the router exports `Output`"))]
+pub(crate) mod output;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -49,9 +50,11 @@ const ROUNDS_BEFORE_PHI: u32 = 30;
 pub struct Metrics {
     scrape: Arc<dyn Fn() -> Scrape + Send + Sync>,
     pub(crate) api: Arc<ApiCounts>,
-    /// Returns the number of lost log lines. Only the agent sets this.
-    pub(crate) log_lines_lost: Option<fn() -> u64>,
+    /// The metrics that only the agent has.
+    pub(crate) extra: Vec<Collect>,
 }
+
+type Collect = Arc<dyn Fn(&mut Output<'_>) -> fmt::Result + Send + Sync>;
 
 /// The HTTP API's own counters. They stay zero if no API is built.
 #[derive(Debug, Default)]
@@ -77,7 +80,7 @@ impl Metrics {
     pub fn new<R: Runtime>(cluster: &Cluster<R>) -> Metrics {
         let (cluster, started) = (cluster.clone(), R::now());
         let scrape = move || Scrape::of(&cluster, R::now().saturating_duration_since(started).as_secs_f64());
-        Metrics { scrape: Arc::new(scrape), api: Arc::default(), log_lines_lost: None }
+        Metrics { scrape: Arc::new(scrape), api: Arc::default(), extra: Vec::new() }
     }
 
     /// Adds the metrics to `registry`, with the prefix `tidings`. The alerts and the dashboard expect no other prefix.
@@ -118,7 +121,7 @@ impl fmt::Debug for Metrics {
 
 impl Metrics {
     fn collect(&self, mut out: Output<'_>) -> fmt::Result {
-        let Metrics { scrape, api, log_lines_lost } = self;
+        let Metrics { scrape, api, extra } = self;
         let scrape = scrape();
         scrape.encode(&mut out)?;
         let requests = api.requests.lock().unwrap_or_else(PoisonError::into_inner).clone();
@@ -129,10 +132,7 @@ impl Metrics {
         out.gauge("event_streams", "Open event streams", api.streams.load(Ordering::Relaxed))?;
         let lost = scrape.stats.events.lost + api.events_missed.load(Ordering::Relaxed);
         out.counter("events_lost", "Events that readers missed, summed over all readers", lost)?;
-        match log_lines_lost {
-            Some(lost) => out.counter("log_lines_lost", "Log lines that could not be written", lost()),
-            None => Ok(()),
-        }
+        extra.iter().try_for_each(|collect| collect(&mut out))
     }
 }
 

@@ -7,6 +7,7 @@ mod api;
 mod call;
 mod choice;
 mod copies;
+mod diagnostics;
 mod events;
 mod exchanges;
 mod filter;
@@ -36,6 +37,7 @@ mod writer;
 pub mod internal {
     pub use super::access::{for_this_machine, is_this_machine};
     pub use super::call::call;
+    pub use super::diagnostics::Diagnostics;
     pub use super::filter::Condition;
     pub use super::page::{PageNode, router as page};
     pub use super::problem::Problem;
@@ -44,6 +46,7 @@ pub mod internal {
     pub use super::writer::KeyWriter;
     pub use super::{unknown_path, wrong_method};
     pub use crate::checks::FAILING_PREFIX;
+    pub use crate::metrics::output::Output as MetricsOutput;
 }
 
 use std::time::Duration;

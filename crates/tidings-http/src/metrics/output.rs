@@ -28,10 +28,18 @@ enum Value {
 }
 
 /// Receives the metrics of one scrape.
-pub(super) struct Output<'a>(&'a mut dyn FnMut(Family<'_>) -> fmt::Result);
+pub struct Output<'a>(&'a mut dyn FnMut(Family<'_>) -> fmt::Result);
 
+impl fmt::Debug for Output<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Output").finish_non_exhaustive()
+    }
+}
+
+#[allow(clippy::missing_errors_doc, reason = "each call returns the error of the encoder")]
 impl Output<'_> {
-    pub(super) fn counter(&mut self, name: &str, help: &str, count: u64) -> fmt::Result {
+    /// Writes a counter, whose name gets the suffix `_total`.
+    pub fn counter(&mut self, name: &str, help: &str, count: u64) -> fmt::Result {
         self.counters(name, help, [([], count)])
     }
 
@@ -39,7 +47,8 @@ impl Output<'_> {
         self.family(name, help, Kind::Counter, [([], value)], Value::Decimal)
     }
 
-    pub(super) fn counters<'a, const N: usize>(
+    /// Writes a counter with labels.
+    pub fn counters<'a, const N: usize>(
         &mut self,
         name: &str,
         help: &str,
@@ -48,15 +57,18 @@ impl Output<'_> {
         self.family(name, help, Kind::Counter, rows, Value::Whole)
     }
 
-    pub(super) fn gauge(&mut self, name: &str, help: &str, count: u64) -> fmt::Result {
+    /// Writes a gauge.
+    pub fn gauge(&mut self, name: &str, help: &str, count: u64) -> fmt::Result {
         self.gauges(name, help, [([], count)])
     }
 
-    pub(super) fn gauge_f64(&mut self, name: &str, help: &str, value: f64) -> fmt::Result {
+    /// Writes a gauge with a fraction.
+    pub fn gauge_f64(&mut self, name: &str, help: &str, value: f64) -> fmt::Result {
         self.gauges_f64(name, help, [([], value)])
     }
 
-    pub(super) fn gauges<'a, const N: usize>(
+    /// Writes a gauge with labels.
+    pub fn gauges<'a, const N: usize>(
         &mut self,
         name: &str,
         help: &str,

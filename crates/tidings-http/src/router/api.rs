@@ -9,6 +9,7 @@ use tidings_tokio::Cluster;
 use tokio::time::Instant;
 
 use super::access::Access;
+use super::diagnostics::Diagnostics;
 use super::events::EventLog;
 use super::large::LargeAnswers;
 use super::messages::Inbox;
@@ -35,6 +36,7 @@ pub(crate) struct Inner {
     pub(crate) events: Arc<EventLog>,
     pub(crate) max_streams: usize,
     pub(crate) metrics: Metrics,
+    pub(super) diagnostics: Vec<Arc<dyn Diagnostics>>,
     pub(crate) large: LargeAnswers,
     pub(crate) views: Views,
     /// `None` if the service reads its messages itself.
@@ -57,6 +59,7 @@ impl ClusterApi {
             access,
             is_writable,
             max_streams,
+            diagnostics,
             on_leave,
             on_reload,
             receives_messages,
@@ -68,6 +71,7 @@ impl ClusterApi {
             events: EventLog::follow(&cluster),
             max_streams,
             metrics,
+            diagnostics,
             large: LargeAnswers::default(),
             views: Views::new(access.token().cloned()),
             inbox,

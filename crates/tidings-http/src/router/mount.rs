@@ -11,6 +11,7 @@ use tokio::sync::Mutex;
 
 use super::access::{self, Access};
 use super::api::{ClusterApi, OnLeave, OnReload};
+use super::diagnostics::Diagnostics;
 use super::page::{self, PageNode};
 use super::runtime::NodeRuntime;
 use super::token::Token;
@@ -50,6 +51,7 @@ impl Api {
             access: Access::Anybody,
             is_writable: false,
             max_streams: ApiBuilder::DEFAULT_MAX_STREAMS,
+            diagnostics: Vec::new(),
             on_leave: None,
             on_reload: None,
             receives_messages: false,
@@ -122,6 +124,7 @@ pub struct ApiBuilder {
     pub(super) access: Access,
     pub(super) is_writable: bool,
     pub(super) max_streams: usize,
+    pub(super) diagnostics: Vec<Arc<dyn Diagnostics>>,
     pub(super) on_leave: Option<OnLeave>,
     pub(super) on_reload: Option<OnReload>,
     pub(super) receives_messages: bool,
@@ -200,7 +203,16 @@ impl ApiBuilder {
     /// Adds the agent's metric `tidings_log_lines_lost_total`.
     #[doc(hidden)]
     pub fn log_lines_lost(mut self, count: fn() -> u64) -> ApiBuilder {
-        self.metrics.log_lines_lost = Some(count);
+        let help = "Log lines that could not be written";
+        self.metrics.extra.push(Arc::new(move |out| out.counter("log_lines_lost", help, count())));
+        self
+    }
+
+    /// Adds the notices and metrics of a part of the agent.
+    #[doc(hidden)]
+    pub fn diagnostics(mut self, part: Arc<dyn Diagnostics>) -> ApiBuilder {
+        self.diagnostics.push(Arc::clone(&part));
+        self.metrics.extra.push(Arc::new(move |out| part.metrics(out)));
         self
     }
 

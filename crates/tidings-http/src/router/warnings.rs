@@ -26,6 +26,14 @@ pub struct Warning {
     pub advice: &'static str,
 }
 
+impl Warning {
+    /// Describes a problem that has lasted for `since`.
+    #[must_use]
+    pub fn new(code: &'static str, text: String, since: Duration, advice: &'static str) -> Warning {
+        Warning { code, text, since: Some(seconds(since)), advice }
+    }
+}
+
 /// Returns the problems with this node's view of the cluster, most severe first.
 pub(crate) fn warnings(api: &ClusterApi, snapshot: &Snapshot, seeds: &[Seed]) -> Vec<Warning> {
     let mut found = conflicts(api);
@@ -47,6 +55,7 @@ pub(crate) fn notices(api: &ClusterApi) -> Vec<Warning> {
         .chain(kept_out(&api.cluster))
         .chain(missing_values(api))
         .chain(of_the_host(api))
+        .chain(api.diagnostics.iter().flat_map(|part| part.notices()))
         .chain(slow_links(&api.cluster))
         .chain(open_to_all(&api.cluster))
         .collect()

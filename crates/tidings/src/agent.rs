@@ -33,7 +33,6 @@ use self::checks::Monitor;
 pub(crate) use self::config::AgentArgs;
 use self::config::{ConfigError, Environment, Loaded, environment};
 pub(crate) use self::config::{Settings, socket};
-use self::data_dir::DataDir;
 pub(crate) use self::error::AgentError;
 use self::log::Log;
 use self::reload::reload;
@@ -87,15 +86,16 @@ async fn run_node(mut loaded: Loaded, token: Option<Token>) -> Result<ExitCode, 
     };
     open_files::share_out(&mut loaded.settings);
     let settings = &loaded.settings;
-    let mut data_dir = start::prepare(&loaded)?;
+    let data_dir = start::prepare(&loaded)?;
     let monitors = tokio::select! {
         biased;
         monitors = Monitor::first_results(&settings.checks) => monitors,
         () = stop.asked() => return Ok(ExitCode::SUCCESS),
     };
-    let cluster = start::start(&loaded, data_dir.as_mut(), &monitors).await?;
+    let cluster = start::start(&loaded, data_dir.as_ref(), &monitors).await?;
     let leave = Arc::new(Notify::new());
-    let api = api(&cluster, token, settings, data_dir, Arc::clone(&leave));
+    let writer = Writer::new(cluster.clone(), settings, data_dir);
+    let api = api(&cluster, token, settings, &writer, Arc::clone(&leave));
     let http = listener.map(|listener| Server::start(listener, api.standalone(), settings.http.patience()));
     let http = http.transpose().map_err(AgentError::Output)?;
     if let Some(http) = http.as_ref().filter(|_| settings.http.announce) {
@@ -104,6 +104,7 @@ async fn run_node(mut loaded: Loaded, token: Option<Token>) -> Result<ExitCode, 
     let mut beside = JoinSet::new();
     beside.spawn(service::keep_alive(cluster.clone(), api.clone()));
     beside.spawn(slow_links::log(cluster.clone()));
+    beside.spawn(Arc::clone(&writer).keep_stored());
     for monitor in monitors {
         beside.spawn(monitor.run(cluster.clone()));
     }
@@ -113,6 +114,7 @@ async fn run_node(mut loaded: Loaded, token: Option<Token>) -> Result<ExitCode, 
     if let Some(warning) = open_to_all(&cluster) {
         warn!("{}; {}", warning.text, warning.advice);
     }
+    writer.settle().await;
     announce(&cluster, http.as_ref().map(|http| http.address));
     service::ready();
 
@@ -130,7 +132,7 @@ async fn run_node(mut loaded: Loaded, token: Option<Token>) -> Result<ExitCode, 
     api.set_leaving();
     info!("leaving the cluster; another signal after one second stops the agent at once");
     let all_know = tokio::select! {
-        report = cluster.leave() => {
+        (report, ()) = async { tokio::join!(cluster.leave(), writer.flush()) } => {
             if report.timed_out {
                 warn!("could not notify enough peers; they will report this node as dead");
             }
@@ -212,24 +214,17 @@ async fn listen_http(address: SocketAddr) -> Result<TcpListener, AgentError> {
 }
 
 /// Builds the HTTP API for the agent's node. `POST /v1/leave` notifies `leave`.
-fn api(
-    cluster: &Cluster,
-    token: Option<Token>,
-    settings: &Settings,
-    data_dir: Option<DataDir>,
-    leave: Arc<Notify>,
-) -> Api {
+fn api(cluster: &Cluster, token: Option<Token>, settings: &Settings, writer: &Arc<Writer>, leave: Arc<Notify>) -> Api {
     let node = cluster.clone();
-    let mut builder = Api::builder(cluster)
+    let builder = Api::builder(cluster)
         .writable()
         .receive_messages()
         .max_streams(settings.http.max_streams)
         .log_lines_lost(log::lines_lost)
+        .key_writer(writer.clone())
+        .diagnostics(writer.clone())
         .on_leave(move || leave.notify_one())
         .on_reload(move |is_forced| reload(node.clone(), is_forced));
-    if data_dir.is_some() || !settings.checks.is_empty() {
-        builder = builder.key_writer(Writer { cluster: cluster.clone(), checks: settings.checks.clone(), data_dir });
-    }
     match token {
         Some(token) => builder.token(token).build(),
         None => builder.loopback_only().build(),

@@ -7,7 +7,6 @@ use axum::Router;
 use axum::middleware::from_fn_with_state;
 use tidings_driver::Runtime;
 use tidings_tokio::{Cluster, WriteError};
-use tokio::sync::Mutex;
 
 use super::access::{self, Access};
 use super::api::{ClusterApi, OnLeave, OnReload};
@@ -195,8 +194,8 @@ impl ApiBuilder {
 
     /// Passes all writes of keys to the agent.
     #[doc(hidden)]
-    pub fn key_writer(mut self, writer: impl KeyWriter) -> ApiBuilder {
-        self.writer = Some(Arc::new(Mutex::new(writer)));
+    pub fn key_writer(mut self, keys: Arc<dyn KeyWriter>) -> ApiBuilder {
+        self.writer = Some(SharedWriter { keys, turn: Arc::default() });
         self
     }
 

@@ -1,142 +1,214 @@
 //! The data directory: the members, and the keys that were set or deleted through the API.
 //!
-//! This module decides what is stored and what a start makes of it. [`store`] defines the format.
+//! A changed value is on the disk before it is published. Renewals, expiries and edited settings change only the
+//! [`Table`] in memory, and the [`Store`] catches up in the background, so a full or slow disk withdraws no key.
 
 mod error;
+mod health;
+mod journal;
 mod store;
+mod table;
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
+use tidings_http::internal::Diagnostics;
 use tidings_tokio::{Cluster, Lifetime};
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 pub(crate) use self::error::DataError;
-use self::store::{Owner, Row, Store};
+use self::health::Health;
+use self::store::{Changes, Owner, Store};
+use self::table::{Now, Table};
 use super::Settings;
+use super::writer::lock;
 
-/// An open data directory. No other process can open it meanwhile.
-pub(super) struct DataDir {
+/// How often the store catches up, unless a key expires sooner.
+const SYNC_INTERVAL: Duration = Duration::from_secs(1);
+/// The bounds of the pause between two commits in the background.
+const MIN_PAUSE: Duration = Duration::from_millis(50);
+const MAX_PAUSE: Duration = Duration::from_secs(10);
+/// How long [`DataDir::flush`] waits for the disk.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// An open data directory. No other process can write to it meanwhile.
+pub(super) struct DataDir(Arc<Shared>);
+
+struct Shared {
     path: PathBuf,
-    store: Store,
-    /// The key-values in the settings.
-    configured: BTreeMap<String, String>,
-    /// The stored writes that still count, until [`resume`](DataDir::resume) takes them.
-    restored: BTreeMap<String, Row>,
-    /// The keys whose settings were edited after their stored write.
-    outdated: Vec<String>,
+    /// Locked before `table`, and from the choice of changes until the table knows of their commit. So an earlier
+    /// state never overwrites a later one.
+    store: Mutex<Store>,
+    /// Locked while a key is published, and never during I/O.
+    table: Mutex<Table>,
+    health: Health,
 }
 
 impl DataDir {
-    /// Opens or creates the directory, and reads it. Changes no stored key.
+    /// Opens the directory and reads it. Changes no stored key.
     pub(super) fn open(path: &Path, settings: &Settings) -> Result<DataDir, DataError> {
         let owner = Owner { name: settings.name.clone(), cluster_id: settings.protocol.cluster_id.clone() };
-        let store = Store::open(path, &owner)?;
-        let configured = BTreeMap::from_iter(settings.key_values.iter().cloned());
-        let mut restored = BTreeMap::new();
-        let mut outdated = Vec::new();
-        for row in store.rows()? {
-            let is_checked = settings.checks.iter().any(|check| check.writes(&row.key));
-            if is_checked || row.setting.as_ref() != configured.get(&row.key) {
-                outdated.push(row.key);
-            } else {
-                restored.insert(row.key.clone(), row);
+        let (store, rows) = Store::open(path, owner)?;
+        let now = Now::read();
+        let mut table = Table::new(rows, now);
+
+        if let Some(other) = store.other_owner() {
+            if table.has_keys(now) {
+                return Err(DataError::OtherNode(other.clone()));
             }
+            info!(other.name, other.cluster_id, "data_dir holds no keys of its former node; this node takes it over");
+            store.drop_foreign_members();
         }
-        Ok(DataDir { path: path.to_owned(), store, configured, restored, outdated })
+
+        table.configure(settings);
+        let shared =
+            Shared { path: path.to_owned(), store: store.into(), table: table.into(), health: Health::default() };
+        Ok(DataDir(Arc::new(shared)))
     }
 
     /// Returns the file in which the node remembers its members.
     pub(super) fn members_file(&self) -> PathBuf {
-        self.path.join(store::MEMBERS)
+        self.0.path.join(store::MEMBERS)
+    }
+
+    pub(super) fn diagnostics(&self) -> &dyn Diagnostics {
+        &self.0.health
     }
 
     /// Applies the stored writes to the key-values with which the node will start.
     pub(super) fn restore(&self, key_values: &mut Vec<(String, String)>) {
-        key_values.retain(|(key, _)| !self.restored.contains_key(key));
-        let now = now_ms();
-        for row in self.restored.values() {
-            if let Some(value) = &row.value
-                && time_left(row, now) != Some(Duration::ZERO)
-            {
-                key_values.push((row.key.clone(), value.clone()));
+        lock(&self.0.table).restore(key_values, Now::read());
+    }
+
+    /// Gives the restored keys what is left of their lifetimes.
+    pub(super) fn resume(&self, cluster: &Cluster) {
+        for (key, deadline) in lock(&self.0.table).deadlines() {
+            let Some(value) = cluster.get(key) else { continue };
+            // The key may have expired since `restore`, and a lifetime cannot be zero.
+            let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
+            if let Err(error) = cluster.set_with(key, value, Lifetime::For(left)) {
+                warn!(key, %error, "cannot restore the lifetime of a key");
             }
         }
     }
 
-    /// Completes a successful start: lets the lifetimes run on, and removes the outdated writes.
-    pub(super) fn resume(&mut self, cluster: &Cluster) {
-        for (key, row) in std::mem::take(&mut self.restored) {
-            let Some(left) = time_left(&row, now_ms()) else { continue };
-            let Some(value) = cluster.get(&key) else { continue };
-            // The key may have expired since `restore`, and a lifetime cannot be zero.
-            let lifetime = Lifetime::For(left.max(Duration::from_millis(1)));
-            if let Err(error) = cluster.set_with(&key, value, lifetime) {
-                warn!(key, %error, "cannot restore the lifetime of a key");
-            }
-        }
-        for key in std::mem::take(&mut self.outdated) {
-            info!(key, "the settings of this key were edited, so its stored change no longer applies");
-            if let Err(error) = self.store.replace(&key, None, now_ms()) {
-                warn!(key, "cannot remove an outdated key from data_dir: {error}");
-            }
-        }
+    /// Calls `publish` if this value is stored with a lifetime of this duration. Never waits for the disk.
+    pub(super) fn renew<T, E>(
+        &self,
+        key: &str,
+        value: &str,
+        lifetime: Lifetime,
+        publish: impl FnOnce() -> Result<T, E>,
+    ) -> Option<Result<T, E>> {
+        let mut table = lock(&self.0.table);
+        let entry = table.matching(key, value, lifetime)?;
+        let now = Now::read();
+        Some(publish().inspect(|_| entry.renew(now)))
     }
 
     /// Stores a new value, or a deletion, and then calls `publish`. So no member sees a change that a crash could
     /// undo. If `publish` fails, the stored change is taken back.
     pub(super) fn write<T, E>(
-        &mut self,
+        &self,
         key: &str,
         value: Option<&str>,
         lifetime: Lifetime,
         publish: impl FnOnce() -> Result<T, E>,
     ) -> Result<Result<T, E>, DataError> {
-        let now = now_ms();
-        let row = Row {
-            key: key.to_owned(),
-            value: value.map(str::to_owned),
-            setting: self.configured.get(key).cloned(),
-            written_ms: now,
-            expires_ms: match lifetime {
-                Lifetime::For(time) => Some(now.saturating_add(millis(time))),
-                Lifetime::Forever | Lifetime::GracePeriod => None,
-            },
-        };
-        // A deletion needs a row only to hide a value in the settings.
-        let row = if row.value.is_some() || row.setting.is_some() { Some(&row) } else { None };
-        let previous = self.store.replace(key, row, now)?;
+        let mut store = lock(&self.0.store);
+        let mut table = lock(&self.0.table);
+        let previous = table.stored(key).cloned();
+        let written = Now::read();
+
+        // A row names the key's setting, so it is stored again if a reload has changed that during the commit.
+        let mut stored = previous.clone();
+        loop {
+            let row = table.row_for(key, value, lifetime, written);
+            if row == stored {
+                break;
+            }
+
+            // Take the pending changes along, since steady writes would keep them waiting.
+            let mut changes = table.pending(Now::read());
+            changes.insert(key.to_owned(), row.clone());
+            drop(table);
+            self.0.health.observe(|| store.commit(&changes))?;
+
+            changes.remove(key);
+            table = lock(&self.0.table);
+            table.committed(changes, Now::read());
+            stored = row;
+        }
+
+        let now = Now::read();
         let published = publish();
-        if published.is_err() {
-            self.store.replace(key, previous.as_ref(), now)?;
+        if published.is_ok() {
+            table.replace(key, stored, now);
+        } else if stored != previous {
+            drop(table);
+            self.0.health.observe(|| store.commit(&Changes::from([(key.to_owned(), previous)])))?;
         }
         Ok(published)
     }
+
+    /// Calls `publish`, and adopts the settings if it succeeds. Never waits for the disk.
+    pub(super) fn reconfigure<E>(&self, settings: &Settings, publish: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
+        let mut table = lock(&self.0.table);
+        publish()?;
+        table.configure(settings);
+        Ok(())
+    }
+
+    /// Lets the store catch up, again and again.
+    pub(super) async fn keep_stored(&self) {
+        loop {
+            let began = Instant::now();
+            self.sync().await;
+
+            // Leave a slow disk to the writes for half of the time.
+            let pause = began.elapsed().clamp(MIN_PAUSE, MAX_PAUSE);
+            let next_expiry = lock(&self.0.table).deadlines().map(|(_, at)| at).filter(|at| *at > began).min();
+            let until_expiry = next_expiry.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()));
+            sleep(until_expiry.min(SYNC_INTERVAL).max(pause)).await;
+        }
+    }
+
+    /// Flushes if edited settings have overridden a stored write, which would otherwise return with the old settings.
+    pub(super) async fn settle(&self) {
+        if lock(&self.0.table).has_overridden() {
+            self.flush().await;
+        }
+    }
+
+    /// Stores the pending changes now, unless the disk is too slow.
+    pub(super) async fn flush(&self) {
+        let is_current = lock(&self.0.table).pending(Now::read()).is_empty();
+        if !is_current && timeout(FLUSH_TIMEOUT, self.sync()).await.is_err() {
+            warn!("data_dir has not caught up within {FLUSH_TIMEOUT:?}; the agent does not wait for it");
+        }
+    }
+
+    async fn sync(&self) {
+        let shared = Arc::clone(&self.0);
+        // A panic has been reported already.
+        let _ = spawn_blocking(move || shared.sync()).await;
+    }
 }
 
-/// Returns what is left of a key's lifetime, if it has one. If the clock was set back, that is at most all of it.
-fn time_left(row: &Row, now_ms: i64) -> Option<Duration> {
-    let left = row.expires_ms?.saturating_sub(now_ms.max(row.written_ms));
-    Some(Duration::from_millis(u64::try_from(left).unwrap_or(0)))
-}
+impl Shared {
+    fn sync(&self) {
+        let mut store = lock(&self.store);
+        let changes = lock(&self.table).pending(Now::read());
+        if changes.is_empty() && !self.health.needs_probe() {
+            return;
+        }
 
-fn now_ms() -> i64 {
-    millis(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
-}
-
-fn millis(time: Duration) -> i64 {
-    i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn clock_set_back_never_exceeds_the_full_key_lifetime() {
-        let row = Row { key: "k".into(), value: None, setting: None, written_ms: 5_000, expires_ms: Some(8_000) };
-        let left = [0, 6_000, 9_000].map(|now| time_left(&row, now).unwrap().as_millis());
-        assert_eq!(left, [3_000, 2_000, 0]);
+        // After a failure, the changes are still pending.
+        if self.health.observe(|| store.commit(&changes)).is_ok() {
+            lock(&self.table).committed(changes, Now::read());
+        }
     }
 }

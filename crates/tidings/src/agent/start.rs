@@ -23,7 +23,7 @@ pub(super) fn prepare(loaded: &Loaded) -> Result<Option<DataDir>, AgentError> {
 /// Starts the node. It has its stored keys and the results of its checks before it dials anybody.
 pub(super) async fn start(
     loaded: &Loaded,
-    data_dir: Option<&mut DataDir>,
+    data_dir: Option<&DataDir>,
     monitors: &[Monitor],
 ) -> Result<Cluster, AgentError> {
     let mut builder = protected(loaded)?;

@@ -54,7 +54,9 @@ fn operations_files_reference_only_existing_metrics_and_labels() {
         let ready = process.line("agent", |line| line.starts_with("event=ready"));
         (process, ready)
     };
-    let (_one, ready) = start("one", &[]);
+    let directory = tempfile::tempdir().unwrap();
+    let data_dir = ["--data-dir", directory.path().to_str().unwrap()];
+    let (_one, ready) = start("one", if cfg!(feature = "data-dir") { &data_dir } else { &[] });
     let (_two, _) = start("two", &["--seed", field(&ready, "address")]);
     // Wait until the per-member phi series exists.
     let served = eventually("a phi", || Some(metrics_of(&ready)).filter(|text| text.contains("tidings_member_phi{")));
@@ -69,6 +71,9 @@ fn operations_files_reference_only_existing_metrics_and_labels() {
         "../../crates/tidings/README.md",
     ] {
         for (name, labels) in named(&read(file)) {
+            if name.starts_with("tidings_data_dir_") && !cfg!(feature = "data-dir") {
+                continue;
+            }
             let of_name: Vec<&&str> = samples
                 .iter()
                 .filter(|line| line.strip_prefix(name.as_str()).is_some_and(|rest| rest.starts_with(['{', ' '])))

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use tidings_http::internal::Diagnostics;
 use tidings_tokio::{Cluster, Lifetime};
 
 use super::Settings;
@@ -23,12 +24,36 @@ impl DataDir {
         match *self {}
     }
 
-    pub(super) fn resume(&mut self, _: &Cluster) {
+    pub(super) fn resume(&self, _: &Cluster) {
+        match *self {}
+    }
+
+    pub(super) fn diagnostics(&self) -> &dyn Diagnostics {
+        match *self {}
+    }
+
+    pub(super) async fn keep_stored(&self) {
+        match *self {}
+    }
+
+    pub(super) async fn settle(&self) {
+        match *self {}
+    }
+
+    pub(super) async fn flush(&self) {
+        match *self {}
+    }
+
+    pub(super) fn reconfigure<T>(&self, _: &Settings, _: impl FnOnce() -> T) -> T {
+        match *self {}
+    }
+
+    pub(super) fn renew<T>(&self, _: &str, _: &str, _: Lifetime, _: impl FnOnce() -> T) -> Option<T> {
         match *self {}
     }
 
     pub(super) fn write<T>(
-        &mut self,
+        &self,
         _: &str,
         _: Option<&str>,
         _: Lifetime,

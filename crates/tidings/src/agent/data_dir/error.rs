@@ -14,12 +14,12 @@ pub(crate) enum DataError {
     LaterFormat(i32),
     Damaged(String),
     /// The system refused an operation, for example because the disk is full.
-    System(String),
+    Io(io::Error),
 }
 
 impl From<io::Error> for DataError {
     fn from(error: io::Error) -> DataError {
-        DataError::System(error.to_string())
+        DataError::Io(error)
     }
 }
 
@@ -31,7 +31,7 @@ impl From<rusqlite::Error> for DataError {
             Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase | ErrorCode::Unknown) | None => {
                 DataError::Damaged(error.to_string())
             }
-            Some(_) => DataError::System(error.to_string()),
+            Some(_) => DataError::Io(io::Error::other(error)),
         }
     }
 }
@@ -44,8 +44,9 @@ impl fmt::Display for DataError {
             }
             DataError::OtherNode(Owner { name, cluster_id }) => write!(
                 f,
-                "it belongs to the node {name:?} of the cluster {cluster_id:?}; use that name and cluster_id, or \
-                 another directory"
+                "it belongs to the node {name:?} of the cluster {cluster_id:?}, and holds its keys. If this host was \
+                 cloned or renamed, move {KEYS} away to start without them, or use another directory. Take that name \
+                 and cluster_id only if no other host runs under them"
             ),
             DataError::LaterFormat(format) => write!(
                 f,
@@ -56,7 +57,7 @@ impl fmt::Display for DataError {
                 f,
                 "{KEYS} is damaged ({what}); restore it from a backup, or move it away to start without the stored keys"
             ),
-            DataError::System(what) => {
+            DataError::Io(what) => {
                 write!(f, "{what}; the agent needs a directory that it may write to, on a disk with free space")
             }
         }

@@ -6,17 +6,21 @@
 //! To change the tables or the checksum, raise [`FORMAT`], convert older stores in one transaction, and add a sample to
 //! `tests/data-dirs`.
 
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io;
-use std::path::Path;
+use std::io::ErrorKind::{NotFound, QuotaExceeded, ReadOnlyFilesystem, StorageFull};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rusqlite::{Connection, MAIN_DB, OpenFlags, OptionalExtension, TransactionBehavior};
+use rusqlite::{Connection, MAIN_DB, OpenFlags, TransactionBehavior};
+use tracing::warn;
 use xxhash_rust::xxh3::Xxh3Default;
 
-use super::DataError;
+use super::{DataError, journal};
 
 pub(super) const KEYS: &str = "keys.sqlite";
+const JOURNAL: &str = "keys.sqlite-journal";
 /// The driver's file of remembered members, which has a version of its own.
 pub(super) const MEMBERS: &str = "members";
 /// An empty file, which the agent locks. A lock on the keys would keep backups out.
@@ -25,6 +29,7 @@ const LOCK: &str = "lock";
 /// The version of the directory, stored as SQLite's `user_version`.
 pub(super) const FORMAT: i32 = 1;
 const APPLICATION_ID: i32 = i32::from_be_bytes(*b"tdgs");
+/// Only earlier versions use the index, and they fail without it.
 const TABLES: &str = "
 CREATE TABLE owner (name TEXT NOT NULL, cluster_id TEXT NOT NULL) STRICT;
 CREATE TABLE keys (
@@ -38,22 +43,19 @@ CREATE TABLE keys (
 CREATE INDEX expiring ON keys (expires_ms) WHERE expires_ms IS NOT NULL AND setting IS NULL;
 ";
 const COLUMNS: &str = "key, value, setting, written_ms, expires_ms, checksum";
-/// Each write removes a few expired rows: more than it adds, and at a bounded cost. Rows that hide a setting stay.
-const REMOVE_EXPIRED: &str = "DELETE FROM keys WHERE rowid IN
-    (SELECT rowid FROM keys INDEXED BY expiring WHERE expires_ms <= ?1 AND setting IS NULL LIMIT 4)";
 
 /// How long to wait for a lock: for a killed agent to exit, or for a backup to finish.
 const LOCK_WAIT: Duration = Duration::from_secs(2);
 
 /// The node that a directory belongs to.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Owner {
     pub(super) name: String,
     pub(super) cluster_id: String,
 }
 
 /// The last write of a key.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Row {
     pub(super) key: String,
     /// `None` for a deletion.
@@ -66,57 +68,108 @@ pub(super) struct Row {
     pub(super) expires_ms: Option<i64>,
 }
 
+/// For each key, its new row, or `None` to remove its row.
+pub(super) type Changes = BTreeMap<String, Option<Row>>;
+
+/// Opening a store needs neither free space nor a flush of the disk. A commit first creates what is missing.
 pub(super) struct Store {
-    keys: Connection,
-    _lock: Connection,
+    directory: PathBuf,
+    /// How many levels of `directory` were missing at the start.
+    new_levels: usize,
+    owner: Owner,
+    /// The owner that the file names, if that is another node.
+    other_owner: Option<Owner>,
+    keys: Option<Connection>,
+    lock: Option<Connection>,
 }
 
 impl Store {
-    /// Locks the directory and verifies its store. Creates either if it does not exist.
-    pub(super) fn open(directory: &Path, owner: &Owner) -> Result<Store, DataError> {
+    /// Locks the directory, verifies its store, and returns all rows.
+    pub(super) fn open(directory: &Path, owner: Owner) -> Result<(Store, Vec<Row>), DataError> {
         // SQLite would read a relative path that begins with `file:` as a URI.
         let directory = std::path::absolute(directory)?;
-        create_directory(&directory)?;
-        let lock = lock(&directory.join(LOCK))?;
         let path = directory.join(KEYS);
-        match path.symlink_metadata() {
-            Ok(_) => {}
-            Err(error) if error.kind() == io::ErrorKind::NotFound => create(&directory, owner)?,
-            Err(error) => return Err(error.into()),
+        let new_levels = directory.ancestors().take_while(|path| !path.exists()).count();
+        let lock = match lock(&directory) {
+            Ok(lock) => Some(lock),
+            Err(DataError::Io(error)) if matches!(error.kind(), StorageFull | QuotaExceeded) => None,
+            // Errors of the disk turn a file system read-only. Without a store, the setting is more likely wrong.
+            Err(DataError::Io(error)) if error.kind() == ReadOnlyFilesystem && path.exists() => None,
+            Err(error) => return Err(error),
+        };
+
+        let mut store = Store { directory, new_levels, owner, other_owner: None, keys: None, lock };
+        if !exists(&path)? {
+            return Ok((store, Vec::new()));
         }
-        let keys = connect(&path)?;
-        verify(&keys, owner)?;
-        keys.execute_batch("PRAGMA journal_mode = TRUNCATE; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON")?;
-        Ok(Store { keys, _lock: lock })
+
+        let keys = if store.lock.is_some() {
+            set_foreign_journal_aside(&store.directory)?;
+            connect(&path)?
+        } else {
+            Connection::open_with_flags(&path, OpenFlags::SQLITE_OPEN_READ_ONLY)?
+        };
+        store.other_owner = Some(verify(&keys)?).filter(|found| *found != store.owner);
+        Ok((store, rows(&keys)?))
     }
 
-    /// Reads all rows, and verifies their checksums.
-    pub(super) fn rows(&self) -> Result<Vec<Row>, DataError> {
-        let mut select = self.keys.prepare(&format!("SELECT {COLUMNS} FROM keys"))?;
-        let mut rows = Vec::new();
-        for read in select.query_map([], Row::read)? {
-            let (row, checksum) = read?;
-            if checksum != row.checksum() {
-                return Err(DataError::Damaged(format!("the key {:?} has a wrong checksum", row.key)));
+    /// Returns the node that the store belongs to, unless it is this one. The next commit would replace it.
+    pub(super) fn other_owner(&self) -> Option<&Owner> {
+        self.other_owner.as_ref()
+    }
+
+    /// Removes the remembered members if they are those of another cluster.
+    pub(super) fn drop_foreign_members(&self) {
+        if self.other_owner().is_some_and(|other| other.cluster_id != self.owner.cluster_id) {
+            // If the file stays, its members refuse this node.
+            let _ = fs::remove_file(self.directory.join(MEMBERS));
+        }
+    }
+
+    /// Returns once all changes are on the disk. Writes even if there are none, which shows whether the disk works.
+    pub(super) fn commit(&mut self, changes: &Changes) -> Result<(), DataError> {
+        let keys = match self.keys.take() {
+            Some(keys) => keys,
+            None => self.open_for_writing()?,
+        };
+        let transaction = self.keys.insert(keys).transaction_with_behavior(TransactionBehavior::Immediate)?;
+
+        if changes.is_empty() || self.other_owner.is_some() {
+            set_owner(&transaction, &self.owner)?;
+        }
+        let insert = format!("INSERT INTO keys ({COLUMNS}) VALUES (?1, ?2, ?3, ?4, ?5, ?6)");
+        for (key, row) in changes {
+            transaction.execute("DELETE FROM keys WHERE key = ?1", [key])?;
+            if let Some(row) = row {
+                debug_assert_eq!(row.key, *key);
+                let values = (key, &row.value, &row.setting, row.written_ms, row.expires_ms, row.checksum());
+                transaction.execute(&insert, values)?;
             }
-            rows.push(row);
         }
-        Ok(rows)
+
+        transaction.commit()?;
+        self.other_owner = None;
+        Ok(())
     }
 
-    /// Replaces or removes the row of `key`, and returns the previous one once the change is on the disk.
-    pub(super) fn replace(&mut self, key: &str, row: Option<&Row>, now_ms: i64) -> Result<Option<Row>, DataError> {
-        let transaction = self.keys.transaction_with_behavior(TransactionBehavior::Immediate)?;
-        let remove = format!("DELETE FROM keys WHERE key = ?1 RETURNING {COLUMNS}");
-        let previous = transaction.query_row(&remove, [key], Row::read).optional()?;
-        transaction.execute(REMOVE_EXPIRED, [now_ms])?;
-        if let Some(row) = row {
-            debug_assert_eq!(row.key, key);
-            let values = (key, &row.value, &row.setting, row.written_ms, row.expires_ms, row.checksum());
-            transaction.execute(&format!("INSERT INTO keys ({COLUMNS}) VALUES (?1, ?2, ?3, ?4, ?5, ?6)"), values)?;
+    fn open_for_writing(&mut self) -> Result<Connection, DataError> {
+        if self.lock.is_none() {
+            self.lock = Some(lock(&self.directory)?);
         }
-        transaction.commit()?;
-        Ok(previous.map(|(row, _)| row))
+        let path = self.directory.join(KEYS);
+        if !exists(&path)? {
+            create(&self.directory, &self.owner)?;
+            self.directory.ancestors().take(1 + self.new_levels).try_for_each(sync_directory)?;
+        }
+
+        // Another agent may have come first, if the directory could not be locked at the start.
+        let keys = connect(&path)?;
+        let found = verify(&keys)?;
+        if found != self.owner && Some(&found) != self.other_owner() {
+            return Err(DataError::OtherNode(found));
+        }
+        keys.execute_batch("PRAGMA journal_mode = TRUNCATE; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON")?;
+        Ok(keys)
     }
 }
 
@@ -146,10 +199,41 @@ impl Row {
     }
 }
 
-/// Locks the file until the connection or the process ends. SQLite knows how to do that on every system.
-fn lock(path: &Path) -> Result<Connection, DataError> {
-    create_empty(path)?;
-    let lock = connect(path)?;
+/// Reads all rows, and verifies their checksums.
+fn rows(keys: &Connection) -> Result<Vec<Row>, DataError> {
+    let mut select = keys.prepare(&format!("SELECT {COLUMNS} FROM keys"))?;
+    let mut rows = Vec::new();
+    for read in select.query_map([], Row::read)? {
+        let (row, checksum) = read?;
+        if checksum != row.checksum() {
+            return Err(DataError::Damaged(format!("the key {:?} has a wrong checksum", row.key)));
+        }
+        rows.push(row);
+    }
+    Ok(rows)
+}
+
+fn set_owner(keys: &Connection, owner: &Owner) -> rusqlite::Result<()> {
+    keys.execute("DELETE FROM owner", [])?;
+    keys.execute("INSERT INTO owner VALUES (?1, ?2)", [&owner.name, &owner.cluster_id]).map(drop)
+}
+
+fn set_foreign_journal_aside(directory: &Path) -> io::Result<()> {
+    let journal = directory.join(JOURNAL);
+    // SQLite deals with files that are missing or unreadable.
+    if journal::is_foreign(&journal, &directory.join(KEYS)).unwrap_or(false) {
+        fs::rename(journal, directory.join(format!("{JOURNAL}.old")))?;
+        warn!("{KEYS} was replaced after a crash; the journal of the former file is kept as {JOURNAL}.old");
+    }
+    Ok(())
+}
+
+/// Locks the directory until the connection or the process ends. SQLite knows how to do that on every system.
+fn lock(directory: &Path) -> Result<Connection, DataError> {
+    let path = directory.join(LOCK);
+    create_directory(directory)?;
+    create_empty(&path)?;
+    let lock = connect(&path)?;
     lock.execute_batch("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE")?;
     Ok(lock)
 }
@@ -157,7 +241,7 @@ fn lock(path: &Path) -> Result<Connection, DataError> {
 fn connect(path: &Path) -> Result<Connection, DataError> {
     let connection = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
     if connection.is_readonly(MAIN_DB)? {
-        return Err(DataError::System(format!("{} is read-only", path.display())));
+        return Err(io::Error::other(format!("{} is read-only", path.display())).into());
     }
     connection.busy_timeout(LOCK_WAIT)?;
     Ok(connection)
@@ -173,16 +257,16 @@ fn create(directory: &Path, owner: &Owner) -> Result<(), DataError> {
     keys.pragma_update(None, "application_id", APPLICATION_ID)?;
     keys.pragma_update(None, "user_version", FORMAT)?;
     keys.execute_batch(TABLES)?;
-    keys.execute("INSERT INTO owner VALUES (?1, ?2)", [&owner.name, &owner.cluster_id])?;
+    set_owner(&keys, owner)?;
     keys.execute_batch("COMMIT")?;
     drop(keys);
     // SQLite would apply the journal of a store that was moved away to the new one.
-    create_empty(&directory.join(format!("{KEYS}-journal")))?;
-    fs::rename(new, directory.join(KEYS))?;
-    Ok(sync_directory(directory)?)
+    create_empty(&directory.join(JOURNAL))?;
+    Ok(fs::rename(new, directory.join(KEYS))?)
 }
 
-fn verify(keys: &Connection, owner: &Owner) -> Result<(), DataError> {
+/// Checks the format and the structure, and returns the owner.
+fn verify(keys: &Connection) -> Result<Owner, DataError> {
     let application: i32 = keys.pragma_query_value(None, "application_id", |row| row.get(0))?;
     let format: i32 = keys.pragma_query_value(None, "user_version", |row| row.get(0))?;
     if application != APPLICATION_ID || format < 1 {
@@ -196,17 +280,22 @@ fn verify(keys: &Connection, owner: &Owner) -> Result<(), DataError> {
         return Err(DataError::Damaged(verdict.replace('\n', " ")));
     }
     let (name, cluster_id) = keys.query_row("SELECT name, cluster_id FROM owner", [], |row| row.try_into())?;
-    let found = Owner { name, cluster_id };
-    if found == *owner { Ok(()) } else { Err(DataError::OtherNode(found)) }
+    Ok(Owner { name, cluster_id })
+}
+
+/// A broken link exists too, so that no new store replaces it.
+fn exists(path: &Path) -> io::Result<bool> {
+    match path.symlink_metadata() {
+        Err(error) if error.kind() == NotFound => Ok(false),
+        found => found.map(|_| true),
+    }
 }
 
 fn create_directory(path: &Path) -> io::Result<()> {
-    let missing = path.ancestors().take_while(|path| !path.exists()).count();
     let mut builder = DirBuilder::new();
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder.recursive(true).create(path)?;
-    path.ancestors().skip(1).take(missing).try_for_each(sync_directory)
+    builder.recursive(true).create(path)
 }
 
 /// Creates or empties a file. Only its owner can read a new one.
@@ -230,31 +319,17 @@ mod tests {
         Owner { name: "one".into(), cluster_id: "test".into() }
     }
 
-    fn put(store: &mut Store, key: &str, setting: Option<&str>, now: i64, expires_ms: Option<i64>) {
+    fn row(key: &str, setting: Option<&str>, expires_ms: Option<i64>) -> Row {
         let setting = setting.map(str::to_owned);
-        let row = Row { key: key.into(), value: Some("value".into()), setting, written_ms: now, expires_ms };
-        store.replace(key, Some(&row), now).unwrap();
-    }
-
-    #[test]
-    fn writes_remove_expired_rows_that_hide_no_setting() {
-        let directory = tempfile::tempdir().unwrap();
-        let mut store = Store::open(directory.path(), &owner()).unwrap();
-        put(&mut store, "expired", None, 0, Some(10));
-        put(&mut store, "hiding", Some("configured"), 0, Some(10));
-        put(&mut store, "lasting", None, 0, Some(30));
-        put(&mut store, "new", None, 20, None);
-        let keys: Vec<_> = store.rows().unwrap().into_iter().map(|row| row.key).collect();
-        assert_eq!(keys, ["hiding", "lasting", "new"]);
+        Row { key: key.into(), value: Some("value".into()), setting, written_ms: 1_000, expires_ms }
     }
 
     #[test]
     fn corrupt_store_byte_is_reported_or_harmless_never_overwritten() {
         let directory = tempfile::tempdir().unwrap();
-        let mut store = Store::open(directory.path(), &owner()).unwrap();
-        put(&mut store, "mode", Some("serving"), 1_000, None);
-        put(&mut store, "lease", None, 1_000, Some(9_000));
-        let rows = store.rows().unwrap();
+        let (mut store, _) = Store::open(directory.path(), owner()).unwrap();
+        let rows = [row("lease", None, Some(9_000)), row("mode", Some("serving"), None)];
+        store.commit(&rows.clone().map(|row| (row.key.clone(), Some(row))).into()).unwrap();
         drop(store);
         let path = directory.path().join(KEYS);
         let intact = fs::read(&path).unwrap();
@@ -262,8 +337,8 @@ mod tests {
             let mut damaged = intact.clone();
             damaged[at] ^= 3;
             fs::write(&path, &damaged).unwrap();
-            match Store::open(directory.path(), &owner()).and_then(|store| store.rows()) {
-                Ok(read) => assert_eq!(read, rows, "byte {at}"),
+            match Store::open(directory.path(), owner()) {
+                Ok((_, read)) => assert_eq!(read, rows, "byte {at}"),
                 Err(_) => assert!(fs::read(&path).unwrap() == damaged, "byte {at}"),
             }
         }

@@ -7,12 +7,16 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
+use rusqlite::Connection;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::Agent;
-use crate::support::{Running, eventually, field, http_client, run};
+use crate::support::{DEADLINE, Running, eventually, field, http_client, run};
+
+const FULL: &str = "trap '' XFSZ; ulimit -f 0";
+const LEASE: &str = "/v1/keys/lease?ttl_s=600";
 
 struct Directory(TempDir);
 
@@ -32,6 +36,27 @@ impl Directory {
     /// Starts the agent. Dropping it sends SIGKILL.
     fn agent(&self, more: &[&str]) -> Agent {
         Agent::start("one", &[&["--data-dir", self.path()], more].concat())
+    }
+
+    /// Starts the agent after these shell commands. A limit on the size of files stands in for a full disk, which needs
+    /// root.
+    fn limited_agent(&self, limits: &str, more: &[&str]) -> Agent {
+        Agent::start_by("one", &[&["--data-dir", self.path()], more].concat(), |args| {
+            let mut shell = Command::new("sh");
+            shell.args(["-c", &format!("{limits}; exec \"$@\""), "sh", env!("CARGO_BIN_EXE_tidings")]);
+            shell.args(args).stdout(Stdio::piped()).stderr(Stdio::piped());
+            Running::spawn(shell)
+        })
+    }
+
+    fn connect(&self) -> Connection {
+        let store = Connection::open(self.store()).unwrap();
+        store.busy_timeout(DEADLINE).unwrap();
+        store
+    }
+
+    fn stored_expiry(&self, key: &str) -> Option<i64> {
+        self.connect().query_row("SELECT max(expires_ms) FROM keys WHERE key = ?1", [key], |row| row.get(0)).unwrap()
     }
 
     /// Asserts that the agent exits with `code` and says `words`, and that the store is unchanged.
@@ -107,7 +132,7 @@ fn unusable_store_fails_startup_and_is_left_untouched() {
     agent.set("mode", "maintenance");
     directory.refuses(&["--name", "one"], 1, &["in use", "its own directory"]);
     drop(agent);
-    directory.refuses(&["--name", "two"], 1, &["belongs to the node \"one\"", "another directory"]);
+    directory.refuses(&["--name", "two"], 1, &["belongs to the node \"one\"", "cloned", "no other host"]);
     directory.refuses(&["--name", "one", "--cluster-id", "other"], 1, &["\"default-cluster\""]);
     directory.refuses(&["--name", "one", "--limits-decode-max-value-bytes", "8"], 2, &["data_dir", "\"mode\""]);
 
@@ -131,13 +156,7 @@ fn unusable_store_fails_startup_and_is_left_untouched() {
 #[test]
 fn write_that_cannot_be_stored_is_refused_and_never_published() {
     let directory = Directory::new();
-    // A limit on the size of files stands in for a full disk, which needs root.
-    let agent = Agent::start_by("one", &["--data-dir", directory.path()], |args| {
-        let mut shell = Command::new("sh");
-        shell.args(["-c", "trap '' XFSZ; ulimit -f 64; exec \"$@\"", "sh", env!("CARGO_BIN_EXE_tidings")]);
-        shell.args(args).stdout(Stdio::piped()).stderr(Stdio::piped());
-        Running::spawn(shell)
-    });
+    let agent = directory.limited_agent("trap '' XFSZ; ulimit -f 64", &[]);
     agent.set("key", "old");
     let before = agent.get("/v1/keys");
     agent.call("PUT", "/v1/keys/key", &[b'x'; 60_000]).is_problem(507, "not-stored", "free space");
@@ -145,6 +164,126 @@ fn write_that_cannot_be_stored_is_refused_and_never_published() {
     agent.set("later", "fits");
     drop(agent);
     assert_eq!(values(&directory.agent(&[])), json!({"key": "old", "later": "fits"}));
+}
+
+#[test]
+fn full_disk_refuses_changes_but_not_renewals() {
+    let directory = Directory::new();
+    let short = "/v1/keys/short?ttl_s=3";
+    let mut agent = directory.agent(&[]);
+    agent.set("mode", "serving");
+    assert_eq!(agent.call("PUT", short, b"x").status, 200);
+    agent.process.signal(Signal::TERM);
+    agent.process.wait();
+
+    let agent = directory.limited_agent(FULL, &[]);
+    eventually("end of the key", || values(&agent)["short"].is_null().then_some(()));
+    assert_eq!(agent.call("PUT", short, b"x").json["short"]["value"], "x");
+    agent.set("mode", "serving");
+    for (path, value) in [(short, b"y"), ("/v1/keys/short?ttl_s=4", b"x"), ("/v1/keys/short", b"x")] {
+        agent.call("PUT", path, value).is_problem(507, "not-stored", "free space");
+    }
+    assert!(agent.notice("data-dir-failing").is_some());
+    assert!(agent.metric("tidings_data_dir_failures_total") >= 3.0);
+}
+
+#[test]
+fn first_start_on_a_full_disk_publishes_the_settings_and_warns() {
+    let directory = Directory::new();
+    let agent = directory.limited_agent(FULL, &["--set", "role=web"]);
+    eventually("notice", || agent.notice("data-dir-failing"));
+    agent.call("PUT", "/v1/keys/new", b"x").is_problem(507, "not-stored", "free space");
+    assert_eq!(values(&agent), json!({"role": "web"}));
+
+    drop(agent);
+    directory.agent(&[]).set("new", "x");
+}
+
+#[test]
+fn renewal_passes_blocked_writes_and_is_stored_later() {
+    let directory = Directory::new();
+    let agent = directory.agent(&[]);
+    assert_eq!(agent.call("PUT", LEASE, b"x").status, 200);
+    let first = directory.stored_expiry("lease").unwrap();
+
+    // Each write now waits 2 s for the lock, so together they would take longer than a request may.
+    let blocker = directory.connect();
+    blocker.execute_batch("BEGIN IMMEDIATE").unwrap();
+    let write = "PUT /v1/keys/other HTTP/1.1\r\nhost: localhost\r\ncontent-length: 0\r\n\r\n";
+    let _waiting: Vec<_> = (0..DEADLINE.as_secs()).map(|_| agent.send(write)).collect();
+    eventually("notice", || agent.notice("data-dir-failing"));
+    assert_eq!(agent.call("PUT", LEASE, b"x").status, 200);
+
+    drop(blocker);
+    eventually("new expiry", || directory.stored_expiry("lease").filter(|expiry| *expiry > first + 1_000));
+    eventually("end of the notice", || agent.notice("data-dir-failing").is_none().then_some(()));
+}
+
+#[test]
+fn clean_stop_stores_renewals_which_undo_no_later_change() {
+    let directory = Directory::new();
+    let mut agent = directory.agent(&[]);
+    let renew = |key: &str| assert_eq!(agent.call("PUT", &format!("/v1/keys/{key}?ttl_s=600"), b"x").status, 200);
+    ["changed", "deleted", "kept"].into_iter().for_each(renew);
+    let first = directory.stored_expiry("kept").unwrap();
+
+    thread::sleep(Duration::from_millis(300));
+    renew("changed");
+    agent.set("changed", "y");
+    renew("deleted");
+    assert_eq!(agent.call("DELETE", "/v1/keys/deleted", b"").status, 200);
+    renew("kept");
+    agent.process.signal(Signal::TERM);
+    agent.process.wait();
+
+    assert!(directory.stored_expiry("kept").unwrap() > first + 200);
+    assert_eq!(values(&directory.agent(&[])), json!({"changed": "y", "kept": "x"}));
+}
+
+#[test]
+fn expiry_is_stored_as_a_deletion_that_no_clock_can_undo() {
+    let directory = Directory::new();
+    let settings = ["--set", "hiding=configured"];
+    let agent = directory.agent(&settings);
+    for key in ["hiding", "plain"] {
+        assert_eq!(agent.call("PUT", &format!("/v1/keys/{key}?ttl_s=0.5"), b"x").status, 200);
+    }
+
+    let stored = || directory.connect().query_row("SELECT count(value) FROM keys", [], |row| row.get::<_, i64>(0));
+    eventually("store without values", || (stored().unwrap() == 0).then_some(()));
+    drop(agent);
+    assert_eq!(values(&directory.agent(&settings)), json!({}));
+}
+
+#[test]
+fn renamed_or_cloned_host_takes_over_a_store_without_keys() {
+    let directory = Directory::new();
+    let image = Agent::start("image", &["--data-dir", directory.path(), "--cluster-id", "build"]);
+    assert_eq!(image.call("PUT", "/v1/keys/expired?ttl_s=0.001", b"x").status, 200);
+    drop(image);
+
+    directory.agent(&[]).set("mode", "serving");
+    assert_eq!(values(&directory.agent(&[])), json!({"mode": "serving"}));
+}
+
+#[test]
+fn journal_of_a_crash_repairs_its_own_store_but_not_a_restored_backup() {
+    for is_restored in [false, true] {
+        let directory = Directory::new();
+        let backup = directory.0.path().join("backup");
+        let mut agent = directory.limited_agent("ulimit -c 0; ulimit -f 64", &[]);
+        agent.set("key", "saved");
+        directory.connect().execute("VACUUM INTO ?1", [backup.to_str()]).unwrap();
+        agent.set("key", "later");
+
+        // SIGXFSZ ends the agent once the commit has overwritten a part of the store.
+        http_client().put(format!("http://{}/v1/keys/key", agent.http())).send(&[b'x'; 60_000]).unwrap_err();
+        agent.process.wait();
+        if is_restored {
+            fs::copy(&backup, directory.store()).unwrap();
+        }
+        assert_eq!(values(&directory.agent(&[])), json!({"key": if is_restored { "saved" } else { "later" }}));
+    }
 }
 
 /// `tests/data-dirs/README.md` says how the sample was made.

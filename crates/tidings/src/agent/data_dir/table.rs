@@ -1,0 +1,253 @@
+//! The stored rows in memory, and what has become of them since. This module does no I/O.
+//!
+//! While the agent runs, lifetimes follow the monotonic clock. A row is stored again whenever its expiry by the wall
+//! clock disagrees with that: after a renewal, a slow commit, or a step of the wall clock.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant, SystemTime};
+
+use tidings_tokio::Lifetime;
+use tracing::info;
+
+use super::store::{Changes, Row};
+use crate::agent::Settings;
+
+/// By how much a stored expiry may differ from the true one.
+const TOLERANCE_MS: u64 = 100;
+
+/// A reading of both clocks.
+#[derive(Clone, Copy)]
+pub(super) struct Now {
+    instant: Instant,
+    unix_ms: i64,
+}
+
+pub(super) struct Table {
+    entries: BTreeMap<String, Entry>,
+    /// The key-values in the settings.
+    configured: BTreeMap<String, String>,
+}
+
+pub(super) struct Entry {
+    stored: Row,
+    /// The end of the key's lifetime, if it has one.
+    deadline: Option<Instant>,
+    /// Whether the key's settings were edited after this write.
+    is_overridden: bool,
+}
+
+impl Now {
+    pub(super) fn read() -> Now {
+        Now { instant: Instant::now(), unix_ms: millis(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()) }
+    }
+}
+
+impl Table {
+    pub(super) fn new(rows: Vec<Row>, now: Now) -> Table {
+        let entries = rows.into_iter().map(|row| {
+            // If the clock was set back, at most the whole lifetime is left.
+            let left = row.expires_ms.map(|expires| expires.saturating_sub(now.unix_ms.max(row.written_ms)));
+            let deadline = left.map(|left| now.instant + duration(left));
+            (row.key.clone(), Entry { stored: row, deadline, is_overridden: false })
+        });
+        Table { entries: entries.collect(), configured: BTreeMap::new() }
+    }
+
+    /// Adopts the settings. They override the writes to keys that were edited, or that now belong to a check.
+    pub(super) fn configure(&mut self, settings: &Settings) {
+        self.configured = settings.key_values.iter().cloned().collect();
+        for (key, entry) in self.entries.iter_mut().filter(|(_, entry)| !entry.is_overridden) {
+            let is_checked = settings.checks.iter().any(|check| check.writes(key));
+            if is_checked || entry.stored.setting.as_ref() != self.configured.get(key) {
+                info!(key, "the settings of this key were edited, so its stored change no longer applies");
+                entry.is_overridden = true;
+            }
+        }
+    }
+
+    /// Returns whether any row sets a key or hides a setting.
+    pub(super) fn has_keys(&self, now: Now) -> bool {
+        self.entries.values().any(|entry| entry.value(now).is_some() || entry.stored.setting.is_some())
+    }
+
+    pub(super) fn has_overridden(&self) -> bool {
+        self.entries.values().any(|entry| entry.is_overridden)
+    }
+
+    pub(super) fn restore(&self, key_values: &mut Vec<(String, String)>, now: Now) {
+        key_values.retain(|(key, _)| self.entries.get(key).is_none_or(|entry| entry.is_overridden));
+        for (key, entry) in &self.entries {
+            key_values.extend(entry.value(now).map(|value| (key.clone(), value.to_owned())));
+        }
+    }
+
+    pub(super) fn deadlines(&self) -> impl Iterator<Item = (&str, Instant)> {
+        let applying = self.entries.iter().filter(|(_, entry)| !entry.is_overridden);
+        applying.filter_map(|(key, entry)| Some((key.as_str(), entry.deadline?)))
+    }
+
+    pub(super) fn stored(&self, key: &str) -> Option<&Row> {
+        self.entries.get(key).map(|entry| &entry.stored)
+    }
+
+    /// Returns the entry that this write would only renew. It may have expired.
+    pub(super) fn matching(&mut self, key: &str, value: &str, lifetime: Lifetime) -> Option<&mut Entry> {
+        self.entries.get_mut(key).filter(|entry| {
+            !entry.is_overridden
+                && entry.stored.value.as_deref() == Some(value)
+                && entry.lifetime_ms() == lifetime_ms(lifetime)
+        })
+    }
+
+    /// Returns the row that stores a write. A deletion needs one only to hide a value in the settings.
+    pub(super) fn row_for(&self, key: &str, value: Option<&str>, lifetime: Lifetime, now: Now) -> Option<Row> {
+        let setting = self.configured.get(key).cloned();
+        (value.is_some() || setting.is_some()).then(|| Row {
+            key: key.to_owned(),
+            value: value.map(str::to_owned),
+            setting,
+            written_ms: now.unix_ms,
+            expires_ms: lifetime_ms(lifetime).map(|lifetime| now.unix_ms.saturating_add(lifetime)),
+        })
+    }
+
+    /// Notes a write that is stored, and that was published at `now`.
+    pub(super) fn replace(&mut self, key: &str, row: Option<Row>, now: Now) {
+        self.entries.remove(key);
+        if let Some(stored) = row {
+            let mut entry = Entry { stored, deadline: None, is_overridden: false };
+            entry.renew(now);
+            self.entries.insert(key.to_owned(), entry);
+        }
+    }
+
+    /// Returns the changes that would bring the store up to date.
+    pub(super) fn pending(&self, now: Now) -> Changes {
+        let mut changes = Changes::new();
+        for (key, entry) in &self.entries {
+            if entry.is_overridden {
+                changes.insert(key.clone(), None);
+                continue;
+            }
+            let (Some(deadline), Some(stored_ms)) = (entry.deadline, entry.stored.expires_ms) else { continue };
+
+            let left = deadline.saturating_duration_since(now.instant);
+            let expires_ms = now.unix_ms.saturating_add(millis(left));
+            if left.is_zero() {
+                // As a deletion, the expiry holds whatever the clock says at the next start.
+                changes.insert(key.clone(), self.row_for(key, None, Lifetime::Forever, now));
+            } else if expires_ms.abs_diff(stored_ms) > TOLERANCE_MS {
+                let written_ms = entry.stored.written_ms.saturating_add(expires_ms.saturating_sub(stored_ms));
+                let row = Row { written_ms, expires_ms: Some(expires_ms), ..entry.stored.clone() };
+                changes.insert(key.clone(), Some(row));
+            }
+        }
+        changes
+    }
+
+    /// Notes that changes from [`pending`](Table::pending) are on the disk.
+    pub(super) fn committed(&mut self, changes: Changes, now: Now) {
+        for (key, row) in changes {
+            let Some(entry) = self.entries.get_mut(&key) else { unreachable!("only a commit removes an entry") };
+            match row {
+                Some(row) if row.value.is_some() => entry.stored = row,
+                // The key was renewed while its expiry was being stored, so it is pending again.
+                _ if entry.value(now).is_some() => {}
+                Some(deletion) => (entry.stored, entry.deadline) = (deletion, None),
+                None => drop(self.entries.remove(&key)),
+            }
+        }
+    }
+}
+
+impl Entry {
+    /// Starts the lifetime again.
+    pub(super) fn renew(&mut self, now: Now) {
+        self.deadline = self.lifetime_ms().map(|lifetime| now.instant + duration(lifetime));
+    }
+
+    fn lifetime_ms(&self) -> Option<i64> {
+        Some(self.stored.expires_ms?.saturating_sub(self.stored.written_ms))
+    }
+
+    fn value(&self, now: Now) -> Option<&str> {
+        let applies = !self.is_overridden && self.deadline.is_none_or(|deadline| deadline > now.instant);
+        self.stored.value.as_deref().filter(|_| applies)
+    }
+}
+
+fn lifetime_ms(lifetime: Lifetime) -> Option<i64> {
+    match lifetime {
+        Lifetime::For(time) => Some(millis(time)),
+        Lifetime::Forever | Lifetime::GracePeriod => None,
+    }
+}
+
+fn millis(time: Duration) -> i64 {
+    i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
+}
+
+fn duration(millis: i64) -> Duration {
+    Duration::from_millis(u64::try_from(millis).unwrap_or(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LIFETIME: Lifetime = Lifetime::For(Duration::from_secs(3));
+
+    fn row(written_ms: i64) -> Row {
+        Row {
+            key: "k".into(),
+            value: Some("v".into()),
+            setting: None,
+            written_ms,
+            expires_ms: Some(written_ms + 3_000),
+        }
+    }
+
+    fn start(unix_ms: i64) -> (Table, Now) {
+        let now = Now { instant: Instant::now(), unix_ms };
+        (Table::new(vec![row(5_000)], now), now)
+    }
+
+    fn after(now: Now, ms: i64) -> Now {
+        Now { instant: now.instant + duration(ms), unix_ms: now.unix_ms + ms }
+    }
+
+    #[test]
+    fn clock_set_back_never_exceeds_the_full_key_lifetime() {
+        let left = [0, 6_000, 9_000].map(start).map(|(table, now)| table.deadlines().next().unwrap().1 - now.instant);
+        assert_eq!(left.map(millis), [3_000, 2_000, 0]);
+    }
+
+    #[test]
+    fn stored_expiry_follows_a_step_of_the_wall_clock() {
+        for unix_ms in [0, 3_600_000] {
+            let (mut table, now) = start(5_000);
+            assert!(table.pending(after(now, 1_000)).is_empty());
+
+            let stepped = Now { unix_ms, ..now };
+            let changes = table.pending(stepped);
+            assert_eq!(changes["k"], Some(row(unix_ms)));
+            table.committed(changes, stepped);
+            assert!(table.pending(stepped).is_empty());
+        }
+    }
+
+    #[test]
+    fn renewal_during_a_commit_is_stored_by_the_next() {
+        // The commit stores an earlier renewal, or the expiry.
+        for begins in [2_000, 4_500] {
+            let (mut table, now) = start(5_000);
+            table.matching("k", "v", LIFETIME).unwrap().renew(after(now, 1_000));
+            let changes = table.pending(after(now, begins));
+
+            let later = after(now, 5_000);
+            table.matching("k", "v", LIFETIME).unwrap().renew(later);
+            table.committed(changes, later);
+            assert_eq!(table.pending(later)["k"], Some(row(10_000)));
+        }
+    }
+}

@@ -18,6 +18,7 @@ mod runner;
 mod sse;
 mod table;
 mod text;
+mod token;
 mod views;
 mod watch;
 

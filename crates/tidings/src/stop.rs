@@ -1,4 +1,4 @@
-//! Waits for Ctrl-C or SIGTERM.
+//! Waits for Ctrl-C, SIGTERM or SIGHUP.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -59,4 +59,19 @@ impl Stop {
             std::future::pending::<()>().await;
         }
     }
+}
+
+/// Waits for SIGHUP. A handler would undo `nohup`, so there is one only where /proc says that the signal is not ignored.
+pub(crate) async fn hangup() {
+    #[cfg(unix)]
+    if let Ok(status) = std::fs::read_to_string("/proc/self/status")
+        && let Some(ignored) = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))
+        // SIGHUP is the lowest bit.
+        && u128::from_str_radix(ignored.trim(), 16).is_ok_and(|mask| mask & 1 == 0)
+        && let Ok(mut hangup) = signal(SignalKind::hangup())
+    {
+        hangup.recv().await;
+        return;
+    }
+    std::future::pending().await
 }

@@ -315,7 +315,7 @@ pub(crate) struct ApiArgs {
     #[arg(long, env = API_VARIABLE, default_value = DEFAULT_API, value_name = "HOST:PORT", value_parser = api)]
     pub(crate) api: ApiAddress,
 
-    /// File with the agent's token. By default, the token comes from TIDINGS_HTTP_TOKEN, if set.
+    /// File with the agent's token. By default, the token comes from TIDINGS_HTTP_TOKEN or TIDINGS_HTTP_TOKEN_FILE.
     #[arg(long, value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
 

@@ -1,12 +1,11 @@
 //! Sends requests to an agent.
 
 use std::future::Future;
-use std::path::Path;
 use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST};
-use axum::http::{HeaderValue, Method, Request, Response};
+use axum::http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -17,9 +16,8 @@ use tokio::net::TcpStream;
 use super::address::ApiAddress;
 use super::args::ApiArgs;
 use super::error::{CommandError, Refusal};
-use crate::words::{plain, read};
+use super::token::Token;
 
-const TOKEN_VARIABLE: &str = "TIDINGS_HTTP_TOKEN";
 /// The characters to percent-encode: all but the unreserved ones of RFC 3986.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
@@ -27,7 +25,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'
 #[derive(Debug)]
 pub(crate) struct Client {
     api: ApiAddress,
-    authorization: Option<HeaderValue>,
+    token: Token,
     timeout: Duration,
     /// How much longer than `timeout` the agent may take to begin its answer.
     extra_wait: Duration,
@@ -35,15 +33,8 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn new(args: &ApiArgs) -> Result<Client, CommandError> {
-        let authorization = match &args.token_file {
-            Some(path) => Some(token_in(path)?),
-            // An empty variable counts as unset, as it does for the agent.
-            None => match std::env::var_os(TOKEN_VARIABLE).filter(|token| token.to_str().map(plain) != Some("")) {
-                Some(token) => Some(token.to_str().and_then(bearer).ok_or(CommandError::TokenVariable)?),
-                None => None,
-            },
-        };
-        Ok(Client { api: args.api.clone(), authorization, timeout: args.timeout, extra_wait: Duration::ZERO })
+        let token = Token::load(args.token_file.as_deref())?;
+        Ok(Client { api: args.api.clone(), token, timeout: args.timeout, extra_wait: Duration::ZERO })
     }
 
     /// Allows for the time that the agent itself waits for other members.
@@ -103,11 +94,7 @@ impl Client {
     }
 
     fn request(&self, method: Method, path: &str) -> axum::http::request::Builder {
-        let request = Request::builder().method(method).uri(self.api.path(path)).header(HOST, self.api.authority());
-        match &self.authorization {
-            Some(authorization) => request.header(AUTHORIZATION, authorization),
-            None => request,
-        }
+        Request::builder().method(method).uri(self.api.path(path)).header(HOST, self.api.authority())
     }
 
     /// Connects and sends the request. A status other than 2xx becomes an error.
@@ -117,13 +104,25 @@ impl Client {
         body: Bytes,
     ) -> Result<Response<Incoming>, CommandError> {
         let request = request.body(Full::new(body)).map_err(|error| self.not_reached(error))?;
+        let token = self.token.header();
+        let mut response = self.exchange(request.clone(), token.clone()).await?;
+
+        // A command that runs for months outlives a change of the token.
+        if response.status() == StatusCode::UNAUTHORIZED && self.token.replace(token.as_ref())? {
+            response = self.exchange(request, self.token.header()).await?;
+        }
+        if response.status().is_success() { Ok(response) } else { Err(self.refusal(response).await) }
+    }
+
+    async fn exchange(
+        &self,
+        mut request: Request<Full<Bytes>>,
+        token: Option<HeaderValue>,
+    ) -> Result<Response<Incoming>, CommandError> {
+        request.headers_mut().extend(token.map(|token| (AUTHORIZATION, token)));
         let connect = TcpStream::connect((self.api.host(), self.api.port()));
         let stream = self.in_time(Duration::ZERO, connect).await.map_err(|problem| self.not_reached(problem))?;
-        let response = match self.in_time(self.extra_wait, call(stream, request)).await {
-            Ok(response) => response,
-            Err(problem) => return Err(self.interrupted(problem)),
-        };
-        if response.status().is_success() { Ok(response) } else { Err(self.refusal(response).await) }
+        self.in_time(self.extra_wait, call(stream, request)).await.map_err(|problem| self.interrupted(problem))
     }
 
     async fn refusal(&self, response: Response<Incoming>) -> CommandError {
@@ -184,23 +183,6 @@ fn with_cause(error: &dyn std::error::Error) -> String {
     }
 }
 
-fn token_in(path: &Path) -> Result<HeaderValue, CommandError> {
-    let refuse = |problem: String| CommandError::TokenFile { path: path.to_owned(), problem };
-    let text = read(path).map_err(|error| refuse(format!("{error}; name a file that you can read")))?;
-    bearer(&text).ok_or_else(|| refuse("not a valid token; the file must contain only the token, on one line".into()))
-}
-
-fn bearer(token: &str) -> Option<HeaderValue> {
-    let token = plain(token);
-    if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return None;
-    }
-    let mut value = HeaderValue::try_from(format!("Bearer {token}")).ok()?;
-    // Hides the token from `Debug` output.
-    value.set_sensitive(true);
-    Some(value)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -210,15 +192,5 @@ mod tests {
         assert_eq!(segment("role"), "role");
         assert_eq!(segment("a/b c?d#e%f"), "a%2Fb%20c%3Fd%23e%25f");
         assert_eq!((segment("ü").as_str(), segment(""), segment("..")), ("%C3%BC", String::new(), "..".to_string()));
-    }
-
-    #[test]
-    fn token_must_be_one_printable_word() {
-        for good in ["abc", " abc\n", "\"abc\"", "\u{feff}abc\r\n"] {
-            assert_eq!(bearer(good).unwrap().to_str().unwrap(), "Bearer abc");
-        }
-        for bad in ["", " \n", "a b", "a\nb", "ü"] {
-            assert_eq!(bearer(bad), None, "{bad:?}");
-        }
     }
 }

@@ -16,7 +16,7 @@ pub(crate) enum CommandError {
     /// The agent rejected the request, for example for an unknown node or key.
     Refused(Refusal),
     /// The token file is unreadable or holds an invalid token.
-    TokenFile { path: PathBuf, problem: String },
+    TokenFile { origin: &'static str, path: PathBuf, problem: String },
     /// `TIDINGS_HTTP_TOKEN` holds an invalid token.
     TokenVariable,
     /// `set` was given a single argument that is not `KEY=VALUE`.
@@ -25,6 +25,8 @@ pub(crate) enum CommandError {
     Input(io::Error),
     /// The command of `follow` or `listen` could not be started.
     NotRun { program: OsString, source: io::Error },
+    /// `follow` or `listen` got SIGHUP.
+    HungUp,
     /// The agent does not say whether it is synced.
     OldAgent,
     /// Connecting to the agent failed.
@@ -60,6 +62,8 @@ impl CommandError {
             // The reader closed the pipe early, as `head` does.
             CommandError::Output(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
             CommandError::Output(_) => 5.into(),
+            // As shells report this signal.
+            CommandError::HungUp => 129.into(),
         }
     }
 
@@ -86,15 +90,15 @@ impl fmt::Display for CommandError {
             CommandError::Refused(Refusal { status, code, detail }) => {
                 write!(f, "the agent refused the request ({status} {code}): {detail}")?;
                 f.write_str(match (status, &**code) {
-                    (401, _) => "; pass the token with --token-file FILE or TIDINGS_HTTP_TOKEN",
+                    (401, _) => "; pass the token with --token-file FILE, TIDINGS_HTTP_TOKEN or TIDINGS_HTTP_TOKEN_FILE",
                     (421, _) => "; use the same name or address in --api as in the agent's --http",
                     (_, "unknown-node") => "; 'tidings members' lists all nodes",
                     (_, "unknown-key") => "; 'tidings keys NODE' lists a node's keys",
                     _ => "",
                 })
             }
-            CommandError::TokenFile { path, problem } => {
-                write!(f, "--token-file: {}: {problem}", tidings_tokio::text::shown_path(path))
+            CommandError::TokenFile { origin, path, problem } => {
+                write!(f, "{origin}: {}: {problem}", tidings_tokio::text::shown_path(path))
             }
             CommandError::TokenVariable => f.write_str(
                 "TIDINGS_HTTP_TOKEN is not a valid token: it must be one word of visible ASCII characters; correct it or \
@@ -104,6 +108,7 @@ impl fmt::Display for CommandError {
                 f,
                 "cannot run {program:?}: {source}; name an executable file, or use a shell, as in -- sh -c 'COMMAND'"
             ),
+            CommandError::HungUp => f.write_str("stopped by SIGHUP"),
             CommandError::OldAgent => f.write_str("the agent is too old to say whether it is synced; upgrade it"),
             CommandError::NoValue(advice) => write!(f, "set: {advice}, or KEY VALUE"),
             CommandError::Input(error) => {

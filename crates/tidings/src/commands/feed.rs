@@ -46,7 +46,14 @@ impl<'a> Feed<'a> {
     pub(crate) async fn next(&mut self) -> Result<Item, CommandError> {
         match self.read().await {
             Err(error) if error.is_worth_another_try() => {
-                complain(&format_args!("{error}. Retrying until the agent answers"));
+                let what = match error {
+                    // An open stream has shown that the address is right, so the error's advice does not apply.
+                    CommandError::Interrupted { api, problem } if self.stream.is_some() => {
+                        format!("lost the connection to the agent at {api}: {problem}")
+                    }
+                    error => error.to_string(),
+                };
+                complain(&format_args!("{what}. Retrying until the agent answers"));
                 self.reconnect().await?;
                 complain(&"the agent answers again");
                 Ok(Item::Connected)
@@ -65,7 +72,7 @@ impl<'a> Feed<'a> {
                 return Ok(Item::Event(event));
             }
             let Some(piece) = self.client.next_piece(response, PATIENCE).await? else {
-                return Err(self.client.interrupted("it ended the event stream"));
+                return Err(self.client.interrupted("it has ended the stream, as it does when stopping"));
             };
             self.events.extend(parser.take(&piece).map_err(|_| self.client.not_an_agent("it sent invalid events"))?);
             if let Some(id) = parser.last_id() {

@@ -111,7 +111,7 @@ async fn handle(message: Message, client: &Client, runner: &Runner<'_>) {
         variables: vec![("TIDINGS_MESSAGE_KIND", word(&message.kind)), ("TIDINGS_MESSAGE_FROM", from.clone())],
         takes_output: is_query,
     };
-    match runner.run(job).await {
+    let finish = async |outcome| match outcome {
         Outcome::Succeeded(output) if is_query => {
             let path = format!("/v1/messages/{}/answer", segment(&message.id));
             if let Err(error) = client.call::<IgnoredAny>(Method::POST, &path, output.into()).await {
@@ -120,5 +120,6 @@ async fn handle(message: Message, client: &Client, runner: &Runner<'_>) {
         }
         Outcome::Succeeded(_) => {}
         Outcome::Failed(problem) => complain(&format_args!("{problem} for a message from {from}")),
-    }
+    };
+    runner.run_then(job, finish).await;
 }

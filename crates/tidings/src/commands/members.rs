@@ -12,7 +12,7 @@ use super::answers::{Member, Members, Warning};
 use super::args::{ApiArgs, MembersArgs, Order, State};
 use super::client::{Client, segment};
 use super::error::CommandError;
-use super::output::{NOT_SYNCED, Output};
+use super::output::{NOT_SYNCED, Output, complain};
 use super::table::{Table, address, number, text};
 use super::text::{visible, wrapped};
 
@@ -35,7 +35,31 @@ pub(crate) async fn members(args: &MembersArgs) -> Result<(), CommandError> {
         output.line(&format!("! {NOT_SYNCED}"))?;
     }
     let chosen: Vec<_> = chosen.iter().map(|&at| &members.members[at]).collect();
-    output.table(&member_table(&chosen, args))
+    output.table(&member_table(&chosen, args))?;
+
+    if chosen.is_empty() {
+        args.having.iter().filter_map(|filter| hint(filter, &members.members)).for_each(|hint| complain(&hint));
+    }
+    Ok(())
+}
+
+/// Explains a filter that no member matches, if it looks like a name or a pattern.
+fn hint<K>(filter: &Condition, members: &[Member<K>]) -> Option<String> {
+    if filter.is_negated || members.iter().any(|member| member.matches(std::slice::from_ref(filter), &[])) {
+        return None;
+    }
+
+    let key = visible(&filter.key);
+    if filter.value.is_none() && members.iter().any(|member| member.name == filter.key) {
+        return Some(format!("no member has the key {key}. Filters match keys, not names; try 'tidings keys {key}'"));
+    }
+
+    let pattern =
+        filter.value.iter().chain([&filter.key]).find(|text| text.contains(['|', '*', '?', '^', '$', ',']))?;
+    Some(format!(
+        "{} is compared literally, not as a pattern or a list; use --show KEY or --json, and filter the output",
+        visible(pattern)
+    ))
 }
 
 /// Returns the path that lists all members, with the values that are needed to filter and show them.

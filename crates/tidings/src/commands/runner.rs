@@ -1,22 +1,30 @@
 //! Runs the user's command for `follow` and `listen`: without a shell, one at a time, with data on its standard input.
 
+mod process;
+
 use std::convert::Infallible;
 use std::ffi::OsString;
-use std::io;
-use std::process::{ExitStatus, Stdio};
+use std::io::{self, IsTerminal};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::process::{Child, Command};
+use tokio::process::{ChildStdin, ChildStdout};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until, timeout};
 
+use self::process::{Process, reap_orphans};
 use super::error::CommandError;
 use super::output::complain;
-use crate::stop::Stop;
+use crate::stop::{Stop, hangup};
 
 /// The most output that is kept as an answer. No packet of the default size holds more.
-const ANSWER_BYTES: u64 = 65_507;
+const ANSWER_BYTES: usize = 65_507;
+/// How long output still counts after the command's exit. A daemon that it has started keeps the pipe open.
+const LATE_OUTPUT: Duration = Duration::from_millis(250);
+/// A command that runs for this long is reported, and again whenever its time has doubled.
+const SLOW: Duration = Duration::from_secs(10);
 
 pub(crate) struct Runner<'a> {
     program: &'a OsString,
@@ -51,7 +59,7 @@ impl<'a> Runner<'a> {
 
     /// Drives `read`, which reads from the agent, and `work`, which runs commands, until one fails or a signal arrives.
     /// A command that is running may finish first, so that it neither gets half of its input nor overlaps with that of
-    /// a successor. Another signal kills it.
+    /// a successor. Another signal kills it, and so does SIGHUP.
     pub(crate) async fn until_stopped(
         &self,
         read: impl Future<Output = Result<Infallible, CommandError>>,
@@ -61,6 +69,7 @@ impl<'a> Runner<'a> {
         #[cfg(unix)]
         find(self.program).map_err(|source| self.not_run(source))?;
         let mut stop = Stop::listen().map_err(|source| self.not_run(source))?;
+
         let stopped = async {
             let result = tokio::select! {
                 Err(error) = read => Err(error),
@@ -73,6 +82,10 @@ impl<'a> Runner<'a> {
             result
         };
         tokio::select! {
+            // All signal handlers are in place before a command starts.
+            biased;
+            () = hangup() => Err(CommandError::HungUp),
+            Err(source) = reap_orphans(&self.turn) => Err(self.not_run(source)),
             Err(error) = work => Err(error),
             result = stopped => result,
         }
@@ -80,35 +93,92 @@ impl<'a> Runner<'a> {
 
     /// Runs the command to its end.
     pub(crate) async fn run(&self, job: Job) -> Outcome {
+        self.run_then(job, async |outcome| outcome).await
+    }
+
+    /// Runs the command, and then `finish`. A first signal waits for both.
+    pub(crate) async fn run_then<T>(&self, job: Job, finish: impl AsyncFnOnce(Outcome) -> T) -> T {
         let _turn = self.turn.lock().await;
+        let outcome = match self.spawn(&job) {
+            Ok(process) => match self.complete(process, job.input).await {
+                Ok(output) => Outcome::Succeeded(output),
+                Err(problem) => Outcome::Failed(format!("{} failed ({problem})", self.program.display())),
+            },
+            Err(source) => Outcome::Failed(self.not_run(source).to_string()),
+        };
+        finish(outcome).await
+    }
+
+    fn spawn(&self, job: &Job) -> io::Result<Process> {
         let mut command = Command::new(self.program);
-        command.args(self.arguments).envs(job.variables).stdin(Stdio::piped()).kill_on_drop(true);
+        command.args(self.arguments).envs(job.variables.iter().cloned()).stdin(Stdio::piped());
         if job.takes_output {
             command.stdout(Stdio::piped());
         }
-        // A group lets `kill` reach the command's children too. It also loses the terminal, so it is not the default.
-        #[cfg(unix)]
-        if self.kill_after.is_some() {
-            command.process_group(0);
+
+        // At a terminal, the command may ask for a password, and Ctrl-C reaches its children anyway.
+        let has_terminal = io::stdin().is_terminal() || io::stdout().is_terminal() || io::stderr().is_terminal();
+        Process::spawn(&mut command, self.kill_after.is_some() || !has_terminal)
+    }
+
+    /// Writes the input, waits for a successful exit, and returns the output if it is piped.
+    async fn complete(&self, mut process: Process, input: Vec<u8>) -> io::Result<Vec<u8>> {
+        // A command need not read its input, so the write may fail or never end.
+        let mut writing = JoinSet::new();
+        if let Some(mut stdin) = process.child.stdin.take().map(ChildStdin::from_std).transpose()? {
+            writing.spawn(async move { stdin.write_all(&input).await });
         }
-        let mut child = match command.spawn() {
-            Ok(child) => child,
-            Err(source) => return Outcome::Failed(self.not_run(source).to_string()),
+
+        let mut output = Vec::new();
+        let status = match process.child.stdout.take().map(ChildStdout::from_std).transpose()? {
+            None => self.wait(&mut process).await?,
+            Some(mut stdout) => {
+                let status = tokio::select! {
+                    status = self.wait(&mut process) => status?,
+                    Err(error) = read_answer(&mut stdout, &mut output) => return Err(error),
+                };
+                timeout(LATE_OUTPUT, read_answer(&mut stdout, &mut output)).await.unwrap_or(Ok(()))?;
+                // A closed pipe would end a daemon at its next write.
+                tokio::spawn(async move { tokio::io::copy(&mut stdout, &mut tokio::io::sink()).await });
+                status
+            }
         };
+
+        if !status.success() {
+            return Err(io::Error::other(status.to_string()));
+        }
+        if output.len() > ANSWER_BYTES {
+            return Err(io::Error::other(format!("its output has more than {ANSWER_BYTES} bytes")));
+        }
+        Ok(output)
+    }
+
+    async fn wait(&self, process: &mut Process) -> io::Result<ExitStatus> {
         let limit = self.kill_after.unwrap_or(Duration::MAX);
-        let problem = match tokio::time::timeout(limit, complete(&mut child, job.input)).await {
-            Ok(Ok((status, _))) if !status.success() => status.to_string(),
-            Ok(Ok((_, output))) if output.len() as u64 > ANSWER_BYTES => {
-                format!("its output has more than {ANSWER_BYTES} bytes")
+        let exit = async {
+            if let Ok(status) = timeout(limit, process.wait()).await {
+                return status;
             }
-            Ok(Ok((_, output))) => return Outcome::Succeeded(output),
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => {
-                kill(&mut child).await;
-                format!("it was killed after {limit:?} by --kill-after")
-            }
+            process.kill();
+            process.wait().await?;
+            Err(io::Error::other(format!("it was killed after {limit:?} by --kill-after")))
         };
-        Outcome::Failed(format!("{} failed ({problem})", self.program.display()))
+        tokio::select! {
+            status = exit => status,
+            never = self.report_slowness() => match never {},
+        }
+    }
+
+    async fn report_slowness(&self) -> Infallible {
+        let began = Instant::now();
+        let program = self.program.display();
+        let advice = if self.kill_after.is_none() { "; --kill-after sets a limit" } else { "" };
+        let mut time = SLOW;
+        loop {
+            sleep_until(began + time).await;
+            complain(&format_args!("{program} has been running for {time:?}, and later runs wait for it{advice}"));
+            time *= 2;
+        }
     }
 
     fn not_run(&self, source: io::Error) -> CommandError {
@@ -136,26 +206,12 @@ fn find(program: &OsString) -> io::Result<()> {
     Err(io::Error::other("it is missing or not executable"))
 }
 
-/// Writes the input, reads the output if it is piped, and waits for the exit.
-async fn complete(child: &mut Child, input: Vec<u8>) -> io::Result<(ExitStatus, Vec<u8>)> {
-    // A command need not read its input, so the write may fail or never end.
-    let mut writing = JoinSet::new();
-    if let Some(mut stdin) = child.stdin.take() {
-        writing.spawn(async move { stdin.write_all(&input).await });
+/// Reads to the end, and keeps a little more than fits an answer. This function is cancel safe.
+async fn read_answer(stdout: &mut ChildStdout, output: &mut Vec<u8>) -> io::Result<()> {
+    while output.len() <= ANSWER_BYTES {
+        if stdout.read_buf(output).await? == 0 {
+            return Ok(());
+        }
     }
-    let mut output = Vec::new();
-    if let Some(mut stdout) = child.stdout.take() {
-        (&mut stdout).take(ANSWER_BYTES + 1).read_to_end(&mut output).await?;
-        tokio::io::copy(&mut stdout, &mut tokio::io::sink()).await?;
-    }
-    Ok((child.wait().await?, output))
-}
-
-/// Kills the command with its process group. Errors mean that it has ended already.
-async fn kill(child: &mut Child) {
-    #[cfg(unix)]
-    if let Some(group) = child.id().and_then(|id| rustix::process::Pid::from_raw(id.cast_signed())) {
-        let _ = rustix::process::kill_process_group(group, rustix::process::Signal::KILL);
-    }
-    let _ = child.kill().await;
+    tokio::io::copy(stdout, &mut tokio::io::sink()).await.map(drop)
 }

@@ -3,6 +3,7 @@
 mod fake;
 mod follow;
 mod owners;
+mod runner;
 mod shell;
 mod tidings;
 mod trouble;

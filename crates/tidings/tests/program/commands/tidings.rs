@@ -17,10 +17,10 @@ pub(crate) struct Ended {
     pub(crate) err: String,
 }
 
-/// Builds a `tidings` command that ignores the caller's `TIDINGS_API` and `TIDINGS_HTTP_TOKEN`.
+/// Builds a `tidings` command that ignores the caller's `TIDINGS_API` and token.
 pub(crate) fn command(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
-    command.args(args).env_remove("TIDINGS_API").env_remove("TIDINGS_HTTP_TOKEN");
+    command.args(args).env_remove("TIDINGS_API").env_remove("TIDINGS_HTTP_TOKEN").env_remove("TIDINGS_HTTP_TOKEN_FILE");
     command
 }
 

@@ -357,3 +357,15 @@ fn leave_ends_the_agent_and_the_others_see_that_it_left() {
     assert!(status.success(), "{status}: {}", goes.process.log());
     stays.waits_until_listed("goes", "left");
 }
+
+#[test]
+fn members_explains_a_filter_that_looks_like_a_name_or_a_pattern() {
+    let agent = Agent::start("web-1", &["--set", "role=web", "--set", "zones=a|b"]);
+    let members = |filter| tidings(&["members", filter, "--api", &agent.http()]);
+    for (filter, hint) in [("web-1", "not names"), ("role=web|db", "literally"), ("web-*", "literally")] {
+        let ended = members(filter);
+        assert!(ended.code == Some(0) && ended.err.contains(hint), "{ended:?}");
+    }
+    members("role=db").done();
+    members("zones=a|b").done();
+}

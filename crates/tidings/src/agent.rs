@@ -13,6 +13,7 @@ pub(crate) mod server;
 mod service;
 mod slow_links;
 mod start;
+mod tokens;
 mod writer;
 
 use std::io::{self, Write};
@@ -20,10 +21,9 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use tidings_http::Api;
 use tidings_http::internal::{is_this_machine, open_to_all};
-use tidings_http::{Api, Token, TokenError};
 use tidings_tokio::Cluster;
-use tidings_tokio::text::shown_path;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -31,16 +31,16 @@ use tracing::{error, info, warn};
 
 use self::checks::Monitor;
 pub(crate) use self::config::AgentArgs;
-use self::config::{ConfigError, Environment, Loaded, environment};
+use self::config::{Environment, Loaded, environment};
 pub(crate) use self::config::{Settings, socket};
 pub(crate) use self::error::AgentError;
 use self::log::Log;
 use self::reload::reload;
 use self::server::Server;
+use self::tokens::Tokens;
 use self::writer::Writer;
 use crate::logfmt::Line;
 use crate::stop::Stop;
-use crate::words;
 
 /// The exit code for invalid settings, the same as for invalid flags.
 const USAGE: u8 = 2;
@@ -65,7 +65,7 @@ async fn run_with(args: &AgentArgs) -> Result<ExitCode, AgentError> {
     if args.print_config {
         return print_config::print_and_check(loaded, token_in_env);
     }
-    let token = token(&loaded, token_in_env)?;
+    let token = Tokens::load(&loaded, token_in_env)?;
     loaded.check(token.is_some())?;
     let log = Log::start(&loaded.settings.log)?;
     loaded.doubts.iter().for_each(|doubt| warn!("{doubt}"));
@@ -77,7 +77,7 @@ async fn run_with(args: &AgentArgs) -> Result<ExitCode, AgentError> {
     ended
 }
 
-async fn run_node(mut loaded: Loaded, token: Option<Token>) -> Result<ExitCode, AgentError> {
+async fn run_node(mut loaded: Loaded, token: Option<Tokens>) -> Result<ExitCode, AgentError> {
     let mut stop = Stop::listen().map_err(AgentError::Signals)?;
     // Bind the API port before joining, so that peers never learn of a node that fails to start.
     let listener = match loaded.settings.http.listen {
@@ -188,33 +188,12 @@ fn write_out(text: &str) -> io::Result<()> {
     }
 }
 
-/// Loads the API token. As for other settings, a flag overrides the environment, which overrides the file.
-fn token(loaded: &Loaded, in_env: Option<&str>) -> Result<Option<Token>, ConfigError> {
-    let file = loaded.settings.http.token_file.as_ref();
-    match (file, in_env) {
-        (Some(path), in_env) if in_env.is_none() || loaded.is_flag("http.token_file") => {
-            let text = words::read(path).map_err(|source| ConfigError::File { path: path.clone(), source })?;
-            let wrong = |error: TokenError| loaded.wrong("http.token_file", shown_path(path), error.to_string());
-            Token::new(&text).map(Some).map_err(wrong)
-        }
-        (_, Some(text)) => {
-            let wrong = |error: TokenError| ConfigError::Value {
-                subject: format!("the token in {}", environment::TOKEN),
-                value: "not valid".to_string(),
-                advice: error.to_string(),
-            };
-            Token::new(text).map(Some).map_err(wrong)
-        }
-        _ => Ok(None),
-    }
-}
-
 async fn listen_http(address: SocketAddr) -> Result<TcpListener, AgentError> {
     TcpListener::bind(address).await.map_err(|source| AgentError::Http { address, source })
 }
 
 /// Builds the HTTP API for the agent's node. `POST /v1/leave` notifies `leave`.
-fn api(cluster: &Cluster, token: Option<Token>, settings: &Settings, writer: &Arc<Writer>, leave: Arc<Notify>) -> Api {
+fn api(cluster: &Cluster, token: Option<Tokens>, settings: &Settings, writer: &Arc<Writer>, leave: Arc<Notify>) -> Api {
     let node = cluster.clone();
     let builder = Api::builder(cluster)
         .writable()
@@ -226,7 +205,7 @@ fn api(cluster: &Cluster, token: Option<Token>, settings: &Settings, writer: &Ar
         .on_leave(move || leave.notify_one())
         .on_reload(move |is_forced| reload(node.clone(), is_forced));
     match token {
-        Some(token) => builder.token(token).build(),
+        Some(token) => token.protect(builder).build(),
         None => builder.loopback_only().build(),
     }
 }

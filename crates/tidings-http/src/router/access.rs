@@ -19,41 +19,39 @@ const OPEN: [&str; 7] = ["/", "/index.html", "/guide", "/healthz", "/readyz", "/
 /// The path that other agents may read with a proof of the token instead of the token itself.
 const FOR_AGENTS: &str = "/v1/liveness";
 
-/// The policy that decides which requests the API serves.
-#[derive(Debug)]
-pub(super) enum Access {
-    Anybody,
-    /// Only requests whose `Host` is a loopback name. This blocks DNS rebinding, in which a foreign site resolves its
-    /// own name to 127.0.0.1 to reach the API through the user's browser.
-    Loopback,
-    /// Requests with the token, from any address, and all requests to public paths.
-    TokenHolders(Token),
-}
+/// The path whose `GET` changes something: it takes direct messages that were waiting for a listener.
+const MESSAGES: &str = "/v1/messages";
 
-impl Access {
-    pub(super) fn token(&self) -> Option<&Token> {
-        match self {
-            Access::TokenHolders(token) => Some(token),
-            Access::Anybody | Access::Loopback => None,
-        }
-    }
+/// The policy that decides which requests the API serves. With a token, it serves the holders at any address, and
+/// everybody at public paths.
+#[derive(Debug, Default)]
+pub(super) struct Access {
+    /// Without a token, serves only requests whose `Host` is a loopback name. This blocks DNS rebinding, in which a
+    /// foreign site resolves its own name to 127.0.0.1 to reach the API through the user's browser.
+    pub(super) is_loopback_only: bool,
+    pub(super) token: Option<Token>,
+    pub(super) read_token: Option<Token>,
 }
 
 /// Middleware that rejects unauthorized or malformed requests, and writes to a read-only API.
 pub(super) async fn guard(State(api): State<ClusterApi>, request: Request, next: Next) -> Result<Response, Problem> {
-    match &api.access {
-        Access::Anybody => well_formed(&request)?,
-        Access::Loopback => well_formed(&request).and_then(|()| named_host(&request))?,
-        Access::TokenHolders(token) => {
-            authorized(api.cluster.id().name(), token, &request).and_then(|()| well_formed(&request))?;
-        }
+    let access = &api.access;
+    let needs_token = access.token.is_some() || access.read_token.is_some();
+    if needs_token {
+        authorized(api.cluster.id().name(), access, &request)?;
     }
+    well_formed(&request)?;
+    if access.is_loopback_only && !needs_token {
+        named_host(&request)?;
+    }
+
     // A browser never adds the token by itself, so a request that has it is not forged. Its `Origin` may differ from
     // its `Host`, which proxies rewrite.
-    let has_token = api.access.token().is_some_and(|token| token.is_shown(request.headers()) == Some(true));
+    let has_token = access.token.as_ref().is_some_and(|token| token.is_shown(request.headers()) == Some(true));
     if !has_token {
         own_origin(&request)?;
     }
+
     // Check the method rather than the route, so that no write route can be overlooked.
     if !(api.is_writable || request.method().is_safe()) {
         let detail =
@@ -72,14 +70,23 @@ pub fn for_this_machine(router: Router) -> Router {
     }))
 }
 
-fn authorized(name: &str, token: &Token, request: &Request) -> Result<(), Problem> {
+fn authorized(name: &str, access: &Access, request: &Request) -> Result<(), Problem> {
     let unauthorized = |code, detail: &str| {
         Problem::new(StatusCode::UNAUTHORIZED, code, detail).header("www-authenticate", r#"Bearer realm="tidings""#)
     };
-    match token.is_shown(request.headers()) {
+    let path = request.uri().path();
+    let shown = |token: &Option<Token>| token.as_ref()?.is_shown(request.headers());
+    let (full, read_only) = (shown(&access.token), shown(&access.read_token));
+
+    if full != Some(true) && read_only == Some(true) && (!request.method().is_safe() || path == MESSAGES) {
+        let detail = "this token can only read; changes and messages need the other token";
+        return Err(Problem::new(StatusCode::FORBIDDEN, "read-only", detail));
+    }
+
+    match full.max(read_only) {
         Some(true) => Ok(()),
-        _ if OPEN.contains(&request.uri().path()) => Ok(()),
-        _ if request.uri().path() == FOR_AGENTS && token.is_proved(name, request.headers()) => Ok(()),
+        _ if OPEN.contains(&path) => Ok(()),
+        _ if path == FOR_AGENTS && access.token.iter().any(|token| token.is_proved(name, request.headers())) => Ok(()),
         Some(false) => Err(unauthorized("wrong-token", "the token is wrong; ask the operator of this agent")),
         None => Err(unauthorized(
             "missing-token",

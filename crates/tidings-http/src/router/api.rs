@@ -73,7 +73,7 @@ impl ClusterApi {
             metrics,
             diagnostics,
             large: LargeAnswers::default(),
-            views: Views::new(access.token().cloned()),
+            views: Views::new(access.token.clone()),
             inbox,
             writer,
             access,

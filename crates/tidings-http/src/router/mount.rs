@@ -47,7 +47,7 @@ impl Api {
             cluster: cluster.retyped(),
             runtime: NodeRuntime::of::<R>(),
             metrics: Metrics::new(cluster),
-            access: Access::Anybody,
+            access: Access::default(),
             is_writable: false,
             max_streams: ApiBuilder::DEFAULT_MAX_STREAMS,
             diagnostics: Vec::new(),
@@ -137,7 +137,14 @@ impl ApiBuilder {
     /// Requires the header `Authorization: Bearer TOKEN`. The page's document, the health checks and the OpenAPI
     /// document stay public.
     pub fn token(mut self, token: Token) -> ApiBuilder {
-        self.access = Access::TokenHolders(token);
+        self.access.token = Some(token);
+        self
+    }
+
+    /// Accepts a second token, which can only read, as for Prometheus. Its changes get the status 403, and so does
+    /// `/v1/messages`, which takes messages from other listeners. If this is the only token, nobody can write.
+    pub fn read_token(mut self, token: Token) -> ApiBuilder {
+        self.access.read_token = Some(token);
         self
     }
 
@@ -145,9 +152,7 @@ impl ApiBuilder {
     /// sites' pages out (DNS rebinding). It does not check the caller's address, and has no effect if a
     /// [`token`](ApiBuilder::token) is set.
     pub fn loopback_only(mut self) -> ApiBuilder {
-        if self.access.token().is_none() {
-            self.access = Access::Loopback;
-        }
+        self.access.is_loopback_only = true;
         self
     }
 

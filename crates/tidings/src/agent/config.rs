@@ -221,6 +221,7 @@ impl Loaded {
         for (name, _) in &absent {
             match *name {
                 "http.token_file" => settings.http.token_file = None,
+                "http.read_token_file" => settings.http.read_token_file = None,
                 "key_file" => settings.key_file = None,
                 // Keeps an incomplete set of TLS files, because an unset path is an error on every machine.
                 _ => settings.tls.without_files(),
@@ -254,6 +255,10 @@ impl Loaded {
                 port = address.port(),
             );
             return Err(self.wrong("http.listen", address.to_string(), advice));
+        }
+        if self.settings.http.read_token_file.is_some() && !has_token {
+            let advice = "http.read_token_file adds a second token; set --http-token-file for the first".to_string();
+            return Err(ConfigError::Missing { name: "http.token_file", advice });
         }
         if self.settings.http.announce && self.settings.http.listen.is_none() {
             let advice = "it needs the API: set --http too".to_string();

@@ -7,14 +7,14 @@ use tracing::warn;
 
 use super::config::{self, Loaded};
 use super::log::Log;
-use super::{AgentError, start, token, write_out};
+use super::{AgentError, Tokens, start, write_out};
 
 /// Prints the settings even if they are invalid, then fails if an agent would not start with them.
 pub(super) fn print_and_check(mut loaded: Loaded, token_in_env: Option<&str>) -> Result<ExitCode, AgentError> {
     write_out(&config::print(&loaded.without_secrets(), token_in_env.is_some())).map_err(AgentError::Output)?;
     let absent = loaded.be_a_template();
     let has_token =
-        token(&loaded, token_in_env)?.is_some() || absent.iter().any(|(name, _)| *name == "http.token_file");
+        Tokens::load(&loaded, token_in_env)?.is_some() || absent.iter().any(|(name, _)| *name == "http.token_file");
     loaded.check(has_token)?;
     let log = Log::start(&loaded.settings.log)?;
     loaded.doubts.iter().for_each(|doubt| warn!("{doubt}"));

@@ -74,6 +74,7 @@ pub(crate) struct HttpSettings {
     /// The address to listen on. `None` disables the API.
     pub(crate) listen: Option<SocketAddr>,
     pub(crate) token_file: Option<PathBuf>,
+    pub(crate) read_token_file: Option<PathBuf>,
     pub(crate) announce: bool,
     pub(crate) max_connections: usize,
     pub(crate) max_streams: usize,
@@ -143,6 +144,7 @@ impl Default for Settings {
             http: HttpSettings {
                 listen: None,
                 token_file: None,
+                read_token_file: None,
                 announce: false,
                 max_connections: 2_048,
                 max_streams: tidings_http::ApiBuilder::DEFAULT_MAX_STREAMS,

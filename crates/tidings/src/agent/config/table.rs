@@ -250,6 +250,8 @@ pub(crate) const SETTINGS: &[Setting] = &[
         r#""127.0.0.1:8000""#, Socket(|s| &mut s.http.listen)),
     without_default("http.token_file", "File with the token that callers must send. Alternatively, put the token itself in TIDINGS_HTTP_TOKEN.",
         r#""/etc/tidings/token""#, File(|s| &mut s.http.token_file)),
+    without_default("http.read_token_file", "File with a second token, which can only read: for Prometheus and tidings follow.",
+        r#""/etc/tidings/read-token""#, File(|s| &mut s.http.read_token_file)),
     row("http.announce", "Publish the API's port to the members, so that agents can compare their views. All need the same token, or none.",
         Switch(|s| &mut s.http.announce)),
     row("http.max_connections", "Maximum number of connections, 1 to 65536. One caller may use at most half. Further ones are answered with 503.", Bounded(|s| &mut s.http.max_connections, 1, 65_536)),

@@ -3,9 +3,10 @@
 use std::fs;
 
 use super::Agent;
-use crate::support::run;
+use crate::support::{Running, run};
 
 const TOKEN: &str = "correct-horse-battery";
+const OTHER_TOKEN: &str = "another-horse-entirely";
 
 /// A temporary token file, removed on drop.
 struct TokenFile(std::path::PathBuf);
@@ -116,4 +117,67 @@ fn write_through_a_proxy_needs_the_valid_token() {
         put(&guarded, "Basic dXNlcjpwYXNz").is_problem(401, "missing-token", "token");
         put(&open, &bearer).is_problem(403, "foreign-origin", "give the API a token");
     }
+}
+
+#[test]
+fn read_token_reads_but_neither_changes_nor_takes_anything() {
+    let (full, read) = (TokenFile::new("full", TOKEN), TokenFile::new("read", OTHER_TOKEN));
+    let mut agent = Agent::start("one", &["--http-token-file", full.path(), "--http-read-token-file", read.path()]);
+    agent.token = Some(TOKEN.into());
+    agent.set("k", "v");
+
+    agent.token = Some(OTHER_TOKEN.into());
+    for (path, methods) in agent.get("/v1/openapi.json")["paths"].as_object().unwrap() {
+        for method in ["put", "post", "delete"].into_iter().filter(|method| methods.get(method).is_some()) {
+            let path = path.replace("{key}", "k").replace(['{', '}'], "");
+            agent.call(&method.to_uppercase(), &path, b"").is_problem(403, "read-only", "can only read");
+        }
+    }
+    agent.call("GET", "/v1/messages", b"").is_problem(403, "read-only", "can only read");
+
+    agent.get("/metrics");
+    agent.get("/v1/prometheus/k");
+    let follow = ["follow", "k", "--api", &agent.http(), "--token-file", read.path(), "--", "cut", "-f3"];
+    assert_eq!(Running::start(&follow).next_line(), "v");
+}
+
+#[test]
+fn read_token_needs_another_token_beside_it() {
+    let file = TokenFile::new("same", TOKEN);
+    let agent = ["agent", "--name", "one", "--listen", "127.0.0.1:0", "--http-read-token-file", file.path()];
+    for (more, words) in [(&[][..], "second token"), (&["--http-token-file", file.path()], "can also write")] {
+        let (code, _, err) = run(&[&agent, more].concat());
+        assert!(code == Some(2) && err.contains(words) && !err.contains(TOKEN), "{err}");
+    }
+}
+
+#[test]
+fn commands_take_the_token_file_from_the_environment() {
+    let file = TokenFile::new("variable", TOKEN);
+    let (closed, open) = (Agent::start("one", &["--http-token-file", file.path()]), Agent::start("two", &[]));
+    for (agent, path, code) in [(&closed, file.path(), 0), (&closed, "absent", 2), (&open, "absent", 0)] {
+        let mut keys = Running::start_with(&["keys", "--api", &agent.http()], &[("TIDINGS_HTTP_TOKEN_FILE", path)]);
+        assert_eq!(keys.wait().0.code(), Some(code), "{}", keys.log());
+        assert_eq!(keys.log().contains("TIDINGS_HTTP_TOKEN_FILE: "), code == 2);
+    }
+}
+
+#[test]
+fn follow_outlives_a_change_of_the_token() {
+    let file = TokenFile::new("rotated", TOKEN);
+    let mut agent = Agent::start("one", &["--http-token-file", file.path(), "--set", "k=1"]);
+    let http = agent.http();
+    let mut follower =
+        Running::start(&["follow", "k", "--api", &http, "--token-file", file.path(), "--", "cut", "-f3"]);
+    assert_eq!(follower.next_line(), "1");
+
+    // The agent wants the old token until its restart.
+    fs::write(file.path(), OTHER_TOKEN).unwrap();
+    agent.token = Some(TOKEN.into());
+    agent.set("k", "2");
+    assert_eq!(follower.next_line(), "2");
+
+    drop(agent);
+    let _agent = Agent::start("one", &["--http-token-file", file.path(), "--set", "k=3", "--http", &http]);
+    assert_eq!(follower.next_line(), "3");
 }

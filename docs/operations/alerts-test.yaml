@@ -554,6 +554,42 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
         exp_samples: []
+  - name: "TidingsDataDirFailing: a full disk"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_data_dir_failures_total{job="tidings", instance="a"}', values: '0+6x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsDataDirFailing"}', value: 1}]
+  - name: "TidingsDataDirFailing: recovered"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_data_dir_failures_total{job="tidings", instance="a"}', values: '0 6x9'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+  - name: "TidingsDataDirSlow: 5 s a write"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_data_dir_write_seconds{job="tidings", instance="a"}', values: '5x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsDataDirSlow"}', value: 1}]
+  - name: "TidingsDataDirSlow: one slow write"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_data_dir_write_seconds{job="tidings", instance="a"}', values: '0x9 5'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
   - name: "TidingsEventsLost: a slow reader"
     interval: 1m
     input_series:

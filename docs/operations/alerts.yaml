@@ -240,6 +240,23 @@ groups:
           why: "At limits.max_accepted_exchanges, or because the process has no file descriptors left."
           action: "Look at tidings_exchanges_open: if it stays high, peers hang. Else raise the limit, and that on open files."
 
+      - alert: TidingsDataDirFailing
+        expr: increase(tidings_data_dir_failures_total{job="tidings"}[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write to its data directory"
+          why: "Published keys stay and can be renewed, but changes are refused, so the host cannot be drained."
+          action: "`tidings members` on that host has the cause. Free some space or repair the disk; the agent recovers by itself."
+
+      - alert: TidingsDataDirSlow
+        expr: tidings_data_dir_write_seconds{job="tidings"} > 2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The data directory of {{ $labels.instance }} is slow"
+          why: "Published keys stay and can be renewed, but each change waits for seconds."
+          action: "Find what keeps the disk busy, or move data_dir to another."
+
       - alert: TidingsEventsLost
         expr: increase(tidings_events_lost_total{job="tidings"}[15m]) > 0
         labels: {severity: warning}

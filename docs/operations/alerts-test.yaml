@@ -590,6 +590,42 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: []
+  - name: "TidingsCheckFailing: a service that flaps"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_checks_failing{job="tidings", instance="a"}', values: '0 1 0 1 0 1 0 1 0 1 0'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsCheckFailing"}', value: 1}]
+  - name: "TidingsCheckFailing: a service that restarts"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_checks_failing{job="tidings", instance="a"}', values: '0x7 1 1 0'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+  - name: "TidingsCheckImpaired: silent name servers"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_checks_impaired{job="tidings", instance="a", cause="dns"}', values: '0x7 1 1 1'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsCheckImpaired"}', value: 1}]
+  - name: "TidingsCheckImpaired: one slow lookup"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_checks_impaired{job="tidings", instance="a", cause="dns"}', values: '0x9 1'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
   - name: "TidingsEventsLost: a slow reader"
     interval: 1m
     input_series:

@@ -257,6 +257,25 @@ groups:
           why: "Published keys stay and can be renewed, but each change waits for seconds."
           action: "Find what keeps the disk busy, or move data_dir to another."
 
+      - alert: TidingsCheckFailing
+        # The average also catches a check that flaps.
+        expr: avg_over_time(tidings_checks_failing{job="tidings"}[2m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A check of {{ $labels.instance }} fails"
+          why: "The service's key is not published, so it gets no traffic."
+          action: "`tidings members` names the check and the reason. Repair the service, or remove its check and reload the agent."
+
+      - alert: TidingsCheckImpaired
+        expr: tidings_checks_impaired{job="tidings"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot run checks as usual: {{ $labels.cause }}"
+          why: "Published keys stay, but may be out of date. After 5 minutes without any probe, a key is withdrawn."
+          action: "`tidings members` on that host names the check, the cause and the remedy."
+
       - alert: TidingsEventsLost
         expr: increase(tidings_events_lost_total{job="tidings"}[15m]) > 0
         labels: {severity: warning}

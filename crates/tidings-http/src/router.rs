@@ -44,7 +44,7 @@ pub mod internal {
     pub use super::slow_links::slow_links;
     pub use super::warnings::{Warning, open_to_all};
     pub use super::writer::KeyWriter;
-    pub use super::{unknown_path, wrong_method};
+    pub use super::{ReloadRequest, unknown_path, wrong_method};
     pub use crate::checks::FAILING_PREFIX;
     pub use crate::metrics::output::Output as MetricsOutput;
 }
@@ -167,24 +167,28 @@ async fn leave(State(api): State<ClusterApi>) -> Result<Response, Problem> {
     Err(Problem::new(StatusCode::CONFLICT, "cannot-leave", detail))
 }
 
-#[derive(Deserialize)]
-struct ReloadParameters {
-    #[serde(default)]
-    force: bool,
+/// The parameters of `POST /v1/reload`.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct ReloadRequest {
+    /// Whether to take credentials that cut off live members.
+    pub force: bool,
+    /// Whether to apply the agent's settings too.
+    pub settings: bool,
 }
 
 /// `POST /v1/reload`: calls the application's callback to reload keys or certificates, and returns the outcome.
 async fn reload(
     State(api): State<ClusterApi>,
-    parameters: Result<Query<ReloadParameters>, QueryRejection>,
+    parameters: Result<Query<ReloadRequest>, QueryRejection>,
 ) -> Result<Response, Problem> {
-    let Query(ReloadParameters { force }) = parameters?;
+    let Query(request) = parameters?;
     let Some(reload) = &api.on_reload else {
         let detail = "this node is part of a larger program, which alone can reload its keys or certificates";
         return Err(Problem::new(StatusCode::CONFLICT, "not-reloaded", detail));
     };
-    match reload(force).await {
-        Ok(()) => Ok(Json(json!({})).into_response()),
+    match reload(request).await {
+        Ok(answer) => Ok(Json(answer).into_response()),
         Err(reason) => Err(Problem::new(StatusCode::CONFLICT, "not-reloaded", reason)),
     }
 }

@@ -6,8 +6,10 @@ mod config;
 mod data_dir;
 mod error;
 mod log;
+mod monitor;
 mod open_files;
 mod print_config;
+mod reconfigure;
 mod reload;
 pub(crate) mod server;
 mod service;
@@ -25,17 +27,17 @@ use tidings_http::Api;
 use tidings_http::internal::{is_this_machine, open_to_all};
 use tidings_tokio::Cluster;
 use tokio::net::TcpListener;
-use tokio::sync::Notify;
+use tokio::sync::{Mutex, Notify};
 use tokio::task::JoinSet;
 use tracing::{error, info, warn};
 
-use self::checks::Monitor;
 pub(crate) use self::config::AgentArgs;
 use self::config::{Environment, Loaded, environment};
 pub(crate) use self::config::{Settings, socket};
 pub(crate) use self::error::AgentError;
 use self::log::Log;
-use self::reload::reload;
+use self::monitor::{Monitor, Prepared};
+use self::reconfigure::{Configuration, Reconfigurer};
 use self::server::Server;
 use self::tokens::Tokens;
 use self::writer::Writer;
@@ -69,16 +71,25 @@ async fn run_with(args: &AgentArgs) -> Result<ExitCode, AgentError> {
     loaded.check(token.is_some())?;
     let log = Log::start(&loaded.settings.log)?;
     loaded.doubts.iter().for_each(|doubt| warn!("{doubt}"));
+    let configuration = Configuration::new(args, &environment, &loaded);
     let ended = tokio::select! {
-        ended = run_node(loaded, token) => ended,
+        ended = run_node(loaded, token, configuration, &log) => ended,
         never = log.sum_up() => match never {},
     };
     log.finish();
     ended
 }
 
-async fn run_node(mut loaded: Loaded, token: Option<Tokens>) -> Result<ExitCode, AgentError> {
+async fn run_node(
+    mut loaded: Loaded,
+    token: Option<Tokens>,
+    configuration: Configuration,
+    log: &Log,
+) -> Result<ExitCode, AgentError> {
     let mut stop = Stop::listen().map_err(AgentError::Signals)?;
+    let on_hangup = reload::on_hangup(&loaded.settings).map_err(AgentError::Signals)?;
+    let checks = Prepared::all(&loaded)?;
+
     // Bind the API port before joining, so that peers never learn of a node that fails to start.
     let listener = match loaded.settings.http.listen {
         Some(address) => Some(listen_http(address).await?),
@@ -87,15 +98,26 @@ async fn run_node(mut loaded: Loaded, token: Option<Tokens>) -> Result<ExitCode,
     open_files::share_out(&mut loaded.settings);
     let settings = &loaded.settings;
     let data_dir = start::prepare(&loaded)?;
-    let monitors = tokio::select! {
+
+    let monitor = Monitor::start(settings, &checks);
+    let check_results = tokio::select! {
         biased;
-        monitors = Monitor::first_results(&settings.checks) => monitors,
+        results = monitor.first_results() => results,
         () = stop.asked() => return Ok(ExitCode::SUCCESS),
     };
-    let cluster = start::start(&loaded, data_dir.as_ref(), &monitors).await?;
-    let leave = Arc::new(Notify::new());
+    let cluster = start::start(&loaded, data_dir.as_ref(), check_results).await?;
+    monitor.attach(&cluster);
+
     let writer = Writer::new(cluster.clone(), settings, data_dir);
-    let api = api(&cluster, token, settings, &writer, Arc::clone(&leave));
+    let reconfigurer = Arc::new(Reconfigurer {
+        configuration: Arc::new(Mutex::new(configuration)),
+        cluster: cluster.clone(),
+        monitor,
+        writer: Arc::clone(&writer),
+        log_filter: log.filter.clone(),
+    });
+    let leave = Arc::new(Notify::new());
+    let api = api(&cluster, token, settings, reconfigurer, Arc::clone(&leave));
     let http = listener.map(|listener| Server::start(listener, api.standalone(), settings.http.patience()));
     let http = http.transpose().map_err(AgentError::Output)?;
     if let Some(http) = http.as_ref().filter(|_| settings.http.announce) {
@@ -105,11 +127,8 @@ async fn run_node(mut loaded: Loaded, token: Option<Tokens>) -> Result<ExitCode,
     beside.spawn(service::keep_alive(cluster.clone(), api.clone()));
     beside.spawn(slow_links::log(cluster.clone()));
     beside.spawn(Arc::clone(&writer).keep_stored());
-    for monitor in monitors {
-        beside.spawn(monitor.run(cluster.clone()));
-    }
-    if let Some(reloads) = reload::on_hangup(settings, cluster.clone()).map_err(AgentError::Signals)? {
-        beside.spawn(reloads);
+    if let Some(on_hangup) = on_hangup {
+        beside.spawn(on_hangup(cluster.clone()));
     }
     if let Some(warning) = open_to_all(&cluster) {
         warn!("{}; {}", warning.text, warning.advice);
@@ -193,17 +212,23 @@ async fn listen_http(address: SocketAddr) -> Result<TcpListener, AgentError> {
 }
 
 /// Builds the HTTP API for the agent's node. `POST /v1/leave` notifies `leave`.
-fn api(cluster: &Cluster, token: Option<Tokens>, settings: &Settings, writer: &Arc<Writer>, leave: Arc<Notify>) -> Api {
-    let node = cluster.clone();
+fn api(
+    cluster: &Cluster,
+    token: Option<Tokens>,
+    settings: &Settings,
+    reconfigurer: Arc<Reconfigurer>,
+    leave: Arc<Notify>,
+) -> Api {
     let builder = Api::builder(cluster)
         .writable()
         .receive_messages()
         .max_streams(settings.http.max_streams)
         .log_lines_lost(log::lines_lost)
-        .key_writer(writer.clone())
-        .diagnostics(writer.clone())
         .on_leave(move || leave.notify_one())
-        .on_reload(move |is_forced| reload(node.clone(), is_forced));
+        .diagnostics(reconfigurer.monitor.clone())
+        .diagnostics(reconfigurer.writer.clone())
+        .key_writer(reconfigurer.writer.clone())
+        .on_reload_request(move |request| Arc::clone(&reconfigurer).reload(request));
     match token {
         Some(token) => token.protect(builder).build(),
         None => builder.loopback_only().build(),

@@ -14,6 +14,7 @@ mod members;
 mod messages;
 mod output;
 mod owners;
+mod reload;
 mod runner;
 mod sse;
 mod table;
@@ -68,10 +69,7 @@ async fn carry_out(command: AgentCommand) -> Result<(), CommandError> {
         AgentCommand::Views(args) => views::views(&args).await,
         AgentCommand::Join { address, api } => join::join(&address, &api).await,
         AgentCommand::Forget { node, api } => members::forget(&node, &api).await,
-        AgentCommand::Reload { force, api } => {
-            let path = if force { "/v1/reload?force=true" } else { "/v1/reload" };
-            order(&api, path, "the agent has read its files again; new connections use them").await
-        }
+        AgentCommand::Reload { settings, force, api } => reload::reload(settings, force, &api).await,
         AgentCommand::Leave(api) => order(&api, "/v1/leave", "the agent is leaving the cluster and will stop").await,
     }
 }

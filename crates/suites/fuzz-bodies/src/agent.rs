@@ -15,6 +15,7 @@ pub(crate) use sources::{checks, config, reload, server};
 #[path = "../../../tidings/src/commands/sse.rs"]
 mod sse;
 
+use std::future::ready;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::task::Poll;
@@ -35,7 +36,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 use tokio::runtime::{self, Runtime};
 
 use self::config::{Loaded, Settings, print};
-use self::reload::reload;
 
 /// A stub for the agent's `log` module: there is no log here, and no `RUST_LOG`.
 mod log {
@@ -103,7 +103,7 @@ impl Agent {
             let cluster = Cluster::builder("fuzz").listen("127.0.0.1:0").start().await.expect("a free port");
             let node = cluster.clone();
             let api = Api::builder(&cluster).writable().loopback_only().max_streams(2);
-            let api = api.on_reload(move |is_forced| reload(node.clone(), is_forced)).build();
+            let api = api.on_reload(move |is_forced| ready(reload::credentials(&node, is_forced).map(drop))).build();
             let app = api.standalone().layer(middleware::from_fn(without_joining));
             (app.layer(middleware::map_response(without_waiting)), cluster)
         });

@@ -8,11 +8,13 @@ pub(super) mod loopback;
 mod tests;
 
 use std::fmt;
+use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
 use tidings_core::{Address, DialRule, ParseAddressError};
 
 use crate::builder::error::StartError;
+use crate::runtime::Runtime;
 
 pub(crate) use host_name::{look_up, warn_of_keyword};
 
@@ -42,6 +44,16 @@ impl Advertise {
             }
             None => Err(StartError::Address { field: "advertise", source }),
         }
+    }
+
+    /// Returns the address of this host that this setting would choose now. An address chooses as `auto` does.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error unless exactly one address fits.
+    pub fn host_ip<R: Runtime>(&self, listening: SocketAddr, seeds: &[SocketAddr]) -> Result<IpAddr, AdvertiseError> {
+        let setting = if matches!(self, Advertise::Address(_)) { &Advertise::Auto } else { self };
+        Ok(choose::Host::read::<R>(setting, listening)?.choose::<R>(seeds, None)?.address.ip())
     }
 
     /// Parses `auto`, `interface:NAME` or `network:NETWORK`. Returns `None` for any other text.
@@ -103,7 +115,7 @@ impl fmt::Display for Advertise {
 pub struct AdvertiseError {
     reason: String,
     /// The matching addresses, or all addresses of the host if none matches. Each comes with its interface's name.
-    pub candidates: Vec<(String, std::net::IpAddr)>,
+    pub candidates: Vec<(String, IpAddr)>,
 }
 
 impl fmt::Display for AdvertiseError {

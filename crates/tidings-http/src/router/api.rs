@@ -8,6 +8,7 @@ use futures_lite::future::Boxed;
 use tidings_tokio::Cluster;
 use tokio::time::Instant;
 
+use super::ReloadRequest;
 use super::access::Access;
 use super::diagnostics::Diagnostics;
 use super::events::EventLog;
@@ -22,7 +23,7 @@ use crate::Metrics;
 /// The application's callback for `POST /v1/leave`.
 pub(super) type OnLeave = Box<dyn Fn() + Send + Sync>;
 /// The application's callback for `POST /v1/reload`.
-pub(super) type OnReload = Box<dyn Fn(bool) -> Boxed<Result<(), String>> + Send + Sync>;
+pub(super) type OnReload = Box<dyn Fn(ReloadRequest) -> Boxed<Result<serde_json::Value, String>> + Send + Sync>;
 
 /// The handlers' shared state for one node. Dropping the last clone releases its handle to the node.
 #[derive(Clone)]

@@ -16,7 +16,7 @@ use super::runtime::NodeRuntime;
 use super::token::Token;
 use super::views::PORT_KEY;
 use super::writer::{KeyWriter, SharedWriter};
-use super::{routes, scrape, unknown_path, wrong_method};
+use super::{ReloadRequest, routes, scrape, unknown_path, wrong_method};
 use crate::Metrics;
 
 /// The HTTP API, the page and the metrics of one node. Clones share their state.
@@ -189,11 +189,26 @@ impl ApiBuilder {
     /// or certificates. Its argument is `true` for `tidings reload --force`, which asks for
     /// `Cluster::force_reload_key` or `force_reload_tls`. An error from `reload` is returned to the client.
     /// Default: the request is refused.
-    pub fn on_reload<F>(mut self, reload: impl Fn(bool) -> F + Send + Sync + 'static) -> ApiBuilder
+    pub fn on_reload<F>(self, reload: impl Fn(bool) -> F + Send + Sync + 'static) -> ApiBuilder
     where
         F: Future<Output = Result<(), String>> + Send + 'static,
     {
-        self.on_reload = Some(Box::new(move |is_forced| Box::pin(reload(is_forced))));
+        self.on_reload_request(move |request| {
+            let reloaded = if request.settings { None } else { Some(reload(request.force)) };
+            async {
+                reloaded.ok_or("this node is part of a larger program, which alone can change its settings")?.await?;
+                Ok(serde_json::json!({}))
+            }
+        })
+    }
+
+    /// Passes `POST /v1/reload` to the agent, which also makes the answer.
+    #[doc(hidden)]
+    pub fn on_reload_request<F>(mut self, reload: impl Fn(ReloadRequest) -> F + Send + Sync + 'static) -> ApiBuilder
+    where
+        F: Future<Output = Result<serde_json::Value, String>> + Send + 'static,
+    {
+        self.on_reload = Some(Box::new(move |request| Box::pin(reload(request))));
         self
     }
 

@@ -1,27 +1,56 @@
-//! Checks: the agent publishes a key while a service answers, and the reason while it does not.
+//! What a check is: a key to publish while a service answers. The module `monitor` runs checks.
 
-mod probe;
-
+use std::net::IpAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use tidings_http::internal::FAILING_PREFIX;
-use tidings_tokio::{Batch, Cluster, WriteError};
-use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval_at};
-use tracing::{info, warn};
+use tidings_tokio::Address;
 
-pub(crate) use self::probe::Probe;
+/// Stands for this host's IP address in a template, and as the host of a probe.
+pub(crate) const IP_PLACEHOLDER: &str = "{ip}";
 
 /// One entry of the setting `checks`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Check {
     pub(crate) key: String,
     pub(crate) value: String,
+    /// Whether [`IP_PLACEHOLDER`] is replaced in `value`.
+    pub(crate) is_template: bool,
     pub(crate) probe: Probe,
     pub(crate) interval: Duration,
     pub(crate) timeout: Duration,
     /// The number of failed probes in a row that withdraw the key.
     pub(crate) failures: usize,
+    /// The number of passed probes in a row that publish it again.
+    pub(crate) successes: usize,
+}
+
+/// How to ask a service whether it works.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Probe {
+    /// Where to connect. The host may be [`IP_PLACEHOLDER`].
+    pub(crate) address: Address,
+    /// Without a request, the probe passes if the connection is accepted.
+    pub(crate) request: Option<Request>,
+}
+
+/// A `GET` that must get a status from 200 to 299.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Request {
+    /// The host and port as the URL has them.
+    pub(crate) authority: String,
+    pub(crate) path_and_query: String,
+    pub(crate) headers: Vec<(String, String)>,
+    pub(crate) https: Option<Https>,
+}
+
+/// How to verify a service's certificate.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Https {
+    pub(crate) ca_file: PathBuf,
+    /// The name that the certificate must have, if that is not the URL's host.
+    pub(crate) server_name: Option<String>,
 }
 
 impl Check {
@@ -30,82 +59,32 @@ impl Check {
         key == self.key || key.strip_prefix(FAILING_PREFIX) == Some(&self.key)
     }
 
-    fn failing_key(&self) -> String {
+    /// Returns the key that holds the reason while this check fails.
+    pub(crate) fn failing_key(&self) -> String {
         format!("{FAILING_PREFIX}{}", self.key)
     }
-}
 
-/// A check with its current result.
-pub(super) struct Monitor {
-    check: Check,
-    /// Why the check fails, or `None` while it passes.
-    reason: Option<String>,
-    failed_in_a_row: usize,
-}
-
-impl Monitor {
-    /// Runs all checks once, at the same time. A service that has never passed gets no second chance.
-    pub(super) async fn first_results(checks: &[Check]) -> Vec<Monitor> {
-        JoinSet::from_iter(checks.iter().cloned().map(Monitor::first_result)).join_all().await
+    pub(crate) fn needs_host_ip(&self) -> bool {
+        self.is_template || self.probe.address.host() == IP_PLACEHOLDER
     }
 
-    async fn first_result(check: Check) -> Monitor {
-        let reason = check.probe.run(check.timeout).await.err();
-        let monitor = Monitor { check, reason, failed_in_a_row: 0 };
-        monitor.log();
-        monitor
+    pub(crate) fn https(&self) -> Option<&Https> {
+        self.probe.request.as_ref()?.https.as_ref()
     }
 
-    /// Returns the key-value that publishes the current result.
-    pub(super) fn key_value(&self) -> (String, String) {
-        match &self.reason {
-            None => (self.check.key.clone(), self.check.value.clone()),
-            Some(reason) => (self.check.failing_key(), reason.clone()),
+    /// Returns this check with `ip` in place of the placeholder.
+    pub(crate) fn on_host(&self, ip: IpAddr) -> Check {
+        let host = if ip.is_ipv6() { format!("[{ip}]") } else { ip.to_string() };
+        let mut check = self.clone();
+        if self.is_template {
+            check.value = self.value.replace(IP_PLACEHOLDER, &host);
         }
-    }
-
-    /// Repeats the check until the node stops.
-    pub(super) async fn run(mut self, cluster: Cluster) {
-        let mut ticks = interval_at(Instant::now() + self.check.interval, self.check.interval);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            ticks.tick().await;
-            let result = self.check.probe.run(self.check.timeout).await;
-            self.note(result);
-            // An unchanged result causes no gossip, and one that a limit kept out gets another try.
-            match self.publish(&cluster) {
-                Ok(()) => {}
-                Err(WriteError::Stopped) => return,
-                Err(error) => warn!(key = self.check.key, %error, "cannot publish the result of a check"),
-            }
+        if self.probe.address.host() == IP_PLACEHOLDER {
+            check.probe.address = Address::new(ip.to_string(), self.probe.address.port());
         }
-    }
-
-    fn note(&mut self, result: Result<(), String>) {
-        self.failed_in_a_row = if result.is_ok() { 0 } else { self.failed_in_a_row.saturating_add(1) };
-        let is_tolerated = self.reason.is_none() && self.failed_in_a_row < self.check.failures;
-        let reason = result.err();
-        if !is_tolerated && reason != self.reason {
-            self.reason = reason;
-            self.log();
+        if let Some(request) = &mut check.probe.request {
+            request.authority = request.authority.replace(IP_PLACEHOLDER, &host);
         }
-    }
-
-    fn publish(&self, cluster: &Cluster) -> Result<(), WriteError> {
-        let (key, value) = self.key_value();
-        let outdated = if self.reason.is_none() { self.check.failing_key() } else { self.check.key.clone() };
-        if let Err(error) = cluster.write(Batch::new().delete(&outdated).set(key, value)) {
-            // Withdraw a failing service even if there is no room for the reason.
-            cluster.delete(outdated)?;
-            return Err(error);
-        }
-        Ok(())
-    }
-
-    fn log(&self) {
-        match &self.reason {
-            None => info!(key = self.check.key, "the check passes, and its key is published"),
-            Some(reason) => warn!(key = self.check.key, reason, "the check fails, and its key is not published"),
-        }
+        check
     }
 }

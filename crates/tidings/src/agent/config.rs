@@ -3,13 +3,16 @@
 
 mod args;
 mod checks;
+mod directory;
 pub(crate) mod environment;
 mod error;
 mod field;
 mod file;
 mod key_values;
+mod paths;
 mod preset;
 mod print;
+mod probe;
 mod settings;
 mod table;
 
@@ -29,6 +32,7 @@ use self::field::{Field, Given, Place};
 pub(crate) use self::print::print;
 pub(crate) use self::settings::{LogFormat, LogSettings, Settings};
 use self::table::{Name, SETTINGS};
+use super::checks::IP_PLACEHOLDER;
 use super::log;
 use crate::words::plain;
 
@@ -71,18 +75,21 @@ pub(crate) struct Loaded {
     pub(crate) doubts: Vec<String>,
     /// The deprecated names that were used, each with its source.
     former: Vec<(Name, Origin)>,
+    /// The file of each key in `checks` and in `key_values`.
+    key_files: BTreeMap<(&'static str, String), PathBuf>,
+    /// Whether `--config-dir` was given, and exists.
+    has_directory: bool,
 }
 
 impl Loaded {
-    /// Reads the settings file, if any, then applies variables and flags on top of it.
+    /// Reads the settings files, if any, then applies variables and flags on top of them.
     pub(crate) fn from(args: &AgentArgs, environment: &Environment) -> Result<Loaded, ConfigError> {
         let mut loaded = Loaded::default();
-        let path = match &args.config {
-            Some(path) => Some(path.clone()),
-            None => environment.get(environment::CONFIG)?.map(|path| plain(path).into()),
-        };
-        if let Some(path) = path.filter(|path| !path.as_os_str().is_empty()) {
-            loaded.read_text(&path, &file::read(&path)?)?;
+        if let Some(path) = main_file(args, environment)? {
+            loaded.add_file(&path)?;
+        }
+        if let Some(directory) = &args.config_dir {
+            loaded.add_directory(directory)?;
         }
         loaded.take_rust_log(environment)?;
         for name in Name::all() {
@@ -106,7 +113,35 @@ impl Loaded {
         loaded.doubt_ends();
         loaded.doubt_published_settings();
         loaded.doubt_relative_paths();
+        loaded.doubt_unexpanded_paths();
+        loaded.doubt_hidden_files();
+        loaded.doubt_literal_placeholders();
         Ok(loaded)
+    }
+
+    /// Like [`from`](Loaded::from), for an agent that runs with these settings.
+    pub(crate) fn read_again(&self, args: &AgentArgs, environment: &Environment) -> Result<Loaded, ConfigError> {
+        if let Some(path) = main_file(args, environment)? {
+            paths::require_regular(&path)?;
+        }
+        let loaded = Loaded::from(args, environment)?;
+
+        if self.has_directory && !loaded.has_directory {
+            let advice = "restore it; to remove all its settings, leave it empty".to_owned();
+            return Err(ConfigError::Value { subject: "--config-dir".to_owned(), value: "gone".to_owned(), advice });
+        }
+        loaded.named_files().iter().try_for_each(|(_, path)| paths::require_regular(path))?;
+        Ok(loaded)
+    }
+
+    fn doubt_literal_placeholders(&mut self) {
+        for check in self.settings.checks.iter().filter(|it| !it.is_template && it.value.contains(IP_PLACEHOLDER)) {
+            self.doubts.push(format!(
+                "{}: the value of {:?} is published as it is; to have {IP_PLACEHOLDER} replaced, write value_template",
+                self.subject_of_key("checks", &check.key),
+                check.key
+            ));
+        }
     }
 
     /// Sets `log.filter` from the directives in `RUST_LOG` that concern tidings. The variable may target other
@@ -187,7 +222,7 @@ impl Loaded {
         }
     }
 
-    /// Returns a copy that is safe to print: a secret that was given in place of a file path is redacted.
+    /// Returns a copy that is safe to print: credentials in headers, and secrets in place of a path, are redacted.
     pub(crate) fn without_secrets(&self) -> Loaded {
         let mut copy = self.clone();
         for (_, place) in files() {
@@ -195,6 +230,7 @@ impl Loaded {
                 *path = shown_path(path).into();
             }
         }
+        copy.settings.checks.iter_mut().for_each(|check| probe::redact(&mut check.probe));
         copy
     }
 
@@ -214,15 +250,18 @@ impl Loaded {
         if self.lacks_a_name() {
             self.settings.name = "any".to_string();
         }
+        let absent: Vec<_> = self.named_files().into_iter().filter(|(_, file)| !file.exists()).collect();
         let settings = &mut self.settings;
-        let absent =
-            files().filter_map(|(name, place)| Some((name, place(settings).clone().filter(|file| !file.exists())?)));
-        let absent: Vec<_> = absent.collect();
         for (name, _) in &absent {
             match *name {
                 "http.token_file" => settings.http.token_file = None,
                 "http.read_token_file" => settings.http.read_token_file = None,
                 "key_file" => settings.key_file = None,
+                "ca_file" => {
+                    for request in settings.checks.iter_mut().filter_map(|check| check.probe.request.as_mut()) {
+                        request.https.take_if(|https| !https.ca_file.exists());
+                    }
+                }
                 // Keeps an incomplete set of TLS files, because an unset path is an error on every machine.
                 _ => settings.tls.without_files(),
             }
@@ -266,7 +305,7 @@ impl Loaded {
         }
         for (key, _) in &self.settings.key_values {
             if self.settings.checks.iter().any(|check| check.writes(key)) {
-                let subject = format!("{}: the key {key:?}", self.subject("key_values"));
+                let subject = format!("{}: the key {key:?}", self.subject_of_key("key_values", key));
                 let advice = "remove it here, since the check publishes it".to_string();
                 return Err(ConfigError::Value { subject, value: "also in checks".to_string(), advice });
             }
@@ -310,7 +349,8 @@ impl Loaded {
         let least = self.given_beside(name, &origin);
         setting.field.put(&mut self.settings, given).map_err(|advice| ConfigError::Value {
             subject: origin.subject(name.name),
-            value: shown(given),
+            // The advice for a check shows the field at fault. Others may hold credentials.
+            value: if matches!(setting.field, Field::Checks(_)) { "not valid".to_owned() } else { shown(given) },
             advice,
         })?;
         if let (Some(least), Field::Time(place)) = (least, setting.field) {
@@ -337,6 +377,23 @@ impl Loaded {
             _ => None,
         }
     }
+}
+
+impl Settings {
+    /// Returns the names of the settings whose values differ.
+    pub(crate) fn differences(&self, other: &Settings) -> impl Iterator<Item = &'static str> + use<> {
+        let (mut one, mut other) = (self.clone(), other.clone());
+        SETTINGS.iter().filter(move |setting| setting.value(&mut one) != setting.value(&mut other)).map(|it| it.name)
+    }
+}
+
+/// Returns the path in `--config` or its variable.
+fn main_file(args: &AgentArgs, environment: &Environment) -> Result<Option<PathBuf>, ConfigError> {
+    let path = match &args.config {
+        Some(path) => Some(path.clone()),
+        None => environment.get(environment::CONFIG)?.map(|path| plain(path).into()),
+    };
+    Ok(path.filter(|path| !path.as_os_str().is_empty()))
 }
 
 /// Returns the name and accessor of each setting that is a file path.

@@ -11,10 +11,10 @@ use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use tracing::warn;
-use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{EnvFilter, Registry, reload};
 
 use self::limit::Limit;
 use self::line::Line;
@@ -44,7 +44,7 @@ pub(super) fn own_part(filter: &str) -> String {
 }
 
 /// Parses a log filter. Rejects a bare word that is neither a level nor a tidings target, as it would silence the log.
-fn filter_of(text: &str) -> Result<EnvFilter, String> {
+pub(super) fn filter_of(text: &str) -> Result<EnvFilter, String> {
     match directives(text).find(|directive| !directive.contains(['=', '[']) && !is_own(directive)) {
         Some(directive) => Err(format!("{directive:?} is not a level")),
         None => EnvFilter::try_new(directives(text).collect::<Vec<_>>().join(",")).map_err(|error| error.to_string()),
@@ -56,27 +56,32 @@ fn has_colours(is_terminal: bool, env: impl Fn(&str) -> Option<OsString>) -> boo
     is_terminal && env("NO_COLOR").is_none_or(|value| value.is_empty()) && env("TERM").is_none_or(|term| term != "dumb")
 }
 
+/// Replaces the filter of the installed logger.
+pub(super) type FilterHandle = reload::Handle<EnvFilter, Registry>;
+
 /// A handle to the installed logger.
 pub(super) struct Log {
     writer: Writer,
     limit: Limit,
+    pub(super) filter: FilterHandle,
 }
 
 impl Log {
     /// Installs the global subscriber, which writes to stderr.
     pub(super) fn start(settings: &LogSettings) -> Result<Log, AgentError> {
-        let filter = filter_of(&settings.filter).map_err(AgentError::LogFilter)?;
-        let log = Log { writer: Writer::start().map_err(AgentError::Log)?, limit: Limit::default() };
+        let (layer, filter) = reload::Layer::new(filter_of(&settings.filter).map_err(AgentError::LogFilter)?);
+        let log = Log { writer: Writer::start().map_err(AgentError::Log)?, limit: Limit::default(), filter };
         let writer = log.writer.clone();
-        let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(move || writer.clone());
+        let filtered = tracing_subscriber::registry().with(layer);
+        let lines = tracing_subscriber::fmt::layer().with_writer(move || writer.clone());
         match settings.format {
             LogFormat::Text => {
                 let lines = lines
                     .with_ansi(has_colours(io::stderr().is_terminal(), |name| std::env::var_os(name)))
                     .event_format(Line);
-                lines.finish().with(log.limit.clone()).init();
+                filtered.with(lines).with(log.limit.clone()).init();
             }
-            LogFormat::Json => lines.json().finish().with(log.limit.clone()).init(),
+            LogFormat::Json => filtered.with(lines.json()).with(log.limit.clone()).init(),
         }
         Ok(log)
     }

@@ -9,10 +9,10 @@ use super::server::WAITING_ROOM;
 const OTHERS: usize = 64;
 
 /// Raises the soft limit on open files, and lowers the connection limits to fit it, so that inbound connections cannot
-/// use up the descriptors that the node needs to dial.
+/// use up the descriptors that the node and its checks need to dial.
 pub(super) fn share_out(settings: &mut Settings) {
     let Some(limit) = raised_limit() else { return };
-    let reserve = settings.protocol.max_concurrent_gossip.saturating_add(OTHERS + WAITING_ROOM);
+    let reserve = settings.protocol.max_concurrent_gossip.saturating_add(OTHERS + WAITING_ROOM + settings.checks.len());
     let http = if settings.http.listen.is_some() { settings.http.max_connections } else { 0 };
     let gossip = settings.protocol.limits.max_accepted_exchanges;
     let Some([http, gossip]) = shares(limit.saturating_sub(reserve), [http, gossip]) else { return };

@@ -7,6 +7,7 @@ use tracing::warn;
 
 use super::config::{self, Loaded};
 use super::log::Log;
+use super::monitor::Prepared;
 use super::{AgentError, Tokens, start, write_out};
 
 /// Prints the settings even if they are invalid, then fails if an agent would not start with them.
@@ -21,7 +22,7 @@ pub(super) fn print_and_check(mut loaded: Loaded, token_in_env: Option<&str>) ->
     for (name, path) in absent {
         warn!("{name}: there is no {} on this machine, so it was not checked", shown_path(&path));
     }
-    let checked = start::check(&loaded);
+    let checked = start::check(&loaded).and_then(|()| Ok(Prepared::all(&loaded)?));
     log.finish();
-    checked.map(|()| ExitCode::SUCCESS)
+    checked.map(|_| ExitCode::SUCCESS)
 }

@@ -2,6 +2,7 @@
 //! usual when a terminal closes.
 
 use std::io;
+use std::pin::Pin;
 
 use tidings_tokio::Cluster;
 use tracing::{error, info};
@@ -9,19 +10,14 @@ use tracing::{error, info};
 use super::Settings;
 
 /// Reloads the key file or the TLS files and logs the outcome. On error, the node keeps its current credentials.
-/// `is_forced` accepts new files even if they cut off live members.
-pub(crate) async fn reload(cluster: Cluster, is_forced: bool) -> Result<(), String> {
-    // Reading the files blocks.
-    let read = tokio::task::spawn_blocking(move || read_again(&cluster, is_forced)).await;
-    match read.unwrap_or_else(|error| Err(format!("the files cannot be read: {error}"))) {
+/// `is_forced` accepts new files even if they cut off live members. Returns `false` if the node has neither. Blocks.
+pub(crate) fn credentials(cluster: &Cluster, is_forced: bool) -> Result<bool, String> {
+    match read_again(cluster, is_forced) {
         Ok(true) => {
             info!("the key or certificate files were read again; new connections use them");
-            Ok(())
+            Ok(true)
         }
-        Ok(false) => {
-            Err("this agent has neither TLS nor a key file, and reads other settings only at its start; restart it"
-                .into())
-        }
+        Ok(false) => Ok(false),
         Err(error) => {
             error!("{error}; the node keeps its current credentials");
             Err(format!("the node keeps its current credentials: {error}"))
@@ -63,9 +59,10 @@ fn read_again(cluster: &Cluster, is_forced: bool) -> Result<bool, String> {
     Ok(false)
 }
 
-/// Returns a task that reloads on each SIGHUP, or `None` if the node has neither a key file nor TLS.
+/// Catches SIGHUP from now on, if the node has a key file or TLS. Returns the task that reloads on each signal,
+/// including one that came while the node started.
 #[cfg(all(unix, any(feature = "key", feature = "tls")))]
-pub(super) fn on_hangup(settings: &Settings, cluster: Cluster) -> io::Result<Option<impl Future<Output = ()> + use<>>> {
+pub(super) fn on_hangup(settings: &Settings) -> io::Result<Option<HangupTask>> {
     use tokio::signal::unix::{SignalKind, signal};
 
     use super::service;
@@ -74,17 +71,21 @@ pub(super) fn on_hangup(settings: &Settings, cluster: Cluster) -> io::Result<Opt
         return Ok(None);
     }
     let mut hangup = signal(SignalKind::hangup())?;
-    Ok(Some(async move {
+    let task = |cluster: Cluster| async move {
         while hangup.recv().await.is_some() {
             service::reloading();
-            // `reload` logs its own outcome.
-            let _ = reload(cluster.clone(), false).await;
+            let cluster = cluster.clone();
+            // `credentials` logs its own outcome.
+            let _ = tokio::task::spawn_blocking(move || credentials(&cluster, false)).await;
             service::ready();
         }
-    }))
+    };
+    Ok(Some(Box::new(|cluster| Box::pin(task(cluster)))))
 }
 
 #[cfg(not(all(unix, any(feature = "key", feature = "tls"))))]
-pub(super) fn on_hangup(_: &Settings, _: Cluster) -> io::Result<Option<impl Future<Output = ()> + use<>>> {
-    Ok(None::<std::future::Ready<()>>)
+pub(super) fn on_hangup(_: &Settings) -> io::Result<Option<HangupTask>> {
+    Ok(None)
 }
+
+type HangupTask = Box<dyn FnOnce(Cluster) -> Pin<Box<dyn Future<Output = ()> + Send>>>;

@@ -5,7 +5,6 @@ use tidings_tokio::text::shown_path;
 use tidings_tokio::{Builder, Cluster, StartError};
 
 use super::AgentError;
-use super::checks::Monitor;
 use super::config::{ConfigError, Loaded, Settings};
 use super::data_dir::DataDir;
 
@@ -24,11 +23,11 @@ pub(super) fn prepare(loaded: &Loaded) -> Result<Option<DataDir>, AgentError> {
 pub(super) async fn start(
     loaded: &Loaded,
     data_dir: Option<&DataDir>,
-    monitors: &[Monitor],
+    check_results: Vec<(String, String)>,
 ) -> Result<Cluster, AgentError> {
     let mut builder = protected(loaded)?;
     let mut key_values = loaded.settings.key_values.clone();
-    key_values.extend(monitors.iter().map(Monitor::key_value));
+    key_values.extend(check_results);
     if let Some(data_dir) = &data_dir {
         data_dir.restore(&mut key_values);
         builder = builder.remember_members(data_dir.members_file());
@@ -162,8 +161,11 @@ fn refusal(loaded: &Loaded, error: StartError) -> AgentError {
         }
         StartError::KeyValue { key, source } => {
             let is_checked = loaded.settings.checks.iter().any(|check| check.writes(&key));
-            ConfigError::Part { subject: loaded.subject(if is_checked { "checks" } else { "key_values" }), source }
-                .into()
+            ConfigError::Part {
+                subject: loaded.subject_of_key(if is_checked { "checks" } else { "key_values" }, &key),
+                source,
+            }
+            .into()
         }
         error => AgentError::Start(Box::new(error)),
     }

@@ -26,7 +26,6 @@ impl Writer {
     }
 
     /// Calls `publish` between two writes, and adopts the settings if it succeeds. Never waits for the disk.
-    #[allow(dead_code)]
     pub(super) fn reconfigure(
         &self,
         settings: &Settings,

@@ -139,6 +139,10 @@ pub(crate) enum AgentCommand {
     },
     /// Make the agent read its certificates or its key file again, and fail if it keeps the old ones.
     Reload {
+        /// Also read the settings again. Checks, key_values, seeds and log.filter apply at once; other changes are
+        /// listed, and need a restart. Invalid settings change nothing.
+        #[arg(long)]
+        settings: bool,
         /// Take the new keys or certificates even if that cuts off live members, to shut those members out.
         #[arg(long)]
         force: bool,

@@ -122,6 +122,7 @@ fn a_writable_service_decides_about_leaving_and_reloading() {
         api.writable().on_leave(move || leave.send(()).unwrap()).on_reload(|_| async { Err("sealed vault".into()) })
     });
     assert!(hooked.command(&["reload"]).2.contains("sealed vault"));
+    assert!(hooked.command(&["reload", "--settings"]).2.contains("alone can change its settings"));
     assert_eq!(hooked.call("POST", "/cluster/v1/leave").0, 202);
     asked.recv_timeout(DEADLINE).unwrap();
     assert_eq!(hooked.call("GET", "/cluster/healthz").0, 503);
@@ -176,7 +177,7 @@ fn a_services_registry_has_the_metrics_of_an_agent() {
     for (accept, text) in [("application/openmetrics-text", scraped), ("text/plain", metrics.to_string())] {
         let response = http_client().get(format!("http://{http}/metrics")).header("accept", accept).call();
         let mut expected = families(&response.unwrap().body_mut().read_to_string().unwrap());
-        expected.retain(|family| !family.contains("log_lines_lost"));
+        expected.retain(|family| !family.contains("log_lines_lost") && !family.contains("checks_impaired"));
         assert!(expected.len() > 40, "{expected:?}");
         assert_eq!(families(&text), expected, "{accept}");
     }

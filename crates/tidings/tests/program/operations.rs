@@ -114,6 +114,7 @@ fn printed(file: &Path, more: &[&str]) -> String {
 #[test]
 fn agent_accepts_the_systemd_config_file() {
     let out = printed(&folder().join("agent.toml"), &["--name", "host", "--advertise", "host:7000"]);
+    assert!(printed(&folder().join("orders.toml"), &[]).contains(r#"http = "http://{ip}:8080/health""#));
     for setting in
         ["cluster_id = \"production\"", "listen = \"0.0.0.0:7000\"", "/etc/tidings/http-token", "/etc/tidings/key\""]
     {

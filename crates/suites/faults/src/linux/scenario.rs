@@ -3,6 +3,7 @@
 mod addresses;
 mod arrival;
 mod certificates;
+mod checks;
 mod cuts;
 mod forming;
 mod leaving;
@@ -113,6 +114,18 @@ pub(crate) const ALL: &[Scenario] = &[
         about: "with certificates, an agent joins by SRV records and by name through silent and partial name servers",
         setup: || Setup { hosts: 3, addressing: Addressing::Chosen, encryption: Encryption::Tls, ..Setup::default() },
         play: name_servers::silent_and_partial,
+    },
+    Scenario {
+        name: "check-name-server",
+        about: "a checked service stays listed while the first name server is silent, and is withdrawn when it stops",
+        setup: || Setup { hosts: 2, ..Setup::default() },
+        play: checks::silent_name_server,
+    },
+    Scenario {
+        name: "check-addresses",
+        about: "a check passes although the first address of its name is silent; {ip} is the address of a named host",
+        setup: || Setup { hosts: 2, addressing: Addressing::Names, ..Setup::default() },
+        play: checks::addresses,
     },
     Scenario {
         name: "ipv6",

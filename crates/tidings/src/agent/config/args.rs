@@ -15,6 +15,8 @@ use super::table::Name;
 pub(crate) struct AgentArgs {
     /// The settings file, which variables and flags override.
     pub(crate) config: Option<PathBuf>,
+    /// The directory of further settings files.
+    pub(crate) config_dir: Option<PathBuf>,
     /// Whether to print the settings and exit.
     pub(crate) print_config: bool,
     /// The settings given as flags, each with its raw arguments.
@@ -32,11 +34,16 @@ impl Args for AgentArgs {
             .value_name("FILE")
             .value_parser(value_parser!(PathBuf))
             .help("Read settings from this TOML file, or from the one in TIDINGS_CONFIG. Flags and TIDINGS_* variables override it");
+        let directory = Arg::new("config_dir")
+            .long("config-dir")
+            .value_name("DIRECTORY")
+            .value_parser(value_parser!(PathBuf))
+            .help("Also read the files *.toml here, by name, such as one for each service. Their checks and key_values add up");
         let print = Arg::new("print_config")
             .long("print-config")
             .action(ArgAction::SetTrue)
             .help("Print all settings in the format of the file, with their sources, and exit");
-        Name::all().fold(command.arg(file).arg(print), |command, name| command.arg(flag(name)))
+        Name::all().fold(command.arg(file).arg(directory).arg(print), |command, name| command.arg(flag(name)))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -53,6 +60,7 @@ impl FromArgMatches for AgentArgs {
         };
         Ok(AgentArgs {
             config: matches.get_one("config").cloned(),
+            config_dir: matches.get_one("config_dir").cloned(),
             print_config: matches.get_flag("print_config"),
             given: Name::all().filter_map(given).collect(),
         })

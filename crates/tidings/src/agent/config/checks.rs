@@ -7,14 +7,26 @@ use tidings_http::internal::FAILING_PREFIX;
 use toml::{Table, Value};
 
 use super::field::{Given, bounded, name, text, time};
-use super::shown;
-use crate::agent::checks::{Check, Probe};
+use super::{probe, shown};
+use crate::agent::checks::{Check, IP_PLACEHOLDER};
 use crate::words::plain;
 
-const FIELDS: [&str; 6] = ["value", "http", "tcp", "interval", "timeout", "failures"];
+const FIELDS: [&str; 11] = [
+    "value",
+    "value_template",
+    "http",
+    "tcp",
+    "headers",
+    "ca_file",
+    "server_name",
+    "interval",
+    "timeout",
+    "failures",
+    "successes",
+];
 const WANTED: &str =
     r#"write a table for each key, such as { "service.orders" = { value = "10.0.0.5:80", tcp = "127.0.0.1:80" } }"#;
-const MOST_CHECKS: usize = 256;
+pub(super) const MAX_CHECKS: usize = 256;
 const DEFAULT_TIME: Duration = Duration::from_secs(1);
 const DEFAULT_FAILURES: usize = 2;
 
@@ -39,8 +51,8 @@ fn collect(prefix: &str, table: &Table, checks: &mut Vec<Check>) -> Result<(), S
             collect(&format!("{key}."), inner, checks)?;
         } else if checks.iter().any(|check| check.key == key) {
             return Err(format!("{key:?} is given twice, with and without quotes; remove one"));
-        } else if checks.len() == MOST_CHECKS {
-            return Err(format!("allowed: up to {MOST_CHECKS} checks"));
+        } else if checks.len() == MAX_CHECKS {
+            return Err(format!("allowed: up to {MAX_CHECKS} checks"));
         } else {
             checks.push(check(&key, inner).map_err(|advice| format!("in the check {key:?}, {advice}"))?);
         }
@@ -58,26 +70,41 @@ fn check(key: &str, table: &Table) -> Result<Check, String> {
             FIELDS.join(", ")
         ));
     }
-    let http = field(table, "http", |given| Probe::http(plain(text(given)?)))?;
-    let tcp = field(table, "tcp", |given| Probe::tcp(plain(text(given)?)))?;
-    let probe = match (http, tcp) {
-        (Some(probe), None) | (None, Some(probe)) => probe,
-        _ => return Err(r#"write either http = "URL" or tcp = "HOST:PORT""#.to_owned()),
+
+    let probe = probe::parse(table)?;
+    let (value, is_template) = match (field(table, "value", name)?, field(table, "value_template", template)?) {
+        (Some(value), None) => (value, false),
+        (None, Some(template)) => (template, true),
+        (None, None) => return Err("value is missing; write what to publish, such as an address".to_owned()),
+        (Some(_), Some(_)) => return Err("write either value or value_template".to_owned()),
     };
     Ok(Check {
         key: key.to_owned(),
-        value: field(table, "value", name)?.ok_or("value is missing; write what to publish, such as an address")?,
+        value,
+        is_template,
         probe,
         interval: field(table, "interval", check_time)?.unwrap_or(DEFAULT_TIME),
         timeout: field(table, "timeout", check_time)?.unwrap_or(DEFAULT_TIME),
         failures: field(table, "failures", |given| bounded(given, 1..=1_000))?.unwrap_or(DEFAULT_FAILURES),
+        successes: field(table, "successes", |given| bounded(given, 1..=1_000))?.unwrap_or(1),
     })
 }
 
 /// Parses a field if it is present.
-fn field<T>(table: &Table, name: &str, parse: fn(Given<'_>) -> Result<T, String>) -> Result<Option<T>, String> {
+pub(super) fn field<T>(
+    table: &Table,
+    name: &str,
+    parse: fn(Given<'_>) -> Result<T, String>,
+) -> Result<Option<T>, String> {
     let Some(given) = table.get(name).map(Given::Toml) else { return Ok(None) };
     parse(given).map(Some).map_err(|advice| format!("{name} is {}: {advice}", shown(given)))
+}
+
+fn template(given: Given<'_>) -> Result<String, String> {
+    match text(given)? {
+        text if text.contains(IP_PLACEHOLDER) => Ok(text.to_owned()),
+        _ => Err(format!("write {IP_PLACEHOLDER} for this host's address, or use value")),
+    }
 }
 
 fn check_time(given: Given<'_>) -> Result<Duration, String> {
@@ -94,15 +121,14 @@ pub(super) fn toml(checks: &[Check]) -> Option<String> {
     }
     let mut table = Table::new();
     for check in checks {
-        let mut fields = Table::new();
-        fields.insert("value".into(), check.value.clone().into());
-        match &check.probe {
-            Probe::Http { url, .. } => fields.insert("http".into(), url.to_string().into()),
-            Probe::Tcp(address) => fields.insert("tcp".into(), address.to_string().into()),
-        };
+        let mut fields = probe::toml(&check.probe);
+        fields.insert(if check.is_template { "value_template" } else { "value" }.into(), check.value.clone().into());
         fields.insert("interval".into(), format_duration(check.interval).to_string().into());
         fields.insert("timeout".into(), format_duration(check.timeout).to_string().into());
         fields.insert("failures".into(), i64::try_from(check.failures).unwrap_or(i64::MAX).into());
+        if check.successes > 1 {
+            fields.insert("successes".into(), i64::try_from(check.successes).unwrap_or(i64::MAX).into());
+        }
         table.insert(check.key.clone(), fields.into());
     }
     Some(Value::Table(table).to_string())

@@ -7,7 +7,9 @@ use std::path::PathBuf;
 use tidings_tokio::SetError;
 use tidings_tokio::text::shown_path;
 
-/// An error in the settings, found before the node starts.
+use super::paths::unexpanded;
+
+/// An error in the settings.
 #[derive(Debug)]
 pub(crate) enum ConfigError {
     /// The file cannot be read.
@@ -33,7 +35,8 @@ impl fmt::Display for ConfigError {
                 write!(f, "{}: {source}", path.display())
             }
             ConfigError::File { path, source } => {
-                write!(f, "{}: {source}; use a file that this process can read", shown_path(path))
+                let advice = unexpanded(path).unwrap_or("use a file that this process can read");
+                write!(f, "{}: {source}; {advice}", shown_path(path))
             }
             ConfigError::Syntax { path, source, look_alike } => {
                 write!(f, "{}: {}; ", path.display(), source.to_string().trim())?;

@@ -257,7 +257,7 @@ fn switch(given: Given<'_>) -> Result<bool, String> {
     scalar(given).to_lowercase().parse().map_err(|_| "write true or false".to_string())
 }
 
-fn path(given: Given<'_>, kind: &str) -> Result<PathBuf, String> {
+pub(super) fn path(given: Given<'_>, kind: &str) -> Result<PathBuf, String> {
     let path = plain(text(given)?);
     if path.is_empty() { Err(format!("write the path of a {kind}")) } else { Ok(path.into()) }
 }

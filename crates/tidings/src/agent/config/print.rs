@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::table::SETTINGS;
-use super::{Loaded, environment};
+use super::{Loaded, Origin, environment};
 
 /// Formats each setting with its description, its value and, unless it is a default, its source. Unset settings are
 /// commented out.
@@ -22,8 +22,10 @@ pub(crate) fn print(loaded: &Loaded, token_in_env: bool) -> String {
             None => write!(text, "#{} = {}", setting.key(), setting.example),
         };
         if let Some(origin) = loaded.origin(setting.name) {
+            let files = loaded.files_with(setting.name).filter(|_| matches!(origin, Origin::File(_)));
+            let origin = files.unwrap_or_else(|| origin.to_string());
             // A line break in a path would end the TOML comment.
-            let origin: String = origin.to_string().chars().map(|c| if c.is_control() { '?' } else { c }).collect();
+            let origin: String = origin.chars().map(|c| if c.is_control() { '?' } else { c }).collect();
             let _ = write!(text, "  # from {origin}");
         } else if setting.name == "http.token_file" && token_in_env {
             let _ = write!(text, "  # not used: the token is in {}", environment::TOKEN);

@@ -1,0 +1,257 @@
+//! Runs the checks: publishes a key while its service answers, and the reason while it does not.
+//!
+//! Each check has a task that probes, so that none waits for another. Results and reloads meet under one lock, so a
+//! check that was removed or replaced never publishes again.
+
+mod health;
+mod host_ip;
+mod http;
+mod impairment;
+mod probe;
+mod resolver;
+mod schedule;
+#[cfg_attr(not(feature = "tls"), path = "monitor/tls/disabled.rs")]
+mod tls;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use tidings_tokio::{Batch, Cluster, WriteError};
+use tokio::sync::Notify;
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, sleep_until, timeout};
+use tracing::{info, warn};
+
+use self::health::{Health, Status};
+use self::host_ip::HostIp;
+use self::impairment::{Cause, Impairment};
+use self::probe::{Prober, Report};
+use self::resolver::Resolver;
+use self::schedule::Schedule;
+use self::tls::Connector;
+use super::checks::Check;
+use super::config::{ConfigError, Loaded, Settings};
+
+/// How long the agent's start waits for first results. Slower checks publish when they pass.
+const MAX_START_DELAY: Duration = Duration::from_secs(1);
+
+/// A check whose files have been read.
+#[derive(Clone, PartialEq)]
+pub(super) struct Prepared {
+    pub(super) check: Check,
+    tls: Option<Connector>,
+}
+
+impl Prepared {
+    pub(super) fn all(loaded: &Loaded) -> Result<Vec<Prepared>, ConfigError> {
+        let prepare = |check: &Check| {
+            let tls = check.https().map(Connector::new).transpose().map_err(|advice| ConfigError::Value {
+                subject: loaded.subject_of_key("checks", &check.key),
+                value: "not valid".to_owned(),
+                advice: format!("in the check {:?}, {advice}", check.key),
+            })?;
+            Ok(Prepared { check: check.clone(), tls })
+        };
+        loaded.settings.checks.iter().map(prepare).collect()
+    }
+}
+
+/// All checks of an agent.
+pub(super) struct Monitor {
+    entries: Mutex<BTreeMap<String, Entry>>,
+    /// Empty until the node has started, since the first probes run before that.
+    cluster: Arc<OnceLock<Cluster>>,
+    resolver: Arc<Resolver>,
+    host_ip: HostIp,
+    started: Instant,
+    new_result: Notify,
+}
+
+struct Entry {
+    prepared: Prepared,
+    task: AbortHandle,
+    added: Instant,
+    schedule: Schedule,
+    health: Health,
+    /// What hindered the last probe, and since when probes have been hindered.
+    impairment: Option<(Impairment, Instant)>,
+}
+
+impl Monitor {
+    /// Starts to probe.
+    pub(super) fn start(settings: &Settings, checks: &[Prepared]) -> Arc<Monitor> {
+        let cluster = Arc::default();
+        let resolver = Arc::default();
+        let monitor = Arc::new(Monitor {
+            entries: Mutex::default(),
+            host_ip: HostIp::new(settings, Arc::clone(&cluster), Arc::clone(&resolver)),
+            cluster,
+            resolver,
+            started: Instant::now(),
+            new_result: Notify::new(),
+        });
+        monitor.adopt(&mut monitor.entries(), checks);
+        monitor
+    }
+
+    /// Waits briefly for the checks, and returns the key-values with which the node should join. Members then never
+    /// see a restarted agent without its healthy services.
+    pub(super) async fn first_results(&self) -> Vec<(String, String)> {
+        let all_settled = async {
+            while !self.entries().values().all(|entry| entry.health.is_settled()) {
+                self.new_result.notified().await;
+            }
+        };
+        let _ = timeout(MAX_START_DELAY, all_settled).await;
+
+        self.entries().values().filter_map(Entry::key_value).collect()
+    }
+
+    /// Publishes results to `cluster` from now on, beginning with those that came while it started.
+    pub(super) fn attach(&self, cluster: &Cluster) {
+        let mut entries = self.entries();
+        let cluster = self.cluster.get_or_init(|| cluster.clone());
+        for (key, entry) in entries.iter_mut() {
+            if *entry.health.status() == Status::Unknown {
+                warn!(key, "the agent has started without this check's result, and publishes the key once it passes");
+            }
+            if let Err(impairment) = entry.publish(cluster) {
+                entry.set_impairment(Some(impairment));
+            }
+        }
+    }
+
+    /// Replaces the checks if `write` succeeds, which must delete the keys of those that go. No check publishes in
+    /// between.
+    pub(super) fn replace(
+        self: &Arc<Self>,
+        checks: &[Prepared],
+        write: impl FnOnce() -> Result<(), WriteError>,
+    ) -> Result<(), WriteError> {
+        let mut entries = self.entries();
+        write()?;
+        self.adopt(&mut entries, checks);
+        Ok(())
+    }
+
+    /// Returns the checks that run.
+    pub(super) fn checks(&self) -> Vec<Prepared> {
+        self.entries().values().map(|entry| entry.prepared.clone()).collect()
+    }
+
+    fn adopt(self: &Arc<Self>, entries: &mut BTreeMap<String, Entry>, checks: &[Prepared]) {
+        let mut previous = std::mem::take(entries);
+        let schedules = Schedule::spread(self.started, &Vec::from_iter(checks.iter().map(|prepared| &prepared.check)));
+
+        for (prepared, schedule) in checks.iter().zip(schedules) {
+            let key = &prepared.check.key;
+            let entry = match previous.remove(key) {
+                Some(entry) if entry.prepared == *prepared => Entry { schedule, ..entry },
+                old => {
+                    let health = match old.inspect(|old| old.task.abort()) {
+                        // Earlier results still count if the service is asked the same question.
+                        Some(old) if old.prepared.check.probe == prepared.check.probe => old.health,
+                        _ => Health::new(self.cluster.get().and_then(|node| Some(node.get(key)?.to_string()))),
+                    };
+                    let task = tokio::spawn(Arc::clone(self).run(prepared.clone())).abort_handle();
+                    Entry {
+                        prepared: prepared.clone(),
+                        task,
+                        added: Instant::now(),
+                        schedule,
+                        health,
+                        impairment: None,
+                    }
+                }
+            };
+            entries.insert(key.clone(), entry);
+        }
+
+        previous.values().for_each(|removed| removed.task.abort());
+    }
+
+    async fn run(self: Arc<Self>, prepared: Prepared) {
+        let host_ip = prepared.check.needs_host_ip().then(|| self.host_ip.subscribe());
+        let mut prober = Prober::new(&prepared, &self.resolver, host_ip);
+        loop {
+            let began = Instant::now();
+            let report = prober.probe().await;
+            let Some(next) = self.record(&prepared.check.key, began, report) else { return };
+            tokio::select! {
+                () = sleep_until(next) => {}
+                () = prober.host_moved() => {}
+            }
+        }
+    }
+
+    /// Acts on a probe. Returns when to make the next, or `None` if the calling task's check is gone.
+    fn record(&self, key: &str, began: Instant, report: Report) -> Option<Instant> {
+        let now = Instant::now();
+        let mut entries = self.entries();
+        let entry = entries.get_mut(key).filter(|entry| entry.task.id() == tokio::task::id())?;
+
+        let before = entry.health.status().clone();
+        entry.health.record(&entry.prepared.check, report.outcome, now);
+        match entry.health.status() {
+            status if *status == before => {}
+            Status::Unknown => {}
+            Status::Passing(_) => info!(key, "the check passes, and its key is published"),
+            Status::Failing(reason) => warn!(key, reason, "the check fails, and its key is not published"),
+        }
+
+        // An unchanged result causes no gossip, and one that was over a limit gets another try.
+        let unpublished = self.cluster.get().and_then(|cluster| entry.publish(cluster).err());
+        entry.set_impairment(unpublished.or(report.impairment));
+        self.new_result.notify_one();
+
+        Some(entry.schedule.next(began, now, entry.health.retry_after(now)))
+    }
+
+    fn entries(&self) -> MutexGuard<'_, BTreeMap<String, Entry>> {
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Entry {
+    /// Returns the key-value that publishes the current status.
+    fn key_value(&self) -> Option<(String, String)> {
+        let check = &self.prepared.check;
+        match self.health.status() {
+            Status::Unknown => None,
+            Status::Passing(value) => Some((check.key.clone(), value.clone())),
+            Status::Failing(reason) => Some((check.failing_key(), reason.clone())),
+        }
+    }
+
+    fn publish(&self, cluster: &Cluster) -> Result<(), Impairment> {
+        let Some((key, value)) = self.key_value() else { return Ok(()) };
+        let check = &self.prepared.check;
+        let outdated = if key == check.key { check.failing_key() } else { check.key.clone() };
+
+        match cluster.write(Batch::new().delete(&outdated).set(key, value)) {
+            Ok(_) | Err(WriteError::Stopped) => Ok(()),
+            Err(error) => {
+                // Withdraw a failing service even if there is no room for the reason.
+                let _ = cluster.delete(outdated);
+                Err(Impairment::new(Cause::Limits, format!("its result cannot be published: {error}")))
+            }
+        }
+    }
+
+    fn set_impairment(&mut self, impairment: Option<Impairment>) {
+        let key = &self.prepared.check.key;
+        self.impairment = match (self.impairment.take(), impairment) {
+            (Some((old, since)), Some(new)) if old.cause == new.cause => Some((new, since)),
+            (_, Some(new)) => {
+                warn!(key, reason = new.reason, "the check is impaired; {}", new.cause.advice());
+                Some((new, Instant::now()))
+            }
+            (Some(_), None) => {
+                info!(key, "the check is no longer impaired");
+                None
+            }
+            (None, None) => None,
+        };
+    }
+}

@@ -1,0 +1,134 @@
+//! Finds and follows the address for which `{ip}` stands.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use tidings_tokio::{Address, Advertise, Cluster, Tokio};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::impairment::{Cause, Impairment};
+use super::resolver::Resolver;
+use crate::agent::Settings;
+
+const REFRESH: Duration = Duration::from_secs(1);
+/// The same while the answer comes from working name servers, to spare them.
+const REFRESH_BY_DNS: Duration = Duration::from_secs(10);
+
+/// What is known of this host's address. Both parts are `None` until the first attempt has ended.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Found {
+    pub(super) ip: Option<IpAddr>,
+    pub(super) impairment: Option<Impairment>,
+}
+
+/// Does nothing until a check needs the address.
+pub(super) struct HostIp {
+    finder: Finder,
+    found: OnceLock<watch::Receiver<Found>>,
+}
+
+/// The settings serve until the node has started.
+#[derive(Clone)]
+struct Finder {
+    advertise: Advertise,
+    listen: SocketAddr,
+    seeds: Vec<Address>,
+    cluster: Arc<OnceLock<Cluster>>,
+    resolver: Arc<Resolver>,
+}
+
+impl HostIp {
+    pub(super) fn new(settings: &Settings, cluster: Arc<OnceLock<Cluster>>, resolver: Arc<Resolver>) -> HostIp {
+        let port = settings.listen.port();
+        let finder = Finder {
+            advertise: settings.advertise.clone().unwrap_or_else(|| Advertise::Address(settings.listen.clone())),
+            listen: settings.listen.to_socket_addr().unwrap_or((Ipv4Addr::LOCALHOST, port).into()),
+            seeds: settings.seeds.iter().filter_map(|seed| Address::parse_seed(seed, Some(port)).ok()).collect(),
+            cluster,
+            resolver,
+        };
+        HostIp { finder, found: OnceLock::new() }
+    }
+
+    /// Returns a receiver that wakes after the first attempt, and whenever the address changes.
+    pub(super) fn subscribe(&self) -> watch::Receiver<Found> {
+        let start = || {
+            let (sender, receiver) = watch::channel(Found::default());
+            tokio::spawn(self.finder.clone().follow(sender));
+            receiver
+        };
+        self.found.get_or_init(start).clone()
+    }
+}
+
+impl Finder {
+    async fn follow(mut self, sender: watch::Sender<Found>) {
+        loop {
+            if let Some(cluster) = self.cluster.get() {
+                self.advertise = Advertise::Address(cluster.id().gossip_advertise_addr().clone());
+                self.listen = cluster.local_addr();
+                self.seeds = cluster.seeds().into_iter().map(|seed| seed.address).collect();
+            }
+
+            let Found { ip, impairment } = self.find().await;
+            let is_name = matches!(&self.advertise, Advertise::Address(own) if own.to_socket_addr().is_none());
+            let pause = if is_name && impairment.is_none() { REFRESH_BY_DNS } else { REFRESH };
+            sender.send_if_modified(|found| {
+                let ip = ip.or(found.ip);
+                let is_news = found.ip != ip || *found == Found::default();
+                *found = Found { ip, impairment };
+                is_news
+            });
+
+            sleep(pause).await;
+        }
+    }
+
+    async fn find(&self) -> Found {
+        let name = match &self.advertise {
+            Advertise::Address(own) => match own.to_socket_addr() {
+                Some(own) => return Found { ip: Some(own.ip()), impairment: None },
+                None => Some(self.resolver.resolve(own.host())),
+            },
+            _ => None,
+        };
+        let seeds = self.seeds.iter().filter(|seed| seed.srv_name().is_none());
+        let lookups: Vec<_> = seeds.map(|seed| (self.resolver.resolve(seed.host()), seed.port())).collect();
+
+        let mut impairment = None;
+        if let Some(name) = name {
+            let resolved = name.await;
+            impairment = resolved.impairment;
+            let usable = resolved.addresses.into_iter().filter(is_for_other_hosts);
+            // Name servers rotate their answers, so the order must not decide.
+            let best = usable.min_by_key(|ip| (*ip != self.listen.ip(), ip.is_ipv4() != self.listen.is_ipv4(), *ip));
+            if best.is_some() {
+                return Found { ip: best, impairment };
+            }
+        }
+
+        let mut seeds = Vec::new();
+        for (lookup, port) in lookups {
+            let resolved = lookup.await;
+            impairment = impairment.or(resolved.impairment);
+            seeds.extend(resolved.addresses.into_iter().map(|ip| SocketAddr::new(ip, port)));
+        }
+        match self.advertise.host_ip::<Tokio>(self.listen, &seeds) {
+            Ok(ip) => Found { ip: Some(ip), impairment },
+            Err(error) => {
+                let reason = format!("this host's address is unknown ({error})");
+                Found { ip: None, impairment: Some(Impairment::new(Cause::Address, reason)) }
+            }
+        }
+    }
+}
+
+/// Many hosts resolve their own name to a loopback or link-local address.
+fn is_for_other_hosts(ip: &IpAddr) -> bool {
+    match ip {
+        IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local(),
+        IpAddr::V6(ip) => !ip.is_loopback() && !ip.is_unicast_link_local(),
+    }
+}

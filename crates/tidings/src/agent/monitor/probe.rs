@@ -1,0 +1,200 @@
+//! Asks a service whether it works, and tells its failures from the agent's own.
+
+use std::io::{self, ErrorKind};
+use std::net::{Ipv6Addr, SocketAddr, UdpSocket};
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncWrite, BufReader};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::health::Outcome;
+use super::host_ip::Found;
+use super::impairment::{Cause, Impairment};
+use super::resolver::Resolver;
+use super::{Prepared, http};
+use crate::agent::checks::{Check, Request};
+
+/// The head start of each address of a name over the next, as in RFC 8305.
+const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
+
+pub(super) struct Report {
+    pub(super) outcome: Outcome,
+    /// A probe can be hindered and still be made, as with the last known address of a name.
+    pub(super) impairment: Option<Impairment>,
+}
+
+/// Whose fault it is that a probe did not pass.
+enum Fault {
+    Service(String),
+    Agent(Impairment),
+}
+
+/// Makes the probes of one check.
+pub(super) struct Prober<'a> {
+    prepared: &'a Prepared,
+    resolver: &'a Resolver,
+    host_ip: Option<watch::Receiver<Found>>,
+    impairment: Option<Impairment>,
+    /// Reads the rest of the last response.
+    draining: JoinSet<()>,
+}
+
+impl<'a> Prober<'a> {
+    pub(super) fn new(prepared: &'a Prepared, resolver: &'a Resolver, host_ip: Option<watch::Receiver<Found>>) -> Self {
+        Prober { prepared, resolver, host_ip, impairment: None, draining: JoinSet::new() }
+    }
+
+    pub(super) async fn probe(&mut self) -> Report {
+        self.draining.shutdown().await;
+        let outcome = match self.value_if_healthy().await {
+            Ok(value) => Outcome::Passed(value),
+            Err(Fault::Service(reason)) => Outcome::Failed(reason),
+            Err(Fault::Agent(impairment)) => Outcome::NotMade(self.impairment.insert(impairment).reason.clone()),
+        };
+        Report { outcome, impairment: self.impairment.take() }
+    }
+
+    /// Waits until the address for which `{ip}` stands differs from that of the last probe.
+    pub(super) async fn host_moved(&mut self) {
+        if let Some(host_ip) = &mut self.host_ip
+            && host_ip.changed().await.is_ok()
+        {
+            return;
+        }
+        std::future::pending().await
+    }
+
+    async fn value_if_healthy(&mut self) -> Result<String, Fault> {
+        let check = self.check_on_this_host().await?;
+        let addresses = self.addresses(&check).await?;
+
+        tokio::select! {
+            biased;
+            answer = self.ask(&check, &addresses) => answer?,
+            () = sleep_while_running(check.timeout) => {
+                return Err(Fault::Service(format!("no answer within {}", humantime::format_duration(check.timeout))));
+            }
+        }
+        Ok(check.value)
+    }
+
+    async fn check_on_this_host(&mut self) -> Result<Check, Fault> {
+        loop {
+            let Some(host_ip) = &mut self.host_ip else { return Ok(self.prepared.check.clone()) };
+            let found = host_ip.borrow_and_update().clone();
+            match found {
+                Found { ip: Some(ip), impairment } => {
+                    self.impairment = impairment;
+                    return Ok(self.prepared.check.on_host(ip));
+                }
+                Found { impairment: Some(impairment), .. } => return Err(Fault::Agent(impairment)),
+                _ => self.host_moved().await,
+            }
+        }
+    }
+
+    async fn addresses(&mut self, check: &Check) -> Result<Vec<SocketAddr>, Fault> {
+        let address = &check.probe.address;
+        if let Some(address) = address.to_socket_addr() {
+            return Ok(vec![address]);
+        }
+
+        let resolved = self.resolver.resolve(address.host()).await;
+        match resolved.impairment {
+            Some(impairment) if resolved.addresses.is_empty() => return Err(Fault::Agent(impairment)),
+            Some(impairment) => self.impairment = Some(impairment),
+            None => {}
+        }
+        Ok(resolved.addresses.into_iter().map(|ip| SocketAddr::new(ip, address.port())).collect())
+    }
+
+    async fn ask(&mut self, check: &Check, addresses: &[SocketAddr]) -> Result<(), Fault> {
+        let stream = connect_to_any(addresses, check.timeout).await?;
+        let Some(request) = &check.probe.request else { return Ok(()) };
+
+        match &self.prepared.tls {
+            Some(tls) => {
+                let stream = tls.connect(check.probe.address.host(), stream).await.map_err(Fault::Service)?;
+                self.get(stream, request).await
+            }
+            None => self.get(stream, request).await,
+        }
+    }
+
+    async fn get(
+        &mut self,
+        stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+        request: &Request,
+    ) -> Result<(), Fault> {
+        let mut stream = BufReader::new(stream);
+        let status = http::status(&mut stream, request).await.map_err(Fault::Service)?;
+
+        let drained = timeout(self.prepared.check.timeout, http::drain(stream));
+        self.draining.spawn(async { drained.await.unwrap_or_default() });
+
+        if (200..300).contains(&status) { Ok(()) } else { Err(Fault::Service(format!("status {status}"))) }
+    }
+}
+
+/// Sleeps in steps, so that a pause of the agent, however long, takes only one step from the service's time.
+async fn sleep_while_running(time: Duration) {
+    const STEPS: u32 = 10;
+    for _ in 0..STEPS {
+        sleep(time / STEPS).await;
+    }
+}
+
+/// Returns the first connection to one of the addresses. One that is silent does not use up the time of the others.
+async fn connect_to_any(addresses: &[SocketAddr], time_limit: Duration) -> Result<TcpStream, Fault> {
+    let delay = ATTEMPT_DELAY.min(time_limit.div_f64(addresses.len() as f64 + 1.0));
+    let mut untried = addresses.iter();
+    let mut attempts = JoinSet::new();
+    let mut fault = Fault::Service("no connection: the host name has no address".to_owned());
+
+    loop {
+        if let Some(address) = untried.next() {
+            attempts.spawn(connect(*address));
+        }
+        tokio::select! {
+            ended = attempts.join_next() => match ended {
+                Some(Ok(Ok(stream))) => return Ok(stream),
+                // The service may well listen at an address that the agent could not try.
+                Some(Ok(Err(new))) if matches!(fault, Fault::Service(_)) => fault = new,
+                Some(_) => {}
+                None => return Err(fault),
+            },
+            () = sleep(delay), if untried.len() > 0 => {}
+        }
+    }
+}
+
+async fn connect(address: SocketAddr) -> Result<TcpStream, Fault> {
+    TcpStream::connect(address).await.map_err(|error| match error.kind() {
+        ErrorKind::ConnectionRefused => Fault::Service("connection refused".to_owned()),
+        _ if lacks_resources(&error, address) => Fault::Agent(Impairment::new(Cause::Resources, error.to_string())),
+        _ => Fault::Service(format!("no connection: {error}")),
+    })
+}
+
+/// Returns whether a connection failed for lack of descriptors, memory or ports on this host.
+fn lacks_resources(error: &io::Error, address: SocketAddr) -> bool {
+    #[cfg(unix)]
+    {
+        use rustix::io::Errno;
+        if matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE | Errno::NOBUFS)) {
+            return true;
+        }
+    }
+    match error.kind() {
+        ErrorKind::OutOfMemory | ErrorKind::AddrInUse => true,
+        // A host without IPv6 has the same error for ::1 as one without free ports.
+        ErrorKind::AddrNotAvailable => {
+            address.is_ipv4()
+                || UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).and_then(|udp| udp.connect(address)).is_ok()
+        }
+        _ => false,
+    }
+}

@@ -1,0 +1,86 @@
+//! TLS for HTTPS checks. It trusts only the check's own CA file.
+
+use std::io;
+use std::sync::Arc;
+
+use tidings_tokio::rustls::client::Resumption;
+use tidings_tokio::rustls::crypto::ring;
+use tidings_tokio::rustls::pki_types::pem::PemObject;
+use tidings_tokio::rustls::pki_types::{CertificateDer, ServerName};
+use tidings_tokio::rustls::{CertificateError, ClientConfig, Error, RootCertStore};
+use tidings_tokio::text::shown_path;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+use crate::agent::checks::Https;
+use crate::words;
+
+#[derive(Clone)]
+pub(super) struct Connector {
+    roots: Arc<RootCertStore>,
+    server_name: Option<ServerName<'static>>,
+    connector: TlsConnector,
+}
+
+impl PartialEq for Connector {
+    fn eq(&self, other: &Connector) -> bool {
+        self.roots.roots == other.roots.roots && self.server_name == other.server_name
+    }
+}
+
+impl Connector {
+    /// Reads the CA file. The error names the field, its value and the way out.
+    pub(super) fn new(https: &Https) -> Result<Connector, String> {
+        let parse_name = |name: &String| {
+            ServerName::try_from(name.clone())
+                .map_err(|_| format!("server_name is {name:?}: write a host name or an IP address, without a port"))
+        };
+        let server_name = https.server_name.as_ref().map(parse_name).transpose()?;
+
+        let wrong = |cause: &str| {
+            format!("ca_file is {}: {cause}; use a PEM file with the CA's certificate", shown_path(&https.ca_file))
+        };
+        let pem = words::read(&https.ca_file).map_err(|error| wrong(&error.to_string()))?;
+        let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(certificates.map_err(|_| wrong("it is damaged or incomplete"))?);
+        if roots.is_empty() {
+            return Err(wrong("it holds no certificate"));
+        }
+
+        let roots = Arc::new(roots);
+        #[allow(deprecated, reason = "rustls prefers another provider, but the node uses ring")]
+        let mut config = ClientConfig::builder_with_provider(ring::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .map_err(|error| error.to_string())?
+            .with_root_certificates(Arc::clone(&roots))
+            .with_no_client_auth();
+        // A resumed session would hide that the certificate has expired.
+        config.resumption = Resumption::disabled();
+        Ok(Connector { roots, server_name, connector: Arc::new(config).into() })
+    }
+
+    /// Makes the handshake. The error is a reason to publish.
+    pub(super) async fn connect(&self, host: &str, stream: TcpStream) -> Result<TlsStream<TcpStream>, String> {
+        let name = self.server_name.clone().or_else(|| host.to_owned().try_into().ok());
+        let name = name.ok_or("TLS: no certificate can name this host; set server_name")?;
+        self.connector.connect(name, stream).await.map_err(|error| format!("TLS: {}", reason(&error)))
+    }
+}
+
+/// rustls quotes the present time in some errors. As a reason, that would cause gossip after every probe.
+fn reason(error: &io::Error) -> String {
+    use CertificateError::{ExpiredContext, NotValidForNameContext, NotValidYetContext, UnknownIssuer};
+
+    let Some(Error::InvalidCertificate(invalid)) = error.get_ref().and_then(|inner| inner.downcast_ref()) else {
+        return error.to_string();
+    };
+    match invalid {
+        ExpiredContext { .. } => "the certificate has expired".to_owned(),
+        NotValidYetContext { .. } => "the certificate is not valid yet".to_owned(),
+        NotValidForNameContext { .. } => "the certificate is for another name; set server_name".to_owned(),
+        UnknownIssuer => "no CA in ca_file has issued the certificate".to_owned(),
+        _ => error.to_string(),
+    }
+}

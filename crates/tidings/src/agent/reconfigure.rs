@@ -1,0 +1,201 @@
+//! `tidings reload`: reads the settings again, and applies or only names what has changed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+use tidings_http::internal::ReloadRequest;
+use tidings_tokio::{Batch, Cluster, Lifetime};
+use tokio::sync::Mutex;
+use tracing::{error, info, warn};
+use tracing_subscriber::EnvFilter;
+
+use super::config::{AgentArgs, ConfigError, Environment, Loaded, Settings, environment};
+use super::log::{self, FilterHandle};
+use super::monitor::{Monitor, Prepared};
+use super::writer::Writer;
+use super::{AgentError, Tokens, reload, start};
+use crate::words;
+
+/// Where the settings come from, and which are in force.
+pub(super) struct Configuration {
+    args: AgentArgs,
+    environment: Environment,
+    in_force: Loaded,
+    /// What the token files held at the start. The API keeps those tokens until a restart.
+    token_files: BTreeMap<&'static str, String>,
+}
+
+/// The parts of the agent that take new settings while it runs.
+pub(super) struct Reconfigurer {
+    /// Locked for a whole reload, so that they run one at a time.
+    pub(super) configuration: Arc<Mutex<Configuration>>,
+    pub(super) cluster: Cluster,
+    pub(super) monitor: Arc<Monitor>,
+    pub(super) writer: Arc<Writer>,
+    pub(super) log_filter: FilterHandle,
+}
+
+/// Valid new settings, and how they differ from those in force.
+struct Plan {
+    /// What will be in force: the new settings, except for those that need a restart.
+    next: Loaded,
+    checks: Vec<Prepared>,
+    log_filter: EnvFilter,
+    changes: Vec<String>,
+    needs_restart: BTreeSet<&'static str>,
+}
+
+impl Configuration {
+    pub(super) fn new(args: &AgentArgs, environment: &Environment, loaded: &Loaded) -> Configuration {
+        let token_files = token_files(loaded);
+        Configuration { args: args.clone(), environment: environment.clone(), in_force: loaded.clone(), token_files }
+    }
+
+    /// Reads and validates the settings. Changes nothing.
+    fn plan(&self, running: &[Prepared]) -> Result<Plan, AgentError> {
+        // Settings with which the next start would fail are refused now, while somebody is watching.
+        let read = self.in_force.read_again(&self.args, &self.environment)?;
+        read.check(Tokens::load(&read, self.environment.get(environment::TOKEN)?)?.is_some())?;
+        start::check(&read)?;
+        let checks = Prepared::all(&read)?;
+        let log_filter = log::filter_of(&read.settings.log.filter).map_err(AgentError::LogFilter)?;
+
+        let old = &self.in_force.settings;
+        let new = &read.settings;
+        let mut next = read.clone();
+        next.settings = Settings {
+            checks: new.checks.clone(),
+            key_values: new.key_values.clone(),
+            seeds: new.seeds.clone(),
+            ..old.clone()
+        };
+        next.settings.log.filter.clone_from(&new.log.filter);
+        start::check(&next)?;
+
+        let [before, after] = [running, &checks].map(|all| all.iter().map(|it| (&*it.check.key, it)).collect());
+        let mut changes: Vec<_> = differing(&before, &after).iter().map(|key| format!("checks.{key}")).collect();
+        changes.extend(differing(&pairs(old), &pairs(new)).iter().map(|key| format!("key_values.{key}")));
+        let others = old.differences(&next.settings).filter(|name| !["checks", "key_values"].contains(name));
+        changes.extend(others.map(str::to_owned));
+
+        let mut needs_restart = differing(&self.token_files, &token_files(&read));
+        needs_restart.extend(next.settings.differences(new));
+        Ok(Plan { next, checks, log_filter, changes, needs_restart })
+    }
+}
+
+impl Reconfigurer {
+    /// Answers `POST /v1/reload`.
+    pub(super) async fn reload(self: Arc<Self>, request: ReloadRequest) -> Result<Value, String> {
+        let mut configuration = Arc::clone(&self.configuration).lock_owned().await;
+        let writer = Arc::clone(&self.writer);
+
+        // Reading files blocks. Once begun, this also completes if the caller hangs up.
+        let done = tokio::task::spawn_blocking(move || match request.settings {
+            true => self.reload_all(&mut configuration, request.force),
+            false => self.reload_credentials(&configuration, request.force),
+        });
+        let answer = done.await.map_err(|error| format!("the reload did not complete: {error}"))?;
+
+        writer.settle().await;
+        answer
+    }
+
+    fn reload_all(&self, configuration: &mut Configuration, is_forced: bool) -> Result<Value, String> {
+        let refuse = |cause: AgentError| {
+            error!("{cause}; the agent keeps its current settings");
+            format!("the agent keeps its current settings: {cause}")
+        };
+        let plan = configuration.plan(&self.monitor.checks()).map_err(refuse)?;
+        self.replace_keys(&configuration.in_force.settings, &plan).map_err(refuse)?;
+
+        let Plan { next, log_filter, changes, needs_restart, .. } = plan;
+        let previous = std::mem::replace(&mut configuration.in_force, next).settings;
+        let Loaded { settings, doubts, .. } = &configuration.in_force;
+        if settings.seeds != previous.seeds {
+            self.cluster.set_seeds(&settings.seeds).map_err(|error| format!("the seeds were not applied: {error}"))?;
+        }
+        self.log_filter.reload(log_filter).map_err(|error| format!("log.filter was not applied: {error}"))?;
+
+        info!(applied = ?changes, "the settings were read again");
+        doubts.iter().for_each(|doubt| warn!("{doubt}"));
+        if !needs_restart.is_empty() {
+            warn!(settings = ?needs_restart, "changed settings need a restart");
+        }
+
+        reload::credentials(&self.cluster, is_forced)
+            .map_err(|cause| format!("the settings were applied, but {cause}"))?;
+        Ok(json!({"applied": changes, "needs_restart": needs_restart, "warnings": doubts}))
+    }
+
+    /// Applies `checks` and `key_values`, wholly or not at all. The keys set through the API may leave no room for them.
+    fn replace_keys(&self, old: &Settings, plan: &Plan) -> Result<(), AgentError> {
+        let new = &plan.next.settings;
+        let is_checked = |settings: &Settings, key: &str| settings.checks.iter().any(|check| check.key == key);
+        for check in new.checks.iter().filter(|check| !is_checked(old, &check.key)) {
+            let subject = plan.next.subject_of_key("checks", &check.key);
+            let fits = self.cluster.check_set(&check.key, &check.value, Lifetime::Forever);
+            fits.map_err(|source| ConfigError::Part { subject, source })?;
+        }
+
+        // A key that moves between `key_values` and `checks` is never deleted on the way.
+        let (before, after) = (pairs(old), pairs(new));
+        let checked = old.checks.iter().flat_map(|check| [check.key.clone(), check.failing_key()]);
+        let mut batch = Batch::new();
+        for key in checked.chain(before.keys().map(ToString::to_string)) {
+            if !after.contains_key(&*key) && !new.checks.iter().any(|check| check.writes(&key)) {
+                batch = batch.delete(key);
+            }
+        }
+        for (key, value) in after.iter().filter(|(key, value)| before.get(*key) != Some(value)) {
+            batch = batch.set(*key, value);
+        }
+
+        let publish = || self.monitor.replace(&plan.checks, || self.cluster.write(batch).map(drop));
+        let refusal = |error: tidings_tokio::WriteError| {
+            plan.next.wrong("key_values", "not accepted".to_owned(), error.to_string()).into()
+        };
+        self.writer.reconfigure(new, publish).map_err(refusal)
+    }
+
+    /// Whatever is wrong with the settings, this succeeds if the credentials were reloaded.
+    fn reload_credentials(&self, configuration: &Configuration, is_forced: bool) -> Result<Value, String> {
+        let has_credentials = reload::credentials(&self.cluster, is_forced)?;
+
+        let mut warnings = Vec::new();
+        match configuration.plan(&self.monitor.checks()) {
+            Ok(Plan { changes, needs_restart, .. }) => {
+                if !changes.is_empty() {
+                    warnings.push(format!("not applied without --settings: {}", changes.join(", ")));
+                }
+                if !needs_restart.is_empty() {
+                    warnings
+                        .push(format!("not applied without a restart: {}", Vec::from_iter(needs_restart).join(", ")));
+                }
+            }
+            Err(cause) => warnings.push(format!("'tidings reload --settings' would fail: {cause}")),
+        }
+
+        if !has_credentials {
+            let advice = "for its settings, use 'tidings reload --settings' or restart it";
+            warnings.insert(0, format!("this agent has neither TLS nor a key file; {advice}"));
+            return Err(warnings.join("; "));
+        }
+        Ok(if warnings.is_empty() { json!({}) } else { json!({"warnings": warnings}) })
+    }
+}
+
+fn pairs(settings: &Settings) -> BTreeMap<&str, &str> {
+    settings.key_values.iter().map(|(key, value)| (&**key, &**value)).collect()
+}
+
+/// Returns the keys that were added, changed or removed.
+fn differing<'a, T: PartialEq>(old: &BTreeMap<&'a str, T>, new: &BTreeMap<&'a str, T>) -> BTreeSet<&'a str> {
+    old.keys().chain(new.keys()).copied().filter(|key| old.get(key) != new.get(key)).collect()
+}
+
+fn token_files(loaded: &Loaded) -> BTreeMap<&'static str, String> {
+    let files = loaded.named_files().into_iter().filter(|(name, path)| name.starts_with("http.") && path.is_file());
+    files.filter_map(|(name, path)| Some((name, words::read(&path).ok()?))).collect()
+}

@@ -1,0 +1,43 @@
+//! `tidings reload`.
+
+use axum::body::Bytes;
+use axum::http::Method;
+use serde::Deserialize;
+
+use super::args::ApiArgs;
+use super::client::Client;
+use super::error::CommandError;
+use super::output::{Output, complain};
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Reloaded {
+    /// Absent unless the agent has applied its settings.
+    applied: Option<Vec<String>>,
+    needs_restart: Vec<String>,
+    warnings: Vec<String>,
+}
+
+pub(super) async fn reload(settings: bool, force: bool, api: &ApiArgs) -> Result<(), CommandError> {
+    let path = format!("/v1/reload?settings={settings}&force={force}");
+    let (text, answer): (_, Reloaded) = Client::new(api)?.call(Method::POST, &path, Bytes::new()).await?;
+    if settings && answer.applied.is_none() {
+        return Err(CommandError::SettingsIgnored);
+    }
+
+    let mut output = Output::new();
+    if api.json {
+        return output.document(&text);
+    }
+
+    answer.warnings.iter().for_each(|warning| complain(warning));
+    match answer.applied.as_deref() {
+        None => output.line("the agent has read its files again; new connections use them")?,
+        Some([]) => output.line("the agent has read its settings again, and found nothing to apply")?,
+        Some(applied) => output.line(&format!("applied: {}", applied.join(", ")))?,
+    }
+    if !answer.needs_restart.is_empty() {
+        output.line(&format!("needs a restart: {}", answer.needs_restart.join(", ")))?;
+    }
+    Ok(())
+}

@@ -4,13 +4,18 @@
 //! answer that precedes the request. So this reads no more than the status line.
 
 use std::fmt::Write;
+use std::time::Duration;
 
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy, sink};
+use tokio::time::timeout;
 
 use crate::agent::checks::Request;
 
-/// How much of a response is read before its final status, and how much after it.
+/// How much of a response is read in each step.
 const MAX_BYTES: u64 = 128 << 10;
+/// How long after the status this side of the connection ends. A server that ignores `connection: close` waits for
+/// that, perhaps with its only worker.
+const MAX_LINGER: Duration = Duration::from_millis(50);
 
 /// Sends the request, and returns the final status. The error is a reason to publish.
 pub(super) async fn status(
@@ -38,8 +43,9 @@ pub(super) async fn status(
 
 /// Reads the rest of a response, since servers log an error if their client hangs up early.
 pub(super) async fn drain(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
-    let _ = copy(&mut (&mut stream).take(MAX_BYTES), &mut sink()).await;
+    let _ = timeout(MAX_LINGER, copy(&mut (&mut stream).take(MAX_BYTES), &mut sink())).await;
     let _ = stream.shutdown().await;
+    let _ = copy(&mut stream.take(MAX_BYTES), &mut sink()).await;
 }
 
 fn encode(request: &Request) -> String {

@@ -1,12 +1,12 @@
 //! Tests of what checks send, and which answers they accept.
 
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::thread;
 
 use super::Agent;
 use super::checks::{Service, answer, is_published, request_head, waits_for_key};
-use crate::support::run;
+use crate::support::{DEADLINE, run};
 
 /// Asserts that a service stays published while it gives this response and leaves the connection open.
 fn passes_with(response: &str) {
@@ -46,6 +46,17 @@ fn server_that_answers_without_reading_never_flaps() {
     let agent = Agent::start("one", &["--checks", &format!("{{ k = {{ http = 'http://{address}', {fields} }} }}")]);
     let _listener = server.join().unwrap();
     assert_eq!(agent.get("/v1/keys")["k"]["version"], 1, "{}", agent.get("/v1/keys"));
+}
+
+#[test]
+fn server_that_waits_for_its_client_to_hang_up_is_released() {
+    let service = Service::new();
+    let _agent = Agent::start("one", &["--checks", &service.check("timeout = '1h'").replace("20ms", "1h")]);
+
+    let mut probe = service.probe();
+    answer(probe.try_clone().unwrap(), 200);
+    probe.set_read_timeout(Some(DEADLINE)).unwrap();
+    assert_eq!(probe.read(&mut [0]).unwrap(), 0);
 }
 
 #[test]

@@ -32,6 +32,8 @@ pub(super) struct HostIp {
 /// The settings serve until the node has started.
 #[derive(Clone)]
 struct Finder {
+    // The driver hides this type, so rustdoc cannot link to it.
+    #[doc(hidden)]
     advertise: Advertise,
     listen: SocketAddr,
     seeds: Vec<Address>,

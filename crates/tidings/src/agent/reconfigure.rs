@@ -103,7 +103,8 @@ impl Reconfigurer {
     }
 
     fn reload_all(&self, configuration: &mut Configuration, is_forced: bool) -> Result<Value, String> {
-        let refuse = |cause: AgentError| {
+        let refuse = |error| {
+            let cause = describe(error);
             error!("{cause}; the agent keeps its current settings");
             format!("the agent keeps its current settings: {cause}")
         };
@@ -174,7 +175,7 @@ impl Reconfigurer {
                         .push(format!("not applied without a restart: {}", Vec::from_iter(needs_restart).join(", ")));
                 }
             }
-            Err(cause) => warnings.push(format!("'tidings reload --settings' would fail: {cause}")),
+            Err(error) => warnings.push(format!("'tidings reload --settings' would fail: {}", describe(error))),
         }
 
         if !has_credentials {
@@ -183,6 +184,14 @@ impl Reconfigurer {
             return Err(warnings.join("; "));
         }
         Ok(if warnings.is_empty() { json!({}) } else { json!({"warnings": warnings}) })
+    }
+}
+
+/// Words an error for an agent that is running, and so has not failed to start.
+fn describe(error: AgentError) -> String {
+    match error {
+        AgentError::Start(cause) => cause.to_string(),
+        error => error.to_string(),
     }
 }
 

@@ -221,9 +221,10 @@ step_operations() {
     program tidings-operations run --program "$target/debug/tidings"
 }
 
-# The manual's recipe for nginx, while agents restart and a service fails.
+# The manual's recipe for nginx, through faults of agents, hosts and a service.
 step_nginx() {
     need_nginx
+    need_network_tools
     program tidings-operations nginx --program "$target/debug/tidings"
 }
 

@@ -10,7 +10,6 @@ mod encryption;
 mod fault;
 mod leftovers;
 mod measure;
-mod name_server;
 mod namespace;
 mod network;
 mod report;

@@ -10,6 +10,7 @@ mod cpu;
 pub mod interrupt;
 #[cfg(unix)]
 mod keys;
+mod name_server;
 mod port;
 mod process;
 mod program;
@@ -27,6 +28,7 @@ pub use counter::network_counter;
 pub use cpu::CpuGroup;
 #[cfg(unix)]
 pub use keys::{KeyFile, new_key};
+pub use name_server::{NameServer, Zone};
 pub use port::free_port;
 pub use process::{Running, field_of};
 pub use program::Program;

@@ -35,9 +35,9 @@ struct Cli {
 enum Command {
     /// Run the checks with OpenSSL, systemd and Prometheus; fails if one cannot be run.
     Run,
-    /// Run the recipe for nginx, with restarts of agents and failures of a service.
+    /// Run the recipe for nginx, with faults of agents, hosts and a service. Needs Linux and root.
     #[cfg(unix)]
-    Nginx,
+    Nginx(nginx::NginxArgs),
 }
 
 fn main() -> ExitCode {
@@ -65,7 +65,9 @@ fn run(Cli { command, program }: Cli) -> Result<()> {
     let checked = match command {
         Command::Run => check_files(&program, folder.path()),
         #[cfg(unix)]
-        Command::Nginx => nginx::check(&program, folder.path()),
+        Command::Nginx(args) if !args.isolated => return nginx::isolate(),
+        #[cfg(unix)]
+        Command::Nginx(args) => nginx::check(&args, &program, folder.path()),
     };
     checked.with_context(|| format!("with the files and logs in {}", folder.keep().display()))
 }
@@ -74,7 +76,7 @@ fn check_files(program: &Path, folder: &Path) -> Result<()> {
     certificates::check(program, folder)?;
     passed("the certificate commands work as written, and two agents speak TLS with the result")?;
     systemd::check(program, folder)?;
-    passed("systemd accepts the unit and rates it as hardened")?;
+    passed("systemd accepts the units, and rates the agent's as hardened")?;
     prometheus::check_files()?;
     passed("promtool accepts the rules and the configuration; each alert fires when it should, and only then")?;
     prometheus::discover(program, &folder.join("discovery"))?;

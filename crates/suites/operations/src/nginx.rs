@@ -1,110 +1,248 @@
-//! The manual's recipe for nginx: a proxy and three backends, each beside an agent with default timings.
+//! The manual's recipe for nginx: a proxy and three backends, each on its own host with the shipped files.
 
+mod host;
+mod requests;
 mod site;
 
-use std::collections::BTreeSet;
 use std::path::Path;
-use std::thread;
+use std::process::{self, Command};
 use std::time::{Duration, Instant};
+use std::{env, thread};
 
-use anyhow::{Result, anyhow, ensure};
-use rustix::process::Signal;
+use anyhow::{Context, Result, ensure};
+use clap::{Args, ValueEnum};
+use rustix::process::{Signal, geteuid};
+use tidings_operations::read;
 
-use self::site::{BACKENDS, PROXY, Site, get};
+use self::host::{DISK, at_switch};
+use self::requests::{all_stay_listed, none_fails, served_by};
+use self::site::{BACKENDS, CHECK_FILE, CHECKED, NAME_SERVERS, NAMED, PROXY, RENEWED, Site};
 use crate::agent::WAIT;
+use crate::manual::adapted;
 use crate::passed;
 
-const BETWEEN_REQUESTS: Duration = Duration::from_millis(20);
-/// For how long requests go on after the last change.
-const AFTERWARDS: Duration = Duration::from_secs(3);
+/// How long a fault lasts: several lifetimes of the renewed key, and many rounds of the checks.
+const FAULT: Duration = Duration::from_secs(15);
+const ALL: [usize; 4] = [PROXY, CHECKED, NAMED, RENEWED];
 
-/// One request through the proxy.
-struct Request {
-    sent: Instant,
-    /// The backend that answered.
-    answer: Result<usize>,
+#[derive(Debug, Args)]
+pub(crate) struct NginxArgs {
+    /// Play only this scenario. Can be repeated.
+    #[arg(long)]
+    scenario: Vec<Scenario>,
+    /// Set by the first process for the one that it starts in new namespaces.
+    #[arg(long, hide = true)]
+    pub(crate) isolated: bool,
 }
 
-pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
-    let mut site = Site::start(program, folder)?;
-    served_by(&site, &BACKENDS)?;
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Scenario {
+    Restarts,
+    FullDisk,
+    SlowDisk,
+    ReadOnlyDisk,
+    WrongClock,
+    SilentNameServer,
+    Reload,
+    NoGossip,
+    FailingService,
+    InvalidValues,
+}
+
+/// Runs this program again, in a network without a way out. All processes and mounts end with it.
+pub(crate) fn isolate() -> Result<()> {
+    ensure!(geteuid().is_root(), "the hosts of this check are namespaces, so run it as root");
+    let mut command = Command::new("setpriv");
+    command.args(["--pdeathsig=KILL", "unshare", "--net", "--pid", "--mount-proc", "--kill-child"]);
+    command.arg(env::current_exe()?).args(env::args_os().skip(1)).arg("--isolated");
+    let status = command.status().context("cannot run setpriv; install util-linux")?;
+    ensure!(status.success(), "the recipe failed ({status})");
+    Ok(())
+}
+
+pub(crate) fn check(args: &NginxArgs, program: &Path, folder: &Path) -> Result<()> {
+    ensure!(process::id() == 1, "--isolated is for internal use; leave it out");
+    let site = &mut Site::start(program, folder)?;
+
+    let scenarios = if args.scenario.is_empty() { Scenario::value_variants() } else { &args.scenario };
+    for scenario in scenarios {
+        served_by(site, &BACKENDS)?;
+        match scenario {
+            Scenario::Restarts => restarts(site),
+            Scenario::FullDisk => full_disk(site),
+            Scenario::SlowDisk => slow_disk(site),
+            Scenario::ReadOnlyDisk => read_only_disk(site),
+            Scenario::WrongClock => wrong_clock(site),
+            Scenario::SilentNameServer => silent_name_server(site),
+            Scenario::Reload => reload(site),
+            Scenario::NoGossip => no_gossip(site),
+            Scenario::FailingService => failing_service(site),
+            Scenario::InvalidValues => invalid_values(site),
+        }?;
+    }
+    Ok(())
+}
+
+fn restart(site: &mut Site, what: &str, hosts: &[usize], signal: Signal, meanwhile: &str) -> Result<()> {
+    none_fails(site, what, &BACKENDS, |site| site.restart_agents(hosts, signal, meanwhile)).map(drop)
+}
+
+fn restarts(site: &mut Site) -> Result<()> {
     for signal in [Signal::TERM, Signal::KILL] {
-        for hosts in [&[1][..], &[PROXY], &BACKENDS, &[PROXY, 0, 1, 2]] {
-            restart(&mut site, hosts, signal, &BACKENDS)?;
+        for hosts in [&[NAMED][..], &[PROXY], &BACKENDS, &ALL] {
+            restart(site, &format!("restart of the agents {hosts:?} by {signal:?}"), hosts, signal, "")?;
         }
     }
 
-    site.set(2, "mode", "maintenance")?;
-    served_by(&site, &[0, 1])?;
-    restart(&mut site, &[0, 1, 2, PROXY], Signal::KILL, &[0, 1])?;
-    site.set(2, "mode", "serving")?;
-    served_by(&site, &BACKENDS)?;
-
-    fail_service(&site, Signal::STOP, Duration::from_secs(5))?;
-    site.signal_service(1, Signal::CONT)?;
-    served_by(&site, &BACKENDS)?;
-    fail_service(&site, Signal::KILL, Duration::from_secs(3))?;
-    publish_invalid_values(&site)
+    site.hosts[CHECKED].run("tidings set mode maintenance")?;
+    served_by(site, &[NAMED, RENEWED])?;
+    let what = "restart of all agents while a backend is drained";
+    none_fails(site, what, &[NAMED, RENEWED], |site| site.restart_agents(&ALL, Signal::KILL, ""))?;
+    site.hosts[CHECKED].run("tidings delete mode").map(drop)
 }
 
-/// Waits until exactly these backends answer.
-fn served_by(site: &Site, backends: &[usize]) -> Result<()> {
-    WAIT.until(&format!("answers from the backends {backends:?}"), || {
-        let seen: Result<BTreeSet<_>> = (0..9).map(|_| get(site.port(PROXY))).collect();
-        Ok(seen.is_ok_and(|seen| seen.iter().eq(backends)))
+fn full_disk(site: &mut Site) -> Result<()> {
+    // A commit that is under way gives its space back, so fill that too.
+    let fill = format!("for _ in 1 2 3; do cat /dev/zero >>{DISK}/filler || sleep 0.1; done");
+    all_stay_listed(site, "full disks", |site| {
+        site.on_all(&fill)?;
+        thread::sleep(FAULT);
+        Ok(())
+    })?;
+    ensure!(site.reports(RENEWED, "data-dir-failing")?, "the agent does not report its full disk");
+    restart(site, "restart on full disks", &ALL, Signal::TERM, &fill)?;
+
+    let no_inodes = format!("rm -r {DISK}/tidings; {fill}; seq -f {DISK}/filler%g 64 | xargs touch || true");
+    restart(site, "first start on a full disk", &[CHECKED], Signal::TERM, &no_inodes)?;
+    disks_recover(site, &format!("rm {DISK}/filler*"))
+}
+
+fn slow_disk(site: &mut Site) -> Result<()> {
+    all_stay_listed(site, "an fsync of 1 s, and other writes", |site| {
+        site.on_all("touch /run/slow-disk")?;
+        site.hosts[RENEWED].run("for n in 1 2 3; do tidings set other $n --timeout 1m; done").map(drop)
+    })?;
+    ensure!(site.reports(RENEWED, "data-dir-slow")?, "the agent does not report its slow disk");
+
+    restart(site, "restart on slow disks", &ALL, Signal::KILL, "")?;
+    site.wait_until_listed("other=3", 1)?;
+    disks_recover(site, "rm /run/slow-disk")
+}
+
+fn read_only_disk(site: &mut Site) -> Result<()> {
+    site.on_all("tidings set stored yes")?;
+    restart(site, "restart on read-only disks", &ALL, Signal::TERM, &format!("mount -o remount,ro {DISK}"))?;
+    site.wait_until_listed("stored", ALL.len())?;
+    disks_recover(site, &format!("mount -o remount,rw {DISK}"))
+}
+
+/// Checks that all agents report their trouble until `repair`, and that they store writes afterwards.
+fn disks_recover(site: &Site, repair: &str) -> Result<()> {
+    for host in ALL {
+        WAIT.until("a notice", || site.reports(host, "data-dir-"))?;
+    }
+    site.on_all(repair)?;
+    for host in ALL {
+        WAIT.until("the end of the notice", || Ok(!site.reports(host, "data-dir-")?))?;
+    }
+    site.on_all("tidings set recovered yes; tidings delete recovered")
+}
+
+fn wrong_clock(site: &mut Site) -> Result<()> {
+    site.hosts[CHECKED].run("tidings set expired yes --ttl 10s; sleep 12")?;
+    none_fails(site, "restart with the clock an hour behind", &BACKENDS, |site| {
+        site.restart_agents(&[CHECKED], Signal::KILL, "touch /run/clock-behind")?;
+        let keys = site.hosts[CHECKED].run("tidings keys")?;
+        ensure!(!keys.contains("expired"), "an expired key is back:\n{keys}");
+        Ok(())
+    })?;
+
+    site.hosts[CHECKED].run("tidings set lasting yes --ttl 30m; rm /run/clock-behind")?;
+    restart(site, "restart after the clock has jumped an hour ahead", &[CHECKED], Signal::TERM, "")?;
+    site.hosts[CHECKED].run("tidings get lasting").map(drop)
+}
+
+fn silent_name_server(site: &mut Site) -> Result<()> {
+    let silence = |ip| at_switch(&dropping(&format!("ip daddr {ip} th dport 53")));
+    all_stay_listed(site, "one silent name server, then both", |_| {
+        NAME_SERVERS.into_iter().try_for_each(|ip| silence(ip).map(|()| thread::sleep(2 * FAULT)))
+    })?;
+    at_switch(END_DROPPING)?;
+
+    silence(NAME_SERVERS[0])?;
+    restart(site, "restart with a silent name server", &[CHECKED, NAMED], Signal::TERM, "")?;
+    at_switch(END_DROPPING)
+}
+
+fn reload(site: &mut Site) -> Result<()> {
+    let billing = adapted(&read("orders.toml")?, &[("orders", "billing")])?;
+    all_stay_listed(site, "a reload that adds a service", |site| {
+        for host in BACKENDS.map(|backend| &site.hosts[backend]) {
+            host.write(&CHECK_FILE.replace("orders", "billing"), &billing)?;
+            host.run(&host.unit_command("tidings.service", "ExecReload")?)?;
+        }
+        site.wait_until_listed("service.billing", BACKENDS.len())
     })
 }
 
-fn restart(site: &mut Site, hosts: &[usize], signal: Signal, serving: &[usize]) -> Result<()> {
-    let requests = requests_during(site.port(PROXY), || {
-        site.restart_agents(hosts, signal)?;
-        site.wait_until_formed()?;
-        thread::sleep(AFTERWARDS);
-        served_by(site, serving)
+fn no_gossip(site: &mut Site) -> Result<()> {
+    /// The requests of about 15 s. The list may dip for a few seconds, while the agent finds out that it is cut off.
+    const WINDOW: usize = 750;
+
+    let answers = none_fails(site, "two minutes without gossip at the proxy", &BACKENDS, |site| {
+        let proxy = &site.hosts[PROXY];
+        proxy.run(&dropping("th dport 7000"))?;
+        proxy.run(&dropping("th sport 7000"))?;
+        thread::sleep(Duration::from_secs(120));
+        let members = proxy.run("tidings members")?;
+        ensure!(members.contains("1 live, 3 dead"), "gossip was not cut:\n{members}");
+
+        proxy.run(END_DROPPING)?;
+        site.wait_until_listed("service.orders", BACKENDS.len())
     })?;
-    let what = format!("restart of the agents {hosts:?} by {signal:?}, with the backends {serving:?} in service");
-    for Request { answer, .. } in &requests {
-        ensure!(answer.as_ref().is_ok_and(|backend| serving.contains(backend)), "{what}: a request got {answer:?}");
-    }
-    passed(&format!("{what}: none of {} requests failed", requests.len()))
+
+    let gaps = BACKENDS.map(|backend| answers.split(|answer| *answer == backend).map(<[_]>::len).max().unwrap_or(0));
+    ensure!(gaps.iter().all(|gap| *gap < WINDOW), "the backends were passed over for {gaps:?} requests in a row");
+    passed(&format!("meanwhile, the backends were passed over for at most {gaps:?} requests in a row"))
 }
 
-fn fail_service(site: &Site, signal: Signal, limit: Duration) -> Result<()> {
-    let began = Instant::now();
-    site.signal_service(1, signal)?;
-    let requests = requests_during(site.port(PROXY), || {
-        thread::sleep(limit + AFTERWARDS);
-        Ok(())
-    })?;
-    let failed: Vec<_> = requests.iter().filter(|request| request.answer.is_err()).collect();
-    ensure!(failed.len() > 3, "nginx has avoided the service by itself, so this check shows nothing");
-    let took = failed[failed.len() - 1].sent - began;
-    ensure!(took <= limit, "after {signal:?}, the service got requests for {took:.1?}; allowed: {limit:?}");
-    passed(&format!("after {signal:?}, the service was out in {took:.1?}"))
+fn failing_service(site: &mut Site) -> Result<()> {
+    let address = format!("{}:", site.hosts[CHECKED].ip);
+    for (signal, limit) in [(Signal::STOP, Duration::from_secs(5)), (Signal::KILL, Duration::from_secs(3))] {
+        let began = Instant::now();
+        site.services[CHECKED].signal(signal)?;
+        // Answers would prove nothing, since nginx also avoids a failing backend by itself.
+        WAIT.until("an upstream without the service", || Ok(!site.upstream()?.contains(&address)))?;
+        let took = began.elapsed();
+        ensure!(took <= limit, "after {signal:?}, the service stayed listed for {took:.1?}; allowed: {limit:?}");
+        passed(&format!("after {signal:?}, the service was out in {took:.1?}"))?;
+
+        served_by(site, &[NAMED, RENEWED])?;
+        site.services[CHECKED].kill();
+        site.start_service(CHECKED)?;
+        served_by(site, &BACKENDS)?;
+    }
+    Ok(())
 }
 
-fn publish_invalid_values(site: &Site) -> Result<()> {
-    let upstream = site.read("upstream.conf")?;
-    let values = ["127.0.0.1:1; } #", "x\nx x 127.0.0.1:1", "127.0.0.1:65536", "127.0.0.256:1", "localhost:1", "*", ""];
-    for value in values {
-        let runs = site.read("runs")?;
-        site.set(PROXY, "service.orders", value)?;
-        WAIT.until("a reload", || Ok(site.read("runs")? != runs))?;
-        ensure!(site.read("upstream.conf")? == upstream, "{value:?} has changed the configuration");
+fn invalid_values(site: &Site) -> Result<()> {
+    let proxy = &site.hosts[PROXY];
+    let upstream = site.upstream()?;
+    for value in ["10.0.0.1:1; } #", "x\nx x 10.0.0.1:1", "10.0.0.1:65536", "10.0.0.256:1", "localhost:1", "*", ""] {
+        let written = site.upstream_written()?;
+        proxy.run(&format!("tidings set service.orders '{value}'"))?;
+        WAIT.until("a run of the script", || Ok(site.upstream_written()? != written))?;
+        ensure!(site.upstream()? == upstream, "{value:?} has changed the configuration");
     }
+
+    proxy.run("tidings delete service.orders")?;
     passed("invalid values stay out of the configuration")
 }
 
-/// Sends requests at a steady rate while `act` runs. A request that hangs does not delay the next one.
-fn requests_during(port: u16, act: impl FnOnce() -> Result<()> + Send) -> Result<Vec<Request>> {
-    thread::scope(|scope| {
-        let acting = scope.spawn(act);
-        let mut requests = Vec::new();
-        while !acting.is_finished() {
-            requests.push(scope.spawn(|| Request { sent: Instant::now(), answer: get(port) }));
-            thread::sleep(BETWEEN_REQUESTS);
-        }
-        acting.join().map_err(|_| anyhow!("the scenario panicked"))??;
-        requests.into_iter().map(|request| request.join().map_err(|_| anyhow!("a request panicked"))).collect()
-    })
+/// Returns the command that drops matching packets when they arrive, until [`END_DROPPING`].
+fn dropping(packets: &str) -> String {
+    let chain = "add table ip fault; add chain ip fault in { type filter hook input priority 0; }";
+    format!("nft '{chain}; add rule ip fault in meta l4proto {{ tcp, udp }} {packets} drop'")
 }
+
+const END_DROPPING: &str = "nft delete table ip fault";

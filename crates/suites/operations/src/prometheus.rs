@@ -33,8 +33,14 @@ pub(crate) fn check_files() -> Result<()> {
 pub(crate) fn scrape(program: &Path, folder: &Path) -> Result<()> {
     let token = folder.join("token");
     fs::write(&token, TOKEN)?;
-    let token_file = ["--http-token-file", token.to_str().context("the temporary folder's path is not UTF-8")?];
-    let one = agent(program, "one", &token_file)?;
+    let full_token = folder.join("full-token");
+    fs::write(&full_token, "a-token-that-prometheus-lacks")?;
+    let token_file: [&str; 2] = [
+        &format!("--http-token-file={}", full_token.display()),
+        &format!("--http-read-token-file={}", token.display()),
+    ];
+    let data_dir = format!("--data-dir={}", folder.join("one").display());
+    let one = agent(program, "one", &[&token_file[..], &[&data_dir]].concat())?;
     let two = agent(program, "two", &[&token_file[..], &["--seed", one.address()?]].concat())?;
     check_metrics(folder, one.http()?)?;
     let (_prometheus, url) = start(folder, &token, &[one.http()?, two.http()?])?;

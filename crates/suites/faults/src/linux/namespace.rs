@@ -3,6 +3,7 @@
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::Write as _;
+use std::net::{Ipv4Addr, UdpSocket};
 use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, id};
@@ -11,6 +12,7 @@ use std::thread;
 
 use anyhow::{Context, Result, anyhow};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use tidings_harness::{NameServer, Zone};
 
 use crate::linux::tool;
 
@@ -64,6 +66,11 @@ impl Namespace {
         // Write in place: running programs have this inode mounted, and would not see a replacement.
         fs::write(&path, content).with_context(|| format!("cannot write {}", path.display()))?;
         Ok(path)
+    }
+
+    /// Starts a name server at one of the namespace's addresses.
+    pub(crate) fn serve_names(&self, address: Ipv4Addr, zone: Zone) -> Result<NameServer> {
+        NameServer::start(self.enter(|| Ok(UdpSocket::bind((address, 53))?))?, zone)
     }
 
     /// Runs `work` on a thread inside the namespace. Sockets created there stay in the namespace.

@@ -5,9 +5,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use tidings_harness::{NameServer, Zone};
 
 use crate::linux::fault::{self, Drops, Rule};
-use crate::linux::name_server::{NameServer, Zone};
 use crate::linux::namespace::Namespace;
 use crate::linux::tool;
 
@@ -92,8 +92,7 @@ impl Network {
                 targets.push((format!("{}.{DOMAIN}", host.name), address, GOSSIP_PORT));
             }
         }
-        self.name_server =
-            Some(NameServer::start(&self.switch, NAME_SERVER, Zone { service, targets, drops_aaaa: false })?);
+        self.name_server = Some(self.switch.serve_names(NAME_SERVER, Zone { service, targets, drops_aaaa: false })?);
         self.accept_only(&self.hosts.iter().map(Host::address).collect::<Vec<_>>())
     }
 

@@ -1,193 +1,199 @@
-//! The processes of the recipe, on loopback. Their settings and commands come from the manual.
+//! The hosts and processes of the recipe. Their settings and commands are the shipped ones.
 
-use std::fs::{self, File};
-use std::os::unix::fs::PermissionsExt;
+use std::net::{Ipv4Addr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::thread;
 use std::time::Duration;
+use std::{fs, thread};
 
 use anyhow::{Context, Result};
 use rustix::process::Signal;
 use serde_json::Value;
-use tidings_harness::{Running, free_port};
+use tidings_harness::{NameServer, Running, Zone};
 use tidings_operations::read;
 
+use super::host::{Host, at_switch};
 use crate::agent::{DEADLINE, WAIT};
 use crate::manual::{adapted, block};
+use crate::tool;
 
-/// The hosts of the service. The first is the only seed.
-pub(super) const BACKENDS: [usize; 3] = [0, 1, 2];
+/// The backend with the shipped check.
+pub(super) const CHECKED: usize = 0;
+/// The backend whose check names a host.
+pub(super) const NAMED: usize = 1;
+/// The backend without a check, where a program renews the key.
+pub(super) const RENEWED: usize = 2;
+pub(super) const BACKENDS: [usize; 3] = [CHECKED, NAMED, RENEWED];
 pub(super) const PROXY: usize = 3;
-const SCRIPT: &str = "/usr/local/bin/nginx-upstream";
+
+pub(super) const NAME_SERVERS: [Ipv4Addr; 2] = [Ipv4Addr::new(10, 0, 0, 253), Ipv4Addr::new(10, 0, 0, 254)];
+pub(super) const CHECK_FILE: &str = "/etc/tidings/agent.d/orders.toml";
+const UPSTREAM: &str = "/etc/nginx/conf.d/orders-upstream.conf";
 /// As `RestartSec` in the systemd unit.
 const DOWNTIME: Duration = Duration::from_secs(2);
 
 pub(super) struct Site {
-    program: PathBuf,
-    folder: PathBuf,
-    ports: Vec<Ports>,
-    follower: Option<Running>,
+    pub(super) hosts: Vec<Host>,
+    /// An nginx for each backend.
+    pub(super) services: Vec<Running>,
     agents: Vec<Running>,
-    /// An nginx for each host.
-    services: Vec<Running>,
-}
-
-struct Ports {
-    gossip: u16,
-    api: u16,
-    service: u16,
+    /// The follower, the proxy, and the program that renews a key.
+    others: Vec<Running>,
+    preload: PathBuf,
+    _name_servers: Vec<NameServer>,
 }
 
 impl Site {
     pub(super) fn start(program: &Path, folder: &Path) -> Result<Site> {
+        at_switch("ip link set lo up; ip link add switch up address 02:00:00:00:00:01 type bridge")?;
+        let hosts = (1..=4).map(|number| Host::boot(number, program, folder)).collect::<Result<Vec<_>>>()?;
         let mut site = Site {
-            program: program.to_owned(),
-            folder: folder.to_owned(),
-            ports: Vec::new(),
-            follower: None,
-            agents: Vec::new(),
+            _name_servers: NAME_SERVERS.into_iter().map(|ip| name_server(ip, &hosts)).collect::<Result<_>>()?,
+            hosts,
             services: Vec::new(),
+            agents: Vec::new(),
+            others: Vec::new(),
+            preload: build_preload(folder)?,
         };
+
+        site.install()?;
         for host in 0..=PROXY {
-            site.ports.push(Ports { gossip: free_port()?, api: free_port()?, service: free_port()? });
-            site.configure(host, &format!("return 200 {host};"))?;
-            site.services.push(site.nginx(host)?);
-            WAIT.until("nginx", || Ok(get(site.port(host)).is_ok()))?;
             site.agents.push(site.agent(host)?);
         }
-        let no_retries = "proxy_next_upstream off; proxy_read_timeout 3s;";
-        site.configure(PROXY, &format!("{no_retries} {}", block("nginx")?))?;
-        site.follower = Some(site.follow()?);
+        site.start_proxy().context("the proxy has to start before any backend works")?;
+
+        for backend in BACKENDS {
+            site.start_service(backend)?;
+        }
+        let host = &site.hosts[RENEWED];
+        let renew =
+            format!("tidings set service.orders {}:8080 --ttl 4s --token-file /etc/tidings/http-token", host.ip);
+        site.others.push(host.spawn("renewals", &format!("while sleep 1; do {renew} || true; done"))?);
         Ok(site)
     }
 
-    pub(super) fn port(&self, host: usize) -> u16 {
-        self.ports[host].service
+    fn install(&self) -> Result<()> {
+        let key = self.hosts[PROXY].run("tidings keygen 2>/dev/null")?;
+        for host in &self.hosts {
+            host.write("/etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files dns\n")?;
+            host.write("/etc/resolv.conf", &NAME_SERVERS.map(|ip| format!("nameserver {ip}\n")).concat())?;
+            host.write("/etc/tidings/agent.toml", &read("agent.toml")?)?;
+            host.write("/etc/tidings/key", &key)?;
+            host.write("/etc/tidings/http-token", "the-token-that-can-write")?;
+            host.write("/etc/tidings/read-token", "the-token-that-can-read")?;
+        }
+
+        let check = read("orders.toml")?;
+        self.hosts[CHECKED].write(CHECK_FILE, &check)?;
+        let named = &self.hosts[NAMED];
+        named.write(CHECK_FILE, &adapted(&check, &[("//{ip}", &format!("//{}", named.name))])?)
     }
 
-    pub(super) fn read(&self, file: &str) -> Result<String> {
-        Ok(fs::read_to_string(self.folder.join(file))?)
-    }
+    fn start_proxy(&mut self) -> Result<()> {
+        let proxy = &self.hosts[PROXY];
+        proxy.write("/usr/local/bin/nginx-upstream", &read("nginx-upstream")?)?;
+        proxy.run("chmod +x /usr/local/bin/nginx-upstream")?;
+        let no_retries = "proxy_next_upstream off; proxy_read_timeout 3s;";
+        configure_nginx(proxy, &format!("listen 80; {no_retries} {}", block("nginx")?))?;
 
-    pub(super) fn set(&self, host: usize, key: &str, value: &str) -> Result<()> {
-        ureq::put(format!("http://{}/v1/keys/{key}", self.api(host))).send(value)?;
+        self.others.push(proxy.spawn("follow", &proxy.unit_command("tidings-follow.service", "ExecStart")?)?);
+        WAIT.until("an upstream", || Ok(self.upstream().is_ok()))?;
+        proxy.run("nginx -t")?;
+        self.others.push(proxy.spawn("nginx", "exec nginx")?);
         Ok(())
     }
 
-    pub(super) fn signal_service(&self, host: usize, signal: Signal) -> Result<()> {
-        self.services[host].signal(signal)
+    /// Starts a backend's service, or replaces it. It answers with its number, and with the host that was asked for.
+    pub(super) fn start_service(&mut self, backend: usize) -> Result<()> {
+        let host = &self.hosts[backend];
+        configure_nginx(host, &format!("listen 8080; return 200 '{backend} $host';"))?;
+        // A single process, so that one signal stops it.
+        let service = host.spawn("nginx", "exec nginx -g 'master_process off;'")?;
+        match self.services.get_mut(backend) {
+            Some(former) => *former = service,
+            None => self.services.push(service),
+        }
+        Ok(())
     }
 
-    pub(super) fn restart_agents(&mut self, hosts: &[usize], signal: Signal) -> Result<()> {
+    fn agent(&self, host: usize) -> Result<Running> {
+        let host = &self.hosts[host];
+        let start = host.unit_command("tidings.service", "ExecStart")?;
+        host.spawn("agent", &format!("export LD_PRELOAD='{}'; {start}", self.preload.display()))
+    }
+
+    /// Stops the agents, runs the shell commands `meanwhile` on their hosts, and starts them again.
+    pub(super) fn restart_agents(&mut self, hosts: &[usize], signal: Signal, meanwhile: &str) -> Result<()> {
         for host in hosts {
             self.agents[*host].signal(signal)?;
         }
         for host in hosts {
             self.agents[*host].wait(DEADLINE)?;
+            self.hosts[*host].run(meanwhile)?;
         }
+
         thread::sleep(DOWNTIME);
         for host in hosts {
             self.agents[*host] = self.agent(*host)?;
         }
-        Ok(())
+        self.wait_until_listed("service.orders", BACKENDS.len())
     }
 
-    /// Waits until every agent is synced, and knows the service's address on every backend.
-    pub(super) fn wait_until_formed(&self) -> Result<()> {
-        for host in 0..=PROXY {
-            let url = format!("http://{}/v1/members?having=service.orders&state=live", self.api(host));
-            WAIT.until(&format!("a complete list at agent {host}"), || {
-                let Ok(mut response) = ureq::get(&url).call() else { return Ok(false) };
-                let list: Value = serde_json::from_str(&response.body_mut().read_to_string()?)?;
-                Ok(list["synced"] == true && list["members"].as_array().map(Vec::len) == Some(BACKENDS.len()))
+    /// Waits until every agent is synced, and lists so many live members with this key.
+    pub(super) fn wait_until_listed(&self, key: &str, count: usize) -> Result<()> {
+        for host in &self.hosts {
+            WAIT.until(&format!("{count} members with {key} at {}", host.name), || {
+                let Ok(list) = host.run(&format!("tidings members {key} --state live --json")) else {
+                    return Ok(false);
+                };
+                let list: Value = serde_json::from_str(&list)?;
+                Ok(list["synced"] == true && list["members"].as_array().map(Vec::len) == Some(count))
             })?;
         }
         Ok(())
     }
 
-    fn api(&self, host: usize) -> String {
-        format!("127.0.0.1:{}", self.ports[host].api)
+    /// Returns whether the agent has a warning or a notice whose code begins with `code`.
+    pub(super) fn reports(&self, host: usize, code: &str) -> Result<bool> {
+        Ok(self.hosts[host].run("tidings members --json")?.contains(&format!(r#""code":"{code}"#)))
     }
 
-    fn configure(&self, host: usize, server: &str) -> Result<()> {
-        // A backend is a single process, so that one signal stops it.
-        let master = if host == PROXY { "on" } else { "off" };
-        let paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path temp;"));
-        let text = format!(
-            "daemon off; master_process {master}; pid nginx{host}.pid; events {{}}
-             http {{ access_log off; {} include upstream*.conf; server {{ listen 127.0.0.1:{}; {server} }} }}",
-            paths.join(" "),
-            self.port(host),
-        );
-        Ok(fs::write(self.folder.join(format!("nginx{host}.conf")), text)?)
+    pub(super) fn on_all(&self, script: &str) -> Result<()> {
+        self.hosts.iter().try_for_each(|host| host.run(script).map(drop))
     }
 
-    fn nginx(&self, host: usize) -> Result<Running> {
-        let mut command = Command::new("nginx");
-        command.args(["-e", "stderr", "-c", &format!("nginx{host}.conf"), "-p"]).arg(&self.folder);
-        self.spawn(&mut command, &format!("nginx{host}"))
-            .context("on Debian, install nginx with 'apt-get install nginx'")
+    pub(super) fn upstream(&self) -> Result<String> {
+        self.hosts[PROXY].run(&format!("cat {UPSTREAM}"))
     }
 
-    fn agent(&self, host: usize) -> Result<Running> {
-        let name = format!("agent{host}");
-        let mut command = Command::new(&self.program);
-        command.args(["agent", "--name", &name, "--data-dir", &name, "--set", "mode=serving"]);
-        command.arg(format!("--listen=127.0.0.1:{}", self.ports[host].gossip));
-        command.arg(format!("--seed=127.0.0.1:{}", self.ports[0].gossip));
-        command.args(["--http", &self.api(host)]);
-        if host != PROXY {
-            let file = self.folder.join(format!("{name}.toml"));
-            let service = format!("127.0.0.1:{}", self.port(host));
-            fs::write(&file, adapted(&block("toml")?, &[("10.0.0.5:8080", &service)])?)?;
-            command.arg("--config").arg(file);
-        }
-        self.spawn(&mut command, &name)
-    }
-
-    fn follow(&self) -> Result<Running> {
-        let reload = format!("nginx -e stderr -p \"$PWD\" -c nginx{PROXY}.conf -s reload; echo >>runs");
-        let changes = [
-            ("/etc/nginx/conf.d/orders-upstream.conf", "upstream.conf"),
-            ("allowed=\"10", "allowed=\"127"),
-            // Otherwise nginx would avoid a failing backend by itself.
-            ("server $address;", "server $address max_fails=0;"),
-            ("nginx -s reload", &reload),
-        ];
-        let script = self.folder.join("nginx-upstream");
-        fs::write(&script, adapted(&read("nginx-upstream")?, &changes)?)?;
-        fs::set_permissions(&script, fs::Permissions::from_mode(0o755))?;
-
-        let manual = read("../agent.md")?;
-        let line = manual.lines().find(|line| line.ends_with(SCRIPT)).context("the manual does not run the script")?;
-        let line = adapted(line, &[("tidings ", "exec \"$0\" "), (SCRIPT, "./nginx-upstream")])?;
-        self.spawn(
-            Command::new("sh").args(["-c", &line]).arg(&self.program).env("TIDINGS_API", self.api(PROXY)),
-            "follow",
-        )
-    }
-
-    fn spawn(&self, command: &mut Command, name: &str) -> Result<Running> {
-        let log = File::options().create(true).append(true).open(self.folder.join(format!("{name}.log")))?;
-        command.current_dir(&self.folder).stdout(log.try_clone()?).stderr(log);
-        Running::spawn(command).with_context(|| format!("cannot start {name}"))
+    /// Returns the time at which the script last wrote the upstream.
+    pub(super) fn upstream_written(&self) -> Result<String> {
+        self.hosts[PROXY].run(&format!("stat -c %y {UPSTREAM}"))
     }
 }
 
-impl Drop for Site {
-    fn drop(&mut self) {
-        self.follower = None;
-        // SIGKILL would leave the proxy's workers running.
-        if let Some(proxy) = self.services.get_mut(PROXY) {
-            let _ = proxy.terminate(DEADLINE);
-        }
-    }
+fn name_server(ip: Ipv4Addr, hosts: &[Host]) -> Result<NameServer> {
+    at_switch(&format!("ip address add {ip}/24 dev switch"))?;
+    let targets = hosts.iter().map(|host| (host.name.clone(), host.ip, 7000)).collect();
+    NameServer::start(UdpSocket::bind((ip, 53))?, Zone { service: String::new(), targets, drops_aaaa: false })
 }
 
-/// Sends a request on a new connection, and returns the host that answered.
-pub(super) fn get(port: u16) -> Result<usize> {
-    let config = ureq::Agent::config_builder().timeout_global(Some(DEADLINE));
-    let client = ureq::Agent::from(config.input_buffer_size(4_096).output_buffer_size(4_096).build());
-    Ok(client.get(format!("http://127.0.0.1:{port}/")).call()?.body_mut().read_to_string()?.parse()?)
+fn build_preload(folder: &Path) -> Result<PathBuf> {
+    fs::write(folder.join("preload.c"), include_str!("preload.c"))?;
+    tool::run(
+        Command::new("cc").args(["-shared", "-fPIC", "-o", "preload.so", "preload.c"]).current_dir(folder),
+        "gcc",
+    )?;
+    Ok(folder.join("preload.so"))
+}
+
+fn configure_nginx(host: &Host, server: &str) -> Result<()> {
+    let paths =
+        ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path /run/nginx;"));
+    let text = format!(
+        "daemon off; pid /run/nginx.pid; error_log stderr; events {{}}
+         http {{ access_log off; {} include conf.d/*.conf; server {{ {server} }} }}",
+        paths.join(" "),
+    );
+    host.write("/etc/nginx/nginx.conf", &text)
 }

@@ -4,10 +4,10 @@ use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use tidings_harness::{NameServer, Zone};
 
 use crate::linux::agent;
 use crate::linux::cluster::Cluster;
-use crate::linux::name_server::{NameServer, Zone};
 use crate::linux::network::DOMAIN;
 use crate::linux::view::View;
 
@@ -75,7 +75,7 @@ fn serve(cluster: &mut Cluster<'_>, addresses: &[Ipv4Addr]) -> Result<(TcpListen
     let targets = addresses.iter().map(|address| ("orders.example".to_owned(), *address, 0)).collect();
     let zone = Zone { service: String::new(), targets, drops_aaaa: false };
     let service = namespace.enter(|| Ok(TcpListener::bind((ADDRESS, 8080))?))?;
-    Ok((service, NameServer::start(namespace, Ipv4Addr::LOCALHOST, zone)?))
+    Ok((service, namespace.serve_names(Ipv4Addr::LOCALHOST, zone)?))
 }
 
 fn restart(cluster: &mut Cluster<'_>, flags: &[&str]) -> Result<()> {

@@ -4,9 +4,9 @@ use std::net::{Ipv4Addr, UdpSocket};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use tidings_harness::Zone;
 
 use crate::linux::cluster::Cluster;
-use crate::linux::name_server::{NameServer, Zone};
 use crate::linux::network::{DOMAIN, GOSSIP_PORT};
 
 const JOINER: &str = "host-3";
@@ -23,10 +23,10 @@ pub(super) fn silent_and_partial(cluster: &mut Cluster<'_>) -> Result<()> {
     let name = format!("{DOMAIN}:{GOSSIP_PORT}");
     let targets = vec![(DOMAIN.to_owned(), DROPS_AAAA, GOSSIP_PORT)];
     let partial = Zone { service, targets, drops_aaaa: true };
-    let _partial = NameServer::start(cluster.host("host-1")?.namespace(), DROPS_AAAA, partial)?;
+    let _partial = cluster.host("host-1")?.namespace().serve_names(DROPS_AAAA, partial)?;
     let _silent = cluster.host("host-2")?.namespace().enter(|| Ok(UdpSocket::bind((SILENT, 53))?))?;
     let empty = Zone { service: String::new(), targets: Vec::new(), drops_aaaa: false };
-    let _empty = NameServer::start(cluster.host(JOINER)?.namespace(), LACKS_THE_ZONE, empty)?;
+    let _empty = cluster.host(JOINER)?.namespace().serve_names(LACKS_THE_ZONE, empty)?;
 
     for (seed, [first, second]) in
         [(&*srv, [DROPS_AAAA, LACKS_THE_ZONE]), (&*srv, [SILENT, DROPS_AAAA]), (&*name, [DROPS_AAAA, SILENT])]

@@ -7,31 +7,31 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use crate::linux::namespace::Namespace;
-
 const HEADER: usize = 12;
 const A: u16 = 1;
 const AAAA: u16 = 28;
 const SRV: u16 = 33;
 
-/// The name of the SRV records, and the name, address and port of each target.
+/// The records of a [`NameServer`].
 #[derive(Debug)]
-pub(crate) struct Zone {
-    pub(crate) service: String,
-    pub(crate) targets: Vec<(String, Ipv4Addr, u16)>,
+pub struct Zone {
+    /// The name of the SRV records.
+    pub service: String,
+    /// The name, address and port of each target.
+    pub targets: Vec<(String, Ipv4Addr, u16)>,
     /// Whether queries for IPv6 addresses get no answer at all.
-    pub(crate) drops_aaaa: bool,
+    pub drops_aaaa: bool,
 }
 
 /// A DNS server that runs until it is dropped.
 #[derive(Debug)]
-pub(crate) struct NameServer {
+pub struct NameServer {
     _running: Arc<()>,
 }
 
 impl NameServer {
-    pub(crate) fn start(namespace: &Namespace, address: Ipv4Addr, zone: Zone) -> Result<NameServer> {
-        let socket = namespace.enter(|| Ok(UdpSocket::bind((address, 53))?))?;
+    /// Answers the queries that arrive at `socket`.
+    pub fn start(socket: UdpSocket, zone: Zone) -> Result<NameServer> {
         socket.set_read_timeout(Some(Duration::from_millis(100)))?;
         let running = Arc::new(());
         let owner = Arc::downgrade(&running);

@@ -4,11 +4,13 @@ mod connection;
 mod io;
 #[cfg_attr(not(feature = "key"), path = "endpoint/disabled.rs")]
 mod key;
+mod own_seeds;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use core::fmt;
 use core::net::SocketAddr;
+use core::time::Duration;
 
 use rand_core::CryptoRng;
 
@@ -19,11 +21,17 @@ use crate::basics::error::{ConfigError, within};
 use crate::basics::identity::PeerIdentity;
 use crate::basics::time::Instant;
 use crate::exchange::{Outcome, Transmit, Via};
-use crate::pacer::Handshake;
+use crate::pacer::{Bucket, Handshake};
 use crate::transport::datagrams::Datagram;
 use crate::transport::link::Link;
 use connection::{Connection, Context, Stage};
 use key::Encryption;
+use own_seeds::OwnSeeds;
+
+/// An endpoint reads one datagram in this time on average, so that a flood takes only part of the processor time.
+const DATAGRAM_INTERVAL: Duration = Duration::from_micros(100);
+/// The datagrams of this much time may arrive at once, as after a stall.
+const DATAGRAM_BURST: Duration = Duration::from_millis(100);
 
 /// One member of a cluster, for any event loop: it takes the time and bytes, and says what to do with the sockets. The
 /// [crate's documentation](crate) shows the loop.
@@ -42,6 +50,8 @@ pub struct Endpoint {
     ready: BTreeSet<ConnectionId>,
     /// The outputs about connections. All others wait in the node.
     outputs: VecDeque<Output>,
+    own_seeds: OwnSeeds,
+    datagrams_read: Bucket,
     datagrams_refused: u64,
 }
 
@@ -75,6 +85,8 @@ impl Endpoint {
             connections: BTreeMap::new(),
             ready: BTreeSet::new(),
             outputs: VecDeque::new(),
+            own_seeds: OwnSeeds::default(),
+            datagrams_read: Bucket::default(),
             datagrams_refused: 0,
         };
         endpoint.declare_channels(now);
@@ -105,8 +117,11 @@ impl Endpoint {
 
     /// Handles a datagram, which it decrypts in place. Receive into a buffer of 65,536 bytes: the sender's
     /// `max_datagram_bytes` decides the size, not this node's.
+    ///
+    /// Datagrams beyond 10,000 a second, or 1,000 at once, are dropped unread. Peers then turn to connections.
     pub fn handle_datagram(&mut self, now: Instant, from: SocketAddr, datagram: &mut [u8]) {
         if self.channels == Channels::StreamsAndDatagrams
+            && self.admit_datagram(now)
             && let Some(payload) = self.encryption.open(self.node.config(), datagram)
         {
             self.node.handle_datagram(now, canonical(from), payload);
@@ -232,17 +247,28 @@ impl Endpoint {
     /// Do not call the node's `accept`, `handle_*`, `poll_*`, `set_handshake` or `set_max_datagram_bytes`: the endpoint
     /// does all that their documentation asks for. It has also turned on `detect_refusals`, `detect_lateness` and
     /// `reuse_connections`.
+    ///
+    /// With a cluster key, the key-value `cluster.key` belongs to the endpoint: setting or deleting it has no effect.
     pub fn node_mut(&mut self) -> &mut Node {
         &mut self.node
     }
 
-    /// The number of datagrams that were dropped because no key decrypts them, or because datagrams are off.
+    /// The number of datagrams that were dropped because no key decrypts them, too many came, or datagrams are off.
     #[must_use]
     pub fn datagrams_refused(&self) -> u64 {
         self.datagrams_refused
     }
 
     // ---- wiring ----
+
+    /// Counts a datagram against the rate limit, and returns whether it may be read.
+    fn admit_datagram(&mut self, now: Instant) -> bool {
+        let is_admitted = self.datagrams_read.opens_at(DATAGRAM_BURST) <= now;
+        if is_admitted {
+            self.datagrams_read.add(now, DATAGRAM_INTERVAL, DATAGRAM_BURST + DATAGRAM_INTERVAL);
+        }
+        is_admitted
+    }
 
     fn handshake(&self) -> Handshake {
         if self.channels == Channels::SecuredStreams { Handshake::Tls } else { self.encryption.handshake() }
@@ -268,7 +294,7 @@ impl Endpoint {
         if let Some(connection) = self.connections.get_mut(&id) {
             input(
                 connection,
-                &mut Context { now, node: &mut self.node, outputs: &mut self.outputs },
+                &mut Context { now, node: &mut self.node, outputs: &mut self.outputs, own_seeds: &mut self.own_seeds },
                 &mut self.encryption,
             );
             self.ready.insert(id);
@@ -285,14 +311,26 @@ impl Endpoint {
             while let Some(abort) = self.node.poll_abort() {
                 let id = ConnectionId::of(abort.exchange);
                 if let Some(connection) = self.connections.get_mut(&id) {
-                    connection
-                        .abort(&mut Context { now, node: &mut self.node, outputs: &mut self.outputs }, abort.deadline);
+                    connection.abort(
+                        &mut Context {
+                            now,
+                            node: &mut self.node,
+                            outputs: &mut self.outputs,
+                            own_seeds: &mut self.own_seeds,
+                        },
+                        abort.deadline,
+                    );
                 }
                 self.remove(id);
             }
             let Some(id) = self.ready.pop_first() else { return };
             let Some(connection) = self.connections.get_mut(&id) else { continue };
-            if connection.step(&mut Context { now, node: &mut self.node, outputs: &mut self.outputs }) {
+            if connection.step(&mut Context {
+                now,
+                node: &mut self.node,
+                outputs: &mut self.outputs,
+                own_seeds: &mut self.own_seeds,
+            }) {
                 self.ready.insert(id);
             } else if connection.stage == Stage::Closed {
                 self.remove(id);
@@ -317,9 +355,11 @@ impl Endpoint {
     }
 
     fn remove(&mut self, connection: ConnectionId) {
-        if self.connections.remove(&connection).is_some() {
-            self.outputs.push_back(Output::Close { connection });
+        let Some(removed) = self.connections.remove(&connection) else { return };
+        if let Some(address) = removed.dialled_elsewhere() {
+            self.own_seeds.led_elsewhere(address);
         }
+        self.outputs.push_back(Output::Close { connection });
     }
 }
 

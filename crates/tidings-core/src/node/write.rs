@@ -14,7 +14,8 @@ impl Node {
     /// Setting an unchanged value has no effect, except that its lifetime starts again.
     ///
     /// # Errors
-    /// Returns an error if the key is reserved, or if the key or value exceeds a limit. Nothing changes in that case.
+    /// Returns an error if the key is reserved, if the key or value exceeds a limit, or after [`Node::leave`]. Nothing
+    /// changes in that case.
     pub fn set(&mut self, now: Instant, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, SetError> {
         self.input(now, |node, at| {
             check_set(&node.knowledge, &node.knowledge.own, key, value, lifetime)?;
@@ -34,9 +35,9 @@ impl Node {
     /// Deletes one of this node's keys and returns the version of its tombstone, or `None` if the key does not exist.
     ///
     /// # Errors
-    /// Returns [`SetError::ReservedKey`] for reserved keys.
+    /// Returns [`SetError::ReservedKey`] for reserved keys, and [`SetError::Left`] after [`Node::leave`].
     pub fn delete(&mut self, now: Instant, key: &str) -> Result<Option<u64>, SetError> {
-        check_key(key)?;
+        check_writable(&self.knowledge.own, key)?;
         self.input(now, |node, at| Ok(node.knowledge.change_own(at, |own, changes| own.delete(at.now, key, changes))))
     }
 
@@ -44,9 +45,9 @@ impl Node {
     /// the key does not exist.
     ///
     /// # Errors
-    /// Returns [`SetError::ReservedKey`] for reserved keys.
+    /// Returns [`SetError::ReservedKey`] for reserved keys, and [`SetError::Left`] after [`Node::leave`].
     pub fn delete_after_ttl(&mut self, now: Instant, key: &str) -> Result<Option<u64>, SetError> {
-        check_key(key)?;
+        check_writable(&self.knowledge.own, key)?;
         self.input(now, |node, at| {
             Ok(node.knowledge.change_own(at, |own, changes| own.delete_after_ttl(at.now, key, changes)))
         })
@@ -100,7 +101,7 @@ impl Node {
                         own.set(at.now, key, value, *lifetime, &mut changes);
                     }
                     Change::Delete { key } => {
-                        check_key(key)?;
+                        check_writable(&own, key)?;
                         own.delete(at.now, key, &mut changes);
                     }
                 }
@@ -140,8 +141,14 @@ pub(super) fn check_set(
     value: &str,
     lifetime: Lifetime,
 ) -> Result<(), SetError> {
-    check_key(key)?;
+    check_writable(own, key)?;
     check_limits(knowledge, own, key, value, lifetime)
+}
+
+/// Checks that the user may change this key. Peers stop asking for key-values once they have the farewell.
+fn check_writable(own: &OwnState, key: &str) -> Result<(), SetError> {
+    check_key(key)?;
+    if own.has_left() { Err(SetError::Left) } else { Ok(()) }
 }
 
 fn check_limits(

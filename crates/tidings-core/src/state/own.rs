@@ -100,6 +100,8 @@ pub enum SetError {
         /// The actual version, which may be that of a tombstone. `None` if the key does not exist.
         held: Option<u64>,
     },
+    /// The node has begun to leave, so no peer would get the change.
+    Left,
 }
 
 impl fmt::Display for SetError {
@@ -148,6 +150,7 @@ impl fmt::Display for SetError {
                 }
                 write!(f, "read it again and retry")
             }
+            SetError::Left => f.write_str("the node has left, so the change would reach nobody; write before leaving"),
         }
     }
 }
@@ -164,6 +167,8 @@ pub(crate) struct OwnState {
     state: Arc<NodeState>,
     /// The deletion deadlines of keys set with `Lifetime::For`.
     lifetimes: Timers<Arc<str>>,
+    /// A key that `set` and `delete` leave as it is.
+    pub(crate) pinned: Option<Arc<str>>,
 }
 
 impl OwnState {
@@ -181,6 +186,12 @@ impl OwnState {
         lifetime: Lifetime,
         changes: &mut Vec<KeyChange>,
     ) -> u64 {
+        if self.pinned.as_deref() == Some(key)
+            && let Some(held) = self.state.get_versioned(key)
+        {
+            return held.version;
+        }
+
         let status = match lifetime {
             Lifetime::GracePeriod => ValueStatus::DeleteAfterTtl,
             Lifetime::Forever | Lifetime::For(_) => ValueStatus::Set,
@@ -202,6 +213,10 @@ impl OwnState {
 
     /// Deletes a key and returns the tombstone's version, or `None` if there was nothing to delete.
     pub(crate) fn delete(&mut self, now: Instant, key: &str, changes: &mut Vec<KeyChange>) -> Option<u64> {
+        if self.pinned.as_deref() == Some(key) {
+            return None;
+        }
+
         self.state.get(key)?;
         self.lifetimes.cancel(key);
         let state = Arc::make_mut(&mut self.state);

@@ -2,6 +2,7 @@
 #![cfg(test)]
 
 mod cluster;
+mod guards;
 mod keys;
 mod link;
 mod net;

@@ -6,6 +6,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::io::{ConnectionId, Output, Warning};
+use super::own_seeds::OwnSeeds;
 use crate::basics::id::Address;
 use crate::basics::identity::PeerIdentity;
 use crate::basics::time::Instant;
@@ -25,6 +26,7 @@ pub(super) struct Context<'a> {
     pub(super) now: Instant,
     pub(super) node: &'a mut Node,
     pub(super) outputs: &'a mut VecDeque<Output>,
+    pub(super) own_seeds: &'a mut OwnSeeds,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +61,7 @@ pub(super) struct Connection {
     /// The keys have changed since the handshake began, so no further exchange may begin.
     pub(super) closes_when_idle: bool,
     has_warned: bool,
+    has_reached_itself: bool,
 }
 
 impl Connection {
@@ -74,11 +77,17 @@ impl Connection {
             is_at_end: false,
             closes_when_idle: false,
             has_warned: false,
+            has_reached_itself: false,
         }
     }
 
     pub(super) fn via(&self) -> Via {
         self.via
+    }
+
+    /// Returns the address that was dialled, unless it has led back to this node.
+    pub(super) fn dialled_elsewhere(&self) -> Option<&Address> {
+        (matches!(self.via, Via::Dialled(_)) && !self.has_reached_itself).then_some(&self.peer)
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -191,7 +200,12 @@ impl Connection {
             self.stage = Stage::Finishing(if reply.rejected.is_some() { Outcome::Rejected } else { Outcome::Done });
         }
         match reply.rejected {
-            // Reaching itself is normal for a node that is among its own seeds.
+            Some(Rejected::OwnPacket) if matches!(self.via, Via::Dialled(_)) => {
+                self.has_reached_itself = true;
+                if cx.own_seeds.reached_itself(cx.now, cx.node, &self.peer) {
+                    self.warn(cx, Warning::OwnSeed);
+                }
+            }
             None | Some(Rejected::OwnPacket) => {}
             Some(rejected) => self.warn(cx, Warning::Packet(rejected)),
         }

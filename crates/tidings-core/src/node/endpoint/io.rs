@@ -102,7 +102,7 @@ pub enum Output {
         /// The new connection.
         connection: ConnectionId,
         /// Where to connect. If the host is a name, resolve it without blocking, and skip the addresses that
-        /// [`Config::allows_dial_to`] refuses. If that leaves none, report [`Outcome::Skipped`].
+        /// [`Config::allows_dial_to`] refuses. If that leaves none, report [`Outcome::Skipped`]. Take the others in turn.
         to: Address,
         /// With [`Channels::SecuredStreams`], the name that the peer's certificate must contain. `None` for a seed, whose
         /// name is not known yet.
@@ -153,6 +153,10 @@ pub enum Warning {
     Seed(Outcome),
     /// The driver has a bug, which the text describes.
     Misuse(&'static str),
+    /// A seed keeps leading back to this node, which knows no member and is not synced. Once all seeds have done so eight
+    /// times in a row, the node begins a cluster. For a host name that takes about 7 s; for an IP address, which may be
+    /// a load balancer's, about 100 s. If you know it sooner, call [`Node::set_first`](crate::Node::set_first).
+    OwnSeed,
 }
 
 impl fmt::Display for Warning {
@@ -161,6 +165,9 @@ impl fmt::Display for Warning {
             Warning::Link(error) => error.fmt(f),
             Warning::Packet(rejected) => rejected.fmt(f),
             Warning::Seed(outcome) => write!(f, "the seed does not answer: {outcome}"),
+            Warning::OwnSeed => f.write_str(
+                "the seed leads back to this node; dial its other addresses, or call set_first if it has none",
+            ),
             Warning::Misuse(problem) => f.write_str(problem),
         }
     }

@@ -39,7 +39,12 @@ impl Endpoint {
     /// # Errors
     /// Returns an error if the ids cannot be published. The current keys stay in use.
     pub fn force_set_keys(&mut self, now: Instant, keys: Keys) -> Result<(), RotationError> {
-        self.node.set(now, Keys::PUBLISHED_AS, &keys.ids(), Lifetime::Forever).map_err(RotationError::Publish)?;
+        // Peers rely on the ids, so no other write may change them.
+        let pinned = self.node.knowledge.own.pinned.take();
+        let published = self.node.set(now, Keys::PUBLISHED_AS, &keys.ids(), Lifetime::Forever);
+        self.node.knowledge.own.pinned = if published.is_ok() { Some(Keys::PUBLISHED_AS.into()) } else { pinned };
+        published.map_err(RotationError::Publish)?;
+
         self.encryption.keys = Some(keys);
         self.declare_channels(now);
         for (id, connection) in &mut self.connections {

@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use crate::basics::id::hash::{NodeHash, hash_of};
 use crate::basics::id::{NodeId, Run};
 use crate::basics::rng::Random;
-use crate::basics::time::Moment;
+use crate::basics::time::{Instant, Moment};
 use crate::config::settings::Settings;
 use crate::config::{Config, Dialect};
 use crate::exchange::Source;
@@ -39,6 +39,7 @@ pub(crate) struct Knowledge {
     pub(crate) config: Config,
     /// This process's run number.
     pub(crate) run: Run,
+    pub(crate) started_at: Instant,
     pub(crate) own: OwnState,
     pub(crate) members: Members,
     /// The hash seed, which keeps peers from choosing values that collide.
@@ -68,12 +69,13 @@ pub(crate) struct Knowledge {
 }
 
 impl Knowledge {
-    pub(crate) fn new(config: Config, mut random: Random) -> Knowledge {
+    pub(crate) fn new(config: Config, now: Instant, mut random: Random) -> Knowledge {
         let hash_seed = random.below(u64::MAX);
         let run = random.run();
         Knowledge {
             agreement: Agreement::default(),
             run,
+            started_at: now,
             own: OwnState::default(),
             members: Members::new(hash_seed),
             hash_seed,

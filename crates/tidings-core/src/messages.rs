@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! send ------------> outbox ----- in its own exchange, retried until acknowledged -------------> inbox --> receive
-//! broadcast, query > broadcasts - relayed like news -------------------------------------------> inbox --> receive
+//! broadcast, query > broadcasts - pushed like news, and pulled by those who missed them -------> inbox --> receive
 //! answer ----------> outbox ----- like send ---------------------------------------------------> the asker's responses
 //! ```
 //!
@@ -35,6 +35,7 @@ use outbox::Outbox;
 use queries::Queries;
 use recent::{Bounds, Recent};
 
+pub(crate) use broadcasts::LIFE as BROADCAST_LIFE;
 pub(crate) use outbox::{Outgoing, WIRE_OVERHEAD};
 pub(crate) use recent::Noted;
 
@@ -71,8 +72,9 @@ impl Messages {
         [self.outbox.next_due(), self.queries.next_due()].into_iter().flatten().min()
     }
 
-    /// Fails the messages and ends the queries that have timed out.
+    /// Fails the messages and ends the queries and broadcasts that have timed out.
     pub(crate) fn expire(&mut self, at: Moment) {
+        self.broadcasts.expire(at.now);
         for (id, refusal) in self.outbox.expire(at.now) {
             let error = match refusal {
                 Some(Refusal::Full) => MessageError::InboxFull,

@@ -62,7 +62,6 @@ pub struct Node {
     backoff: Backoff,
     /// The foreign cluster ids that were reported to the user.
     other_clusters: BTreeSet<Arc<str>>,
-    started_at: Instant,
     now: Instant,
     clock: ActiveClock,
     input_gaps: InputGaps,
@@ -84,7 +83,7 @@ impl Node {
         let mut random = Random::from_seed(seed);
         let first_round = now + random.within(config.gossip_interval);
         let seeds = config.seeds.clone();
-        let mut knowledge = Knowledge::new(config, random);
+        let mut knowledge = Knowledge::new(config, now, random);
         // aiocluster's first heartbeat is 1, and 0 means that none was heard.
         knowledge.own.heartbeat = 1;
         let tidings = dialect::tidings_of(&mut knowledge);
@@ -103,7 +102,6 @@ impl Node {
             isolation: Isolation::default(),
             backoff: Backoff::default(),
             other_clusters: BTreeSet::new(),
-            started_at: now,
             now,
             clock: ActiveClock::default(),
             input_gaps: InputGaps::default(),

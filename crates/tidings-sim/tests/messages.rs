@@ -118,9 +118,9 @@ fn message_to_a_crashed_member_reports_failure() {
 }
 
 #[test]
-fn a_broadcast_reaches_nearly_all_and_nobody_twice() {
+fn a_broadcast_reaches_all_and_nobody_twice() {
     let (nodes, broadcasts) = (60, 20);
-    for (seed, loss, least) in [(7, 0.0, 0.99), (8, 0.3, 0.98)] {
+    for (seed, loss) in [(7, 0.0), (8, 0.3)] {
         let mut world = cluster(seed, nodes, loss);
         for number in 0..broadcasts {
             let sender = number * 7 % nodes;
@@ -142,9 +142,7 @@ fn a_broadcast_reaches_nearly_all_and_nobody_twice() {
                 messages.iter().all(|message| message.from != id(reader) && message.kind == MessageKind::Broadcast)
             );
         }
-        let share = count as f64 / (broadcasts * (nodes - 1)) as f64;
-        eprintln!("{share} of all broadcasts arrive at {loss} loss");
-        assert!(share >= least, "seed {seed}: {share}");
+        assert_eq!(count, broadcasts * (nodes - 1), "seed {seed}");
     }
 }
 

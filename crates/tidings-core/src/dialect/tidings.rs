@@ -15,6 +15,7 @@
 //! where the message's time in transit is known exactly: in answers and the messages after them, but never in the
 //! message that opens an exchange.
 
+mod broadcasts;
 mod busy;
 mod detection;
 mod early_verdicts;
@@ -52,6 +53,7 @@ use crate::knowledge::Knowledge;
 use crate::pacer::Carrier;
 use crate::wire::tidings::NodeHash;
 
+use broadcasts::BroadcastRepair;
 use detection::Detection;
 use inheritance::Inheritance;
 pub(crate) use key_values::MOST_DATAGRAMS;
@@ -80,6 +82,7 @@ pub(crate) struct Tidings {
     news: NewsQueue,
     last_writes: LastWrites,
     inheritance: Inheritance,
+    broadcast_repair: BroadcastRepair,
 }
 
 /// A member's hash together with its id.
@@ -149,6 +152,7 @@ impl Tidings {
             self.replication.changes.due(knowledge, carrier),
             self.replication.next_transfer(),
             self.replication.copies_due(),
+            self.broadcast_repair.due(),
             cases.next_due(),
             suspects.next_due(),
             refusals.next_due(),
@@ -208,6 +212,9 @@ impl Tidings {
                 !was_known
             }
             None => {
+                if was_known {
+                    self.broadcast_repair.note_former_member(at.now, hash, id);
+                }
                 let may_report = was_known && !self.detection.suspects.is_lone(hash);
                 self.replication.forget(hash);
                 self.last_writes.forget(hash);
@@ -254,11 +261,7 @@ impl Tidings {
 
     /// Returns whether this node has news that an opening message cannot carry, and will send it after the answer.
     pub(crate) fn has_more(&self, purpose: Purpose) -> bool {
-        use Purpose::{Deliver, Fetch, Keep, Probe, Relay, Transfer};
-        let may_go_on = !matches!(purpose, Probe(_) | Relay { .. } | Deliver(_) | Fetch(_) | Keep(_) | Transfer(_));
-        may_go_on
-            && !purpose.is_about_ended()
-            && (self.news.rumours.aged() > 0 || self.detection.suspects.awaiting_verdict_len() > 0)
+        purpose.carries_news() && (self.news.rumours.aged() > 0 || self.detection.suspects.awaiting_verdict_len() > 0)
     }
 
     /// Handles the end of a pause of this process that began at `stopped_at`. After a pause of a whole grace period,

@@ -39,6 +39,8 @@ pub(crate) enum Purpose {
     CompareEnded { with: NodeHash, first: u64, last: u64 },
     /// Asks this member for a page of the ended members that it lists.
     ListEnded(NodeHash),
+    /// Pulls the broadcasts that this member holds and this node lacks.
+    PullBroadcasts(NodeHash),
 }
 
 /// The order in which waiting dials are opened.
@@ -49,7 +51,7 @@ pub(crate) enum Priority {
     Vital,
     /// This node's own probes.
     Probe,
-    /// News of members.
+    /// News of members, and missed broadcasts, which expire.
     Members,
     /// Probes for other nodes, and their results.
     Relay,
@@ -69,6 +71,7 @@ impl Purpose {
         match self {
             Purpose::Farewell { .. } => Priority::Vital,
             Purpose::Probe(_) | Purpose::Ask { .. } => Priority::Probe,
+            Purpose::PullBroadcasts(_) => Priority::Members,
             Purpose::Round(_) | Purpose::News(_) | Purpose::Deliver(_) => Priority::Data,
             Purpose::Offer { .. } | Purpose::Transfer(_) => Priority::Data,
             Purpose::Relay { .. } | Purpose::Report { .. } => Priority::Relay,
@@ -98,6 +101,7 @@ impl Purpose {
             | Purpose::Fetch(hash)
             | Purpose::CompareEnded { with: hash, .. }
             | Purpose::ListEnded(hash)
+            | Purpose::PullBroadcasts(hash)
             | Purpose::Keep(hash) => Some(hash),
             Purpose::Relay { target, .. } => Some(target),
             Purpose::Ask { helper, .. } => Some(helper),
@@ -116,6 +120,7 @@ impl Purpose {
                     | Purpose::Offer { .. }
                     | Purpose::Report { .. }
                     | Purpose::Fetch(_)
+                    | Purpose::PullBroadcasts(_)
             )
     }
 
@@ -133,8 +138,13 @@ impl Purpose {
         )
     }
 
+    /// Returns whether the dialler adds its news to the exchange.
+    pub(crate) fn carries_news(self) -> bool {
+        self.is_gossip() || matches!(self, Purpose::Ask { .. } | Purpose::Report { .. })
+    }
+
     /// Returns whether the exchange only asks about ended members.
-    pub(crate) fn is_about_ended(self) -> bool {
+    fn is_about_ended(self) -> bool {
         matches!(self, Purpose::CompareEnded { .. } | Purpose::ListEnded(_))
     }
 

@@ -17,7 +17,7 @@ const QUIET: Duration = Duration::from_secs(60);
 /// The minimum time between two returns to the tidings dialect.
 const BETWEEN_RETURNS: Duration = Duration::from_secs(300);
 
-/// The minimum time between two dials to verify an unproved claim about the dialect.
+/// The minimum time between two dials to verify an unproved claim, such as one about the dialect.
 const BETWEEN_QUESTIONS: Duration = Duration::from_millis(100);
 
 /// The result of processing a claim.
@@ -146,7 +146,7 @@ impl Agreement {
         ClaimEffect::Changed
     }
 
-    /// Returns whether a peer may be asked about the dialect now, and if so starts the wait for the next question.
+    /// Returns whether a peer may be asked to prove a claim now, and if so starts the wait for the next question.
     pub(crate) fn take_turn_to_ask(&mut self, now: Instant) -> bool {
         let is_due = self.asked_at.is_none_or(|at| now >= at + BETWEEN_QUESTIONS);
         if is_due {

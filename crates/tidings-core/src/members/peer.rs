@@ -294,6 +294,11 @@ impl Peer {
         self.since
     }
 
+    /// Returns since when this process has surely been listed here, or `None` if another may have taken its place.
+    pub(crate) fn listed_since(&self) -> Option<Instant> {
+        self.challenger().is_none().then_some(self.since)
+    }
+
     /// Returns what this node tells others about the peer's liveness.
     pub(crate) fn account(&self) -> Account {
         let accusation = self.cold().and_then(|cold| cold.accusation);

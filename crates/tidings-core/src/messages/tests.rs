@@ -206,12 +206,12 @@ fn broadcast_retransmission_is_limited_by_count_and_age() {
     };
     assert!(send(&mut broadcasts, 1, 1_200) && send(&mut broadcasts, 2, 900) && send(&mut broadcasts, 3, 100));
     let told = |broadcasts: &mut Broadcasts, now| {
-        broadcasts.tell(now, 2).iter().map(|broadcast| broadcast.id).collect::<Vec<_>>()
+        broadcasts.push(now, 2, |_, _| true).iter().map(|broadcast| broadcast.id).collect::<Vec<_>>()
     };
     assert_eq!(told(&mut broadcasts, secs(1)), [1]);
     assert_eq!(told(&mut broadcasts, secs(1)), [2, 3]);
-    assert_eq!(told(&mut broadcasts, secs(1)), [2, 3]);
-    assert_eq!(told(&mut broadcasts, secs(21)), [] as [u64; 0], "the first had one time left, and is too old");
+    assert_eq!(told(&mut broadcasts, secs(1)), [1]);
+    assert_eq!(told(&mut broadcasts, secs(21)), [] as [u64; 0], "two had one time left, and are too old");
 }
 
 #[test]
@@ -230,12 +230,10 @@ fn forged_broadcasts_do_not_use_up_a_members_quota() {
         broadcasts.hear(moment(secs(1)), NodeHash(teller), &broadcast, Duration::ZERO)
     };
     let liar = 1_000;
-    assert_eq!((0..200).filter(|id| hear(liar, 1, *id) == Noted::New).count(), 128);
+    assert_eq!((0..300).filter(|id| hear(liar, 1, *id) == Noted::New).count(), 200);
     assert_eq!((hear(liar, 1, 200), hear(1, 1, 200), hear(liar, 1, 200)), (Noted::TooMany, Noted::New, Noted::Known));
     // Nor does it keep this node from sending, in however many names.
-    for author in 2..=128 {
-        assert_eq!((0..128).filter(|id| hear(liar, author, *id) == Noted::New).count(), 128);
-    }
+    assert!((200..16_384).all(|id| hear(liar, 1 + id / 200, id) == Noted::New));
     assert_eq!(hear(liar, 129, 0), Noted::TooMany);
     assert!(broadcasts.send(moment(secs(1)), NodeHash(0), 1, Bytes::new(), None));
     assert_eq!(broadcasts.check(), Ok(()));
@@ -245,8 +243,8 @@ fn forged_broadcasts_do_not_use_up_a_members_quota() {
 fn expired_query_is_neither_forwarded_nor_delivered() {
     let mut broadcasts = Broadcasts::default();
     assert!(broadcasts.send(moment(secs(1)), NodeHash(1), 1, Bytes::new(), Some(secs(3))));
-    assert_eq!(broadcasts.tell(secs(2), 9).first().and_then(|query| query.wait_ms), Some(1_000));
-    assert_eq!(broadcasts.tell(secs(3), 9), []);
+    assert_eq!(broadcasts.push(secs(2), 9, |_, _| true).first().and_then(|query| query.wait_ms), Some(1_000));
+    assert_eq!(broadcasts.push(secs(3), 9, |_, _| true), []);
     let late = |wait_ms| Broadcast { author: NodeHash(2), id: 1, age_ms: 0, wait_ms, body: Bytes::new() };
     let mut hear = |wait_ms| broadcasts.hear(moment(secs(3)), NodeHash(2), &late(wait_ms), Duration::ZERO);
     assert_eq!((hear(Some(0)), hear(Some(1))), (Noted::Known, Noted::New));
@@ -270,12 +268,12 @@ fn query_accepts_one_timely_answer_per_member() {
 }
 
 #[test]
-fn broadcast_age_includes_time_spent_unread() {
+fn relayed_broadcast_keeps_its_age() {
     let broadcast = Broadcast { author: NodeHash(1), id: 1, age_ms: 5_000, wait_ms: None, body: Bytes::new() };
-    let hear = |waited| {
+    let hear = |waited: u64| {
         let mut broadcasts = Broadcasts::default();
-        broadcasts.hear(moment(secs(100)), NodeHash(2), &broadcast, Duration::from_secs(waited));
-        broadcasts.tell(secs(100), 1).first().map(|told| told.age_ms)
+        broadcasts.hear(moment(secs(100)), NodeHash(2), &broadcast, Duration::from_secs(5 + waited));
+        broadcasts.push(secs(100), 1, |_, _| true).first().map(|told| told.age_ms)
     };
     assert_eq!([0, 14, 15].map(hear), [Some(5_000), Some(19_000), None]);
 }

@@ -97,11 +97,18 @@ impl Node {
     }
 
     pub(super) fn finish_farewell_if_over(&mut self) {
-        let Knowledge { members, config, .. } = &self.knowledge;
-        if let Some(leaving) = self.leaving.take_if(|leaving| leaving.is_over(self.now, members, config)) {
-            let notified = leaving.notified(members, config);
-            let missing = leaving.missing_live(members, config);
-            self.knowledge.emit(EventKind::LeaveFinished { notified, missing });
+        let Knowledge { members, config, messages, .. } = &self.knowledge;
+        let Some(leaving) = self.leaving.as_mut().filter(|leaving| leaving.is_over(self.now, members, config)) else {
+            return;
+        };
+
+        let notified = leaving.notified(members, config);
+        if notified > 0 && !messages.broadcasts.are_handed_over(self.now) && leaving.await_handover(self.now) {
+            return;
         }
+
+        let missing = leaving.missing_live(members, config);
+        self.leaving = None;
+        self.knowledge.emit(EventKind::LeaveFinished { notified, missing });
     }
 }

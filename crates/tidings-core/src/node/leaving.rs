@@ -19,6 +19,9 @@ pub(crate) const ROUNDS: u32 = 4;
 /// The minimum time that a farewell is allowed, however short the rounds are.
 const SHORTEST: Duration = Duration::from_secs(4);
 
+/// How long a node waits, after its farewell, for members to pull its broadcasts.
+const HANDOVER: Duration = Duration::from_secs(1);
+
 /// The minimum number of members to notify, if there are that many. One of them may fail before it passes the news on.
 const MIN_TOLD: usize = 3;
 
@@ -76,6 +79,14 @@ impl Leaving {
 
     pub(crate) fn deadline(&self) -> Instant {
         self.deadline
+    }
+
+    /// Returns whether there is still time for members to pull this node's broadcasts. The first call starts that time.
+    ///
+    /// Protocol: `broadcast-handover`.
+    pub(crate) fn await_handover(&mut self, now: Instant) -> bool {
+        self.deadline = self.deadline.min(now + HANDOVER);
+        now < self.deadline
     }
 
     /// Returns how many of the members that stay have been notified.

@@ -3,11 +3,12 @@
 use core::time::Duration;
 
 use super::Node;
-use crate::basics::id::{Address, NodeId};
+use crate::basics::id::NodeId;
 use crate::basics::time::{Instant, Moment};
 use crate::dialect::tidings::Messenger;
-use crate::exchange::Via;
+use crate::exchange::{Priority, Purpose};
 use crate::messages::{Message, MessageError, MessageId, Response};
+use crate::pacer::Dial;
 
 /// # Messages
 ///
@@ -17,7 +18,7 @@ use crate::messages::{Message, MessageError, MessageId, Response};
 /// | | reaches | at most | delivery |
 /// |---|---|---|---|
 /// | [`send`](Node::send) | one live member | about 65,000 bytes | acknowledged, or an error |
-/// | [`broadcast`](Node::broadcast) | all other live members | 1,200 bytes | nearly always; not acknowledged |
+/// | [`broadcast`](Node::broadcast) | all other live members | 1,200 bytes | repaired for 20 s; not acknowledged |
 /// | [`query`](Node::query) | the same, and gathers answers | 1,200 bytes, answers 65,000 | the same |
 ///
 /// By default, no message arrives twice. Messages wait in an inbox until [`receive`](Node::receive) takes them.
@@ -41,8 +42,8 @@ impl Node {
     }
 
     /// Sends a message to all other live members. It spreads like other news, usually within a second, and reaches
-    /// each program at most once. Members that join later, or are cut off for longer than 20 s, miss it, so use
-    /// key-values for state.
+    /// each program at most once. Members that start later, or are cut off for longer than 15 s, may miss it, so
+    /// use key-values for state.
     ///
     /// # Errors
     /// Returns an error, and sends nothing, if the message is longer than
@@ -111,13 +112,22 @@ impl Node {
 
     /// Dials a sender of user messages that has not proved its identity yet, as only proven members may send them. Once
     /// the sender answers at its advertised address, its next attempt is accepted.
-    pub(super) fn let_prove_itself(&mut self, at: Moment, via: Via, id: &NodeId) {
-        let is_proven = self.knowledge.members.get(id).is_none_or(|peer| peer.has_proved_itself());
-        if !is_proven {
-            self.learn_of_dialler(via, id);
-            let to: Address = id.gossip_advertise_addr().clone();
-            self.backoff.wait_no_longer(&to, at.now + self.knowledge.config.gossip_interval);
-            self.call_back(at, to);
-        }
+    ///
+    /// The backoff of that address does not apply, since the dials that failed may have been for a former process.
+    ///
+    /// Protocol: `proved-sender`.
+    pub(super) fn let_prove_itself(&mut self, at: Moment, id: &NodeId) {
+        let knowledge = &mut self.knowledge;
+        let dial = match knowledge.members.get(id) {
+            Some(peer) if peer.has_proved_itself() => return,
+            // The budget for probes bounds these dials, and has room for many senders at once.
+            Some(_) => Dial::to(id, Purpose::Probe(knowledge.hash_of(id))).with(Priority::Relay),
+            // A restarted sender is no member while its former run is listed. Its answer settles that too.
+            None if knowledge.members.has_heard_of(id) && knowledge.agreement.take_turn_to_ask(at.now) => {
+                Dial::to(id, Purpose::Try)
+            }
+            None => return,
+        };
+        self.want(dial);
     }
 }

@@ -182,7 +182,7 @@ impl Node {
         Member {
             id: self.id().clone(),
             liveness: if left_at.is_some() { Liveness::Left } else { Liveness::Live },
-            unchanged_for: now.saturating_duration_since(left_at.unwrap_or(self.started_at)),
+            unchanged_for: now.saturating_duration_since(left_at.unwrap_or(self.knowledge.started_at)),
             evidence: None,
             silent_for: None,
             contact: Contact::default(),

@@ -57,7 +57,7 @@ impl Node {
     /// Returns an error if the window is out of range. Nothing changes in that case.
     pub fn fetch_ended_within(&mut self, now: Instant, window: Duration) -> Result<(), ConfigError> {
         within("fetch_ended_within", window, Duration::ZERO..=Duration::from_secs(365 * 24 * 3_600))?;
-        let since = if window.is_zero() { None } else { Some(LastSeen::reported(self.started_at, window)) };
+        let since = if window.is_zero() { None } else { Some(LastSeen::reported(self.knowledge.started_at, window)) };
         self.input(now, |node, _| node.knowledge.replication_settings.ended_since = since);
         Ok(())
     }

@@ -132,6 +132,7 @@ impl Node {
             void_after: fresh_for + timeouts.packet,
             // Comparing tables often needs a connection, which a busy node cannot afford in every round.
             is_brief: waits.is_for_busy && carrier == Carrier::Datagrams && priority == Priority::Vital,
+            listed_since: peer.and_then(|(_, peer)| peer.listed_since()),
         };
         let stage = Stage::Message {
             asked_at: at.now,
@@ -313,8 +314,9 @@ impl Node {
             let piece = if from.is_dialler { answer.as_ref().map_or(0, Bytes::len) } else { packet.len() };
             self.exchanges.prolong(timing(&self.knowledge.config, at), from.exchange, piece);
         }
-        if !message.messages.is_empty() || !message.broadcasts.is_empty() {
-            self.let_prove_itself(at, via, id);
+        // A sender that shows a sum proves itself when this node pulls from it.
+        if !message.messages.is_empty() || (!message.broadcasts.is_empty() && extras.broadcast_sum.is_none()) {
+            self.let_prove_itself(at, id);
         }
         if !reads_on {
             return Ok(self.exchanges.complete(via, acknowledged.map(|version| (id.clone(), version)), answer));

@@ -87,14 +87,6 @@ impl Backoff {
         self.record(address).has_dialled = true;
     }
 
-    /// Ends the backoff of `address` by `latest`, because its node has shown a sign of life. Has no effect on an
-    /// unproven address.
-    pub(crate) fn wait_no_longer(&mut self, address: &Address, latest: Instant) {
-        if let Some(record) = self.records.get_mut(address).filter(|record| record.has_answered || record.has_dialled) {
-            record.not_before = record.not_before.min(latest);
-        }
-    }
-
     /// Records that a dial to `address` got no valid answer, and starts its backoff.
     pub(crate) fn failed(&mut self, now: Instant, address: &Address, interval: Duration, random: &mut Random) {
         if !self.is_proven(address) {
@@ -189,18 +181,6 @@ mod tests {
         assert!((400..=500).contains(&dialled), "{dialled}");
         backoff.answered(&host(1));
         assert!(!backoff.is_held_back(secs(3_600), &host(1), false));
-    }
-
-    #[test]
-    fn backoff_ends_early_only_for_addresses_that_dialled_in() {
-        let mut backoff = Backoff::default();
-        (1..=2).for_each(|number| {
-            (0..8).for_each(|second| backoff.failed(secs(second), &host(number), SECOND, &mut random(1)));
-        });
-        backoff.note_inbound(&host(1));
-        (1..=2).for_each(|number| backoff.wait_no_longer(&host(number), secs(9)));
-        let is_held_back = |second, number| backoff.is_held_back(secs(second), &host(number), false);
-        assert!(is_held_back(8, 1) && !is_held_back(9, 1) && is_held_back(9, 2));
     }
 
     #[test]

@@ -18,6 +18,7 @@ use crate::basics::time::{Instant, millis};
 use crate::config::settings::Settings;
 use crate::reconcile::Delta;
 
+mod broadcast_pull;
 mod decode;
 mod encode;
 mod ended;
@@ -29,6 +30,7 @@ mod tag;
 mod versions;
 
 pub use crate::basics::id::hash::{NodeHash, hash_of};
+pub(crate) use broadcast_pull::BroadcastPull;
 pub use decode::{Decoded, decode};
 pub(crate) use decode::{decode_known, holds_message};
 pub use encode::encode;

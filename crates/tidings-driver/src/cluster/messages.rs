@@ -21,7 +21,7 @@ use crate::runtime::Runtime;
 /// | | reaches | maximum size | delivery |
 /// |---|---|---|---|
 /// | [`send`](Cluster::send) | one live member | about 65,000 bytes | acknowledged, or an error |
-/// | [`broadcast`](Cluster::broadcast) | all other live members | 1,200 bytes | best effort, not acknowledged |
+/// | [`broadcast`](Cluster::broadcast) | all other live members | 1,200 bytes | repaired for 20 s, not acknowledged |
 /// | [`query`](Cluster::query) | all other live members, and collects their answers | 1,200 bytes, answers 65,000 | best effort |
 ///
 /// By default, no message arrives twice. Messages wait in the member's inbox until its program takes them with
@@ -77,8 +77,8 @@ impl<R: Runtime> Cluster<R> {
         }
     }
 
-    /// Sends a message to all other live members. It usually arrives within a second, and at most once. Some members
-    /// may miss it, as do those that join later or are cut off, so use key-values for state.
+    /// Sends a message to all other live members. It usually arrives within a second, and at most once. Members that
+    /// start later miss it, as may those that are cut off for over 15 s, so use key-values for state.
     ///
     /// # Errors
     ///

@@ -7,6 +7,7 @@ mod deploys;
 mod ending;
 mod hooks;
 mod key;
+mod messages;
 mod network;
 mod pods;
 mod replication;

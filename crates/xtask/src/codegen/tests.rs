@@ -59,6 +59,7 @@ const OWN_TYPES: &[&str] = &[
     "UserMessagePb",
     "ReceiptPb",
     "BroadcastPb",
+    "BroadcastPullPb",
     "RefusalPb",
 ];
 

@@ -69,7 +69,8 @@ impl Gossip {
 }
 
 fn gossip(config: Config) -> Gossip {
-    let mut gossip = Gossip { knowledge: Knowledge::new(config, random(1)), dialect: Aiocluster::default() };
+    let mut gossip =
+        Gossip { knowledge: Knowledge::new(config, Instant::ZERO, random(1)), dialect: Aiocluster::default() };
     // That of the entries that tests make of it.
     gossip.knowledge.run = run(1);
     gossip.own.heartbeat = 1;

@@ -70,10 +70,12 @@ impl Tidings {
             || message.counter.is_multiple_of(TELLS_SETTINGS);
         let settings = if tells_settings { knowledge.settings() } else { Settings::default() };
         let mut packet = Packet { cluster_id, message: Message { settings, ..message } };
-        let told = self.view().extras(knowledge, at, &packet.message, self.unsynced(knowledge, at));
+        let mut told = self.view().extras(knowledge, at, &packet.message, self.unsynced(knowledge, at));
         let mut bytes = encode_with(&packet, versions, &told, USUAL_MESSAGE - ENVELOPE);
         // Each list is sized on its own, so a large value may leave no room for the others.
-        while bytes.len() > knowledge.config.max_payload_size && shorten(&mut packet.message) {
+        while bytes.len() > knowledge.config.max_payload_size
+            && (told.broadcast_sum.take().is_some() || shorten(&mut packet.message))
+        {
             bytes = encode_with(&packet, versions, &told, USUAL_MESSAGE - ENVELOPE);
         }
         let stats = &mut knowledge.stats;
@@ -84,7 +86,7 @@ impl Tidings {
 
     /// Builds the packet that opens an exchange.
     pub(crate) fn open(&mut self, knowledge: &mut Knowledge, at: Moment, opened: Opened) -> Bytes {
-        let Opened { purpose, is_known, void_after, is_brief } = opened;
+        let Opened { purpose, is_known, void_after, is_brief, listed_since } = opened;
         let is_brief = is_brief && matches!(purpose, Purpose::Round(_)) && self.membership.has_joined();
         let kind = match purpose {
             Purpose::Probe(_) | Purpose::Relay { .. } | Purpose::Keep(_) => Kind::Probe,
@@ -125,13 +127,10 @@ impl Tidings {
                 message.messages = knowledge.messages.outbox.batch(to, at.now, room);
                 message.rumours.extend(self.view().opening_entry(knowledge, at, to));
             }
-        } else if kind == Kind::Open
-            && !purpose.is_about_ended()
-            && !matches!(purpose, Purpose::Fetch(_) | Purpose::Transfer(_))
-        {
+        } else if purpose.carries_news() {
             message.more = self.has_more(purpose);
             let most_bytes = room_for_news(&message).saturating_sub(versions.lists.as_ref().map_or(0, Lists::body_len));
-            let reader = Reader { has_sent: None, may_have_missed: Missed::None, most_bytes };
+            let reader = Reader { has_sent: None, may_have_missed: Missed::None, most_bytes, listed_since };
             self.tell_news(knowledge, at, reader, &mut message);
         }
         self.packet(knowledge, at, message, &versions)
@@ -182,7 +181,7 @@ impl Tidings {
             answer.own = Some(self.membership.own_entry(knowledge, true));
         }
         let request = message.request(from.versions, self.membership.own);
-        if !matches!(request, Request::Probe | Request::Piece { .. } | Request::Ended(_)) {
+        if !matches!(request, Request::Probe | Request::Piece { .. } | Request::Ended(_) | Request::Broadcasts(_)) {
             self.prober(knowledge, at).doubt_farewell(from);
         }
         match request {
@@ -191,6 +190,7 @@ impl Tidings {
                 return Step { versions: Versions { ended, ..Versions::NONE }, ..Step::last(answer) };
             }
             Request::Piece { size } => return self.serve_piece(knowledge, at, from, message, size, answer),
+            Request::Broadcasts(pull) => return self.serve_broadcasts(knowledge, at, from, pull, answer),
             Request::Probe => return Step::last(Message { delta: self.own_farewell(knowledge), ..answer }),
             Request::ShortKeys { above } => {
                 return Step::last(Message { delta: self.replicator(knowledge, at).short_own(above), ..answer });
@@ -257,7 +257,12 @@ impl Tidings {
             // While many nodes join through this one, it leaves spreading news to the other members.
             let most_bytes = if self.replication.budget.is_crowded() { 0 } else { room_for_news(message) };
             let may_have_missed = self.missed_by(knowledge, at, from, message);
-            self.tell_news(knowledge, at, Reader { may_have_missed, ..Reader::of(message, most_bytes) }, &mut answer);
+            self.tell_news(
+                knowledge,
+                at,
+                Reader { may_have_missed, ..Reader::of(knowledge, from, message, most_bytes) },
+                &mut answer,
+            );
         }
         // An opening message may be a second old. If the sender is unreachable, only a reply shows that it is alive
         // now.
@@ -302,6 +307,9 @@ impl Tidings {
         if let Some(Purpose::Transfer(server)) = purpose {
             return self.pull_on(knowledge, at, from, server, message);
         }
+        if let (Some(Purpose::PullBroadcasts(_)), Some(reply)) = (purpose, &from.versions.broadcasts) {
+            return self.pull_next_page(knowledge, at, message, reply.cursor);
+        }
         if let Some(purpose) = answered
             && !message.who
         {
@@ -313,7 +321,7 @@ impl Tidings {
         let mut more = self.blank(knowledge, Kind::More);
         let follow_up = message.follow_up_of_acceptor();
         match follow_up {
-            FollowUp::Introduction => return self.introduce_and_repeat(knowledge, at, message, more),
+            FollowUp::Introduction => return self.introduce_and_repeat(knowledge, at, from, message, more),
             FollowUp::Ranges if from.is_synced() && knowledge.catch_up.seeks_goal() && !knowledge.own.has_left() => {
                 // A comparison may be cut short, so only the table gives this node its goal.
                 return Step::new(Message { cursor: knowledge.catch_up.cursor(), ..more }, true);
@@ -337,7 +345,7 @@ impl Tidings {
             self.tell_news(
                 knowledge,
                 at,
-                Reader::of(message, if is_brief { BRIEF_MESSAGE } else { USUAL_MESSAGE }),
+                Reader::of(knowledge, from, message, if is_brief { BRIEF_MESSAGE } else { USUAL_MESSAGE }),
                 &mut more,
             );
             return Step::last(more);
@@ -350,6 +358,7 @@ impl Tidings {
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
+        from: Sender<'_>,
         message: &Message,
         mut more: Message,
     ) -> Step {
@@ -357,7 +366,7 @@ impl Tidings {
         more.known = u32::try_from(self.membership.table.live()).unwrap_or(u32::MAX);
         more.cursor = self.membership.cursor;
         self.add_own_keys(knowledge, &mut more);
-        self.tell_news(knowledge, at, Reader::of(message, USUAL_MESSAGE), &mut more);
+        self.tell_news(knowledge, at, Reader::of(knowledge, from, message, USUAL_MESSAGE), &mut more);
         Step::new(more, true)
     }
 
@@ -375,7 +384,10 @@ impl Tidings {
         if from.scope() == Scope::All && !differing.contains(&self.membership.own.bucket()) {
             knowledge.confirm_own(at, from.id, Complete(knowledge.own.state().max_version()));
         }
-        let reader = Reader { may_have_missed: Missed::Buckets(&differing), ..Reader::of(message, USUAL_MESSAGE) };
+        let reader = Reader {
+            may_have_missed: Missed::Buckets(&differing),
+            ..Reader::of(knowledge, from, message, USUAL_MESSAGE)
+        };
         self.tell_news(knowledge, at, reader, &mut more);
         // If the tables have converged since the opening message, the peer has nothing to reply.
         let reads_on = !more.ranges.is_empty();
@@ -398,6 +410,7 @@ impl Tidings {
         }
         match follow_up {
             FollowUp::Piece { size } => return self.serve_piece(knowledge, at, from, message, size, more),
+            FollowUp::Broadcasts(pull) => return self.serve_broadcasts(knowledge, at, from, pull, more),
             FollowUp::Introduction => more.own = Some(self.membership.own_entry(knowledge, true)),
             FollowUp::Table { from: cursor } => self.serve_table(knowledge, at, from, cursor, &mut more),
             FollowUp::Comparison => self.compare(knowledge, at, from, message, &mut more),
@@ -457,6 +470,7 @@ impl Tidings {
         if let Some(report) = message.report {
             self.prober(knowledge, at).hear_report_of_probe(from, report, message.kind == Kind::Open, is_overtaken);
         }
+        self.hear_broadcasts(knowledge, at, from, message);
         heard.receipt = self.messenger(knowledge, at).hear_messages(from, message);
         self.follow(knowledge, at);
         self.hear_of_synced(knowledge, at, from, message);

@@ -10,10 +10,11 @@ use crate::reconcile::{Known, NodeDelta};
 use crate::wire::tidings::{Hint, Kind, Lists, Message, NodeHash, Offer, PieceSize, Versions};
 
 use super::Tidings;
+use super::broadcasts::page_request;
 use super::news::Change;
 use super::replication::{Reply, Room, Roster, SeenIn, VersionSource, add_short_state};
 use super::sender::Sender;
-use super::sizes::USUAL_MESSAGE;
+use super::sizes::{BROADCAST_SUM_LEN, USUAL_MESSAGE};
 use super::step::Step;
 
 /// The most datagrams of one reply.
@@ -55,6 +56,7 @@ impl Tidings {
                 versions.ended = Some(self.show_ended(knowledge, at, first, last))
             }
             Purpose::ListEnded(member) => versions.ended = self.ask_for_page(knowledge, at, member),
+            Purpose::PullBroadcasts(_) => versions.broadcasts = Some(page_request(knowledge, at, 0)),
             Purpose::Farewell { .. } => versions.members = None,
             // If anything differs, the acceptor then reads on, and this node can ask for its table.
             _ if purpose.reconciles() && knowledge.catch_up.seeks_goal() => versions.members = None,
@@ -102,7 +104,8 @@ impl Tidings {
         }
         let Some(reply) = &mut step.message else { return step };
         step.versions.short_table = reply.cursor.is_some() && self.membership.wants_short_table;
-        let can_send_piece = from.is_dialler && message.kind != Kind::Probe && from.versions.pull.is_none();
+        let is_pulling = from.versions.pull.is_some() || from.versions.broadcasts.is_some();
+        let can_send_piece = from.is_dialler && message.kind != Kind::Probe && !is_pulling;
         // This node drops the key-values of a caller that is no member, and so would ask for them at every call.
         if can_send_piece && is_member && reply.sums.is_empty() {
             step.versions.pull = self.replicator(knowledge, at).invite(from.hash, reply);
@@ -154,7 +157,8 @@ impl Tidings {
         }
         let reply = step.message.get_or_insert_with(|| self.blank(knowledge, Kind::More));
         let cluster_id_len = if reply.own.is_some() { knowledge.config.cluster_id.len() } else { 0 };
-        let taken = reply.body_len() + cluster_id_len + AROUND;
+        let sum_len = knowledge.messages.broadcasts.sum(at.now).map_or(0, |_| BROADCAST_SUM_LEN);
+        let taken = reply.body_len() + cluster_id_len + sum_len + AROUND;
         let is_trusted = self.replicator(knowledge, at).trusts(from);
         let is_spent = !is_trusted && self.replication.budget.for_keys(from.source) == 0;
         // A round's exchange stays short on a connection. If the path dropped it, this node would be suspected.

@@ -10,9 +10,7 @@ use crate::basics::time::Moment;
 use crate::config::limits::MAX_BROADCAST_BYTES;
 use crate::exchange::{Priority, Purpose};
 use crate::knowledge::Knowledge;
-use crate::messages::{
-    Message as Incoming, MessageError, MessageId, MessageKind, Noted, Outgoing, Response, WIRE_OVERHEAD,
-};
+use crate::messages::{Message as Incoming, MessageError, MessageId, MessageKind, Outgoing, Response, WIRE_OVERHEAD};
 use crate::pacer::Dial;
 use crate::wire::tidings::{Entry, Message, Named, Receipt, Refusal, Status, entry_len};
 
@@ -22,7 +20,7 @@ use super::sender::Sender;
 use super::sizes::ENVELOPE;
 
 /// The longest time that a query waits for answers.
-const LONGEST_QUERY: Duration = Duration::from_secs(3_600);
+pub(super) const LONGEST_QUERY: Duration = Duration::from_secs(3_600);
 
 /// Answers to a query are spread over this much time per member, at most a second in all, so that they do not arrive at
 /// once.
@@ -133,7 +131,7 @@ impl Messenger<'_> {
         }
     }
 
-    /// Processes incoming user messages and broadcasts, and receipts for this node's own messages. Returns the receipt
+    /// Processes incoming direct messages, and receipts for this node's own messages. Returns the receipt
     /// for the incoming messages.
     ///
     /// Protocol: `recipient`.
@@ -142,20 +140,13 @@ impl Messenger<'_> {
             self.knowledge.messages.acknowledged(self.at, from.hash, &receipt.taken, receipt.refusal);
             self.deliver();
         }
-        if message.messages.is_empty() && message.broadcasts.is_empty() {
-            return None;
-        }
-        let is_proven = is_proven(self.knowledge, from);
-        if is_proven {
-            self.hear_broadcasts(from, message);
-        }
         // The entry beside messages is that of their recipient. Earlier versions send none.
         let is_for_another = message.rumours.first().is_some_and(|to| to.node != Named::Hash(self.membership.own));
         if message.messages.is_empty() || is_for_another {
             return None;
         }
         let mut receipt = Receipt { taken: Vec::new(), refusal: None };
-        if !is_proven {
+        if !is_proven(self.knowledge, from) {
             receipt.refusal = Some(Refusal::Unproven);
             return Some(receipt);
         }
@@ -170,47 +161,10 @@ impl Messenger<'_> {
         }
         Some(receipt)
     }
-
-    /// Delivers the broadcasts in `message` that are new here, and has them passed on.
-    fn hear_broadcasts(&mut self, from: Sender<'_>, message: &Message) {
-        // Copies that wait in the sockets of one starved node after another would otherwise outlive the memory of their ids.
-        let is_busy = self.knowledge.pacer.is_busy(self.at.now);
-        let waited = if is_busy { from.seen().silence(self.at.now) } else { Duration::ZERO };
-        let teller = from.hash;
-        let own = self.membership.own;
-        for broadcast in message.broadcasts.iter().filter(|broadcast| broadcast.author != own) {
-            // Only live members may broadcast. If the author is not known here yet, a later copy is accepted.
-            let Some(author) =
-                self.membership.table.id_of(broadcast.author).filter(|id| self.knowledge.members.is_live(id))
-            else {
-                continue;
-            };
-            let from = author.clone();
-            let noted = self.knowledge.messages.broadcasts.hear(self.at, teller, broadcast, waited);
-            if noted == Noted::TooMany {
-                self.knowledge.stats.broadcasts_dropped += 1;
-            }
-            if noted != Noted::New {
-                continue;
-            }
-            let kind = match broadcast.wait_ms {
-                None => MessageKind::Broadcast,
-                Some(wait_ms) => {
-                    let until = self.at.now + Duration::from_millis(wait_ms.into()).min(LONGEST_QUERY);
-                    MessageKind::Query { query: MessageId(broadcast.id), until }
-                }
-            };
-            let incoming = Incoming { from, body: broadcast.body.clone(), kind };
-            if !self.knowledge.messages.deliver(incoming, &self.knowledge.config.limits) {
-                self.knowledge.stats.broadcasts_dropped += 1;
-            }
-            self.news.hurry(self.at.now, Priority::Data);
-        }
-    }
 }
 
 /// Returns whether the sender is a live member that has proved its identity, by certificate or by answering at its
-/// address. User messages from other senders are neither accepted nor passed on.
+/// address. Direct messages from other senders are refused.
 ///
 /// Protocol: `proved-sender`.
 fn is_proven(knowledge: &Knowledge, from: Sender<'_>) -> bool {

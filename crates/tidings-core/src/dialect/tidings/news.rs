@@ -9,18 +9,23 @@ use crate::basics::protobuf::Fields;
 use crate::basics::time::{Instant, Moment};
 use crate::exchange::Priority;
 use crate::knowledge::Knowledge;
+use crate::members::Peer;
 use crate::pacer::Carrier;
 use crate::wire::tidings::{Entry, Message, NodeHash, entry_len};
 
 use super::entries::says_the_same;
 use super::replication::add_short_state;
 use super::rumours::{self, Rumour, Rumours};
+use super::sender::Sender;
 use super::sizes::{BRIEF_MESSAGE, ENVELOPE, NEWS_KEYS, USUAL_MESSAGE, range_len};
 use super::view::{View, subject_of};
 pub(super) use change::{Change, Origin};
 
 /// The number of members that a wave goes to. News of a killed process goes to one more.
 pub(super) const NEWS_TO: u32 = 3;
+
+/// In this many first rounds, a node pushes its own broadcasts to any member: it may have sent them before it joined.
+const JOINING_ROUNDS: u64 = 2;
 
 /// The most queued rumours that one message considers.
 const MOST_CONSIDERED: usize = 256;
@@ -48,6 +53,8 @@ pub(super) struct Reader<'a> {
     pub(super) may_have_missed: Missed<'a>,
     /// The size limit of the message.
     pub(super) most_bytes: usize,
+    /// Since when this node has surely listed the reading process, if it does.
+    pub(super) listed_since: Option<Instant>,
 }
 
 /// The recently retired rumours that a reader may have missed.
@@ -71,8 +78,9 @@ pub(super) struct Packed {
 
 impl<'a> Reader<'a> {
     /// Returns the reader of a reply to `message`.
-    pub(super) fn of(message: &'a Message, most_bytes: usize) -> Reader<'a> {
-        Reader { has_sent: Some(message), may_have_missed: Missed::None, most_bytes }
+    pub(super) fn of(knowledge: &Knowledge, from: Sender<'_>, message: &'a Message, most_bytes: usize) -> Reader<'a> {
+        let listed_since = knowledge.members.get(from.id).and_then(Peer::listed_since);
+        Reader { has_sent: Some(message), may_have_missed: Missed::None, most_bytes, listed_since }
     }
 
     fn may_have_missed(&self, hash: NodeHash, rumour: Rumour) -> bool {
@@ -152,8 +160,13 @@ impl NewsQueue {
         for hash in told {
             self.rumours.count(at.now, hash, 1, most);
         }
-        if reader.most_bytes >= USUAL_MESSAGE {
-            message.broadcasts = knowledge.messages.broadcasts.tell(at.now, most);
+        if reader.most_bytes >= USUAL_MESSAGE
+            && let Some(listed_since) = reader.listed_since
+        {
+            // Protocol: `push-to-listed`.
+            let may_predate_join = |author| author == view.membership.own && knowledge.rounds <= JOINING_ROUNDS;
+            let suits_reader = |author, sent_at| listed_since <= sent_at || may_predate_join(author);
+            message.broadcasts = knowledge.messages.broadcasts.push(at.now, most, suits_reader);
         }
         Packed { bytes, keys_to_offer }
     }

@@ -57,6 +57,7 @@ impl Tidings {
         self.replication.begin_round(knowledge, at.now);
         self.detection.one_way.begin_round();
         self.detection.busy.expire(at.now);
+        self.broadcast_repair.expire(at.now);
         self.detection.refusals.expire(at.now, knowledge.config.detection.suspicion_time);
         self.membership.agreed = self.membership.agreed.saturating_add(1);
         self.maintain(knowledge, at);
@@ -252,6 +253,7 @@ impl Tidings {
             self.sync_member(knowledge, at, &id);
         }
         self.messenger(knowledge, at).deliver();
+        self.pull_broadcasts(knowledge, at);
         if let Some(priority) = self.news.begin_wave(knowledge, at.now, carrier) {
             self.pass_news_on(knowledge, at, priority);
         }

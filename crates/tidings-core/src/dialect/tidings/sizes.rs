@@ -18,6 +18,9 @@ pub(super) const NEWS_KEYS: usize = 480;
 /// The size limit of a table piece for a peer that is joining or far behind.
 pub(super) const TABLE_PIECE: usize = 24 << 10;
 
+/// The bytes that a packet needs for the sum of the broadcasts, if its sender holds any.
+pub(super) const BROADCAST_SUM_LEN: usize = 10;
+
 /// The bytes of a range without its entries.
 pub(super) const RANGE_LEN: usize = 24;
 

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use crate::basics::time::Instant;
 use crate::exchange::Purpose;
 use crate::wire::tidings::{Lists, Message, NodeHash, Versions};
 
@@ -16,6 +17,8 @@ pub(crate) struct Opened {
     pub(crate) void_after: Duration,
     /// Whether a round's exchange only carries news, and compares no tables.
     pub(crate) is_brief: bool,
+    /// Since when this node has surely listed the process that it dials, if it does.
+    pub(crate) listed_since: Option<Instant>,
 }
 
 /// The state of an exchange that this node opened, when a message arrives in it.

@@ -79,7 +79,7 @@ impl World {
         let party = |number: usize| {
             let config = Config { dialect: Some(Dialect::Tidings), ..crate::testing::config(NAMES[number]) };
             let id = config.node_id.clone();
-            let mut knowledge = Knowledge::new(config, random(seed * 10 + number as u64));
+            let mut knowledge = Knowledge::new(config, Instant::ZERO, random(seed * 10 + number as u64));
             let tidings = *crate::dialect::tidings_of(&mut knowledge).expect("its own dialect");
             Party { id, knowledge, tidings }
         };
@@ -168,7 +168,7 @@ impl World {
         let packet = tidings.open(
             knowledge,
             at,
-            Opened { purpose, is_known: true, void_after: LONGEST_TRANSIT, is_brief: false },
+            Opened { purpose, is_known: true, void_after: LONGEST_TRANSIT, is_brief: false, listed_since: None },
         );
         let arrives_at = at.now + self.transit();
         let (answers, asked_at) = (Some((purpose, is_announced)), [at.now; 2]);

@@ -145,7 +145,8 @@ impl View<'_> {
         if busy_for.is_none() && matches!(message.kind, Kind::Answer | Kind::More) {
             busy_members.extend(self.detection.busy.spared(at.now, starting_hash(message), MOST_BUSY));
         }
-        Told { refusing: self.refusing(knowledge, message), busy_for, busy_members, unsynced }
+        let broadcast_sum = knowledge.messages.broadcasts.sum(at.now);
+        Told { refusing: self.refusing(knowledge, message), busy_for, busy_members, unsynced, broadcast_sum }
     }
 
     /// Returns the members to flag as refusing in a message: accused or probed members whose ports refuse connections,

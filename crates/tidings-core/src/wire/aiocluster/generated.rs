@@ -190,6 +190,9 @@ pub struct TidingsPacketPb {
     /// a synced member in little-endian numbers: its hash (8 bytes), and the milliseconds since it was heard (4).
     #[prost(bytes = "vec", optional, tag = "116")]
     pub unsynced: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// The wrapping sum of the ids of the broadcasts that the sender holds. Absent if it holds none.
+    #[prost(fixed64, optional, tag = "117")]
+    pub broadcast_sum: ::core::option::Option<u64>,
     /// Negotiates reuse of the connection. A value of 1 offers reuse in a connection's first packet, and accepts it in the
     /// answer. In each later packet that opens an exchange, the value is 1 plus the milliseconds, rounded down, since the
     /// sender read the peer's last packet.
@@ -261,6 +264,22 @@ pub struct VersionsPb {
     /// the sender holds of the ended members in `wants`.
     #[prost(message, optional, tag = "20")]
     pub ended: ::core::option::Option<EndedPb>,
+    /// From a dialler, a request for the broadcasts that it lacks. From an acceptor, it marks the reply.
+    #[prost(message, optional, tag = "21")]
+    pub broadcasts: ::core::option::Option<BroadcastPullPb>,
+}
+/// Pulls broadcasts page by page. The dialler asks again after each page that is not empty.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BroadcastPullPb {
+    /// The ids of the broadcasts to leave out, as up to 256 little-endian numbers of 8 bytes.
+    #[prost(bytes = "vec", tag = "1")]
+    pub held: ::prost::alloc::vec::Vec<u8>,
+    /// The page is to hold only broadcasts that were sent within this many milliseconds.
+    #[prost(uint64, tag = "2")]
+    pub within_ms: u64,
+    /// In a reply, where the next page begins. The next request repeats it.
+    #[prost(uint64, tag = "3")]
+    pub cursor: u64,
 }
 /// Members that are dead or have left. Nothing in here is a sign of life or an accusation. A list has at most 100 items.
 #[derive(Clone, PartialEq, ::prost::Message)]

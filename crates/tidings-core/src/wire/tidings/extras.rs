@@ -28,6 +28,8 @@ pub(crate) struct Extras<'a> {
     pub(crate) busy_for: Option<Duration>,
     pub(crate) busy_members: BusyMembers<'a>,
     pub(crate) unsynced: Option<Unsynced>,
+    /// The sum of the ids of the sender's broadcasts, if it holds any.
+    pub(crate) broadcast_sum: Option<u64>,
 }
 
 /// Says that the sender is not synced, so that its table is no goal for a newcomer.
@@ -74,6 +76,7 @@ impl<'a> Extras<'a> {
                 (tag::UNSYNCED, Value::Bytes(lead)) => {
                     found.unsynced = Some(Unsynced { lead: SyncedMember::decode(lead) })
                 }
+                (tag::BROADCAST_SUM, Value::Fixed64(sum)) => found.broadcast_sum = Some(sum),
                 _ => {}
             }
             Ok(())
@@ -90,6 +93,7 @@ impl<'a> Extras<'a> {
             packet.head(tag::UNSYNCED, lead.len());
             packet.raw(&lead);
         }
+        packet.fixed64(tag::BROADCAST_SUM, told.broadcast_sum);
         let fitting = room.saturating_sub(packet.len() + BUSY_HEAD) / BUSY_LEN;
         packet.packed(tag::BUSY_MEMBERS, told.busy_members.iter().take(fitting.min(MOST_BUSY)).map(BusyMember::encode));
     }
@@ -102,6 +106,7 @@ pub(crate) struct Told {
     pub(crate) busy_for: Option<Duration>,
     pub(crate) busy_members: Vec<BusyMember>,
     pub(crate) unsynced: Option<Unsynced>,
+    pub(crate) broadcast_sum: Option<u64>,
 }
 
 impl SyncedMember {
@@ -172,7 +177,7 @@ mod tests {
             refusing: [NodeHash(3)].into(),
             busy_for,
             busy_members: (0..20).map(busy).collect(),
-            unsynced: None,
+            ..Told::default()
         };
         for (room, expected) in [(0, 0), (50, 2), (1_000, MOST_BUSY)] {
             let mut packet = Vec::new();

@@ -6,7 +6,7 @@
 //! otherwise [`Request::News`].
 
 use crate::state::LastHeld;
-use crate::wire::tidings::{Ended, Kind, Message, Named, NodeHash, PieceSize, Versions};
+use crate::wire::tidings::{BroadcastPull, Ended, Kind, Message, Named, NodeHash, PieceSize, Versions};
 
 /// What a dialler asks for in the message that opens an exchange.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,13 +24,15 @@ pub(crate) enum Request<'a> {
     Sums,
     /// What the reader holds of members that have ended.
     Ended(&'a Ended),
+    /// The first page of the broadcasts that the dialler lacks.
+    Broadcasts(&'a BroadcastPull),
     /// Only the reader's news.
     News,
 }
 
 /// What either side asks for in a later message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FollowUp {
+pub(crate) enum FollowUp<'a> {
     /// The reader's full id, because the sender does not know the reader.
     Introduction,
     /// A piece of the reader's table. Only diallers ask for this.
@@ -41,6 +43,8 @@ pub(crate) enum FollowUp {
     Piece {
         size: PieceSize,
     },
+    /// The next page of the broadcasts that the sender lacks. Only diallers ask for this.
+    Broadcasts(&'a BroadcastPull),
     /// The differences between the message's ranges and the reader's table. Only diallers ask for this.
     Comparison,
     /// The reader's entries in the buckets whose sums differ. Only acceptors ask for this.
@@ -60,6 +64,9 @@ impl Message {
         }
         if let Some(question) = &versions.ended {
             return Request::Ended(question);
+        }
+        if let Some(pull) = &versions.broadcasts {
+            return Request::Broadcasts(pull);
         }
         if self.kind == Kind::Probe {
             return Request::Probe;
@@ -84,9 +91,11 @@ impl Message {
     }
 
     /// Returns the request of a dialler's later message.
-    pub(crate) fn follow_up_of_dialler(&self, versions: &Versions) -> FollowUp {
+    pub(crate) fn follow_up_of_dialler<'a>(&self, versions: &'a Versions) -> FollowUp<'a> {
         if let Some(size) = versions.pull {
             FollowUp::Piece { size }
+        } else if let Some(pull) = &versions.broadcasts {
+            FollowUp::Broadcasts(pull)
         } else if self.who {
             FollowUp::Introduction
         } else if let Some(from) = self.cursor {
@@ -99,7 +108,7 @@ impl Message {
     }
 
     /// Returns the request of an acceptor's message.
-    pub(crate) fn follow_up_of_acceptor(&self) -> FollowUp {
+    pub(crate) fn follow_up_of_acceptor(&self) -> FollowUp<'_> {
         if self.who {
             FollowUp::Introduction
         } else if !self.sums.is_empty() {

@@ -9,6 +9,7 @@ pub(super) const BUSY_MEMBERS: u32 = 113;
 pub(super) const VERSIONS: u32 = 114;
 pub(super) const CLOCK_MS: u32 = 115;
 pub(super) const UNSYNCED: u32 = 116;
+pub(super) const BROADCAST_SUM: u32 = 117;
 pub(super) const KEEP: u32 = 120;
 
 pub(super) mod versions {
@@ -27,6 +28,13 @@ pub(super) mod versions {
     pub(crate) const SHORT_TABLE: u32 = 13;
     pub(crate) const DELETIONS_KNOWN: u32 = 14;
     pub(crate) const ENDED: u32 = 20;
+    pub(crate) const BROADCASTS: u32 = 21;
+}
+
+pub(super) mod broadcast_pull {
+    pub(crate) const HELD: u32 = 1;
+    pub(crate) const WITHIN_MS: u32 = 2;
+    pub(crate) const CURSOR: u32 = 3;
 }
 
 pub(super) mod ended {

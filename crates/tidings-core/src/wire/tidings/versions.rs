@@ -7,7 +7,7 @@ mod tests;
 use alloc::vec::Vec;
 
 use crate::state::KeyValueUpdate;
-use crate::wire::tidings::{Ended, NodeHash};
+use crate::wire::tidings::{BroadcastPull, Ended, NodeHash};
 
 /// The most entries of one list, and the most members that a slice may have.
 pub(crate) const MOST_LISTED: usize = 512;
@@ -35,6 +35,8 @@ pub(crate) struct Versions {
     pub(crate) short_table: bool,
     /// A question about ended members, or its answer. With `pull`: what the sender holds of those that it wants.
     pub(crate) ended: Option<Ended>,
+    /// A request for missed broadcasts, or the mark of its reply.
+    pub(crate) broadcasts: Option<BroadcastPull>,
 }
 
 impl Versions {
@@ -47,6 +49,7 @@ impl Versions {
         referrals: None,
         short_table: false,
         ended: None,
+        broadcasts: None,
     };
 }
 

@@ -13,7 +13,7 @@ use crate::state::{KeyValueUpdate, ValueStatus};
 use crate::wire::DecodeError;
 use crate::wire::reader::{Value, read_fields};
 use crate::wire::tidings::tag::{VERSIONS, versions as tag};
-use crate::wire::tidings::{Ended, NodeHash};
+use crate::wire::tidings::{BroadcastPull, Ended, NodeHash};
 
 const MESSAGE: &str = "VersionsPb";
 const INVALID: DecodeError = DecodeError::NotProtobuf { message: MESSAGE };
@@ -44,6 +44,9 @@ impl Fields for Versions {
         }
         if let Some(ended) = &self.ended {
             out.nested(tag::ENDED, ended);
+        }
+        if let Some(pull) = &self.broadcasts {
+            out.nested(tag::BROADCASTS, pull);
         }
     }
 }
@@ -230,6 +233,7 @@ impl Versions {
                         named(list, false, |owner, rest| Some((NodeHash(owner), rest.above(0)?)))?;
                 }
                 (tag::ENDED, Value::Bytes(body)) => versions.ended = Some(Ended::decode(body, limits)?),
+                (tag::BROADCASTS, Value::Bytes(body)) => versions.broadcasts = Some(BroadcastPull::decode(body)?),
                 (tag::REFERRALS, Value::Bytes(list)) => {
                     let hashes = list.as_chunks().0.iter().take(MOST_REFERRALS);
                     versions.referrals = Some(hashes.map(|hash| NodeHash(u64::from_le_bytes(*hash))).collect());

@@ -52,17 +52,14 @@ fn versions() -> impl Strategy<Value = Versions> {
     let pull = any::<(usize, Option<usize>)>().prop_map(|(bytes, key_values)| PieceSize { bytes, key_values });
     let pull = (option::of(pull), list((any::<u64>().prop_map(NodeHash), 0..1_u64 << 62), 0..4));
     let referrals = list(any::<u64>().prop_map(NodeHash), 0..=MOST_REFERRALS);
-    (any::<(Option<u32>, bool)>(), 0..1_u64 << 62, option::of(lists), pull, option::of(referrals), option::of(ended()))
-        .prop_map(|((members, short_table), your_version, lists, (pull, deletions_known), referrals, ended)| Versions {
-            members,
-            your_version,
-            lists,
-            pull,
-            deletions_known,
-            referrals,
-            short_table,
-            ended,
-        })
+    let broadcasts = (list(any::<u64>(), 0..4), any::<(u64, u64)>())
+        .prop_map(|(held, (within_ms, cursor))| BroadcastPull { held: held.into_iter().collect(), within_ms, cursor });
+    let questions = (option::of(ended()), option::of(broadcasts));
+    (any::<(Option<u32>, bool)>(), 0..1_u64 << 62, option::of(lists), pull, option::of(referrals), questions).prop_map(
+        |((members, short_table), your_version, lists, (pull, deletions_known), referrals, (ended, broadcasts))| {
+            Versions { members, your_version, lists, pull, deletions_known, referrals, short_table, ended, broadcasts }
+        },
+    )
 }
 
 proptest! {

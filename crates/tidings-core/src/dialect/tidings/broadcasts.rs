@@ -1,0 +1,243 @@
+//! Receives broadcasts, and pulls those that no push has brought.
+//!
+//! While a node holds broadcasts, its packets show the sum of their ids. A reader that may lack some pulls them. A pull
+//! that fails is not repeated: the next packet of any holder causes another.
+
+use alloc::collections::VecDeque;
+use core::time::Duration;
+
+use crate::basics::id::NodeId;
+use crate::basics::protobuf::Fields;
+use crate::basics::time::{Instant, Moment, millis};
+use crate::exchange::{Priority, Purpose};
+use crate::knowledge::Knowledge;
+use crate::messages::{BROADCAST_LIFE, Message as Incoming, MessageId, MessageKind, Noted};
+use crate::pacer::{Carrier, Dial};
+use crate::wire::tidings::{Broadcast, BroadcastPull, Kind, Message, NodeHash, Versions};
+
+use super::Tidings;
+use super::messages::LONGEST_QUERY;
+use super::sender::Sender;
+use super::step::Step;
+
+/// The maximum number of members that wait for their turn to be pulled from.
+const MAX_HOLDERS: usize = 8;
+
+/// The maximum number of former members whose broadcasts are still accepted.
+const MAX_FORMER_MEMBERS: usize = 256;
+
+/// The size limit of a page, in bytes.
+const PAGE: usize = 32 << 10;
+
+/// The pause after a pull has ended.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// How long a pull may go without a page before the next one begins.
+const PATIENCE: Duration = Duration::from_millis(500);
+
+/// What this node needs to get the broadcasts that it has missed.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct BroadcastRepair {
+    /// The members that may hold such broadcasts, each with its latest sum.
+    holders: VecDeque<(NodeHash, u64)>,
+    next_pull: Instant,
+    /// The members that were lately replaced or forgotten, and when. Their broadcasts may still be under way.
+    former_members: VecDeque<(Instant, NodeHash, NodeId)>,
+}
+
+impl BroadcastRepair {
+    pub(super) fn due(&self) -> Option<Instant> {
+        self.holders.front().map(|_| self.next_pull)
+    }
+
+    pub(super) fn note_former_member(&mut self, now: Instant, hash: NodeHash, id: &NodeId) {
+        self.former_members.truncate(MAX_FORMER_MEMBERS - 1);
+        self.former_members.push_front((now, hash, id.clone()));
+    }
+
+    pub(super) fn expire(&mut self, now: Instant) {
+        self.former_members.retain(|(since, ..)| now < *since + BROADCAST_LIFE);
+    }
+
+    fn note_holder(&mut self, now: Instant, holder: NodeHash, sum: u64) {
+        self.next_pull = self.next_pull.max(now);
+        if let Some((_, known_sum)) = self.holders.iter_mut().find(|(known, _)| *known == holder) {
+            *known_sum = sum;
+        } else if self.holders.len() < MAX_HOLDERS {
+            self.holders.push_back((holder, sum));
+        }
+    }
+
+    /// Delays the next pull by `time`, or for longer if pulls would take over half of a limited allowance.
+    fn wait(&mut self, knowledge: &Knowledge, now: Instant, time: Duration) {
+        self.next_pull = now + time.max(knowledge.pacer.pause_for(1, Carrier::Datagrams, &knowledge.config));
+    }
+}
+
+impl Tidings {
+    /// Delivers the broadcasts in `message` that are new here, and notes whether its sender holds further ones.
+    pub(super) fn hear_broadcasts(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        from: Sender<'_>,
+        message: &Message,
+    ) {
+        if message.broadcasts.is_empty() && from.extras.broadcast_sum.is_none() {
+            return;
+        }
+        let Some(peer) = knowledge.members.get(from.id) else { return };
+        let stays = !peer.is_leaving();
+
+        if peer.has_proved_itself()
+            && let Some(unread) = time_unread(knowledge, at, from, message)
+        {
+            for broadcast in &message.broadcasts {
+                self.hear_broadcast(knowledge, at, from.hash, broadcast, unread);
+            }
+        }
+
+        let Some(sum) = from.extras.broadcast_sum else { return };
+        let pull = from.versions.broadcasts.as_ref();
+        if knowledge.own.has_left() && stays {
+            knowledge.messages.broadcasts.hand_over(at.now, sum, pull.map(|pull| &pull.held));
+        }
+        // Sums can differ for good reasons, so a pull must not cause the next.
+        if pull.is_none() && !knowledge.messages.broadcasts.covers(at.now, sum) {
+            self.broadcast_repair.note_holder(at.now, from.hash, sum);
+        }
+    }
+
+    /// Delivers one broadcast if it is new, and has it passed on.
+    ///
+    /// Protocol: `no-earlier-broadcast`.
+    fn hear_broadcast(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        teller: NodeHash,
+        broadcast: &Broadcast,
+        unread: Duration,
+    ) {
+        let age = Duration::from_millis(broadcast.age_ms.into()).saturating_add(unread);
+        if age > uptime(knowledge, at) {
+            return;
+        }
+        // If the author is not known here yet, a later copy is accepted.
+        let Some(author) = self.author(knowledge, broadcast.author).cloned() else { return };
+
+        match knowledge.messages.broadcasts.hear(at, teller, broadcast, age) {
+            Noted::New => self.news.hurry(at.now, Priority::Data),
+            Noted::Known => return,
+            Noted::TooMany => {
+                knowledge.stats.broadcasts_dropped += 1;
+                return;
+            }
+        }
+
+        let kind = match broadcast.wait_ms {
+            None => MessageKind::Broadcast,
+            Some(wait_ms) => {
+                let until = at.now + Duration::from_millis(wait_ms.into()).min(LONGEST_QUERY);
+                MessageKind::Query { query: MessageId(broadcast.id), until }
+            }
+        };
+        let incoming = Incoming { from: author, body: broadcast.body.clone(), kind };
+        if !knowledge.messages.deliver(incoming, &knowledge.config.limits) {
+            knowledge.stats.broadcasts_dropped += 1;
+        }
+    }
+
+    /// Returns the other member with this hash, if its broadcasts are accepted.
+    fn author<'a>(&'a self, knowledge: &'a Knowledge, hash: NodeHash) -> Option<&'a NodeId> {
+        if let Some((id, peer)) = self.membership.member(knowledge, hash) {
+            return peer.was_live().then_some(id);
+        }
+        self.broadcast_repair.former_members.iter().find(|(_, former, _)| *former == hash).map(|(.., id)| id)
+    }
+
+    /// Dials the next holder, if a pull is due and still needed.
+    ///
+    /// Protocol: `broadcast-pull`, `pull-pace`.
+    pub(super) fn pull_broadcasts(&mut self, knowledge: &mut Knowledge, at: Moment) {
+        let repair = &mut self.broadcast_repair;
+        while repair.next_pull <= at.now
+            && let Some((holder, sum)) = repair.holders.pop_front()
+        {
+            if let Some(id) = self.membership.table.id_of(holder)
+                && !knowledge.messages.broadcasts.covers(at.now, sum)
+            {
+                knowledge.pacer.want(at.now, Dial::to(id, Purpose::PullBroadcasts(holder)));
+                // An unreachable member may have become reachable, but is not worth waiting for.
+                let time = if self.detection.one_way.is_unreachable(holder) { PAUSE } else { PATIENCE };
+                repair.wait(knowledge, at.now, time);
+            }
+        }
+    }
+
+    /// Asks for the page at `cursor`, unless the `page` that has just arrived is empty.
+    pub(super) fn pull_next_page(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        page: &Message,
+        cursor: u64,
+    ) -> Step {
+        if page.broadcasts.is_empty() {
+            self.broadcast_repair.wait(knowledge, at.now, PAUSE);
+            return Step::END;
+        }
+
+        self.broadcast_repair.wait(knowledge, at.now, PATIENCE);
+        let versions = Versions { broadcasts: Some(page_request(knowledge, at, cursor)), ..Versions::NONE };
+        Step { versions, ..Step::new(self.blank(knowledge, Kind::More), true) }
+    }
+
+    /// Fills `reply` with the page that `pull` asks for.
+    pub(super) fn serve_broadcasts(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        from: Sender<'_>,
+        pull: &BroadcastPull,
+        mut reply: Message,
+    ) -> Step {
+        let is_trusted = self.replicator(knowledge, at).trusts(from);
+        let budget = if is_trusted { PAGE } else { self.replication.budget.for_keys(from.source).min(PAGE) };
+        let room = budget.min(knowledge.config.max_payload_size / 2);
+
+        let (page, cursor) = knowledge.messages.broadcasts.page(at.now, pull, room);
+        let reads_on = !page.is_empty();
+        reply.broadcasts = page;
+        if !is_trusted {
+            self.replication.budget.charge(from.source, reply.body_len());
+        }
+
+        let broadcasts = Some(BroadcastPull { cursor, ..BroadcastPull::default() });
+        Step { versions: Versions { broadcasts, ..Versions::NONE }, ..Step::new(reply, reads_on) }
+    }
+}
+
+/// Returns the request for the page at `cursor`.
+pub(super) fn page_request(knowledge: &Knowledge, at: Moment, cursor: u64) -> BroadcastPull {
+    let held = knowledge.messages.broadcasts.ids(at.now).collect();
+    BroadcastPull { held, within_ms: millis(uptime(knowledge, at).min(BROADCAST_LIFE)), cursor }
+}
+
+fn uptime(knowledge: &Knowledge, at: Moment) -> Duration {
+    at.now.saturating_duration_since(knowledge.started_at)
+}
+
+/// Returns the time to add to the ages of the broadcasts in `message`, or `None` if they are better pulled. Copies that
+/// wait in the sockets of one starved node after another would otherwise outlive the memory of their ids.
+///
+/// Protocol: `busy-pull`.
+fn time_unread(knowledge: &Knowledge, at: Moment, from: Sender<'_>, message: &Message) -> Option<Duration> {
+    if !knowledge.pacer.is_busy(at.now) {
+        return Some(Duration::ZERO);
+    }
+    // The bound for an opening message is seconds too high, and would cut the broadcast's life short.
+    let can_pull = from.extras.broadcast_sum.is_some();
+    if message.kind == Kind::Open && can_pull { None } else { Some(from.seen().silence(at.now)) }
+}

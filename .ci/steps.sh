@@ -190,6 +190,7 @@ step_interface-all() {
 # Agents of the released versions and of this one in one cluster.
 step_upgrade-all() {
     optimised tidings-released upgrade --program "$target/simulation/tidings"
+    optimised tidings-released broadcasts --program "$target/simulation/tidings"
 }
 
 # Some cycles of load and faults, after each of which the agents give back what they took. The cluster is small, to leave the

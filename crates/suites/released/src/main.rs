@@ -2,6 +2,7 @@
 //! crate's README.md.
 
 mod agent;
+mod broadcasts;
 mod interface;
 mod upgrade;
 
@@ -41,6 +42,8 @@ enum Command {
         #[arg(long = "cluster", value_name = "NAME", value_parser = PossibleValuesParser::new(upgrade::CLUSTERS.map(|it| it.0)))]
         clusters: Vec<String>,
     },
+    /// Restart agents right after a broadcast, and check that they do not get it again
+    Broadcasts,
     /// Measure the lag of key-values at 100 writes a second while nearly all, half and a few agents are of a release
     Freshness,
 }
@@ -66,6 +69,7 @@ fn run(Arguments { program, command }: Arguments) -> Result<ExitCode> {
                 .collect()
         }
         Command::Upgrade { clusters } => upgrade::run(&clusters, &agent)?,
+        Command::Broadcasts => broadcasts::run(&agent),
         Command::Freshness => upgrade::freshness(&agent),
     };
     let mut code = ExitCode::SUCCESS;

@@ -1,0 +1,71 @@
+//! Checks that broadcasts pass between versions, and that an agent which restarts does not get one again.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
+use std::thread;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use tidings_harness::{Agent, Program, Release, Wait, free_port};
+
+use crate::agent::{self, PATIENCE};
+
+const WAIT: Wait = Wait { timeout: PATIENCE, interval: Duration::from_millis(5) };
+/// The first release whose agent has messages.
+const FIRST_RELEASE: &str = "4f8477e";
+const RESTARTS: usize = 3;
+
+/// Restarts an agent of each release, and one of this version, beside an agent of this version.
+pub(crate) fn run(new: &Program) -> Vec<(String, Result<String>)> {
+    let mut outcomes = vec![("a restarting agent of this version".to_owned(), check(new, new))];
+    for release in Release::all().skip_while(|release| release.to_string() != FIRST_RELEASE) {
+        let outcome = release.program("tidings").and_then(|old| check(new, &old));
+        outcomes.push((format!("a restarting agent of {release}"), outcome));
+    }
+    outcomes
+}
+
+fn check(new: &Program, restarting: &Program) -> Result<String> {
+    let author = agent::start(new, &["--name", "author", "--listen", "127.0.0.1:0"].map(str::to_owned))?;
+    let address = format!("127.0.0.1:{}", free_port()?);
+    let flags = ["--name", "reader", "--listen", &address, "--seed", author.address()?].map(str::to_owned);
+    let start_reader = || {
+        let reader = agent::start(restarting, &flags)?;
+        for (agent, other) in [(&reader, "author"), (&author, "reader")] {
+            WAIT.until("the agents list each other", || Ok(agent::live_members(agent)?.contains_key(other)))?;
+        }
+        // In these rounds, each agent calls the other.
+        thread::sleep(Duration::from_secs(4));
+        anyhow::Ok(reader)
+    };
+
+    let mut reader = start_reader()?;
+    for _ in 0..RESTARTS {
+        author.api.call("POST", "/v1/broadcast", "deploy")?;
+        WAIT.until("the broadcast arrives", || Ok(messages(&reader)? == 1))?;
+
+        reader.process.kill();
+        reader = start_reader()?;
+        ensure!(messages(&reader)? == 0, "the restarted agent got the broadcast again");
+    }
+
+    let before = messages(&author)?;
+    reader.api.call("POST", "/v1/broadcast", "done")?;
+    WAIT.until("the restarted agent's broadcast arrives", || Ok(messages(&author)? == before + 1))?;
+    Ok(format!("it got each of {RESTARTS} broadcasts once, and its own arrived"))
+}
+
+/// Returns how many messages an agent has had, also while nobody listened. A new stream's first id ends in that number.
+fn messages(agent: &Agent) -> Result<u64> {
+    let address = agent.http()?;
+    let mut stream = TcpStream::connect(address)?;
+    stream.set_read_timeout(Some(PATIENCE))?;
+    write!(stream, "GET /v1/messages HTTP/1.0\r\nHost: {address}\r\n\r\n")?;
+
+    for line in BufReader::new(stream).lines() {
+        if let Some(id) = line?.strip_prefix("id: ") {
+            return Ok(id.rsplit_once('-').context("an id without a number")?.1.parse()?);
+        }
+    }
+    bail!("the stream of messages ended without an id")
+}

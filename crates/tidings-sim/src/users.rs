@@ -2,10 +2,12 @@
 //!
 //! Each seed runs the real driver on the [simulated runtime](crate::runtime). An `operator` starts and stops processes
 //! and causes faults. In each process, a `client` and some `readers` call public methods of `Cluster`. They note the
-//! results in the `history`, which `check` holds against each guarantee.
+//! results in the `history`, which `check` holds against each guarantee. Some processes embed an `endpoint` instead.
 
 mod check;
 mod client;
+mod endpoint;
+mod handle;
 mod history;
 mod operator;
 mod readers;
@@ -41,6 +43,7 @@ pub enum Guarantee {
     Limits,
     LastWrites,
     EndedMembers,
+    Broadcasts,
 }
 
 impl fmt::Display for Guarantee {
@@ -61,6 +64,7 @@ impl fmt::Display for Guarantee {
             Guarantee::Limits => "Limits",
             Guarantee::LastWrites => "Last writes",
             Guarantee::EndedMembers => "Ended members",
+            Guarantee::Broadcasts => "Broadcasts",
         };
         write!(f, "guarantee {} ({title})", *self as u8)
     }

@@ -1,5 +1,6 @@
 //! Holds the history against the guarantees. The conditions and time bounds are those of `docs/guarantees.md`.
 
+mod broadcasts;
 mod key_values;
 mod last_writes;
 mod membership;
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 use tidings_core::{Member, Snapshot};
 
+pub(super) use self::broadcasts::Broadcasts;
 pub(super) use self::key_values::Batched;
 pub(super) use self::messages::Mail;
 pub(super) use self::placement::Rankings;
@@ -48,6 +50,7 @@ impl History {
             self.check_expiry(me, &snapshot);
             self.check_sync_time(me);
             self.check_inbox(me);
+            self.check_broadcasts(me);
         }
     }
 

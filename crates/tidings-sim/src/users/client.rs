@@ -8,10 +8,10 @@ use tidings_core::{Batch, Lifetime, NodeId};
 use tidings_driver::{StartError, WriteError};
 
 use super::check::PATIENCE;
+use super::handle::Handle;
 use super::history::{Shared, Stop};
 use super::settings::{Habits, LONG, ended_window};
-use super::writes::Write;
-use super::{Guarantee, millis, one_of, readers, secs};
+use super::{Guarantee, endpoint, millis, one_of, readers, secs};
 use crate::random::Random;
 use crate::runtime::{Cluster, Runtime, Simulated, elapsed};
 
@@ -36,9 +36,14 @@ pub(super) async fn main(history: Shared, host: usize, random: Random) -> Result
         let process = &history.processes[me];
         (me, process.habits, history.settings.builder(&process.name))
     };
+    if habits.is_endpoint {
+        endpoint::main(history, me, random).await;
+        return Ok(());
+    }
+
     let node = builder.event_buffer(habits.event_buffer).fetch_ended_within(ended_window(me)).start().await?;
     history.lock().by_id.insert(node.id(), me);
-    history.lock().processes[me].node = Some(node.clone());
+    history.lock().processes[me].node = Some(Handle::Cluster(node.clone()));
     let mut client = Client { node, history, me, habits, random };
     let (count, length) = habits.initial;
     for number in 0..count {
@@ -48,6 +53,7 @@ pub(super) async fn main(history: Shared, host: usize, random: Random) -> Result
     Simulated::spawn(client.fork().await_sync());
     Simulated::spawn(client.fork().keep_writing());
     Simulated::spawn(client.fork().keep_sending());
+    Simulated::spawn(client.fork().keep_broadcasting());
     if habits.churns {
         Simulated::spawn(client.fork().keep_deleting());
     }
@@ -58,6 +64,13 @@ pub(super) async fn main(history: Shared, host: usize, random: Random) -> Result
     }
     client.history.lock().observe(me);
     Ok(())
+}
+
+/// Returns a value that no process has written, for a process that has reached `version`.
+pub(super) fn unique_value(process: usize, version: u64, length: usize) -> String {
+    let unique = format!("{process}.{version}");
+    let padding = "-".repeat(length.saturating_sub(unique.len()));
+    unique + &padding
 }
 
 impl Client {
@@ -86,6 +99,10 @@ impl Client {
     async fn leave(&mut self) {
         let length = one_of(&mut self.random, [10, 5_000]);
         self.set("last", length, Lifetime::Forever);
+        if self.random.chance(0.5) {
+            self.broadcast();
+        }
+
         let version = self.node.version();
         let began = elapsed();
         let report = self.node.leave().await;
@@ -134,11 +151,8 @@ impl Client {
         }
     }
 
-    /// Returns a value that no earlier call of any process has written.
     fn new_value(&self, length: usize) -> String {
-        let unique = format!("{}.{}", self.me, self.node.version());
-        let padding = "-".repeat(length.saturating_sub(unique.len()));
-        unique + &padding
+        unique_value(self.me, self.node.version(), length)
     }
 
     pub(super) fn set(&mut self, key: &str, length: usize, lifetime: Lifetime) {
@@ -185,12 +199,7 @@ impl Client {
     }
 
     fn note_write(&self, key: &str, value: Option<&str>, version: u64, lifetime: Lifetime) {
-        let mut history = self.history.lock();
-        let writer = &history.processes[self.me];
-        let length = value.map(str::len);
-        history.trace(format_args!("{writer} writes version {version}: {key:?}, {length:?} bytes, {lifetime}"));
-        let write = Write { key: key.to_owned(), value: value.map(Into::into), version, at: elapsed(), lifetime };
-        history.processes[self.me].writes.add(write);
+        self.history.lock().note_write(self.me, key, value, version, lifetime);
     }
 
     async fn await_copies(mut self, version: u64) {
@@ -210,20 +219,34 @@ impl Client {
 impl Client {
     async fn keep_sending(mut self) {
         loop {
-            self.sleep_up_to(secs(80)).await;
-            match self.random.below(4) {
-                0 => {
-                    let (_, body) = self.history.lock().note_sent(self.me, None, 100);
-                    // Only the receivers of a broadcast are promised anything.
-                    let _ = self.node.broadcast(body);
-                }
-                1 => self.query().await,
+            self.sleep_up_to(secs(100)).await;
+            match self.random.below(3) {
+                0 => self.query().await,
                 _ => {
                     let Some(to) = self.random.choose(&self.node.live_nodes()).cloned() else { return };
                     for _ in 0..self.random.between(1, 3) {
                         Simulated::spawn(self.fork().send(to.clone()));
                     }
                 }
+            }
+        }
+    }
+
+    async fn keep_broadcasting(mut self) {
+        loop {
+            self.sleep_up_to(secs(100)).await;
+            self.broadcast();
+        }
+    }
+
+    /// Sends one broadcast, or sometimes a burst that the inboxes have room for.
+    fn broadcast(&mut self) {
+        let is_burst = self.random.chance(0.05) && !self.history.lock().settings.is_short_of_room();
+        let length = one_of(&mut self.random, [20, 100, 1_200]);
+        for _ in 0..if is_burst { 40 } else { 1 } {
+            let (index, body) = self.history.lock().note_sent(self.me, None, length);
+            if self.node.broadcast(body).is_ok() {
+                self.history.lock().note_broadcast(self.me, index);
             }
         }
     }

@@ -7,14 +7,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use std::time::Duration;
 
-use tidings_core::{Member, NodeId};
+use tidings_core::{Lifetime, Member, NodeId};
 
-use super::check::{Batched, Goal, Mail, Rankings};
+use super::check::{Batched, Broadcasts, Goal, Mail, Rankings};
+use super::handle::Handle;
 use super::readers::Readings;
 use super::settings::{Habits, Settings};
-use super::writes::Writes;
+use super::writes::{Write, Writes};
 use super::{Guarantee, Outcome};
-use crate::runtime::{Cluster, elapsed};
+use crate::runtime::elapsed;
 
 /// The history, shared by the operator and all tasks.
 #[derive(Clone)]
@@ -28,6 +29,7 @@ impl Shared {
             by_id: BTreeMap::new(),
             healed_at: Some(Duration::ZERO),
             mail: Mail::default(),
+            broadcasts: Broadcasts::default(),
             rankings: Rankings::default(),
             is_traced,
             outcome: RefCell::default(),
@@ -47,6 +49,7 @@ pub(super) struct History {
     /// When the last fault ended: zero before the first fault, and `None` during one.
     pub(super) healed_at: Option<Duration>,
     pub(super) mail: Mail,
+    pub(super) broadcasts: Broadcasts,
     pub(super) rankings: Rankings,
     is_traced: bool,
     outcome: RefCell<Outcome>,
@@ -58,7 +61,7 @@ pub(super) struct Process {
     pub(super) host: usize,
     pub(super) habits: Habits,
     /// The node, until the process is gone.
-    pub(super) node: Option<Cluster>,
+    pub(super) node: Option<Handle>,
     pub(super) started_at: Duration,
     pub(super) synced_at: Option<Duration>,
     /// When and how the operator stopped the process.
@@ -155,6 +158,16 @@ impl History {
         if self.is_traced {
             self.outcome.borrow_mut().trace.push(format!("{:9.3} {text}", elapsed().as_secs_f64()));
         }
+    }
+
+    /// Records a write of `me`. A deletion has no `value`.
+    pub(super) fn note_write(&mut self, me: usize, key: &str, value: Option<&str>, version: u64, lifetime: Lifetime) {
+        let writer = &self.processes[me];
+        let length = value.map(str::len);
+        self.trace(format_args!("{writer} writes version {version}: {key:?}, {length:?} bytes, {lifetime}"));
+
+        let write = Write { key: key.to_owned(), value: value.map(Into::into), version, at: elapsed(), lifetime };
+        self.processes[me].writes.add(write);
     }
 
     /// Records that a process saw a violation, unless the guarantee is already known to be broken.

@@ -263,6 +263,7 @@ impl Operator {
         let Some(me) = running.iter().copied().find(|process| !self.is_pinned(*process)) else { return };
         let history = self.history.lock();
         let Process { node: Some(node), habits, .. } = &history.processes[me] else { return };
+        let Some(node) = node.cluster() else { return };
         if running.len() <= 2 {
             return;
         }

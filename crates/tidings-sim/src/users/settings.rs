@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidings_core::Limits;
+use tidings_core::{Address, Channels, Config, EndpointConfig, Limits, NodeId};
 use tidings_driver::Transport;
 
 use super::{millis, one_of, secs};
@@ -16,6 +16,7 @@ pub(super) const SERVICE: &str = "members";
 pub(super) const THIN: u64 = 50_000;
 /// The length of the longest values.
 pub(super) const LONG: usize = 60_000;
+const KEY: &str = "8d4f1c7a0b93e6d25f81a4c09e37b6d1f2a85c403b7e9d16c0f4a2e8b5d7139c";
 
 /// What all members of a cluster have in common.
 #[derive(Clone, Debug)]
@@ -98,6 +99,10 @@ impl Settings {
         }
     }
 
+    pub(super) fn is_short_of_room(&self) -> bool {
+        matches!(self.shortage, Shortage::RoomForEnded | Shortage::RoomForLive)
+    }
+
     pub(super) fn is_seed(&self, host: usize) -> bool {
         match self.seeds {
             Seeds::Service => true,
@@ -106,26 +111,38 @@ impl Settings {
     }
 
     pub(super) fn builder(&self, name: &str) -> Builder {
-        let seeds = match self.seeds {
-            Seeds::Service => vec![SERVICE.to_owned()],
-            Seeds::Hosts(count) => (0..count).map(host_name).collect(),
-        };
         let settings = self.clone();
         let builder = Cluster::builder(name)
             .listen("0.0.0.0:7000")
             .advertise("interface:eth0")
-            .seeds(seeds)
+            .seeds(self.seed_names())
             .transport(self.transport)
-            .config(move |config| {
-                config.marked_for_deletion_grace_period = settings.tombstone_grace;
-                config.failure_detector.dead_node_grace_period = settings.dead_grace;
-                config.limits = settings.limits();
-            });
-        if !self.has_key {
-            return builder;
+            .config(move |config| settings.configure(config));
+        if self.has_key { builder.keys(KEY.parse().expect("a valid key")) } else { builder }
+    }
+
+    pub(super) fn endpoint_config(&self, id: NodeId) -> EndpointConfig {
+        let mut config = EndpointConfig::new(Config::new(id));
+        self.configure(&mut config.node);
+        config.node.seeds = self.seed_names().into_iter().map(|name| Address::new(name, 7000)).collect();
+        config.keys = self.has_key.then(|| KEY.parse().expect("a valid key"));
+        if self.transport == Transport::Tcp {
+            config.channels = Channels::Streams;
         }
-        let key = "8d4f1c7a0b93e6d25f81a4c09e37b6d1f2a85c403b7e9d16c0f4a2e8b5d7139c";
-        builder.keys(key.parse().expect("64 hexadecimal digits are a key"))
+        config
+    }
+
+    fn seed_names(&self) -> Vec<String> {
+        match self.seeds {
+            Seeds::Service => vec![SERVICE.to_owned()],
+            Seeds::Hosts(count) => (0..count).map(host_name).collect(),
+        }
+    }
+
+    fn configure(&self, config: &mut Config) {
+        config.marked_for_deletion_grace_period = self.tombstone_grace;
+        config.failure_detector.dead_node_grace_period = self.dead_grace;
+        config.limits = self.limits();
     }
 }
 
@@ -149,6 +166,8 @@ pub(super) struct Habits {
     pub(super) churns: bool,
     pub(super) reader: Reader,
     pub(super) event_buffer: usize,
+    /// Whether it embeds an `Endpoint`, which cannot remember members. Of the other habits, only `initial` then applies.
+    pub(super) is_endpoint: bool,
 }
 
 /// How a program reads its events, changes, watches and messages.
@@ -176,6 +195,7 @@ impl Habits {
             churns: running < 2 && random.chance(if settings.shortage == Shortage::Bandwidth { 0.7 } else { 0.05 }),
             reader: one_of(random, [Reader::Prompt, Reader::Prompt, Reader::Slow, Reader::Absent]),
             event_buffer: one_of(random, [16, 1_024, 1_024]),
+            is_endpoint: random.chance(0.2),
         }
     }
 }

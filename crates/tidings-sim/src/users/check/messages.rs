@@ -71,6 +71,7 @@ impl History {
         let mut later = self.mail.0[index + 1..].iter().filter(|later| later.from == sent.from && later.to == sent.to);
         self.mail.0[index].was_overtaken = later.any(|later| later.readers.contains(&me));
         self.mail.0[index].readers.push(me);
+        self.check_broadcast_read(me, index);
     }
 
     /// Checks that the acknowledged messages to `me` have arrived, and in order.

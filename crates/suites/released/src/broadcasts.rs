@@ -41,7 +41,7 @@ fn check(new: &Program, restarting: &Program) -> Result<String> {
 
     let mut reader = start_reader()?;
     for _ in 0..RESTARTS {
-        author.api.call("POST", "/v1/broadcast", "deploy")?;
+        broadcast(&author)?;
         WAIT.until("the broadcast arrives", || Ok(messages(&reader)? == 1))?;
 
         reader.process.kill();
@@ -50,9 +50,15 @@ fn check(new: &Program, restarting: &Program) -> Result<String> {
     }
 
     let before = messages(&author)?;
-    reader.api.call("POST", "/v1/broadcast", "done")?;
+    broadcast(&reader)?;
     WAIT.until("the restarted agent's broadcast arrives", || Ok(messages(&author)? == before + 1))?;
     Ok(format!("it got each of {RESTARTS} broadcasts once, and its own arrived"))
+}
+
+fn broadcast(agent: &Agent) -> Result<()> {
+    let (status, body) = agent.api.request("POST", "/v1/broadcast", "deploy")?;
+    ensure!(status == 202, "the broadcast was answered with {status}: {body}");
+    Ok(())
 }
 
 /// Returns how many messages an agent has had, also while nobody listened. A new stream's first id ends in that number.

@@ -175,6 +175,7 @@ step_optimised() {
 
 step_faults-all() {
     need_network_tools
+    command -v openssl >/dev/null || ! can_install || install openssl
     optimised tidings-faults run --program "$target/simulation/tidings"
 }
 

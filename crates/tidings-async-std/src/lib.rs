@@ -141,7 +141,7 @@ impl Runtime for AsyncStd {
     type Stream = TcpStream;
 
     async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
-        TcpListener::bind(address).await
+        TcpListener::bind(address).await.inspect(tidings_driver::announce_segment_size)
     }
 
     fn local_addr(listener: &TcpListener) -> io::Result<SocketAddr> {
@@ -154,13 +154,11 @@ impl Runtime for AsyncStd {
     }
 
     async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
-        TcpStream::connect(address).await.map(prepared)
+        dial(None, address).await
     }
 
     async fn connect_from(source: SocketAddr, address: SocketAddr) -> io::Result<TcpStream> {
-        let stream = Async::new_nonblocking(tidings_driver::begin_connect(source, address)?)?;
-        stream.writable().await?;
-        stream.get_ref().take_error()?.map_or_else(|| Ok(prepared(stream.into_inner()?.into())), Err)
+        dial(Some(source), address).await
     }
 
     #[cfg(unix)]
@@ -195,6 +193,12 @@ impl Runtime for AsyncStd {
     fn spawn(task: impl Future<Output = ()> + Send + 'static) {
         task::spawn(task);
     }
+}
+
+async fn dial(source: Option<SocketAddr>, address: SocketAddr) -> io::Result<TcpStream> {
+    let stream = Async::new_nonblocking(tidings_driver::begin_connect(source, address)?)?;
+    stream.writable().await?;
+    stream.get_ref().take_error()?.map_or_else(|| Ok(prepared(stream.into_inner()?.into())), Err)
 }
 
 /// Sets `TCP_NODELAY`, because each packet is written in one piece. If that fails, the connection is merely slower.

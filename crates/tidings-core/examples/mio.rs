@@ -55,6 +55,8 @@ fn run() -> Result<(), Box<dyn Error>> {
 
     let poll = Poll::new()?;
     let mut listener = TcpListener::bind(listen.ok_or(USAGE)?)?;
+    #[cfg(target_os = "linux")]
+    socket2::SockRef::from(&listener).set_tcp_mss(EndpointConfig::MAX_SEGMENT_BYTES)?;
     let address = listener.local_addr()?;
     let mut udp = UdpSocket::bind(address)?;
     poll.registry().register(&mut listener, LISTENER, Interest::READABLE)?;

@@ -71,6 +71,8 @@ pub use stats::{ClusterStats, DriverStats, EventStats, HookStats, OutcomeCounts}
 #[doc(hidden)]
 pub use text::read_text;
 pub use transport::Transport;
+#[doc(hidden)]
+pub use transport::segments::announce_segment_size;
 
 /// The protocol core, which does no I/O and reads no clock.
 pub use tidings_core as core;

@@ -62,6 +62,9 @@ pub trait Runtime: Send + Sync + 'static {
     /// A listening TCP socket. Dropping it frees its port.
     type Listener: Send + Sync + 'static;
     /// A TCP connection with `TCP_NODELAY` set. Dropping it closes the connection.
+    ///
+    /// On Linux, listeners and sockets that are about to connect should also get a `TCP_MAXSEG` of
+    /// [`MAX_SEGMENT_BYTES`](tidings_core::EndpointConfig::MAX_SEGMENT_BYTES), for paths with a small MTU.
     type Stream: AsyncRead + AsyncWrite + Send + Unpin + 'static;
 
     /// Checks that the runtime is usable in the calling context. [`Builder::start`](crate::Builder::start) calls this

@@ -6,6 +6,7 @@ pub(crate) mod datagrams;
 pub(crate) mod port;
 pub(crate) mod read_ahead;
 pub(crate) mod retransmission;
+pub(crate) mod segments;
 pub(crate) mod source;
 
 use std::fmt;

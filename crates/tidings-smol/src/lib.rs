@@ -136,7 +136,7 @@ impl Runtime for Smol {
     type Stream = TcpStream;
 
     async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
-        TcpListener::bind(address).await
+        TcpListener::bind(address).await.inspect(tidings_driver::announce_segment_size)
     }
 
     fn local_addr(listener: &TcpListener) -> io::Result<SocketAddr> {
@@ -149,13 +149,11 @@ impl Runtime for Smol {
     }
 
     async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
-        TcpStream::connect(address).await.map(prepared)
+        dial(None, address).await
     }
 
     async fn connect_from(source: SocketAddr, address: SocketAddr) -> io::Result<TcpStream> {
-        let stream = Async::new_nonblocking(tidings_driver::begin_connect(source, address)?)?;
-        stream.writable().await?;
-        stream.get_ref().take_error()?.map_or_else(|| Ok(prepared(stream.into())), Err)
+        dial(Some(source), address).await
     }
 
     #[cfg(unix)]
@@ -190,6 +188,12 @@ impl Runtime for Smol {
     fn spawn(task: impl Future<Output = ()> + Send + 'static) {
         smol::spawn(task).detach();
     }
+}
+
+async fn dial(source: Option<SocketAddr>, address: SocketAddr) -> io::Result<TcpStream> {
+    let stream = Async::new_nonblocking(tidings_driver::begin_connect(source, address)?)?;
+    stream.writable().await?;
+    stream.get_ref().take_error()?.map_or_else(|| Ok(prepared(stream.into())), Err)
 }
 
 /// Sets `TCP_NODELAY`, because each packet is written in one piece. If that fails, the connection is merely slower.

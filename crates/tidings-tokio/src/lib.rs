@@ -142,7 +142,7 @@ impl Runtime for Tokio {
 
     async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
         inside_a_runtime()?;
-        TcpListener::bind(address).await
+        TcpListener::bind(address).await.inspect(tidings_driver::announce_segment_size)
     }
 
     fn local_addr(listener: &TcpListener) -> io::Result<SocketAddr> {
@@ -155,13 +155,11 @@ impl Runtime for Tokio {
     }
 
     async fn connect(address: SocketAddr) -> io::Result<Stream> {
-        TcpStream::connect(address).await.map(prepared)
+        dial(None, address).await
     }
 
     async fn connect_from(source: SocketAddr, address: SocketAddr) -> io::Result<Stream> {
-        let socket = if source.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-        socket.bind(source)?;
-        socket.connect(address).await.map(prepared)
+        dial(Some(source), address).await
     }
 
     #[cfg(unix)]
@@ -223,6 +221,15 @@ impl Runtime for Tokio {
         };
         thread::Builder::new().name("tidings-blocking".into()).spawn(run).map(drop)
     }
+}
+
+async fn dial(source: Option<SocketAddr>, address: SocketAddr) -> io::Result<Stream> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    tidings_driver::announce_segment_size(&socket);
+    if let Some(source) = source {
+        socket.bind(source)?;
+    }
+    socket.connect(address).await.map(prepared)
 }
 
 /// Sets `TCP_NODELAY`, because each packet is written in one piece. If that fails, the connection is merely slower.

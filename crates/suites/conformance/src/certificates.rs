@@ -35,11 +35,20 @@ impl Authority {
     /// Panics if the key cannot be generated.
     #[must_use]
     pub fn new(name: &str) -> Authority {
+        Authority::with_key(name, KeyPair::generate().expect("a key"))
+    }
+
+    /// Creates an authority with this key.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the key cannot sign.
+    #[must_use]
+    pub fn with_key(name: &str, key: KeyPair) -> Authority {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         params.distinguished_name.push(DnType::CommonName, name);
-        let key = KeyPair::generate().expect("a key");
         let pem = params.self_signed(&key).expect("a certificate").pem();
         Authority { issuer: Issuer::new(params, key), pem }
     }
@@ -93,9 +102,18 @@ impl Authority {
         self.sign(params)
     }
 
+    /// Like [`certify`](Authority::certify), for this key.
+    #[must_use]
+    pub fn certify_key(&self, names: &[&str], key: &KeyPair) -> Identity {
+        self.sign_key(params(names), key)
+    }
+
     fn sign(&self, params: CertificateParams) -> Identity {
-        let key = KeyPair::generate().expect("a key");
-        let certificate = params.signed_by(&key, &self.issuer).expect("a certificate").pem();
+        self.sign_key(params, &KeyPair::generate().expect("a key"))
+    }
+
+    fn sign_key(&self, params: CertificateParams, key: &KeyPair) -> Identity {
+        let certificate = params.signed_by(key, &self.issuer).expect("a certificate").pem();
         Identity { certificate, key: key.serialize_pem() }
     }
 }

@@ -1,4 +1,4 @@
-//! One cluster of three nodes with a key, each on a runtime of its own.
+//! The three runtimes side by side.
 
 use std::time::Duration;
 
@@ -48,6 +48,28 @@ async fn three_nodes_on_three_runtimes_are_one_cluster() {
         assert_eq!((stats.core.rejected.total(), stats.driver.frames_rejected), (0, 0), "{stats:?}");
         assert_eq!((stats.events.died, stats.driver.datagrams_refused), (0, 0), "{stats:?}");
     }
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn every_runtime_asks_a_plain_peer_for_segments_that_fit_1280_bytes() {
+    use std::net::{SocketAddr, TcpListener, TcpStream};
+
+    async fn segment_sizes<R: Runtime>() -> std::io::Result<Vec<u32>> {
+        let any = SocketAddr::from(([127, 0, 0, 1], 0));
+        let ours = R::bind(any).await?;
+        let plain = TcpListener::bind(any)?;
+        let _dialled = [R::connect(plain.local_addr()?).await?, R::connect_from(any, plain.local_addr()?).await?];
+
+        let peers = [TcpStream::connect(R::local_addr(&ours)?)?, plain.accept()?.0, plain.accept()?.0];
+        peers.iter().map(|peer| socket2::SockRef::from(peer).tcp_mss()).collect()
+    }
+
+    // The headers of IPv6 and TCP, with timestamps.
+    const HEADERS: u32 = 40 + 32;
+    let sizes = [segment_sizes::<Tokio>().await, segment_sizes::<Smol>().await, segment_sizes::<AsyncStd>().await];
+    let sizes = sizes.map(Result::unwrap);
+    assert!(sizes.iter().flatten().all(|size| size + HEADERS <= 1_280), "{sizes:?}");
 }
 
 fn node<R: Runtime>(name: &str, key: &KeyFile) -> Builder<R> {

@@ -8,6 +8,7 @@ use std::{fmt, io};
 use super::{DatagramSocket, Destination, Network, NetworkStream};
 use crate::runtime::Runtime;
 use crate::transport::retransmission::limit_retransmission;
+use crate::transport::segments::limit_sent_segments;
 
 /// The default network: the node binds its own sockets.
 pub(crate) struct HostNetwork<R>(PhantomData<fn() -> R>);
@@ -37,12 +38,14 @@ impl<R: Runtime> Network for HostNetwork<R> {
 
     async fn accept(&self, listener: &mut R::Listener) -> io::Result<(NetworkStream, SocketAddr)> {
         let (stream, peer) = R::accept(listener).await?;
+        limit_sent_segments::<R>(&stream);
         Ok((NetworkStream::new(stream), peer))
     }
 
     async fn connect(&self, to: &Destination) -> io::Result<NetworkStream> {
         let stream = to.source.connect::<R>(to.address, to.connect_timeout).await?;
         limit_retransmission::<R>(&stream, to.delivery_timeout);
+        limit_sent_segments::<R>(&stream);
         Ok(NetworkStream::new(stream))
     }
 
@@ -52,7 +55,8 @@ impl<R: Runtime> Network for HostNetwork<R> {
 }
 
 /// A [`Network`] on sockets that you have bound, for example with options of your own, or that systemd has passed in. The
-/// node dials as usual, and closes the sockets when it stops.
+/// node dials as usual, and closes the sockets when it stops. The listener keeps your options, so consider giving it a
+/// [segment size](tidings_core::EndpointConfig::MAX_SEGMENT_BYTES) for peers that dial without one.
 ///
 /// ```
 /// # use std::net::{TcpListener, UdpSocket};

@@ -8,6 +8,7 @@ use socket2::{Domain, Socket, Type};
 
 use crate::runtime::Runtime;
 use crate::runtime::blocking::blocking;
+use crate::transport::segments::announce_segment_size;
 
 /// Each address of this host, with the name of its interface.
 pub(crate) fn interfaces() -> io::Result<Vec<(String, IpAddr)>> {
@@ -39,16 +40,20 @@ pub async fn resolve_ipv4<R: Runtime>(host: &str, port: u16) -> io::Result<Vec<S
     .await
 }
 
-/// Starts a non-blocking connect from `source`, for runtimes that cannot bind a stream. The stream becomes writable
+/// Starts a non-blocking connect, for runtimes that cannot prepare the socket first. The stream becomes writable
 /// when the attempt has finished, and `take_error` then returns any failure.
 ///
 /// # Errors
 ///
 /// Returns the system's error if the attempt fails at once.
-pub fn begin_connect(source: SocketAddr, address: SocketAddr) -> io::Result<TcpStream> {
+pub fn begin_connect(source: Option<SocketAddr>, address: SocketAddr) -> io::Result<TcpStream> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
     socket.set_nonblocking(true)?;
-    socket.bind(&source.into())?;
+    announce_segment_size(&socket);
+    if let Some(source) = source {
+        socket.bind(&source.into())?;
+    }
+
     match socket.connect(&address.into()) {
         #[cfg(unix)]
         Err(error) if error.raw_os_error() == Some(libc::EINPROGRESS) => {}

@@ -3,10 +3,12 @@
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
+use rcgen::KeyPair;
 use tidings_conformance::certificates::{Authority, Files};
 use tidings_harness::Program;
 
 use crate::linux::network::DOMAIN;
+use crate::linux::tool;
 
 /// How connections between agents are encrypted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -18,6 +20,8 @@ pub(crate) enum Encryption {
     Key,
     /// A certificate for each agent
     Tls,
+    /// The same with RSA keys, which make long handshakes; needs openssl
+    Rsa,
 }
 
 /// The key or certificate files of one cluster, deleted on drop.
@@ -25,7 +29,7 @@ pub(crate) enum Encryption {
 pub(crate) enum Secrets {
     None,
     Key(KeyFile),
-    Tls { authority: Box<Authority>, files: Vec<Files> },
+    Tls { authority: Box<Authority>, rsa_key: Option<Box<KeyPair>>, files: Vec<Files> },
 }
 
 #[derive(Debug)]
@@ -37,7 +41,14 @@ impl Secrets {
         Ok(match encryption {
             Encryption::None => Secrets::None,
             Encryption::Key => Secrets::Key(KeyFile::new(program)?),
-            Encryption::Tls => Secrets::Tls { authority: Authority::new("hosts").into(), files: Vec::new() },
+            Encryption::Tls => {
+                Secrets::Tls { authority: Authority::new("hosts").into(), rsa_key: None, files: Vec::new() }
+            }
+            Encryption::Rsa => Secrets::Tls {
+                authority: Authority::with_key("hosts", new_rsa_key()?).into(),
+                rsa_key: Some(new_rsa_key()?.into()),
+                files: Vec::new(),
+            },
         })
     }
 
@@ -47,9 +58,15 @@ impl Secrets {
         match self {
             Secrets::None => Vec::new(),
             Secrets::Key(KeyFile(path)) => file("--key-file", path.clone()).to_vec(),
-            Secrets::Tls { authority, files } => {
+            Secrets::Tls { authority, rsa_key, files } => {
                 let tls_name = format!("{name}.example");
-                let new = Files::new(&authority.certify(&[&tls_name, host, DOMAIN]), &[authority]);
+                let names = [&tls_name, host, DOMAIN];
+                let identity = match rsa_key {
+                    Some(key) => authority.certify_key(&names, key),
+                    None => authority.certify(&names),
+                };
+                let new = Files::new(&identity, &[authority]);
+
                 let mut flags = vec!["--tls-name".to_owned(), tls_name];
                 flags.extend(file("--tls-certificates", new.path("certificates.pem")));
                 flags.extend(file("--tls-key", new.path("key.pem")));
@@ -59,6 +76,12 @@ impl Secrets {
             }
         }
     }
+}
+
+/// ring can sign with an RSA key, but not generate one.
+fn new_rsa_key() -> Result<KeyPair> {
+    let arguments = ["genpkey", "-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:3072"];
+    Ok(KeyPair::from_pem(&tool::run(tool::command("openssl").args(arguments), "")?)?)
 }
 
 impl KeyFile {

@@ -14,6 +14,7 @@ mod narrow_links;
 mod poor_links;
 mod simulated;
 mod slow;
+mod small_mtu;
 mod syncing;
 
 use std::time::Duration;
@@ -140,6 +141,30 @@ pub(crate) const ALL: &[Scenario] = &[
         play: poor_links::narrow_path,
     },
     Scenario {
+        name: "small-mtu",
+        about: "with a key, packets over 1,280 bytes vanish silently: an agent joins within 5 s, and 50 kB arrive within 10 s",
+        setup: || small_mtu::two_hosts(Addressing::Ipv4, Encryption::Key),
+        play: small_mtu::join_and_transfer,
+    },
+    Scenario {
+        name: "small-mtu-ipv6",
+        about: "the same over IPv6",
+        setup: || small_mtu::two_hosts(Addressing::Ipv6, Encryption::Key),
+        play: small_mtu::join_and_transfer,
+    },
+    Scenario {
+        name: "small-mtu-rsa",
+        about: "the same with RSA certificates, over IPv4",
+        setup: || small_mtu::two_hosts(Addressing::Ipv4, Encryption::Rsa),
+        play: small_mtu::join_and_transfer,
+    },
+    Scenario {
+        name: "small-mtu-rsa-ipv6",
+        about: "the same with RSA certificates, over IPv6",
+        setup: || small_mtu::two_hosts(Addressing::Ipv6, Encryption::Rsa),
+        play: small_mtu::join_and_transfer,
+    },
+    Scenario {
         name: "leaving",
         about: "an agent that is sent SIGTERM is seen as left on all hosts, never as dead, and comes back",
         setup: Setup::default,
@@ -172,7 +197,7 @@ pub(crate) const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "long-packets",
-        about: "long packets from and to a host are dropped: short values arrive, and the host's agent warns about \
+        about: "even full TCP segments of a host are dropped: short values arrive, and the host's agent warns about \
              the rest",
         setup: || Setup { hosts: 3, ..slow::usual_interval() },
         play: poor_links::long_packets,

@@ -35,6 +35,8 @@ pub struct EndpointConfig {
 impl EndpointConfig {
     /// The default of `max_datagram_bytes`. With the headers, it fits the 1,280 bytes that every IPv6 path carries.
     pub const DEFAULT_DATAGRAM_BYTES: usize = 1_200;
+    /// The `TCP_MAXSEG` that a driver should give its sockets, so that their packets fit 1,280 bytes too.
+    pub const MAX_SEGMENT_BYTES: u32 = 1_200;
     /// The range of `max_datagram_bytes`. It ends at the longest UDP payload over IPv4.
     pub const DATAGRAM_BYTES: RangeInclusive<usize> = 256..=65_507;
 

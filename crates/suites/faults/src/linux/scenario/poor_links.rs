@@ -111,8 +111,8 @@ pub(super) fn narrow_path(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.nobody_was_declared_dead()
 }
 
-/// Longer than the agents' short messages, but shorter than a full TCP segment.
-const LONGEST_PACKET: u16 = 1_400;
+/// Longer than the agents' datagrams, but shorter than their full TCP segments.
+const LONGEST_PACKET: u16 = 1_230;
 /// After this uptime, an agent stays ready even if key-values fail to arrive.
 const JOINING: Duration = Duration::from_secs(40);
 /// The deadline for a warning that the agent delays in case the data is merely in flight.

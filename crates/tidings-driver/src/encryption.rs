@@ -180,6 +180,15 @@ impl Protection {
         self.key().map(Keyring::published)
     }
 
+    /// Returns the key of that key-value. Users cannot change it, since peers check a key rotation against it.
+    pub(crate) fn reserved_key(&self) -> Option<&'static str> {
+        #[cfg(feature = "key")]
+        if self.key().is_some() {
+            return Some(tidings_core::Keys::PUBLISHED_AS);
+        }
+        None
+    }
+
     pub(crate) fn tls(&self) -> Option<&Endpoint> {
         match self {
             Protection::Tls(tls) => Some(tls),

@@ -19,6 +19,7 @@ impl Node {
     pub fn set(&mut self, now: Instant, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, SetError> {
         self.input(now, |node, at| {
             check_set(&node.knowledge, &node.knowledge.own, key, value, lifetime)?;
+            node.knowledge.own.make_room(at.now, key, value, &node.knowledge.config.limits);
             Ok(node.knowledge.change_own(at, |own, changes| own.set(at.now, key, value, lifetime, changes)))
         })
     }
@@ -54,7 +55,7 @@ impl Node {
     }
 
     /// Publishes the ids of this node's TLS authorities under [`AUTHORITIES_KEY`], and returns the version. A driver with
-    /// TLS calls this; docs/protocol.md describes the text.
+    /// TLS calls this; docs/protocol.md describes the text. The ids are withdrawn when another key needs their room.
     ///
     /// # Errors
     /// Returns an error if the text exceeds a limit. The ids that were published before are then withdrawn.
@@ -98,6 +99,7 @@ impl Node {
                 match change {
                     Change::Set { key, value, lifetime } => {
                         check_set(&node.knowledge, &own, key, value, *lifetime)?;
+                        own.make_room(at.now, key, value, &node.knowledge.config.limits);
                         own.set(at.now, key, value, *lifetime, &mut changes);
                     }
                     Change::Delete { key } => {

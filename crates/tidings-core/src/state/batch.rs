@@ -4,7 +4,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt::Display;
 
-use super::own::Lifetime;
+use super::own::{Lifetime, SetError};
 
 /// Several changes of a node's own keys that are applied together, or not at all.
 ///
@@ -94,6 +94,16 @@ impl Batch {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty()
+    }
+
+    /// Drops the deletions of a key that only the driver may change, and fails if the batch sets it.
+    #[doc(hidden)]
+    pub fn protect(&mut self, reserved: &str) -> Result<(), SetError> {
+        if self.changes.iter().any(|change| matches!(change, Change::Set { key, .. } if key == reserved)) {
+            return Err(SetError::ReservedKey { key: reserved.into() });
+        }
+        self.changes.retain(|change| !matches!(change, Change::Delete { key } if key == reserved));
+        Ok(())
     }
 
     pub(crate) fn expected(&self) -> &[Expected] {

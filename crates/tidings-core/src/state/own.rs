@@ -9,7 +9,7 @@ use core::fmt;
 use core::time::Duration;
 
 use super::entry::{ENTRY_OVERHEAD, entry_bytes};
-use super::node_state::{KeyChange, LEFT_KEY, NodeState, RESERVED_PREFIX};
+use super::node_state::{AUTHORITIES_KEY, KeyChange, LEFT_KEY, NodeState, RESERVED_PREFIX};
 use super::value::ValueStatus;
 use crate::basics::time::{Instant, Timers};
 use crate::config::limits::Limits;
@@ -42,7 +42,7 @@ impl fmt::Display for Lifetime {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SetError {
-    /// The key begins with [`RESERVED_PREFIX`]. Choose another key.
+    /// The key begins with [`RESERVED_PREFIX`], or is `cluster.key` on a node with a cluster key. Choose another key.
     ReservedKey {
         /// The key.
         key: String,
@@ -107,6 +107,10 @@ pub enum SetError {
 impl fmt::Display for SetError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            SetError::ReservedKey { key } if !key.starts_with(RESERVED_PREFIX) => {
+                write!(f, "key {key:?} is reserved for the ids of this node's encryption keys; ")?;
+                write!(f, "to change those, edit the key file and reload it")
+            }
             SetError::ReservedKey { key } => {
                 write!(f, "key {key:?} begins with {RESERVED_PREFIX:?}, which is reserved; choose another key")
             }
@@ -310,7 +314,8 @@ impl OwnState {
     }
 
     /// Checks that the key-value fits the limits, and that its lifetime is not zero. `packet_bytes` is the size of a
-    /// packet that carries only this key-value.
+    /// packet that carries only this key-value. [`AUTHORITIES_KEY`] does not count against other keys: see
+    /// [`make_room`](OwnState::make_room).
     pub(crate) fn check_limits(
         &self,
         key: &str,
@@ -335,17 +340,50 @@ impl OwnState {
         if packet_bytes > max_payload_size {
             return Err(SetError::TooLargeForPacket { key: named(), bytes: packet_bytes, max: max_payload_size });
         }
+
+        let (mut entries, mut bytes) = self.size_with(key, value);
+        if let Some(yielding) = self.state.get_versioned(AUTHORITIES_KEY).filter(|_| key != AUTHORITIES_KEY) {
+            entries -= 1;
+            bytes -= entry_bytes(AUTHORITIES_KEY, &yielding.value);
+        }
         let max = limits.max_keys_per_node;
-        let held = self.state.get_versioned(key);
-        if held.is_none() && self.state.entries() >= max {
+        if entries > max && self.state.get_versioned(key).is_none() {
             return Err(SetError::TooManyKeys { key: named(), max });
         }
         let max = limits.max_state_bytes_per_node;
-        let replaced = held.map_or(0, |held| entry_bytes(key, &held.value));
-        if self.state.bytes() - replaced + entry_bytes(key, value) > max {
+        if bytes > max {
             return Err(SetError::StateTooLarge { key: named(), max });
         }
         Ok(())
+    }
+
+    /// Withdraws [`AUTHORITIES_KEY`] if this key-value does not fit beside it. Receivers count that key, and would count
+    /// its tombstone, so all tombstones are collected at once. That resets the replicas.
+    ///
+    /// Protocol: `reserved-yields`.
+    pub(crate) fn make_room(&mut self, now: Instant, key: &str, value: &str, limits: &Limits) {
+        if self.state.get_versioned(AUTHORITIES_KEY).is_none() {
+            return;
+        }
+        let (entries, bytes) = self.size_with(key, value);
+        if entries <= limits.max_keys_per_node && bytes <= limits.max_state_bytes_per_node {
+            return;
+        }
+
+        let state = Arc::make_mut(&mut self.state);
+        let unseen = &mut Vec::new();
+        let version = state.write(now, Arc::from(AUTHORITIES_KEY), Arc::from(""), ValueStatus::Deleted, unseen);
+        state.renew_fading(version);
+        state.follow_gc(now, version, unseen);
+    }
+
+    /// Returns how many entries and bytes this state would have with the key-value.
+    fn size_with(&self, key: &str, value: &str) -> (usize, usize) {
+        let bytes = self.state.bytes() + entry_bytes(key, value);
+        match self.state.get_versioned(key) {
+            Some(held) => (self.state.entries(), bytes - entry_bytes(key, &held.value)),
+            None => (self.state.entries() + 1, bytes),
+        }
     }
 
     /// Checks this state for `invariants`. The error names the violated condition.

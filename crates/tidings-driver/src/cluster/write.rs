@@ -57,6 +57,8 @@ impl std::error::Error for WriteError {
 /// Encode binary data first, for example as base64, because the wire format shared with aiocluster nodes carries only
 /// strings.
 ///
+/// A node with a cluster key reserves `cluster.key`: setting it fails, and deleting it does nothing.
+///
 /// ```
 /// # use tidings_driver::{Cluster, Runtime, WriteError, core::Batch};
 /// # fn example<R: Runtime>(cluster: &Cluster<R>) -> Result<(), WriteError> {
@@ -93,7 +95,10 @@ impl<R: Runtime> Cluster<R> {
         // Run the caller's conversions before locking the node, because they may use the cluster.
         let key = key.as_ref();
         let value = value.to_string();
-        self.unless_stopped(|node, now| node.set(now, key, &value, lifetime))
+        self.unless_stopped(|node, now| {
+            self.check_unreserved(key)?;
+            node.set(now, key, &value, lifetime)
+        })
     }
 
     /// Checks whether a key-value is valid and within the limits now, without setting it. Use it to store a value
@@ -103,6 +108,7 @@ impl<R: Runtime> Cluster<R> {
     ///
     /// Returns the reason for which [`set_with`](Cluster::set_with) would refuse it.
     pub fn check_set(&self, key: &str, value: &str, lifetime: Lifetime) -> Result<(), SetError> {
+        self.check_unreserved(key)?;
         self.shared().read(|node, _| node.check_set(key, value, lifetime))
     }
 
@@ -115,8 +121,13 @@ impl<R: Runtime> Cluster<R> {
     ///
     /// Returns an error if the node has stopped, a key's version differs from the one the batch expects, or any
     /// change is invalid. Nothing changes in that case.
-    pub fn write(&self, batch: Batch) -> Result<u64, WriteError> {
-        self.unless_stopped(|node, now| node.write(now, &batch))
+    pub fn write(&self, mut batch: Batch) -> Result<u64, WriteError> {
+        self.unless_stopped(|node, now| {
+            if let Some(key) = self.shared().protection.reserved_key() {
+                batch.protect(key)?;
+            }
+            node.write(now, &batch)
+        })
     }
 
     /// Sets one of the node's own keys if its current version is `expected`, and returns the new version. `None`
@@ -145,7 +156,7 @@ impl<R: Runtime> Cluster<R> {
     /// Returns an error if the node has stopped or the key is reserved. Nothing changes in that case.
     pub fn delete(&self, key: impl AsRef<str>) -> Result<Option<u64>, WriteError> {
         let key = key.as_ref();
-        self.unless_stopped(|node, now| node.delete(now, key))
+        self.unless_stopped(|node, now| if self.is_reserved(key) { Ok(None) } else { node.delete(now, key) })
     }
 
     /// Schedules one of the node's own keys for deletion after `marked_for_deletion_grace_period`, 2 h by default.
@@ -157,7 +168,7 @@ impl<R: Runtime> Cluster<R> {
     /// The same as for [`delete`](Cluster::delete).
     pub fn delete_after_ttl(&self, key: impl AsRef<str>) -> Result<Option<u64>, WriteError> {
         let key = key.as_ref();
-        self.unless_stopped(|node, now| node.delete_after_ttl(now, key))
+        self.unless_stopped(|node, now| if self.is_reserved(key) { Ok(None) } else { node.delete_after_ttl(now, key) })
     }
 
     /// Gives each of the node's own live keys a new version, with its value unchanged, so that every peer receives it
@@ -209,6 +220,14 @@ impl<R: Runtime> Cluster<R> {
     pub fn get_json<T: serde::de::DeserializeOwned>(&self, key: &str) -> Result<Option<T>, tidings_core::JsonError> {
         let own = self.shared().read(|node, _| node.node_state(node.id()).cloned());
         own.map_or(Ok(None), |own| own.get_json(key))
+    }
+
+    fn is_reserved(&self, key: &str) -> bool {
+        self.shared().protection.reserved_key() == Some(key)
+    }
+
+    fn check_unreserved(&self, key: &str) -> Result<(), SetError> {
+        if self.is_reserved(key) { Err(SetError::ReservedKey { key: key.to_owned() }) } else { Ok(()) }
     }
 
     fn unless_stopped<T>(

@@ -77,6 +77,8 @@ pub(crate) async fn delete(State(api): State<ClusterApi>, OwnPath([key]): OwnPat
     not_leaving(&api)?;
     match api.delete_key(&key).await? {
         Some(_) => held(&api, &key),
+        // The node keeps `cluster.key`. A script that deletes all keys must not fail for that.
+        None if api.cluster.get(&key).is_some() => held(&api, &key),
         None => Err(unknown_own_key(&key)),
     }
 }

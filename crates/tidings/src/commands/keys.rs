@@ -136,7 +136,15 @@ async fn wrote(
     done: &str,
     api: &ApiArgs,
 ) -> Result<(), CommandError> {
-    let (document, keys) = client.call::<Keys>(method, path, body).await?;
+    const KEY_IDS: &str = "cluster.key";
+
+    let is_deletion = method == Method::DELETE;
+    let (document, mut keys) = client.call::<Keys>(method, path, body).await?;
+    if is_deletion && keys.get(KEY_IDS).is_some_and(|held| held.status != "deleted") {
+        complain(&format!("{KEY_IDS} was not deleted, because it has the ids of the agent's encryption keys"));
+        keys.remove(KEY_IDS);
+    }
+
     let mut output = Output::new();
     if api.json {
         return output.document(&document);

@@ -84,3 +84,22 @@ fn forbidden_or_throttled_dial_is_refused_with_a_reason() {
     node.dial(secs(1), &host(1)).unwrap();
     assert_eq!(node.dial(secs(1), &host(2)), Err(DialError::Busy));
 }
+
+#[test]
+fn authorities_yield_only_to_a_write_that_needs_their_room() {
+    let mut config = config("a");
+    config.limits.max_keys_per_node = 2;
+    let mut node = node_with(config);
+    let keys = |node: &Node| -> Vec<String> {
+        node.node_state(node.id()).unwrap().iter_all().map(|(key, _)| key.into()).collect()
+    };
+    node.publish_authorities(secs(1), "ids").unwrap();
+    node.set(secs(1), "a", "fading", Lifetime::GracePeriod).unwrap();
+    node.write(secs(1), &Batch::new().set("b", 2).set("c", 3)).unwrap_err();
+    assert_eq!(keys(&node), ["a", "tidings.tls"]);
+
+    node.write(secs(1), &Batch::new().set("b", 2)).unwrap();
+    node.publish_authorities(secs(1), "ids").unwrap_err();
+    assert_eq!(keys(&node), ["a", "b"]);
+    assert_eq!((node.get("a").as_deref(), events(&mut node).len()), (Some("fading"), 2));
+}

@@ -217,3 +217,20 @@ fn unauthenticated_cluster_causes_one_warning() {
         assert_eq!(log.matches("whoever reaches").count(), usize::from(is_warned), "{log}");
     }
 }
+
+#[cfg(feature = "data-dir")]
+#[test]
+fn neither_a_command_nor_a_stored_row_changes_the_published_key_ids() {
+    let folder = Folder::new("ids");
+    let data = folder.0.join("data").to_str().unwrap().to_owned();
+    Agent::start("one", &["--data-dir", &data]).set("cluster.key", "secret");
+
+    let agent = Agent::start("one", &["--data-dir", &data, "--key-file", &folder.key("key")]);
+    let ids = agent.get("/v1/keys/cluster.key");
+    assert_ne!(ids["value"], "secret");
+
+    agent.call("PUT", "/v1/keys/cluster.key", b"secret").is_problem(400, "reserved-key", "key file");
+    let (code, out, err) = run(&["delete", "cluster.key", "--api", &agent.http()]);
+    assert!(code == Some(0) && out.is_empty() && err.contains("was not deleted"), "{out} {err}");
+    assert_eq!(agent.get("/v1/keys/cluster.key"), ids);
+}

@@ -166,8 +166,8 @@ class KeyRow {
     this.version = make("td", "number");
     this.status = make("td");
     const acts = make("td");
-    // Keys with the prefix "tidings." are reserved, so they get no delete button.
-    if (isWritable && !key.startsWith("tidings.")) acts.append(this.#remover(key, remove));
+    // Reserved keys get no delete button.
+    if (isWritable && !key.startsWith("tidings.") && key !== "cluster.key") acts.append(this.#remover(key, remove));
     this.element = make("tr", "", make("td", "", name), make("td", "", this.value), this.version, this.status, acts);
     this.element.dataset.key = key;
   }

@@ -170,8 +170,9 @@ impl DetectionConfig {
 /// Only time during which this process runs counts. After a pause, the node still reads packets that arrived in the
 /// meantime.
 ///
-/// In [`Dialect::Tidings`], `connect` and `packet` are upper limits for the exchanges that this node opens. It waits for
-/// as long as its exchanges have taken of late, and at least for [`DetectionConfig::probe_timeout`].
+/// In [`Dialect::Tidings`], `connect` and `packet` are upper limits for the exchanges that this node opens. It expects an
+/// exchange to take as long as recent ones, and at least [`DetectionConfig::probe_timeout`]. It waits for that time plus 2 s
+/// for a packet, and for twice that time plus 2 s to connect. So to make it wait longer, raise `probe_timeout` too.
 /// [`Transmit`](crate::Transmit) and [`Abort`](crate::Abort) contain the actual time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default, deny_unknown_fields))]

@@ -2,6 +2,7 @@
 //! allowed.
 
 mod help;
+mod limits;
 mod metrics;
 mod routes;
 mod settings;
@@ -12,6 +13,8 @@ use tidings_harness::{Program, Release, repository};
 /// Fails with a list of everything in `release` that the current `agent` and `simulator` lack.
 pub(crate) fn check(release: Release, agent: &Program, simulator: &Program) -> Result<String> {
     let old = release.program("tidings")?;
+    limits::reserved_keys_yield(&old, agent)?;
+
     let lost = [
         help::lost_from_help(old.path(), agent.path())?,
         help::lost_from_help(release.program("tidings-sim")?.path(), simulator.path())?,

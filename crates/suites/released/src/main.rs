@@ -35,6 +35,9 @@ enum Command {
         /// Leave out the releases that commits.txt marks as covered by a later one
         #[arg(long)]
         skip_covered: bool,
+        /// Compare only with this release, given by its first seven digits
+        #[arg(long, value_name = "COMMIT", value_parser = release, conflicts_with = "skip_covered")]
+        release: Option<Release>,
     },
     /// Replace agents of each release one by one, and go back, in several clusters side by side; and change a cluster's key
     Upgrade {
@@ -46,6 +49,10 @@ enum Command {
     Broadcasts,
     /// Measure the lag of key-values at 100 writes a second while nearly all, half and a few agents are of a release
     Freshness,
+}
+
+fn release(commit: &str) -> Result<Release, &'static str> {
+    Release::all().find(|release| release.to_string() == commit).ok_or("commits.txt has no such commit")
 }
 
 fn main() -> ExitCode {
@@ -61,10 +68,11 @@ fn main() -> ExitCode {
 fn run(Arguments { program, command }: Arguments) -> Result<ExitCode> {
     let agent = program.map_or_else(Program::build, Program::at)?;
     let outcomes = match command {
-        Command::Interface { simulator, skip_covered } => {
+        Command::Interface { simulator, skip_covered, release } => {
             let simulator = simulator.map_or_else(|| Program::build_named("tidings-sim"), Program::at)?;
             Release::all()
                 .filter(|it| !(skip_covered && it.is_covered()))
+                .filter(|it| release.is_none_or(|chosen| chosen == *it))
                 .map(|it| (format!("the interface of {it}"), interface::check(it, &agent, &simulator)))
                 .collect()
         }

@@ -18,8 +18,20 @@ pub struct Condition {
 
 impl Condition {
     /// Parses `KEY`, `!KEY`, `KEY=VALUE` or `KEY!=VALUE`. The first `=` ends the key.
+    ///
+    /// A leading `=` quotes a `!` that would negate: `=!a` and `=a!=b` name the keys `!a` and `a!`.
     #[must_use]
     pub fn parse(text: &str) -> Condition {
+        match text.strip_prefix('=') {
+            Some(quoted) if Condition::unquoted(quoted).is_negated => {
+                let (key, value) = quoted.split_once('=').unzip();
+                Condition { key: key.unwrap_or(quoted).to_owned(), value: value.map(str::to_owned), is_negated: false }
+            }
+            _ => Condition::unquoted(text),
+        }
+    }
+
+    fn unquoted(text: &str) -> Condition {
         let (key, negated_key, value) = match text.split_once('=') {
             Some((key, value)) => (key, key.strip_suffix('!'), Some(value.to_owned())),
             None => (text, text.strip_prefix('!'), None),

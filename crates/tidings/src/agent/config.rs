@@ -99,7 +99,11 @@ impl Loaded {
                     Field::Pairs(_) => parts(text),
                     _ => vec![text.to_string()],
                 };
-                loaded.put(name, Given::Words(&words), Origin::Environment(variable))?;
+                match loaded.put(name, Given::Words(&words), Origin::Environment(variable)) {
+                    // Deployments that are older than this setting may use its variable for something else.
+                    Err(error) if name.name == "preset" => loaded.doubts.push(format!("{error}; it has no effect")),
+                    result => result?,
+                }
             }
         }
         for (name, words) in &args.given {
@@ -110,6 +114,7 @@ impl Loaded {
         };
         loaded.doubts.extend(environment.slips().map(slip));
         loaded.apply_preset();
+        loaded.doubt_raised_timeouts();
         loaded.doubt_ends();
         loaded.doubt_published_settings();
         loaded.doubt_relative_paths();

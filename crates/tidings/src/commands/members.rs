@@ -32,7 +32,7 @@ pub(crate) async fn members(args: &MembersArgs) -> Result<(), CommandError> {
     let warnings = members.warnings.iter().chain(&members.notices);
     warnings.flat_map(|warning| told(warning, columns)).try_for_each(|line| output.line(&line))?;
     if members.synced == Some(false) {
-        output.line(&format!("! {NOT_SYNCED}"))?;
+        complain(&NOT_SYNCED);
     }
     let chosen: Vec<_> = chosen.iter().map(|&at| &members.members[at]).collect();
     output.table(&member_table(&chosen, args))?;

@@ -16,10 +16,13 @@ pub struct DialRule {
 }
 
 impl DialRule {
-    /// Whether the rule allows this address. IPv4-mapped IPv6 addresses are treated as IPv4.
+    /// Whether the rule allows this address. IPv4-mapped IPv6 addresses are treated as IPv4, in the rule too.
     #[must_use]
     pub fn contains(&self, address: SocketAddr) -> bool {
-        let ip = address.ip().to_canonical();
+        let ip = match address.ip().to_canonical() {
+            IpAddr::V4(ip) if self.network != self.network.to_canonical() => ip.to_ipv6_mapped().into(),
+            ip => ip,
+        };
         let is_same_kind = ip.is_ipv4() == self.network.is_ipv4();
         is_same_kind && self.contains_port(address.port()) && masked(ip, self.prefix_len) == self.network
     }
@@ -163,6 +166,7 @@ mod tests {
         assert!(contains("[fd00::/8]:7000", "[fdff::1]:7000") && !contains("fd00::/8", "[fc00::1]:7000"));
         assert!(contains("::/0", "[::1]:1") && !contains("::/0", "10.0.0.1:1"), "each kind is named for itself");
         assert!(contains("10.0.0.0/8", "[::ffff:10.0.0.1]:1"));
+        assert!(contains("::ffff:10.0.0.0/104", "10.0.0.1:1") && !contains("::ffff:10.0.0.0/104", "11.0.0.1:1"));
     }
 
     #[test]

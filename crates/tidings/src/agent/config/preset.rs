@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use tidings_tokio::Dialect;
+
 use super::field::Field;
 use super::table::SETTINGS;
 use super::{Loaded, Settings};
@@ -38,6 +40,28 @@ impl fmt::Display for Preset {
 }
 
 impl Loaded {
+    /// Warns of a raised timeout that the agent will not use up, because the rest of its timing is for fast links.
+    pub(super) fn doubt_raised_timeouts(&mut self) {
+        let given = &self.settings.protocol;
+        let usual = Settings::default().protocol;
+        if given.dialect == Some(Dialect::Aiocluster) || given.detection.probe_timeout > usual.detection.probe_timeout {
+            return;
+        }
+
+        for (name, timeout, default) in [
+            ("connect_timeout", given.exchange_timeouts.connect, usual.exchange_timeouts.connect),
+            ("packet_timeout", given.exchange_timeouts.packet, usual.exchange_timeouts.packet),
+        ] {
+            if timeout > default {
+                self.doubts.push(format!(
+                    "{} is only an upper limit, and the agent gives up sooner unless it has measured slow exchanges; \
+                     to make it wait, raise detection.probe_timeout too, or set preset to wan",
+                    self.subject(name)
+                ));
+            }
+        }
+    }
+
     /// Gives the preset's value to each setting that the user has not set in any source.
     pub(super) fn apply_preset(&mut self) {
         let preset = self.settings.preset;

@@ -52,7 +52,25 @@ fn answers_say_whether_the_node_is_synced() {
         assert_eq!([&lonely, &first].map(|agent| agent.get(path)["synced"].clone()), [false, true], "{path}");
     }
     lonely.call("GET", "/v1/prometheus/metrics", b"").is_problem(503, "not-ready", "try again");
-    assert!(run(&["members", "--api", &lonely.http()]).1.contains("! the agent is not synced"));
+    let (_, out, err) = run(&["members", "--api", &lonely.http()]);
+    assert!(!out.contains("synced") && err.contains("the agent is not synced"), "{out} {err}");
+}
+
+#[test]
+fn filters_can_name_keys_with_an_exclamation_mark() {
+    let a = Agent::start("a", &["--set", "!x=1", "--set", "y!=2", "--set", "x=1", "--set", "y=2"]);
+    let listed = |words: &[&str]| {
+        let (_, out, err) = run(&[words, &["--json", "--api", &a.http()]].concat());
+        names(&serde_json::from_str::<Value>(&out).expect(&err)[words[0]])
+    };
+
+    let matching = ["=!x", "!x=1", "y!", "=y!=2", "y!!=3"].map(|filter| (filter, "a"));
+    let others = ["!x", "!!x", "=!y", "y!=2", "=y!=3", "y!!=2"].map(|filter| (filter, ""));
+    for (filter, chosen) in matching.into_iter().chain(others) {
+        assert_eq!(names(&a.get(&format!("/v1/members?having={filter}"))["members"]), chosen, "{filter}");
+        assert_eq!(listed(&["members", filter]), chosen, "{filter}");
+        assert_eq!(listed(&["owners", "k", "--having", filter]), chosen, "{filter}");
+    }
 }
 
 #[test]
@@ -68,4 +86,10 @@ fn prometheus_gets_the_valid_addresses_of_live_members() {
     a.waits_for("b", "left");
     assert_eq!(targets(""), json!([of_a]));
     assert_eq!(targets("&state=left"), json!([of_b]));
+}
+
+#[test]
+fn ipv4_mapped_dial_rule_allows_its_ipv4_addresses() {
+    let a = Agent::start("a", &[]);
+    Agent::joining("b", &a, &["--dial-allowed", "::ffff:127.0.0.0/104"]).waits_for("a", "live");
 }

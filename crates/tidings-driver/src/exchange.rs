@@ -577,7 +577,7 @@ impl Drop for Open {
         let peer = peer.or_else(|| self.control.abort()?.peer.clone());
         let end = match &peer {
             Some(peer) if outcome == ExchangeOutcome::Completed => Ok(peer.clone()),
-            _ => Err(std::mem::take(&mut self.reason)),
+            _ => Err((reason, std::mem::take(&mut self.reason))),
         };
         self.control.end(end);
         let ended = self.shared.clock.system_now();

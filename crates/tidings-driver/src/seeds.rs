@@ -117,6 +117,11 @@ impl Seeds {
         }
     }
 
+    /// Returns whether another node has ever answered at one of the seeds.
+    fn have_answered(&self) -> bool {
+        self.lock().values().any(|record| record.answered.is_some())
+    }
+
     /// Drops the records of all addresses that are not in `seeds`.
     pub(crate) fn keep(&self, seeds: &[Address]) {
         self.lock().retain(|address, _| seeds.contains(address));

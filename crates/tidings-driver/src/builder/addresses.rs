@@ -90,11 +90,19 @@ impl<R: Runtime> Builder<R> {
 
     /// Stores the addresses of members in the file at `path`, so that the node can find its cluster again after all
     /// its seeds are gone. The node dials stored addresses if its seeds have not synced it after one round, and
-    /// later while no other member is live. If it has no seed but itself, it dials them at once, and is not
-    /// [synced](crate::Cluster::wait_until_synced) before it has asked them. It trusts them no more than addresses
-    /// learned by gossip. Default: no file.
+    /// later while no other member is live, except those that it has seen leave.
+    /// It trusts them no more than addresses learned by gossip. Default: no file.
     ///
-    /// The file is text and holds up to 128 addresses. It is replaced atomically when members have changed, by
+    /// - **A node with no seed but itself** dials them at once. Unless it finds a member, it is
+    ///   [synced](crate::Cluster::wait_until_synced) only when all have refused the connection, or after 60 s.
+    /// - **Until a seed answers,** it keeps dialling those that it has not found, for `dead_node_grace_period`. So a
+    ///   partition heals even if both sides have restarted.
+    /// - **New seeds** may be another cluster's, if none of them was a seed or a stored member before. A node that has
+    ///   [left](crate::Cluster::leave) then ignores the file, and any other gives the seeds 60 rounds first. The former
+    ///   seeds are in a second file, with the suffix `.seeds`.
+    ///
+    /// The file is text and holds up to 128 addresses, of which up to 32 are those of dead members.
+    /// It is replaced atomically when members have changed, by
     /// default every 30 s at most, and at shutdown. A damaged file is logged and renamed with the suffix `.damaged`.
     /// Files that cannot be read or written are logged. None of this prevents the node from starting. Each node needs
     /// its own file.

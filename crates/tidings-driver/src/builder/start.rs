@@ -7,8 +7,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use tidings_core::{Address, Config, EndpointConfig, Lifetime, Node, NodeId};
-use tracing::Instrument;
+use tidings_core::{Address, Config, EndpointConfig, Lifetime, Node, NodeId, SetError};
+use tracing::{Instrument, warn};
 
 use super::advertise::{self, Advertise, loopback};
 use super::error::StartError;
@@ -25,7 +25,7 @@ use crate::node::{Shared, SharedSettings};
 use crate::record::{self, RecordFile};
 use crate::runtime::Runtime;
 use crate::runtime::clock::Clock;
-use crate::seeds::remembered::{Remembered, remember};
+use crate::seeds::remembered::{Memory, Remembered, remember};
 use crate::transport::Transport;
 use crate::transport::bind::Bound;
 use crate::transport::port::Port;
@@ -71,12 +71,13 @@ impl<R: Runtime> Builder<R> {
             None => (listen.clone(), None),
         };
         let advertised = advertised_address(&advertised, local_addr.port())?;
-        let remembered = match self.remembered.take() {
-            Some(path) => Some(Remembered::read::<R>(path).await),
+        let memory = match self.remembered.take() {
+            Some(path) => Some(Memory::read::<R>(path).await),
             None => None,
         };
         let clock = Clock::start(R::now, R::suspended);
         let (node, protection, seed) = self.node(advertised, seeds, tls, clock)?;
+        let remembered = memory.map(|memory| Remembered::new::<R>(memory, &node));
 
         let mut node = record::machine(node);
         node.detect_refusals(clock.now(), self.detects_refusals);
@@ -219,6 +220,10 @@ impl<R: Runtime> Builder<R> {
         }
         if let Some(window) = self.fetch_ended_within {
             node.fetch_ended_within(clock.now(), window)?;
+        }
+
+        for (key, _) in self.key_values.extract_if(.., |(key, _)| protection.reserved_key() == Some(key.as_str())) {
+            warn!("an initial value is ignored: {}", SetError::ReservedKey { key });
         }
         for (key, value) in protection.published().into_iter().chain(mem::take(&mut self.key_values)) {
             if let Err(source) = node.set(clock.now(), &key, &value, Lifetime::Forever) {

@@ -84,14 +84,25 @@ impl<R: Runtime> Cluster<R> {
 }
 
 /// Implements [`Cluster::join`].
-pub(crate) async fn join_one_of(
-    shared: &Shared,
-    addresses: Result<Vec<Address>, ParseAddressError>,
-) -> Result<NodeId, JoinError> {
+async fn join_one_of(shared: &Shared, addresses: Result<Vec<Address>, ParseAddressError>) -> Result<NodeId, JoinError> {
     if shared.leaving.is_raised() || shared.stopping.is_raised() {
         return Err(JoinError::Stopped);
     }
-    let mut waiting = VecDeque::from(addresses.map_err(JoinError::Address)?);
+    dial_all(shared, addresses.map_err(JoinError::Address)?).await.map_err(|failed| JoinError::NoAnswer {
+        tried: failed.into_iter().map(|dial| (dial.address, dial.reason)).collect(),
+    })
+}
+
+/// An address at which no member answered.
+pub(crate) struct FailedDial {
+    address: Address,
+    pub(crate) outcome: Outcome,
+    reason: String,
+}
+
+/// Dials each address once, and returns the first member that answers.
+pub(crate) async fn dial_all(shared: &Shared, addresses: Vec<Address>) -> Result<NodeId, Vec<FailedDial>> {
+    let mut waiting = VecDeque::from(addresses);
     // Leave half of the concurrent exchanges to this node's regular gossip.
     let (timeout, most) =
         shared.read(|node, _| (node.config().exchange_timeouts.total, node.config().max_concurrent_gossip.div_ceil(2)));
@@ -108,13 +119,16 @@ pub(crate) async fn join_one_of(
                     waiting.push_front(address);
                     break;
                 }
-                Err(error) => tried.push((address, error.to_string())),
+                Err(error) => {
+                    let outcome = if error == DialError::NotAllowed { Outcome::Skipped } else { Outcome::NotOpened };
+                    tried.push(FailedDial { address, outcome, reason: error.to_string() });
+                }
             }
         }
         match next(&mut open).await {
             Some(Ok(peer)) => return Ok(peer),
             Some(Err(failed)) => tried.push(failed),
-            None => return Err(JoinError::NoAnswer { tried }),
+            None => return Err(tried),
         }
     }
 }
@@ -125,12 +139,12 @@ async fn answer(
     address: Address,
     exchange: Arc<Control>,
     deadline: Instant,
-) -> Result<NodeId, (Address, String)> {
-    let reason = match shared.by(deadline, exchange.over()).await {
+) -> Result<NodeId, FailedDial> {
+    let (outcome, reason) = match shared.by(deadline, exchange.over()).await {
         Some(Ok(peer)) => return Ok(peer.clone()),
-        Some(Err(reason)) => reason.clone(),
-        None if shared.stopped.is_raised() => "this node was shut down".to_owned(),
-        None => Outcome::TimedOut.to_string(),
+        Some(Err(failure)) => failure.clone(),
+        None if shared.stopped.is_raised() => (Outcome::Cancelled, "this node was shut down".to_owned()),
+        None => (Outcome::TimedOut, Outcome::TimedOut.to_string()),
     };
-    Err((address, reason))
+    Err(FailedDial { address, outcome, reason })
 }

@@ -138,7 +138,7 @@ impl<R: Runtime> Cluster<R> {
     ///
     /// - Nodes that start together and find no synced member found a cluster after two rounds.
     /// - A node without seeds, or whose seeds all lead to itself, is synced at once. If it
-    ///   [remembers members](crate::Builder::remember_members), it asks them first.
+    ///   [remembers members](crate::Builder::remember_members), it asks them first, for up to a minute.
     /// - A node that no seed answers is not synced, because it may be cut off. So the first node of a cluster with several
     ///   seeds waits for the second: start them together, or serve alone after the timeout.
     ///
@@ -236,6 +236,9 @@ impl<R: Runtime> Cluster<R> {
     fn explain_sync(&self, snapshot: &Snapshot) -> (String, String) {
         let awaited = match self.versions_behind() {
             0 if live(snapshot).count() > 1 => "the key-values that a synced member holds".to_owned(),
+            0 if self.shared().read(|node, _| self.shared().is_sole_seed(node)) => {
+                "an answer from a remembered member (the node gives them a minute)".to_owned()
+            }
             0 => "the list of members from a seed (the first node of a cluster waits for a second one)".to_owned(),
             behind => format!("{behind} versions of other members' key-values"),
         };

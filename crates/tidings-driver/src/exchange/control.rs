@@ -4,12 +4,12 @@ use std::future;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use event_listener::Event;
-use tidings_core::{Abort, NodeId, Transmit};
+use tidings_core::{Abort, NodeId, Outcome, Transmit};
 
 use crate::runtime::signal::Signal;
 
-/// The id of the peer that answered, or the reason for the failure.
-pub(crate) type End = Result<NodeId, String>;
+/// The id of the peer that answered, or the failure and its reason.
+pub(crate) type End = Result<NodeId, (Outcome, String)>;
 
 /// Passes aborts and further exchanges to a connection's task, and the exchange's result to any task that waits for it.
 #[derive(Debug, Default)]

@@ -29,6 +29,8 @@ const MOST_HELD_TURNS: u32 = 8;
 /// maximum.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+/// The most errors in a row that are blamed on single connections. The next is blamed on the listener.
+const MAX_IMMEDIATE_RETRIES: u32 = 32;
 
 /// Runs the node until it is stopped, and then shuts it down gracefully. If the runtime drops this future before it
 /// starts, the node counts as stopped.
@@ -141,6 +143,7 @@ async fn turns<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
 /// Accepts connections until the node is stopping.
 pub(crate) async fn accept<R: Runtime>(shared: Arc<Shared>, mut listener: Box<dyn AnyListener>) {
     let mut pause = FIRST_PAUSE;
+    let mut retries = 0;
     let stopping = || async {
         shared.stopping.wait().await;
         None
@@ -149,11 +152,13 @@ pub(crate) async fn accept<R: Runtime>(shared: Arc<Shared>, mut listener: Box<dy
         match accepted {
             Ok((stream, peer)) => {
                 pause = FIRST_PAUSE;
+                retries = 0;
                 exchange::accept::<R>(&shared, stream, peer);
                 // During a flood the listener is always ready, so yield to let the gossip loop run.
                 yield_now().await;
             }
-            Err(error) if concerns_one_connection(&error) => {
+            Err(error) if concerns_one_connection(&error) && retries < MAX_IMMEDIATE_RETRIES => {
+                retries += 1;
                 shared.counters.accept_errors.increment();
                 debug!(%error, "an incoming connection closed before it was accepted");
                 yield_now().await;
@@ -164,6 +169,7 @@ pub(crate) async fn accept<R: Runtime>(shared: Arc<Shared>, mut listener: Box<dy
                 error!(%error, ?pause, "cannot accept connections; trying again after a pause");
                 or(shared.stopping.wait(), R::sleep_until(R::now() + pause)).await;
                 pause = (pause * 2).min(LONGEST_PAUSE);
+                retries = 0;
             }
         }
     }

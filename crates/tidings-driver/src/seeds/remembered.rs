@@ -1,16 +1,19 @@
 //! Stores members' addresses in a file, so that a node whose seeds are all gone can find its cluster again.
 
 mod file;
+mod origin;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_lite::future::or;
-use tidings_core::Address;
+use tidings_core::{Address, Liveness, Member, Node, Outcome, Snapshot};
 use tracing::{info, warn};
 
-use crate::cluster::join::join_one_of;
+use self::origin::Origin;
+use crate::cluster::join::dial_all;
 use crate::cluster::live;
 use crate::node::Shared;
 use crate::runtime::Runtime;
@@ -19,41 +22,91 @@ use crate::runtime::deadline::within;
 use crate::text::shown_path;
 
 /// The maximum number of addresses in the file.
-const MOST_REMEMBERED: usize = 128;
-/// The number of gossip rounds between two checks of the live members. The constants below call a check a look.
-const ROUNDS_A_LOOK: u32 = 3;
+const MAX_REMEMBERED: usize = 128;
+/// How many of these may belong to members that are not live, and may be behind a partition.
+const MAX_UNREACHABLE: usize = 32;
+/// How long a starting node waits for silent members: as long as the core waits for a dead owner of key-values.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// The number of gossip rounds for which only the seeds are dialled, if they may be those of another cluster.
+const ROUNDS_FOR_NEW_SEEDS: u32 = 60;
+/// The number of gossip rounds between two checks of the members.
+const ROUNDS_PER_CHECK: u32 = 3;
 /// The lower bound on the gossip interval from which the time between checks is computed.
 const SHORTEST_ROUND: Duration = Duration::from_millis(10);
 /// The minimum number of checks between two writes of the file: half a minute by default.
-const LOOKS_A_WRITE: u32 = 10;
-/// The number of consecutive checks without a live peer before remembered members are dialled, so that seeds go first.
-const LOOKS_FOR_SEEDS: u32 = 2;
+const CHECKS_PER_WRITE: u32 = 10;
+/// The number of checks before a search dials remembered members, so that seeds go first.
+const CHECKS_FOR_SEEDS: u32 = 2;
 /// The number of remembered members to dial in one check.
-const DIALS_A_LOOK: usize = 3;
+const DIALS_PER_CHECK: usize = 3;
 /// The maximum pause between dials, in checks. The pause doubles each time all remembered members have been dialled.
 const LONGEST_PAUSE: u32 = 64;
 
-/// The file, its contents, and the state of the search for other members.
-pub(crate) struct Remembered {
+/// What is on the disk.
+#[derive(Clone, PartialEq)]
+pub(crate) struct Memory {
     path: PathBuf,
     addresses: Vec<Address>,
-    looks_since_write: u32,
-    looks_alone: u32,
-    next: usize,
-    pause: u32,
+    origin: Option<Origin>,
 }
 
-/// Keeps the file up to date. While no other member is live, it dials the remembered ones. It runs until the node
-/// stops.
+impl Memory {
+    pub(crate) async fn read<R: Runtime>(path: PathBuf) -> Memory {
+        let from = path.clone();
+        let read = blocking::<R, _>(move || Ok((file::read(&from)?, Origin::read(&from)))).await;
+        let (addresses, origin) = read.unwrap_or_else(|error| {
+            warn!(path = %shown_path(&path), %error, "cannot load remembered members; the node uses only its seeds");
+            (Vec::new(), None)
+        });
+        Memory { path, addresses, origin }
+    }
+
+    /// Writes the files in which `new` differs.
+    async fn replace<R: Runtime>(&mut self, new: Memory) {
+        let old = self.clone();
+        let write = move || {
+            // The members come first, so that a crash never attributes the old ones to new seeds.
+            if new.addresses != old.addresses {
+                file::replace(&new.path, &file::text_of(&new.addresses))?;
+            }
+            if let Some(origin) = new.origin.as_ref().filter(|_| new.origin != old.origin) {
+                origin.write(&new.path)?;
+            }
+            Ok(new)
+        };
+
+        match blocking::<R, _>(write).await {
+            Ok(new) => *self = new,
+            Err(error) => warn!(path = %shown_path(&self.path), %error, "cannot store members; the node continues"),
+        }
+    }
+}
+
+/// A running node's memory, and its search for the members in it.
+pub(crate) struct Remembered {
+    memory: Memory,
+    /// The seeds that this run started with, except its own address.
+    seeds: Vec<String>,
+    /// The addresses from the previous run at which this one has listed no member yet.
+    missing: Vec<Address>,
+    /// The stored addresses whose members this run has seen leave. Their hosts may have joined another cluster.
+    departed: BTreeSet<Address>,
+    started: Instant,
+    checks_since_write: u32,
+    was_alone: bool,
+    search: Search,
+}
+
+/// Keeps the file up to date, and dials the remembered members that the seeds do not lead to. Runs until the node stops.
 pub(crate) async fn remember<R: Runtime>(shared: Arc<Shared>, mut remembered: Remembered) {
     let round = shared.read(|node, _| node.config().gossip_interval).max(SHORTEST_ROUND);
-    let interval = round * ROUNDS_A_LOOK;
     if remembered.has_members() {
         or(shared.stopping.wait(), remembered.rejoin::<R>(&shared, round)).await;
     }
+
     loop {
-        let is_last = within::<R, _>(interval, shared.stopping.wait()).await.is_some();
-        remembered.look::<R>(&shared, is_last).await;
+        let is_last = within::<R, _>(round * ROUNDS_PER_CHECK, shared.stopping.wait()).await.is_some();
+        remembered.check::<R>(&shared, is_last).await;
         if is_last {
             return;
         }
@@ -61,95 +114,202 @@ pub(crate) async fn remember<R: Runtime>(shared: Arc<Shared>, mut remembered: Re
 }
 
 impl Remembered {
-    pub(crate) async fn read<R: Runtime>(path: PathBuf) -> Remembered {
-        let from = path.clone();
-        let addresses = blocking::<R, _>(move || file::read(&from)).await.unwrap_or_else(|error| {
-            warn!(path = %shown_path(&path), %error, "cannot load remembered members; the node uses only its seeds");
-            Vec::new()
-        });
-        Remembered { path, addresses, looks_since_write: LOOKS_A_WRITE, looks_alone: 0, next: 0, pause: 1 }
+    pub(crate) fn new<R: Runtime>(memory: Memory, node: &Node) -> Remembered {
+        let own = node.id().gossip_advertise_addr();
+        let seeds = node.seeds().iter().filter(|it| *it != own).map(Address::to_string).collect();
+        let mut remembered = Remembered {
+            memory,
+            seeds,
+            missing: Vec::new(),
+            departed: BTreeSet::new(),
+            started: R::now(),
+            checks_since_write: CHECKS_PER_WRITE,
+            was_alone: true,
+            search: Search::new(),
+        };
+
+        if !remembered.has_new_seeds() {
+            remembered.missing = remembered.memory.addresses.clone();
+        } else if remembered.memory.origin.as_ref().is_some_and(|origin| origin.has_left) {
+            info!("the node has left and now has other seeds, so it ignores its remembered members");
+            remembered.memory.addresses.clear();
+        }
+        remembered
     }
 
     pub(crate) fn has_members(&self) -> bool {
-        !self.addresses.is_empty()
+        !self.memory.addresses.is_empty()
     }
 
-    /// Dials the remembered members at the start, until one answers. Other seeds than this node get one round first.
+    /// Returns whether the seeds may be those of another cluster: none of them was a seed or a member before.
+    fn has_new_seeds(&self) -> bool {
+        let Some(origin) = &self.memory.origin else { return false };
+        let mut known = origin.seeds.iter().cloned().chain(self.memory.addresses.iter().map(Address::to_string));
+        !self.seeds.is_empty() && !known.any(|address| self.seeds.contains(&address))
+    }
+
+    /// Gives the seeds a head start, and then asks the remembered members.
     async fn rejoin<R: Runtime>(&self, shared: &Shared, round: Duration) {
-        if !shared.read(|node, _| shared.is_sole_seed(node)) {
+        let has_new_seeds = self.has_new_seeds();
+        for _ in 0..if has_new_seeds { ROUNDS_FOR_NEW_SEEDS } else { 1 } {
+            if shared.read(|node, _| shared.is_sole_seed(node)) {
+                break;
+            }
             R::sleep(round).await;
+            if has_new_seeds && shared.read(|node, _| node.live_nodes().len() > 1) {
+                return;
+            }
         }
-        if !shared.read(|node, _| node.is_synced()) && join_one_of(shared, Ok(self.addresses.clone())).await.is_err() {
+
+        if within::<R, _>(PATIENCE, self.reach_cluster::<R>(shared, round)).await != Some(true) {
             shared.expect_members(false);
         }
     }
 
-    async fn look<R: Runtime>(&mut self, shared: &Shared, is_last: bool) {
-        let live = live_addresses(shared);
-        self.looks_since_write = self.looks_since_write.saturating_add(1);
-        if live.is_empty() {
-            // Leave the file unchanged, because its addresses are needed to find the cluster again.
-            self.looks_alone = self.looks_alone.saturating_add(1);
-            if !is_last {
-                shared.expect_members(false);
-                self.search(shared);
+    /// Dials all remembered members until one answers or this node is synced. Returns `false` once all are known to be
+    /// gone. Silence does not show that, since this host's network may be late.
+    async fn reach_cluster<R: Runtime>(&self, shared: &Shared, round: Duration) -> bool {
+        use Outcome::{KeyRefused, Refused, Rejected, Skipped, TlsRefused};
+
+        while !shared.read(|node, _| node.is_synced()) {
+            let Err(failed) = dial_all(shared, self.memory.addresses.clone()).await else { break };
+            if failed.iter().all(|dial| matches!(dial.outcome, Refused | KeyRefused | TlsRefused | Rejected | Skipped))
+            {
+                return false;
             }
-            return;
+            R::sleep(round).await;
         }
-        self.looks_alone = 0;
-        self.pause = 1;
-        if live != self.addresses && (is_last || self.looks_since_write >= LOOKS_A_WRITE) {
-            self.looks_since_write = 0;
-            self.write::<R>(live).await;
+        true
+    }
+
+    async fn check<R: Runtime>(&mut self, shared: &Shared, is_last: bool) {
+        let snapshot = shared.read(|node, now| node.snapshot(now));
+        let is_alone = live(&snapshot).all(|member| member.id == snapshot.self_id);
+        let uptime = R::now().saturating_duration_since(self.started);
+        self.update_missing(shared, &snapshot, uptime);
+        self.update_departed(&snapshot);
+
+        if std::mem::replace(&mut self.was_alone, is_alone) != is_alone {
+            self.search = Search::new();
+        }
+        if !is_last {
+            self.search.step(shared, &self.sought(shared, is_alone));
+        }
+        if is_alone && uptime >= PATIENCE {
+            shared.expect_members(false);
+        }
+
+        let mut new = self.memory.clone();
+        let has_left = shared.leaving.is_raised();
+        if !is_alone {
+            new.addresses = worth_remembering(&snapshot, &self.missing);
+            new.origin = Some(Origin { seeds: self.seeds.clone(), has_left });
+        } else if let Some(origin) = &mut new.origin {
+            // The addresses stay, because they are needed to find the cluster again.
+            origin.has_left |= has_left;
+        }
+
+        self.checks_since_write = self.checks_since_write.saturating_add(1);
+        if new != self.memory && (is_last || self.checks_since_write >= CHECKS_PER_WRITE) {
+            self.checks_since_write = 0;
+            self.memory.replace::<R>(new).await;
         }
     }
 
-    /// Dials the next few remembered members, unless the search is pausing.
-    fn search(&mut self, shared: &Shared) {
-        let looks = self.looks_alone.saturating_sub(LOOKS_FOR_SEEDS);
-        if self.addresses.is_empty() || looks == 0 || !looks.is_multiple_of(self.pause) {
+    /// Returns the addresses that are worth dialling.
+    fn sought(&self, shared: &Shared, is_alone: bool) -> Vec<Address> {
+        if is_alone {
+            self.memory.addresses.iter().filter(|address| !self.departed.contains(address)).cloned().collect()
+        } else if self.missing.is_empty() || has_met_seed(shared) {
+            Vec::new()
+        } else {
+            self.missing.clone()
+        }
+    }
+
+    /// A restart makes the core forget the other side of a partition. So that side is kept for as long as a dead member
+    /// would be, unless this node is with a seed and on the larger side.
+    fn update_missing(&mut self, shared: &Shared, snapshot: &Snapshot, uptime: Duration) {
+        if self.missing.is_empty() {
             return;
         }
-        if looks == 1 {
-            info!(path = %self.path.display(), members = self.addresses.len(), "no other member is live; dialling remembered members");
+
+        let listed: BTreeSet<&Address> = snapshot.members.iter().map(address_of).collect();
+        self.missing.retain(|address| !listed.contains(address));
+
+        // Without an origin, the file may be from another cluster.
+        let is_outnumbered = self.memory.origin.is_some() && self.missing.len() >= listed.len();
+        let grace = shared.read(|node, _| node.config().failure_detector.dead_node_grace_period);
+        if uptime >= grace || (has_met_seed(shared) && !is_outnumbered) {
+            self.missing.clear();
         }
-        for _ in 0..DIALS_A_LOOK.min(self.addresses.len()) {
+    }
+
+    fn update_departed(&mut self, snapshot: &Snapshot) {
+        let left = snapshot.members.iter().filter(|member| member.liveness == Liveness::Left);
+        self.departed.extend(left.map(address_of).cloned());
+        for member in snapshot.members.iter().filter(|member| member.liveness != Liveness::Left) {
+            self.departed.remove(address_of(member));
+        }
+        self.departed.retain(|address| self.memory.addresses.contains(address));
+    }
+}
+
+/// Returns whether other members can find this node through a seed: one has answered, or this node is the seed.
+fn has_met_seed(shared: &Shared) -> bool {
+    shared.seeds.have_answered() || shared.read(|node, _| !node.seeds().is_empty() && shared.is_sole_seed(node))
+}
+
+/// Dials addresses in turn, with growing pauses.
+struct Search {
+    checks: u32,
+    next: usize,
+    pause: u32,
+}
+
+impl Search {
+    fn new() -> Search {
+        Search { checks: 0, next: 0, pause: 1 }
+    }
+
+    /// Dials the next few addresses, unless the search is pausing.
+    fn step(&mut self, shared: &Shared, addresses: &[Address]) {
+        self.checks = self.checks.saturating_add(1);
+        let checks = self.checks.saturating_sub(CHECKS_FOR_SEEDS);
+        if addresses.is_empty() || checks == 0 || !checks.is_multiple_of(self.pause) {
+            return;
+        }
+        if checks == 1 {
+            info!(members = addresses.len(), "dialling remembered members that are not live");
+        }
+
+        for _ in 0..DIALS_PER_CHECK.min(addresses.len()) {
             // A stored address earns no trust: the peer that answers is authenticated like any other.
-            let _ = shared.dial(&self.addresses[self.next]);
-            self.next = (self.next + 1) % self.addresses.len();
+            let _ = shared.dial(&addresses[self.next % addresses.len()]);
+            self.next = (self.next + 1) % addresses.len();
             if self.next == 0 {
                 self.pause = (self.pause * 2).min(LONGEST_PAUSE);
             }
         }
     }
-
-    async fn write<R: Runtime>(&mut self, addresses: Vec<Address>) {
-        let path = self.path.clone();
-        let text = file::text_of(&addresses);
-        match blocking::<R, _>(move || file::replace(&path, &text)).await {
-            Ok(()) => {
-                self.addresses = addresses;
-                self.next = 0;
-            }
-            Err(error) => warn!(path = %shown_path(&self.path), %error, "cannot store members; the node continues"),
-        }
-    }
 }
 
-/// Returns the addresses of live peers. If there are too many, takes those that follow this node by name, so that each
-/// node remembers different ones.
-fn live_addresses(shared: &Shared) -> Vec<Address> {
-    let snapshot = shared.read(|node, now| node.snapshot(now));
-    let others: Vec<_> = live(&snapshot).filter(|member| member.id != snapshot.self_id).collect();
-    let begin = others.partition_point(|member| member.id < snapshot.self_id);
-    let (before, after) = others.split_at(begin);
-    let mut addresses: Vec<Address> = after
-        .iter()
-        .chain(before)
-        .take(MOST_REMEMBERED)
-        .map(|member| member.id.gossip_advertise_addr().clone())
-        .collect();
-    addresses.sort_unstable();
-    addresses.dedup();
-    addresses
+/// Returns the addresses of live peers, then of the most recently dead, then the `missing` ones. Of too many live peers,
+/// it takes those that follow this node by name, so that each node remembers different ones.
+fn worth_remembering(snapshot: &Snapshot, missing: &[Address]) -> Vec<Address> {
+    let mut dead: Vec<_> = snapshot.members.iter().filter(|member| member.liveness == Liveness::Dead).collect();
+    dead.sort_by_key(|member| member.unchanged_for);
+    let unreachable: Vec<_> = dead.into_iter().map(address_of).chain(missing).take(MAX_UNREACHABLE).collect();
+
+    let mut peers: Vec<_> = live(snapshot).filter(|member| member.id != snapshot.self_id).collect();
+    let begin = peers.partition_point(|member| member.id < snapshot.self_id);
+    peers.rotate_left(begin);
+    peers.truncate(MAX_REMEMBERED - unreachable.len());
+
+    let mut seen = BTreeSet::new();
+    peers.into_iter().map(address_of).chain(unreachable).filter(|address| seen.insert(*address)).cloned().collect()
+}
+
+fn address_of(member: &Member) -> &Address {
+    member.id.gossip_advertise_addr()
 }

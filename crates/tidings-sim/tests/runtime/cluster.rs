@@ -2,9 +2,9 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::fs;
 use std::future::pending;
 use std::rc::Rc;
-use std::{env, fs, process};
 
 use tidings_driver::StartError;
 use tidings_sim::runtime::{Builder, Cluster, Runtime, Sim, Simulated};
@@ -173,7 +173,8 @@ fn default_address_is_reachable_only_from_the_same_host() {
 /// The search for members restarts on the members file after that file has become shorter.
 #[test]
 fn lone_node_survives_its_members_file_shrinking() {
-    let path = env::temp_dir().join(format!("tidings-remembered-{}", process::id()));
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("members");
     fs::write(&path, "tidings members 1\ntwo:7000\nthree:7000\nfour:7000\nfive:7000\nend of 4\n").unwrap();
     let mut sim = Sim::new(1);
     let (remembering, file) = (Rc::new(RefCell::new(None)), path.clone());
@@ -199,5 +200,4 @@ fn lone_node_survives_its_members_file_shrinking() {
     sim.run_until(MINUTE, || live() == 1);
     // A panic of any task fails the test.
     sim.run_for(MINUTE);
-    fs::remove_file(path).unwrap();
 }

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use std::future::pending;
 use std::rc::Rc;
 
-use tidings_conformance::key::{KeyFile, STEPS};
-use tidings_driver::StartError;
+use tidings_conformance::key::{KeyFile, OLD, STEPS};
+use tidings_core::{Batch, Lifetime, SetError};
+use tidings_driver::{StartError, WriteError};
 use tidings_sim::runtime::{Cluster, Sim};
 
+use super::pods::Pods;
 use super::{MINUTE, SECOND};
 
 /// Starts one node per key file, each on its own host.
@@ -82,4 +84,30 @@ fn key_rotation_succeeds_during_writes_and_packet_loss() {
             assert_eq!((node.live_nodes().len(), stats.events.died), (nodes.len(), 0), "seed {seed}");
         }
     }
+}
+
+#[test]
+fn no_write_changes_the_published_key_ids() {
+    const KEY: &str = "cluster.key";
+    let mut sim = Sim::new(1);
+    let pods = Pods::default();
+    let file = KeyFile::new(&[OLD]);
+    pods.start(&mut sim, "keyed", move |builder| builder.key_file(file.path()).key_value(KEY, "secret"));
+    pods.start(&mut sim, "plain", |builder| builder);
+    sim.run_for(SECOND);
+    let node = pods.node("keyed");
+    let ids = node.get_versioned(KEY);
+    assert_ne!(node.get(KEY).as_deref(), Some("secret"));
+
+    let reserved = SetError::ReservedKey { key: KEY.into() };
+    assert_eq!(node.check_set(KEY, "secret", Lifetime::Forever), Err(reserved.clone()));
+    for written in [node.set(KEY, "secret"), node.write(Batch::new().set("a", 1).set(KEY, "secret"))] {
+        assert_eq!(written, Err(WriteError::Refused(reserved.clone())));
+    }
+    assert_eq!([node.delete(KEY), node.delete_after_ttl(KEY)], [Ok(None), Ok(None)]);
+    assert!(node.write(Batch::new().delete(KEY).set("b", 2)).is_ok());
+    assert_eq!((node.get_versioned(KEY), node.get("a"), node.get("b")), (ids, None, Some("2".into())));
+
+    let plain = pods.node("plain");
+    assert_eq!((plain.set(KEY, "mine"), plain.delete(KEY)), (Ok(1), Ok(Some(2))));
 }

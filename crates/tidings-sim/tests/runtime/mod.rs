@@ -1,5 +1,6 @@
 //! Tests of the simulated runtime: its time, its network, its failure messages, and the driver on it.
 
+mod accepting;
 mod cluster;
 mod conformance;
 mod delays;
@@ -10,6 +11,7 @@ mod key;
 mod messages;
 mod network;
 mod pods;
+mod remembered;
 mod replication;
 mod resizing;
 mod synced;

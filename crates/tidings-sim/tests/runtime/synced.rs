@@ -1,7 +1,6 @@
 //! A node says that it is synced only when it holds the key-values of the cluster that it has joined.
 
 use std::time::Duration;
-use std::{env, fs, process};
 
 use tidings_sim::runtime::{Builder, Sim};
 
@@ -235,10 +234,10 @@ fn the_first_of_two_seeds_is_synced_once_the_second_starts() {
 
 #[test]
 fn sole_seed_asks_remembered_members_before_it_is_synced() {
-    let path = env::temp_dir().join(format!("tidings-sole-seed-{}", process::id()));
+    let folder = tempfile::tempdir().expect("a folder");
     let mut sim = Sim::new(1);
     let pods = Pods::default();
-    let file = path.clone();
+    let file = folder.path().join("members");
     pods.start(&mut sim, "seed", move |builder| builder.seed("seed:7000").remember_members(&file));
     assert!(sync(&mut sim, &pods, &["seed"], 0) < SECOND / 10, "it remembers nobody yet");
     pods.start(&mut sim, "old", |builder| builder.seed("seed:7000").key_value("role", "db"));
@@ -254,5 +253,4 @@ fn sole_seed_asks_remembered_members_before_it_is_synced() {
     }
     sim.restart("seed");
     assert!(sync(&mut sim, &pods, &["seed"], 0) <= SECOND, "all that it remembers refuse");
-    fs::remove_file(path).expect("the members file exists");
 }

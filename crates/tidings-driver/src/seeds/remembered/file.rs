@@ -10,7 +10,7 @@ use tidings_core::Address;
 
 const FIRST_LINE: &str = "tidings members 1";
 /// The maximum size of a file to read, which exceeds any file that [`text_of`] produces.
-const MOST_BYTES: u64 = 256 << 10;
+pub(super) const MOST_BYTES: u64 = 256 << 10;
 
 pub(super) fn text_of(addresses: &[Address]) -> String {
     // Skip addresses that would not parse back, such as a host with a space, so that a peer cannot corrupt the file.
@@ -67,7 +67,7 @@ pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
     fs::rename(new, path)
 }
 
-fn beside(path: &Path, end: &str) -> PathBuf {
+pub(super) fn beside(path: &Path, end: &str) -> PathBuf {
     let mut name = OsString::from(path);
     name.push(end);
     name.into()

@@ -1,0 +1,185 @@
+//! Remembered members lead a node back to its own cluster, to all of it, and to no other.
+
+use std::cell::Cell;
+use std::fs;
+use std::rc::Rc;
+
+use tempfile::TempDir;
+use tidings_sim::runtime::Sim;
+
+use super::pods::Pods;
+use super::{MINUTE, SECOND};
+
+/// Hosts whose nodes all remember their members.
+struct Site {
+    sim: Sim,
+    pods: Pods,
+    folder: TempDir,
+}
+
+impl Site {
+    fn new() -> Site {
+        Site { sim: Sim::new(1), pods: Pods::default(), folder: tempfile::tempdir().expect("a folder") }
+    }
+
+    /// Starts a node, and returns the seed that its next run will have.
+    fn start(&mut self, name: &str, seed: &'static str) -> Rc<Cell<&'static str>> {
+        let file = self.folder.path().join(name);
+        let seed = Rc::new(Cell::new(seed));
+        let next_seed = Rc::clone(&seed);
+        self.pods.start(&mut self.sim, name, move |builder| builder.seed(seed.get()).remember_members(&file));
+        next_seed
+    }
+
+    fn restart(&mut self, name: &str) {
+        self.pods.crash(&mut self.sim, name);
+        self.sim.restart(name);
+    }
+
+    fn leave(&mut self, name: &str) {
+        let node = self.pods.node(name);
+        self.sim.block_on(MINUTE, async move { node.leave().await });
+    }
+
+    /// Returns the names of the members that are live at `reader`.
+    fn live(&self, reader: &str) -> String {
+        let live = self.pods.node(reader).live_nodes();
+        let mut names: Vec<_> = live.iter().map(|id| id.name()).collect();
+        names.sort_unstable();
+        names.join(" ")
+    }
+}
+
+fn sole_seed_restarted_without_network() -> Site {
+    let mut site = Site::new();
+    site.start("seed", "seed");
+    site.start("old", "seed");
+    site.sim.run_for(10 * SECOND);
+
+    site.sim.partition(["seed"], ["old"]);
+    site.restart("seed");
+    site
+}
+
+#[test]
+fn sole_seed_waits_for_a_late_network() {
+    for seconds in [5, 45] {
+        let mut site = sole_seed_restarted_without_network();
+        site.sim.run_for(seconds * SECOND);
+        assert!(!site.pods.is_synced("seed"));
+
+        site.sim.heal();
+        site.sim.run_until(5 * SECOND, || site.pods.is_synced("seed"));
+        assert_eq!(site.live("seed"), "old seed");
+    }
+}
+
+#[test]
+fn sole_seed_gives_up_on_silent_members_after_a_minute() {
+    let mut site = sole_seed_restarted_without_network();
+    let took = site.sim.run_until(2 * MINUTE, || site.pods.is_synced("seed"));
+    assert!((MINUTE..MINUTE + SECOND).contains(&took), "{took:?}");
+}
+
+/// Starts the clusters of "east" and "west", with "host" in the first, and returns the next seed of that host.
+fn two_clusters() -> (Site, Rc<Cell<&'static str>>) {
+    let mut site = Site::new();
+    site.start("east", "east");
+    site.start("west", "west");
+    let seed = site.start("host", "east");
+    site.sim.run_for(10 * SECOND);
+    (site, seed)
+}
+
+#[test]
+fn host_that_left_and_got_other_seeds_does_not_merge_the_clusters() {
+    for delay in [3 * SECOND / 2, 3 * MINUTE] {
+        let (mut site, seed) = two_clusters();
+        site.leave("host");
+        seed.set("west");
+
+        site.sim.partition(["host"], ["west"]);
+        for _ in 0..2 {
+            site.restart("host");
+            site.sim.run_for(delay);
+        }
+        site.sim.heal();
+        site.sim.run_for(2 * MINUTE);
+
+        assert_eq!([site.live("east"), site.live("west")], ["east", "host west"]);
+    }
+}
+
+#[test]
+fn copied_files_do_not_merge_the_clusters_while_the_new_seeds_are_late() {
+    let (mut site, _) = two_clusters();
+    let files: Vec<_> = fs::read_dir(&site.folder).expect("a folder").flatten().map(|file| file.path()).collect();
+    for file in files.iter().filter(|file| file.file_stem().is_some_and(|stem| stem == "host")) {
+        let copy = file.with_file_name("clone").with_extension(file.extension().unwrap_or_default());
+        fs::copy(file, copy).expect("a copy");
+    }
+
+    site.start("clone", "west");
+    site.sim.partition(["clone"], ["west"]);
+    site.sim.run_for(20 * SECOND);
+    site.sim.heal();
+    site.sim.run_for(2 * MINUTE);
+
+    assert_eq!([site.live("east"), site.live("west")], ["east host", "clone west"]);
+}
+
+#[test]
+fn members_are_still_remembered_after_a_run_with_a_mistyped_seed() {
+    let (mut site, seed) = two_clusters();
+    site.start("peer", "east");
+    site.sim.run_for(10 * SECOND);
+    site.leave("host");
+    site.leave("east");
+
+    seed.set("eats");
+    site.restart("host");
+    site.sim.run_for(10 * SECOND);
+    assert_eq!(site.live("host"), "host");
+    site.leave("host");
+
+    seed.set("east");
+    site.restart("host");
+    site.sim.run_for(3 * SECOND);
+    assert_eq!(site.live("host"), "host peer");
+}
+
+const FOUR: [&str; 4] = ["a", "b", "c", "d"];
+
+fn restarted_in_a_partition_without_a_seed() -> Site {
+    let mut site = Site::new();
+    for name in ["seed"].into_iter().chain(FOUR) {
+        site.start(name, "seed");
+    }
+    site.sim.run_for(10 * SECOND);
+    site.leave("seed");
+
+    site.sim.partition(["a", "b"], ["c", "d"]);
+    site.sim.run_for(70 * SECOND);
+    FOUR.into_iter().for_each(|name| site.restart(name));
+    site
+}
+
+#[test]
+fn nodes_that_restart_after_a_partition_form_one_cluster() {
+    let mut site = restarted_in_a_partition_without_a_seed();
+    site.sim.heal();
+    site.sim.run_until(10 * SECOND, || FOUR.iter().all(|name| site.pods.is_synced(name)));
+    assert_eq!(FOUR.map(|name| site.live(name)), ["a b c d"; 4]);
+}
+
+#[test]
+fn partition_that_outlasts_two_restarts_still_heals() {
+    let mut site = restarted_in_a_partition_without_a_seed();
+    site.sim.run_for(MINUTE);
+    FOUR.into_iter().for_each(|name| site.restart(name));
+    site.sim.run_for(MINUTE);
+
+    site.sim.heal();
+    site.sim.run_for(MINUTE);
+    assert_eq!(FOUR.map(|name| site.live(name)), ["a b c d"; 4]);
+}

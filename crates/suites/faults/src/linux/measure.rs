@@ -84,6 +84,7 @@ fn flock(program: &Program, count: u8, encryption: Encryption, time: Duration) -
         Encryption::None => format!("{count} agents"),
         Encryption::Key => format!("{count} agents with a key"),
         Encryption::Tls => format!("{count} agents with TLS"),
+        Encryption::Rsa => format!("{count} agents with TLS and RSA"),
     };
     Ok(Row { cluster, usage, on_wire: Some(on_wire.of_one(count)) })
 }

@@ -95,6 +95,8 @@ impl Entry<'_> {
     fn argument(&self) -> Option<&str> {
         match self.name {
             name if name.starts_with("--") => None,
+            // It follows `--`, after which no flag is unknown.
+            "COMMAND" => None,
             "KEY=VALUE" => Some("a=b"),
             "HOST:PORT" => Some("a:1"),
             _ => Some(self.choices.first().unwrap_or(&"x")),

@@ -17,8 +17,20 @@ const RENAMED: [(&str, &str); 0] = [];
 const NO_SETTINGS: [&str; 3] = ["--config", "--print-config", "--help"];
 
 /// Sample values, of which every setting accepts at least one.
-const SAMPLES: [&str; 10] =
-    ["7", "7s", "true", "false", "tcp", "127.0.0.1:7010", "127.0.0.1/32", "role=web", "tidings", "json"];
+const SAMPLES: [&str; 12] = [
+    "7",
+    "7s",
+    "true",
+    "false",
+    "tcp",
+    "127.0.0.1:7010",
+    "127.0.0.1/32",
+    "role=web",
+    "tidings",
+    "json",
+    "wan",
+    "{ k = { value = 'v', tcp = '127.0.0.1:7010' } }",
+];
 
 /// Settings by their names, as in `http.listen`.
 type Settings = BTreeMap<String, Value>;
@@ -129,7 +141,9 @@ fn parse(printed: &str) -> Result<Settings> {
         for (key, value) in table {
             let name = format!("{place}{key}");
             match value {
-                Value::Table(table) if name != "key_values" => add(&format!("{name}."), table, settings),
+                Value::Table(table) if name != "key_values" && name != "checks" => {
+                    add(&format!("{name}."), table, settings)
+                }
                 value => _ = settings.insert(name, value),
             }
         }

@@ -189,7 +189,7 @@ fn reserved_keys_are_unwritable_and_hidden() {
     let mut own = Own::default();
     own.own.mark_left(secs(0));
     assert_eq!((own.own.state().get(LEFT_KEY), own.own.state().len()), (Some("1"), 0));
-    for key in [LEFT_KEY, crate::AUTHORITIES_KEY, RESERVED_PREFIX, "tidings.x"] {
+    for key in [LEFT_KEY, AUTHORITIES_KEY, RESERVED_PREFIX, "tidings.x"] {
         assert_eq!(own.check_set(key, "1", Lifetime::Forever, 10), Err(SetError::ReservedKey { key: key.into() }));
         assert!(check_key(key).is_err());
     }

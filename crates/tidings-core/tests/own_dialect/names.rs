@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use tidings_core::wire::tidings::Status;
-use tidings_core::{Address, EventKind, NodeId, Run};
+use tidings_core::wire::tidings::{Entry, Named, Status, hash_of};
+use tidings_core::{Address, EventKind, Lifetime, NodeId, Run};
 
 use crate::peers::*;
 
@@ -130,4 +130,19 @@ fn busy_holder_gets_no_extra_time_once_it_is_reported_replaced() {
     world.call(0);
     world.pass(Duration::from_secs(5));
     assert!(world.node.is_live(&successor));
+}
+
+/// Older versions name a challenger by its id, with the version that they have only heard of.
+#[test]
+fn only_an_entry_that_names_the_owner_by_its_hash_confirms_a_copy() {
+    let (mut world, _) = relay_and_holder();
+    world.node.set(world.now, "key", "value", Lifetime::Forever).expect("room for a key");
+    let in_full = Entry { max_version: 1, ..entry(world.node.id(), world.node.run(), 0, LIVE) };
+    let by_hash = Entry { node: Named::Hash(hash_of(CLUSTER, world.node.id())), ..in_full.clone() };
+
+    for (entry, copies) in [(in_full, 0), (by_hash, 1)] {
+        world.peers[0].says = vec![entry];
+        world.call(0);
+        assert_eq!(world.node.copies(1), copies);
+    }
 }

@@ -221,9 +221,9 @@ fn extra_time_from_false_verdict_survives_a_closed_port() {
     assert!((Duration::from_secs(6)..=Duration::from_secs(8)).contains(&lenient), "{lenient:?}");
 }
 
-/// A member is declared dead on an accusation that slow relays have dated 10 s back. Then a peer says that it was seen
-/// `seen_ms` ago. Returns its liveness after that.
-fn liveness_after_relayed_sign_of_life(port_refuses: bool, incarnation: u64, seen_ms: u64) -> Option<Liveness> {
+/// A member is declared dead on an accusation that slow relays have dated 10 s back. Then a peer says that it has this
+/// `status`. Returns its liveness after that.
+fn liveness_after_relayed_sign_of_life(port_refuses: bool, incarnation: u64, status: Status) -> Option<Liveness> {
     let mut world = ring(6);
     let member = Peer::new(id("killed", 1), 9);
     let accused = Status::Suspect { silent_ms: 11_000, failed_ms: 10_000 };
@@ -240,16 +240,25 @@ fn liveness_after_relayed_sign_of_life(port_refuses: bool, incarnation: u64, see
     relay(&mut world, &[known, entry(&member.id, member.run, 0, accused)]);
     time_until(&mut world, World::pass, |world| liveness(world) == Some(Liveness::Dead));
 
-    relay(&mut world, &[entry(&member.id, member.run, incarnation, Status::Live { seen_ms })]);
+    relay(&mut world, &[entry(&member.id, member.run, incarnation, status)]);
     liveness(&world)
 }
 
 #[test]
-fn old_relayed_sign_of_life_does_not_revive_a_killed_process() {
-    assert_eq!(liveness_after_relayed_sign_of_life(true, 0, 9_000), Some(Liveness::Dead));
-    assert_eq!(liveness_after_relayed_sign_of_life(true, 0, 2_000), Some(Liveness::Live), "a recent one does");
-    assert_eq!(liveness_after_relayed_sign_of_life(true, 1, 9_000), Some(Liveness::Live), "so does a refutation");
-    assert_eq!(liveness_after_relayed_sign_of_life(false, 0, 9_000), Some(Liveness::Live), "it was only silent");
+fn old_relayed_sign_of_life_does_not_revive_a_dead_member() {
+    for port_refuses in [true, false] {
+        let after = |incarnation, seen_ms| {
+            liveness_after_relayed_sign_of_life(port_refuses, incarnation, Status::Live { seen_ms })
+        };
+        assert_eq!(after(0, 9_000), Some(Liveness::Dead));
+        assert_eq!(after(0, 2_000), Some(Liveness::Live), "a recent one does");
+        assert_eq!(after(1, 9_000), Some(Liveness::Live), "so does a refutation");
+    }
+}
+
+#[test]
+fn report_that_a_dead_member_has_left_does_not_revive_it() {
+    assert_eq!(liveness_after_relayed_sign_of_life(false, 1, Status::Left { seen_ms: 0 }), Some(Liveness::Dead));
 }
 
 // ---- key-values that do not arrive ----

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::fmt;
 use std::future::Future;
+use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::process::{ExitCode, Termination};
 use std::rc::Rc;
@@ -98,6 +99,17 @@ impl Sim {
                 engine.names.insert(name.to_owned(), hosts);
             }
         });
+    }
+
+    /// Gives a host a new address, and returns it. The host's name resolves to it from now on. Packets to the old address
+    /// are lost, and so are those of the host's open connections.
+    ///
+    /// # Panics
+    ///
+    /// Panics if there is no such host.
+    pub fn change_address(&mut self, name: &str) -> IpAddr {
+        let host = self.index(name);
+        engine::existing(|engine| engine.change_address(host))
     }
 
     /// Kills the process on a host. Its connections are reset, and new ones are refused until a

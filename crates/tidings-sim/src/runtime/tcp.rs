@@ -166,6 +166,14 @@ impl Engine {
         index
     }
 
+    /// Gives a host an address that no host has had, and returns it.
+    pub(super) fn change_address(&mut self, host: usize) -> IpAddr {
+        let ip = &mut self.hosts[host].ip;
+        // From 10.0.0.2 to 10.1.0.2, and so on.
+        *ip = Ipv4Addr::from_bits(ip.to_bits() + (1 << 16));
+        (*ip).into()
+    }
+
     pub(super) fn resolve(&self, name: &str) -> io::Result<Vec<IpAddr>> {
         if let Ok(ip) = name.parse() {
             return Ok(vec![ip]);
@@ -397,7 +405,11 @@ impl Engine {
 
     fn send(&mut self, id: u64, from: Side, parcel: Parcel, losses: u32) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        let [sender, receiver] = [from, from.other()].map(|side| connection.end(side).host);
+        let [sender, receiver] = [from, from.other()].map(|side| {
+            let End { host, address, .. } = connection.end(side);
+            // The host may have changed its address since the connection began.
+            host.filter(|host| address.ip().is_loopback() || address.ip() == self.hosts[*host].ip)
+        });
         let fate = match (sender, receiver) {
             (Some(sender), Some(receiver)) => {
                 self.carry(Carrier::Tcp, sender, receiver, HEADERS + parcel.bytes().len())

@@ -1,4 +1,7 @@
 //! Holds the history against the guarantees. The conditions and time bounds are those of `docs/guarantees.md`.
+//!
+//! Wherever a check excuses something, a comment quotes the clause of that page which allows it. A test compares these
+//! quotes with the page.
 
 mod broadcasts;
 mod key_values;
@@ -17,6 +20,7 @@ use tidings_core::{Member, Snapshot};
 
 pub(super) use self::broadcasts::Broadcasts;
 pub(super) use self::key_values::Batched;
+use self::key_values::EVICTION;
 pub(super) use self::messages::Mail;
 pub(super) use self::placement::Rankings;
 pub(super) use self::waits::Goal;
@@ -29,8 +33,8 @@ use crate::runtime::elapsed;
 pub(super) const RECOVERY: Duration = secs(30);
 /// How long a healthy cluster may take to notice a start, to sync a newcomer, or to confirm copies.
 pub(super) const PATIENCE: Duration = secs(10);
-/// How long a healthy cluster may take to notice a stop without a farewell.
-const DETECTION: Duration = secs(20);
+/// How long a healthy cluster may take to notice a move, or a stop without a farewell.
+pub(super) const DETECTION: Duration = secs(20);
 
 impl History {
     /// Checks all running processes, including the time bounds. Call it when no task is ready to run.
@@ -92,7 +96,7 @@ impl History {
             if forgotten.member.is_live() {
                 self.processes[me].lost_member_at = elapsed();
             }
-            self.trace(format_args!("{} forgets {}", self.processes[me], self.processes[other]));
+            self.check_forgotten(me, other);
         }
         if have_members_changed {
             self.check_placement(me, snapshot);
@@ -111,6 +115,7 @@ impl History {
             if Arc::ptr_eq(&old.member.state, &member.state) {
                 return listed;
             }
+            self.check_deletions(me, owner, &old.member.state, &member.state);
         }
         let version = member.state.max_version();
         if owner != me {
@@ -123,15 +128,28 @@ impl History {
         listed
     }
 
-    /// Returns whether there has been no fault since `RECOVERY` before `time`. Thin links may be saturated at any time.
+    /// Returns whether there has been no fault since `RECOVERY` before `time`.
+    ///
+    /// Thin links are never healthy: "or a saturated link".
     fn is_healthy_since(&self, time: Duration) -> bool {
         self.settings.shortage != Shortage::Bandwidth
             && self.healed_at.is_some_and(|healed_at| healed_at.is_zero() || healed_at + RECOVERY <= time)
     }
 
-    /// Like `is_healthy_since`, and the limits have room to spare.
+    /// Like `is_healthy_since`, and the live members' key-values have had room: "the time bounds of this page, while live
+    /// members' key-values do not fit".
     fn is_at_ease_since(&self, time: Duration) -> bool {
-        self.is_healthy_since(time) && self.settings.shortage == Shortage::None
+        let has_room = match self.settings.shortage {
+            Shortage::None | Shortage::Bandwidth => true,
+            // "Members that have ended keep these out for at most 10 s after they are listed as dead or left"
+            Shortage::RoomForEnded => self.last_start() + DETECTION + EVICTION <= time,
+            Shortage::RoomForLive => false,
+        };
+        has_room && self.is_healthy_since(time)
+    }
+
+    fn last_start(&self) -> Duration {
+        self.processes.last().map_or(Duration::ZERO, |process| process.started_at)
     }
 
     /// The number of processes whose stop others may not have noticed by `time`, or that were stopped later.

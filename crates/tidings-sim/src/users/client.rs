@@ -34,7 +34,11 @@ pub(super) async fn main(history: Shared, host: usize, random: Random) -> Result
         let history = history.lock();
         let me = history.processes.iter().rposition(|process| process.host == host).expect("the operator added it");
         let process = &history.processes[me];
-        (me, process.habits, history.settings.builder(&process.name))
+        let mut builder = history.settings.builder(&process.name);
+        if let Some(files) = &history.members_files {
+            builder = builder.remember_members(files.path(host));
+        }
+        (me, process.habits, builder)
     };
     if habits.is_endpoint {
         endpoint::main(history, me, random).await;
@@ -167,7 +171,7 @@ impl Client {
         }
     }
 
-    fn delete(&mut self, key: &str) {
+    pub(super) fn delete(&mut self, key: &str) {
         if self.node.get(key).is_some()
             && let Ok(Some(version)) = self.node.delete(key)
         {

@@ -11,6 +11,7 @@ use tidings_core::{Lifetime, Member, NodeId};
 
 use super::check::{Batched, Broadcasts, Goal, Mail, Rankings};
 use super::handle::Handle;
+use super::members_files::MembersFiles;
 use super::readers::Readings;
 use super::settings::{Habits, Settings};
 use super::writes::{Write, Writes};
@@ -24,10 +25,12 @@ pub(super) struct Shared(Arc<Mutex<History>>);
 impl Shared {
     pub(super) fn new(settings: Settings, is_traced: bool) -> Shared {
         Shared(Arc::new(Mutex::new(History {
+            members_files: settings.remembers_members.then(MembersFiles::new),
             settings,
             processes: Vec::new(),
             by_id: BTreeMap::new(),
             healed_at: Some(Duration::ZERO),
+            moving: None,
             mail: Mail::default(),
             broadcasts: Broadcasts::default(),
             rankings: Rankings::default(),
@@ -43,11 +46,14 @@ impl Shared {
 
 pub(super) struct History {
     pub(super) settings: Settings,
+    pub(super) members_files: Option<MembersFiles>,
     /// All processes in the order of their starts. Their indexes identify them everywhere.
     pub(super) processes: Vec<Process>,
     pub(super) by_id: BTreeMap<NodeId, usize>,
     /// When the last fault ended: zero before the first fault, and `None` during one.
     pub(super) healed_at: Option<Duration>,
+    /// The process whose move is the current fault, if the cluster was healthy before.
+    pub(super) moving: Option<usize>,
     pub(super) mail: Mail,
     pub(super) broadcasts: Broadcasts,
     pub(super) rankings: Rankings,

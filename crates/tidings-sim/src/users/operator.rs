@@ -1,12 +1,13 @@
 //! Starts and stops processes, and causes faults. What it draws never depends on what the nodes do.
 
 use std::cell::RefCell;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use tidings_core::Lifetime;
 
-use super::check::RECOVERY;
-use super::client::Client;
+use super::check::{DETECTION, RECOVERY};
+use super::client::{Client, ROLE};
 use super::history::{Process, Shared, Stop};
 use super::settings::{Habits, SERVICE, Seeds, Settings, Shortage, THIN, host_name};
 use super::{client, millis, one_of, secs};
@@ -38,6 +39,8 @@ enum Fault {
     Block(Carrier),
     Loss(f64),
     ThinLinks,
+    /// A running member gets a new address.
+    Move,
 }
 
 /// What a restarted member keeps.
@@ -70,7 +73,7 @@ impl Operator {
         self.scale_up(self.settings.members);
         self.wait_up_to(secs(30));
         for remaining in (0..self.random.between(2, 4)).rev() {
-            match self.random.below(10) {
+            match self.random.below(14) {
                 0..=4 => self.change_members(),
                 5..=7 => self.begin_fault(None),
                 8 => {
@@ -78,7 +81,11 @@ impl Operator {
                     self.wait_up_to(secs(10));
                     self.change_members();
                 }
-                _ => self.interrupt_join(),
+                9 => self.interrupt_join(),
+                10 => self.stall(),
+                11 => self.join_beside_suspect(),
+                12 => self.move_member(),
+                _ => self.overwrite_behind_gap(),
             }
             self.wait(self.heal_at.saturating_sub(self.sim.elapsed()));
             let rest = one_of(&mut self.random, [secs(2), secs(12), RECOVERY + secs(5)]);
@@ -121,6 +128,19 @@ impl Operator {
     /// Returns whether the seeds name the host of this process, which therefore has to stay.
     fn is_pinned(&self, process: usize) -> bool {
         self.settings.seeds != Seeds::Service && self.settings.is_seed(self.host_of(process))
+    }
+
+    /// Returns a client through which the operator writes in a process.
+    fn client_of(&mut self, me: usize) -> Option<Client> {
+        let history = self.history.lock();
+        let Process { node, habits, .. } = &history.processes[me];
+        Some(Client {
+            node: node.as_ref()?.cluster()?.clone(),
+            history: self.history.clone(),
+            me,
+            habits: *habits,
+            random: self.random.fork(),
+        })
     }
 
     fn vacancies(&self) -> usize {
@@ -191,7 +211,7 @@ impl Operator {
         let name = name.unwrap_or_else(|| format!("n{host}"));
         let mut history = self.history.lock();
         let habits = Habits::draw(&mut self.random, &self.settings, history.running().count());
-        let process = Process::new(name, host, habits, history.goal());
+        let process = Process::new(name, host, habits, history.goal(host));
         history.trace(format_args!("operator: starts {process} on {} with {habits:?}", host_name(host)));
         history.processes.push(process);
         drop(history);
@@ -256,20 +276,85 @@ impl Operator {
         self.begin_fault(Some(newcomer));
     }
 
+    /// Pauses members a few times, each too briefly for a verdict. Often, members change right afterwards.
+    fn stall(&mut self) {
+        for _ in 0..one_of(&mut self.random, [1, 1, 3, 8]) {
+            let mut victims = self.shuffled();
+            victims.truncate(1 + self.random.index(victims.len()));
+            let duration = self.random.duration(millis(100), millis(1_500));
+            self.inject(Fault::Pause, victims, duration);
+            self.wait(duration);
+            self.wait_up_to(secs(1));
+        }
+
+        if self.random.chance(0.5) {
+            self.change_members();
+        }
+    }
+
+    /// Silences a member for a few seconds, and starts another one while the first is likely to be suspect.
+    fn join_beside_suspect(&mut self) {
+        let victim = self.shuffled()[0];
+        let fault = one_of(&mut self.random, [Fault::Pause, Fault::Partition]);
+        let duration = self.random.duration(secs(3), secs(8));
+        self.inject(fault, vec![victim], duration);
+        self.join_before_verdict();
+    }
+
+    fn join_before_verdict(&mut self) {
+        self.wait(secs(2));
+        self.wait_up_to(secs(2));
+        self.scale_up(self.vacancies().min(1));
+    }
+
+    /// Gives a member's host a new address. Often, another member starts while the old one is suspect.
+    fn move_member(&mut self) {
+        let Some(me) = self.shuffled().into_iter().find(|process| !self.is_pinned(*process)) else { return };
+        let Some(Client { node, .. }) = self.client_of(me) else { return };
+        let ip = self.sim.change_address(&host_name(self.host_of(me)));
+        let id = node.set_advertise_addr(SocketAddr::new(ip, 7000)).expect("the address is valid");
+        self.history.lock().note_move(me, id);
+        self.inject(Fault::Move, vec![me], DETECTION);
+
+        if self.random.chance(0.5) {
+            self.join_before_verdict();
+        }
+    }
+
+    /// Lets a member write a key between large values during a fault, and later overwrite or delete it. Readers then get
+    /// the key ahead of its turn, or are reset, and catch up in several pieces.
+    fn overwrite_behind_gap(&mut self) {
+        let me = self.shuffled()[0];
+        let Some(mut writer) = self.client_of(me) else { return };
+        let fault = one_of(&mut self.random, [Fault::Block(Carrier::Tcp), Fault::Partition]);
+        let duration = self.random.duration(secs(6), secs(30));
+        self.inject(fault, vec![me], duration);
+
+        writer.set("a", 2_000, Lifetime::Forever);
+        writer.set(ROLE, 10, Lifetime::Forever);
+        writer.delete("initial/1");
+        for key in ["b", "c", "d"] {
+            writer.set(key, 8_000, Lifetime::Forever);
+        }
+        self.wait(duration);
+
+        if self.random.chance(0.7) {
+            writer.set(ROLE, 10, Lifetime::Forever);
+        } else {
+            writer.delete(ROLE);
+        }
+    }
+
     /// Lets a member write and stop during a fault, so that its last write may reach only some of the others. The fault
     /// is often prolonged.
     fn lose_writer(&mut self) {
         let running = self.shuffled();
         let Some(me) = running.iter().copied().find(|process| !self.is_pinned(*process)) else { return };
-        let history = self.history.lock();
-        let Process { node: Some(node), habits, .. } = &history.processes[me] else { return };
-        let Some(node) = node.cluster() else { return };
         if running.len() <= 2 {
             return;
         }
-        let random = self.random.fork();
-        let mut writer = Client { node: node.clone(), history: self.history.clone(), me, habits: *habits, random };
-        drop(history);
+        let Some(mut writer) = self.client_of(me) else { return };
+
         self.begin_fault(None);
         if !self.history.lock().processes[me].is_paused {
             writer.set("last", one_of(&mut self.random, [10, 5_000]), Lifetime::Forever);
@@ -296,9 +381,13 @@ impl Operator {
         };
         let mut victims = victim.map_or_else(|| self.shuffled(), |victim| vec![victim]);
         victims.truncate(1 + self.random.index(victims.len() / 2));
-        let hosts: Vec<String> = victims.iter().map(|victim| host_name(self.host_of(*victim))).collect();
         let longest = one_of(&mut self.random, [10, 30, 30, 120]);
         let duration = self.random.duration(secs(1), secs(longest));
+        self.inject(fault, victims, duration);
+    }
+
+    fn inject(&mut self, fault: Fault, victims: Vec<usize>, duration: Duration) {
+        let hosts: Vec<String> = victims.iter().map(|victim| host_name(self.host_of(*victim))).collect();
         let mut history = self.history.lock();
         history.trace(format_args!("operator: {fault:?} at {hosts:?} for {duration:.1?}"));
         history.healed_at = None;
@@ -311,7 +400,7 @@ impl Operator {
             }
             Fault::Loss(loss) => self.sim.set_loss(loss),
             Fault::ThinLinks => self.sim.set_links(LinkConfig { bandwidth: THIN, ..self.settings.links() }),
-            Fault::Partition | Fault::Block(_) => {}
+            Fault::Partition | Fault::Block(_) | Fault::Move => {}
         }
         drop(history);
         self.heal_at = self.sim.elapsed() + duration;
@@ -329,7 +418,7 @@ impl Operator {
         match fault {
             Fault::Partition => self.sim.partition(victims, others),
             Fault::Block(carrier) => self.sim.block(*carrier, victims, others),
-            Fault::Pause | Fault::Loss(_) | Fault::ThinLinks => {}
+            Fault::Pause | Fault::Loss(_) | Fault::ThinLinks | Fault::Move => {}
         }
     }
 
@@ -343,6 +432,7 @@ impl Operator {
         self.cut_links();
         let mut history = self.history.lock();
         history.trace(format_args!("operator: heals"));
+        history.check_moved();
         history.healed_at = Some(self.sim.elapsed());
         for process in history.processes.iter_mut().filter(|process| process.is_paused) {
             process.is_paused = false;

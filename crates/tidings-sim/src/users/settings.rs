@@ -27,6 +27,7 @@ pub(super) struct Settings {
     pub(super) shortage: Shortage,
     pub(super) tombstone_grace: Duration,
     pub(super) dead_grace: Duration,
+    pub(super) remembers_members: bool,
     has_key: bool,
     transport: Transport,
     latency: Duration,
@@ -71,6 +72,7 @@ impl Settings {
             shortage,
             tombstone_grace: secs(one_of(random, [20, 60, 7_200])),
             dead_grace: secs(one_of(random, [30, 90, 3_600, 3_600])),
+            remembers_members: random.chance(0.25),
             has_key: random.chance(0.25),
             transport: one_of(random, [Transport::Auto, Transport::Auto, Transport::Tcp]),
             latency: millis(one_of(random, [1, 5, 20])),
@@ -195,7 +197,7 @@ impl Habits {
             churns: running < 2 && random.chance(if settings.shortage == Shortage::Bandwidth { 0.7 } else { 0.05 }),
             reader: one_of(random, [Reader::Prompt, Reader::Prompt, Reader::Slow, Reader::Absent]),
             event_buffer: one_of(random, [16, 1_024, 1_024]),
-            is_endpoint: random.chance(0.2),
+            is_endpoint: !settings.remembers_members && random.chance(0.2),
         }
     }
 }

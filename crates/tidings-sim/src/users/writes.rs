@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use tidings_core::{Lifetime, NodeState};
 
+use crate::runtime::elapsed;
+
 /// An accepted change of one key.
 #[derive(Debug)]
 pub(super) struct Write {
@@ -18,6 +20,14 @@ pub(super) struct Write {
 }
 
 impl Write {
+    pub(super) fn has_expired(&self, grace: Duration) -> bool {
+        match self.lifetime {
+            Lifetime::Forever => false,
+            Lifetime::For(lifetime) => elapsed() >= self.at + lifetime,
+            Lifetime::GracePeriod => elapsed() >= self.at + grace,
+        }
+    }
+
     fn bytes(&self) -> usize {
         16 + self.key.len() + self.value.as_deref().map_or(0, str::len)
     }
@@ -55,6 +65,12 @@ impl Writes {
 
     pub(super) fn after(&self, version: u64) -> impl Iterator<Item = &Write> {
         self.by_version.range(version + 1..).map(|(_, write)| write)
+    }
+
+    /// Returns whether `key` has been deleted or has expired at any time since it had `version`.
+    pub(super) fn has_ended_since(&self, key: &str, version: u64, grace: Duration) -> bool {
+        let mut writes = self.after(version - 1).filter(|write| write.key == key);
+        writes.any(|write| write.value.is_none() || write.has_expired(grace))
     }
 
     /// The size of all writes after `version`, as guarantee 4 counts it.

@@ -3,6 +3,7 @@
 mod arrival;
 mod batches;
 mod copies;
+mod deletions;
 mod duplicates;
 mod ended;
 mod room;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tidings_core::Liveness;
 use tidings_sim::runtime::{Builder, Sim};
 
 use super::pods::{Pods, names};
@@ -139,6 +140,38 @@ fn a_seed_that_was_paused_for_a_grace_period_does_not_make_a_newcomer_synced_ear
         let took = sync(&mut sim, &pods, &["new"], 1);
         assert!(took <= 5 * SECOND, "seed {seed}: {took:?}");
     }
+}
+
+/// Lets `silence` hit the member "old", and starts a newcomer as soon as the seed suspects that member.
+fn join_beside_suspect(silence: impl Fn(&mut Sim)) {
+    for seed in 1..=8 {
+        let mut sim = Sim::new(seed);
+        let pods = Pods::default();
+        for name in ["seed", "other", "old"] {
+            pods.start(&mut sim, name, |builder| {
+                builder.listen("0.0.0.0:7000").advertise("interface:eth0").seed("seed:7000").key_value("role", "db")
+            });
+        }
+        sim.run_for(25 * SECOND);
+
+        silence(&mut sim);
+        sim.run_until(MINUTE, || pods.node("seed").member("old").is_some_and(|old| old.liveness == Liveness::Suspect));
+        pods.start(&mut sim, "new", |builder| builder.seed("seed:7000"));
+        let took = sync(&mut sim, &pods, &["new"], 1);
+        assert!(took <= 5 * SECOND, "seed {seed}: {took:?}");
+    }
+}
+
+#[test]
+fn newcomer_is_synced_with_the_keys_of_a_suspect() {
+    join_beside_suspect(|sim| sim.pause("old"));
+}
+
+#[test]
+fn newcomer_is_synced_with_the_keys_of_a_suspect_that_has_moved() {
+    join_beside_suspect(|sim| {
+        sim.change_address("old");
+    });
 }
 
 /// Starts a slow owner and the node "new", and runs until that holds the first few keys.

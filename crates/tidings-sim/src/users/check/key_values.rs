@@ -5,14 +5,14 @@ use std::time::Duration;
 use tidings_core::{ENTRY_OVERHEAD, Lifetime, NodeState, Snapshot, ValueStatus};
 
 use crate::runtime::elapsed;
-use crate::users::history::{History, Listed};
+use crate::users::history::{History, Listed, Stop};
 use crate::users::settings::{Reader, Shortage, THIN};
 use crate::users::{Guarantee, secs};
 
 /// How long a write may take to reach a member that lists its owner as live.
 const DELIVERY: Duration = secs(5);
 /// How long a member that is listed as dead or left may take up room that a live one needs.
-const EVICTION: Duration = secs(10);
+pub(super) const EVICTION: Duration = secs(10);
 /// The least that a node fetches per second while it waits for a slow subscriber.
 pub(super) const SLOWEST_FETCH: u64 = 120 << 10;
 /// The bytes by which members may be behind and still get a batch whole, less the writer's name and host.
@@ -30,6 +30,7 @@ pub(in crate::users) struct Batched {
 impl History {
     /// Checks that a copy shows only what its owner wrote, never goes back, and is as complete as it claims.
     pub(super) fn check_values(&self, me: usize, owner: usize, listed: &mut Listed) {
+        let owner_version = self.processes[owner].holds(owner);
         let owner = &self.processes[owner];
         let state = &listed.member.state;
         for (key, held) in state.iter() {
@@ -50,17 +51,31 @@ impl History {
             }
             listed.newest.insert(key.to_owned(), version);
         }
+
+        let grace = self.settings.tombstone_grace;
         for write in owner.writes.missing_in(state) {
-            let (guarantee, lifetime) = match write.lifetime {
-                Lifetime::Forever => (Guarantee::KeyValues, Duration::MAX),
-                Lifetime::For(lifetime) => (Guarantee::Lifetimes, lifetime),
-                Lifetime::GracePeriod => (Guarantee::Lifetimes, self.settings.tombstone_grace),
-            };
-            if elapsed() - write.at < lifetime {
+            let guarantee =
+                if write.lifetime == Lifetime::Forever { Guarantee::KeyValues } else { Guarantee::Lifetimes };
+            // "may show the key until it has caught up"
+            let is_collected = write.value.is_none() && write.version <= state.last_gc_version();
+            let is_pending = is_collected && state.max_version() < owner_version;
+            if !write.has_expired(grace) && !is_pending {
                 let held = state.max_version();
                 let text =
                     format!("holds version {held} of {owner} without write {} of {:?}", write.version, write.key);
                 self.violate(guarantee, me, text);
+            }
+        }
+    }
+
+    /// Checks that the keys which were in the copy `old`, and are not in `new`, were deleted by their owner or have expired.
+    pub(super) fn check_deletions(&self, me: usize, owner: usize, old: &NodeState, new: &NodeState) {
+        let owner = &self.processes[owner];
+        for (key, shown) in old.iter().filter(|(key, _)| new.get(key).is_none()) {
+            // "such a copy can also drop an overwritten key for a moment, if it is at a limit"
+            let needs_room = shown.version <= new.last_gc_version() && self.settings.is_short_of_room();
+            if !needs_room && !owner.writes.has_ended_since(key, shown.version, self.settings.tombstone_grace) {
+                self.violate(Guarantee::KeyValues, me, format_args!("drops {key:?}, which {owner} has not deleted"));
             }
         }
     }
@@ -71,8 +86,7 @@ impl History {
             let held = self.processes[me].holds(owner);
             let Some(write) = process.writes.after(held).next() else { continue };
             if self.is_overdue(me, owner, write.at) {
-                let is_short_of_room = matches!(self.settings.shortage, Shortage::RoomForEnded | Shortage::RoomForLive);
-                let guarantee = if is_short_of_room { Guarantee::Limits } else { Guarantee::KeyValues };
+                let guarantee = if self.settings.is_short_of_room() { Guarantee::Limits } else { Guarantee::KeyValues };
                 let text = format!("still lacks version {} of {process}, written at {:.1?}", write.version, write.at);
                 self.violate(guarantee, me, text);
             }
@@ -88,6 +102,7 @@ impl History {
         }
         for (owner, listed) in &observer.listed {
             let process = &self.processes[*owner];
+            // "for at most 10 s after they are listed as dead or left"
             let is_due = elapsed() > listed.since.max(observer.lost_member_at + EVICTION) + DELIVERY;
             let is_missing = process.is_running() && listed.member.is_live() && observer.holds(*owner) == 0;
             if is_due && is_missing && node.kept_out().iter().all(|kept_out| kept_out.owner != listed.member.id) {
@@ -98,6 +113,7 @@ impl History {
 
     /// Returns whether a change that `owner` made at `changed_at` must have reached `me` by now.
     fn is_overdue(&self, me: usize, owner: usize, changed_at: Duration) -> bool {
+        // "Between faults"; "counted from when that member and the owner list each other as live"
         let Some(healed_at) = self.healed_at else { return false };
         let Some(listed) = self.processes[me].listed.get(&owner) else { return false };
         let is_served = listed.member.is_live() && self.processes[owner].is_running();
@@ -113,12 +129,15 @@ impl History {
     /// a quick subscriber.
     pub(super) fn has_had_time(&self, me: usize, mut start: Duration, bound: Duration) -> bool {
         let mut rate = None;
+        // "A subscriber that reads slowly can slow their transfer to 120 KiB a second"
         if self.processes[me].habits.reader == Reader::Slow {
             rate = Some(SLOWEST_FETCH);
         }
         match self.settings.shortage {
             Shortage::None => {}
+            // "the time bounds of this page, while live members' key-values do not fit"
             Shortage::RoomForLive => return false,
+            // "Members that have ended keep these out for at most 10 s after they are listed as dead or left"
             Shortage::RoomForEnded => {
                 let observer = &self.processes[me];
                 if observer
@@ -130,6 +149,7 @@ impl History {
                 }
                 start = start.max(observer.lost_member_at + EVICTION);
             }
+            // "Add the time that the link needs for large states."
             Shortage::Bandwidth => rate = Some(THIN / 2),
         }
         // The link also carries the state of a member that has stopped, if `me` did not know that at the start.
@@ -146,13 +166,16 @@ impl History {
 
     /// Checks that `me` shows no value beyond its lifetime.
     pub(super) fn check_expiry(&self, me: usize, snapshot: &Snapshot) {
-        /// A node looks for ended grace periods once a round.
+        /// "at most 2 s after the grace period"
         const ROUNDS: Duration = secs(2);
-        /// The driver's shortest sleep.
+        /// "within its timer's precision of 1 ms at best"
         const TIMER: Duration = Duration::from_millis(1);
-        let has_run_rounds = self.healed_at.is_some_and(|at| elapsed() > at + ROUNDS);
-        // At the instant at which a pause ends, the process has not run yet.
-        let has_just_resumed = self.healed_at == Some(elapsed());
+
+        // "A paused process does neither until it runs again."
+        let resumed_at = self.processes[me].resumed_at;
+        let has_run_rounds = resumed_at.is_none_or(|at| elapsed() > at + ROUNDS);
+        let has_just_resumed = resumed_at == Some(elapsed());
+
         for (owner, listed) in &self.processes[me].listed {
             let process = &self.processes[*owner];
             for key in process.writes.keys_with_lifetimes() {
@@ -191,19 +214,21 @@ impl History {
             if state.get(&keys[0]) == state.get(&keys[1]) {
                 continue;
             }
+            // "provided that no member, even a newcomer, lacks more than 400 bytes"; "at a limit, or while the writer leaves"
             // A newcomer begins at version 0, and so may any member after a fault or for want of room.
             let may_start_over = !self.is_at_ease_since(*at) || self.processes.iter().any(|new| new.started_at >= *at);
             let behind = process.writes.bytes_after(if may_start_over { 0 } else { *base });
             let shows_latest =
                 process.writes.latest(&keys[0]).is_some_and(|write| write.version <= state.max_version());
-            if owner == me || (shows_latest && process.is_running() && behind <= WHOLE) {
+            let is_leaving = matches!(process.stop, Some((_, Stop::Leave)));
+            if owner == me || (shows_latest && !is_leaving && behind <= WHOLE) {
                 self.violate(Guarantee::Batches, me, format_args!("shows half of the batch {keys:?} of {process}"));
             }
         }
     }
 
     pub(super) fn check_limits(&self, me: usize, snapshot: &Snapshot) {
-        /// The reserved key with which a member leaves. A node accepts it even at its limits.
+        /// The reserved key with which a member leaves: "apart from their farewells".
         const FAREWELL: &str = "tidings.left";
         let limits = self.settings.limits();
         let mut total = 0;

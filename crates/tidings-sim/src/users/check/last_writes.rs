@@ -6,6 +6,7 @@ use tidings_core::Liveness;
 
 use super::DETECTION;
 use super::key_values::SLOWEST_FETCH;
+use super::membership::LAST_CONTACT;
 use crate::runtime::elapsed;
 use crate::users::history::History;
 use crate::users::settings::{Reader, Shortage, ended_window};
@@ -21,11 +22,13 @@ const TRANSIT: Duration = secs(1);
 impl History {
     /// Checks that `me` has what the other members have of ended ones.
     pub(super) fn check_ended(&self, me: usize) {
+        // "Between faults"; "Key-values that exceed a node's limits"
         let Some(healed_at) = self.healed_at else { return };
         if self.settings.shortage != Shortage::None {
             return;
         }
         let observer = &self.processes[me];
+        // "Count from when they are synced, list each other as live"
         let Some(synced_at) = observer.synced_at else { return };
         for (holder, process) in self.running() {
             if holder == me || !observer.lists_as_live(holder) || !process.lists_as_live(me) {
@@ -42,13 +45,15 @@ impl History {
     }
 
     fn check_last_writes(&self, me: usize, holder: usize, owner: usize, start: Duration) {
+        // "or whose owner it has forgotten"
         let Some(ours) = self.processes[me].listed.get(&owner) else { return };
         let theirs = &self.processes[holder].listed[&owner];
         let held = ours.member.state.max_version();
         let version = theirs.member.state.max_version();
-        // A copy that predates a collection cannot extend one that has followed it.
+        // "That a copy which is out of date by `marked_for_deletion_grace_period` completes a newer, partial one."
         let is_outdated = version < ours.member.state.last_gc_version();
         let mut due = start.max(ours.since.max(theirs.since) + SETTLING) + HANDOVER;
+        // "A subscriber that reads slowly can slow their transfer"
         if self.processes[me].habits.reader == Reader::Slow {
             due += secs(theirs.member.state.bytes() as u64 / SLOWEST_FETCH);
         }
@@ -67,10 +72,18 @@ impl History {
         if window.is_zero() || stopped_at > observer.started_at || elapsed() <= start + HANDOVER {
             return;
         }
-        let age = theirs.member.silent_for.unwrap_or_default() + TRANSIT;
+
+        // "those that were last alive within that time before its start, if a live member lists them"
+        let age = if self.is_healthy_since(stopped_at) {
+            elapsed() - stopped_at + LAST_CONTACT
+        } else {
+            // "A fault can shift the start of that period"
+            theirs.member.silent_for.unwrap_or_default() + TRANSIT
+        };
         let is_recent = age < window + (elapsed() - observer.started_at) && age < self.settings.dead_grace;
         let is_witness = holder.started_at < stopped_at && self.is_healthy_since(stopped_at);
         let was_listed = theirs.since < observer.started_at || is_witness;
+        // "A member whose name another process has taken"
         let has_name = observer.ever_held.keys().any(|other| self.processes[*other].name == owner.name);
         if is_recent && was_listed && !has_name {
             self.violate(Guarantee::EndedMembers, me, format_args!("has not fetched {owner}, which {holder} lists"));
@@ -82,6 +95,7 @@ impl History {
         let [observer, subject] = [me, other].map(|index| &self.processes[index]);
         let Some(stopped_at) = subject.stopped_at() else { return };
         let window = if liveness.is_live() { Duration::ZERO } else { ended_window(me) };
+        // "In a healthy cluster:"; "A member that stops is live nowhere after 20 s."
         if self.is_healthy_since(stopped_at) && stopped_at + DETECTION + window < observer.started_at {
             let text = format!("lists {subject} as {liveness}, which stopped at {stopped_at:.1?}");
             self.violate(Guarantee::EndedMembers, me, text);

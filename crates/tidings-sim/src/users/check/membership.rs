@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use tidings_core::Liveness;
+use tidings_core::{Liveness, NodeId};
 use tidings_driver::LeaveReport;
 
 use super::{DETECTION, PATIENCE, RECOVERY};
 use crate::runtime::elapsed;
 use crate::users::history::{History, Stop};
-use crate::users::settings::Shortage;
 use crate::users::{Guarantee, secs};
 
 /// The sum of the default `leave_timeout` and `shutdown_timeout`.
@@ -18,6 +17,8 @@ const HEALTHY_STOP: Duration = secs(2);
 const LENIENCY: Duration = secs(300);
 /// For how long after a pause a member that has stopped may stay live, because its peers take it for busy.
 const AFTER_PAUSE: Duration = secs(40);
+/// By how much the grace period of a member may begin before its stop: "counts from up to 3 s before the stop".
+pub(super) const LAST_CONTACT: Duration = secs(3);
 
 impl History {
     /// Checks a change of a member's state in the view of `me`.
@@ -28,14 +29,16 @@ impl History {
             self.violate(Guarantee::Leaving, me, format_args!("lists {subject} as left, which did not leave"));
         }
         let has_died = new == Liveness::Dead && old.is_some_and(Liveness::is_live);
-        if !has_died || !self.processes[me].is_running() {
+        if !has_died {
             return;
         }
         match subject.stop {
-            None if self.is_healthy_since(elapsed()) => {
+            // "During a fault, running members are declared dead"
+            None if self.is_healthy_since(elapsed()) || self.moving.is_some() => {
                 self.violate(Guarantee::Membership, me, format_args!("declares {subject} dead in a healthy cluster"));
             }
-            Some((at, Stop::Leave)) if self.is_at_ease_since(at) && self.stops_around(at) == 1 => {
+            // "Unless others stop at the same time, no member reports a death."
+            Some((at, Stop::Leave)) if self.is_healthy_since(at) && self.stops_around(at) == 1 => {
                 self.violate(Guarantee::Leaving, me, format_args!("declares {subject} dead, which has left"));
             }
             _ => {}
@@ -46,31 +49,82 @@ impl History {
     pub(super) fn check_members(&self, me: usize) {
         let now = elapsed();
         let observer = &self.processes[me];
+        // "In a healthy cluster:"
         if !self.is_healthy_since(now) {
             return;
         }
         for (other, subject) in self.processes.iter().enumerate() {
             let is_live = observer.lists_as_live(other);
             let Some(stopped_at) = subject.stopped_at() else {
+                // "within 10 s, if one of its seeds is running"
                 let due = self.joinable_at(me).max(self.joinable_at(other)) + PATIENCE;
                 if !is_live && now > due && !self.may_await_name(me, other) {
                     self.violate(Guarantee::Membership, me, format_args!("does not list {subject} as live"));
                 }
                 continue;
             };
+
+            // "just before, it may stay live until 40 s after that fault"
             let may_seem_busy = subject.resumed_at.is_some_and(|at| at <= stopped_at && now <= at + AFTER_PAUSE);
-            if is_live && !may_seem_busy && now > stopped_at.max(observer.started_at) + DETECTION {
+            if is_live && !may_seem_busy && now > stopped_at + DETECTION {
                 self.violate(Guarantee::Membership, me, format_args!("still lists {subject} as live"));
             }
-            if let Some(listed) = observer.listed.get(&other)
-                && now > stopped_at.max(listed.since) + self.settings.dead_grace + RECOVERY
-            {
+
+            let Some(listed) = observer.listed.get(&other) else { continue };
+            // "A fault can shift the start of that period"
+            let grace_from = if self.is_healthy_since(stopped_at) { stopped_at } else { stopped_at.max(listed.since) };
+            if now > grace_from + self.settings.dead_grace + RECOVERY {
                 self.violate(Guarantee::Membership, me, format_args!("has not forgotten {subject}"));
             }
         }
     }
 
-    /// Returns whether `me` may still give the benefit of the doubt to a former process with the name of `successor`.
+    /// Checks that `me`, which has ceased to list `other`, has not forgotten it early.
+    pub(super) fn check_forgotten(&self, me: usize, other: usize) {
+        let [observer, subject] = [me, other].map(|index| &self.processes[index]);
+        self.trace(format_args!("{observer} forgets {subject}"));
+
+        // "unless another process takes its name, or live members need the room"
+        if self.is_replaced(me, other) || self.settings.is_short_of_room() {
+            return;
+        }
+        // "A fault can shift the start of that period"
+        let stopped_at = subject.stopped_at().unwrap_or(elapsed());
+        let kept_for = elapsed() - stopped_at;
+        if self.is_healthy_since(stopped_at) && kept_for + LAST_CONTACT < self.settings.dead_grace {
+            self.violate(
+                Guarantee::Membership,
+                me,
+                format_args!("forgets {subject} only {kept_for:.1?} after its stop"),
+            );
+        }
+    }
+
+    /// Returns whether `me` lists another process under the name of `former`.
+    pub(super) fn is_replaced(&self, me: usize, former: usize) -> bool {
+        let mut listed = self.processes[me].listed.keys();
+        listed.any(|other| *other != former && self.processes[*other].name == self.processes[former].name)
+    }
+
+    /// Records that a process continues under a new id.
+    pub(in crate::users) fn note_move(&mut self, me: usize, id: NodeId) {
+        self.by_id.insert(id, me);
+        // "In a healthy cluster:"
+        self.moving = self.is_healthy_since(elapsed()).then_some(me);
+    }
+
+    /// If the fault that ends was a move, checks that all members list the new address.
+    pub(in crate::users) fn check_moved(&mut self) {
+        let Some(mover) = self.moving.take() else { return };
+        let id_at = |me: usize| self.processes[me].listed.get(&mover).map(|listed| &listed.member.id);
+        if let Some((me, _)) = self.running().find(|(me, _)| id_at(*me) != id_at(mover)) {
+            self.violate(Guarantee::Membership, me, format_args!("has missed the move of {}", self.processes[mover]));
+        }
+    }
+
+    /// Returns whether `me` may still give the benefit of the doubt to a former process with the name of `successor`:
+    /// "Within five minutes of a fault, a member that restarts at another address may have to wait until its former process
+    /// is no longer live."
     fn may_await_name(&self, me: usize, successor: usize) -> bool {
         let successor = &self.processes[successor];
         let is_lenient = self.healed_at.is_some_and(|at| !at.is_zero() && successor.started_at < at + LENIENCY);
@@ -110,10 +164,12 @@ impl History {
         let summary = format!("left in {took:.1?}, notified {notified}, timed out: {timed_out}");
         self.trace(format_args!("{} {summary}", self.processes[me]));
         let copies = self.copies(me, version);
-        let has_room = matches!(self.settings.shortage, Shortage::None | Shortage::Bandwidth);
-        if has_room && copies < notified {
+        if copies < notified {
             self.violate(Guarantee::Leaving, me, format_args!("{summary}, but {copies} hold its last write"));
         }
+
+        // "In a healthy cluster that no member is joining"; "With six members or more, that holds even if one has just gone
+        // silent."
         let silent = self.stops_around(began).saturating_sub(1);
         let has_enough_peers = silent == 0 || (silent == 1 && self.running().count() >= 4);
         if self.is_settled_since(began) && has_enough_peers && (timed_out || took > HEALTHY_STOP) {

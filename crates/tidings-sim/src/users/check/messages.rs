@@ -7,6 +7,7 @@ use tidings_core::{Message, MessageError, NodeId};
 use crate::runtime::elapsed;
 use crate::users::Guarantee;
 use crate::users::history::History;
+use crate::users::settings::Reader;
 
 /// All messages in the order in which they were sent. A message's body begins with its index.
 #[derive(Default)]
@@ -49,7 +50,10 @@ impl History {
         let sent = &self.mail.0[index];
         let Err(error) = result else { return };
         let are_running = sent.to.iter().chain([&sent.from]).all(|process| self.processes[*process].is_running());
-        if are_running && self.is_at_ease_since(sent.at) {
+        // "In a healthy cluster, `send` to a running member succeeds if the inbox has room."
+        let is_unread = sent.to.is_some_and(|to| self.processes[to].habits.reader != Reader::Prompt);
+        let may_be_full = is_unread && self.settings.is_short_of_room();
+        if are_running && !may_be_full && self.is_healthy_since(sent.at) {
             let text = format!("could not send message {index} in a healthy cluster: {error}");
             self.violate(Guarantee::Messages, sent.from, text);
         }

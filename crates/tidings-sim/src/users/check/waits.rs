@@ -13,14 +13,28 @@ use crate::users::{Guarantee, secs};
 /// How long a newcomer keeps waiting for a dead member, which may only be paused or cut off.
 const HOPE: Duration = secs(60);
 
-/// What the cluster held when a process started: for each owner, the version that all synced members had.
-pub(in crate::users) struct Goal(Vec<(usize, u64)>);
+/// What the cluster held when a process started.
+pub(in crate::users) struct Goal {
+    /// For each owner, the version that all synced members had.
+    versions: Vec<(usize, u64)>,
+    /// The running processes whose addresses were in the host's members file.
+    remembered: Vec<usize>,
+}
 
 impl History {
-    pub(in crate::users) fn goal(&self) -> Goal {
+    /// Returns the goal of a process that starts on `host` now.
+    pub(in crate::users) fn goal(&self, host: usize) -> Goal {
         let synced: Vec<&Process> = self.running().map(|(_, it)| it).filter(|it| it.synced_at.is_some()).collect();
         let held_by_all = |owner| synced.iter().map(|process| process.holds(owner)).min().unwrap_or(0);
-        Goal(self.running().map(|(owner, _)| (owner, held_by_all(owner))).collect())
+        let is_remembered = |index: &usize| match (&self.members_files, self.processes[*index].listed.get(index)) {
+            (Some(files), Some(own)) => files.contains(host, own.member.id.gossip_advertise_addr()),
+            _ => false,
+        };
+
+        Goal {
+            versions: (0..self.processes.len()).map(|owner| (owner, held_by_all(owner))).collect(),
+            remembered: self.running().map(|(index, _)| index).filter(is_remembered).collect(),
+        }
     }
 
     pub(super) fn is_sole_seed(&self, me: usize) -> bool {
@@ -33,10 +47,12 @@ impl History {
         self.processes[me].synced_at = Some(elapsed());
         let newcomer = &self.processes[me];
         self.trace(format_args!("{newcomer} is synced"));
-        if self.is_sole_seed(me) || !newcomer.is_running() {
+
+        // "A node with no seed but itself is synced at once, unless it remembers members."
+        if self.is_sole_seed(me) && !newcomer.goal.remembered.iter().any(|other| self.processes[*other].is_running()) {
             return;
         }
-        for (owner, version) in &newcomer.goal.0 {
+        for (owner, version) in &newcomer.goal.versions {
             let held = newcomer.holds(*owner);
             if held < *version && self.must_await(me, *owner) {
                 let owner = &self.processes[*owner];
@@ -51,21 +67,27 @@ impl History {
         let newcomer = &self.processes[me];
         let start = newcomer.started_at;
         let was_synced = |process: &Process| process.synced_at.is_some_and(|at| at < start);
-        if !self.processes[owner].is_running() {
+        let stop = self.processes[owner].stop.map(|(_, how)| how);
+
+        // "The keys of a member that has left, was replaced, forgotten or found killed, or has been dead for 60 s."
+        let has_ended = stop.is_some_and(|how| how != Stop::Vanish) || self.is_replaced(me, owner);
+        let is_forgotten = newcomer.ever_held.contains_key(&owner) && !newcomer.listed.contains_key(&owner);
+        if !newcomer.lists_as_live(owner) && (has_ended || is_forgotten || elapsed() >= start + HOPE) {
             return false;
         }
-        if self.is_healthy_since(start) {
-            return self.running().any(|(_, seed)| self.settings.is_seed(seed.host) && was_synced(seed));
+
+        // "Anything about members that the seeds do not lead to."
+        if stop.is_none() && self.is_healthy_since(start) {
+            let is_seed = |index, host| self.settings.is_seed(host) || newcomer.goal.remembered.contains(&index);
+            return self.running().any(|(index, seed)| is_seed(index, seed.host) && was_synced(seed));
         }
-        // Under a fault, it may reach only other newcomers, or members that have lost the owner.
-        for met in newcomer.ever_held.keys().filter(|met| **met != me) {
-            let met = &self.processes[*met];
-            if !was_synced(met) || !met.listed.get(&owner).is_some_and(|it| it.member.is_live() && it.since <= start) {
-                return false;
-            }
-        }
-        let is_listed = newcomer.listed.contains_key(&owner);
-        newcomer.lists_as_live(owner) || (is_listed && elapsed() < start + HOPE)
+
+        // Any process that it has met may be the peer: "For each member that the peer listed as live"; "Nodes that meet
+        // only unsynced nodes for two rounds found a new cluster."
+        let mut met = newcomer.ever_held.keys().filter(|met| **met != me).map(|met| &self.processes[*met]);
+        met.all(|met| {
+            was_synced(met) && met.listed.get(&owner).is_some_and(|it| it.member.is_live() && it.since <= start)
+        })
     }
 
     /// Checks that a process becomes synced in time, and stays so.
@@ -76,6 +98,7 @@ impl History {
                 self.violate(Guarantee::Synced, me, "is no longer synced");
             }
         } else if self.is_healthy_since(elapsed()) {
+            // "In a healthy cluster with a running seed"; "If a member dies meanwhile, the node waits up to 60 s more for it."
             let mut start = self.joinable_at(me).max(self.healed_at.unwrap_or_default());
             for (at, how) in self.processes.iter().filter_map(|other| other.stop) {
                 if at + DETECTION > process.started_at || !self.is_healthy_since(at) {
@@ -98,7 +121,7 @@ impl History {
 
     /// Like `is_at_ease_since`, and all members have had the time to fetch each other's initial key-values.
     pub(super) fn is_settled_since(&self, time: Duration) -> bool {
-        let last_start = self.processes.last().map_or(Duration::ZERO, |process| process.started_at);
+        let last_start = self.last_start();
         let bound = PATIENCE + (elapsed() - time);
         self.is_at_ease_since(time) && self.running().all(|(process, _)| self.has_had_time(process, last_start, bound))
     }
@@ -113,6 +136,7 @@ impl History {
         result: Result<(), WaitError>,
     ) {
         if let Err(error) = result {
+            // "In a healthy cluster with enough members, none of which is joining or has just stopped"
             if self.is_settled_since(began) && self.stops_around(began) == 0 && count < self.running().count() {
                 self.violate(Guarantee::Replicated, me, format_args!("is in a healthy cluster, but {error}"));
             }

@@ -98,6 +98,39 @@ fn copies_of_an_earlier_write_are_confirmed_within_a_second() {
 }
 
 #[test]
+fn wait_for_many_copies_does_not_make_later_waits_cost_more() {
+    let exchanges_after_wait_for = |count| {
+        let mut sim = Sim::new(1);
+        let [writer, ..] = quiet_cluster(&mut sim, SEVEN);
+        fill(&writer, 1, 10);
+        assert_eq!(wait_for_copies(&mut sim, &writer, count, MINUTE), Ok(()));
+
+        let before = writer.stats().core.exchanges_opened;
+        let end = sim.elapsed() + 20 * SECOND;
+        while sim.elapsed() < end {
+            writer.set("key", writer.version()).expect("a valid key");
+            assert_eq!(wait_for_copies(&mut sim, &writer, 1, MINUTE), Ok(()));
+        }
+        writer.stats().core.exchanges_opened - before
+    };
+    let [usual, after_six] = [1, 6].map(exchanges_after_wait_for);
+    assert!(after_six < usual * 5 / 4, "{after_six} exchanges instead of {usual}");
+}
+
+#[test]
+fn peers_that_list_a_namesake_confirm_no_copy() {
+    for dialect in [Dialect::Tidings, Dialect::Aiocluster] {
+        let mut sim = Sim::new(1);
+        let _nodes = ["a", "b", "c"].map(|name| start_with(&mut sim, name, move |builder| builder.dialect(dialect)));
+        sim.run_for(25 * SECOND);
+
+        let builder = Cluster::builder("c").listen("test:7000").seed("a:7000").dialect(dialect).key_value("key", "v");
+        let writer = sim.block_on(MINUTE, builder.start()).expect("the node starts");
+        assert!(wait_for_copies(&mut sim, &writer, 1, 5 * SECOND).is_err(), "{dialect}");
+    }
+}
+
+#[test]
 fn copies_are_confirmed_in_aioclusters_dialect() {
     let mut sim = Sim::new(1);
     let [writer, readers @ ..] =

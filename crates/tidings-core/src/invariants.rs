@@ -186,6 +186,7 @@ fn has_expired(value: &VersionedValue, earlier: &VersionedValue) -> bool {
 
 /// Invariant 2: if `replica` is at `max_version` v of `owner`, it holds every key that the owner holds at versions up
 /// to v, every tombstone in (`last_gc_version`, v], and nothing at these versions that the owner no longer holds.
+/// Until it has caught up, it may still show values that it knows to be superseded.
 ///
 /// # Errors
 /// Returns the first key that is missing or left over.
@@ -202,6 +203,9 @@ pub fn prefix_completeness(owner: &Node, replica: &Node) -> Result<(), Violation
         })?;
     }
     for (key, held) in copy.iter_all().filter(|(_, held)| held.version <= version) {
+        if copy.is_superseded(held.version) && version < truth.max_version() {
+            continue;
+        }
         // The owner may since have collected a deleted or expiring key without writing a new version.
         let moved_on = match truth.get_versioned(key) {
             Some(written) => written.version,

@@ -239,7 +239,9 @@ impl Members {
         provenance: Provenance,
     ) -> Option<Applied> {
         let limits = &env.config.limits;
-        let taken = self.peers.at(position)?.1.state.bytes();
+        let (_, owner) = self.peers.at(position)?;
+        let taken = owner.state.bytes();
+        let is_marked = owner.is_marked();
         let limits = Limits { max_state_bytes: taken.saturating_add(self.unused_bytes(limits)), ..limits.clone() };
         let now = env.now;
         let last = if provenance.is_proved() { key_values.last().map_or(0, |last| last.version) } else { 0 };
@@ -247,7 +249,14 @@ impl Members {
         self.change_keys_then(
             env,
             position,
-            |state, changes| state.apply(now, claim, key_values, &limits, changes),
+            |state, changes| {
+                let applied = state.apply(now, claim, key_values, &limits, changes);
+                // An aiocluster node never shows that a copy has caught up.
+                if !is_marked {
+                    state.drop_superseded(now, u64::MAX, changes);
+                }
+                applied
+            },
             |peer| {
                 peer.heard_version = peer.heard_version.max(peer.complete_version).max(last);
                 if provenance.is_proved() && key_values.iter().any(is_farewell) {

@@ -36,8 +36,15 @@ pub(crate) const LONGEST_FAREWELL: usize = 64;
 #[cfg_attr(feature = "record", serde(from = "saved::Saved", into = "saved::Saved"))]
 pub struct NodeState {
     by_key: Tree<ByKey>,
-    /// The same entries in order of version, for building deltas.
+    /// The same entries in order of version, for building deltas, except for those in `superseded`.
     by_version: Tree<ByVersion>,
+    /// The values that the owner no longer has, and whose successors have not arrived. A successor may be a new value, so
+    /// they stay readable. It may be a deletion, so they are never sent on.
+    superseded: Tree<ByVersion>,
+    /// While there are superseded values, the highest version that a sender has claimed.
+    awaited_version: u64,
+    /// A value up to this version may never get a successor: this copy has missed tombstones, or the value may be forged.
+    doubted_to: u64,
     /// The entries that will be deleted or collected: values in their grace period, and tombstones.
     ending: Tree<ByVersion>,
     /// The entries of `ending` whose grace period was still running at the last call of `expire`.
@@ -185,6 +192,11 @@ impl NodeState {
         between(&self.by_version, from, up_to)
     }
 
+    /// Returns whether the value of this version is only shown until its successor arrives.
+    pub(crate) fn is_superseded(&self, version: u64) -> bool {
+        self.superseded.get(&version).is_some()
+    }
+
     /// Stores `key` under the next version, and returns that version. Only for this node's own state: replicas get
     /// their versions from deltas. Checks no limits.
     pub(crate) fn write(
@@ -231,6 +243,11 @@ impl NodeState {
             }
         }
 
+        if claim.complete_to.is_some() && claim.last_gc > self.max_version {
+            self.doubted_to = self.doubted_to.max(claim.last_gc);
+        }
+
+        let mut has_made_room = false;
         let mut complete_to = claim.complete_to;
         for update in key_values {
             // Skip versions up to `known_to`: each is either held or deleted. If the delta may have holes, also skip
@@ -240,16 +257,25 @@ impl NodeState {
             if update.version <= floor {
                 continue;
             }
-            let held = self.by_key.get(&update.key).map(|held| &**held);
-            if let Some(excess) = self.excess(update, held, limits) {
+
+            // Values that may be deleted must not keep the copy from catching up, which alone would show that.
+            if self.superseded.len() > 0 && self.excess(update, limits).is_some() {
+                self.drop_superseded(now, self.doubted_to, changes);
+                has_made_room = true;
+            }
+            if let Some(excess) = self.excess(update, limits) {
                 applied.excess.get_or_insert(excess);
                 applied.over_limit += 1;
                 complete_to = complete_to.map(|version| version.min(update.version - 1));
                 continue;
             }
-            if held.is_none_or(|held| held.value.version < update.version) {
+
+            if self.get_versioned(&update.key).is_none_or(|held| held.version < update.version) {
                 applied.taken += 1;
                 self.take(now, update, changes);
+                if !claim.marks_truncation {
+                    self.doubted_to = self.doubted_to.max(update.version);
+                }
             }
         }
 
@@ -258,18 +284,19 @@ impl NodeState {
                 let is_first = self.max_version == 0 && claim.marks_truncation;
                 self.prefix_as_of = if is_first { claim.as_of } else { self.prefix_as_of.min(claim.as_of) };
             }
-            self.advance(now, complete_to, key_values, changes);
+            self.advance(complete_to, key_values);
             self.follow_gc(now, claim.last_gc, changes);
+            self.settle_superseded(now, claim, changes);
         }
-        if applied.reset {
+        if applied.reset || has_made_room {
             merge_changes(changes, first_change);
         }
         applied
     }
 
     /// Resets this copy, because the sender has collected tombstones that this copy never saw. Keys up to
-    /// `claim.last_gc` that the sender does not list count as deleted. If it marks truncation, that holds only as far
-    /// as its delta is complete. The caller stores `key_values`.
+    /// `claim.last_gc` that the sender does not list are superseded, as far as its delta is complete. If it does not
+    /// mark truncation, they all count as deleted. The caller stores `key_values`.
     ///
     /// Protocol: `reset`.
     fn reset(&mut self, now: Instant, claim: Claim, key_values: &[KeyValueUpdate], changes: &mut Vec<KeyChange>) {
@@ -277,38 +304,62 @@ impl NodeState {
             Some(complete_to) if claim.marks_truncation => complete_to.min(claim.last_gc),
             _ => claim.last_gc,
         };
-        if !claim.marks_truncation {
-            self.known_to = self.known_to.min(claim.complete_to.unwrap_or(0));
-        }
+
         self.max_version = 0;
         self.drop_collected(now, 0, claim.last_gc, changes);
         self.last_gc_version = claim.last_gc;
         self.prefix_as_of = claim.as_of;
-        self.drop_unlisted(now, 0, listed_to, key_values, changes);
+        self.supersede_unlisted(0, listed_to, key_values);
+
+        if !claim.marks_truncation {
+            self.known_to = self.known_to.min(claim.complete_to.unwrap_or(0));
+            self.drop_superseded(now, u64::MAX, changes);
+        }
     }
 
-    /// Extends the complete prefix to `complete_to`. Deletes entries that a relay delivered ahead of the prefix and
-    /// that the owner no longer lists.
-    fn advance(&mut self, now: Instant, complete_to: u64, key_values: &[KeyValueUpdate], changes: &mut Vec<KeyChange>) {
+    /// Extends the complete prefix to `complete_to`. Entries that came ahead of the prefix, and that the owner no longer
+    /// lists, are superseded.
+    fn advance(&mut self, complete_to: u64, key_values: &[KeyValueUpdate]) {
         if complete_to > self.max_version {
-            self.drop_unlisted(now, self.max_version, complete_to, key_values, changes);
+            self.supersede_unlisted(self.max_version, complete_to, key_values);
             self.max_version = complete_to;
             self.known_to = self.known_to.max(complete_to);
         }
     }
 
-    /// Removes the entries with versions in `(from, up_to]` that are not among `listed`, which is in version order.
-    fn drop_unlisted(
-        &mut self,
-        now: Instant,
-        from: u64,
-        up_to: u64,
-        listed: &[KeyValueUpdate],
-        changes: &mut Vec<KeyChange>,
-    ) {
+    /// Supersedes the entries with versions in `(from, up_to]` that are not among `listed`, which is in version order.
+    fn supersede_unlisted(&mut self, from: u64, up_to: u64, listed: &[KeyValueUpdate]) {
         let is_listed = |version: u64| listed.binary_search_by_key(&version, |update| update.version).is_ok();
         let gone = self.news(from, up_to).filter(|entry| !is_listed(entry.value.version));
         let gone: Vec<Arc<Entry>> = gone.cloned().collect();
+
+        for entry in gone {
+            if entry.value.is_readable() {
+                self.by_version.remove(&entry.value.version);
+                self.superseded.insert(entry);
+            } else {
+                self.remove(&entry.key);
+            }
+        }
+    }
+
+    /// Deletes the superseded values that may never get a successor, once this copy has caught up with all senders. The
+    /// others stay even then, because a relay may itself lack the successors.
+    ///
+    /// Protocol: `superseded`.
+    fn settle_superseded(&mut self, now: Instant, claim: Claim, changes: &mut Vec<KeyChange>) {
+        self.awaited_version = self.awaited_version.max(claim.as_of);
+        if self.max_version >= self.awaited_version {
+            self.drop_superseded(now, self.doubted_to, changes);
+        }
+        if self.superseded.len() == 0 {
+            self.awaited_version = 0;
+        }
+    }
+
+    /// Deletes the superseded values up to this version.
+    pub(crate) fn drop_superseded(&mut self, now: Instant, up_to: u64, changes: &mut Vec<KeyChange>) {
+        let gone: Vec<Arc<Entry>> = between(&self.superseded, 0, up_to).cloned().collect();
         for entry in gone {
             self.remove_with_change(now, &entry.key, changes);
         }
@@ -351,7 +402,9 @@ impl NodeState {
         let over = self.waiting.iter().take_while(|entry| is_past_grace(entry, now, grace));
         let over: Vec<Arc<Entry>> = over.cloned().collect();
         for entry in over {
-            if entry.value.is_readable() {
+            if self.is_superseded(entry.value.version) {
+                self.remove_with_change(now, &entry.key, changes);
+            } else if entry.value.is_readable() {
                 let value =
                     VersionedValue { value: Arc::from(""), status: ValueStatus::Deleted, ..entry.value.clone() };
                 self.put(Entry { key: entry.key.clone(), value }, changes);
@@ -412,14 +465,19 @@ impl NodeState {
         for entry in invented {
             self.remove_with_change(now, &entry.key, changes);
         }
+        self.drop_superseded(now, u64::MAX, changes);
+
+        self.doubted_to = self.last_held().0.min(version);
+        self.awaited_version = 0;
         self.max_version = 0;
         self.last_gc_version = 0;
         self.prefix_as_of = 0;
         self.known_to = 0;
     }
 
-    /// Returns the first limit that `update` would exceed by replacing `held`, or `None` if it fits.
-    fn excess(&self, update: &KeyValueUpdate, held: Option<&Entry>, limits: &Limits) -> Option<Excess> {
+    /// Returns the first limit that `update` would exceed, or `None` if it fits.
+    fn excess(&self, update: &KeyValueUpdate, limits: &Limits) -> Option<Excess> {
+        let held = self.by_key.get(&update.key).map(|held| &**held);
         let bytes = self.bytes - held.map_or(0, Entry::bytes) + entry_bytes(&update.key, &update.value);
         let limit = if &*update.key == LEFT_KEY {
             // Accept a farewell even if the owner's state is at its limits, but not an oversized value hidden in it.
@@ -464,11 +522,12 @@ impl NodeState {
         let new = Arc::new(new);
         let old = self.by_key.insert(new.clone());
         if let Some(old) = &old {
-            self.by_version.remove(&old.value.version);
+            self.remove_version(old.value.version);
             self.note_removed(old);
         }
         // Only a corrupt owner gives two keys the same version. The key received later wins.
-        if let Some(other) = self.by_version.insert(new.clone()) {
+        if let Some(other) = self.by_version.insert(new.clone()).or_else(|| self.superseded.remove(&new.value.version))
+        {
             self.by_key.remove(&other.key);
             self.note_removed(&other);
             changes.extend(deletion(new.value.changed_at, &other));
@@ -487,12 +546,18 @@ impl NodeState {
 
     fn remove(&mut self, key: &str) -> Option<Arc<Entry>> {
         let old = self.by_key.remove(key)?;
-        self.by_version.remove(&old.value.version);
+        self.remove_version(old.value.version);
         self.note_removed(&old);
         Some(old)
     }
 
-    /// Updates `bytes`, `ending` and `waiting` after an entry was removed from `by_key` and `by_version`.
+    fn remove_version(&mut self, version: u64) {
+        if self.by_version.remove(&version).is_none() {
+            self.superseded.remove(&version);
+        }
+    }
+
+    /// Updates `bytes`, `ending` and `waiting` after an entry was removed from the other indexes.
     fn note_removed(&mut self, old: &Entry) {
         self.bytes -= old.bytes();
         if old.value.status != ValueStatus::Set {
@@ -510,14 +575,16 @@ impl NodeState {
     /// Checks this state for `invariants`. The error names the violated condition.
     pub(crate) fn check(&self) -> Result<(), &'static str> {
         let by_key = |entry: &Arc<Entry>| self.by_key.get(&entry.key).is_some_and(|held| Arc::ptr_eq(held, entry));
-        if self.by_version.len() != self.by_key.len() || !self.by_version.iter().all(by_key) {
+        let all = || self.by_version.iter().chain(self.superseded.iter());
+        if self.by_version.len() + self.superseded.len() != self.by_key.len() || !all().all(by_key) {
             return Err("the index by version does not match the index by key");
         }
         if !self.by_version.iter().is_sorted_by_key(|entry| entry.value.version) {
             return Err("the index by version is out of order");
         }
         let ending = |entry: &&Arc<Entry>| entry.value.status != ValueStatus::Set;
-        if !self.by_version.iter().filter(ending).eq(self.ending.iter()) {
+        if all().filter(ending).count() != self.ending.len() || !self.ending.iter().all(|it| ending(&it) && by_key(it))
+        {
             return Err("the index of expiring entries does not match the entries' statuses");
         }
         if !self.waiting.iter().all(|entry| self.ending.get(&entry.value.version) == Some(entry)) {

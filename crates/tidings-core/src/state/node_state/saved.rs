@@ -13,6 +13,10 @@ pub(super) struct Saved {
     last_gc_version: u64,
     prefix_as_of: u64,
     known_to: u64,
+    /// The versions of the superseded entries.
+    superseded: Vec<u64>,
+    awaited_version: u64,
+    doubted_to: u64,
 }
 
 impl NodeState {
@@ -25,18 +29,33 @@ impl NodeState {
 
 impl From<NodeState> for Saved {
     fn from(state: NodeState) -> Saved {
-        let NodeState { max_version, last_gc_version, prefix_as_of, known_to, .. } = state;
+        let NodeState { max_version, last_gc_version, prefix_as_of, known_to, awaited_version, doubted_to, .. } = state;
         let entries = state.by_key.iter().cloned().collect();
-        Saved { entries, max_version, last_gc_version, prefix_as_of, known_to }
+        let superseded = state.superseded.iter().map(|entry| entry.value.version).collect();
+        Saved { entries, max_version, last_gc_version, prefix_as_of, known_to, superseded, awaited_version, doubted_to }
     }
 }
 
 impl From<Saved> for NodeState {
     fn from(saved: Saved) -> NodeState {
-        let Saved { entries, max_version, last_gc_version, prefix_as_of, known_to } = saved;
-        let mut state = NodeState { max_version, last_gc_version, prefix_as_of, known_to, ..NodeState::default() };
-        for entry in entries {
+        let Saved { max_version, last_gc_version, prefix_as_of, known_to, awaited_version, doubted_to, .. } = saved;
+        let mut state = NodeState {
+            max_version,
+            last_gc_version,
+            prefix_as_of,
+            known_to,
+            awaited_version,
+            doubted_to,
+            ..NodeState::default()
+        };
+
+        for entry in saved.entries {
             state.put(Arc::unwrap_or_clone(entry), &mut Vec::new());
+        }
+        for version in saved.superseded {
+            if let Some(entry) = state.by_version.remove(&version) {
+                state.superseded.insert(entry);
+            }
         }
         state
     }

@@ -45,6 +45,12 @@ impl Replica {
         reads(&self.state)
     }
 
+    /// What deltas would hold, as `key@version`.
+    fn sends(&self) -> String {
+        let entries = self.state.news(0, u64::MAX);
+        entries.map(|entry| format!("{}@{}", entry.key, entry.value.version)).collect::<Vec<_>>().join(" ")
+    }
+
     /// What the user was told since the last call, as `key=value`, or `-key` for a deletion.
     fn told(&mut self) -> Vec<String> {
         let text = |change: KeyChange| match change.new.is_readable() {
@@ -190,8 +196,8 @@ fn truncated_reset_applies_only_up_to_its_end() {
     let mut replica = Replica::with(&[set("a", "1", 1), set("b", "2", 2), set("c", "3", 3)], 3);
     let cut = Claim { as_of: 20, ..collected(0, 2, 10) };
     replica.apply(cut, &[set("b", "2", 2)]);
-    assert_eq!((replica.reads().as_str(), replica.versions()), ("b=2@2 c=3@3", (10, 2)));
-    assert_eq!(replica.told(), ["-a"], "of c nothing was said yet");
+    assert_eq!((replica.reads().as_str(), replica.versions()), ("a=1@1 b=2@2 c=3@3", (10, 2)));
+    assert!(replica.told().is_empty(), "a may have been overwritten, and of c nothing was said yet");
     replica.apply(collected(2, 20, 10), &[set("a", "5", 20)]);
     assert_eq!((replica.reads().as_str(), replica.versions()), ("a=5@20 b=2@2", (10, 20)));
     assert_eq!(replica.told(), ["a=5", "-c"]);
@@ -202,19 +208,24 @@ fn reset_from_an_older_replica_revives_no_deleted_key() {
     let mut replica = Replica::with(&[set("a", "1", 1), set("b", "2", 2)], 2);
     let newer = |claim| Claim { as_of: 64, ..claim };
     assert!(replica.apply(newer(collected(0, 32, 23)), &[set("c", "3", 30)]).reset);
-    assert_eq!(replica.told(), ["-a", "-b", "c=3"], "at 64 the owner had them no more, or anew");
+    assert_eq!(replica.sends(), "c@30", "at 64 the owner had them no more, or anew");
 
     let older = |claim| Claim { as_of: 50, ..claim };
     assert!(!replica.apply(older(collected(0, 1, 34)), &[set("a", "1", 1)]).reset);
-    assert_eq!((replica.reads().as_str(), replica.versions()), ("c=3@30", (34, 32)));
+    assert_eq!((replica.sends().as_str(), replica.versions()), ("c@30", (34, 32)));
     replica.apply(older(collected(32, 40, 34)), &[set("d", "4", 40)]);
-    assert_eq!((replica.reads().as_str(), replica.versions()), ("c=3@30 d=4@40", (34, 40)));
+    assert_eq!((replica.sends().as_str(), replica.versions()), ("c@30 d@40", (34, 40)));
 
     // d is as of 50, so that what was deleted since and collected up to 55 is not known; but of what there was up to 40,
     // what is missing is gone.
     let between = |claim| Claim { as_of: 60, ..claim };
     assert!(replica.apply(between(collected(0, 30, 55)), &[set("a", "1", 1), set("c", "3", 30)]).reset);
-    assert_eq!((replica.reads().as_str(), replica.versions()), ("c=3@30 d=4@40", (55, 30)));
+    assert_eq!((replica.sends().as_str(), replica.versions()), ("c@30 d@40", (55, 30)));
+
+    replica.apply(collected(30, 60, 55), &[set("d", "4", 40)]);
+    assert_eq!(replica.told(), ["c=3", "d=4"], "this sender is older than the one that lacked a and b");
+    replica.apply(collected(60, 64, 55), &[set("b", "5", 64)]);
+    assert_eq!(replica.told(), ["b=5", "-a"]);
 }
 
 #[test]
@@ -223,11 +234,11 @@ fn reset_does_not_revive_an_overwritten_value() {
     // At 29 the owner had b anew, beyond the end of this delta.
     replica.apply(Claim { as_of: 29, ..whole(4, 16) }, &[set("c", "3", 16)]);
     replica.apply(Claim { as_of: 29, ..collected(0, 16, 20) }, &[set("a", "1", 1), set("c", "3", 16)]);
-    assert_eq!(replica.told(), ["c=3", "-b"]);
+    assert_eq!(replica.told(), ["c=3"]);
     // A reset ends after one key, and what goes on from there is a copy as of 28, where b had its first value still.
     replica.apply(Claim { as_of: 30, ..collected(0, 1, 30) }, &[set("a", "1", 1)]);
     replica.apply(Claim { as_of: 30, ..collected(1, 4, 28) }, &[set("b", "2", 4)]);
-    assert_eq!((replica.reads().as_str(), replica.versions()), ("a=1@1 c=3@16", (30, 4)));
+    assert_eq!((replica.sends().as_str(), replica.versions()), ("a@1 c@16", (30, 4)));
     assert!(replica.told().is_empty());
 }
 
@@ -240,7 +251,7 @@ fn partial_reset_continues_only_from_newer_replicas() {
     // Has not collected so far as the copy, but knows all up to 15, the tombstones from 6 on among it.
     let applied = replica.apply(collected(2, 15, 5), &[deleted("d", 10), set("e", "5", 15)]);
     assert!(!applied.ignored && !applied.reset);
-    assert_eq!((replica.reads().as_str(), replica.versions()), ("b=2@2 e=5@15", (10, 15)));
+    assert_eq!((replica.sends().as_str(), replica.versions()), ("b@2 e@15", (10, 15)));
     assert_eq!(replica.state.get_versioned("d"), None, "collected already");
 }
 
@@ -303,6 +314,49 @@ fn relay_with_gaps_adds_keys_without_advancing_the_version() {
     assert_eq!((replica.reads().as_str(), replica.versions()), ("a=1@1 d=4@2", (0, 52)));
     assert_eq!(replica.told(), ["b=2", "d=4", "-b"]);
     assert_eq!(replica.state.get_versioned("c").unwrap().version, 60);
+}
+
+#[test]
+fn relay_that_has_not_caught_up_causes_no_deletion_and_hides_none() {
+    let mut replica = Replica::with(&[set("a", "1", 1)], 1);
+    replica.apply(Claim { complete_to: None, ..whole(2, 4) }, &[set("kept", "1", 3), set("gone", "1", 4)]);
+    replica.told();
+
+    // The relay has one piece of a transfer, and claims no more than that.
+    replica.apply(whole(1, 5), &[set("b", "1", 2), set("c", "1", 5)]);
+    assert_eq!(replica.told(), ["b=1", "c=1"]);
+    assert_eq!(replica.sends(), "a@1 b@2 c@5");
+
+    replica.apply(whole(5, 7), &[set("kept", "2", 6), deleted("gone", 7)]);
+    assert_eq!(replica.told(), ["kept=2", "-gone"]);
+}
+
+#[test]
+fn key_that_is_overwritten_again_during_a_reset_is_not_deleted() {
+    let mut replica = Replica::with(&[set("a", "1", 1)], 1);
+    replica.apply(Claim { as_of: 20, ..collected(0, 15, 10) }, &[set("b", "1", 15)]);
+    replica.apply(Claim { as_of: 22, ..collected(15, 21, 10) }, &[set("c", "1", 21)]);
+    replica.apply(collected(21, 22, 10), &[set("a", "3", 22)]);
+    assert_eq!(replica.told(), ["b=1", "c=1", "a=3"]);
+}
+
+#[test]
+fn superseded_values_do_not_hold_up_a_reset_at_a_limit() {
+    let mut replica = Replica::with(&[set("a", "1", 1), set("b", "1", 2)], 2);
+    replica.limits.max_keys_per_node = 2;
+    replica.apply(Claim { as_of: 12, ..collected(0, 11, 10) }, &[set("c", "1", 11)]);
+    replica.apply(collected(11, 12, 10), &[set("d", "1", 12)]);
+    assert_eq!((replica.reads().as_str(), replica.versions()), ("c=1@11 d=1@12", (10, 12)));
+}
+
+#[test]
+fn superseded_value_expires_without_a_tombstone() {
+    let mut replica = Replica::default();
+    replica.apply(Claim { complete_to: None, ..whole(1, 2) }, &[fading("a", "1", 2)]);
+    replica.apply(Claim { as_of: 4, ..whole(0, 3) }, &[set("b", "1", 3)]);
+    replica.state.expire(secs(1) + HOUR, HOUR, &mut replica.changes);
+    assert_eq!(replica.told(), ["a=1", "b=1", "-a"]);
+    assert_eq!(replica.sends(), "b@3");
 }
 
 #[test]

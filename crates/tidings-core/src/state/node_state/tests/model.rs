@@ -320,7 +320,7 @@ impl World {
             prop_assert_eq!(replica.max_version(), self.owner.state().max_version());
             prop_assert_eq!(replica.last_gc_version(), last_gc);
             let version = |entry: &Arc<Entry>| (entry.value.version, entry.key.clone());
-            let versions = |state: &NodeState| state.by_version.iter().map(version).collect::<Vec<_>>();
+            let versions = |state: &NodeState| state.by_key.iter().map(version).collect::<Vec<_>>();
             prop_assert_eq!(versions(replica), versions(self.owner.state()));
         }
         Ok(())

@@ -79,8 +79,18 @@ impl CatchUp {
     /// Ends the search, and takes the versions that this node has heard of as its goal.
     pub(crate) fn set_goal(&mut self, now: Instant, members: &Members) {
         debug_assert!(self.seeks_goal());
-        let behind = members.iter().filter(|(_, peer)| peer.heard_version > peer.complete_version);
-        let goal = behind.map(|(id, peer)| (id.clone(), peer.heard_version)).collect();
+        let mut goal = Vec::new();
+        for (id, peer) in members.iter() {
+            if peer.heard_version > peer.complete_version {
+                goal.push((id.clone(), peer.heard_version));
+            }
+            // The synced member may already list a restart or a move that is still undecided here.
+            if let Some(successor) = peer.likely_successor(id)
+                && successor.heard_version() > 0
+            {
+                goal.push((successor.id().clone(), successor.heard_version()));
+            }
+        }
         self.phase = Phase::Fetching { since: now, goal };
     }
 
@@ -96,7 +106,12 @@ impl CatchUp {
         let Phase::Fetching { since, goal } = &mut self.phase else { return };
         while let Some((owner, version)) = goal.last() {
             // An owner that has moved keeps its name and its key-values.
-            if let Some(peer) = members.holder(owner.name()).and_then(|id| members.get(id)) {
+            if let Some((id, peer)) = members.holder(owner.name()).and_then(|id| members.get_full(id)) {
+                let awaits_name = peer.likely_successor(id).is_some_and(|successor| successor.id() == owner);
+                if awaits_name && now < *since + PATIENCE {
+                    return;
+                }
+
                 // The owner may have corrected a false report of its version.
                 let is_behind = peer.complete_version < peer.heard_version.min(*version);
                 // In aiocluster's dialect, a member counts as live only after some heartbeats.

@@ -189,7 +189,7 @@ impl Peer {
 
     /// Records the reported version. Hearsay can only raise it, and only within limits; the peer's own proved word can
     /// also lower it.
-    fn hear_version(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) {
+    pub(super) fn hear_version(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) {
         if report.provenance.is_proved() {
             self.heard_version = report.max_version.max(self.complete_version);
         } else if report.max_version > self.heard_version {

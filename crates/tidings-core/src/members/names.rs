@@ -13,7 +13,7 @@ use crate::members::challenger::Challenger;
 use crate::members::conflict::Conflict;
 use crate::members::ended::{EndedRun, RunId};
 use crate::members::hear::is_reported_ended;
-use crate::members::precedence::{History, Ruling, is_dated_since, is_later, rule, weigh};
+use crate::members::precedence::{History, Provenance, Ruling, is_dated_since, is_later, rule, weigh};
 use crate::members::{Env, Members, NodeReport, Peer};
 use crate::status::event::EventKind;
 use crate::status::snapshot::Liveness;
@@ -105,6 +105,10 @@ impl Members {
             let is_same_process = report.run.is_some() && report.run == peer.run();
             // A delayed report about the holder itself, under the id that it had before it moved.
             if is_same_process && report.id.generation_id() < id.generation_id() {
+                // Its versions are the same under both ids, and a newcomer's goal must include them.
+                if report.provenance == Provenance::Relay {
+                    peer.hear_version(env, report);
+                }
                 env.stats.departed_ignored += 1;
                 return false;
             }

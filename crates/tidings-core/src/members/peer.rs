@@ -254,6 +254,15 @@ impl Peer {
         self.cold()?.challenger.as_deref()
     }
 
+    /// Returns the challenger of the holder `id` if it is a later generation that is reported as live, unless both are
+    /// known to keep running.
+    pub(crate) fn likely_successor(&self, id: &NodeId) -> Option<&Challenger> {
+        self.challenger().filter(|challenger| {
+            let is_later = challenger.id.generation_id() > id.generation_id();
+            is_later && challenger.pulse.is_by_verdict() && !challenger.conflict_reported
+        })
+    }
+
     pub(super) fn challenger_mut(&mut self) -> Option<&mut Challenger> {
         self.cold.as_mut()?.challenger.as_deref_mut()
     }

@@ -102,7 +102,7 @@ impl Tidings {
             if request.known.binary_search(&hash).is_ok() {
                 continue;
             }
-            // A newcomer does not learn of suspects from the table either, so it has to ask again after the verdict.
+            // The newcomer may have its table from a member that had the verdict already, so it has to ask again after the verdict.
             if peer.shown() == Liveness::Suspect {
                 page.cursor.get_or_insert(hash);
             }

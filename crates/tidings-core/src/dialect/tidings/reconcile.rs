@@ -266,14 +266,14 @@ impl Tidings {
         let last = NodeHash(u64::MAX);
         let mut room = piece;
         for (hash, _) in self.membership.table.counted(cursor, last) {
-            let Some(entry) = self.view().entry(knowledge, at, hash, true) else { continue };
-            let len = entry_len(&entry);
+            let entries = self.view().table_entries(knowledge, at, hash);
+            let len: usize = entries.iter().flatten().map(entry_len).sum();
             if len > room {
                 message.next = Some(hash);
                 break;
             }
             room -= len;
-            message.rumours.push(entry);
+            message.rumours.extend(entries.into_iter().flatten());
         }
         self.replication.budget.charge(from.source, piece - room);
         if message.rumours.is_empty() && message.next.is_some() {

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use crate::basics::id::NodeId;
 use crate::basics::time::{Instant, Moment, millis};
 use crate::knowledge::Knowledge;
+use crate::knowledge::catch_up::PATIENCE;
 use crate::members::{Peer, RunId};
 use crate::status::snapshot::Liveness;
 use crate::wire::tidings::{Entry, Kind, MOST_BUSY, Message, Named, NodeHash, ProbeOutcome, Status, Told, Unsynced};
@@ -81,6 +82,25 @@ impl View<'_> {
             max_version: peer.complete_version,
             last_gc_version: peer.last_gc_version,
         })
+    }
+
+    /// Returns the entries of a node in a table. Readers admit only live nodes, so a suspect is first listed with its last
+    /// sign of life, and then accused.
+    ///
+    /// Protocol: `suspect-in-table`.
+    pub(super) fn table_entries(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> [Option<Entry>; 2] {
+        let Some(entry) = self.entry(knowledge, at, hash, true) else { return [None, None] };
+        if !matches!(entry.status, Status::Live { .. })
+            && let Some(peer) = self.membership.peer(knowledge, hash)
+            && peer.liveness() == Liveness::Live
+            // Each newcomer waits before its own verdict, so a stream of them could pass a suspect on for ever.
+            && peer.gone_for(at.now) < PATIENCE
+        {
+            let accusation = Entry { node: Named::Hash(hash), ..entry };
+            let status = Status::Live { seen_ms: millis(peer.silence(at.now)) };
+            return [Some(Entry { status, ..entry }), Some(accusation)];
+        }
+        [Some(entry), None]
     }
 
     /// Returns a member's entry without any accusation, which an opening message must not carry.

@@ -33,6 +33,7 @@ mod in_order;
 mod inherit;
 mod listed;
 mod names;
+mod outage;
 mod peer;
 mod peers;
 mod places;
@@ -55,6 +56,7 @@ pub(crate) use ended::{Echo, EndedRun, RunId};
 pub use forget::ForgetError;
 use listed::Listed;
 pub(crate) use names::Question;
+use outage::Outages;
 #[cfg(test)]
 pub(crate) use peer::Holding;
 pub(crate) use peer::Peer;
@@ -116,6 +118,7 @@ pub(crate) struct Members {
     /// Bytes of all peers' keys and values.
     state_bytes: usize,
     room: Room,
+    pub(crate) outages: Outages,
     /// When each peer's next key-value expires. Most peers have no entry.
     ending: Timers<NodeId>,
     /// The members that were never live here.
@@ -144,6 +147,7 @@ impl Members {
             due: Timers::default(),
             state_bytes: 0,
             room: Room::default(),
+            outages: Outages::default(),
             ending: Timers::default(),
             unproven: Unproven::default(),
             live: Positions::default(),

@@ -94,6 +94,8 @@ pub(crate) struct ColdFields {
     pub(super) replaced: Option<u64>,
     /// Why the peer is shown as suspect or dead.
     evidence: Option<Evidence>,
+    /// When the peer has left, if it is listed so. Unlike a sign of life, this is an estimate.
+    left_at: Option<LastSeen>,
     /// Why the last dial failed.
     pub(super) failure: Option<Failure>,
     /// Why the last connection failed. An answer in a datagram leaves this alone.
@@ -119,6 +121,7 @@ impl ColdFields {
                 challenger: None,
                 accusation: None,
                 replaced: None,
+                left_at: None,
                 evidence: None,
                 failure: None,
                 connection_failure: None,
@@ -509,16 +512,28 @@ impl Peer {
         self.gone_for(env.now) >= env.config.failure_detector.dead_node_grace_period
     }
 
+    /// Dates the end of a peer that is about to be listed as left. Up to `informed_at`, this node would have heard of it.
+    ///
+    /// Protocol: `grace-start`.
+    pub(super) fn date_farewell(&mut self, informed_at: LastSeen) {
+        let left_at = match (self.liveness(), self.account().standing()) {
+            (Liveness::Left, _) | (Liveness::Dead, None) => return,
+            // A node that missed a farewell may find the member silent much later.
+            (_, Some(accusation)) => accusation.silent_since.min(informed_at),
+            (_, None) => informed_at,
+        };
+        self.cold_mut().left_at = Some(left_at);
+    }
+
     /// Returns how long ago the peer ended. Without relayed heartbeats, the last sign of life known here may be much
-    /// older than that, so a standing accusation gives the start of the silence.
+    /// older than that.
     pub(crate) fn gone_for(&self, now: Instant) -> Duration {
-        // A node that missed a farewell may find the member silent much later.
-        if self.liveness() != Liveness::Left
-            && let Some(accusation) = self.account().standing()
-        {
-            return accusation.silent_since.silence(now);
-        }
-        self.silence(now)
+        let ended_at = match self.liveness() {
+            Liveness::Left => self.cold().and_then(|cold| cold.left_at),
+            _ => self.account().standing().map(|accusation| accusation.silent_since),
+        };
+        let seen = self.pulse.last_seen();
+        ended_at.map_or(seen, |ended_at| ended_at.max(seen)).silence(now)
     }
 
     /// Returns an upper bound on how long the peer has been silent.

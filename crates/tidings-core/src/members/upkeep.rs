@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::basics::id::NodeId;
-use crate::basics::time::{Instant, Timers};
+use crate::basics::time::{Instant, LastSeen, Timers};
 use crate::members::peer::Finding;
 use crate::members::{Env, Members, Peer};
 use crate::state::LEFT_KEY;
@@ -26,7 +26,8 @@ impl Members {
         if may_be_succeeded == Some(true) && self.settle(env, position) {
             return;
         }
-        let is_first_join = self.change(position, |id, peer| update_liveness(env, id, peer));
+        let informed_at = self.outages.informed_at();
+        let is_first_join = self.change(position, |id, peer| update_liveness(env, id, peer, informed_at));
         if is_first_join == Some(true) {
             self.unproven.remove(position);
         }
@@ -178,12 +179,16 @@ impl Members {
 }
 
 /// Concludes whether the member has left, is alive or is gone. Returns whether it has become live for the first time.
-fn update_liveness(env: &mut Env<'_>, id: &NodeId, peer: &mut Peer) -> bool {
+fn update_liveness(env: &mut Env<'_>, id: &NodeId, peer: &mut Peer, informed_at: Option<Instant>) -> bool {
     let is_alive = peer.is_alive(env);
     let was_live = peer.was_live();
     // A relayed farewell may be forged, so it is not believed while the node shows signs of life or is to be asked.
     let is_doubted = || peer.goes_on(env) || (is_alive && peer.farewell_doubted_until(env).is_some());
     let has_left = peer.is_leaving() && (peer.is_farewell_confirmed() || !is_doubted());
+    if has_left && let Some(informed_at) = informed_at {
+        peer.date_farewell(LastSeen::at(informed_at));
+    }
+
     let finding = match (has_left, is_alive) {
         (true, _) => Finding::Left,
         (false, true) => Finding::Alive,

@@ -431,6 +431,8 @@ impl Tidings {
         message: &Message,
         asked: Asked,
     ) -> Heard {
+        knowledge.members.outages.hear(at.now, &knowledge.config);
+
         let mut heard = Heard::default();
         // TCP may deliver an opening message minutes after its exchange has failed, and the ages in it are then too low.
         let last_counter = self.membership.last_counter(knowledge, from.hash, message.run);

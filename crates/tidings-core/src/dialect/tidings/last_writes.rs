@@ -15,7 +15,6 @@ use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::pacer::Dial;
 use crate::state::LEFT_KEY;
-use crate::status::snapshot::Liveness;
 use crate::wire::tidings::{Ended, Entry, Message, Named, NodeHash, Status, Versions};
 
 use super::Tidings;
@@ -310,12 +309,8 @@ impl Tidings {
     /// Protocol: `ended-field`.
     pub(super) fn ended_entry(&self, knowledge: &Knowledge, at: Moment, member: NodeHash) -> Option<Entry> {
         let peer = self.membership.peer(knowledge, member).filter(|peer| peer.has_ended())?;
-        let seen_ms = millis(peer.silence(at.now));
-        let status = if peer.liveness() == Liveness::Left {
-            Status::Left { seen_ms }
-        } else {
-            Status::Dead { silent_ms: seen_ms, failed_ms: millis(peer.gone_for(at.now)) }
-        };
+        // Only this status has the age of the end. A farewell shows in the key-values.
+        let status = Status::Dead { silent_ms: millis(peer.silence(at.now)), failed_ms: millis(peer.gone_for(at.now)) };
         Some(Entry {
             node: Named::Hash(member),
             run: peer.run()?,

@@ -284,8 +284,8 @@ pub struct BroadcastPullPb {
 /// Members that are dead or have left. Nothing in here is a sign of life or an accusation. A list has at most 100 items.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EndedPb {
-    /// The sender's copies, as DEAD or LEFT. seen_ms is the age of the last sign of life, and failed_ms that of a dead
-    /// member's end. A question without a cursor is answered with those of the reader's copies that are ahead.
+    /// The sender's copies, as DEAD: seen_ms is the age of the last sign of life, and failed_ms that of the death or leave.
+    /// Older versions also send LEFT. A question without a cursor is answered with the reader's copies that are ahead.
     #[prost(message, repeated, tag = "1")]
     pub entries: ::prost::alloc::vec::Vec<EntryPb>,
     /// Requests a page of the reader's ended members, with their full ids, from this hash on. In the answer, the hash at

@@ -33,6 +33,11 @@ impl Outages {
         self.heard_at = Some(now);
     }
 
+    /// Returns whether this node may not yet know of all that happened during an outage.
+    pub(crate) fn is_recovering(&self) -> bool {
+        self.recovery.is_some()
+    }
+
     /// Returns the time up to which this node has missed no news.
     pub(crate) fn informed_at(&self) -> Option<Instant> {
         self.recovery.map(|(start, _)| start).or(self.heard_at)

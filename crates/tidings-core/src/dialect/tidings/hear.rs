@@ -246,7 +246,7 @@ impl Tidings {
         let is_outdated = self.is_outdated_by_verdict(knowledge, from, hash, entry);
         // An accusation gives only a lower bound on the silence. It does not say that the member was alive just before.
         let seen_ms = match entry.status {
-            Status::Live { .. } if is_outdated => None,
+            _ if is_outdated => None,
             Status::Live { seen_ms } | Status::Left { seen_ms } => Some(seen_ms),
             Status::Suspect { .. } | Status::Dead { .. } | Status::Replaced { .. } => None,
         };
@@ -263,7 +263,7 @@ impl Tidings {
         }
         let Some(known) = knowledge.members.get(id).map(Peer::account) else { return false };
         // One message raises an incarnation by at most one step, however often it repeats the entry.
-        let may_rise = !heard.raised.contains(&hash);
+        let may_rise = !is_outdated && !heard.raised.contains(&hash);
         let incarnation = members::capped_incarnation(known.incarnation, entry.incarnation);
         let incarnation = if may_rise { incarnation } else { incarnation.min(known.incarnation) };
         if incarnation > known.incarnation {
@@ -303,18 +303,25 @@ impl Tidings {
         true
     }
 
-    /// Returns whether `entry` relays a sign of life of a killed process that is too old to overturn the verdict. Each
-    /// starved relay dates an accusation earlier, until the member's real last sign of life seems to refute it.
+    /// Returns whether the sign of life in `entry` must not overturn a verdict: it is too old, or the member has left
+    /// since. Each slow relay dates an accusation earlier, until the member's real last sign of life seems to refute it.
     ///
-    /// Protocol: `stay-killed`.
+    /// Protocol: `stay-dead`.
     fn is_outdated_by_verdict(&self, knowledge: &Knowledge, from: Sender<'_>, hash: NodeHash, entry: &Entry) -> bool {
-        let Status::Live { seen_ms } = entry.status else { return false };
         let Some(verdict_at) = self.detection.suspects.verdict_at(hash) else { return false };
         let Some(peer) = self.membership.peer(knowledge, hash) else { return false };
-        let was_killed = peer.evidence().is_some_and(|evidence| evidence.port_refuses);
-        let is_unrefuted = peer.run() == Some(entry.run) && entry.incarnation <= peer.incarnation;
-        let silence = from.instant(seen_ms).silence(verdict_at);
-        was_killed && is_unrefuted && silence >= knowledge.config.detection.suspicion_time
+        if peer.run() != Some(entry.run) {
+            return false;
+        }
+
+        match entry.status {
+            Status::Live { seen_ms } => {
+                let silence = from.instant(seen_ms).silence(verdict_at);
+                entry.incarnation <= peer.incarnation && silence >= knowledge.config.detection.suspicion_time
+            }
+            Status::Left { .. } => true,
+            Status::Suspect { .. } | Status::Dead { .. } | Status::Replaced { .. } => false,
+        }
     }
 
     /// Handles a peer's entry about this node's id. One of another run reports a namesake. Otherwise it shows which

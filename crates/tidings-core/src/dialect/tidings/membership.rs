@@ -150,6 +150,15 @@ impl Membership {
         self.stopped_at.is_some_and(|stopped_at| peer.pulse.last_seen() <= LastSeen::at(stopped_at))
     }
 
+    /// Returns whether a member may have ended during a recent outage of this node. A peer that does not list it would
+    /// take it for a newcomer.
+    ///
+    /// Protocol: `no-stale-introduction`.
+    pub(super) fn may_have_missed_end(&self, knowledge: &Knowledge, now: Instant, hash: NodeHash) -> bool {
+        knowledge.members.outages.is_recovering()
+            && self.peer(knowledge, hash).is_some_and(|peer| peer.silence(now) > FADE)
+    }
+
     /// Returns a member's part of the fingerprint, or `None` if it has none and is left out of table comparisons.
     ///
     /// Protocol: `fade`.

@@ -150,6 +150,9 @@ impl Tidings {
                 .filter(|hash| own.binary_search(hash).is_err() && self.membership.id_of(knowledge, **hash).is_some());
             for hash in own.iter().copied().chain(faded.copied()) {
                 let entry_of_theirs = theirs.get(&hash);
+                if entry_of_theirs.is_none() && self.membership.may_have_missed_end(knowledge, at.now, hash) {
+                    continue;
+                }
                 let Some(ours) = self.view().entry(knowledge, at, hash, entry_of_theirs.is_none()) else {
                     // This node may not speak of the member. Ask for it as for an unknown one, so that the sender checks it.
                     let is_listed_live =
@@ -195,6 +198,9 @@ impl Tidings {
         let shown = by_hash(&message.rumours);
         for hash in &message.wants {
             let theirs = shown.get(hash);
+            if theirs.is_none() && self.membership.may_have_missed_end(knowledge, at.now, *hash) {
+                continue;
+            }
             let Some(ours) = self.view().entry(knowledge, at, *hash, theirs.is_none()) else { continue };
             let len = entry_len(&ours);
             if len <= room {

@@ -355,24 +355,31 @@ impl Aiocluster {
         sender: Sender<'_>,
     ) {
         let mut live_told = 0;
+        let mut is_name_taken = false;
         knowledge.stats.work.visit(digest.entries.len());
         knowledge.members.expect(subjects.strangers(), &knowledge.config);
         let run = knowledge.run;
         let (mut members, mut env) = knowledge.members_told_by(at, sender.id, sender.source);
         for (number, entry) in digest.entries.iter().enumerate() {
-            let report = entry.report(sender);
+            let mut report = entry.report(sender);
             match subjects.of_entry(number) {
                 Subject::Peer(position) => {
                     live_told += usize::from(members.is_live_at(position));
                     members.hear_of_peer(&mut env, position, &report);
                 }
                 Subject::Stranger if !is_former_self(&env.config.node_id, run, entry) => {
+                    is_name_taken |= entry.node_id.name() == env.config.node_id.name();
                     if let Some(position) = members.hear_of_stranger(&mut env, &report) {
                         subjects.admitted(number, position);
                     }
                 }
                 // An entry about a former address of this process is about this node.
                 Subject::Reader | Subject::Stranger => {
+                    // After the holder of its name, this node is listed as a challenger, of which the sender holds nothing.
+                    if is_name_taken && sender.is_marked() {
+                        report.complete_version = 0;
+                    }
+                    is_name_taken = true;
                     self.refute(knowledge, at, sender.id, &report);
                     (members, env) = knowledge.members_told_by(at, sender.id, sender.source);
                 }

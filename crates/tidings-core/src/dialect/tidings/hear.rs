@@ -336,7 +336,11 @@ impl Tidings {
             let (members, mut env) = knowledge.members(at);
             return members.hear_of_namesake(&mut env, &report);
         }
-        knowledge.hear_own_held(at, from.id, &report, false);
+
+        // Older versions name a challenger by its id, with a version that they have only heard of.
+        let complete_version = if matches!(entry.node, Named::Hash(_)) { entry.max_version } else { 0 };
+        knowledge.hear_own_held(at, from.id, &NodeReport { complete_version, ..report }, false);
+
         let is_accused = !matches!(entry.status, Status::Live { .. } | Status::Left { .. });
         let own = knowledge.own.incarnation;
         let must_rise = entry.incarnation > own || (is_accused && entry.incarnation == own);

@@ -20,7 +20,7 @@ use crate::knowledge::agreement::Agreement;
 use crate::knowledge::confirmation::{Confirmation, REPLICAS};
 use crate::members::{Env, Members, Provenance};
 use crate::messages::Messages;
-use crate::pacer::Pacer;
+use crate::pacer::{Handshake, Pacer};
 use crate::state::{Claim, Complete, KeyChange, KeyValueUpdate, OwnState};
 use crate::status::event::{EventKind, EventQueue};
 use crate::status::snapshot::Liveness;
@@ -100,10 +100,11 @@ impl Knowledge {
     /// Returns the members, and the context needed to change them.
     pub(crate) fn members(&mut self, at: Moment) -> (&mut Members, Env<'_>) {
         let detector = self.detector();
+        let has_key = self.pacer.handshake == Handshake::Key;
         let Knowledge { members, config, events, stats, .. } = self;
         let source = Source::default();
         let speaker = None;
-        (members, Env { now: at.now, active: at.active, detector, source, speaker, config, events, stats })
+        (members, Env { now: at.now, active: at.active, detector, has_key, source, speaker, config, events, stats })
     }
 
     /// Like `members`, for the reports in a message that `speaker` has sent from the host `source`.

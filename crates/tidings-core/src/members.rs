@@ -79,6 +79,8 @@ pub(crate) struct Env<'a> {
     pub(crate) now: Instant,
     pub(crate) active: Instant,
     pub(crate) detector: Detector,
+    /// Whether only nodes with the cluster's key can answer this node.
+    pub(crate) has_key: bool,
     /// The host and the node whose message causes the change. The defaults stand for this node's own findings.
     pub(crate) source: Source,
     pub(crate) speaker: Option<&'a NodeId>,

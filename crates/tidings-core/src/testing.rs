@@ -143,6 +143,7 @@ pub(crate) fn members(config: &Config, live: &[NodeId], dead: &[NodeId]) -> Memb
     for (ago, heartbeat) in [(2, 1), (1, 2), (0, 3)] {
         let now = NOW - Duration::from_secs(ago);
         let mut env = Env {
+            has_key: false,
             now,
             active: now,
             detector: Detector::new(config, 0.0),

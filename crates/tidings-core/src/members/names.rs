@@ -58,6 +58,7 @@ impl Peer {
             both_stayed_alive,
             is_conflict_known: challenger.conflict_reported,
             has_majority: challenger.has_majority(is_later(other, standing)),
+            is_suspect_under_key: self.is_suspect_under_key(env),
         };
         let other = weigh(standing, other, history);
         let ruling = rule(standing, other, history);
@@ -73,6 +74,11 @@ impl Peer {
         }
         self.cold_mut().challenger = Some(challenger);
         Some(Contest { is_conflict, winner: None })
+    }
+
+    /// See [`History::is_suspect_under_key`].
+    pub(super) fn is_suspect_under_key(&self, env: &Env<'_>) -> bool {
+        env.has_key && self.account().standing().is_some()
     }
 
     /// Returns the reason to dial this member out of turn, if there is one.

@@ -67,6 +67,8 @@ pub(super) struct History {
     pub(super) is_conflict_known: bool,
     /// More members vote for the challenger than for the holder.
     pub(super) has_majority: bool,
+    /// The holder is accused, and only nodes with the cluster's key can prove themselves.
+    pub(super) is_suspect_under_key: bool,
 }
 
 /// The decision about a name that two runs claim.
@@ -116,7 +118,8 @@ pub(super) fn weigh<'a>(holder: Standing<'_>, challenger: Standing<'a>, history:
 /// - A silent holder loses to any running challenger. A former holder without proof must first stay alive for a long
 ///   time, because its last heartbeats may still be in transit. So must an earlier generation, if heartbeats decide.
 /// - A live holder never loses to hearsay. It loses to an answer at its own address (so it is no longer there), to a
-///   later run with a certificate, or to a stronger proof than its own. Any proof beats hearsay.
+///   later run with a certificate, or to a stronger proof than its own. Any proof beats hearsay. Under a key, a
+///   suspect loses to any later run that has proved itself.
 /// - If both have proved themselves, a former holder wins only if it is the later run, so that two processes behind one
 ///   address do not alternate. At two addresses without certificates the majority decides, because anybody can answer
 ///   under any name at an address of their own. A run that was voted out needs a majority to return.
@@ -141,10 +144,8 @@ pub(super) fn rule(holder: Standing<'_>, challenger: Standing<'_>, history: Hist
         return yields(is_later(challenger, holder));
     }
     let is_better = Some(proof) > holder.proof.filter(|proof| *proof > Proof::Presence);
-    let is_certified_successor = proof == Proof::Certificate && is_later(challenger, holder);
-    yields(
-        is_there_instead || is_better || is_certified_successor || (history.both_stayed_alive && history.has_majority),
-    )
+    let is_successor = (proof == Proof::Certificate || history.is_suspect_under_key) && is_later(challenger, holder);
+    yields(is_there_instead || is_better || is_successor || (history.both_stayed_alive && history.has_majority))
 }
 
 /// Returns whether `a` is the later run. All nodes get the same answer.
@@ -175,6 +176,7 @@ mod tests {
         is_by_verdict: false,
         is_conflict_known: false,
         has_majority: false,
+        is_suspect_under_key: false,
     };
 
     #[test]

@@ -56,7 +56,10 @@ impl World {
         let World { members, config, events, stats, now, paused, host, speaker } = self;
         let (detector, source) = (Detector::new(config, 0.0), Source::of_host(1, host));
         let speaker = speaker.as_ref();
-        (members, Env { now: *now, active: *now - *paused, detector, source, speaker, config, events, stats })
+        (
+            members,
+            Env { now: *now, active: *now - *paused, detector, has_key: false, source, speaker, config, events, stats },
+        )
     }
 
     /// It is found out by asking who lives.

@@ -20,7 +20,8 @@ impl Members {
             if peer.pulse.is_by_verdict() && peer.account().standing().is_none() {
                 peer.conclude(env, id, Finding::Cleared);
             }
-            !peer.is_alive(env) && peer.liveness() == Liveness::Live && peer.challenger().is_some()
+            let may_yield = !peer.is_alive(env) || peer.is_suspect_under_key(env);
+            may_yield && peer.liveness() == Liveness::Live && peer.challenger().is_some()
         });
         // It is not a death if the node has moved to a new id or restarted.
         if may_be_succeeded == Some(true) && self.settle(env, position) {

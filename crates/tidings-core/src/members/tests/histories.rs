@@ -217,6 +217,7 @@ impl<'a> State<'a> {
         let Setting { config, ids: [old, new], .. } = self.setting;
         let mut events = EventQueue::default();
         let mut env = Env {
+            has_key: false,
             now: self.now,
             active: self.now,
             detector: Detector::new(config, 0.0),

@@ -200,6 +200,7 @@ fn formerly_live_dead_nodes_are_dialled_before_forged_ones() {
     let (config, mut events, mut stats) = (config("me"), EventQueue::default(), Stats::default());
     let detector = Detector::new(&config, 0.0);
     let mut env = Env {
+        has_key: false,
         now: after,
         active: after,
         detector,
@@ -223,6 +224,7 @@ fn among_invented() -> Members {
     let (config, mut events, mut stats) = (config("me"), EventQueue::default(), Stats::default());
     let detector = Detector::new(&config, 0.0);
     let mut env = Env {
+        has_key: false,
         now: NOW,
         active: NOW,
         detector,

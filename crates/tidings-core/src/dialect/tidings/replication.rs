@@ -44,7 +44,7 @@ pub(crate) struct Replication {
     without_lists: BTreeSet<NodeHash>,
     transfers: Transfers,
     serving: Serving,
-    wanted_copies: Option<WantedCopies>,
+    wanted_copies: WantedCopies,
     /// This round's byte budget for tables, and for the key-values of peers that are not trusted or pull no pieces.
     pub(super) budget: SendBudget,
 }

@@ -3,6 +3,7 @@
 //! The answer to an offer says which of this node's versions its sender holds. Regular offers go to random members and
 //! end after three confirmations, so they would find the last of six holders only by chance.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -20,31 +21,31 @@ const REQUEST_LIFETIME: Duration = Duration::from_secs(2);
 /// The time between two waves of questions.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// The highest version and the most copies that callers wait for.
-#[derive(Clone, Copy, Debug)]
+/// The copies that callers wait for.
+#[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct WantedCopies {
-    version: u64,
-    count: usize,
-    until: Instant,
+    /// For each number of copies, the highest version that needs them, and the end of that request.
+    requests: BTreeMap<usize, (u64, Instant)>,
     next_wave: Instant,
 }
 
 impl Replication {
     /// Records that a caller waits for `count` copies of this node's `version`.
     pub(crate) fn want_copies(&mut self, now: Instant, version: u64, count: usize) {
-        let until = now + REQUEST_LIFETIME;
-        // The regular offers of a new write go first, and often suffice.
-        let next_wave = now + 2 * SOON;
-        let wanted = self.wanted_copies.get_or_insert(WantedCopies { version, count, until, next_wave });
-        wanted.version = wanted.version.max(version);
-        wanted.count = wanted.count.max(count);
-        wanted.until = until;
+        let wanted = &mut self.wanted_copies;
+        if wanted.requests.is_empty() {
+            // The regular offers of a new write go first, and often suffice.
+            wanted.next_wave = now + 2 * SOON;
+        }
+
+        let highest = wanted.requests.get(&count).map_or(version, |(earlier, _)| version.max(*earlier));
+        wanted.requests.insert(count, (highest, now + REQUEST_LIFETIME));
     }
 
     /// Returns when members are next asked for their copies.
     pub(in super::super) fn copies_due(&self) -> Option<Instant> {
-        self.wanted_copies.map(|wanted| wanted.next_wave)
+        (!self.wanted_copies.requests.is_empty()).then_some(self.wanted_copies.next_wave)
     }
 }
 
@@ -54,24 +55,32 @@ impl Replicator<'_> {
     /// Protocol: `seek-copies`.
     pub(in super::super) fn ask_for_copies(&mut self) {
         let now = self.at.now;
-        let Some(wanted) = self.replication.wanted_copies else { return };
-        if wanted.next_wave > now {
+        if self.replication.copies_due().is_none_or(|due| due > now) {
             return;
         }
-        let holders = self.knowledge.holders_of(wanted.version);
-        let mut covered: Vec<NodeHash> = holders.map(|holder| self.knowledge.hash_of(holder)).collect();
-        if covered.len() >= wanted.count || wanted.until <= now || self.knowledge.own.has_left() {
-            self.replication.wanted_copies = None;
-            return;
-        }
-        self.replication.wanted_copies = Some(WantedCopies { next_wave: now + PAUSE, ..wanted });
+
+        let knowledge = &mut *self.knowledge;
+        let wanted = &mut self.replication.wanted_copies;
+        wanted.next_wave = now + PAUSE;
+        wanted.requests.retain(|count, (version, until)| {
+            now < *until && !knowledge.own.has_left() && knowledge.holders_of(*version).count() < *count
+        });
+
         let membership = self.view.membership;
         let slice = Slice::of(membership.own, membership.table.slice_bits());
-        while covered.len() < wanted.count
-            && let Some((to, id)) = self.view.draw_any_partner(self.knowledge, now, &covered, NEVER)
-        {
-            covered.push(to);
-            self.knowledge.pacer.want(now, Dial::to(&id, Purpose::Offer { to, slice, is_repeated: true }));
+        let mut asked: Vec<NodeHash> = Vec::new();
+        for (count, (version, _)) in &wanted.requests {
+            let holders = knowledge.holders_of(*version).map(|holder| knowledge.hash_of(holder));
+            let mut covered: Vec<NodeHash> = holders.filter(|holder| !asked.contains(holder)).collect();
+            covered.extend(&asked);
+
+            while covered.len() < *count
+                && let Some((to, id)) = self.view.draw_any_partner(knowledge, now, &covered, NEVER)
+            {
+                covered.push(to);
+                asked.push(to);
+                knowledge.pacer.want(now, Dial::to(&id, Purpose::Offer { to, slice, is_repeated: true }));
+            }
         }
     }
 }

@@ -293,8 +293,8 @@ impl Node {
             Some(Purpose::Farewell { version }) if !message.who => Some(version),
             _ => acknowledged,
         };
-        // A peer that asks for earlier key-values has not taken the farewell, and the reply with them may be lost.
-        let acknowledged = acknowledged.map(|version| tidings.wants_own_above(message).unwrap_or(version));
+        // A peer that lacks earlier key-values may have no room for them, or the reply with them may be lost.
+        let acknowledged = acknowledged.map(|version| tidings.own_version_held(message).unwrap_or(version));
         let table_request = answer.as_ref().and_then(|answer| answer.cursor);
         self.hear_while_founding(at, hash, if answered == Some(Purpose::Try) { dialled } else { None });
         self.send_parts(from.exchange, &parts);

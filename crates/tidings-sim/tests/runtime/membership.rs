@@ -3,6 +3,7 @@
 use std::future::pending;
 
 use tidings_core::Liveness;
+use tidings_driver::LeaveReport;
 use tidings_sim::runtime::{Builder, Carrier, Cluster, Sim};
 
 use super::pods::{Pods, names};
@@ -26,9 +27,9 @@ fn quiet_cluster(sim: &mut Sim, pods: &Pods, count: usize, configure: fn(Builder
     names.iter().map(|name| pods.node(name)).collect()
 }
 
-fn leave(sim: &mut Sim, pods: &Pods) {
+fn leave(sim: &mut Sim, pods: &Pods) -> LeaveReport {
     let node = pods.node("x");
-    let _ = sim.block_on(MINUTE, async move { node.leave().await });
+    sim.block_on(MINUTE, async move { node.leave().await })
 }
 
 fn count_listing(nodes: &[Cluster]) -> usize {
@@ -59,8 +60,8 @@ fn member_whose_farewell_is_stuck_is_kept_for_the_grace_period() {
     let (mut sim, pods) = (Sim::new(1), Pods::default());
     let nodes = quiet_cluster(&mut sim, &pods, 19, member);
     let hosts = nodes.iter().map(Cluster::name);
-    sim.block(Carrier::Tcp, hosts.clone().skip(15), hosts.chain(["x"]));
-    pods.node("x").set("large", "v".repeat(5_000)).expect("a valid key");
+    sim.block(Carrier::Tcp, hosts.clone().skip(8), hosts.chain(["x"]));
+    pods.node("x").set("large", "v".repeat(50_000)).expect("a valid key");
     leave(&mut sim, &pods);
 
     sim.run_for(54 * SECOND);
@@ -79,6 +80,20 @@ fn farewell_that_a_pause_has_delayed_does_not_prolong_the_grace_period() {
     sim.resume("n-1");
     sim.run_until(5 * SECOND, || nodes[1].left_nodes().len() == 1);
     sim.run_until(32 * SECOND, || count_listing(&nodes) == 0);
+}
+
+#[test]
+fn member_without_room_takes_a_farewell_but_does_not_count_as_notified() {
+    let (mut sim, pods) = (Sim::new(1), Pods::default());
+    pods.start(&mut sim, "n-0", member);
+    pods.start(&mut sim, "small", |builder| member(builder).config(|config| config.limits.max_keys_per_node = 2));
+    pods.start(&mut sim, "x", |builder| {
+        names("key", 5).into_iter().fold(member(builder), |builder, key| builder.key_value(key, "v".repeat(50_000)))
+    });
+    sim.run_for(10 * SECOND);
+
+    assert_eq!(leave(&mut sim, &pods).notified, 1);
+    assert_eq!(pods.node("small").left_nodes().len(), 1);
 }
 
 #[test]
@@ -124,8 +139,7 @@ fn replaces_busy_suspect(configure: fn(Builder) -> Builder) -> bool {
     pods.crash(&mut sim, "x");
     start_namesake(&mut sim, configure);
     let is_trusted = |node: &Cluster| node.member("x").is_some_and(|x| x.id == former && x.liveness == Liveness::Live);
-    let took = sim.run_until(MINUTE, || !nodes.iter().all(is_trusted));
-    println!("suspected after {took:.1?}");
+    sim.run_until(MINUTE, || !nodes.iter().all(is_trusted));
 
     sim.run_for(3 * SECOND);
     nodes.iter().all(|node| node.member("x").is_some_and(|x| x.id != former && x.is_live()))

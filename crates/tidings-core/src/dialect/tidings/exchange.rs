@@ -15,14 +15,13 @@ use crate::messages::WIRE_OVERHEAD;
 use crate::reconcile::Delta;
 use crate::state::{Complete, LEFT_KEY};
 use crate::wire::tidings::{
-    FollowUp, Kind, Lists, Message, Packet, REVISION, Report, Request, Versions, encode_with, entry_len,
+    FollowUp, Kind, Lists, Message, Named, Packet, REVISION, Report, Request, Versions, encode_with, entry_len,
 };
 
 use super::hear::Heard;
 use super::key_values::DeltaSource;
 use super::messages::longest_message;
 use super::news::{Missed, Origin, Reader};
-use super::replication::wants_of;
 use super::sender::Sender;
 use super::sizes::{BRIEF_MESSAGE, ENVELOPE, USUAL_MESSAGE};
 use super::step::{Opened, Progress, Step};
@@ -221,10 +220,13 @@ impl Tidings {
         self.membership.keys_above(knowledge, self.membership.own, above, room).unwrap_or_default().0
     }
 
-    /// Returns the version above which `message` asks for this node's key-values, if it does.
-    pub(crate) fn wants_own_above(&self, message: &Message) -> Option<u64> {
-        let (_, held) = wants_of(message).into_iter().find(|(owner, _)| *owner == self.membership.own)?;
-        Some(held.complete_version)
+    /// Returns the version of this node's key-values that the sender holds, if `message` shows it or asks for more.
+    pub(crate) fn own_version_held(&self, message: &Message) -> Option<u64> {
+        let own = self.membership.own;
+        match message.rumours.iter().find(|entry| entry.node == Named::Hash(own)) {
+            Some(entry) => Some(entry.max_version),
+            None => message.wants.contains(&own).then_some(0),
+        }
     }
 
     /// Adds the sums of the fingerprint's buckets to `answer`.

@@ -255,6 +255,12 @@ impl Tidings {
         if are_short_keys && provenance.is_proved() && !has_no_gap {
             claim.complete_to = None;
         }
+        // A gap that the limits have caused may never close, and must not turn a leave into a death.
+        if before.is_some() && !has_no_gap && delta.has_farewell() && knowledge.members.waits_for_room(id) {
+            self.hear_version(knowledge, at, owner, claim.as_of, source.hash, SeenIn::LongList);
+            claim.complete_to = None;
+        }
+
         knowledge.apply_claim(at, id, delta.run, claim, &delta.key_values, provenance);
         let Some(before) = before else { return };
         let Some(peer) = knowledge.members.get(id) else { return };

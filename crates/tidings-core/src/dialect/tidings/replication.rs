@@ -25,7 +25,7 @@ use super::view::View;
 use budget::SendBudget;
 use changes::Changes;
 use copies::WantedCopies;
-pub(super) use giving::{add_short_state, wants_of};
+pub(super) use giving::add_short_state;
 pub(super) use lacking::{Lacking, SeenIn, VersionSource};
 pub(super) use lists::{Reply, Room};
 pub(super) use roster::Roster;

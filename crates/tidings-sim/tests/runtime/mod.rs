@@ -23,11 +23,3 @@ use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
-
-/// In this seed, a dial for messages waits while their recipient is replaced by a new process at the same address.
-#[test]
-fn messages_for_a_forgotten_member_do_not_reach_its_successor() {
-    let outcome = tidings_sim::users::run(31_373, false);
-    assert!(outcome.violations.is_empty(), "{:?}", outcome.violations);
-    assert_eq!(outcome.panic, None);
-}

@@ -314,3 +314,26 @@ fn draw_examines_few_members_if_most_are_busy_or_not_live() {
         assert!((1..=most_visits).contains(&visits), "{visits}");
     }
 }
+
+/// The recipient's address may have passed to another process while the dial waited.
+#[test]
+fn dial_for_a_forgotten_member_carries_no_messages() {
+    let mut world = World::new(1);
+    let at = Moment { now: world.now, active: world.now };
+    let Party { knowledge, tidings, .. } = &mut world.parties[0];
+    let recipient = id("x", 1);
+    tidings.messenger(knowledge, at).send(&recipient, b"hello").expect("the member is live");
+
+    let purpose = Purpose::Deliver(knowledge.hash_of(&recipient));
+    let mut carried = |knowledge: &mut Knowledge| {
+        let opened = Opened { purpose, is_known: true, void_after: LONGEST_TRANSIT, is_brief: false };
+        let packet = tidings.open(knowledge, at, opened);
+        decode(&packet, &DecodeLimits::default()).expect("a valid packet").packet.message.messages.len()
+    };
+    assert_eq!(carried(knowledge), 1);
+
+    let (members, mut env) = knowledge.members(at);
+    members.declare_dead(&mut env, &recipient);
+    members.forget_for_good(&mut env, &recipient).expect("the member is dead");
+    assert_eq!(carried(knowledge), 0);
+}

@@ -51,7 +51,7 @@ pub(in super::super) fn add_short_state(
 }
 
 /// Returns the owners in a message's `wants`, each once, with the versions that its sender holds.
-pub(in super::super) fn wants_of(message: &Message) -> Vec<(NodeHash, Known)> {
+pub(super) fn wants_of(message: &Message) -> Vec<(NodeHash, Known)> {
     let shown = by_hash(&message.rumours);
     let wants: BTreeSet<NodeHash> = message.wants.iter().copied().collect();
     wants.into_iter().map(|hash| (hash, shown.get(&hash).copied().map(known_of).unwrap_or_default())).collect()

@@ -4,7 +4,7 @@ use std::future::pending;
 
 use tidings_core::Liveness;
 use tidings_driver::LeaveReport;
-use tidings_sim::runtime::{Builder, Carrier, Cluster, Sim};
+use tidings_sim::runtime::{Builder, Cluster, Sim};
 
 use super::pods::{Pods, names};
 use super::{MINUTE, SECOND};
@@ -53,19 +53,6 @@ fn member_that_left_a_quiet_cluster_is_kept_for_the_grace_period() {
     assert_eq!(count_listing(&nodes), nodes.len());
     sim.run_for(8 * SECOND);
     assert_eq!(count_listing(&nodes), 0);
-}
-
-#[test]
-fn member_whose_farewell_is_stuck_is_kept_for_the_grace_period() {
-    let (mut sim, pods) = (Sim::new(1), Pods::default());
-    let nodes = quiet_cluster(&mut sim, &pods, 19, member);
-    let hosts = nodes.iter().map(Cluster::name);
-    sim.block(Carrier::Tcp, hosts.clone().skip(8), hosts.chain(["x"]));
-    pods.node("x").set("large", "v".repeat(50_000)).expect("a valid key");
-    leave(&mut sim, &pods);
-
-    sim.run_for(54 * SECOND);
-    assert_eq!(count_listing(&nodes), nodes.len());
 }
 
 #[test]

@@ -288,14 +288,12 @@ impl Tidings {
         // The farewell is stuck behind key-values that do not arrive, and meanwhile this node tells newcomers that the
         // member is live.
         if matches!(entry.status, Status::Left { .. }) {
-            let lacking = self.replication.lacking.get(&hash).copied();
+            let lacking = self.replication.lacking.get(&hash);
             if lacking.is_some_and(|lacking| lacking.is_overdue(at.now, &knowledge.config)) {
                 self.prober(knowledge, at).open_case(hash, at.now, false);
             }
             // Otherwise the grace period would begin here only with the case, long after the member has left.
-            let heard_at = lacking.map(|lacking| lacking.since).min(knowledge.members.outages.informed_at());
-            let earliest = known.seen.plus(knowledge.config.longest_farewell()).instant();
-            self.detection.cases.backdate(hash, heard_at.map_or(earliest, |heard_at| heard_at.max(earliest)));
+            self.detection.cases.backdate(hash, known.seen.plus(knowledge.config.longest_farewell()).instant());
         }
         if !was_known {
             self.news.note(at, hash, Change::Appeared(origin));

@@ -22,7 +22,7 @@ const ATTEMPTS_FOR_ENDED: u8 = 3;
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(in super::super) struct Lacking {
     /// When the wait began, or when key-values of the member last arrived.
-    pub(in super::super) since: Instant,
+    pub(super) since: Instant,
     /// Whether the owner itself reported the newer version. A record based on hearsay is dropped as soon as a peer
     /// shows the same fingerprint.
     pub(in super::super) is_sure: bool,

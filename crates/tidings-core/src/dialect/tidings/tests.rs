@@ -321,12 +321,16 @@ fn dial_for_a_forgotten_member_carries_no_messages() {
     let mut world = World::new(1);
     let at = Moment { now: world.now, active: world.now };
     let Party { knowledge, tidings, .. } = &mut world.parties[0];
+    let (members, mut env) = knowledge.members(at);
+    members.refresh_all(&mut env);
+
     let recipient = id("x", 1);
     tidings.messenger(knowledge, at).send(&recipient, b"hello").expect("the member is live");
 
     let purpose = Purpose::Deliver(knowledge.hash_of(&recipient));
     let mut carried = |knowledge: &mut Knowledge| {
-        let opened = Opened { purpose, is_known: true, void_after: LONGEST_TRANSIT, is_brief: false };
+        let opened =
+            Opened { purpose, is_known: true, void_after: LONGEST_TRANSIT, is_brief: false, listed_since: None };
         let packet = tidings.open(knowledge, at, opened);
         decode(&packet, &DecodeLimits::default()).expect("a valid packet").packet.message.messages.len()
     };

@@ -188,7 +188,7 @@ fn complete_reset_keeps_only_the_listed_keys() {
     let applied = replica.apply(collected(0, 12, 10), &[set("b", "2", 2), set("d", "4", 12)]);
     assert!(applied.reset);
     assert_eq!((replica.reads().as_str(), replica.versions()), ("b=2@2 d=4@12", (10, 12)));
-    assert_eq!(replica.told(), ["-a", "d=4"], "b is as it was, and c was deleted before");
+    assert_eq!(replica.told(), ["d=4", "-a"], "b is as it was, and c was deleted before");
 }
 
 #[test]

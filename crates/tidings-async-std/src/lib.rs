@@ -73,8 +73,9 @@ pub use tidings_driver::core::{
 };
 pub use tidings_driver::{
     AdvertiseError, Answer, Answers, Change, Changes, ClusterStats, Death, Direction, DriverStats, Encryption,
-    EventStats, ExchangeOutcome, HookStats, JoinError, Lagged, LeaveReport, OutcomeCounts, RecentExchange, Seed,
-    SeedState, ShutdownReport, StartError, Subscription, Transport, WaitError, Watch, WriteError, core,
+    EventStats, ExchangeOutcome, Group, HookStats, JoinError, Lagged, LeaveReport, MemberIter, MemberList,
+    OutcomeCounts, RecentExchange, Seed, SeedState, ShutdownReport, StartError, Subscription, Transport, WaitError,
+    Watch, WriteError, core,
 };
 #[cfg(feature = "key")]
 pub use tidings_driver::{ClusterKeys, KeyError};
@@ -192,6 +193,11 @@ impl Runtime for AsyncStd {
 
     fn spawn(task: impl Future<Output = ()> + Send + 'static) {
         task::spawn(task);
+    }
+
+    fn spawn_pooled(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+        task::spawn_blocking(work);
+        Ok(())
     }
 }
 

@@ -176,6 +176,8 @@ pub use state::{
     ValueStatus, VersionedValue,
 };
 pub use status::event::{Event, EventKind};
+#[doc(hidden)]
+pub use status::placement::Candidates;
 pub use status::placement::owners_among;
 pub use status::snapshot::{Contact, DialFailure, Liveness, Member, Snapshot};
 pub use status::stats::{PacketCounts, RejectedCounts, Stats};

@@ -185,9 +185,10 @@ impl Members {
 
     /// All peers in order of id.
     pub(crate) fn iter_sorted(&self) -> impl Iterator<Item = (&NodeId, &Peer)> {
-        let mut all: Vec<_> = self.peers.iter().collect();
-        all.sort_unstable_by(|(a, _), (b, _)| a.cmp_name(b));
-        all.into_iter()
+        // Each name is looked up once, not for every comparison.
+        let mut all: Vec<_> = self.peers.iter().map(|(id, peer)| (id.name_bytes(), id, peer)).collect();
+        all.sort_unstable_by_key(|(name, ..)| *name);
+        all.into_iter().map(|(_, id, peer)| (id, peer))
     }
 
     /// Returns the peers at this address, up to `MOST_AT_ONE_ADDRESS`.

@@ -3,26 +3,26 @@
 //! The stream queues no changes. It notes which members may have changed, and compares each with its last report when
 //! the reader asks for the next item. That is why it cannot lag.
 
-mod stale;
-
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
+use std::{fmt, ptr};
 
 use futures_core::Stream;
 use futures_lite::stream;
-use tidings_core::{Member, NodeId, NodeState};
+use tidings_core::{Member, NodeId};
 
-pub(crate) use self::stale::Readers;
-use self::stale::{Reader, Selection, Stale};
+use crate::events::stale::{Reader, Stale};
+use crate::group::selector::{Selector, is_same_process};
+use crate::group::{Group, MemberList};
 use crate::node::Shared;
 
 /// An item of [`Changes`]. For each name, the order is `Added`, any number of `Updated`, and `Removed`.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Change {
-    /// The member is live and satisfies the condition.
+    /// The member is live, or [held](Changes::hold), and satisfies the condition.
     Added(Member),
     /// A watched key has a new value, or the member gossips at a new address. The member is still the same process.
     Updated {
@@ -52,23 +52,75 @@ impl Change {
 #[must_use = "a stream that is dropped reads nothing"]
 pub struct Changes {
     shared: Arc<Shared>,
-    condition: Box<dyn Fn(&Member) -> bool + Send + Sync>,
+    selector: Selector,
     /// The members that were added and not yet removed, by name.
     reported: BTreeMap<String, Member>,
     /// The members to compare before the next batch is taken, so that one busy member cannot starve the others.
     batch: BTreeSet<NodeId>,
-    reader: Arc<Reader>,
+    source: Source,
+}
+
+/// Where a stream reads the members.
+enum Source {
+    Node(Reader),
+    /// A stream that holds follows a group, which sees the order of endings and withdrawals even while nobody reads.
+    Group {
+        group: Group,
+        /// The list that the current batch refers to.
+        list: Option<MemberList>,
+        next: Option<NextList>,
+    },
+}
+
+type NextList = Pin<Box<dyn Future<Output = Option<MemberList>> + Send + Sync>>;
+
+impl Source {
+    fn new(shared: &Arc<Shared>, selector: &Selector) -> Source {
+        if selector.hold.is_zero() {
+            Source::Node(shared.bus.readers.add(selector.interest()))
+        } else {
+            Source::Group { group: Group::new(shared, selector.clone()), list: None, next: None }
+        }
+    }
+
+    /// Takes the stale members. The next change wakes the task.
+    fn take(&mut self, context: &mut Context<'_>) -> Stale {
+        let (group, list, next) = match self {
+            Source::Node(reader) => return reader.take(context.waker()),
+            Source::Group { group, list, next } => (group, list, next),
+        };
+
+        let old = list.clone();
+        let new = list.get_or_insert_with(|| group.load());
+        while let Poll::Ready(newer) = next.get_or_insert_with(|| next_list(group, new)).as_mut().poll(context) {
+            *next = None;
+            let Some(newer) = newer else { return Stale::Closed };
+            *new = newer;
+        }
+        old.map_or(Stale::Everyone, |old| Stale::Members(differences(&old, new)))
+    }
+}
+
+fn next_list(group: &Group, seen: &MemberList) -> NextList {
+    let group = group.clone();
+    let seen = seen.clone();
+    Box::pin(async move { group.changed(&seen).await })
+}
+
+/// Returns the members that differ between two lists of a group. Lists share the members that are unchanged.
+fn differences(old: &MemberList, new: &MemberList) -> BTreeSet<NodeId> {
+    if old.is_same(new) {
+        return BTreeSet::new();
+    }
+    let changed = new.iter().filter(|member| !old.get(member.name()).is_some_and(|old| ptr::eq(old, *member)));
+    let removed = old.iter().filter(|member| new.get(member.name()).is_none());
+    changed.chain(removed).map(|member| member.id.clone()).collect()
 }
 
 impl Changes {
-    pub(crate) fn new(shared: &Arc<Shared>, condition: Box<dyn Fn(&Member) -> bool + Send + Sync>) -> Changes {
-        Changes {
-            shared: Arc::clone(shared),
-            condition,
-            reported: BTreeMap::new(),
-            batch: BTreeSet::new(),
-            reader: shared.bus.readers.add(),
-        }
+    pub(crate) fn new(shared: &Arc<Shared>, selector: Selector) -> Changes {
+        let source = Source::new(shared, &selector);
+        Changes { shared: Arc::clone(shared), selector, reported: BTreeMap::new(), batch: BTreeSet::new(), source }
     }
 
     /// Reports [`Change::Updated`] only for these keys, instead of all. Further calls, also of
@@ -76,22 +128,34 @@ impl Changes {
     ///
     /// The condition may still read any key: members are added and removed as before.
     pub fn keys(self, keys: impl IntoIterator<Item = impl Into<String>>) -> Changes {
-        let keys: Vec<String> = keys.into_iter().map(Into::into).collect();
-        self.reader.select(|selection| selection.keys.extend(keys));
-        self
+        self.with(|selector| selector.add_keys(keys))
     }
 
     /// Like [`keys`](Changes::keys), for all keys that begin with `prefix`.
     pub fn key_prefix(self, prefix: impl Into<String>) -> Changes {
-        let prefix = prefix.into();
-        self.reader.select(|selection| selection.prefixes.push(prefix));
-        self
+        self.with(|selector| selector.add_prefix(prefix.into()))
     }
 
     /// Declares that the condition reads only the chosen [`keys`](Changes::keys). Changes of other keys then do not
     /// even wake the reading task. Without this call, they wake it to check the condition, and yield no item.
     pub fn ignore_other_keys(self) -> Changes {
-        self.reader.select(|selection| selection.ignores_others = true);
+        self.with(Selector::ignore_other_keys)
+    }
+
+    /// Does not remove members when all of them seem to have ended, each for at most `limit` after its end. Use it for
+    /// a pool of connections that should survive a loss of gossip. [`Group::hold`] has the rules, and the condition then
+    /// runs [as that of a group](Group#the-condition).
+    ///
+    /// A member that becomes held causes no item. One that was removed just before the hold is added again.
+    pub fn hold(self, limit: Duration) -> Changes {
+        self.with(|selector| selector.hold = limit)
+    }
+
+    fn with(mut self, change: impl FnOnce(&mut Selector)) -> Changes {
+        change(&mut self.selector);
+        // For a new source, all members are stale.
+        self.source = Source::new(&self.shared, &self.selector);
+        self.batch.clear();
         self
     }
 
@@ -111,9 +175,7 @@ impl Changes {
 
     /// Compares a member with its last report, and records the result.
     fn compare(&mut self, name: &str) -> Option<Change> {
-        // The condition runs while the node is unlocked, because it may use a handle.
-        let current = self.shared.read(|node, now| node.member(now, name));
-        let current = current.filter(|member| member.is_live() && (self.condition)(member));
+        let current = self.current(name);
         let Some(reported) = self.reported.get_mut(name) else {
             let new = current?;
             self.reported.insert(name.to_owned(), new.clone());
@@ -122,8 +184,7 @@ impl Changes {
         match current {
             Some(new) if is_same_process(reported, &new) => {
                 let old = std::mem::replace(reported, new.clone());
-                let is_updated =
-                    old.id != new.id || keys_differ(self.reader.selection().as_deref(), &old.state, &new.state);
+                let is_updated = self.selector.is_updated(&old, &new);
                 if is_updated { Some(Change::Updated { old: Box::new(old), new }) } else { None }
             }
             successor => {
@@ -134,10 +195,23 @@ impl Changes {
         }
     }
 
-    /// Returns the ids of all members that are live or were reported.
+    /// Returns the member of this name, if it belongs to the set.
+    fn current(&self, name: &str) -> Option<Member> {
+        if let Source::Group { list, .. } = &self.source {
+            return list.as_ref()?.get(name).cloned();
+        }
+        // The condition runs while the node is unlocked, because it may use a handle.
+        let member = self.shared.read(|node, now| node.member(now, name));
+        member.filter(|member| member.is_live() && (self.selector.condition)(member))
+    }
+
+    /// Returns the ids of all members that may belong to the set, or were reported.
     fn everyone(&self) -> BTreeSet<NodeId> {
-        let live = self.shared.read(|node, _| node.live_nodes());
-        live.into_iter().chain(self.reported.values().map(|member| member.id.clone())).collect()
+        let present = match &self.source {
+            Source::Node(_) => self.shared.read(|node, _| node.live_nodes()),
+            Source::Group { list, .. } => list.iter().flatten().map(|member| member.id.clone()).collect(),
+        };
+        present.into_iter().chain(self.reported.values().map(|member| member.id.clone())).collect()
     }
 }
 
@@ -148,7 +222,7 @@ impl Stream for Changes {
         if let Some(change) = self.next_of_batch() {
             return Poll::Ready(Some(change));
         }
-        self.batch = match self.reader.take(context.waker()) {
+        self.batch = match self.source.take(context) {
             Stale::Members(ids) => ids,
             Stale::Everyone => self.everyone(),
             Stale::Closed => return Poll::Ready(None),
@@ -161,29 +235,8 @@ impl fmt::Debug for Changes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Changes")
             .field("node", &self.shared.id)
-            .field("selection", &self.reader.selection())
+            .field("selection", &self.selector.chosen)
             .field("members", &self.reported.keys())
             .finish_non_exhaustive()
-    }
-}
-
-fn keys_differ(selection: Option<&Selection>, old: &Arc<NodeState>, new: &Arc<NodeState>) -> bool {
-    fn texts<'a>(state: &'a NodeState, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
-        state.iter_prefix(prefix).map(|(key, held)| (key, &*held.value))
-    }
-    if Arc::ptr_eq(old, new) {
-        return false;
-    }
-    let differ_under = |prefix: &str| texts(old, prefix).ne(texts(new, prefix));
-    let Some(Selection { keys, prefixes, .. }) = selection else { return differ_under("") };
-    keys.iter().any(|key| old.get(key) != new.get(key)) || prefixes.iter().any(|prefix| differ_under(prefix))
-}
-
-/// Returns whether two states belong to the same process. Compares runs, because a move changes the id and a restart
-/// may keep it. aiocluster nodes have no run, so their ids are compared.
-fn is_same_process(old: &Member, new: &Member) -> bool {
-    match (old.run, new.run) {
-        (Some(old_run), Some(new_run)) => old_run == new_run,
-        _ => old.id == new.id,
     }
 }

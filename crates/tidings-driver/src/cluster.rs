@@ -32,6 +32,8 @@ use crate::cluster::report::{LeaveReport, ShutdownReport};
 use crate::encryption::Encryption;
 use crate::events::Subscription;
 use crate::events::watch::Watch;
+use crate::group::Group;
+use crate::group::selector::Selector;
 use crate::names::lookups::check_seeds;
 use crate::node::Shared;
 use crate::runtime::Runtime;
@@ -43,7 +45,7 @@ use crate::transport::port::Port;
 pub use join::JoinError;
 pub use messages::{Answer, Answers};
 pub use wait::WaitError;
-pub(crate) use wait::{live, value_of};
+pub(crate) use wait::{live, live_values};
 pub use write::WriteError;
 
 /// A handle to a running member of a cluster.
@@ -136,8 +138,10 @@ impl<R: Runtime> Cluster<R> {
         self.shared().local_addr
     }
 
-    /// All members and their key-values at one moment. A snapshot shares memory with the node, so it is cheap to take
-    /// and to keep.
+    /// All members and their key-values at one moment.
+    ///
+    /// This locks the node and builds a [`Member`] for each, in about 0.2 µs and 350 bytes a member. Key-values are
+    /// shared, not copied. To look up members for each request, use a [`group`](Cluster::group).
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         self.shared().read(|node, now| node.snapshot(now))
@@ -348,6 +352,31 @@ impl<R: Runtime> Cluster<R> {
         Subscription::new(self.shared(), Some(prefix.into()))
     }
 
+    /// Returns the live members for which `condition` returns `true`, including this node and suspects. The node keeps the
+    /// group current, and reading it takes no lock.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use tidings_driver::{Cluster, Runtime};
+    /// # fn example<R: Runtime>(cluster: &Cluster<R>) {
+    /// let caches = cluster.group(|member| member.get("cache").is_some()).hold(Duration::from_secs(3_600));
+    ///
+    /// // For each request:
+    /// if let Some(cache) = caches.load().owners("user:42", 1).first() {
+    ///     println!("ask {:?}", cache.get("cache"));
+    /// }
+    /// # }
+    /// ```
+    pub fn group(&self, condition: impl Fn(&Member) -> bool + Send + Sync + 'static) -> Group {
+        Group::new(self.shared(), Selector::new(condition))
+    }
+
+    /// The ended members that any group or stream of changes on this node [holds](Group::hold), in order of name.
+    #[must_use]
+    pub fn held_members(&self) -> Vec<NodeId> {
+        self.shared().groups.held().into_iter().collect()
+    }
+
     /// Returns a stream of the live members that are added, updated and removed, among those for which `condition`
     /// returns `true`. Use it to keep one connection, or other state, for each member.
     ///
@@ -368,7 +397,7 @@ impl<R: Runtime> Cluster<R> {
     /// # }
     /// ```
     pub fn changes(&self, condition: impl Fn(&Member) -> bool + Send + Sync + 'static) -> Changes {
-        Changes::new(self.shared(), Box::new(condition))
+        Changes::new(self.shared(), Selector::new(condition))
     }
 
     /// Watches the set of live nodes, starting with this one. The builder's
@@ -385,6 +414,9 @@ impl<R: Runtime> Cluster<R> {
 
     /// Watches the live members for which `is_wanted` returns `true`, with their key-values, in order of name.
     ///
+    /// After every event, the watch takes a [`snapshot`](Cluster::snapshot) and calls `is_wanted` for all members, since it
+    /// may read the time. In a large or busy cluster, prefer a [`group`](Cluster::group), which looks only at what changed.
+    ///
     /// ```
     /// # use tidings_driver::{Cluster, Runtime};
     /// # async fn example<R: Runtime>(cluster: &Cluster<R>) {
@@ -399,7 +431,8 @@ impl<R: Runtime> Cluster<R> {
         Watch::members(self.shared(), is_wanted)
     }
 
-    /// Watches the values of `key` across all live members. Members without the key are left out.
+    /// Watches the values of `key` across all live members. Members without the key are left out. Writes of other
+    /// keys cost the watch nothing.
     pub fn watch_key(&self, key: impl Into<String>) -> Watch<BTreeMap<NodeId, Arc<str>>> {
         Watch::key(self.shared(), key.into())
     }
@@ -416,6 +449,8 @@ impl<R: Runtime> Cluster<R> {
             shared.with_node(|node, now| {
                 shared.leaving.raise();
                 node.leave(now);
+                // No event says that this node is no longer live.
+                shared.bus.readers.mark_everyone();
             });
             let told = or(shared.left.wait(), shared.stopping.wait());
             shared.by(shared.clock.after(shared.timeouts.leave), told).await;

@@ -4,6 +4,7 @@ pub(crate) mod death;
 mod feed;
 pub(crate) mod hooks;
 mod pace;
+pub(crate) mod stale;
 pub(crate) mod watch;
 
 use std::collections::VecDeque;
@@ -17,9 +18,9 @@ use futures_core::Stream;
 use futures_lite::stream;
 use tidings_core::{Event, EventKind, EventRoom, Instant, Snapshot};
 
-use crate::changes::Readers;
 use crate::events::feed::Feed;
 use crate::events::pace::{Cursor, Pace};
+use crate::events::stale::Readers;
 use crate::node::Shared;
 use crate::stats::{Counter, EventStats};
 
@@ -121,7 +122,6 @@ impl EventBus {
         if let Some(counter) = counter {
             counter.increment();
         }
-        self.readers.note(event);
         // With overflow enabled, this fails only if there is no subscriber or the bus is closed, so no reader misses
         // the event.
         if self.sender.try_broadcast(Arc::clone(event)).is_ok() {

@@ -23,6 +23,7 @@ mod cluster;
 mod encryption;
 mod events;
 mod exchange;
+mod group;
 mod names;
 pub mod network;
 mod node;
@@ -58,6 +59,7 @@ pub use events::death::Death;
 pub use events::watch::LiveNodes;
 pub use events::watch::Watch;
 pub use events::{Lagged, Subscription};
+pub use group::{Group, MemberIter, MemberList};
 #[doc(hidden)]
 pub use notices::{Notice, Topic};
 #[doc(hidden)]

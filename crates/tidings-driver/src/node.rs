@@ -3,6 +3,7 @@
 pub(crate) mod background;
 mod busy;
 mod limits;
+pub(crate) mod milestones;
 pub(crate) mod task;
 
 use std::collections::BTreeMap;
@@ -27,8 +28,11 @@ use crate::exchange::control::Control;
 use crate::exchange::kept::Leases;
 use crate::exchange::log_limiter::LogLimiter;
 use crate::exchange::unconnected::Unconnected;
+use crate::group::attendance::Attendance;
+use crate::group::task::Groups;
 use crate::names::Names;
 use crate::network::erased::AnyNetwork;
+use crate::node::milestones::Milestones;
 use crate::notices::Notices;
 use crate::record::{Machine, Recording};
 use crate::runtime::Sleep;
@@ -82,8 +86,8 @@ pub(crate) struct Shared {
     pub(crate) bus: EventBus,
     /// Wakes the gossip loop: there is something to send, or an earlier deadline than it waits for.
     pub(crate) wake: Event,
-    /// Notified after each input, which may have advanced replication.
-    pub(crate) progress: Event,
+    pub(crate) groups: Groups,
+    pub(crate) milestones: Milestones,
     /// Notified while the inbox holds a message.
     pub(crate) arrival: Event,
     /// Raised when the node starts to leave. Later writes are rejected, because they would reach no peer.
@@ -126,6 +130,9 @@ struct Core {
     sending: bool,
     /// The free space in the event buffer, as last reported to the core.
     event_room: Option<EventRoom>,
+    /// The sequence number of the last published event.
+    last_event: u64,
+    attendance: Attendance,
 }
 
 impl Core {
@@ -197,7 +204,8 @@ impl Shared {
             names: settings.names,
             bus: EventBus::new(settings.event_buffer, node.config().limits.max_queued_event_bytes),
             wake: Event::new(),
-            progress: Event::new(),
+            groups: Groups::default(),
+            milestones: Milestones::default(),
             arrival: Event::new(),
             leaving: Signal::default(),
             stopping: Signal::default(),
@@ -221,6 +229,8 @@ impl Shared {
                 armed: None,
                 sending: true,
                 event_room: None,
+                last_event: 0,
+                attendance: Attendance::new(settings.remembered),
             }),
         }
     }
@@ -230,6 +240,12 @@ impl Shared {
     pub(crate) fn read<T>(&self, look: impl FnOnce(&Node, tidings_core::Instant) -> T) -> T {
         let core = self.lock();
         look(&core.node, self.clock.now())
+    }
+
+    /// Like [`read`](Shared::read), with the members' past.
+    pub(crate) fn read_attendance<T>(&self, look: impl FnOnce(&Node, &Attendance, tidings_core::Instant) -> T) -> T {
+        let core = self.lock();
+        look(&core.node, &core.attendance, self.clock.now())
     }
 
     /// Calls `act` with the locked core, then dispatches the resulting packets, events and responses.
@@ -391,13 +407,14 @@ impl Shared {
         }
         while let Some(event) = core.node.poll_event() {
             let event = Arc::new(event);
+            self.follow(core, &event, now);
             self.bus.publish(&event);
             news.events.push(event);
         }
         if !news.events.is_empty() {
             self.bus.changes.notify(usize::MAX);
         }
-        self.progress.notify(usize::MAX);
+        self.milestones.notify(&core.node);
         while let Some(response) = core.node.poll_response() {
             core.respond(response);
         }
@@ -408,6 +425,19 @@ impl Shared {
             recording.notice(&core.node);
         }
         news
+    }
+
+    /// Updates the attendance and marks stale members after an event.
+    fn follow(&self, core: &mut Core, event: &tidings_core::Event, now: tidings_core::Instant) {
+        if event.sequence == core.last_event + 1 {
+            core.attendance.note(&event.kind, &core.node, now);
+            self.bus.readers.note(&event.kind, core.node.id());
+        } else {
+            // The core drops events if one input causes more than it queues.
+            core.attendance.catch_up(&core.node, now);
+            self.bus.readers.mark_everyone();
+        }
+        core.last_event = event.sequence;
     }
 
     /// Calls `act` with the locked recorder, for the thread that writes the recording. `act` must not block.
@@ -505,5 +535,7 @@ pub(crate) struct SharedSettings {
     pub(crate) protection: Protection,
     pub(crate) predicate: Option<LivenessPredicate>,
     pub(crate) event_buffer: usize,
+    /// The number of members remembered from an earlier run.
+    pub(crate) remembered: usize,
     pub(crate) recording: Option<Recording>,
 }

@@ -54,7 +54,7 @@ pub trait DatagramSocket: Send + Sync {
 /// make it generic over this trait and use these functions to sleep, spawn and connect. All functions are called in the
 /// runtime's context, except [`now`](Runtime::now), [`suspended`](Runtime::suspended) and the function that
 /// [`timer`](Runtime::timer) returns. Every future may be dropped before it completes. If your runtime wraps another
-/// one, forward these three, and also [`spawn_blocking`](Runtime::spawn_blocking),
+/// one, forward these three, and also [`spawn_blocking`](Runtime::spawn_blocking), [`spawn_pooled`](Runtime::spawn_pooled),
 /// [`bind_datagrams`](Runtime::bind_datagrams), [`connect_from`](Runtime::connect_from) and, on Unix, `stream_fd`. A
 /// runtime with its own network also overrides [`interfaces`](Runtime::interfaces),
 /// [`route_source`](Runtime::route_source) and [`resolve_srv`](Runtime::resolve_srv).
@@ -240,6 +240,16 @@ pub trait Runtime: Send + Sync + 'static {
     /// Returns the system's error if it cannot create a thread.
     fn spawn_blocking(task: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
         thread::Builder::new().name("tidings-blocking".into()).spawn(|| block_on(task)).map(drop)
+    }
+
+    /// Runs short and frequent `work` that may block its thread, such as the conditions of [groups](crate::Group), on the
+    /// runtime's pool of threads. Default: [`spawn_blocking`](Runtime::spawn_blocking).
+    ///
+    /// # Errors
+    ///
+    /// Returns the system's error if it cannot create a thread.
+    fn spawn_pooled(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+        Self::spawn_blocking(async { work() })
     }
 
     /// The current time of the monotonic clock that [`sleep_until`](Runtime::sleep_until) uses. Default: the system's

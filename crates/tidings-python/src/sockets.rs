@@ -78,6 +78,10 @@ impl Runtime for ClosedInForks {
     fn spawn_blocking(task: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
         Tokio::spawn_blocking(task)
     }
+
+    fn spawn_pooled(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+        Tokio::spawn_pooled(work)
+    }
 }
 
 impl DatagramSocket for Listed<UdpSocket> {

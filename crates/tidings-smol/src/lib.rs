@@ -68,8 +68,9 @@ pub use tidings_driver::core::{
 };
 pub use tidings_driver::{
     AdvertiseError, Answer, Answers, Change, Changes, ClusterStats, Death, Direction, DriverStats, Encryption,
-    EventStats, ExchangeOutcome, HookStats, JoinError, Lagged, LeaveReport, OutcomeCounts, RecentExchange, Seed,
-    SeedState, ShutdownReport, StartError, Subscription, Transport, WaitError, Watch, WriteError, core,
+    EventStats, ExchangeOutcome, Group, HookStats, JoinError, Lagged, LeaveReport, MemberIter, MemberList,
+    OutcomeCounts, RecentExchange, Seed, SeedState, ShutdownReport, StartError, Subscription, Transport, WaitError,
+    Watch, WriteError, core,
 };
 #[cfg(feature = "key")]
 pub use tidings_driver::{ClusterKeys, KeyError};
@@ -187,6 +188,11 @@ impl Runtime for Smol {
 
     fn spawn(task: impl Future<Output = ()> + Send + 'static) {
         smol::spawn(task).detach();
+    }
+
+    fn spawn_pooled(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+        smol::unblock(work).detach();
+        Ok(())
     }
 }
 

@@ -47,6 +47,7 @@ use std::io;
 use std::net::SocketAddr;
 #[cfg(unix)]
 use std::os::fd::{AsFd, BorrowedFd};
+use std::panic::{self, AssertUnwindSafe};
 use std::thread;
 use std::time::Instant;
 
@@ -70,8 +71,9 @@ pub use tidings_driver::core::{
 pub use tidings_driver::{Advertise, read_text, text};
 pub use tidings_driver::{
     AdvertiseError, Answer, Answers, Change, Changes, ClusterStats, Death, Direction, DriverStats, Encryption,
-    EventStats, ExchangeOutcome, HookStats, JoinError, Lagged, LeaveReport, OutcomeCounts, RecentExchange, Seed,
-    SeedState, ShutdownReport, StartError, Subscription, Transport, WaitError, Watch, WriteError, core,
+    EventStats, ExchangeOutcome, Group, HookStats, JoinError, Lagged, LeaveReport, MemberIter, MemberList,
+    OutcomeCounts, RecentExchange, Seed, SeedState, ShutdownReport, StartError, Subscription, Transport, WaitError,
+    Watch, WriteError, core,
 };
 #[cfg(feature = "key")]
 pub use tidings_driver::{ClusterKeys, KeyError};
@@ -210,6 +212,12 @@ impl Runtime for Tokio {
 
     fn spawn(task: impl Future<Output = ()> + Send + 'static) {
         tokio::spawn(task);
+    }
+
+    fn spawn_pooled(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+        // A paused clock waits for this pool. It panics if it can start no thread at all.
+        let spawned = panic::catch_unwind(AssertUnwindSafe(|| tokio::task::spawn_blocking(work)));
+        spawned.map(drop).map_err(|_| io::Error::other("tokio cannot start a thread"))
     }
 
     fn spawn_blocking(task: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {

@@ -15,14 +15,19 @@ use crate::status::snapshot::{Contact, Liveness, Member, Snapshot};
 use crate::suspicion::Detector;
 
 impl Node {
-    /// Everything that this node knows at the moment. Snapshots share key-values instead of copying them.
+    /// Everything that this node knows at the moment. This sorts the members and builds a [`Member`] for each. Key-values
+    /// are shared, not copied.
     #[must_use]
     pub fn snapshot(&self, now: Instant) -> Snapshot {
         let view = self.view(now);
-        let peers = self.knowledge.members.iter_sorted();
-        let mut members: Vec<Member> = peers.map(|(id, peer)| view.member(id, peer)).collect();
-        let position = members.partition_point(|member| member.id < *self.id());
-        members.insert(position, self.as_member(now));
+        let peers: Vec<_> = self.knowledge.members.iter_sorted().collect();
+        let (before, after) = peers.split_at(peers.partition_point(|(id, _)| *id < self.id()));
+
+        let mut members = Vec::with_capacity(peers.len() + 1);
+        members.extend(before.iter().map(|(id, peer)| view.member(id, peer)));
+        members.push(self.as_member(now));
+        members.extend(after.iter().map(|(id, peer)| view.member(id, peer)));
+
         Snapshot {
             sequence: self.knowledge.events.last_sequence(),
             at: now,

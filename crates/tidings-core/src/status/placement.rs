@@ -46,8 +46,7 @@ impl Snapshot {
         count: usize,
         mut condition: impl FnMut(&Member) -> bool,
     ) -> Vec<&Member> {
-        let rank = |member, score| if condition(member) { Some(Reverse(score)) } else { None };
-        best_ranked(key.as_ref(), count, self.candidates(), rank)
+        Candidates(self.candidates().0.filter(|(_, member)| condition(member))).owners(key.as_ref(), count)
     }
 
     /// Like [`owners`](Snapshot::owners), but each member is the primary owner of a share of the keys in proportion to
@@ -64,9 +63,9 @@ impl Snapshot {
         &self,
         key: impl AsRef<[u8]>,
         count: usize,
-        mut weight: impl FnMut(&Member) -> u32,
+        weight: impl FnMut(&Member) -> u32,
     ) -> Vec<&Member> {
-        best_ranked(key.as_ref(), count, self.candidates(), |member, score| weighted(score, weight(member)))
+        self.candidates().owners_weighted(key.as_ref(), count, weight)
     }
 
     /// Like [`owners_weighted`](Snapshot::owners_weighted), but no two owners publish the same value in the key
@@ -88,14 +87,42 @@ impl Snapshot {
         distinct: &str,
         weight: impl FnMut(&Member) -> u32,
     ) -> Vec<&Member> {
+        self.candidates().owners_distinct(key.as_ref(), count, distinct, weight)
+    }
+
+    fn candidates(&self) -> Candidates<impl Iterator<Item = (&[u8], &Member)>> {
+        Candidates(self.live().map(|member| (member.id.name_bytes(), member)))
+    }
+}
+
+/// The members that may own keys, each with its name, in order of name. Snapshots and the driver's groups place keys
+/// through this type.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Candidates<I>(pub I);
+
+impl<'a, I: Iterator<Item = (&'a [u8], &'a Member)>> Candidates<I> {
+    /// See [`Snapshot::owners`].
+    pub fn owners(self, key: &[u8], count: usize) -> Vec<&'a Member> {
+        best_ranked(key, count, self.0, |_, score| Some(Reverse(score)))
+    }
+
+    /// See [`Snapshot::owners_weighted`].
+    pub fn owners_weighted(self, key: &[u8], count: usize, mut weight: impl FnMut(&Member) -> u32) -> Vec<&'a Member> {
+        best_ranked(key, count, self.0, |member, score| weighted(score, weight(member)))
+    }
+
+    /// See [`Snapshot::owners_distinct`].
+    pub fn owners_distinct(
+        self,
+        key: &[u8],
+        count: usize,
+        distinct: &str,
+        weight: impl FnMut(&Member) -> u32,
+    ) -> Vec<&'a Member> {
         let mut taken = BTreeSet::new();
         let ranked = self.owners_weighted(key, usize::MAX, weight).into_iter();
         ranked.filter(|&member| member.get(distinct).is_some_and(|value| taken.insert(value))).take(count).collect()
-    }
-
-    /// The live members with their names, in order of name.
-    fn candidates(&self) -> impl Iterator<Item = (&[u8], &Member)> {
-        self.live().map(|member| (member.id.name_bytes(), member))
     }
 }
 
@@ -126,13 +153,21 @@ fn best_ranked<'a, T: Copy, R: Ord>(
 ) -> Vec<T> {
     let mut after_key = Mixer::default();
     after_key.bytes(key);
+    let ranked = candidates.filter_map(|(name, candidate)| {
+        let mut mixer = after_key;
+        mixer.bytes(name);
+        Some((rank(candidate, mixer.finish())?, candidate))
+    });
+
+    // Most requests ask for one owner, which needs no heap.
+    if count == 1 {
+        return ranked.min_by(|(a, _), (b, _)| a.cmp(b)).map(|(_, candidate)| candidate).into_iter().collect();
+    }
+
     // The heap refers to candidates by their index in `taken`, since they have no order of their own.
     let mut best = BinaryHeap::new();
     let mut taken = Vec::new();
-    for (name, candidate) in candidates {
-        let mut mixer = after_key;
-        mixer.bytes(name);
-        let Some(rank) = rank(candidate, mixer.finish()) else { continue };
+    for (rank, candidate) in ranked {
         if best.len() < count {
             best.push((rank, taken.len()));
         } else if let Some(mut last) = best.peek_mut().filter(|last| rank < last.0) {

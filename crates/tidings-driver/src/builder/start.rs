@@ -106,6 +106,7 @@ impl<R: Runtime> Builder<R> {
             protection,
             predicate: self.predicate,
             event_buffer: self.event_buffer,
+            remembered: remembered.as_ref().map_or(0, Remembered::count),
             recording: record.as_ref().map(RecordFile::recording),
         };
         let shared = Arc::new(Shared::new(node, clock, settings));

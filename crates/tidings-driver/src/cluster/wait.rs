@@ -1,16 +1,20 @@
 //! Waiting for a state of the cluster.
 
+use std::collections::BTreeMap;
 use std::fmt;
-use std::future::{Future, pending};
+use std::future::{Future, pending, poll_fn};
 use std::panic::Location;
 use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use futures_lite::future::or;
-use tidings_core::{Liveness, MAX_COPIES, Member, NodeId, Snapshot};
+use tidings_core::{Instant, Liveness, MAX_COPIES, Member, Node, NodeId, Snapshot};
 
 use super::Cluster;
+use crate::events::stale::{Interest, Stale};
+use crate::node::milestones::Milestone;
 use crate::runtime::Runtime;
 use crate::runtime::deadline::LONGEST_TIMEOUT;
 
@@ -62,7 +66,7 @@ impl std::error::Error for WaitError {}
 
 /// # Waiting
 ///
-/// These methods check the current state first, and check again after every change. Pass `Duration::MAX` to wait
+/// These methods check the current state first, and wake only for what they wait for. Pass `Duration::MAX` to wait
 /// without a limit. It is safe to drop their futures.
 ///
 /// ```
@@ -78,7 +82,8 @@ impl std::error::Error for WaitError {}
 /// ```
 impl<R: Runtime> Cluster<R> {
     /// Waits until `condition` returns `true` for a snapshot of the cluster, and returns that snapshot. The condition
-    /// is checked when members or their keys change, but not merely because time passes.
+    /// is checked when members or their keys change, but not merely because time passes. Each check takes a
+    /// [`snapshot`](Cluster::snapshot), so prefer the other waits in a large cluster.
     ///
     /// # Errors
     ///
@@ -90,11 +95,20 @@ impl<R: Runtime> Cluster<R> {
         timeout: Duration,
     ) -> impl Future<Output = Result<Snapshot, WaitError>> + Send {
         let caller = Location::caller();
-        self.until(
-            timeout,
-            move |snapshot| if condition(&snapshot) { Some(snapshot) } else { None },
-            move |snapshot| (format!("the condition at {caller}"), describe(&snapshot.members)),
-        )
+        let satisfied = async move {
+            loop {
+                // Register the listener before checking the state, so that no change is missed.
+                let change = self.shared().bus.changes.listen();
+                let snapshot = self.snapshot();
+                if condition(&snapshot) {
+                    return snapshot;
+                }
+                drop(snapshot);
+                change.await;
+            }
+        };
+        let explain = move |snapshot: &Snapshot| (format!("the condition at {caller}"), describe(&snapshot.members));
+        self.within_and_in_groups(timeout, satisfied, explain)
     }
 
     /// Waits until at least `count` members are live, including this node, and returns them in order of name. Their
@@ -104,11 +118,13 @@ impl<R: Runtime> Cluster<R> {
     ///
     /// Returns an error if the timeout passes or the node stops. The error lists the members and their states.
     pub async fn wait_for_members(&self, count: usize, timeout: Duration) -> Result<Vec<NodeId>, WaitError> {
-        let enough = |snapshot: Snapshot| {
-            let live: Vec<_> = live(&snapshot).map(|member| member.id.clone()).collect();
-            if live.len() >= count { Some(live) } else { None }
-        };
-        self.until(timeout, enough, |snapshot| (format!("{count} live members"), describe(&snapshot.members))).await
+        let enough =
+            self.find(Interest::default(), |node, _, _| Some(node.live_nodes()).filter(|live| live.len() >= count));
+        let explain = |snapshot: &Snapshot| (format!("{count} live members"), describe(&snapshot.members));
+
+        let mut live = self.within_and_in_groups(timeout, enough, explain).await?;
+        live.sort();
+        Ok(live)
     }
 
     /// Waits until a live member has `key`, and returns the member and the value. Pass a name to wait for one
@@ -124,12 +140,17 @@ impl<R: Runtime> Cluster<R> {
         timeout: Duration,
     ) -> Result<(NodeId, Arc<str>), WaitError> {
         let name = name.into();
-        let with_key = |snapshot: Snapshot| find_key(&snapshot, name, key);
+        let interest = Interest { member: name.map(str::to_owned), ..Interest::key(key) };
+        let with_key = self.find(interest, |node, now, stale| match name {
+            Some(name) => live_value(&node.member(now, name)?, key),
+            None => live_values(node, now, stale, key).pop_first(),
+        });
+
         let explain = |snapshot: &Snapshot| {
             let of = name.map_or_else(|| "any live member".to_owned(), |name| format!("{name:?}"));
             (format!("key {key:?} of {of}"), describe(&snapshot.members))
         };
-        self.until(timeout, with_key, explain).await
+        self.within_and_in_groups(timeout, with_key, explain).await
     }
 
     /// Waits until this node has caught up with the cluster: it holds each live member's key-values at least up to the
@@ -146,8 +167,7 @@ impl<R: Runtime> Cluster<R> {
     ///
     /// Returns an error if the timeout passes or the node stops. The error says what is missing.
     pub async fn wait_until_synced(&self, timeout: Duration) -> Result<(), WaitError> {
-        let look = || if self.is_synced() { Some(()) } else { None };
-        self.after_each(&self.shared().progress, timeout, look, |snapshot| self.explain_sync(snapshot)).await
+        self.within_and_in_groups(timeout, self.reach(Milestone::Synced), |snapshot| self.explain_sync(snapshot)).await
     }
 
     /// Waits until three other live members, or all if there are fewer, have confirmed that they hold `version` of this
@@ -163,8 +183,7 @@ impl<R: Runtime> Cluster<R> {
     /// Returns an error if the timeout passes or the node stops. The error says which version is replicated.
     pub async fn wait_until_replicated(&self, version: u64, timeout: Duration) -> Result<(), WaitError> {
         let explain = |snapshot: &Snapshot| self.explain_replication(snapshot, version);
-        let look = || if self.replicated_version() >= version { Some(()) } else { None };
-        self.after_each(&self.shared().progress, timeout, look, explain).await
+        self.within(timeout, self.reach(Milestone::Replicated { version }), explain).await
     }
 
     /// Waits until `count` other live members have confirmed that they hold this node's keys up to `version`, which
@@ -194,7 +213,6 @@ impl<R: Runtime> Cluster<R> {
         }
         let shared = self.shared();
         let explain = |snapshot: &Snapshot| self.explain_copies(snapshot, version, count);
-        let look = || if self.copies(version) >= count { Some(()) } else { None };
         let keep_asking = async {
             while !shared.stopped.is_raised() {
                 shared.with_node(|node, now| node.ask_for_copies(now, version, count));
@@ -202,7 +220,7 @@ impl<R: Runtime> Cluster<R> {
             }
             pending().await
         };
-        or(self.after_each(&shared.progress, timeout, look, explain), keep_asking).await
+        or(self.within(timeout, self.reach(Milestone::Copies { count, version }), explain), keep_asking).await
     }
 
     /// The highest count for which [`wait_for_copies`](Cluster::wait_for_copies) would return at once, or 0. More members
@@ -260,37 +278,55 @@ impl<R: Runtime> Cluster<R> {
         (format!("{count} {noun} of version {version}"), format!("{found}; {}", describe(&snapshot.members)))
     }
 
-    /// Checks a snapshot again after each change, until there is a result.
-    async fn until<T>(
-        &self,
-        timeout: Duration,
-        mut look: impl FnMut(Snapshot) -> Option<T>,
-        explain: impl FnOnce(&Snapshot) -> (String, String),
-    ) -> Result<T, WaitError> {
+    /// Calls `look` with the locked node whenever members of `interest` are stale, until there is a result.
+    async fn find<T>(&self, interest: Interest, look: impl Fn(&Node, Instant, &Stale) -> Option<T>) -> T {
         let shared = self.shared();
-        let look = || look(shared.read(|node, now| node.snapshot(now)));
-        self.after_each(&shared.bus.changes, timeout, look, explain).await
+        let reader = shared.bus.readers.add(interest);
+        poll_fn(|context| {
+            let stale = reader.take(context.waker());
+            if stale.is_empty() {
+                return Poll::Pending;
+            }
+            shared.read(|node, now| look(node, now, &stale)).map_or(Poll::Pending, Poll::Ready)
+        })
+        .await
     }
 
-    /// Calls `look` again after each notification of `changes`, until there is a result.
-    async fn after_each<T>(
+    async fn reach(&self, milestone: Milestone) {
+        let shared = self.shared();
+        loop {
+            // Register the listener before checking the state, so that no input is missed.
+            let listener = shared.milestones.listen(milestone);
+            if shared.read(|node, _| milestone.is_reached(node)) {
+                return;
+            }
+            listener.reached.wait().await;
+        }
+    }
+
+    /// Like [`within`](Cluster::within), but uses what is left of the timeout to let the groups show the result too.
+    async fn within_and_in_groups<T>(
         &self,
-        changes: &event_listener::Event,
         timeout: Duration,
-        mut look: impl FnMut() -> Option<T>,
+        looking: impl Future<Output = T>,
         explain: impl FnOnce(&Snapshot) -> (String, String),
     ) -> Result<T, WaitError> {
         let shared = self.shared();
-        let looking = async {
-            loop {
-                // Register the listener before checking the state, so that no change is missed.
-                let change = changes.listen();
-                if let Some(found) = look() {
-                    return found;
-                }
-                change.await;
-            }
-        };
+        let deadline = shared.clock.after(timeout);
+        let found = self.within(timeout, looking, explain).await?;
+        shared.by(deadline, shared.groups.caught_up()).await;
+        Ok(found)
+    }
+
+    /// Returns the result of `looking`, unless the timeout passes or the node stops. `explain` then says what was awaited
+    /// and what was found.
+    async fn within<T>(
+        &self,
+        timeout: Duration,
+        looking: impl Future<Output = T>,
+        explain: impl FnOnce(&Snapshot) -> (String, String),
+    ) -> Result<T, WaitError> {
+        let shared = self.shared();
         let mut looking = pin!(looking);
         loop {
             let deadline = shared.clock.after(timeout);
@@ -317,15 +353,19 @@ pub(crate) fn live(snapshot: &Snapshot) -> impl Iterator<Item = &Member> {
     snapshot.members.iter().filter(|member| matches!(member.liveness, Liveness::Live | Liveness::Suspect))
 }
 
-pub(crate) fn value_of(member: &Member, key: &str) -> Option<Arc<str>> {
-    let value = member.state.get_versioned(key).filter(|value| value.is_readable())?;
-    Some(Arc::clone(&value.value))
+/// Returns the values of `key` at those of the stale members that are live.
+pub(crate) fn live_values(node: &Node, now: Instant, stale: &Stale, key: &str) -> BTreeMap<NodeId, Arc<str>> {
+    match stale {
+        Stale::Members(ids) => ids.iter().filter_map(|id| live_value(&node.member(now, id.name())?, key)).collect(),
+        Stale::Everyone | Stale::Closed => {
+            node.snapshot(now).members.iter().filter_map(|member| live_value(member, key)).collect()
+        }
+    }
 }
 
-/// Returns the first live member that has `key`, and its value. With a `name`, only that member counts.
-fn find_key(snapshot: &Snapshot, name: Option<&str>, key: &str) -> Option<(NodeId, Arc<str>)> {
-    let mut wanted = live(snapshot).filter(|member| name.is_none_or(|name| member.name() == name));
-    wanted.find_map(|member| Some((member.id.clone(), value_of(member, key)?)))
+fn live_value(member: &Member, key: &str) -> Option<(NodeId, Arc<str>)> {
+    let value = member.state.get_versioned(key).filter(|value| value.is_readable())?;
+    member.is_live().then(|| (member.id.clone(), Arc::clone(&value.value)))
 }
 
 /// Lists up to ten members with their liveness, for an error text.

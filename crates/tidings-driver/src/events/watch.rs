@@ -1,18 +1,19 @@
 //! Streams that yield the current state of the members whenever it changes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
 use event_listener::EventListener;
 use futures_core::Stream;
 use futures_lite::stream;
 use tidings_core::{Member, NodeId};
 
-use crate::cluster::{live, value_of};
+use crate::cluster::{live, live_values};
+use crate::events::stale::{Interest, Reader, Stale};
 use crate::node::Shared;
 
 /// A value derived from the cluster's state, with a stream of its changes. It starts with the current value.
@@ -25,8 +26,21 @@ pub struct Watch<T> {
     look: Box<dyn Fn(&Shared) -> T + Send + Sync>,
     is_same: fn(&T, &T) -> bool,
     last: Option<T>,
-    listener: Option<EventListener>,
+    trigger: Trigger<T>,
 }
+
+/// When a watch computes its value again.
+enum Trigger<T> {
+    /// After every event, because the user's condition may read anything.
+    AnyEvent(Option<EventListener>),
+    /// When members have become stale.
+    Stale(Update<T>),
+}
+
+/// Computes the next value from the last one. Returns `None` if no member is stale. The next change wakes the waker.
+type Update<T> = Box<dyn Fn(&Shared, Option<&T>, &Waker) -> Option<T> + Send + Sync>;
+
+type Values = BTreeMap<NodeId, Arc<str>>;
 
 /// The return type of [`Cluster::watch_live_nodes`](crate::Cluster::watch_live_nodes).
 #[deprecated(note = "write `Watch<Vec<NodeId>>`")]
@@ -39,11 +53,12 @@ impl<T> Watch<T> {
         shared: &Arc<Shared>,
         look: impl Fn(&Shared) -> T + Send + Sync + 'static,
         is_same: fn(&T, &T) -> bool,
+        trigger: Trigger<T>,
     ) -> Watch<T> {
-        Watch { shared: Arc::clone(shared), look: Box::new(look), is_same, last: None, listener: None }
+        Watch { shared: Arc::clone(shared), look: Box::new(look), is_same, last: None, trigger }
     }
 
-    /// The current value.
+    /// The current value. This locks the node and reads all members; [`Group::load`](crate::Group::load) does neither.
     #[must_use]
     pub fn current(&self) -> T {
         (self.look)(&self.shared)
@@ -61,7 +76,14 @@ impl<T: Clone + Unpin> Watch<T> {
 impl Watch<Vec<NodeId>> {
     /// The live nodes accepted by the builder's predicate, starting with this one.
     pub(crate) fn live_nodes(shared: &Arc<Shared>) -> Watch<Vec<NodeId>> {
-        Watch::new(shared, live_by_predicate, PartialEq::eq)
+        if shared.predicate.is_some() {
+            return Watch::new(shared, live_by_predicate, PartialEq::eq, Trigger::AnyEvent(None));
+        }
+
+        let reader = shared.bus.readers.add(Interest::default());
+        let update: Update<_> =
+            Box::new(move |shared, _, waker| (!reader.take(waker).is_empty()).then(|| live_by_predicate(shared)));
+        Watch::new(shared, live_by_predicate, PartialEq::eq, Trigger::Stale(update))
     }
 }
 
@@ -85,19 +107,45 @@ impl Watch<Vec<Member>> {
             let snapshot = shared.read(|node, now| node.snapshot(now));
             live(&snapshot).filter(|member| is_wanted(member)).cloned().collect()
         };
-        Watch::new(shared, look, |a, b| a.len() == b.len() && a.iter().zip(b).all(|(a, b)| is_same(a, b)))
+        Watch::new(
+            shared,
+            look,
+            |a, b| a.len() == b.len() && a.iter().zip(b).all(|(a, b)| is_same(a, b)),
+            Trigger::AnyEvent(None),
+        )
     }
 }
 
-impl Watch<BTreeMap<NodeId, Arc<str>>> {
+impl Watch<Values> {
     /// The values of `key` at the live members.
-    pub(crate) fn key(shared: &Arc<Shared>, key: String) -> Watch<BTreeMap<NodeId, Arc<str>>> {
-        let look = move |shared: &Shared| {
-            let snapshot = shared.read(|node, now| node.snapshot(now));
-            live(&snapshot).filter_map(|member| Some((member.id.clone(), value_of(member, &key)?))).collect()
-        };
-        Watch::new(shared, look, PartialEq::eq)
+    pub(crate) fn key(shared: &Arc<Shared>, key: String) -> Watch<Values> {
+        let reader = shared.bus.readers.add(Interest::key(&key));
+        let watched = key.clone();
+        let update: Update<_> =
+            Box::new(move |shared, last, waker| next_values(shared, &reader, &watched, last, waker));
+
+        let look = move |shared: &Shared| shared.read(|node, now| live_values(node, now, &Stale::Everyone, &key));
+        Watch::new(shared, look, PartialEq::eq, Trigger::Stale(update))
     }
+}
+
+/// Returns `last` with the current values of the stale members, or `None` if there are none.
+fn next_values(shared: &Shared, reader: &Reader, key: &str, last: Option<&Values>, waker: &Waker) -> Option<Values> {
+    // Both under one lock, so that the result is the state of one moment.
+    let (mut values, stale) = shared.read(|node, now| {
+        let stale = reader.take(waker);
+        (live_values(node, now, &stale, key), stale)
+    });
+    if stale.is_empty() {
+        return None;
+    }
+
+    if let Stale::Members(ids) = &stale {
+        let names: BTreeSet<&str> = ids.iter().map(NodeId::name).collect();
+        let unchanged = last.into_iter().flatten().filter(|(id, _)| !names.contains(id.name()));
+        values.append(&mut unchanged.map(|(id, value)| (id.clone(), Arc::clone(value))).collect());
+    }
+    Some(values)
 }
 
 /// Returns whether two members look the same to a user. Heartbeats and suspicion levels, which change all the time, are
@@ -115,23 +163,25 @@ impl<T: Clone + Unpin> Stream for Watch<T> {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<T>> {
         let this = &mut *self;
-        loop {
-            // Register the listener before checking the state, so that no change is missed.
-            let mut listener = this.listener.take().unwrap_or_else(|| this.shared.bus.changes.listen());
-            if this.shared.stopped.is_raised() {
-                return Poll::Ready(None);
+        let next = match &mut this.trigger {
+            Trigger::Stale(update) => update(&this.shared, this.last.as_ref(), context.waker()),
+            Trigger::AnyEvent(listener) => {
+                // Register the listener before checking the state, so that no change is missed.
+                let changes = &this.shared.bus.changes;
+                while Pin::new(listener.get_or_insert_with(|| changes.listen())).poll(context).is_ready() {
+                    *listener = None;
+                }
+                Some(this.current())
             }
-            let current = this.current();
-            if !this.last.as_ref().is_some_and(|last| (this.is_same)(last, &current)) {
-                this.listener = Some(listener);
-                this.last = Some(current.clone());
-                return Poll::Ready(Some(current));
-            }
-            if Pin::new(&mut listener).poll(context).is_pending() {
-                this.listener = Some(listener);
-                return Poll::Pending;
-            }
+        };
+        if this.shared.stopped.is_raised() {
+            return Poll::Ready(None);
         }
+
+        let is_new = |next: &T| !this.last.as_ref().is_some_and(|last| (this.is_same)(last, next));
+        let Some(next) = next.filter(is_new) else { return Poll::Pending };
+        this.last = Some(next.clone());
+        Poll::Ready(Some(next))
     }
 }
 

@@ -10,6 +10,7 @@ use tracing::{debug, error, info};
 
 use crate::cluster::report::ShutdownReport;
 use crate::exchange;
+use crate::group::task::refresh_groups;
 use crate::network::erased::AnyListener;
 use crate::node::busy::BusyLog;
 use crate::node::limits::LimitLog;
@@ -38,7 +39,7 @@ pub(crate) fn run<R: Runtime>(shared: Arc<Shared>, port: Arc<Port>) -> impl Futu
     let stopped = StoppedOnDrop(Arc::clone(&shared), Arc::clone(&port));
     async move {
         let _stopped = stopped;
-        or(run_to_the_end::<R>(&shared, &port), flushes::<R>(&shared)).await;
+        or(run_to_the_end::<R>(&shared, &port), or(flushes::<R>(&shared), refresh_groups::<R>(&shared))).await;
     }
 }
 
@@ -197,5 +198,6 @@ impl Drop for StoppedOnDrop {
         shared.stopped.raise();
         // Wake the watches, so that they see `stopped` and end.
         shared.bus.changes.notify(usize::MAX);
+        shared.bus.readers.mark_everyone();
     }
 }

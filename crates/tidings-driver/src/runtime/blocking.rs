@@ -1,4 +1,4 @@
-//! Runs blocking disk work away from the tasks that gossip.
+//! Runs blocking work away from the tasks that gossip.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -10,13 +10,27 @@ use crate::runtime::signal::Signal;
 pub(crate) async fn blocking<R: Runtime + ?Sized, T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
+    run_with(|run| R::spawn_blocking(async { run() }), work).await
+}
+
+/// Like [`blocking`], on the runtime's pool of threads.
+pub(crate) async fn pooled<R: Runtime, T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    run_with(|run| R::spawn_pooled(run), work).await
+}
+
+async fn run_with<T: Send + 'static>(
+    spawn: fn(Box<dyn FnOnce() + Send>) -> io::Result<()>,
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
     let done = Arc::new(Done { result: Mutex::new(None), ended: Signal::default() });
     let ending = Ending(Arc::clone(&done));
-    let run = async move {
+    let run = move || {
         let result = work();
         *ending.0.result.lock().unwrap_or_else(PoisonError::into_inner) = Some(result);
     };
-    R::spawn_blocking(run)?;
+    spawn(Box::new(run))?;
     done.ended.wait().await;
     let result = done.result.lock().unwrap_or_else(PoisonError::into_inner).take();
     result.unwrap_or_else(|| Err(io::Error::other("the blocking task panicked")))

@@ -137,6 +137,10 @@ impl Remembered {
         remembered
     }
 
+    pub(crate) fn count(&self) -> usize {
+        self.addresses.len()
+    }
+
     pub(crate) fn has_members(&self) -> bool {
         !self.memory.addresses.is_empty()
     }

@@ -1,0 +1,256 @@
+//! Tracks, for each reader, which members may have changed since it last looked.
+//!
+//! Groups, streams of changes, watches and waits are all such readers. A write costs nothing for a reader that has
+//! named other keys.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Waker;
+
+use tidings_core::{EventKind, NodeId};
+
+/// The most ids that are kept for one reader. Beyond that, the reader looks at all members.
+const MAX_IDS: usize = 1024;
+
+/// The members that a reader has to look at again.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Stale {
+    Members(BTreeSet<NodeId>),
+    Everyone,
+    /// The node has stopped.
+    Closed,
+}
+
+impl Stale {
+    pub(crate) fn is_empty(&self) -> bool {
+        matches!(self, Stale::Members(ids) if ids.is_empty())
+    }
+
+    fn add(&mut self, id: &NodeId) {
+        if let Stale::Members(ids) = self {
+            ids.insert(id.clone());
+            if ids.len() > MAX_IDS {
+                *self = Stale::Everyone;
+            }
+        }
+    }
+}
+
+/// What makes a member stale for a reader, besides a change of its liveness or identity. By default, no write does.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Interest {
+    pub(crate) keys: Vec<String>,
+    pub(crate) prefixes: Vec<String>,
+    /// The name of the only member that matters.
+    pub(crate) member: Option<String>,
+}
+
+impl Interest {
+    pub(crate) fn all_keys() -> Interest {
+        Interest { prefixes: vec![String::new()], ..Interest::default() }
+    }
+
+    pub(crate) fn key(key: &str) -> Interest {
+        Interest { keys: vec![key.to_owned()], ..Interest::default() }
+    }
+}
+
+/// A reader's registration. Dropping it ends the tracking.
+pub(crate) struct Reader {
+    readers: Readers,
+    number: u64,
+    own_changes: Arc<AtomicU64>,
+}
+
+impl Reader {
+    /// Takes the stale members. The next member that becomes stale wakes `waker`.
+    pub(crate) fn take(&self, waker: &Waker) -> Stale {
+        let mut registry = self.readers.lock();
+        let is_closed = registry.is_closed;
+        let Some(entry) = registry.entries.get_mut(&self.number) else { return Stale::Closed };
+        let former_waker = entry.waker.replace(waker.clone());
+        let stale = mem::replace(&mut entry.stale, Stale::Members(BTreeSet::new()));
+
+        drop(registry);
+        drop(former_waker);
+        if is_closed { Stale::Closed } else { stale }
+    }
+
+    /// Returns how often this node itself has become stale. Takes no lock.
+    #[inline]
+    pub(crate) fn own_changes(&self) -> u64 {
+        self.own_changes.load(Ordering::Acquire)
+    }
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        let entry = self.readers.lock().remove(self.number);
+        drop(entry);
+    }
+}
+
+struct Entry {
+    interest: Interest,
+    stale: Stale,
+    waker: Option<Waker>,
+    own_changes: Arc<AtomicU64>,
+}
+
+impl Entry {
+    /// Marks a member as stale, and returns the waker to call.
+    fn mark(&mut self, id: &NodeId, is_own: bool) -> Option<Waker> {
+        if self.interest.member.as_ref().is_some_and(|name| name != id.name()) {
+            return None;
+        }
+        if is_own {
+            self.own_changes.fetch_add(1, Ordering::Release);
+        }
+        self.stale.add(id);
+        self.waker.take()
+    }
+
+    fn mark_everyone(&mut self) -> Option<Waker> {
+        self.own_changes.fetch_add(1, Ordering::Release);
+        self.stale = Stale::Everyone;
+        self.waker.take()
+    }
+}
+
+#[derive(Default)]
+struct Registry {
+    entries: BTreeMap<u64, Entry>,
+    /// The readers that have named each key.
+    by_key: BTreeMap<String, BTreeSet<u64>>,
+    /// The readers that have named each prefix.
+    by_prefix: BTreeMap<String, BTreeSet<u64>>,
+    next_number: u64,
+    is_closed: bool,
+}
+
+impl Registry {
+    fn insert(&mut self, number: u64, entry: Entry) {
+        for key in &entry.interest.keys {
+            self.by_key.entry(key.clone()).or_default().insert(number);
+        }
+        for prefix in &entry.interest.prefixes {
+            self.by_prefix.entry(prefix.clone()).or_default().insert(number);
+        }
+        self.entries.insert(number, entry);
+    }
+
+    fn remove(&mut self, number: u64) -> Option<Entry> {
+        let entry = self.entries.remove(&number)?;
+        unindex(&mut self.by_key, &entry.interest.keys, number);
+        unindex(&mut self.by_prefix, &entry.interest.prefixes, number);
+        Some(entry)
+    }
+
+    /// Marks the member that `event` is about, and returns the wakers to call.
+    fn mark(&mut self, event: &EventKind, own: &NodeId) -> Vec<Waker> {
+        let Some(id) = event.node() else { return Vec::new() };
+        let is_own = id == own;
+        let EventKind::KeyChanged { key, .. } = event else {
+            return self.entries.values_mut().filter_map(|entry| entry.mark(id, is_own)).collect();
+        };
+
+        let prefixes = self.by_prefix.iter().filter(|(prefix, _)| key.starts_with(prefix.as_str()));
+        let interested = prefixes.map(|(_, numbers)| numbers).chain(self.by_key.get(&**key)).flatten();
+        interested.filter_map(|number| self.entries.get_mut(number)?.mark(id, is_own)).collect()
+    }
+}
+
+fn unindex(index: &mut BTreeMap<String, BTreeSet<u64>>, texts: &[String], number: u64) {
+    for text in texts {
+        let Some(numbers) = index.get_mut(text) else { continue };
+        numbers.remove(&number);
+        if numbers.is_empty() {
+            index.remove(text);
+        }
+    }
+}
+
+/// All readers of one node.
+///
+/// Wakers are called and dropped outside the lock, because either may drop a task that owns a [`Reader`].
+#[derive(Clone, Default)]
+pub(crate) struct Readers(Arc<Mutex<Registry>>);
+
+impl Readers {
+    /// Registers a reader, for which all members are stale at first.
+    pub(crate) fn add(&self, interest: Interest) -> Reader {
+        let own_changes = Arc::<AtomicU64>::default();
+        let entry = Entry { interest, stale: Stale::Everyone, waker: None, own_changes: Arc::clone(&own_changes) };
+
+        let mut registry = self.lock();
+        let number = registry.next_number;
+        registry.next_number += 1;
+        registry.insert(number, entry);
+        Reader { readers: self.clone(), number, own_changes }
+    }
+
+    /// Marks the members that `event` concerns as stale. `own` is this node's id.
+    pub(crate) fn note(&self, event: &EventKind, own: &NodeId) {
+        match event {
+            // Isolation decides which members are held.
+            EventKind::Isolated { .. } | EventKind::Reconnected { .. } => {
+                self.mark_everyone();
+            }
+            _ => {
+                let wakers = self.lock().mark(event, own);
+                wakers.into_iter().for_each(Waker::wake);
+            }
+        }
+    }
+
+    pub(crate) fn mark_everyone(&self) {
+        let wakers: Vec<_> = self.lock().entries.values_mut().filter_map(Entry::mark_everyone).collect();
+        wakers.into_iter().for_each(Waker::wake);
+    }
+
+    /// Ends all readers, including those created later.
+    pub(crate) fn close(&self) {
+        self.lock().is_closed = true;
+        self.mark_everyone();
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Registry> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidings_core::Address;
+
+    use super::*;
+
+    fn join(readers: &Readers, number: usize) {
+        let id = |name: &str| NodeId::new(name, 1, Address::new("host", 1));
+        readers.note(&EventKind::NodeJoined { node: id(&format!("node-{number}")) }, &id("own"));
+    }
+
+    #[test]
+    fn unread_change_stream_keeps_a_bounded_id_set() {
+        let readers = Readers::default();
+        let [at_limit, past_limit] = [(); 2].map(|()| readers.add(Interest::all_keys()));
+        assert!([&at_limit, &past_limit].iter().all(|reader| reader.take(Waker::noop()) == Stale::Everyone));
+
+        (0..MAX_IDS).for_each(|number| join(&readers, number));
+        assert!(matches!(at_limit.take(Waker::noop()), Stale::Members(ids) if ids.len() == MAX_IDS));
+
+        join(&readers, MAX_IDS);
+        assert_eq!(past_limit.take(Waker::noop()), Stale::Everyone);
+    }
+
+    #[test]
+    fn dropped_readers_leave_nothing_behind() {
+        let readers = Readers::default();
+        drop([Interest::key("a"), Interest::key("a"), Interest::all_keys()].map(|interest| readers.add(interest)));
+
+        let registry = readers.lock();
+        assert!(registry.entries.is_empty() && registry.by_key.is_empty() && registry.by_prefix.is_empty());
+    }
+}

@@ -1,0 +1,138 @@
+//! A list of members that the node keeps current, and that any thread reads without a lock.
+
+pub(crate) mod attendance;
+mod backends;
+mod hold;
+mod list;
+pub(crate) mod selector;
+mod survey;
+pub(crate) mod task;
+mod tracker;
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_lite::future::or;
+
+pub use self::list::{MemberIter, MemberList};
+use self::selector::Selector;
+use self::tracker::Tracker;
+use crate::node::Shared;
+
+/// The live members that satisfy a condition, kept current; see [`Cluster::group`](crate::Cluster::group).
+///
+/// Create a group once, and call [`load`](Group::load) for each request. Clones share one list. A group does not keep
+/// the node running, and keeps its last list when the node stops.
+///
+/// Creating a group reads all members. So does each method that sets an option, because it returns a new group and
+/// leaves earlier clones as they are.
+///
+/// # The condition
+///
+/// The condition runs when a member's keys or liveness change, but not merely because time passes. It runs on any
+/// thread, with the node unlocked, so it may call `load` or use a handle.
+///
+/// A slow condition delays the node's groups, but not its
+/// gossip. If it panics, the group leaves that member out until its next change.
+#[derive(Clone)]
+#[must_use = "a group that is dropped lists nothing"]
+pub struct Group(Arc<Tracker>);
+
+impl Group {
+    pub(crate) fn new(shared: &Arc<Shared>, selector: Selector) -> Group {
+        Group(Tracker::start(shared, selector))
+    }
+
+    /// Keeps only these keys of the members current, instead of all, so that other writes cause no new list. Further
+    /// calls, also of [`key_prefix`](Group::key_prefix), add to them.
+    ///
+    /// The condition may still read any key: members are added and removed as before.
+    pub fn keys(self, keys: impl IntoIterator<Item = impl Into<String>>) -> Group {
+        self.with(|selector| selector.add_keys(keys))
+    }
+
+    /// Like [`keys`](Group::keys), for all keys that begin with `prefix`.
+    pub fn key_prefix(self, prefix: impl Into<String>) -> Group {
+        self.with(|selector| selector.add_prefix(prefix.into()))
+    }
+
+    /// Declares that the condition reads only the chosen [`keys`](Group::keys). A write of another key then costs the
+    /// group nothing. Without this call, it runs the condition once.
+    pub fn ignore_other_keys(self) -> Group {
+        self.with(Selector::ignore_other_keys)
+    }
+
+    /// Keeps members listed when all of them seem to have ended, each for at most `limit` after its end. Their services
+    /// may well be running: gossip to this node may be blocked, or only their agents may have stopped. Default: zero,
+    /// which holds none.
+    ///
+    /// | what happens | the list |
+    /// |---|---|
+    /// | a member stops satisfying the condition | loses it at once, even if it is the last. That starts no hold |
+    /// | a member dies or leaves, and another answers | loses it, as without this option |
+    /// | a member dies while this node is [isolated](tidings_core::EventKind::Isolated) | keeps it until another member has answered |
+    /// | the last live member besides this node ends | keeps it, and regains those that ended up to a minute before, unless a new name has joined since. If this node is in the group, at least two must have ended |
+    /// | held members return | keeps the others for 60 s after the latest restart, or 15 s if the same process answers again |
+    /// | a member with a new name joins the group | is the plain list again |
+    /// | a held member is [forgotten](crate::Cluster::forget), also after its grace period | loses it |
+    ///
+    /// The list may dip for a few seconds while the node finds out. A sole member is held even if it was killed, so
+    /// withdraw a service's key before you retire it. Choose a `limit` within which its address is not reused.
+    ///
+    /// The condition also sees ended members, and must not reject them for their liveness. [`MemberList::held`] and
+    /// [`Cluster::held_members`](crate::Cluster::held_members) name the held members, and the node logs a warning.
+    ///
+    /// A group that is created during a hold has the same list. It infers earlier withdrawals from its chosen
+    /// [`keys`](Group::keys), if they were deleted or added. Otherwise it may hold a member that ended before the last
+    /// one withdrew.
+    pub fn hold(self, limit: Duration) -> Group {
+        self.with(|selector| selector.hold = limit)
+    }
+
+    fn with(self, change: impl FnOnce(&mut Selector)) -> Group {
+        let mut selector = self.0.selector.clone();
+        change(&mut selector);
+        Group::new(&self.0.shared, selector)
+    }
+
+    /// Returns the current list. This takes no lock and allocates nothing, however large the cluster is.
+    ///
+    /// The list includes this node's own writes: a call right after one may run the condition for this node. Changes
+    /// of other members appear a moment after their events, and before a wait for them, such as
+    /// [`wait_until_synced`](crate::Cluster::wait_until_synced), returns.
+    #[must_use]
+    #[inline]
+    pub fn load(&self) -> MemberList {
+        self.0.load()
+    }
+
+    /// Waits until the group has a newer list than `seen`, and returns it. Returns `None` once the node has stopped.
+    pub async fn changed(&self, seen: &MemberList) -> Option<MemberList> {
+        let newer = async {
+            loop {
+                // Register the listener before looking, so that no list is missed.
+                let published = self.0.published.listen();
+                let list = self.load();
+                if !list.is_same(seen) {
+                    return Some(list);
+                }
+                published.await;
+            }
+        };
+        let stopped = async {
+            self.0.shared.stopped.wait().await;
+            None
+        };
+        or(stopped, newer).await
+    }
+}
+
+impl fmt::Debug for Group {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Group")
+            .field("node", &self.0.shared.id)
+            .field("members", &self.0.last_list())
+            .finish_non_exhaustive()
+    }
+}

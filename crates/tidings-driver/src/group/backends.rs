@@ -1,0 +1,192 @@
+//! What a group that holds knows about its present and former members. [`super::hold`] decides from that.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tidings_core::{Address, Instant, Liveness, Member};
+
+use super::hold::{Doubts, Isolation, Past, Situation};
+use super::selector::{Selector, is_same_process};
+use super::survey::{Sighting, Survey};
+use crate::events::stale::Interest;
+
+/// How long a member's keys may take to follow its join.
+const TIME_FOR_KEYS: Duration = Duration::from_secs(3);
+/// The time between two decisions while a member is held.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
+
+struct Backend {
+    /// Its last state that satisfied the condition.
+    member: Arc<Member>,
+    past: Past,
+    /// From when it can no longer be held, because it withdrew, was replaced or was forgotten.
+    gone: Option<Instant>,
+}
+
+impl Backend {
+    /// Returns when the backend ended, if it could be held at `now`.
+    fn ended(&self, now: Instant) -> Option<Instant> {
+        if self.gone.is_some_and(|gone| gone <= now) { None } else { self.past.presence.ended() }
+    }
+
+    /// Records that the backend's name no longer satisfies the condition.
+    fn lose(&mut self, sighting: &Sighting, now: Instant) {
+        self.gone = Some(now);
+        let (Some(member), Some(presence)) = (&sighting.member, &sighting.presence) else {
+            // It was forgotten, perhaps before this group saw its end.
+            self.past.withdrew = Some(now);
+            return;
+        };
+        self.past.presence = presence.clone();
+
+        if is_same_process(&self.member, member) {
+            self.past.withdrew = Some(presence.ended().unwrap_or(now));
+            return;
+        }
+
+        // The former process stands in until the keys of the new one have had time to arrive.
+        self.gone = Some(now + TIME_FOR_KEYS);
+        match self.past.presence.absences.last_mut() {
+            Some(absence) => absence.returned = None,
+            None => self.past.withdrew = Some(now),
+        }
+        if self.member.is_live() {
+            Arc::make_mut(&mut self.member).liveness = Liveness::Dead;
+        }
+    }
+}
+
+/// The result of [`Backends::decide`].
+#[derive(Default)]
+pub(super) struct Decision {
+    /// In order of name.
+    pub(super) held: Vec<Arc<Member>>,
+    /// This node has restarted, and has not found its cluster again.
+    pub(super) is_rejoining: bool,
+    /// A live backend whose answer would confirm deaths.
+    pub(super) ask: Option<Address>,
+    /// When to decide again, even if no member changes.
+    pub(super) review_at: Option<Instant>,
+}
+
+/// The other members of a group, including those that have ended.
+#[derive(Default)]
+pub(super) struct Backends {
+    by_name: BTreeMap<Arc<str>, Backend>,
+    /// Until when this node was in the group itself.
+    served_until: Instant,
+    /// The number of questions so far, so that each goes to another backend.
+    questions: usize,
+}
+
+impl Backends {
+    pub(super) fn names(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.by_name.keys()
+    }
+
+    pub(super) fn observe_own(&mut self, is_serving: bool, now: Instant) {
+        self.served_until = if is_serving { Instant::FAR_FUTURE } else { self.served_until.min(now) };
+    }
+
+    /// Records a member's current state, and returns whether that may change the decision.
+    pub(super) fn observe(&mut self, selector: &Selector, sighting: &Sighting, now: Instant) -> bool {
+        let known = self.by_name.get_mut(&sighting.name).filter(|backend| backend.gone.is_none());
+        let (Some(member), Some(presence)) = (sighting.matching(), &sighting.presence) else {
+            let Some(known) = known else { return false };
+            known.lose(sighting, now);
+            return true;
+        };
+        if known.is_some_and(|known| known.past.presence == *presence && !selector.is_updated(&known.member, member)) {
+            return false;
+        }
+
+        let past = Past { presence: presence.clone(), withdrew: None };
+        self.by_name.insert(Arc::clone(&sighting.name), Backend { member: Arc::clone(member), past, gone: None });
+        true
+    }
+
+    /// Adds the members that seem to have withdrawn after the last backend ended. A new group has not seen them do
+    /// so, and would take that ending for an outage.
+    pub(super) fn infer_withdrawals(&mut self, chosen: &Interest, survey: &Survey) {
+        let endings = self.by_name.values().filter_map(|backend| Some((backend.ended(survey.now)?, &backend.member)));
+        let Some((ended, model)) = endings.max_by_key(|(ended, _)| *ended) else { return };
+        let model = Arc::clone(model);
+
+        for sighting in survey.others.iter().filter(|sighting| !sighting.is_match) {
+            if let (Some(member), Some(presence)) = (&sighting.member, &sighting.presence)
+                && let Some(withdrew) = withdrawal(member, &model, ended, chosen)
+            {
+                let past = Past { presence: presence.clone(), withdrew: Some(withdrew) };
+                let backend = Backend { member: Arc::clone(member), past, gone: Some(withdrew) };
+                self.by_name.insert(Arc::clone(&sighting.name), backend);
+            }
+        }
+    }
+
+    /// Decides which backends to hold, each for at most `limit` after its end.
+    pub(super) fn decide(&mut self, limit: Duration, survey: &Survey, isolation: Option<Isolation>) -> Decision {
+        let now = survey.now;
+        let mut decision = Decision::default();
+        let mut review_at = now + REVIEW_INTERVAL;
+
+        // A former backend matters only as evidence about endings before it went.
+        let first_ending = self.by_name.values().filter_map(|backend| backend.ended(now)).min();
+        self.by_name.retain(|_, backend| backend.gone.is_none_or(|gone| first_ending.is_some_and(|at| at <= gone)));
+
+        let pasts: Vec<_> = self.by_name.values().map(|backend| &backend.past).collect();
+        let doubts = Doubts::new(&pasts, Situation { now, served_until: self.served_until, isolation });
+        let mut needs_answer = false;
+        for backend in self.by_name.values() {
+            let Some(ended) = backend.ended(now).filter(|ended| now < *ended + limit) else { continue };
+            let awaits_answer = backend.member.liveness == Liveness::Dead && doubts.awaits_answer(ended);
+            if awaits_answer || doubts.is_in_outage(ended) {
+                decision.held.push(Arc::clone(&backend.member));
+                review_at = review_at.min(ended + limit);
+                needs_answer |= awaits_answer;
+            }
+        }
+
+        if needs_answer {
+            decision.ask = self.next_to_ask();
+        }
+        // The node's clock starts at zero.
+        decision.is_rejoining =
+            survey.rejoined.is_some_and(|rejoined| now < (rejoined + TIME_FOR_KEYS).min(Instant::ZERO + limit));
+        if decision.is_rejoining || !decision.held.is_empty() {
+            decision.review_at = Some(review_at);
+        }
+        decision
+    }
+
+    fn next_to_ask(&mut self) -> Option<Address> {
+        let mut live = self.by_name.values().filter(|backend| backend.gone.is_none() && backend.member.is_live());
+        self.questions = self.questions.wrapping_add(1);
+        let position = self.questions.checked_rem(live.clone().count())?;
+        live.nth(position).map(|backend| backend.member.address().clone())
+    }
+}
+
+/// Returns when `member` withdrew, if it seems to have been in the group when the backend `model` ended: it had the
+/// same chosen keys then, and has since deleted one of them, or set another.
+fn withdrawal(member: &Member, model: &Member, ended: Instant, chosen: &Interest) -> Option<Instant> {
+    let mut latest = None;
+    for key in chosen_keys(model, chosen) {
+        let value = member.state.get_versioned(key)?;
+        let had_key = if value.is_readable() { value.changed_at <= ended } else { value.changed_at > ended };
+        if !had_key {
+            return None;
+        }
+        latest = latest.max(Some(value.changed_at));
+    }
+
+    let values = chosen_keys(member, chosen).filter_map(|key| member.state.get_versioned(key));
+    let latest = values.map(|value| value.changed_at).fold(latest?, Instant::max);
+    (latest > ended).then_some(latest)
+}
+
+/// Returns the chosen keys that `member` has.
+fn chosen_keys<'a>(member: &'a Member, chosen: &'a Interest) -> impl Iterator<Item = &'a str> {
+    let named = chosen.keys.iter().map(String::as_str).filter(|key| member.get(key).is_some());
+    named.chain(chosen.prefixes.iter().flat_map(|prefix| member.state.iter_prefix(prefix)).map(|(key, _)| key))
+}

@@ -1,0 +1,74 @@
+//! The user's choice of members and keys, for a group or a stream of changes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tidings_core::{Member, NodeState};
+
+use crate::events::stale::Interest;
+
+/// A condition on members, with its options.
+#[derive(Clone)]
+pub(crate) struct Selector {
+    pub(crate) condition: Arc<dyn Fn(&Member) -> bool + Send + Sync>,
+    /// The keys whose changes count as updates. `None` means all.
+    pub(crate) chosen: Option<Interest>,
+    /// The condition reads only the chosen keys.
+    ignores_other_keys: bool,
+    /// How long an ended member may be held. Zero holds none.
+    pub(crate) hold: Duration,
+}
+
+impl Selector {
+    pub(crate) fn new(condition: impl Fn(&Member) -> bool + Send + Sync + 'static) -> Selector {
+        Selector { condition: Arc::new(condition), chosen: None, ignores_other_keys: false, hold: Duration::ZERO }
+    }
+
+    pub(crate) fn add_keys(&mut self, keys: impl IntoIterator<Item = impl Into<String>>) {
+        self.chosen.get_or_insert_default().keys.extend(keys.into_iter().map(Into::into));
+    }
+
+    pub(crate) fn add_prefix(&mut self, prefix: String) {
+        self.chosen.get_or_insert_default().prefixes.push(prefix);
+    }
+
+    pub(crate) fn ignore_other_keys(&mut self) {
+        self.chosen.get_or_insert_default();
+        self.ignores_other_keys = true;
+    }
+
+    /// Returns the keys after whose change the condition must run again.
+    pub(crate) fn interest(&self) -> Interest {
+        match &self.chosen {
+            Some(chosen) if self.ignores_other_keys => chosen.clone(),
+            _ => Interest::all_keys(),
+        }
+    }
+
+    /// Returns whether a member's id or a chosen key differs between two of its states.
+    pub(crate) fn is_updated(&self, old: &Member, new: &Member) -> bool {
+        if old.id != new.id {
+            return true;
+        }
+        if Arc::ptr_eq(&old.state, &new.state) {
+            return false;
+        }
+
+        let differ_under = |prefix: &str| values(&old.state, prefix).ne(values(&new.state, prefix));
+        let Some(Interest { keys, prefixes, .. }) = &self.chosen else { return differ_under("") };
+        keys.iter().any(|key| old.get(key) != new.get(key)) || prefixes.iter().any(|prefix| differ_under(prefix))
+    }
+}
+
+fn values<'a>(state: &'a NodeState, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a Arc<str>)> {
+    state.iter_prefix(prefix).map(|(key, held)| (key, &held.value))
+}
+
+/// Returns whether two states belong to the same process. Compares runs, because a move changes the id and a restart
+/// may keep it. aiocluster nodes have no run, so their ids are compared.
+pub(crate) fn is_same_process(old: &Member, new: &Member) -> bool {
+    match (old.run, new.run) {
+        (Some(old_run), Some(new_run)) => old_run == new_run,
+        _ => old.id == new.id,
+    }
+}

@@ -1,0 +1,76 @@
+//! What a group reads while the node is locked.
+
+use std::sync::Arc;
+
+use tidings_core::{Instant, Member, Node};
+
+use super::attendance::{Attendance, Presence};
+use crate::events::stale::Stale;
+
+/// The current state of one name.
+pub(super) struct Sighting {
+    pub(super) name: Arc<str>,
+    /// `None` if the member is forgotten.
+    pub(super) member: Option<Arc<Member>>,
+    /// `None` for this node, and for a member that was never live here.
+    pub(super) presence: Option<Presence>,
+    /// Whether the member satisfies the condition. It is set once the node is unlocked.
+    pub(super) is_match: bool,
+}
+
+impl Sighting {
+    pub(super) fn new(name: Arc<str>, member: Option<Member>) -> Sighting {
+        Sighting { name, member: member.map(Arc::new), presence: None, is_match: false }
+    }
+
+    /// Returns the member, if it satisfies the condition.
+    pub(super) fn matching(&self) -> Option<&Arc<Member>> {
+        if self.is_match { self.member.as_ref() } else { None }
+    }
+}
+
+/// The stale members other than this node, and the node's own situation, at one moment.
+pub(super) struct Survey {
+    pub(super) now: Instant,
+    /// In order of name.
+    pub(super) others: Vec<Sighting>,
+    /// A member that is missing from `others` is forgotten.
+    pub(super) is_complete: bool,
+    pub(super) isolated_since: Option<Instant>,
+    /// When this node reached half of the members that it remembered at its start, or the far future. `None` if it
+    /// remembered none.
+    pub(super) rejoined: Option<Instant>,
+}
+
+impl Survey {
+    pub(super) fn new(node: &Node, attendance: &Attendance, now: Instant, stale: &Stale) -> Survey {
+        let mut others: Vec<Sighting> = match stale {
+            Stale::Members(ids) => {
+                ids.iter().map(|id| Sighting::new(id.name().into(), node.member(now, id.name()))).collect()
+            }
+            Stale::Everyone | Stale::Closed => {
+                let members = node.snapshot(now).members.into_iter();
+                members.map(|member| Sighting::new(member.name().into(), Some(member))).collect()
+            }
+        };
+
+        let own_name = node.id().name();
+        others.retain(|sighting| *sighting.name != *own_name);
+        for sighting in &mut others {
+            sighting.presence = attendance.of(&sighting.name).cloned();
+        }
+
+        Survey {
+            now,
+            others,
+            is_complete: !matches!(stale, Stale::Members(_)),
+            isolated_since: attendance.isolated_since,
+            rejoined: (attendance.remembered > 0).then(|| attendance.rejoined.unwrap_or(Instant::FAR_FUTURE)),
+        }
+    }
+
+    /// Returns whether the survey shows that there is no other member of this name.
+    pub(super) fn lacks(&self, name: &str) -> bool {
+        self.is_complete && self.others.binary_search_by(|sighting| (*sighting.name).cmp(name)).is_err()
+    }
+}

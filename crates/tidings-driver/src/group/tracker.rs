@@ -1,0 +1,243 @@
+//! Keeps the list of one group current.
+//!
+//! A refresh reads the stale members under the node's lock, runs the condition outside it, and publishes a new list
+//! under the roster's lock. That lock is taken before the node's, never after it.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Waker;
+
+use arc_swap::ArcSwap;
+use event_listener::Event;
+use tidings_core::{Instant, Member};
+use tracing::error;
+
+use super::backends::{Backends, Decision};
+use super::hold::Isolation;
+use super::list::{List, MemberList};
+use super::selector::Selector;
+use super::survey::{Sighting, Survey};
+use super::task::Alarm;
+use crate::events::stale::Reader;
+use crate::node::Shared;
+
+thread_local! {
+    /// Set while this thread runs a condition. A `load` from there must not run a condition again.
+    static IS_IN_CONDITION: Cell<bool> = const { Cell::new(false) };
+}
+
+/// The state that all clones of a [`Group`](super::Group) share.
+pub(super) struct Tracker {
+    pub(super) shared: Arc<Shared>,
+    pub(super) selector: Selector,
+    /// Notified after each new list.
+    pub(super) published: Event,
+    list: ArcSwap<List>,
+    reader: Reader,
+    /// How many of the reader's own changes the list includes.
+    own_changes: AtomicU64,
+    alarm: Arc<Alarm>,
+    /// Held during a refresh, so that surveys are applied in order.
+    refreshing: Mutex<()>,
+    has_panicked: AtomicBool,
+    roster: Mutex<Roster>,
+}
+
+#[derive(Default)]
+struct Roster {
+    live: BTreeMap<Arc<str>, Arc<Member>>,
+    /// Empty unless the group holds.
+    backends: Backends,
+    decision: Decision,
+    has_surveyed: bool,
+}
+
+impl Roster {
+    /// Updates the live members, and returns whether they changed.
+    fn observe(&mut self, selector: &Selector, sighting: &Sighting) -> bool {
+        let Some(new) = sighting.matching().filter(|member| member.is_live()) else {
+            return self.live.remove(&sighting.name).is_some();
+        };
+        if let Some(old) = self.live.get(&sighting.name)
+            && old.run == new.run
+            && old.liveness == new.liveness
+            && !selector.is_updated(old, new)
+        {
+            return false;
+        }
+        self.live.insert(Arc::clone(&sighting.name), Arc::clone(new));
+        true
+    }
+}
+
+impl Tracker {
+    /// Computes the first list on the calling thread, and hands the group to the node's task.
+    pub(super) fn start(shared: &Arc<Shared>, selector: Selector) -> Arc<Tracker> {
+        let tracker = Arc::new(Tracker {
+            shared: Arc::clone(shared),
+            published: Event::new(),
+            list: ArcSwap::default(),
+            reader: shared.bus.readers.add(selector.interest()),
+            own_changes: AtomicU64::new(0),
+            alarm: shared.groups.alarm(),
+            refreshing: Mutex::default(),
+            has_panicked: AtomicBool::new(false),
+            roster: Mutex::default(),
+            selector,
+        });
+
+        tracker.refresh_own();
+        tracker.refresh();
+        shared.groups.add(&tracker);
+        tracker
+    }
+
+    #[inline]
+    pub(super) fn load(&self) -> MemberList {
+        if self.lacks_own_change() && !IS_IN_CONDITION.get() {
+            self.refresh_own();
+        }
+        self.last_list()
+    }
+
+    /// Returns the published list. Unlike `load`, this never runs the condition.
+    #[inline]
+    pub(super) fn last_list(&self) -> MemberList {
+        MemberList::new(self.list.load())
+    }
+
+    #[inline]
+    fn lacks_own_change(&self) -> bool {
+        self.own_changes.load(Ordering::Acquire) < self.reader.own_changes()
+    }
+
+    /// Returns when the group needs its next refresh, unless a member changes first.
+    pub(super) fn due(&self) -> Option<Instant> {
+        if self.alarm.has_rung() { Some(Instant::ZERO) } else { self.roster().decision.review_at }
+    }
+
+    /// Brings this node's own entry up to date. Any number of threads may do so at once.
+    #[cold]
+    fn refresh_own(&self) {
+        let name = self.shared.id.name();
+        let (member, changes, now) =
+            self.shared.read(|node, now| (node.member(now, name), self.reader.own_changes(), now));
+        let mut sighting = Sighting::new(name.into(), member);
+        self.evaluate(&mut sighting);
+
+        let mut roster = self.roster();
+        if changes < self.own_changes.load(Ordering::Acquire) {
+            return;
+        }
+        roster.backends.observe_own(sighting.is_match, now);
+        if roster.observe(&self.selector, &sighting) {
+            self.publish(&roster);
+        }
+        self.own_changes.store(changes, Ordering::Release);
+    }
+
+    /// Brings the whole list up to date.
+    pub(super) fn refresh(&self) {
+        let _refreshing = self.refreshing.lock().unwrap_or_else(PoisonError::into_inner);
+        self.alarm.reset();
+        let waker = Waker::from(Arc::clone(&self.alarm));
+        let mut survey = self
+            .shared
+            .read_attendance(|node, attendance, now| Survey::new(node, attendance, now, &self.reader.take(&waker)));
+
+        if self.lacks_own_change() {
+            self.refresh_own();
+        }
+        survey.others.iter_mut().for_each(|sighting| self.evaluate(sighting));
+
+        let mut roster = self.roster();
+        if survey.is_complete {
+            let names = roster.live.keys().chain(roster.backends.names());
+            let forgotten = names.filter(|name| ***name != *self.shared.id.name() && survey.lacks(name));
+            let forgotten: Vec<_> = forgotten.map(|name| Sighting::new(Arc::clone(name), None)).collect();
+            survey.others.extend(forgotten);
+        }
+
+        let mut has_changed = false;
+        for sighting in &survey.others {
+            has_changed |= roster.observe(&self.selector, sighting);
+        }
+        if !self.selector.hold.is_zero() {
+            has_changed |= self.review_hold(&mut roster, &survey);
+        }
+        roster.has_surveyed = true;
+        if has_changed {
+            self.publish(&roster);
+        }
+
+        let ask = roster.decision.ask.take();
+        drop(roster);
+        if let Some(address) = ask {
+            // If this node cannot dial now, the next review asks again.
+            let _ = self.shared.dial(&address);
+        }
+    }
+
+    /// Decides again which members to hold, if anything suggests it. Returns whether the list must change.
+    fn review_hold(&self, roster: &mut Roster, survey: &Survey) -> bool {
+        let mut is_due = survey.is_complete || roster.decision.review_at.is_some_and(|at| at <= survey.now);
+        for sighting in &survey.others {
+            is_due |= roster.backends.observe(&self.selector, sighting, survey.now);
+        }
+        if !is_due {
+            return false;
+        }
+        if !roster.has_surveyed
+            && let Some(chosen) = &self.selector.chosen
+        {
+            roster.backends.infer_withdrawals(chosen, survey);
+        }
+
+        let isolation =
+            survey.isolated_since.map(|since| Isolation { since, last_answer: self.last_answer(&roster.backends) });
+        let new = roster.backends.decide(self.selector.hold, survey, isolation);
+        let old = &roster.decision;
+        let has_changed = old.is_rejoining != new.is_rejoining
+            || old.held.iter().map(Arc::as_ptr).ne(new.held.iter().map(Arc::as_ptr));
+        roster.decision = new;
+        has_changed
+    }
+
+    /// Returns the latest sign of life of any backend. No event reports it.
+    fn last_answer(&self, backends: &Backends) -> Instant {
+        self.shared.read(|node, now| {
+            let silences = backends.names().filter_map(|name| node.member(now, name)?.silent_for);
+            silences.min().map_or(Instant::ZERO, |silence| now - silence)
+        })
+    }
+
+    /// Runs the condition, if the member is live or could be held.
+    fn evaluate(&self, sighting: &mut Sighting) {
+        let may_be_held = !self.selector.hold.is_zero() && sighting.presence.is_some();
+        let Some(member) = sighting.member.as_ref().filter(|member| member.is_live() || may_be_held) else { return };
+
+        let was_in_condition = IS_IN_CONDITION.replace(true);
+        let result = catch_unwind(AssertUnwindSafe(|| (self.selector.condition)(member)));
+        IS_IN_CONDITION.set(was_in_condition);
+
+        if result.is_err() && !self.has_panicked.swap(true, Ordering::Relaxed) {
+            let text = "a group's condition panicked; the group leaves out each member for which it does so";
+            error!(parent: &self.shared.span, member = member.name(), "{text}");
+        }
+        sighting.is_match = result.unwrap_or(false);
+    }
+
+    fn publish(&self, roster: &Roster) {
+        let Decision { held, is_rejoining, .. } = &roster.decision;
+        let list = List::new(&roster.live, held, *is_rejoining, &self.list.load());
+        self.list.store(Arc::new(list));
+        self.published.notify(usize::MAX);
+    }
+
+    fn roster(&self) -> MutexGuard<'_, Roster> {
+        self.roster.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

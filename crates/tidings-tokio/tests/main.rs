@@ -5,6 +5,7 @@ mod busy;
 mod changes;
 mod conformance;
 mod former_names;
+mod groups;
 mod reading;
 mod readme;
 mod replication;

@@ -55,11 +55,13 @@ pub async fn timed_out_wait_reports_the_observed_state<R: Runtime>() {
     assert!(matches!(error, WaitError::Stopped { .. }) && error.to_string().contains("3 live members"), "{error}");
 }
 
-/// `watch_members` and `watch_key` yield the current state at once, then each change, until the node stops.
+/// `watch_members`, `watch_key` and a group yield the current state at once, then each change, until the node stops.
 pub async fn watches_follow_members_and_keys<R: Runtime>() {
     let (first, second) = pair::<R>().await;
     let mut web = first.watch_members(|member| member.state.get("role") == Some("web"));
     let mut ports = first.watch_key("port");
+    let group = first.group(|member| member.get("role") == Some("web"));
+    let nobody = group.load();
     assert_eq!(web.changed().await.expect("it runs").len(), 0);
     assert_eq!(ports.changed().await, Some(BTreeMap::new()));
 
@@ -69,6 +71,8 @@ pub async fn watches_follow_members_and_keys<R: Runtime>() {
     second.set("role", "web").expect("a short key");
     let members = soon::<R, _>("the web node", web.changed()).await.expect("it runs");
     assert_eq!(members.iter().map(|member| &member.id).collect::<Vec<_>>(), [&second.id()]);
+    let list = soon::<R, _>("the web node in the group", group.changed(&nobody)).await.expect("it runs");
+    assert_eq!((nobody.len(), &list[0].id), (0, &second.id()));
     second.set("port", 81).expect("a short key");
     let members = soon::<R, _>("its port", web.changed()).await.expect("it runs");
     assert_eq!(members[0].state.get("port"), Some("81"), "a member that matches has changed");

@@ -1,0 +1,8 @@
+//! `Cluster::group`, holding, and what wakes a watch or a wait.
+
+mod firewall;
+mod holding;
+mod lists;
+mod threads;
+mod waking;
+mod world;

@@ -1,0 +1,79 @@
+//! Groups on real threads, with conditions that block or panic.
+
+use std::error::Error;
+use std::sync::{Mutex, mpsc};
+use std::thread;
+use std::time::Duration;
+
+use tidings_tokio::network::MemoryNetwork;
+use tidings_tokio::{Cluster, StartError};
+use tokio::time::timeout;
+
+use super::world::names;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+async fn pair() -> Result<(Cluster, Cluster), StartError> {
+    let network = MemoryNetwork::new();
+    let one = Cluster::builder("one").network(network.host("one")).start().await?;
+    let two = Cluster::builder("two").network(network.host("two")).seed(one.local_addr()).start().await?;
+    Ok((one, two))
+}
+
+#[tokio::test]
+async fn blocked_condition_stops_neither_gossip_nor_readers() -> Result<(), Box<dyn Error>> {
+    let (one, two) = pair().await?;
+    let (release, gate) = mpsc::channel::<()>();
+    let gate = Mutex::new(gate);
+    let group = one.group(move |member| {
+        if member.get("role") == Some("slow") {
+            let _released = gate.lock().expect("no holder panics").recv_timeout(PATIENCE);
+        }
+        member.get("role").is_some()
+    });
+
+    for key in ["role", "later"] {
+        two.wait_for_copies(two.set(key, "slow")?, 1, PATIENCE).await?;
+    }
+    one.set("role", "quick")?;
+    let seen = group.load();
+    assert_eq!(names(&group), "one");
+
+    drop(release);
+    timeout(PATIENCE, group.changed(&seen)).await?;
+    assert_eq!(names(&group), "one two");
+    Ok(())
+}
+
+#[tokio::test]
+async fn panicking_condition_leaves_out_only_that_member() -> Result<(), Box<dyn Error>> {
+    let (one, two) = pair().await?;
+    one.set("port", 80)?;
+    let group = one.group(|member| member.get("port").expect("a careless condition") == "80");
+    one.wait_for_members(2, PATIENCE).await?;
+    assert_eq!(names(&group), "one");
+
+    two.set("port", 80)?;
+    one.wait_for_key("two", "port", PATIENCE).await?;
+    assert_eq!(names(&group), "one two");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_thread_reads_its_own_writes() -> Result<(), Box<dyn Error>> {
+    let (one, _two) = pair().await?;
+    let group = one.group(|_| true);
+    let write_and_read = |key| {
+        for value in (0..500).map(|number| format!("{number}")) {
+            one.set(key, value.as_str()).expect("the node runs");
+            assert_eq!(group.load().get("one").and_then(|own| own.get(key)), Some(value.as_str()));
+        }
+    };
+
+    thread::scope(|scope| {
+        for key in ["a", "b", "c"] {
+            scope.spawn(move || write_and_read(key));
+        }
+    });
+    Ok(())
+}

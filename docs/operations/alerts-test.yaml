@@ -162,6 +162,24 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: []
+  - name: "TidingsMembersHeld: gossip stays blocked"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_members_held{job="tidings", instance="a"}', values: '0 0 0 6x7'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsMembersHeld"}', value: 1}]
+  - name: "TidingsMembersHeld: all agents restart"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_members_held{job="tidings", instance="a"}', values: '0x8 6 2'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
   - name: "TidingsMemberDied: two of three declare a member dead"
     interval: 1m
     input_series:

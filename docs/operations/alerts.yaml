@@ -55,6 +55,15 @@ groups:
           why: "Some agents are outside the cluster: they are cut off, alone, or have another cluster id."
           action: "Look at tidings_rejected_packets_total by reason, at the seeds of the agent with the lowest count, and at who can reach whom on the gossip port."
 
+      - alert: TidingsMembersHeld
+        expr: tidings_members_held{job="tidings"} > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} still routes to {{ $value }} members that have ended"
+          why: "A whole group is dead or has left, as this node sees it. Its list is frozen, and will be empty when the hold runs out."
+          action: "`tidings members` there names them. Restore gossip to that node, or start their agents. If one is gone for good, run `tidings forget NODE` there."
+
       - alert: TidingsMemberDied
         expr: >
           count(increase(tidings_events_total{job="tidings", kind="member-dead"}[10m]) > 0)

@@ -1,6 +1,7 @@
 //! A node's metrics for Prometheus.
 
 #[cfg_attr(not(feature = "router"), allow(unreachable_pub, reason = "only the router exports `Output`"))]
+mod key_counts;
 pub(crate) mod output;
 
 use std::collections::BTreeMap;
@@ -12,10 +13,9 @@ use std::time::SystemTime;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use tidings_driver::core::PacketCounts;
-use tidings_driver::{
-    Cluster, ClusterStats, Dialect, Encryption, Liveness, Member, NodeState, OutcomeCounts, Runtime, ValueStatus,
-};
+use tidings_driver::{Cluster, ClusterStats, Dialect, Encryption, Liveness, Member, OutcomeCounts, Runtime};
 
+use self::key_counts::{KeyCounter, KeyCounts};
 use self::output::{Output, Registered};
 use crate::checks;
 use crate::exposition::prometheus_text;
@@ -79,7 +79,8 @@ impl Metrics {
     #[must_use]
     pub fn new<R: Runtime>(cluster: &Cluster<R>) -> Metrics {
         let (cluster, started) = (cluster.clone(), R::now());
-        let scrape = move || Scrape::of(&cluster, R::now().saturating_duration_since(started).as_secs_f64());
+        let keys = KeyCounter::default();
+        let scrape = move || Scrape::of(&cluster, &keys, R::now().saturating_duration_since(started).as_secs_f64());
         Metrics { scrape: Arc::new(scrape), api: Arc::default(), extra: Vec::new() }
     }
 
@@ -148,6 +149,7 @@ struct Scrape {
     /// The numbers of live, suspect, dead and left members, in that order.
     members: [u64; 4],
     unreached: u64,
+    held: u64,
     busy_members: u64,
     /// Seconds for which this node has been short of processor time.
     busy_s: f64,
@@ -157,8 +159,7 @@ struct Scrape {
     /// The names and phi values of the most suspected members, highest first.
     phi: Vec<(String, f64)>,
     phi_threshold: f64,
-    key_values: u64,
-    tombstones: u64,
+    keys: KeyCounts,
     /// Age in seconds of this node's oldest unconfirmed write.
     unconfirmed_s: f64,
     versions_behind: u64,
@@ -169,7 +170,7 @@ struct Scrape {
 }
 
 impl Scrape {
-    fn of<R: Runtime>(cluster: &Cluster<R>, uptime_s: f64) -> Scrape {
+    fn of<R: Runtime>(cluster: &Cluster<R>, keys: &KeyCounter, uptime_s: f64) -> Scrape {
         let snapshot = cluster.snapshot();
         let stats = cluster.stats();
         let count = |liveness| snapshot.members.iter().filter(|member| member.liveness == liveness).count() as u64;
@@ -191,14 +192,14 @@ impl Scrape {
             speaks_aiocluster: cluster.dialect() == Dialect::Aiocluster,
             members: [Liveness::Live, Liveness::Suspect, Liveness::Dead, Liveness::Left].map(count),
             unreached: snapshot.members.iter().filter(|member| member.is_out_of_reach()).count() as u64,
+            held: cluster.held_members().len() as u64,
             busy_members: snapshot.members.iter().filter(|member| member.busy_for.is_some()).count() as u64,
             busy_s: cluster.busy_for().unwrap_or_default().as_secs_f64(),
             name_conflicts: cluster.conflicts().len() as u64,
             failing_checks: failing_checks(cluster),
             phi,
             phi_threshold: cluster.config().failure_detector.phi_threshold,
-            key_values: snapshot.members.iter().map(|member| member.state.len() as u64).sum(),
-            tombstones: snapshot.members.iter().map(|member| tombstones(&member.state)).sum(),
+            keys: keys.total(&snapshot.members),
             unconfirmed_s: cluster.unconfirmed_for().unwrap_or_default().as_secs_f64(),
             versions_behind: cluster.versions_behind(),
             missing_s: cluster.missing_key_values().map_or(0.0, |(_, time)| time.as_secs_f64()),
@@ -211,10 +212,6 @@ impl Scrape {
 fn failing_checks<R: Runtime>(cluster: &Cluster<R>) -> Vec<(String, String)> {
     let own = cluster.node_state(&cluster.id()).unwrap_or_default();
     checks::failing(&own).map(|(key, reason)| (key.to_owned(), reason.to_owned())).collect()
-}
-
-fn tombstones(state: &NodeState) -> u64 {
-    state.iter_all().filter(|(_, held)| held.status == ValueStatus::Deleted).count() as u64
 }
 
 fn certificate_expiry<R: Runtime>(cluster: &Cluster<R>) -> u64 {
@@ -355,6 +352,7 @@ impl Scrape {
         let members = states.iter().zip(self.members).map(|(state, count)| ([("state", *state)], count));
         out.gauges("members", "Members, including this one", members)?;
         out.gauge("members_unreached", "Live members that this node only hears about from others", self.unreached)?;
+        out.gauge("members_held", "Members that have ended, but that a group on this node still lists", self.held)?;
         out.gauge("name_conflicts", "Names that two running processes use", self.name_conflicts)?;
         let phi = self.phi.iter().map(|(name, phi)| ([("member", name.as_str())], *phi));
         out.gauges_f64("member_phi", "Phi of the most suspected members; while no aiocluster node is in the cluster, the strength of the evidence against them", phi)?;
@@ -362,8 +360,8 @@ impl Scrape {
         out.gauge_f64("member_phi_max", "The highest phi of any member", highest)?;
         let help = "While an aiocluster node is in the cluster, members with a higher phi are dead";
         out.gauge_f64("phi_threshold", help, self.phi_threshold)?;
-        out.gauge("key_values", "Key-values of all members", self.key_values)?;
-        out.gauge("tombstones", "Tombstones of deleted keys, of all members", self.tombstones)
+        out.gauge("key_values", "Key-values of all members", self.keys.key_values)?;
+        out.gauge("tombstones", "Tombstones of deleted keys, of all members", self.keys.tombstones)
     }
 
     fn events(&self, out: &mut Output<'_>) -> fmt::Result {

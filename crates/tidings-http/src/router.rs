@@ -11,6 +11,7 @@ mod diagnostics;
 mod events;
 mod exchanges;
 mod filter;
+mod groups;
 mod join;
 mod json;
 mod keys;
@@ -39,6 +40,7 @@ pub mod internal {
     pub use super::call::call;
     pub use super::diagnostics::Diagnostics;
     pub use super::filter::Condition;
+    pub use super::groups::MAX_HOLD;
     pub use super::page::{PageNode, router as page};
     pub use super::problem::Problem;
     pub use super::slow_links::slow_links;
@@ -119,7 +121,11 @@ fn routes(api: ClusterApi) -> Router {
 
 async fn members(State(api): State<ClusterApi>, RawQuery(query): RawQuery) -> Result<Response, Problem> {
     let choice = Choice::parse(&query.unwrap_or_default())?;
-    Ok(Json(json::members(&View::of(&api), choice)).into_response())
+    let list = match choice.group()? {
+        Some(query) => Some(api.list(&query).await?),
+        None => None,
+    };
+    Ok(Json(json::members(&View::of(&api), choice, list.as_ref())).into_response())
 }
 
 async fn state(State(api): State<ClusterApi>) -> Result<Response, Problem> {
@@ -127,14 +133,12 @@ async fn state(State(api): State<ClusterApi>) -> Result<Response, Problem> {
 }
 
 async fn node_keys(State(api): State<ClusterApi>, OwnPath([name]): OwnPath<1>) -> Result<Response, Problem> {
-    let snapshot = api.cluster.snapshot();
-    let member = snapshot.member(&name).ok_or_else(|| Problem::unknown_node(&name))?;
+    let member = api.cluster.member(&name).ok_or_else(|| Problem::unknown_node(&name))?;
     Ok(Json(json::keys(&member.state)).into_response())
 }
 
 async fn node_key(State(api): State<ClusterApi>, OwnPath([name, key]): OwnPath<2>) -> Result<Response, Problem> {
-    let snapshot = api.cluster.snapshot();
-    let member = snapshot.member(&name).ok_or_else(|| Problem::unknown_node(&name))?;
+    let member = api.cluster.member(&name).ok_or_else(|| Problem::unknown_node(&name))?;
     match member.state.get_versioned(&key).filter(|held| held.is_readable()) {
         Some(held) => Ok(Json(ValueJson::of(held)).into_response()),
         None => {
@@ -147,11 +151,10 @@ async fn node_key(State(api): State<ClusterApi>, OwnPath([name, key]): OwnPath<2
 
 /// Forgets a node that is not live. Also releases a name that is still bound to a certificate after its node is gone.
 async fn forget(State(api): State<ClusterApi>, OwnPath([name]): OwnPath<1>) -> Result<Response, Problem> {
-    let snapshot = api.cluster.snapshot();
-    let id = snapshot.member(&name).map_or_else(
-        || NodeId::new(&*name, 0, api.cluster.id().gossip_advertise_addr().clone()),
-        |member| member.id.clone(),
-    );
+    let id = api
+        .cluster
+        .member(&name)
+        .map_or_else(|| NodeId::new(&*name, 0, api.cluster.id().gossip_advertise_addr().clone()), |member| member.id);
     match api.cluster.forget(&id) {
         Ok(()) => Ok(Json(json!({})).into_response()),
         Err(error @ ForgetError::Live { .. }) => {

@@ -12,6 +12,7 @@ use super::ReloadRequest;
 use super::access::Access;
 use super::diagnostics::Diagnostics;
 use super::events::EventLog;
+use super::groups::GroupCache;
 use super::large::LargeAnswers;
 use super::messages::Inbox;
 use super::mount::ApiBuilder;
@@ -40,6 +41,7 @@ pub(crate) struct Inner {
     pub(super) diagnostics: Vec<Arc<dyn Diagnostics>>,
     pub(crate) large: LargeAnswers,
     pub(crate) views: Views,
+    pub(super) groups: Arc<GroupCache>,
     /// `None` if the service reads its messages itself.
     pub(super) inbox: Option<Inbox>,
     pub(super) writer: Option<SharedWriter>,
@@ -51,7 +53,7 @@ pub(crate) struct Inner {
 }
 
 impl ClusterApi {
-    /// Builds the state and spawns the event log's task. Must be called within a tokio runtime.
+    /// Builds the state and spawns its tasks. Must be called within a tokio runtime.
     pub(super) fn new(builder: ApiBuilder) -> ClusterApi {
         let ApiBuilder {
             cluster,
@@ -75,6 +77,7 @@ impl ClusterApi {
             diagnostics,
             large: LargeAnswers::default(),
             views: Views::new(access.token.clone()),
+            groups: GroupCache::start(),
             inbox,
             writer,
             access,

@@ -2,11 +2,13 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use axum::http::StatusCode;
-use tidings_tokio::{NodeState, Snapshot};
+use tidings_tokio::{Member, NodeState, Snapshot};
 
 use super::filter::MemberFilter;
+use super::groups::{GroupQuery, parse_hold};
 use super::problem::Problem;
 
 /// Maximum number of key-values returned per member and search word.
@@ -28,6 +30,7 @@ pub(crate) struct Choice {
     /// How many of the most common keys to include.
     common: Option<usize>,
     pub(crate) filter: MemberFilter,
+    hold: Option<Duration>,
 }
 
 impl Choice {
@@ -42,8 +45,10 @@ impl Choice {
                 "common" => choice.common = Some(common_count(&value)?),
                 "having" => choice.filter.add_condition(&value),
                 "state" => choice.filter.add_states(&value)?,
+                "hold_s" => choice.hold = Some(parse_hold(&value)?),
                 _ => {
-                    let known = "?having=FILTER, ?state=STATE, ?common=NUMBER, ?show=KEY or ?search=WORD";
+                    let known =
+                        "?having=FILTER, ?state=STATE, ?hold_s=SECONDS, ?common=NUMBER, ?show=KEY or ?search=WORD";
                     let detail = format!("unknown parameter {name:?}; use {known}");
                     return Err(Problem::new(StatusCode::BAD_REQUEST, "bad-query", detail));
                 }
@@ -52,11 +57,24 @@ impl Choice {
         Ok(choice)
     }
 
+    /// Returns the group to list, if the request has a hold.
+    pub(super) fn group(&self) -> Result<Option<GroupQuery>, Problem> {
+        self.hold.map(|hold| GroupQuery::new(&self.filter, &self.keys, Some(hold))).transpose()
+    }
+
+    /// Returns the snapshot's copy of a group's member, whose times and other keys are current. If the two differ in
+    /// anything that the group follows, the group's copy stands, so that the response shows one list.
+    pub(super) fn refreshed<'a>(&self, listed: &'a Member, snapshot: &'a Snapshot) -> &'a Member {
+        let mut followed = self.keys.iter().map(String::as_str).chain(self.filter.keys());
+        let current = snapshot.get(&listed.id).filter(|current| current.liveness == listed.liveness);
+        current.filter(|current| followed.all(|key| current.get(key) == listed.get(key))).unwrap_or(listed)
+    }
+
     /// Selects the keys that most members have, and returns them. Returns `None` if they were not asked for.
-    pub(crate) fn add_common_keys<'a>(&mut self, snapshot: &'a Snapshot) -> Option<Vec<&'a str>> {
+    pub(crate) fn add_common_keys<'a>(&mut self, members: &[&'a Member]) -> Option<Vec<&'a str>> {
         let wanted = self.common?;
         let mut holders = BTreeMap::<&str, usize>::new();
-        for member in snapshot.members.iter().filter(|member| self.filter.admits(member)) {
+        for member in members {
             for (key, held) in member.state.iter().take(KEYS_SAMPLED) {
                 let is_internal = key.starts_with("agent.") || key.starts_with("tidings.") || key == "cluster.key";
                 if !is_internal && held.value.len() <= SHORT_VALUE_BYTES {

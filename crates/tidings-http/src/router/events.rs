@@ -18,6 +18,8 @@ const MAX_EVENTS: usize = 4_096;
 const MAX_BYTES: usize = 16 << 20;
 /// Maximum size of one read from the log. A single larger event is returned whole.
 const CHUNK_BYTES: usize = 32 << 10;
+/// All streams wake after this many bytes of events, so that none falls out of the ring while it skips them.
+const WAKE_ALL_BYTES: usize = 32 << 10;
 
 /// One node's recent events, which any number of streams read at their own pace.
 pub(crate) struct EventLog {
@@ -26,8 +28,6 @@ pub(crate) struct EventLog {
     ring: Mutex<Ring>,
     /// The sequence number of the last event before this log was created.
     first_floor: u64,
-    /// Wakes the streams when an event is added or the log ends.
-    news: watch::Sender<()>,
 }
 
 struct Ring {
@@ -41,6 +41,10 @@ struct Ring {
     ended: bool,
     /// When the node became isolated: able to reach fewer than half of its known members.
     isolated_since: Option<Instant>,
+    /// Each stream's filter, and what wakes it.
+    streams: Vec<(Filter, watch::Sender<()>)>,
+    /// The size of the events since all streams were last woken.
+    unannounced_bytes: usize,
 }
 
 struct Entry {
@@ -109,13 +113,19 @@ impl EventLog {
             last: sequence,
             ended: false,
             isolated_since: None,
+            streams: Vec::new(),
+            unannounced_bytes: 0,
         };
-        EventLog { own, ring: Mutex::new(ring), first_floor: sequence, news: watch::Sender::new(()) }
+        EventLog { own, ring: Mutex::new(ring), first_floor: sequence }
     }
 
-    /// Returns a receiver that is notified when an event is added or the log ends.
-    pub(crate) fn news(&self) -> watch::Receiver<()> {
-        self.news.subscribe()
+    /// Returns a receiver that is notified when a stream with this filter should read.
+    pub(crate) fn news(&self, filter: Filter) -> watch::Receiver<()> {
+        let (sender, receiver) = watch::channel(());
+        let mut ring = self.lock();
+        ring.streams.retain(|(_, sender)| !sender.is_closed());
+        ring.streams.push((filter, sender));
+        receiver
     }
 
     /// Chooses where a stream starts: after `seen`, the client's last event id or sequence number, or else after
@@ -188,8 +198,6 @@ impl EventLog {
         if let Some(entry) = entry {
             ring.push(entry);
         }
-        drop(ring);
-        self.news.send_replace(());
     }
 
     /// Empties the ring after a gap before the event `next`, so that all readers get `lagged`.
@@ -199,11 +207,13 @@ impl EventLog {
         ring.bytes = 0;
         ring.floor = next.saturating_sub(1).max(ring.last);
         ring.last = ring.floor;
+        ring.wake_all();
     }
 
     fn end(&self) {
-        self.lock().ended = true;
-        self.news.send_replace(());
+        let mut ring = self.lock();
+        ring.ended = true;
+        ring.wake_all();
     }
 
     fn lock(&self) -> MutexGuard<'_, Ring> {
@@ -212,7 +222,19 @@ impl EventLog {
 }
 
 impl Ring {
+    fn wake_all(&mut self) {
+        self.unannounced_bytes = 0;
+        self.streams.retain(|(_, sender)| sender.send(()).is_ok());
+    }
+
     fn push(&mut self, entry: Entry) {
+        self.unannounced_bytes += entry.frame.len();
+        if self.unannounced_bytes >= WAKE_ALL_BYTES {
+            self.wake_all();
+        } else {
+            self.streams.retain(|(filter, sender)| !filter.takes(&entry) || sender.send(()).is_ok());
+        }
+
         self.bytes += entry.frame.len();
         self.entries.push_back(entry);
         while self.entries.len() > MAX_EVENTS || self.bytes > MAX_BYTES {

@@ -46,15 +46,17 @@ pub(crate) async fn exchanges(
     parameters: Result<Query<Parameters>, QueryRejection>,
 ) -> Result<Response, Problem> {
     let Query(Parameters { after }) = parameters?;
-    let recent = api.cluster.recent_exchanges();
-    let snapshot = api.cluster.snapshot();
-    // If a dial got no answer, the peer's name is looked up by its address.
-    let names: BTreeMap<_, _> =
-        snapshot.members.iter().map(|member| (member.id.gossip_advertise_addr(), member.id.name())).collect();
+    let mut recent = api.cluster.recent_exchanges();
+    recent.retain(|exchange| exchange.sequence > after);
+
+    // If a dial got no answer, the peer's name is looked up by its address. Only that needs all members.
+    let lacks_name = recent.iter().any(|exchange| exchange.peer.is_none() && exchange.direction == Direction::Dialled);
+    let members = if lacks_name { api.cluster.snapshot().members } else { Vec::new() };
+    let names: BTreeMap<_, _> = members.iter().map(|member| (member.address(), member.name())).collect();
+
     let now = (api.runtime.now)();
     let exchanges: Vec<_> = recent
         .iter()
-        .filter(|exchange| exchange.sequence > after)
         .map(|exchange| {
             let dialled = || names.get(&exchange.address).copied().filter(|_| exchange.direction == Direction::Dialled);
             ExchangeJson {

@@ -1,12 +1,15 @@
 //! Chooses members by their key-values and their state. All routes and commands share this syntax.
 
+use std::collections::BTreeSet;
+use std::fmt;
+
 use axum::http::StatusCode;
 use tidings_tokio::{Liveness, Member};
 
 use super::problem::Problem;
 
 /// A condition on one of a member's keys.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Condition {
     /// The key.
     pub key: String,
@@ -50,44 +53,73 @@ impl Condition {
     }
 }
 
+/// Writes the form that [`Condition::parse`] reads.
+impl fmt::Display for Condition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let not = if self.is_negated { "!" } else { "" };
+        match &self.value {
+            Some(value) => write!(f, "{}{not}={value}", self.key),
+            None => write!(f, "{not}{}", self.key),
+        }
+    }
+}
+
 /// The parameters `having` and `state`. Without either, it admits every member.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MemberFilter {
-    conditions: Vec<Condition>,
-    states: Vec<Liveness>,
+    conditions: BTreeSet<Condition>,
+    /// Their names, as [`state_name`] returns them.
+    states: BTreeSet<&'static str>,
 }
 
 impl MemberFilter {
     pub(crate) fn add_condition(&mut self, text: &str) {
-        self.conditions.push(Condition::parse(text));
+        self.conditions.insert(Condition::parse(text));
+    }
+
+    /// Admits only members that have `key`, whatever characters it contains.
+    pub(crate) fn require_key(&mut self, key: &str) {
+        self.conditions.insert(Condition { key: key.to_owned(), value: None, is_negated: false });
     }
 
     /// Adds the states in a comma-separated list.
     pub(crate) fn add_states(&mut self, text: &str) -> Result<(), Problem> {
+        let names = [Liveness::Live, Liveness::Suspect, Liveness::Dead, Liveness::Left].map(state_name);
         for word in text.split(',') {
-            self.states.push(match word {
-                "live" => Liveness::Live,
-                "suspect" => Liveness::Suspect,
-                "dead" => Liveness::Dead,
-                "left" => Liveness::Left,
-                _ => {
-                    let detail = format!("state is {text:?}; write live, suspect, dead or left, separated by commas");
-                    return Err(Problem::new(StatusCode::BAD_REQUEST, "bad-query", detail).field("state"));
-                }
-            });
+            let Some(name) = names.into_iter().find(|name| *name == word) else {
+                let detail = format!("state is {text:?}; write live, suspect, dead or left, separated by commas");
+                return Err(Problem::new(StatusCode::BAD_REQUEST, "bad-query", detail).field("state"));
+            };
+            self.states.insert(name);
         }
         Ok(())
     }
 
-    /// Admits only live and suspected members, unless states were given.
-    pub(crate) fn default_to_live(&mut self) {
-        if self.states.is_empty() {
-            self.states = vec![Liveness::Live, Liveness::Suspect];
-        }
+    pub(crate) fn has_states(&self) -> bool {
+        !self.states.is_empty()
+    }
+
+    pub(crate) fn names_ended_state(&self) -> bool {
+        [Liveness::Dead, Liveness::Left].into_iter().any(|state| self.states.contains(state_name(state)))
+    }
+
+    /// The keys that the conditions read.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &str> {
+        self.conditions.iter().map(|condition| condition.key.as_str())
     }
 
     pub(crate) fn admits(&self, member: &Member) -> bool {
-        let has_state = self.states.is_empty() || self.states.contains(&member.liveness);
+        let has_state = self.states.is_empty() || self.states.contains(state_name(member.liveness));
         has_state && self.conditions.iter().all(|condition| condition.holds(member.get(&condition.key)))
+    }
+}
+
+/// Returns the word for a state in queries and responses.
+pub(crate) fn state_name(state: Liveness) -> &'static str {
+    match state {
+        Liveness::Live => "live",
+        Liveness::Suspect => "suspect",
+        Liveness::Dead => "dead",
+        Liveness::Left => "left",
     }
 }

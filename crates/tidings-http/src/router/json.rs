@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use tidings_tokio::{DialFailure, Liveness, Member, NodeId, NodeState, Seed, SeedState, ValueStatus, VersionedValue};
+use tidings_tokio::{DialFailure, Member, MemberList, NodeId, NodeState, Seed, SeedState, ValueStatus, VersionedValue};
 
 use super::choice::Choice;
-use super::filter::MemberFilter;
+use super::filter::state_name;
 use super::view::View;
 use super::warnings::Warning;
 
@@ -54,6 +54,9 @@ struct MemberJson<'a, K> {
     /// The member's advertised gossip address, as `host:port`.
     address: String,
     state: &'static str,
+    /// Whether the member is listed only because of the `hold_s` parameter.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    held: Option<bool>,
     /// Seconds since the member entered its current state.
     since: f64,
     /// A human-readable reason for the state, or a warning about a live member. Null for a healthy member.
@@ -113,14 +116,26 @@ pub(crate) struct ValueJson<'a> {
     pub(crate) status: &'static str,
 }
 
-pub(crate) fn members(view: &View, mut choice: Choice) -> MembersJson<'_, usize> {
-    let common_keys = choice.add_common_keys(&view.snapshot);
+/// Describes the members of `group`, or without one, all that `choice` admits.
+pub(crate) fn members<'a>(view: &'a View, mut choice: Choice, group: Option<&'a MemberList>) -> MembersJson<'a, usize> {
+    let chosen: Vec<_> = match group {
+        Some(list) => list.iter().map(|member| choice.refreshed(member, &view.snapshot)).collect(),
+        None => view.snapshot.members.iter().filter(|member| choice.filter.admits(member)).collect(),
+    };
+    let common_keys = choice.add_common_keys(&chosen);
     let values = |state| if choice.is_any() { Some(choice.of(state)) } else { None };
-    MembersJson { common_keys, ..describe(view, &choice.filter, NodeState::len, values) }
+
+    let mut json = MembersJson { common_keys, ..describe(view, chosen.iter().copied(), NodeState::len, values) };
+    if group.is_some() {
+        for (described, member) in json.members.iter_mut().zip(chosen) {
+            described.held = Some(!member.is_live());
+        }
+    }
+    json
 }
 
 pub(crate) fn state(view: &View) -> MembersJson<'_, KeysJson<'_>> {
-    describe(view, &MemberFilter::default(), keys, |_| None)
+    describe(view, view.snapshot.members.iter(), keys, |_| None)
 }
 
 pub(crate) fn keys(state: &NodeState) -> KeysJson<'_> {
@@ -145,7 +160,7 @@ pub(super) fn seconds(time: Duration) -> f64 {
 
 fn describe<'a, K>(
     view: &'a View,
-    filter: &MemberFilter,
+    members: impl Iterator<Item = &'a Member>,
     keys: impl Fn(&'a NodeState) -> K,
     values: impl Fn(&'a NodeState) -> Option<BTreeMap<String, &'a str>>,
 ) -> MembersJson<'a, K> {
@@ -154,12 +169,8 @@ fn describe<'a, K>(
         name: member.id.name(),
         generation_id: member.id.generation_id(),
         address: member.id.gossip_advertise_addr().to_string(),
-        state: match member.liveness {
-            Liveness::Live => "live",
-            Liveness::Suspect => "suspect",
-            Liveness::Dead => "dead",
-            Liveness::Left => "left",
-        },
+        state: state_name(member.liveness),
+        held: None,
         since: seconds(member.unchanged_for),
         why: view.why(member),
         evidence: member.evidence.as_ref().map(|evidence| EvidenceJson {
@@ -190,7 +201,7 @@ fn describe<'a, K>(
         warnings: &view.warnings,
         notices: &view.notices,
         seeds: view.seeds.iter().map(|seed| SeedJson::of(seed, view.at)).collect(),
-        members: snapshot.members.iter().filter(|member| filter.admits(member)).map(member).collect(),
+        members: members.map(member).collect(),
     }
 }
 

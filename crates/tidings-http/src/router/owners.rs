@@ -7,10 +7,11 @@ use axum::extract::{RawQuery, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
-use tidings_tokio::{Member, Snapshot};
+use tidings_tokio::{Member, MemberList};
 
 use super::api::ClusterApi;
 use super::filter::MemberFilter;
+use super::groups::GroupQuery;
 use super::path::OwnPath;
 use super::problem::Problem;
 
@@ -44,16 +45,18 @@ pub(crate) async fn owners(
 ) -> Result<Response, Problem> {
     let query = Query::parse(&query.unwrap_or_default())?;
     let synced = api.cluster.is_synced();
-    let snapshot = api.cluster.snapshot();
-    let owners = query.owners(&snapshot, &key).into_iter().map(|member| OwnerJson {
+    let keys = query.show.iter().chain(&query.weight).chain(&query.distinct);
+    let members = api.list(&GroupQuery::new(&query.filter, keys, None)?).await?;
+
+    let owners = query.owners(&members, &key).into_iter().map(|member| OwnerJson {
         name: member.name(),
         address: member.address().to_string(),
         state: member.liveness.to_string(),
         values: query.show.iter().filter_map(|key| Some((key.as_str(), member.get(key)?))).collect(),
     });
-    let admitted = snapshot.live().filter(|member| query.filter.admits(member));
-    let excluded =
-        admitted.filter_map(|member| Some(ExcludedJson { name: member.name(), reason: query.weigh(member).err()? }));
+    let excluded = members
+        .iter()
+        .filter_map(|member| Some(ExcludedJson { name: member.name(), reason: query.weigh(member).err()? }));
     Ok(Json(OwnersJson { synced, owners: owners.collect(), excluded: excluded.collect() }).into_response())
 }
 
@@ -93,13 +96,13 @@ impl Query {
         Ok(query)
     }
 
-    fn owners<'a>(&self, snapshot: &'a Snapshot, key: &str) -> Vec<&'a Member> {
+    fn owners<'a>(&self, members: &'a MemberList, key: &str) -> Vec<&'a Member> {
         let count = self.count.unwrap_or(1);
-        let weight = |member: &Member| if self.filter.admits(member) { self.weigh(member).unwrap_or(0) } else { 0 };
+        let weight = |member: &Member| self.weigh(member).unwrap_or(0);
         match (&self.distinct, &self.weight) {
-            (Some(distinct), _) => snapshot.owners_distinct(key, count, distinct, weight),
-            (None, Some(_)) => snapshot.owners_weighted(key, count, weight),
-            (None, None) => snapshot.owners_where(key, count, |member| self.filter.admits(member)),
+            (Some(distinct), _) => members.owners_distinct(key, count, distinct, weight),
+            (None, Some(_)) => members.owners_weighted(key, count, weight),
+            (None, None) => members.owners(key, count),
         }
     }
 

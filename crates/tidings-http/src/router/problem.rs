@@ -65,6 +65,12 @@ impl Problem {
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail)
     }
 
+    pub(crate) fn inconclusive() -> Problem {
+        let detail = "no member matches, but this node has restarted and has not yet found most of the members that it \
+                      remembers; keep the previous list, and try again";
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail)
+    }
+
     pub(crate) fn leaving() -> Problem {
         let detail = "this node is leaving the cluster, so changes would not spread; use another node";
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "leaving", detail)

@@ -1,5 +1,7 @@
 //! `GET /v1/events`: events as server-sent events.
 
+mod group;
+
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -7,7 +9,7 @@ use std::time::Duration;
 
 use axum::body::{Body, Bytes};
 use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, State};
+use axum::extract::{Query, RawQuery, State};
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_lite::{Stream, StreamExt, stream};
@@ -35,8 +37,13 @@ pub(crate) struct Parameters {
 pub(crate) async fn events(
     State(api): State<ClusterApi>,
     parameters: Result<Query<Parameters>, QueryRejection>,
+    RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
+    if let Some(query) = query.filter(|query| group::is_asked_for(query)) {
+        return group::events(&api, &query);
+    }
+
     let Query(Parameters { after, member, key_prefix }) = parameters?;
     let seen = last_seen(&headers, after.as_deref());
     let newest = api.cluster.stats().core.events;
@@ -47,10 +54,11 @@ pub(crate) async fn events(
         Start::After(sequence) => (sequence, api.events.comment("events follow", sequence)),
         Start::Lost(sequence) => (sequence, api.events.lagged(None, sequence)),
     };
+    let filter = Filter { member, key_prefix };
     let reader = Reader {
-        news: api.events.news(),
+        news: api.events.news(filter.clone()),
         log: Arc::clone(&api.events),
-        filter: Filter { member, key_prefix },
+        filter,
         sequence,
         greeting: Some(greeting),
         open,
@@ -145,11 +153,9 @@ impl Reader {
                     self.sequence = sequence;
                     return Some(self.log.lagged(Some(missed), sequence));
                 }
-                Read::Nothing => match timeout_at(alive_at, self.news.changed()).await {
-                    Ok(Ok(())) => {}
-                    Ok(Err(_)) => return None,
-                    Err(_) => return Some(self.log.comment("alive", self.sequence)),
-                },
+                Read::Nothing if Instant::now() >= alive_at => return Some(self.log.comment("alive", self.sequence)),
+                // Read again after a timeout too, so that the keep-alive has the newest id.
+                Read::Nothing => timeout_at(alive_at, self.news.changed()).await.unwrap_or(Ok(())).ok()?,
                 Read::End => return None,
             }
         }

@@ -11,12 +11,13 @@ use tidings_tokio::{Address, Member};
 
 use super::api::ClusterApi;
 use super::filter::MemberFilter;
+use super::groups::{GroupQuery, parse_hold};
 use super::path::OwnPath;
 use super::problem::Problem;
 
 /// The targets of one member.
 #[derive(Serialize)]
-struct Group<'a> {
+struct TargetGroup<'a> {
     targets: Vec<&'a str>,
     labels: BTreeMap<String, &'a str>,
 }
@@ -28,41 +29,55 @@ pub(crate) async fn targets(
 ) -> Result<Response, Problem> {
     let mut filter = MemberFilter::default();
     let mut show = Vec::new();
+    let mut hold = None;
     for (name, value) in form_urlencoded::parse(query.unwrap_or_default().as_bytes()) {
         match &*name {
             "having" => filter.add_condition(&value),
             "state" => filter.add_states(&value)?,
             "show" => show.push(value.into_owned()),
+            "hold_s" => hold = Some(parse_hold(&value)?),
             _ => {
-                let detail = format!("unknown parameter {name:?}; use ?having=FILTER, ?state=STATE or ?show=KEY");
+                let known = "?having=FILTER, ?state=STATE, ?hold_s=SECONDS or ?show=KEY";
+                let detail = format!("unknown parameter {name:?}; use {known}");
                 return Err(Problem::new(StatusCode::BAD_REQUEST, "bad-query", detail));
             }
         }
     }
-    filter.default_to_live();
+    filter.require_key(&key);
+    let query = GroupQuery::new(&filter, &show, hold)?;
+
     // Prometheus keeps its targets after an error, but would drop those that an incomplete list lacks.
     if !api.cluster.is_synced() {
         return Err(Problem::not_synced());
     }
-    let snapshot = api.cluster.snapshot();
-    let chosen = snapshot.members.iter().filter(|member| filter.admits(member));
-    let groups: Vec<_> = chosen.filter_map(|member| group(member, &key, &show)).collect();
-    Ok(Json(groups).into_response())
+
+    let respond = |members: Vec<&Member>| {
+        let groups = members.into_iter().filter_map(|member| target_group(member, &key, &show, hold.is_some()));
+        Json(groups.collect::<Vec<_>>()).into_response()
+    };
+    if filter.names_ended_state() {
+        return Ok(respond(api.cluster.snapshot().members.iter().filter(|member| filter.admits(member)).collect()));
+    }
+    Ok(respond(api.list(&query).await?.iter().collect()))
 }
 
-fn group<'a>(member: &'a Member, key: &str, show: &[String]) -> Option<Group<'a>> {
+fn target_group<'a>(member: &'a Member, key: &str, show: &[String], has_hold: bool) -> Option<TargetGroup<'a>> {
     let targets: Vec<_> = member.get(key)?.split(',').map(str::trim).filter(|text| is_target(text)).collect();
     if targets.is_empty() {
         return None;
     }
+
     let mut labels = BTreeMap::from([("__meta_tidings_name".to_owned(), member.name())]);
+    if has_hold {
+        labels.insert("__meta_tidings_held".to_owned(), if member.is_live() { "false" } else { "true" });
+    }
     for key in show {
         if let Some(value) = member.get(key) {
             let name = key.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
             labels.insert(format!("__meta_tidings_key_{name}"), value);
         }
     }
-    Some(Group { targets, labels })
+    Some(TargetGroup { targets, labels })
 }
 
 /// Returns whether `text` is `host:port`, and nothing that would change another part of a URL.

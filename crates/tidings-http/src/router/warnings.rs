@@ -50,8 +50,9 @@ pub(crate) fn warnings(api: &ClusterApi, snapshot: &Snapshot, seeds: &[Seed]) ->
 /// Returns the problems with the host, the network or the settings. They are separate from the warnings because clients
 /// of the first release expect a fixed set of warning codes.
 pub(crate) fn notices(api: &ClusterApi) -> Vec<Warning> {
-    busy(&api.cluster)
+    held(&api.cluster)
         .into_iter()
+        .chain(busy(&api.cluster))
         .chain(kept_out(&api.cluster))
         .chain(missing_values(api))
         .chain(of_the_host(api))
@@ -129,6 +130,23 @@ fn silent_seeds(seeds: &[Seed], is_alone: bool, now: Instant) -> Option<Warning>
         text: format!("{what}; {}{more}", reasons.join("; ")),
         since: Some(seconds(now.saturating_duration_since(since))),
         advice: "check the address, the node there and the firewall, or try another address with 'tidings join HOST:PORT'",
+    })
+}
+
+fn held(cluster: &Cluster) -> Option<Warning> {
+    let held = cluster.held_members();
+    if held.is_empty() {
+        return None;
+    }
+
+    let names: Vec<_> = held.iter().take(3).map(|id| id.name()).collect();
+    let more = if held.len() > names.len() { format!(" and {} more", held.len() - names.len()) } else { String::new() };
+    Some(Warning {
+        code: "members-held",
+        text: format!("members that have ended are held, and still get requests: {}{more}", names.join(", ")),
+        since: None,
+        advice: "restore gossip to this node, or start their agents, before the hold runs out; if one is gone for good, \
+                 run 'tidings forget NODE'",
     })
 }
 

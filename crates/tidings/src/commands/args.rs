@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
-use tidings_http::internal::Condition;
+use tidings_http::internal::{Condition, MAX_HOLD};
 use tidings_tokio::Address;
 use tidings_tokio::core::ParseAddressError;
 
@@ -265,6 +265,13 @@ pub(crate) struct FollowArgs {
     #[arg(long, value_name = "KEYS", value_delimiter = ',', value_parser = key)]
     pub(crate) show: Vec<String>,
 
+    /// If all chosen members seem to have ended, keep listing them for at most this time, such as 1h.
+    ///
+    /// Their services may well be running: gossip to this agent may be blocked, or only their agents may have stopped. A
+    /// member that stops matching the filters is always out at once. With --json, each member has the field "held".
+    #[arg(long, value_name = "TIME", value_parser = hold, conflicts_with = "state")]
+    pub(crate) hold: Option<Duration>,
+
     /// After a change, wait this long for further ones.
     #[arg(long, default_value = "200ms", value_name = "TIME", value_parser = some_time)]
     pub(crate) settle: Duration,
@@ -361,6 +368,14 @@ fn key(text: &str) -> Result<String, Infallible> {
 
 fn address(text: &str) -> Result<Address, ParseAddressError> {
     Address::parse_seed(plain(text), None)
+}
+
+fn hold(text: &str) -> Result<Duration, String> {
+    match duration(text) {
+        Ok(time) if time <= MAX_HOLD => Ok(time),
+        Ok(_) => Err(format!("write a time of at most {}days, such as 1h", MAX_HOLD.as_secs() / 86_400)),
+        Err(error) => Err(format!("{error}; write a time such as 1h")),
+    }
 }
 
 fn some_time(text: &str) -> Result<Duration, String> {

@@ -31,6 +31,8 @@ pub(crate) enum CommandError {
     OldAgent,
     /// The agent has reloaded only its credentials, although it was asked for its settings.
     SettingsIgnored,
+    /// The agent does not know the parameter `hold_s`.
+    CannotHold,
     /// Connecting to the agent failed.
     NotReached { api: ApiAddress, problem: String },
     /// The connection broke or timed out before the response was complete. A write may have been applied.
@@ -53,7 +55,10 @@ impl CommandError {
     /// Returns the exit code documented in the crate's README. Usage errors share code 2 with clap.
     pub(crate) fn exit_code(&self) -> ExitCode {
         match self {
-            CommandError::Refused(_) | CommandError::OldAgent | CommandError::SettingsIgnored => 1.into(),
+            CommandError::Refused(_)
+            | CommandError::OldAgent
+            | CommandError::SettingsIgnored
+            | CommandError::CannotHold => 1.into(),
             CommandError::TokenFile { .. }
             | CommandError::TokenVariable
             | CommandError::NoValue(_)
@@ -113,6 +118,7 @@ impl fmt::Display for CommandError {
             CommandError::HungUp => f.write_str("stopped by SIGHUP"),
             CommandError::OldAgent => f.write_str("the agent is too old to say whether it is synced; upgrade it"),
             CommandError::SettingsIgnored => f.write_str("the running agent is too old to reload its settings; restart it"),
+            CommandError::CannotHold => f.write_str("the agent is too old for --hold; upgrade it, or leave the flag out"),
             CommandError::NoValue(advice) => write!(f, "set: {advice}, or KEY VALUE"),
             CommandError::Input(error) => {
                 write!(f, "cannot read the value from standard input: {error}; it must be UTF-8")

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::answers::{Member, Members};
 use super::args::FollowArgs;
-use super::client::Client;
+use super::client::{Client, segment};
 use super::error::CommandError;
 use super::feed::{Feed, Item};
 use super::members::members_path;
@@ -31,7 +31,14 @@ const LONGEST_RETRY: Duration = Duration::from_secs(30);
 pub(crate) async fn follow(args: &FollowArgs) -> Result<(), CommandError> {
     let Some(runner) = Runner::new(&args.command, args.kill_after) else { unreachable!("clap requires a command") };
     let follower = Follower { args, client: Client::new(&args.api)?, runner, stale: Notify::new() };
-    follower.runner.until_stopped(follower.read_events(), follower.apply_changes()).await
+
+    match follower.runner.until_stopped(follower.read_events(), follower.apply_changes()).await {
+        // The flags are valid, so the agent does not know the parameters.
+        Err(CommandError::Refused(refusal)) if args.hold.is_some() && refusal.code == "bad-query" => {
+            Err(CommandError::CannotHold)
+        }
+        result => result,
+    }
 }
 
 struct Follower<'a> {
@@ -49,12 +56,12 @@ struct KeyEvent {
 
 impl Follower<'_> {
     async fn read_events(&self) -> Result<Infallible, CommandError> {
-        let mut feed = Feed::new(&self.client, "/v1/events".to_owned());
+        let query = self.group_query().unwrap_or_else(|| format!("key_prefix={}", segment(common_prefix(self.keys()))));
+        let mut feed = Feed::new(&self.client, format!("/v1/events?{query}"));
         loop {
             if let Item::Event(event) = feed.next().await?
                 && let Ok(KeyEvent { key }) = serde_json::from_str(&event.data)
-                && !self.args.show.contains(&key)
-                && !self.args.having.iter().any(|condition| condition.key == key)
+                && !self.keys().any(|followed| followed == key)
             {
                 continue;
             }
@@ -99,7 +106,11 @@ impl Follower<'_> {
 
     /// Returns the command's input, as soon as the agent has a complete list.
     async fn list(&self) -> Result<String, CommandError> {
-        let path = members_path(&self.args.show, &self.args.having);
+        let path = match self.group_query() {
+            Some(query) => format!("/v1/members?{query}"),
+            None => members_path(&self.args.show, &self.args.having),
+        };
+
         let mut tell_at = Some(Instant::now() + SILENT_WAIT);
         loop {
             let obstacle = match self.client.get::<Members<u64>>(&path).await {
@@ -120,9 +131,23 @@ impl Follower<'_> {
         }
     }
 
+    /// With `--hold`, returns the query for the agent's group, which then chooses the members.
+    fn group_query(&self) -> Option<String> {
+        let mut pairs = vec![format!("hold_s={}", self.args.hold?.as_secs_f64())];
+        pairs.extend(self.args.having.iter().map(|condition| format!("having={}", segment(&condition.to_string()))));
+        pairs.extend(self.listed_keys().into_iter().map(|key| format!("show={}", segment(key))));
+        Some(pairs.join("&"))
+    }
+
+    /// Returns the keys on which the list depends.
+    fn keys(&self) -> impl Iterator<Item = &str> {
+        self.args.show.iter().chain(self.args.having.iter().map(|condition| &condition.key)).map(String::as_str)
+    }
+
     fn format(&self, members: &Members<u64>) -> String {
-        let FollowArgs { having, state, api, .. } = self.args;
-        let mut chosen: Vec<_> = members.members.iter().filter(|member| member.matches(having, state)).collect();
+        let FollowArgs { having, state, hold, api, .. } = self.args;
+        let mut chosen: Vec<_> =
+            members.members.iter().filter(|member| hold.is_some() || member.matches(having, state)).collect();
         chosen.sort_by_key(|member| &member.name);
         let keys = self.listed_keys();
         if api.json {
@@ -143,6 +168,14 @@ impl Follower<'_> {
     }
 }
 
+fn common_prefix<'a>(keys: impl Iterator<Item = &'a str>) -> &'a str {
+    let common = keys.reduce(|prefix, key| {
+        let shared = prefix.chars().zip(key.chars()).take_while(|(a, b)| a == b);
+        &prefix[..shared.map(|(a, _)| a.len_utf8()).sum()]
+    });
+    common.unwrap_or_default()
+}
+
 fn is_leaving(members: &Members<u64>) -> bool {
     members.members.iter().any(|member| member.name == members.self_name && member.state == "left")
 }
@@ -157,5 +190,9 @@ fn line(member: &Member<u64>, keys: &[&str]) -> String {
 
 fn object(member: &Member<u64>, keys: &[&str]) -> serde_json::Value {
     let values: BTreeMap<_, _> = keys.iter().filter_map(|key| member.values.get_key_value(*key)).collect();
-    json!({"name": member.name, "address": member.address, "values": values})
+    let mut object = json!({"name": member.name, "address": member.address, "values": values});
+    if let Some(held) = member.held {
+        object["held"] = held.into();
+    }
+    object
 }

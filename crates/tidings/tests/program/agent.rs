@@ -5,6 +5,7 @@ mod data_dir;
 mod errors;
 mod events;
 mod finding;
+pub(crate) mod holding;
 mod key;
 mod limits;
 mod log;

@@ -121,3 +121,24 @@ fn values_cannot_inject_lines_into_the_event_stream() {
     assert_eq!(text(&frames).lines().count(), 4, "{frames:?}");
     assert!(!text(&frames).contains('\r'));
 }
+
+#[test]
+fn filtered_stream_sleeps_through_other_keys_without_lagging() {
+    let log = EventLog::new(own(), 0);
+    let filter = Filter { member: None, key_prefix: Some("web".to_string()) };
+    let mut news = log.news(filter.clone());
+
+    let (mut after, mut wakes) = (0, 0);
+    for number in 1..=5_000 {
+        log.push(&key_changed(number, "load", "1"), 0);
+        if news.borrow_and_update().has_changed() {
+            let Read::Frames { sequence, .. } = log.read(after, &filter) else { panic!("lagged at {number}") };
+            after = sequence;
+            wakes += 1;
+        }
+    }
+    assert!((1..50).contains(&wakes), "{wakes}");
+
+    log.push(&key_changed(5_001, "web", "1"), 0);
+    assert!(news.has_changed().unwrap());
+}

@@ -51,7 +51,9 @@ fn answers_say_whether_the_node_is_synced() {
     for path in ["/v1/members", "/v1/state", "/v1/owners/k"] {
         assert_eq!([&lonely, &first].map(|agent| agent.get(path)["synced"].clone()), [false, true], "{path}");
     }
-    lonely.call("GET", "/v1/prometheus/metrics", b"").is_problem(503, "not-ready", "try again");
+    for path in ["/v1/prometheus/metrics", "/v1/members?hold_s=60", "/v1/events?hold_s=60"] {
+        lonely.call("GET", path, b"").is_problem(503, "not-ready", "try again");
+    }
     let (_, out, err) = run(&["members", "--api", &lonely.http()]);
     assert!(!out.contains("synced") && err.contains("the agent is not synced"), "{out} {err}");
 }

@@ -6,9 +6,11 @@ use std::{fs, thread};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
+use super::fake::{Fake, Then, answer};
 use super::tidings::tidings;
 use crate::agent::Agent;
-use crate::support::{Running, field};
+use crate::agent::holding::{backend, stop};
+use crate::support::{Running, eventually, field};
 
 /// Prints each list on one line, without the gossip addresses.
 const PRINT: &str = "echo \"[$(cut -f 1,3- | tr '\\t\\n' ' ;')]\"";
@@ -112,4 +114,85 @@ fn restart_of_the_agent_shows_no_incomplete_list() {
     thread::sleep(2 * QUIET);
     seed.process.signal(Signal::CONT);
     assert_eq!(follower.next_line(), "[a 0;seed 2;]");
+}
+
+#[test]
+fn follow_holds_the_same_list_after_its_own_restart() {
+    let consumer = Agent::start("consumer", &[]);
+    let [a, b] = ["a", "b"].map(|name| backend(name, &consumer));
+    let flags = ["web", "mode!=a&b", "!draining", "--hold", "1h"];
+    let mut follower = follow(&consumer, &flags, PRINT);
+    assert_eq!(follower.next_line(), "[a a:80;b b:80;]");
+
+    stop(a, &consumer);
+    assert_eq!(follower.next_line(), "[b b:80;]");
+    stop(b, &consumer);
+    assert_eq!(follower.next_line(), "[a a:80;b b:80;]");
+
+    drop(follower);
+    let mut follower = follow(&consumer, &flags, PRINT);
+    assert_eq!(follower.next_line(), "[a a:80;b b:80;]");
+    let first_run = follow(&consumer, &["web", "--hold", "2h", "--json"], "cat").next_line();
+    assert_eq!(first_run.matches(r#""held":true"#).count(), 2, "{first_run}");
+
+    let c = backend("c", &consumer);
+    assert_eq!(follower.next_line(), "[c c:80;]");
+    c.set("mode", "a&b");
+    assert_eq!(follower.next_line(), "[]");
+}
+
+#[test]
+fn follow_notices_that_a_hold_has_run_out() {
+    let consumer = Agent::start("consumer", &[]);
+    let a = backend("a", &consumer);
+    let mut follower = follow(&consumer, &["web", "--hold", "2s"], PRINT);
+    assert_eq!(follower.next_line(), "[a a:80;]");
+
+    let stopped = std::time::Instant::now();
+    a.process.signal(Signal::TERM);
+    assert_eq!(follower.next_line(), "[]");
+    assert!(stopped.elapsed() >= Duration::from_secs(2));
+}
+
+#[test]
+fn agent_that_restarts_without_its_members_gives_no_empty_list() {
+    let folder = tempfile::tempdir().unwrap();
+    let data_dir = folder.path().to_str().unwrap();
+    let mut consumer = Agent::start("consumer", &["--data-dir", data_dir]);
+    let neighbour = Agent::joining("neighbour", &consumer, &[]);
+    consumer.waits_for("neighbour", "live");
+    let backends = ["a", "b"].map(|name| backend(name, &consumer));
+    let mut follower = follow(&consumer, &["web", "--hold", "1h"], PRINT);
+    assert_eq!(follower.next_line(), "[a a:80;b b:80;]");
+
+    consumer.process.signal(Signal::TERM);
+    consumer.process.wait();
+    for (agent, name) in backends.iter().zip(["a", "b"]) {
+        neighbour.waits_for(name, "live");
+        agent.process.signal(Signal::STOP);
+    }
+    neighbour.waits_for("a", "dead");
+    neighbour.waits_for("b", "dead");
+
+    let consumer = Agent::joining("consumer", &neighbour, &["--data-dir", data_dir, "--http", &consumer.http()]);
+    let targets = |query: &str| consumer.call("GET", &format!("/v1/prometheus/web{query}"), b"");
+    eventually("an empty plain list", || (targets("").json == json!([])).then_some(()));
+    thread::sleep(4 * QUIET);
+    targets("?hold_s=3600").is_problem(503, "not-ready", "keep the previous list");
+    assert_eq!(targets("?hold_s=1").json, json!([]));
+    assert_eq!(follower.line_if_any(), None);
+
+    backends[0].process.signal(Signal::CONT);
+    assert_eq!(follower.next_line(), "[a a:80;]");
+}
+
+#[test]
+fn hold_is_refused_with_states_and_by_older_agents() {
+    let problem = r#"{"status": 400, "code": "bad-query", "detail": "unknown field `hold_s`"}"#;
+    let old = Fake::start(vec![(answer("400 Bad Request", "application/problem+json", problem), Then::Close)]);
+    let follow = |flags: &[&str]| tidings(&[&["follow", "--api", &old.url()], flags, &["--", "cat"]].concat());
+
+    follow(&["--hold", "1h", "--state", "live"]).failed(2, &["--hold", "--state"]);
+    follow(&["--hold", "2years"]).failed(2, &["at most 365days"]);
+    follow(&["--hold", "1h"]).failed(1, &["too old for --hold"]);
 }

@@ -1,0 +1,217 @@
+//! The groups that answer requests, kept by query.
+//!
+//! Keeping a group saves reading all members for each request. One that holds also knows withdrawals best if it has
+//! seen them, so no group is dropped to make room for another.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use tidings_tokio::{Cluster, Group, MemberList};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::api::ClusterApi;
+use super::filter::MemberFilter;
+use super::problem::Problem;
+
+/// The most groups that hold. As many others are kept besides, so that they cannot crowd these out.
+const MAX_GROUPS: usize = 256;
+/// A group is dropped after this time without a request or an open stream.
+const MAX_IDLE: Duration = Duration::from_secs(15 * 60);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
+/// How long a request waits for its group to catch up. A slow condition of the application delays all groups.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(100);
+/// The longest hold.
+pub const MAX_HOLD: Duration = Duration::from_secs(365 * 86_400);
+
+/// What a request asks of a group.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct GroupQuery {
+    filter: MemberFilter,
+    /// The keys that the filter or the response reads.
+    keys: BTreeSet<String>,
+    hold: Option<Duration>,
+}
+
+impl GroupQuery {
+    pub(super) fn new<'a>(
+        filter: &MemberFilter,
+        shown: impl IntoIterator<Item = &'a String>,
+        hold: Option<Duration>,
+    ) -> Result<GroupQuery, Problem> {
+        if hold.is_some() && filter.has_states() {
+            let detail =
+                "state cannot be combined with hold_s, which lists live, suspect and held members; leave one out";
+            return Err(Problem::new(StatusCode::BAD_REQUEST, "bad-query", detail).field("state"));
+        }
+        let keys = shown.into_iter().cloned().chain(filter.keys().map(str::to_owned)).collect();
+        Ok(GroupQuery { filter: filter.clone(), keys, hold })
+    }
+
+    fn with_all_keys(&self, cluster: &Cluster) -> Group {
+        let filter = self.filter.clone();
+        cluster.group(move |member| filter.admits(member))
+    }
+
+    fn create(&self, cluster: &Cluster) -> Group {
+        let group = self.with_all_keys(cluster).keys(&self.keys).ignore_other_keys();
+        match self.hold {
+            Some(limit) => group.hold(limit),
+            None => group,
+        }
+    }
+}
+
+/// Parses the parameter `hold_s`.
+pub(super) fn parse_hold(seconds: &str) -> Result<Duration, Problem> {
+    let hold = seconds.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    hold.filter(|hold| *hold <= MAX_HOLD).ok_or_else(|| {
+        let max = MAX_HOLD.as_secs();
+        let detail = format!("hold_s is {seconds:?}; write seconds from 0 to {max}, as in ?hold_s=3600");
+        Problem::new(StatusCode::BAD_REQUEST, "bad-query", detail).field("hold_s")
+    })
+}
+
+impl ClusterApi {
+    /// Returns the current members for `query`. Fails only with a hold, when the caller should keep its last list.
+    pub(super) async fn list(&self, query: &GroupQuery) -> Result<MemberList, Problem> {
+        if query.hold.is_none() {
+            return Ok(match self.group(query) {
+                Ok(group) if self.catch_up().await => group.load(),
+                _ => query.with_all_keys(&self.cluster).load(),
+            });
+        }
+
+        let group = self.group(query)?;
+        self.catch_up().await;
+        let list = group.load();
+
+        // A node that leaves drops out of its own lists, although its service may run on.
+        if self.is_leaving() || !self.cluster.member(self.cluster.name()).is_some_and(|own| own.is_live()) {
+            return Err(Problem::leaving());
+        }
+        if list.is_inconclusive() {
+            return Err(Problem::inconclusive());
+        }
+        Ok(list)
+    }
+
+    /// Returns the group for `query`, which stays cached at least until the result is dropped.
+    pub(super) fn group(&self, query: &GroupQuery) -> Result<Arc<Group>, Problem> {
+        if !self.cluster.is_synced() {
+            return Err(Problem::not_synced());
+        }
+        self.groups.get_or_create(query, &self.cluster)
+    }
+
+    /// Waits until the groups include every event that a client may have seen. Returns whether they do.
+    async fn catch_up(&self) -> bool {
+        let caught_up = self.cluster.wait_until_synced(Duration::MAX);
+        matches!(timeout(CATCH_UP_TIMEOUT, caught_up).await, Ok(Ok(()))) && self.cluster.is_running()
+    }
+}
+
+/// The groups that requests have used lately.
+#[derive(Default)]
+pub(super) struct GroupCache(Mutex<BTreeMap<GroupQuery, Entry>>);
+
+struct Entry {
+    group: Arc<Group>,
+    used: Instant,
+}
+
+impl GroupCache {
+    /// Creates the cache, and spawns the task that drops its idle groups.
+    pub(super) fn start() -> Arc<GroupCache> {
+        let cache = Arc::<GroupCache>::default();
+        let weak = Arc::downgrade(&cache);
+        tokio::spawn(async move {
+            loop {
+                sleep(SWEEP_INTERVAL).await;
+                let Some(cache) = weak.upgrade() else { return };
+                cache.sweep(Instant::now());
+            }
+        });
+        cache
+    }
+
+    fn get_or_create(&self, query: &GroupQuery, cluster: &Cluster) -> Result<Arc<Group>, Problem> {
+        let mut entries = self.lock();
+        if let Some(entry) = entries.get_mut(query) {
+            entry.used = Instant::now();
+            return Ok(Arc::clone(&entry.group));
+        }
+
+        if entries.keys().filter(|other| other.hold.is_some() == query.hold.is_some()).count() >= MAX_GROUPS {
+            let detail = format!(
+                "this node already serves {MAX_GROUPS} different queries with hold_s; repeat one of them, or wait until \
+                 one has been unused for {} minutes",
+                MAX_IDLE.as_secs() / 60
+            );
+            let problem = Problem::new(StatusCode::SERVICE_UNAVAILABLE, "too-many-groups", detail);
+            return Err(problem.header("retry-after", "60"));
+        }
+
+        let group = Arc::new(query.create(cluster));
+        entries.insert(query.clone(), Entry { group: Arc::clone(&group), used: Instant::now() });
+        Ok(group)
+    }
+
+    fn sweep(&self, now: Instant) {
+        self.lock().retain(|_, entry| {
+            if Arc::strong_count(&entry.group) > 1 {
+                entry.used = now;
+            }
+            now < entry.used + MAX_IDLE
+        });
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<GroupQuery, Entry>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn full_cache_refuses_only_new_holds() {
+        let cluster = Cluster::builder("one").start().await.unwrap();
+        let api = ClusterApi::new(crate::Api::builder(&cluster));
+        let count = async |key: usize, hold| {
+            let query = GroupQuery::new(&MemberFilter::default(), [&key.to_string()], hold).unwrap();
+            api.list(&query).await.ok().map(|members| members.len())
+        };
+
+        for hold in [None, Some(MAX_HOLD)] {
+            for key in 0..MAX_GROUPS {
+                assert_eq!(count(key, hold).await, Some(1));
+            }
+        }
+        assert_eq!(count(MAX_GROUPS, Some(MAX_HOLD)).await, None);
+        assert_eq!(count(MAX_GROUPS, None).await, Some(1));
+        assert_eq!(count(0, Some(MAX_HOLD)).await, Some(1));
+        assert_eq!(api.groups.lock().len(), 2 * MAX_GROUPS);
+    }
+
+    #[tokio::test]
+    async fn only_idle_groups_expire() {
+        let cluster = Cluster::builder("one").start().await.unwrap();
+        let cache = GroupCache::default();
+        let get = |seconds| {
+            let query = GroupQuery::new(&MemberFilter::default(), [], Some(Duration::from_secs(seconds))).unwrap();
+            cache.get_or_create(&query, &cluster).unwrap()
+        };
+        let streamed = get(1);
+        let idle = Arc::downgrade(&get(2));
+
+        cache.sweep(Instant::now() + MAX_IDLE / 2);
+        assert!(idle.upgrade().is_some());
+
+        cache.sweep(Instant::now() + MAX_IDLE);
+        assert!(idle.upgrade().is_none());
+        assert!(Arc::ptr_eq(&streamed, &get(1)));
+    }
+}

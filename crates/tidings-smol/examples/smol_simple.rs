@@ -10,9 +10,14 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let db = Cluster::builder("db-1").key_value("database", "10.0.0.5:5432").start().await?;
         let web = Cluster::builder("web-1").seed(db.local_addr()).start().await?;
 
-        // Waits until gossip has brought the key to web-1, from any member.
-        let (member, address) = web.wait_for_key(None, "database", Duration::from_secs(30)).await?;
-        println!("{} serves the database at {address}", member.name());
+        // The node keeps this group current. If only gossip fails, its last members stay for up to an hour.
+        let databases = web.group(|member| member.get("database").is_some()).hold(Duration::from_secs(3600));
+        web.wait_until_synced(Duration::from_secs(30)).await?;
+
+        // Do this for each request: it takes no lock.
+        for member in &databases.load() {
+            println!("{} serves the database at {}", member.name(), member.get("database").unwrap_or_default());
+        }
 
         db.leave().await;
         web.shutdown().await;

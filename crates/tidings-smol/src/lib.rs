@@ -6,33 +6,23 @@
 //! ```
 //! use std::time::Duration;
 //!
-//! use tidings_smol::{Cluster, EventKind};
+//! use tidings_smol::Cluster;
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # smol::block_on(async {
-//! let first = Cluster::builder("simple1").cluster_id("simple-aiocluster").start().await?;
-//! let second = Cluster::builder("simple2")
-//!     .cluster_id("simple-aiocluster")
-//!     .seed(first.local_addr())
-//!     .gossip_interval(Duration::from_millis(200))
-//!     .start()
-//!     .await?;
+//! let db = Cluster::builder("db-1").key_value("database", "10.0.0.5:5432").start().await?;
+//! let web = Cluster::builder("web-1").seed(db.local_addr()).start().await?;
 //!
-//! // Each node sees the keys that the other publishes.
-//! let mut events = first.subscribe();
-//! second.set("colour", "green")?;
-//! while let Some(Ok(event)) = events.next().await {
-//!     println!("{}", event.kind);
-//!     if matches!(&event.kind, EventKind::KeyChanged { key, .. } if &**key == "colour") {
-//!         break;
-//!     }
-//! }
-//! drop(events);
-//! let colour = first.node_state(&second.id()).and_then(|state| state.get("colour").map(str::to_owned));
-//! assert_eq!(colour.as_deref(), Some("green"));
+//! // The node keeps this group current. If only gossip fails, its last members stay for up to an hour.
+//! let databases = web.group(|member| member.get("database").is_some()).hold(Duration::from_secs(3600));
+//! web.wait_until_synced(Duration::from_secs(30)).await?;
 //!
-//! second.leave().await;
-//! first.shutdown().await;
+//! // Do this for each request: it takes no lock.
+//! let members = databases.load();
+//! assert_eq!(members[0].get("database"), Some("10.0.0.5:5432"));
+//!
+//! db.leave().await;
+//! web.shutdown().await;
 //! # Ok(())
 //! # })
 //! # }
@@ -86,8 +76,8 @@ pub use tidings_driver::{Tls, TlsError, rustls};
 /// # smol::block_on(async {
 /// let one = Cluster::builder("one").key_value("role", "web").start().await?;
 ///
-/// let snapshot = one.snapshot();
-/// for member in snapshot.with_value("role", "web") {
+/// let web = one.group(|member| member.get("role") == Some("web"));
+/// for member in &web.load() {
 ///     println!("{} at {} is {}", member.name(), member.address(), member.liveness);
 /// }
 /// assert!(one.is_live(&one.id()));

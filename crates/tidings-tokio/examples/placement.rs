@@ -1,4 +1,4 @@
-//! Assigns each key to one live member. With `Snapshot::owners`, every member computes the same owner locally, and when
+//! Assigns each key to one live member. With a group's `owners`, every member computes the same owner locally, and when
 //! a member joins or goes, only that member's keys move.
 //!
 //! Gossip does not guarantee a single owner: while members disagree on who is live, a key may have two. So the store
@@ -57,16 +57,18 @@ impl Store {
 async fn work<R: Runtime>(cluster: Cluster<R>, store: Store) {
     const PAUSE: Duration = Duration::from_secs(1);
     let token = Token { name: cluster.id().name().to_owned(), run: cluster.run() };
-    let mut members = cluster.watch_live_nodes();
+    // The group has no hold: the keys of a member that has ended need a new owner.
+    let group = cluster.group(|_| true).ignore_other_keys();
+
     while cluster.is_running() {
-        let snapshot = cluster.snapshot();
-        for key in KEYS.into_iter().filter(|key| snapshot.owners(key, 1).iter().any(|owner| owner.name() == token.name))
+        let members = group.load();
+        for key in KEYS.into_iter().filter(|key| members.owners(key, 1).iter().any(|owner| owner.name() == token.name))
         {
             if !store.write(key, &token, "served") {
                 store.claim(key, &token);
             }
         }
-        R::timeout(PAUSE, members.changed()).await;
+        R::timeout(PAUSE, group.changed(&members)).await;
     }
 }
 

@@ -3,23 +3,28 @@
 #![allow(clippy::print_stdout, reason = "the example prints its results")]
 
 use std::error::Error;
+use std::time::Duration;
 
-use tidings_tokio::{Builder, Cluster};
+use tidings_tokio::{Builder, Cluster, Group};
 
 /// Returns a builder for a member that publishes its service and address as key-values.
 fn offers(name: &str, service: &str, address: &str) -> Builder {
     Cluster::builder(name).cluster_id("services").local().key_values([("service", service), ("address", address)])
 }
 
-/// Waits until exactly `count` live members offer `service`, and returns their addresses.
-async fn find(cluster: &Cluster, service: &'static str, count: usize) -> Vec<String> {
-    let mut offering = cluster.watch_members(move |member| member.get("service") == Some(service));
-    while let Some(members) = offering.changed().await {
-        if members.len() == count {
-            return members.iter().filter_map(|member| member.get("address").map(str::to_owned)).collect();
-        }
+/// Returns the members that offer `service`. If only gossip fails, the last ones stay for up to an hour.
+fn offering(cluster: &Cluster, service: &'static str) -> Group {
+    let group = cluster.group(move |member| member.get("service") == Some(service) && member.get("address").is_some());
+    group.keys(["service", "address"]).ignore_other_keys().hold(Duration::from_secs(3600))
+}
+
+/// Waits until the group has exactly `count` members, and returns their addresses.
+async fn addresses(group: &Group, count: usize) -> Result<Vec<String>, &'static str> {
+    let mut members = group.load();
+    while members.len() != count {
+        members = group.changed(&members).await.ok_or("the node has stopped")?;
     }
-    Vec::new()
+    Ok(members.iter().filter_map(|member| member.get("address").map(str::to_owned)).collect())
 }
 
 #[tokio::main]
@@ -29,12 +34,13 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let orders2 = offers("orders-2", "orders", "10.0.0.12:8080").seed(seed).start().await?;
     let web = offers("web-1", "web", "10.0.0.21:80").seed(seed).start().await?;
 
-    println!("orders are at {:?}", find(&web, "orders", 2).await);
-    println!("the web is at {:?}", find(&orders1, "web", 1).await);
+    let orders = offering(&web, "orders");
+    println!("orders are at {:?}", addresses(&orders, 2).await?);
+    println!("the web is at {:?}", addresses(&offering(&orders1, "web"), 1).await?);
 
     // A member that leaves drops out of the results. After a crash, that would take a few seconds longer.
     orders2.leave().await;
-    println!("orders are at {:?}", find(&web, "orders", 1).await);
+    println!("orders are at {:?}", addresses(&orders, 1).await?);
 
     web.leave().await;
     orders1.shutdown().await;

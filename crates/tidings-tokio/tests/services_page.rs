@@ -16,19 +16,29 @@ async fn hand_over(_: &Cluster) -> Result<(), WriteError> {
     Ok(())
 }
 
-async fn serve(node: &Cluster, pool: &mut BTreeMap<String, String>) -> Result<(), WriteError> {
+async fn serve(node: &Cluster, pool: &mut BTreeMap<String, String>, turn: usize) -> Result<(), WriteError> {
     node.set("grpc", "10.0.0.7:50051")?;
 
-    let mut servers = node.changes(|member| member.get("grpc").is_some()).keys(["grpc"]);
-    while let Some(change) = servers.next().await {
+    let serves = |member: &Member| member.get("grpc").is_some() && member.get("draining").is_none();
+    let hour = Duration::from_secs(3600);
+    let servers = node.group(serves).keys(["grpc", "draining"]).ignore_other_keys().hold(hour);
+
+    // For each request:
+    let members = servers.load();
+    if !members.is_empty() {
+        println!("call {:?}", members[turn % members.len()].get("grpc"));
+    }
+
+    let mut changes = node.changes(serves).keys(["grpc"]).hold(hour);
+    while let Some(change) = changes.next().await {
         match change {
             Change::Added(new) | Change::Updated { new, .. } => pool.insert(new.name().to_owned(), connect(&new)),
             Change::Removed(old) => pool.remove(old.name()),
         };
     }
 
-    let serves = |member: &Member| member.get("grpc").is_some() && member.get("draining").is_none();
-    for owner in node.snapshot().owners_where("user:42", 2, serves) {
+    let stores = node.group(serves);
+    for owner in stores.load().owners("user:42", 2) {
         println!("{} has a copy", owner.name());
     }
 

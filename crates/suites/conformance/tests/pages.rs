@@ -45,16 +45,6 @@ async fn keep_out() -> Result {
     Ok(())
 }
 
-#[allow(dead_code, reason = "never returns")]
-async fn watch(node: &Cluster) -> Result {
-    let mut web = node.watch_members(|member| member.get("role") == Some("web"));
-    while let Some(members) = web.changed().await {
-        let addresses: Vec<&str> = members.iter().filter_map(|member| member.get("address")).collect();
-        println!("{} web servers, at {addresses:?}", members.len());
-    }
-    Ok(())
-}
-
 mod in_a_test {
     use std::time::Duration;
 
@@ -80,7 +70,9 @@ async fn encrypt() -> Result {
 }
 
 fn look(node: &Cluster) {
-    for member in node.snapshot().with_value("role", "web") {
+    let web = node.group(|member| member.get("role") == Some("web")).hold(Duration::from_secs(3600));
+
+    for member in &web.load() {
         println!("{} serves {}", member.name(), member.get("address").unwrap_or("nothing"));
     }
 }
@@ -162,8 +154,14 @@ async fn tokio_readme_snippet_runs() -> Result {
     let db = Cluster::builder("db-1").key_value("database", "10.0.0.5:5432").start().await?;
     let web = Cluster::builder("web-1").seed(db.local_addr()).start().await?;
 
-    let (member, address) = web.wait_for_key(None, "database", Duration::from_secs(30)).await?;
-    println!("{} serves the database at {address}", member.name());
+    // The node keeps this group current. If only gossip fails, its last members stay for up to an hour.
+    let databases = web.group(|member| member.get("database").is_some()).hold(Duration::from_secs(3600));
+    web.wait_until_synced(Duration::from_secs(30)).await?;
+
+    // Do this for each request: it takes no lock.
+    for member in &databases.load() {
+        println!("{} serves the database at {}", member.name(), member.get("database").unwrap_or_default());
+    }
     Ok(())
 }
 

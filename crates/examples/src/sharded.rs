@@ -9,7 +9,7 @@
 mod client;
 mod server;
 
-pub use client::{Client, Connect};
+pub use client::Client;
 pub use server::serve;
 
 /// The key in which a server publishes the address of its gRPC port.

@@ -1,16 +1,18 @@
 //! Service discovery for tower's load balancers, from the members of a tidings cluster.
 //!
 //! [`discover()`] turns the stream of [`Cluster::changes`](tidings_driver::Cluster::changes) into a `Discover` of tower,
-//! which `tower::balance::p2c::Balance` accepts. It works on any runtime, and spawns no task.
+//! which `tower::balance::p2c::Balance` accepts. It works on any runtime, and spawns no task. With
+//! [`hold`](Changes::hold), the balancer keeps its services if only gossip fails.
 //!
 //! ```
 //! use std::net::SocketAddr;
+//! use std::time::Duration;
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let cluster = tidings_tokio::Cluster::builder("client").start().await?;
 //! # fn connect_lazily(address: SocketAddr) {}
-//! let servers = cluster.changes(|member| member.get("grpc").is_some()).keys(["grpc"]);
+//! let servers = cluster.changes(|member| member.get("grpc").is_some()).keys(["grpc"]).hold(Duration::from_secs(3600));
 //! let discover = tidings_tower::discover(servers, |member| {
 //!     member.get("grpc").unwrap_or_default().parse::<SocketAddr>().map(connect_lazily)
 //! });

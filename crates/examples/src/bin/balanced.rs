@@ -1,6 +1,7 @@
 //! A tonic client that balances its calls over the servers of a cluster, while servers come, leave, are killed and freeze.
 //!
 //! `cargo run -p tidings-examples --bin balanced` is the client. It starts each server as a process of this program.
+//! `src/balanced.rs` has the balancer.
 #![allow(clippy::print_stdout, reason = "it is there to be watched")]
 
 use std::collections::BTreeSet;
@@ -9,27 +10,15 @@ use std::io::{self, Read, Write};
 use std::process::{self, Command, Stdio};
 use std::time::Duration;
 
-use tidings_tokio::{Cluster, Member};
+use tidings_examples::balanced;
+use tidings_tokio::Cluster;
 use tokio::io::{AsyncReadExt, stdin};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
+use tonic::Status;
 use tonic::transport::server::TcpIncoming;
 use tonic::transport::{Endpoint, Server};
-use tonic::{Request, Response, Status};
 use tower::BoxError;
-use tower::balance::p2c::Balance;
-use tower::buffer::Buffer;
-use tower::load::{CompleteOnResponse, PendingRequestsDiscover};
-
-use self::rpc::greeter_client::GreeterClient;
-use self::rpc::greeter_server::{Greeter, GreeterServer};
-
-#[allow(unreachable_pub, missing_docs, unused_qualifications, clippy::all, reason = "generated")]
-mod rpc {
-    type Nothing = ();
-
-    include!(concat!(env!("OUT_DIR"), "/balanced.Greeter.rs"));
-}
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), BoxError> {
@@ -42,18 +31,8 @@ async fn main() -> Result<(), BoxError> {
 
 async fn client() -> Result<(), BoxError> {
     let cluster = Cluster::builder("client").cluster_id("balanced").start().await?;
+    let greet = &balanced::client(&cluster, Endpoint::connect_lazy);
 
-    let servers = cluster.changes(|member| member.get("grpc").is_some()).keys(["grpc"]);
-    let discover = tidings_tower::discover(servers, |member: &Member| {
-        let url = format!("http://{}", member.get("grpc").unwrap_or_default());
-        let limit = Duration::from_secs(2);
-        let endpoint = Endpoint::from_shared(url)?.connect_timeout(limit).timeout(5 * limit);
-        Ok::<_, BoxError>(endpoint.http2_keep_alive_interval(limit).keep_alive_timeout(limit).connect_lazy())
-    });
-    let balance = Balance::new(PendingRequestsDiscover::new(discover, CompleteOnResponse::default()));
-    let client = GreeterClient::new(Buffer::new(balance, 1024));
-
-    let greet = async || client.clone().greet(()).await.map(Response::into_inner);
     let seed = cluster.local_addr().to_string();
     let start = |name| Command::new(env::current_exe()?).args([name, &*seed]).stdin(Stdio::piped()).spawn();
 
@@ -100,16 +79,6 @@ async fn follow(
     Err(format!("{what}: the calls do not go to {expected:?}").into())
 }
 
-/// A greeter that replies with its server's name.
-struct Named(String);
-
-#[tonic::async_trait]
-impl Greeter for Named {
-    async fn greet(&self, _: Request<()>) -> Result<Response<String>, Status> {
-        Ok(Response::new(self.0.clone()))
-    }
-}
-
 /// Runs a server until its standard input closes, then drains it and leaves the cluster. Any input freezes it.
 async fn server(name: &str, seed: &str) -> Result<(), BoxError> {
     let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into())?.with_nodelay(Some(true));
@@ -123,7 +92,7 @@ async fn server(name: &str, seed: &str) -> Result<(), BoxError> {
             sleep(Duration::from_secs(2)).await;
         }
     };
-    let service = GreeterServer::new(Named(name.to_owned()));
+    let service = balanced::service(name);
     Server::builder().serve_with_incoming_shutdown(service, incoming, withdrawn).await?;
     cluster.leave().await;
     Ok(())

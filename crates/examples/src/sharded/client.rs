@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::try_join_all;
-use tidings_driver::{Change, Cluster, Member, Runtime, Snapshot};
+use tidings_driver::core::NodeId;
+use tidings_driver::{Cluster, Member, MemberList, Runtime};
 use tokio::sync::watch;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
@@ -13,42 +14,57 @@ use tonic::transport::{Channel, Endpoint};
 use super::rpc::store_client::StoreClient;
 use super::rpc::{Entries, Entry};
 use super::{ADDRESS, DRAINING};
+use crate::Connect;
 
 const REPLICAS: usize = 2;
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a client keeps calling its last servers if gossip fails. They pass on the keys that they do not own.
+const HOLD: Duration = Duration::from_secs(3600);
 
-/// Creates a channel lazily: `Endpoint::connect_lazy`, or its equivalent on a simulated network.
-pub type Connect = fn(&Endpoint) -> Channel;
-
-/// A snapshot of the cluster, with a gRPC client for each server that accepts calls.
+/// The servers that accept calls, with a gRPC client for each.
 pub(super) struct Servers {
-    snapshot: Snapshot,
+    members: MemberList,
     pub(super) by_name: BTreeMap<String, StoreClient<Channel>>,
 }
 
 impl Servers {
     /// Spawns a task that publishes the current servers on every change, until the node stops.
-    pub(super) fn watch<R: Runtime>(cluster: &Cluster<R>, connect: Connect) -> watch::Receiver<Arc<Servers>> {
-        let (cluster, mut by_name) = (cluster.clone(), BTreeMap::new());
-        let (sender, servers) =
-            watch::channel(Arc::new(Servers { snapshot: cluster.snapshot(), by_name: by_name.clone() }));
-        let serves = |member: &Member| member.get(ADDRESS).is_some() && member.get(DRAINING).is_none();
-        let mut changes = cluster.changes(serves).keys([ADDRESS]);
+    pub(super) fn watch<R: Runtime>(
+        cluster: &Cluster<R>,
+        connect: Connect,
+        hold: Duration,
+    ) -> watch::Receiver<Arc<Servers>> {
+        let serves = |member: &Member| endpoint(member).is_some() && member.get(DRAINING).is_none();
+        let group = cluster.group(serves).keys([ADDRESS, DRAINING]).ignore_other_keys().hold(hold);
+        let mut seen = group.load();
+        let (sender, servers) = watch::channel(Arc::new(Servers::new(&seen, None, connect)));
+
         tokio::spawn(async move {
-            while let Some(change) = changes.next().await {
-                let name = change.member().name().to_owned();
-                match (&change, endpoint(change.member())) {
-                    (Change::Removed(_), _) | (_, None) => by_name.remove(&name),
-                    (_, Some(endpoint)) => by_name.insert(name, StoreClient::new(connect(&endpoint))),
-                };
-                sender.send_replace(Arc::new(Servers { snapshot: cluster.snapshot(), by_name: by_name.clone() }));
+            while let Some(members) = group.changed(&seen).await {
+                // A suspicion also causes a new list, but moves no key.
+                if members.iter().map(identity).ne(seen.iter().map(identity)) {
+                    sender.send_modify(|servers| *servers = Arc::new(Servers::new(&members, Some(servers), connect)));
+                }
+                seen = members;
             }
         });
         servers
     }
 
+    /// Connects to `members`, reusing the connections of `previous`.
+    fn new(members: &MemberList, previous: Option<&Servers>, connect: Connect) -> Servers {
+        let client = |member: &Member| match previous {
+            Some(previous) if previous.members.get(member.name()).map(identity) == Some(identity(member)) => {
+                previous.by_name.get(member.name()).cloned()
+            }
+            _ => Some(StoreClient::new(connect(&endpoint(member)?))),
+        };
+        let by_name = members.iter().filter_map(|member| Some((member.name().to_owned(), client(member)?))).collect();
+        Servers { members: members.clone(), by_name }
+    }
+
     pub(super) fn owners(&self, key: &str) -> Result<Vec<&str>, Status> {
-        let owners = self.snapshot.owners_where(key, REPLICAS, |member| self.by_name.contains_key(member.name()));
+        let owners = self.members.owners(key, REPLICAS);
         if owners.is_empty() {
             return Err(Status::unavailable("no server is live"));
         }
@@ -62,6 +78,11 @@ impl Servers {
     async fn get(&self, server: &str, key: &str) -> Result<Entry, Status> {
         in_time(self.by_name[server].clone().get(key.to_owned())).await
     }
+}
+
+/// What changes when a server restarts or moves.
+fn identity(member: &Member) -> (&NodeId, Option<&str>) {
+    (&member.id, member.get(ADDRESS))
 }
 
 fn endpoint(member: &Member) -> Option<Endpoint> {
@@ -85,7 +106,7 @@ pub struct Client {
 impl Client {
     /// Creates a client for the servers in `cluster`.
     pub fn new<R: Runtime>(cluster: &Cluster<R>, connect: Connect) -> Client {
-        Client { servers: Servers::watch(cluster, connect), clock: R::wall_clock }
+        Client { servers: Servers::watch(cluster, connect, HOLD), clock: R::wall_clock }
     }
 
     /// Waits until exactly `count` servers accept calls, or the node has stopped.

@@ -16,10 +16,11 @@ use tonic::transport::server::Connected;
 use tonic::{Request, Response, Status};
 use tower::BoxError;
 
-use super::client::{Connect, Servers};
+use super::client::Servers;
 use super::rpc::store_server::{Store, StoreServer};
 use super::rpc::{Entries, Entry};
 use super::{ADDRESS, DRAINING};
+use crate::Connect;
 
 const BATCH: usize = 500;
 const PAUSE: Duration = Duration::from_millis(100);
@@ -34,7 +35,8 @@ pub async fn serve<R: Runtime>(
     stop: impl Future<Output = ()>,
 ) -> Result<(), BoxError> {
     let shard = Shard::default();
-    let servers = Servers::watch(&cluster, connect);
+    // Servers decide who stores a key, so they hold no member that has ended.
+    let servers = Servers::watch(&cluster, connect, Duration::ZERO);
     let mut handover = Handover { name: cluster.name().to_owned(), shard: shard.clone(), servers };
     cluster.set(ADDRESS, address)?;
 

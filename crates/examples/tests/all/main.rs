@@ -1,6 +1,7 @@
 //! The tests of the examples, in one program.
 #![cfg(test)]
 
+mod holding;
 mod http;
 mod load;
 mod network;

@@ -84,7 +84,7 @@ step_python() {
     (
         run "$older" -m venv "$environment/older"
         run "$environment/older/bin/pip" install --quiet --constraint "$requirements" "$wheel" pytest trustme
-        run "$environment/older/bin/pytest" --quiet crates/tidings-python/tests/test_{blocking,cluster,forks,process}.py
+        run "$environment/older/bin/pytest" --quiet crates/tidings-python/tests/test_{blocking,cluster,forks,groups,process}.py
     ) >"$environment/older.log" 2>&1 &
     local older_tests=$!
 
@@ -325,7 +325,7 @@ step_wheel() {
     tr '\n' ' ' <"$environment/audit" | grep -q "consistent with the *following platform tag: *\"${policy}_" ||
         fail "auditwheel does not accept the wheel as $policy"
     run pip install --quiet --force-reinstall --constraint crates/tidings-python/tests/requirements.txt "$wheel" pytest trustme
-    run pytest --quiet crates/tidings-python/tests/test_{blocking,cluster,forks,process}.py
+    run pytest --quiet crates/tidings-python/tests/test_{blocking,cluster,forks,groups,process}.py
 }
 
 # What a new user runs first.
@@ -607,7 +607,12 @@ without() {
 # Builds the Python package into this folder, and prints the wheel's path. It is not optimised, and so larger than the one
 # that users build: other steps have compiled most of it.
 debug_wheel() {
-    CARGO_TARGET_DIR=$target MATURIN_PEP517_ARGS="--locked --profile=dev" \
+    local arguments="--locked --profile=dev --compression-level=9"
+    # Unoptimised generics leave many identical functions. LLD can fold them, and is the default on x86-64 since Rust 1.90.
+    if [[ $(uname -m) == x86_64 ]] && (($(rustc --version | cut -d . -f 2) >= 90)); then
+        arguments+=" -- -Clink-arg=-Wl,--icf=all"
+    fi
+    CARGO_TARGET_DIR=$target MATURIN_PEP517_ARGS=$arguments \
         run pip wheel --quiet --no-deps --wheel-dir "$1" ./crates/tidings-python >&2 || return
     echo "$1"/tidings-*.whl
 }

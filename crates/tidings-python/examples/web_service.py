@@ -3,7 +3,7 @@
     python web_service.py web-1 --port 8001
     python web_service.py web-2 --port 8002 --seed 127.0.0.1:7001
 
-Each instance gossips on its HTTP port minus 1000. `GET /` lists the live instances. `PUT /ready` publishes whether the
+Each instance gossips on its HTTP port minus 1000. `GET /` lists the instances. `PUT /ready` publishes whether the
 instance is ready, as in `curl -X PUT -d false localhost:8001/ready`.
 """
 
@@ -12,13 +12,14 @@ import asyncio
 from collections.abc import AsyncIterator
 
 from aiohttp import web
-from tidings import Cluster
+from tidings import Cluster, Group
 
 CLUSTER = web.AppKey("cluster", Cluster)
+INSTANCES = web.AppKey("instances", Group)
 
 
 async def instances(request: web.Request) -> web.Response:
-    members = request.app[CLUSTER].snapshot().live()
+    members = request.app[INSTANCES].load()
     return web.json_response({member.name: member.key_values() for member in members})
 
 
@@ -36,6 +37,7 @@ def service(name: str, port: int, seeds: list[str]) -> web.Application:
         published = {"http": f"127.0.0.1:{port}", "ready": "true"}
         async with Cluster(name, listen=("127.0.0.1", port - 1000), seeds=seeds, key_values=published) as cluster:
             app[CLUSTER] = cluster
+            app[INSTANCES] = cluster.group(lambda member: "http" in member, hold=3600)
             log = asyncio.create_task(print_events(cluster))
             yield
         await log

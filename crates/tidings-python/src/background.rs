@@ -17,8 +17,8 @@ use tracing::Dispatch;
 use tracing::dispatcher::with_default;
 
 use crate::error::Error;
-use crate::log;
 use crate::owned::Owned;
+use crate::{condition, log};
 
 type Call = Box<dyn FnOnce(Python<'_>) + Send>;
 
@@ -29,6 +29,8 @@ static ENDING: Mutex<Vec<Owned<JoinHandle<()>>>> = Mutex::new(Vec::new());
 /// unwinding it, and the thread would then release Python objects without the GIL.
 #[pyfunction]
 pub(crate) fn join_threads(py: Python<'_>) {
+    condition::close_all(py);
+
     let ending = mem::take(&mut *locked(&ENDING));
     py.detach(|| {
         for thread in ending.into_iter().filter_map(Owned::into_inner) {

@@ -3,15 +3,18 @@
 //! The Python code in `python/tidings` builds the public API on top of it.
 
 mod background;
+mod condition;
 mod convert;
 mod draft;
 mod error;
 mod feed;
 #[cfg(unix)]
 mod fork;
+mod group;
 mod log;
 mod owned;
 mod running;
+mod selection;
 mod settings;
 #[cfg(unix)]
 mod sockets;
@@ -35,6 +38,8 @@ mod _native {
     use super::draft::Draft;
     #[pymodule_export]
     use super::feed::Feed;
+    #[pymodule_export]
+    use super::group::{Group, MemberList};
     #[pymodule_export]
     use super::running::Running;
     #[pymodule_export]

@@ -1,22 +1,25 @@
 //! The native handle of a running node.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, SystemTime};
 
 use futures_lite::{StreamExt, stream};
 use pyo3::prelude::*;
-use pyo3::types::PyDict;
+use pyo3::types::{PyDict, PyTuple};
 use pythonize::pythonize;
-use tidings_tokio::{Batch, Lifetime, Member, Message, NodeId, SeedState, Snapshot, Subscription, WaitError};
+use tidings_tokio::{Batch, Lifetime, Message, NodeId, SeedState, Snapshot, Subscription, WaitError};
 
 use crate::Cluster;
-use crate::background::{Background, locked};
+use crate::background::Background;
+use crate::condition::Condition;
 use crate::convert::{self, GivenId, Zero};
 use crate::error::Error;
 use crate::feed::{Feed, Item};
+use crate::group::Group;
 use crate::owned::Owned;
+use crate::selection::Selection;
 use crate::settings::{self, duration};
 
 /// A running node. Methods that wait return a `concurrent.futures.Future`.
@@ -393,38 +396,36 @@ impl Running {
         self.events(py, self.with(py, |cluster| cluster.subscribe_prefix(prefix))?)
     }
 
+    fn group(&self, py: Python<'_>, condition: Option<Py<PyAny>>, selection: Selection, hold: f64) -> PyResult<Group> {
+        let Inner { zero, background, .. } = self.0.get()?;
+        let hold = duration("hold", hold)?;
+        let condition = Condition::new(condition, *zero);
+        condition.close_at_exit(py);
+
+        let group = self.with(py, |cluster| selection.group(cluster, Arc::clone(&condition), hold))?;
+        Ok(Group::new(group, condition, *zero, background))
+    }
+
+    fn held_members<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyAny>>> {
+        convert::node_ids(py, &self.with(py, Cluster::held_members)?)
+    }
+
     /// Returns a feed of member additions, updates and removals. An exception from `condition` ends the feed.
-    fn changes(
-        &self,
-        py: Python<'_>,
-        condition: Py<PyAny>,
-        keys: Option<Vec<String>>,
-        prefixes: Vec<String>,
-        ignore_other_keys: bool,
-    ) -> PyResult<Feed> {
+    fn changes(&self, py: Python<'_>, condition: Option<Py<PyAny>>, selection: Selection, hold: f64) -> PyResult<Feed> {
         let Inner { zero, background, .. } = self.0.get()?;
         let zero = *zero;
-        let failure = Arc::new(Mutex::new(None));
-        let failed = Arc::clone(&failure);
-        // Readers poll the feed, so this closure never takes the GIL on the gossip thread.
-        let holds = move |member: &Member| {
-            if locked(&failed).is_some() {
-                return false;
-            }
-            let holds =
-                Python::attach(|py| condition.bind(py).call1((convert::member(py, zero, member)?,))?.is_truthy());
-            holds.map_err(|error| *locked(&failed) = Some(error)).unwrap_or(false)
-        };
-        let changes = self.with(py, |cluster| cluster.changes(holds))?;
-        let changes = prefixes.into_iter().fold(changes, |changes, prefix| changes.key_prefix(prefix));
-        let changes = if ignore_other_keys { changes.ignore_other_keys() } else { changes };
-        let mut changes = Some(match keys {
-            Some(keys) => changes.keys(keys),
-            None => changes,
-        });
+        let hold = duration("hold", hold)?;
+        let condition = Condition::new(condition, zero);
+        if !hold.is_zero() {
+            condition.close_at_exit(py);
+        }
+
+        let mut changes = Some(self.with(py, |cluster| selection.changes(cluster, Arc::clone(&condition), hold))?);
         let items = stream::poll_fn(move |context| -> Poll<Option<Item>> {
-            let next = changes.as_mut().map_or(Poll::Ready(None), |changes| changes.poll_next(context));
-            let Some(error) = locked(&failure).take() else {
+            let Some(next) = changes.as_mut().map(|changes| changes.poll_next(context)) else {
+                return Poll::Ready(None);
+            };
+            let Some(error) = condition.take_error(context.waker()) else {
                 let item = |change| -> Item { Box::new(move |py| convert::change(py, zero, &change)) };
                 return next.map(|change| change.map(item));
             };
@@ -432,6 +433,15 @@ impl Running {
             Poll::Ready(Some(Box::new(|_| Err(error))))
         });
         Ok(Feed::new(items, background))
+    }
+
+    /// Returns a feed that yields the ids of the live members, in order of name, whenever they change.
+    fn watch_live_nodes(&self, py: Python<'_>) -> PyResult<Feed> {
+        let items = self.with(py, Cluster::watch_live_nodes)?.map(|mut live| -> Item {
+            live.sort_by(|one, other| one.name().cmp(other.name()));
+            Box::new(move |py| Ok(PyTuple::new(py, convert::node_ids(py, &live)?)?.into_any()))
+        });
+        Ok(Feed::new(items, &self.0.get()?.background))
     }
 
     /// Returns a feed that yields the live members whenever they or their key-values change.

@@ -8,7 +8,7 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
-from tidings import Cluster, Liveness, Member, NodeId, NodeState, Snapshot, blocking
+from tidings import Cluster, Group, Liveness, Member, MemberList, NodeId, NodeState, Snapshot, blocking
 
 REPOSITORY = Path(__file__).parents[3]
 
@@ -64,6 +64,14 @@ SNAPSHOT_LACKS = {
     "settings_range": "the node logs it if members' settings do not fit each other",
 }
 
+LIST_LACKS = {
+    "is_empty": "not members",
+    "iter": "iter(members)",
+    "len": "len(members)",
+    "owners_distinct": "owners(distinct=..)",
+    "owners_weighted": "owners(weight=..)",
+}
+
 MEMBER_LACKS = {"failing_connections": "the node logs it when key-values do not arrive for that reason"}
 
 
@@ -90,6 +98,13 @@ def test_constructor_arguments_match_the_rust_builder() -> None:
 def test_snapshot_and_member_methods_match_the_rust_api() -> None:
     assert in_rust("tidings-core", "Snapshot") - public(Snapshot) == set(SNAPSHOT_LACKS)
     assert in_rust("tidings-core", "Member") - public(Member) == set(MEMBER_LACKS)
+
+
+def test_groups_and_changes_match_the_rust_api() -> None:
+    assert public(blocking.Group) == public(Group)
+    assert in_rust("tidings-driver", "Group") <= public(Group) | set(inspect.signature(Cluster.group).parameters)
+    assert in_rust("tidings-driver", "Changes") <= {"next", "poll_next", *inspect.signature(Cluster.changes).parameters}
+    assert in_rust("tidings-driver", "MemberList") - public(MemberList) == set(LIST_LACKS)
 
 
 def test_protocol_argument_reaches_the_node_config() -> None:

@@ -21,6 +21,7 @@ from tidings._errors import (
     WriteError,
 )
 from tidings._feeds import Events
+from tidings._group import Group, MemberList
 from tidings._native import VERSION as _VERSION
 from tidings._settings import Tls
 from tidings._types import (
@@ -57,6 +58,7 @@ __all__ = [
     "Evidence",
     "Exchange",
     "ForgetError",
+    "Group",
     "JoinError",
     "KeptOut",
     "LaggedError",
@@ -64,6 +66,7 @@ __all__ = [
     "ListenError",
     "Liveness",
     "Member",
+    "MemberList",
     "Message",
     "MessageError",
     "NodeId",

@@ -18,6 +18,7 @@ from tidings._settings import (
     AnyKeys,
     AnyPath,
     Seconds,
+    Selection,
     Tls,
     Value,
     address,
@@ -27,7 +28,6 @@ from tidings._settings import (
     pairs,
     plain,
     seconds,
-    several,
     text,
     tls_files,
 )
@@ -294,6 +294,7 @@ class Handle(ABC):
     # The members.
 
     def snapshot(self) -> Snapshot:
+        """Copies all members. To look up members for each request, use a `group`."""
         return self._running.snapshot()
 
     def member(self, name: str) -> Member | None:
@@ -310,6 +311,10 @@ class Handle(ABC):
     def left_nodes(self) -> list[NodeId]:
         """Returns the ids of the members that left the cluster gracefully."""
         return self._running.left_nodes()
+
+    def held_members(self) -> list[NodeId]:
+        """Returns the ids of the ended members that any group or `changes` of this node holds."""
+        return self._running.held_members()
 
     @property
     def dialect(self) -> str:
@@ -348,18 +353,9 @@ class Handle(ABC):
     # Sources for the iterators.
 
     def _changes(
-        self,
-        condition: Callable[[Member], object] | None,
-        keys: Iterable[str] | None,
-        key_prefix: str | None,
-        only: bool,
+        self, condition: Callable[[Member], object] | None, selection: Selection, hold: Seconds | None
     ) -> Source[Change]:
-        chosen = None if keys is None else several("keys", keys)
-        prefixes = [] if key_prefix is None else [key_prefix]
-        return Conditioned(condition, lambda holds: self._running.changes(holds, chosen, prefixes, only))
-
-    def _watch_live_nodes(self) -> Source[tuple[NodeId, ...]]:
-        return Distinct(self._running.watch_members(), lambda live: tuple(member.id for member in live))
+        return Conditioned(condition, lambda matches: self._running.changes(matches, selection, seconds(hold or 0)))
 
     def _watch_members(self, wanted: Callable[[Member], object]) -> Source[tuple[Member, ...]]:
         return Distinct(self._running.watch_members(), lambda live: tuple(filter(wanted, live)), _look)

@@ -75,6 +75,15 @@ def several(field: str, given: Iterable[T]) -> list[T]:
     return list(given)
 
 
+class Selection:
+    """The keys that a group or a stream of changes follows."""
+
+    def __init__(self, keys: Iterable[str] | None, key_prefix: str | None, ignore_other_keys: bool) -> None:
+        self.keys = None if keys is None else several("keys", keys)
+        self.key_prefix = key_prefix
+        self.ignore_other_keys = ignore_other_keys
+
+
 def key_text(keys: AnyKeys) -> str:
     """Converts keys to the text of a key file. Error messages never include the keys."""
     if isinstance(keys, str):

@@ -43,7 +43,7 @@ class Derived(Generic[T]):
 class Distinct(Derived[T], Generic[T, U]):
     """Applies `convert` to each item, and skips a result whose `look` equals that of the previous one."""
 
-    def __init__(self, feed: Feed[T], convert: Callable[[T], U], look: Callable[[U], object] = lambda it: it) -> None:
+    def __init__(self, feed: Feed[T], convert: Callable[[T], U], look: Callable[[U], object]) -> None:
         super().__init__(feed)
         self._convert = convert
         self._look = look
@@ -63,10 +63,12 @@ class Conditioned(Derived[Change]):
     """Owns the feed's condition, because the garbage collector cannot see cycles through the native module."""
 
     def __init__(
-        self, condition: Callable[[Member], object] | None, make: Callable[[Callable[[Member], object]], Feed[Change]]
+        self,
+        condition: Callable[[Member], object] | None,
+        make: Callable[[Callable[[Member], object] | None], Feed[Change]],
     ) -> None:
         self._holds: Callable[[Member], object] = lambda member: condition is None or condition(member)
-        super().__init__(make(weakref.proxy(self._holds)))
+        super().__init__(make(None if condition is None else weakref.proxy(self._holds)))
 
     def take(self) -> Change | None:
         return self._feed.take()

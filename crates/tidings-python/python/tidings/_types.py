@@ -244,18 +244,12 @@ class Snapshot:
         With `weight`, each member owns a share of the keys in proportion to its weight. With `distinct`, no two
         owners have the same value in that key, such as `"zone"`, and a member without the key owns nothing.
         """
-        if not isinstance(key, str | bytes):
-            raise TypeError(f"key is {key!r}; allowed: text or bytes")
-        if not isinstance(count, int) or count < 0:
-            raise ValueError(f"count is {count!r}; allowed: a whole number, 0 or more")
-        if not isinstance(distinct, str | None):
-            raise TypeError(f'distinct is {distinct!r}; allowed: a key, such as "zone"')
+        check_placement(key, count, distinct)
+
         live = self.live() if distinct is None else self.with_key(distinct)
         members = {member.name: member for member in live if where is None or where(member)}
-        weights = [(name, 1 if weight is None else weight(members[name])) for name in sorted(members)]
-        for name, given in weights:
-            if not isinstance(given, int) or not 0 <= given < 2**32:
-                raise ValueError(f"the weight of {name!r} is {given!r}; allowed: a whole number from 0 to 4294967295")
+        weights = [(name, 1 if weight is None else checked_weight(members[name], weight)) for name in sorted(members)]
+
         encoded = key.encode() if isinstance(key, str) else key
         if distinct is None:
             return tuple(members[name] for name in owners(encoded, min(count, len(members)), weights))
@@ -263,6 +257,22 @@ class Snapshot:
         for name in owners(encoded, len(members), weights):
             best.setdefault(members[name][distinct], members[name])
         return tuple(best.values())[:count]
+
+
+def check_placement(key: object, count: object, distinct: object) -> None:
+    if not isinstance(key, str | bytes):
+        raise TypeError(f"key is {key!r}; allowed: text or bytes")
+    if not isinstance(count, int) or count < 0:
+        raise ValueError(f"count is {count!r}; allowed: a whole number, 0 or more")
+    if not isinstance(distinct, str | None):
+        raise TypeError(f'distinct is {distinct!r}; allowed: a key, such as "zone"')
+
+
+def checked_weight(member: Member, weight: Callable[[Member], int]) -> int:
+    given = weight(member)
+    if not isinstance(given, int) or not 0 <= given < 2**32:
+        raise ValueError(f"the weight of {member.name!r} is {given!r}; allowed: a whole number from 0 to 4294967295")
+    return given
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,14 +14,15 @@ from weakref import WeakSet
 
 from tidings._callbacks import Callback, Calls, logged
 from tidings._errors import StoppedError, WaitError
+from tidings._group import BaseGroup, MemberList
 from tidings._handle import AnyNode, Handle
 from tidings._lifetime import Lease
 from tidings._native import Running
-from tidings._settings import AnyAddress, Seconds, address, seconds
+from tidings._settings import AnyAddress, Seconds, Selection, address, seconds
 from tidings._sources import Source
 from tidings._types import Answer, Change, Event, LeaveReport, Member, Message, NodeId, Snapshot
 
-__all__ = ["Cluster", "Events", "Items"]
+__all__ = ["Cluster", "Events", "Group", "Items"]
 
 T = TypeVar("T")
 
@@ -70,6 +71,23 @@ class Events(Items[Event]):
     def __init__(self, snapshot: Snapshot, source: Source[Event]) -> None:
         super().__init__(source)
         self.snapshot = snapshot
+
+
+class Group(BaseGroup):
+    """The live members that satisfy a condition, kept current; see `Cluster.group`.
+
+    Any thread may read it. It does not keep the node running, and keeps its last list when the node stops.
+    """
+
+    def changed(self, seen: MemberList, timeout: Seconds = float("inf")) -> MemberList | None:
+        """Waits for a newer list than `seen`, and returns it. Returns `None` once the node has stopped.
+
+        Raises `WaitError` after `timeout`.
+        """
+        try:
+            return self._wrap(Items(self._after(seen)).next(timeout))
+        except StopIteration:
+            return None
 
 
 class Cluster(Handle):
@@ -139,6 +157,28 @@ class Cluster(Handle):
         caller.start()
         self._caller = caller
 
+    def group(
+        self,
+        condition: Callable[[Member], object] | None = None,
+        *,
+        keys: Iterable[str] | None = None,
+        key_prefix: str | None = None,
+        ignore_other_keys: bool = False,
+        hold: Seconds | None = None,
+    ) -> Group:
+        """Returns the live members that satisfy `condition`, including this node and suspects, and keeps them current.
+
+        Create it once after each start, and call its `load` for each request. With `keys` or `key_prefix`, only those
+        keys stay current. If `condition` reads no others, set `ignore_other_keys` to skip calling it when they change.
+
+        With `hold`, members stay listed when all of them seem to have ended, each for at most that time: perhaps only
+        gossip has failed. `condition` then also sees ended members, and must not reject them for their liveness.
+
+        `condition` runs on any thread, and must not block. If it raises an exception, the member is left out until its
+        next change. The first exception is logged.
+        """
+        return Group(self._running, condition, Selection(keys, key_prefix, ignore_other_keys), hold)
+
     # Iterators. They end when the node stops.
 
     def events(self, prefix: str = "") -> Events:
@@ -152,18 +192,21 @@ class Cluster(Handle):
         keys: Iterable[str] | None = None,
         key_prefix: str | None = None,
         ignore_other_keys: bool = False,
+        hold: Seconds | None = None,
     ) -> Items[Change]:
         """Yields additions, updates and removals among the live members that satisfy `condition`.
 
         The iterator starts with the current members, including this node, and cannot lag. With `keys` or `key_prefix`,
         only the matching keys cause updates. If `condition` reads no other keys, set `ignore_other_keys` to skip
         calling it when they change. An exception from `condition` propagates and ends the iterator.
+
+        With `hold`, members are held and `condition` runs as for a `group`.
         """
-        return Items(self._changes(condition, keys, key_prefix, ignore_other_keys))
+        return Items(self._changes(condition, Selection(keys, key_prefix, ignore_other_keys), hold))
 
     def watch_live_nodes(self) -> Items[tuple[NodeId, ...]]:
         """Yields the ids of the live members, first at once and then on every change."""
-        return Items(self._watch_live_nodes())
+        return Items(self._running.watch_live_nodes())
 
     def watch_members(self, wanted: Callable[[Member], bool] = lambda _: True) -> Items[tuple[Member, ...]]:
         """Yields the live members that satisfy `wanted`, first at once and then when they or their keys change."""

@@ -1,0 +1,114 @@
+//! The native halves of a group and of its lists.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::task::Waker;
+
+use futures_lite::{StreamExt, stream};
+use pyo3::prelude::*;
+use tidings_tokio::Member;
+
+use crate::background::Background;
+use crate::condition::Condition;
+use crate::convert::{self, Zero};
+use crate::feed::{Feed, Item};
+use crate::owned::Owned;
+
+#[pyclass(frozen, module = "tidings._native")]
+pub(crate) struct Group(Owned<Inner>);
+
+struct Inner {
+    group: tidings_tokio::Group,
+    condition: Arc<Condition>,
+    zero: Zero,
+    background: Arc<Background>,
+}
+
+impl Group {
+    pub(crate) fn new(
+        group: tidings_tokio::Group,
+        condition: Arc<Condition>,
+        zero: Zero,
+        background: &Arc<Background>,
+    ) -> Group {
+        Group(Owned::new(Inner { group, condition, zero, background: Arc::clone(background) }))
+    }
+}
+
+#[pymethods]
+impl Group {
+    /// Returns the current list. This keeps the GIL, since getting it back from a busy thread takes milliseconds.
+    fn load(&self) -> PyResult<MemberList> {
+        let Inner { group, condition, zero, .. } = self.0.get()?;
+        // Unlike the loaded list, its clone does not refer to this thread.
+        let list = group.load().clone();
+        match condition.take_error(Waker::noop()) {
+            Some(error) => Err(error),
+            None => Ok(MemberList { list, zero: *zero }),
+        }
+    }
+
+    /// Returns a feed that yields the first list after `seen`. A future would run the condition on the gossip thread.
+    fn after(&self, seen: &MemberList) -> PyResult<Feed> {
+        let Inner { group, zero, background, .. } = self.0.get()?;
+        let (group, zero, seen) = (group.clone(), *zero, seen.list.clone());
+
+        let newer = stream::once_future(async move { group.changed(&seen).await });
+        let items = newer.filter_map(move |list| -> Option<Item> {
+            let list = MemberList { list: list?.clone(), zero };
+            Some(Box::new(|py| Ok(Bound::new(py, list)?.into_any())))
+        });
+        Ok(Feed::new(items, background))
+    }
+}
+
+/// A list whose methods return names, so that Python converts only the members that it reads.
+#[pyclass(frozen, module = "tidings._native")]
+pub(crate) struct MemberList {
+    list: tidings_tokio::MemberList,
+    zero: Zero,
+}
+
+#[pymethods]
+impl MemberList {
+    fn count(&self) -> usize {
+        self.list.len()
+    }
+
+    fn names(&self) -> Vec<&str> {
+        self.list.iter().map(Member::name).collect()
+    }
+
+    fn get<'py>(&self, py: Python<'py>, name: &str) -> PyResult<Option<Bound<'py, PyAny>>> {
+        self.list.get(name).map(|member| convert::member(py, self.zero, member)).transpose()
+    }
+
+    fn held(&self) -> Vec<&str> {
+        self.list.held().map(Member::name).collect()
+    }
+
+    fn is_inconclusive(&self) -> bool {
+        self.list.is_inconclusive()
+    }
+
+    fn is_same(&self, other: &MemberList) -> bool {
+        self.list.is_same(&other.list)
+    }
+
+    /// Returns the owners of `key`. A member that `weights` lacks owns nothing.
+    fn owners(
+        &self,
+        key: &[u8],
+        count: usize,
+        weights: Option<BTreeMap<String, u32>>,
+        distinct: Option<&str>,
+    ) -> Vec<&str> {
+        let weight = |member: &Member| weights.as_ref().map_or(1, |weights| *weights.get(member.name()).unwrap_or(&0));
+        let owners = match (distinct, &weights) {
+            (Some(distinct), _) => self.list.owners_distinct(key, count, distinct, weight),
+            (None, Some(_)) => self.list.owners_weighted(key, count, weight),
+            (None, None) => self.list.owners(key, count),
+        };
+        owners.into_iter().map(Member::name).collect()
+    }
+}

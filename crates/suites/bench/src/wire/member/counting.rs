@@ -109,6 +109,10 @@ impl Runtime for Counting {
         Tokio::spawn(task);
     }
 
+    fn spawn_pooled(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+        Tokio::spawn_pooled(work)
+    }
+
     fn spawn_blocking(task: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
         Tokio::spawn_blocking(task)
     }

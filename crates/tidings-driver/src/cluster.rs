@@ -140,8 +140,9 @@ impl<R: Runtime> Cluster<R> {
 
     /// All members and their key-values at one moment.
     ///
-    /// This locks the node and builds a [`Member`] for each, in about 0.2 µs and 350 bytes a member. Key-values are
-    /// shared, not copied. To look up members for each request, use a [`group`](Cluster::group).
+    /// This locks the node and builds a [`Member`] of 250 bytes for each, which takes about 16 µs for 100 members and
+    /// 0.6 ms for 1,000. Key-values are shared, not copied. To look up members for each request, use a
+    /// [`group`](Cluster::group).
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         self.shared().read(|node, now| node.snapshot(now))

@@ -10,6 +10,7 @@ use tidings_bench::{Kind, Outcome, count};
 use tidings_sim::{Fault, FaultKind, Latency, Scenario, Share, Who};
 
 use crate::fleets::FleetArgs;
+use crate::lookup_tables::LookupsArgs;
 use crate::processes::WireArgs;
 use crate::timetables::{CostsArgs, QuotaArgs, WritesArgs};
 
@@ -27,6 +28,8 @@ pub(crate) enum Command {
     Run(RunArgs),
     /// Run clusters of several systems, sizes and losses, and print one table.
     Compare(CompareArgs),
+    /// Measure lookups of members, idle watches and waits, while all members write.
+    Lookups(LookupsArgs),
     /// Run real processes of several systems on loopback, and print one table. Needs Linux and root.
     Wire(WireArgs),
     /// Take real processes through forming, a deploy and kills, and print one table. Needs Linux and root.

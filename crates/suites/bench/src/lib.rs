@@ -3,8 +3,8 @@
 //!
 //! [`System`] is a cluster of one of them in virtual time, [`run`] measures one, and [`Outcome`] is the result, with
 //! the fields of `tidings-sim run --json`. [`wire`] measures processes, also under CPU quotas. [`operations`] are the
-//! single steps that `cargo bench` times and whose instructions [`count`] counts with valgrind. `docs/benchmarks.md`
-//! has the figures.
+//! single steps that `cargo bench` times and whose instructions [`count`] counts with valgrind. [`lookups`] measures
+//! what a request pays for finding members. `docs/benchmarks.md` has the figures.
 //!
 //! Keep in mind when comparing:
 //!
@@ -24,6 +24,7 @@
 pub mod count;
 mod harness;
 mod links;
+pub mod lookups;
 pub mod operations;
 mod outcome;
 mod system;

@@ -4,6 +4,7 @@
 mod cli;
 mod compare;
 mod fleets;
+mod lookup_tables;
 mod processes;
 mod timetables;
 
@@ -16,6 +17,7 @@ fn main() -> ExitCode {
         cli::Command::Run(args) => cli::run(&args),
         cli::Command::Compare(args) => compare::run(&args),
         cli::Command::Count(args) => cli::count(&args),
+        cli::Command::Lookups(args) => lookup_tables::run(&args),
         cli::Command::Wire(args) => processes::run(&args),
         cli::Command::Fleet(args) => fleets::run(&args),
         cli::Command::Quota(args) => timetables::quota(&args),

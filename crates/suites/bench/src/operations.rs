@@ -5,7 +5,7 @@
 //! through its own UDP transport on loopback, its only public entry point; [`Operation::ChitchatFloor`] measures that
 //! overhead alone.
 
-mod chitchat;
+pub(crate) mod chitchat;
 mod large;
 mod quiet;
 mod tidings;

@@ -15,7 +15,7 @@ use tokio::time;
 
 use super::{GENERATION, KEYS, Subject, ip, key_values, name};
 
-pub(super) const CLUSTER: &str = "default-cluster";
+pub(crate) const CLUSTER: &str = "default-cluster";
 
 /// A gossip interval so long that no round interrupts a measurement.
 const NEVER: Duration = Duration::from_secs(24 * 3600);
@@ -96,19 +96,9 @@ impl Observer {
         Ok(self.receive()?.0)
     }
 
-    /// Encodes a Syn for the nodes in `indexes` in protocol version 0: magic number, version, kind, digest, cluster id.
+    /// Encodes a Syn for the nodes in `indexes`.
     fn syn_of(&self, cluster: &str, indexes: std::ops::Range<usize>) -> Vec<u8> {
-        let mut packet = vec![0x53, 0xb0, 0, 0];
-        // The limit is never reached: a datagram holds fewer entries.
-        u16::try_from(indexes.len()).unwrap_or(u16::MAX).serialize(&mut packet);
-        for index in indexes {
-            id(index, self.peer_port).serialize(&mut packet);
-            for number in [self.heartbeat, 0, 0] {
-                number.serialize(&mut packet);
-            }
-        }
-        cluster.serialize(&mut packet);
-        packet
+        encode_syn(cluster, indexes.map(|index| id(index, self.peer_port)), self.heartbeat)
     }
 
     /// A Syn with a new heartbeat of every other node.
@@ -135,6 +125,21 @@ impl Observer {
         ensure!(self.runtime.block_on(knows_all), "not all key-values were applied");
         Ok(())
     }
+}
+
+/// Encodes a Syn in protocol version 0: magic number, version, kind, digest, cluster id.
+pub(crate) fn encode_syn(cluster: &str, ids: impl ExactSizeIterator<Item = ChitchatId>, heartbeat: u64) -> Vec<u8> {
+    let mut packet = vec![0x53, 0xb0, 0, 0];
+    // The limit is never reached: a datagram holds fewer entries.
+    u16::try_from(ids.len()).unwrap_or(u16::MAX).serialize(&mut packet);
+    for id in ids {
+        id.serialize(&mut packet);
+        for number in [heartbeat, 0, 0] {
+            number.serialize(&mut packet);
+        }
+    }
+    cluster.serialize(&mut packet);
+    packet
 }
 
 /// How often to poll the node before it counts as hung. The kernel needs a moment to deliver a datagram.

@@ -257,6 +257,7 @@ mod tests {
             protection: Protection::None,
             predicate: None,
             event_buffer: 1,
+            remembered: 0,
             recording: Some(recording),
         };
         Shared::new(node, clock, settings)

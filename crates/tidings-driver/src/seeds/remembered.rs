@@ -138,7 +138,7 @@ impl Remembered {
     }
 
     pub(crate) fn count(&self) -> usize {
-        self.addresses.len()
+        self.memory.addresses.len()
     }
 
     pub(crate) fn has_members(&self) -> bool {

@@ -52,6 +52,12 @@ impl Ended {
         self.out
     }
 
+    /// Like `done`, for `members` on an agent that may not be synced, which it says on stderr.
+    pub(crate) fn listed(self) -> String {
+        let note = "tidings: the agent is not synced yet, so members and keys may be missing\n";
+        Ended { err: self.err.replacen(note, "", 1), ..self }.done()
+    }
+
     /// Asserts that the command exited with `code`, an empty stdout, and all `words` on stderr.
     pub(crate) fn failed(self, code: i32, words: &[&str]) {
         assert_eq!((self.code, self.out.as_str()), (Some(code), ""), "{self:?}");

@@ -14,7 +14,7 @@ fn shows(agent: &Agent, words: &[&str], quoted: &[&str]) -> String {
         assert!(DOCUMENT.contains(&format!("`{quote}`")), "the document does not quote {quote:?}");
     }
     eventually(&format!("{words:?} {quoted:?}"), || {
-        let members = agent.run(&["members"]).done();
+        let members = agent.run(&["members"]).listed();
         let found = members.lines().find(|line| words.iter().chain(quoted).all(|word| line.contains(word)));
         found.map(ToString::to_string)
     })

@@ -19,7 +19,7 @@ impl Agent {
 
     /// Returns the output of `members`, without the two-line notice that an agent adds on a loaded machine.
     fn members(&self) -> String {
-        let out = self.run(&["members"]).done();
+        let out = self.run(&["members"]).listed();
         let mut lines: Vec<&str> = out.split_inclusive('\n').collect();
         if let Some(at) = lines.iter().position(|line| line.starts_with("! this node is short of processor time")) {
             lines.drain(at..at + 2);
@@ -141,15 +141,17 @@ fn deprecated_commands_work_and_name_their_replacements() {
 
 #[test]
 fn dead_members_are_listed_first_with_time_and_cause() {
-    let stays = Agent::start("stays", &["--set", "role=web"]);
-    let dies = Agent::start("dies", &["--seed", field(&stays.ready, "address"), "--set", "role=db"]);
+    // A cluster of its own, because a node of another test may get the dead member's port.
+    let stays = Agent::start("stays", &["--cluster-id", "dead", "--set", "role=web"]);
+    let dies =
+        Agent::start("dies", &["--cluster-id", "dead", "--seed", field(&stays.ready, "address"), "--set", "role=db"]);
     let address = field(&dies.ready, "address").to_string();
     stays.waits_until_listed("dies", "live");
     drop(dies);
     stays.waits_until_listed("dies", "dead");
     let row = eventually("why", || {
         let members = stays.members();
-        assert!(members.starts_with("cluster default-cluster, as stays sees it: 1 live, 1 dead\n"), "{members}");
+        assert!(members.starts_with("cluster dead, as stays sees it: 1 live, 1 dead\n"), "{members}");
         let head = members.lines().position(|line| line.starts_with("NODE   STATE")).unwrap();
         members.lines().nth(head + 1).filter(|row| row.contains("connection refused")).map(ToString::to_string)
     });

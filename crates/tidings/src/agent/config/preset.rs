@@ -40,7 +40,7 @@ impl fmt::Display for Preset {
 }
 
 impl Loaded {
-    /// Warns of a raised timeout that the agent will not use up, because the rest of its timing is for fast links.
+    /// Warns of a timeout that the user has raised in vain, because the rest of the timing is for fast links.
     pub(super) fn doubt_raised_timeouts(&mut self) {
         let given = &self.settings.protocol;
         let usual = Settings::default().protocol;
@@ -52,7 +52,7 @@ impl Loaded {
             ("connect_timeout", given.exchange_timeouts.connect, usual.exchange_timeouts.connect),
             ("packet_timeout", given.exchange_timeouts.packet, usual.exchange_timeouts.packet),
         ] {
-            if timeout > default {
+            if timeout > default && self.origin(name).is_some() {
                 self.doubts.push(format!(
                     "{} is only an upper limit, and the agent gives up sooner unless it has measured slow exchanges; \
                      to make it wait, raise detection.probe_timeout too, or set preset to wan",

@@ -135,13 +135,13 @@ fn flags_override_environment_which_overrides_the_file() {
 
 #[test]
 fn deprecated_setting_names_work_with_a_warning() {
-    let file = TemporaryFile::new("former", "write_timeout = '2s'\nread_timeout = '5s'\n[tls]\nserver_only = true");
+    let file = TemporaryFile::new("former", "write_timeout = '1s'\nread_timeout = '2s'\n[tls]\nserver_only = true");
     let loaded = load(&["--config", file.path()], &[("TIDINGS_INBOUND_TIMEOUT", "20s")]).unwrap();
     let times = |loaded: &Loaded| {
         let timeouts = &loaded.settings.protocol.exchange_timeouts;
         (timeouts.packet.as_secs(), timeouts.total.as_secs())
     };
-    assert_eq!(times(&loaded), (5, 20), "the longer of the two deprecated timeouts wins");
+    assert_eq!(times(&loaded), (2, 20), "the longer of the two deprecated timeouts wins");
     assert!(loaded.settings.tls.server_auth_only);
     let mut told = loaded.doubts.clone();
     told.sort();

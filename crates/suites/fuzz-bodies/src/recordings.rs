@@ -73,7 +73,9 @@ pub(crate) fn seeds() -> Vec<(&'static str, Vec<u8>)> {
     live(&mut recorder);
     begun.extend(recorder.take().bytes);
     let mut late = begin(&mut recorder);
-    live(&mut recorder);
+    let end = live(&mut recorder);
+    recorder.leave(end);
+    recorder.set(end, "key", "too late", Lifetime::Forever).expect_err("the node has left");
     late.extend(recorder.take().bytes);
     let fresh = begin(&mut node());
     vec![
@@ -107,13 +109,14 @@ fn id(name: &str) -> NodeId {
 }
 
 /// Feeds the recorded node every kind of input: peers that answer or fall silent, connections that time out, and user
-/// commands.
-fn live(recorder: &mut Recorder) {
+/// commands. Returns the time at which it is done.
+fn live(recorder: &mut Recorder) -> Instant {
+    const SECONDS: u64 = 12;
     let from = IpAddr::V4(Ipv4Addr::LOCALHOST);
     let names = CertificateNames::new(vec!["b.example".into()], vec![from]);
     let peers = [PeerIdentity::Plaintext, PeerIdentity::Anonymous, PeerIdentity::OptionalCertificate(Arc::new(names))];
     let start = recorder.poll_timeout().expect("a next round");
-    for (second, peer) in (0..12).zip(peers.iter().cycle()) {
+    for (second, peer) in (0..SECONDS).zip(peers.iter().cycle()) {
         let now = start + Duration::from_secs(second);
         recorder.handle_timeout(now);
         let dialled: Vec<_> = std::iter::from_fn(|| recorder.poll_transmit()).collect();
@@ -138,6 +141,7 @@ fn live(recorder: &mut Recorder) {
         recorder.accept(now, from);
         command(recorder, second, now);
     }
+    start + Duration::from_secs(SECONDS)
 }
 
 fn command(recorder: &mut Recorder, second: u64, now: Instant) {
@@ -149,7 +153,6 @@ fn command(recorder: &mut Recorder, second: u64, now: Instant) {
             recorder.set_advertise_addr(now, Address::new("moved", 4)).expect("a valid address");
         }
         6 => recorder.set_seeds(vec![Address::new("seed", 3)]).expect("a valid address"),
-        11 => recorder.leave(now),
         _ => {}
     }
     let done = match second {

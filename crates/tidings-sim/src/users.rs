@@ -45,6 +45,8 @@ pub enum Guarantee {
     LastWrites,
     EndedMembers,
     Broadcasts,
+    Groups,
+    Holding,
 }
 
 impl fmt::Display for Guarantee {
@@ -66,6 +68,8 @@ impl fmt::Display for Guarantee {
             Guarantee::LastWrites => "Last writes",
             Guarantee::EndedMembers => "Ended members",
             Guarantee::Broadcasts => "Broadcasts",
+            Guarantee::Groups => "Groups",
+            Guarantee::Holding => "Holding",
         };
         write!(f, "guarantee {} ({title})", *self as u8)
     }

@@ -4,6 +4,7 @@
 //! quotes with the page.
 
 mod broadcasts;
+mod groups;
 mod key_values;
 mod last_writes;
 mod membership;
@@ -19,6 +20,7 @@ use std::time::Duration;
 use tidings_core::{Member, Snapshot};
 
 pub(super) use self::broadcasts::Broadcasts;
+pub(super) use self::groups::Groups;
 pub(super) use self::key_values::Batched;
 use self::key_values::EVICTION;
 pub(super) use self::messages::Mail;
@@ -55,6 +57,7 @@ impl History {
             self.check_sync_time(me);
             self.check_inbox(me);
             self.check_broadcasts(me);
+            self.check_groups(me, &snapshot);
         }
     }
 
@@ -102,6 +105,7 @@ impl History {
             self.check_placement(me, snapshot);
         }
         self.check_limits(me, snapshot);
+        self.follow_groups(me, snapshot);
     }
 
     /// Updates the record of a listed member, and checks its key-values if they have changed.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tidings_core::{Batch, Lifetime, NodeId};
 use tidings_driver::{StartError, WriteError};
 
-use super::check::PATIENCE;
+use super::check::{Groups, PATIENCE};
 use super::handle::Handle;
 use super::history::{Shared, Stop};
 use super::settings::{Habits, LONG, ended_window};
@@ -48,6 +48,8 @@ pub(super) async fn main(history: Shared, host: usize, random: Random) -> Result
     let node = builder.event_buffer(habits.event_buffer).fetch_ended_within(ended_window(me)).start().await?;
     history.lock().by_id.insert(node.id(), me);
     history.lock().processes[me].node = Some(Handle::Cluster(node.clone()));
+    history.lock().processes[me].groups = Some(Groups::new(&node, me));
+
     let mut client = Client { node, history, me, habits, random };
     let (count, length) = habits.initial;
     for number in 0..count {
@@ -203,7 +205,11 @@ impl Client {
     }
 
     fn note_write(&self, key: &str, value: Option<&str>, version: u64, lifetime: Lifetime) {
-        self.history.lock().note_write(self.me, key, value, version, lifetime);
+        let mut history = self.history.lock();
+        history.note_write(self.me, key, value, version, lifetime);
+        if key == ROLE {
+            history.check_own_role(self.me, value);
+        }
     }
 
     async fn await_copies(mut self, version: u64) {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tidings_core::{Lifetime, Member, NodeId};
 
-use super::check::{Batched, Broadcasts, Goal, Mail, Rankings};
+use super::check::{Batched, Broadcasts, Goal, Groups, Mail, Rankings};
 use super::handle::Handle;
 use super::members_files::MembersFiles;
 use super::readers::Readings;
@@ -87,6 +87,8 @@ pub(super) struct Process {
     /// The highest version of each process that it has ever held completely.
     pub(super) ever_held: BTreeMap<usize, u64>,
     pub(super) readings: Readings,
+    /// An `Endpoint` has none.
+    pub(super) groups: Option<Groups>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,6 +129,7 @@ impl Process {
             lost_member_at: Duration::ZERO,
             ever_held: BTreeMap::new(),
             readings: Readings::default(),
+            groups: None,
         }
     }
 

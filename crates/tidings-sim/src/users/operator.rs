@@ -253,7 +253,9 @@ impl Operator {
             }
         }
         self.sim.crash(&host);
-        self.history.lock().processes[index].node = None;
+        let process = &mut self.history.lock().processes[index];
+        process.node = None;
+        process.groups = None;
     }
 
     fn update_service(&mut self) {

@@ -63,12 +63,12 @@ impl Readings {
     }
 }
 
-fn roles<'a>(members: impl IntoIterator<Item = &'a Member>) -> Roles {
+pub(super) fn roles<'a>(members: impl IntoIterator<Item = &'a Member>) -> Roles {
     let members = members.into_iter().filter(|member| has_role(member));
     members.filter_map(|member| Some((member.id.clone(), member.state.get_versioned(ROLE)?.value.clone()))).collect()
 }
 
-fn has_role(member: &Member) -> bool {
+pub(super) fn has_role(member: &Member) -> bool {
     member.get(ROLE).is_some()
 }
 

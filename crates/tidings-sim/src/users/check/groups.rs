@@ -1,0 +1,196 @@
+//! Guarantees 17 and 18: groups and holding.
+//!
+//! The check follows a process's snapshots to learn when the members of its group came and went. From that it derives
+//! which members the group must hold, and which it may hold.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+use std::time::Duration;
+
+use tidings_core::{Member, Snapshot};
+use tidings_driver::{Group, MemberList};
+
+use crate::runtime::{Cluster, elapsed};
+use crate::users::client::ROLE;
+use crate::users::history::History;
+use crate::users::readers::{has_role, roles};
+use crate::users::{Guarantee, millis, secs};
+
+/// "those that ended up to a minute before"
+const TOGETHER: Duration = secs(60);
+/// "the others stay for at most a minute after the latest return"
+const AFTER_RETURN: Duration = secs(60);
+const TIMER_PRECISION: Duration = millis(1);
+
+/// Two groups of the members that have a role, one of which holds.
+pub(in crate::users) struct Groups {
+    plain: Group,
+    holding: Group,
+    hold_time: Duration,
+    past: Past,
+}
+
+/// What the snapshots of one process have shown of the other processes.
+#[derive(Default)]
+struct Past {
+    live: BTreeSet<usize>,
+    /// The live ones that have a role.
+    serving: BTreeSet<usize>,
+    /// Those that have ended, are still listed, and have a role.
+    ended_with_role: BTreeSet<usize>,
+    /// When each process last ceased to be live.
+    ended_at: BTreeMap<usize, Duration>,
+    /// When each listed name first became live.
+    joined_at: BTreeMap<String, Duration>,
+    /// When a name that had ended last became live again.
+    returned_at: Duration,
+    /// The processes that the group must hold, while no other member of it is live.
+    outage: BTreeSet<usize>,
+    /// Whether the observer has had a role since that outage began.
+    has_served: bool,
+}
+
+impl Groups {
+    pub(in crate::users) fn new(node: &Cluster, me: usize) -> Groups {
+        let hold_time = secs([3_600, 3_600, 15][me % 3]);
+        let plain = node.group(has_role).keys([ROLE]);
+        let plain = if me.is_multiple_of(2) { plain.ignore_other_keys() } else { plain };
+
+        Groups { holding: plain.clone().hold(hold_time), plain, hold_time, past: Past::default() }
+    }
+}
+
+impl Past {
+    fn follow(&mut self, own: &Member, others: &BTreeMap<usize, &Member>) {
+        let now = elapsed();
+        let select = |condition: fn(&Member) -> bool| -> BTreeSet<usize> {
+            others.iter().filter(|(_, member)| condition(member)).map(|(process, _)| *process).collect()
+        };
+        let were_live = mem::replace(&mut self.live, select(Member::is_live));
+        let were_serving = mem::replace(&mut self.serving, select(|member| member.is_live() && has_role(member)));
+        let had_ended = mem::replace(&mut self.ended_with_role, select(|member| !member.is_live() && has_role(member)));
+
+        self.ended_at.extend(were_live.difference(&self.live).map(|process| (*process, now)));
+        self.joined_at.retain(|name, _| others.values().any(|member| member.name() == name));
+        for process in self.live.difference(&were_live) {
+            if *self.joined_at.entry(others[process].name().to_owned()).or_insert(now) < now {
+                self.returned_at = now;
+            }
+        }
+
+        // A last write can add or remove a role after the end: "A member that stops satisfying the condition goes at once."
+        let has_past_changed = self.ended_with_role.symmetric_difference(&had_ended).any(|process| {
+            others.get(process).is_some_and(|member| !member.is_live()) && !were_serving.contains(process)
+        });
+        if !self.serving.is_empty() || has_past_changed {
+            self.outage.clear();
+        } else if !were_serving.is_empty() && were_serving.is_subset(&self.ended_with_role) {
+            // "unless a new name has joined since"
+            let latest_join = self.joined_at.values().copied().max().unwrap_or_default();
+            let is_recent = |at: &Duration| *at > latest_join && now < *at + TOGETHER;
+            let recent =
+                self.ended_with_role.iter().filter(|process| self.ended_at.get(process).is_some_and(is_recent));
+            self.outage = recent.copied().collect();
+            self.has_served = false;
+        }
+
+        // "A member is not held once it is forgotten"
+        self.outage.retain(|process| self.ended_with_role.contains(process));
+        self.has_served |= has_role(own);
+    }
+}
+
+impl History {
+    /// Notes who has come and gone in a snapshot of `me`.
+    pub(super) fn follow_groups(&mut self, me: usize, snapshot: &Snapshot) {
+        let Some(groups) = &mut self.processes[me].groups else { return };
+        let members = snapshot.members.iter().filter_map(|member| Some((*self.by_id.get(&member.id)?, member)));
+        let mut others: BTreeMap<usize, &Member> = members.collect();
+
+        if let Some(own) = others.remove(&me) {
+            groups.past.follow(own, &others);
+        }
+    }
+
+    /// Checks that the groups of `me` show its write of the role at once.
+    pub(in crate::users) fn check_own_role(&self, me: usize, role: Option<&str>) {
+        let process = &self.processes[me];
+        for group in process.groups.iter().flat_map(|groups| [&groups.plain, &groups.holding]) {
+            if group.load().get(&process.name).and_then(|member| member.get(ROLE)) != role {
+                self.violate(Guarantee::Groups, me, "does not find its own write in a group");
+            }
+        }
+    }
+
+    /// Checks the groups of `me` against its current snapshot. Call it when no task is ready to run.
+    pub(super) fn check_groups(&self, me: usize, snapshot: &Snapshot) {
+        const KEY: &str = "user:42";
+        let Some(groups) = &self.processes[me].groups else { return };
+        let plain = groups.plain.load();
+        let holding = groups.holding.load();
+
+        if roles(&plain) != roles(snapshot.live()) {
+            self.violate(Guarantee::Groups, me, "has a group that is out of date");
+        }
+        let names = |owners: Vec<&Member>| owners.iter().map(|owner| owner.name().to_owned()).collect::<Vec<_>>();
+        if names(plain.owners(KEY, 2)) != names(snapshot.owners_where(KEY, 2, has_role)) {
+            self.violate(Guarantee::Groups, me, "finds other owners in a group than in its snapshot");
+        }
+
+        if roles(holding.iter().filter(|member| member.is_live())) != roles(&plain) {
+            self.violate(Guarantee::Holding, me, "lists other live members with a hold than without");
+        }
+        self.check_outage_is_held(me, groups, &holding);
+        for member in holding.held() {
+            self.check_may_be_held(me, groups, member);
+        }
+    }
+
+    fn check_outage_is_held(&self, me: usize, groups: &Groups, list: &MemberList) {
+        let past = &groups.past;
+        // "If this node is in the group itself, at least two must have ended."
+        if past.has_served && past.outage.len() < 2 {
+            return;
+        }
+
+        for process in &past.outage {
+            let subject = &self.processes[*process];
+            // "no member is held for longer than the hold's time after its end"
+            if elapsed() < past.ended_at[process] + groups.hold_time && list.get(&subject.name).is_none() {
+                self.violate(Guarantee::Holding, me, format_args!("does not hold {subject}"));
+            }
+        }
+    }
+
+    fn check_may_be_held(&self, me: usize, groups: &Groups, member: &Member) {
+        let now = elapsed();
+        let past = &groups.past;
+        let observer = &self.processes[me];
+        let process = self.by_id[&member.id];
+        let subject = &self.processes[process];
+        let violate = |why: &str| self.violate(Guarantee::Holding, me, format_args!("holds {subject}, {why}"));
+
+        let Some(&ended_at) = past.ended_at.get(&process) else { return violate("which has not ended") };
+        if now > ended_at + groups.hold_time + TIMER_PRECISION {
+            violate("although the time is over");
+        }
+
+        if observer.listed.contains_key(&process) && !past.ended_with_role.contains(&process) {
+            violate("which has withdrawn");
+        }
+        if !observer.listed.values().any(|listed| listed.member.name() == subject.name) {
+            violate("which it has forgotten");
+        }
+
+        let joined_at = |process: &usize| past.joined_at[&self.processes[*process].name];
+        if past.serving.iter().any(|process| joined_at(process) > ended_at) {
+            violate("although a new name has joined since");
+        }
+
+        // "In a healthy cluster, no member is held beside a live one"
+        let has_settled = now > ended_at.max(past.returned_at) + AFTER_RETURN + TIMER_PRECISION;
+        if !past.serving.is_empty() && has_settled && self.is_healthy_since(now) {
+            violate("although another member has long answered");
+        }
+    }
+}

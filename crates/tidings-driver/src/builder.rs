@@ -347,7 +347,7 @@ impl<R: Runtime> Builder<R> {
     /// window is at most 365 days. Default: zero, which fetches none.
     ///
     /// They arrive after the node is synced, as far as other members still list them. They are listed as dead or left, and
-    /// cause `KeyChanged` but no `NodeJoined`.
+    /// cause `KeyChanged` but no `NodeJoined`. [`Cluster::wait_for_ended_members`] waits for them.
     pub fn fetch_ended_within(mut self, window: Duration) -> Self {
         self.fetch_ended_within = Some(window);
         self

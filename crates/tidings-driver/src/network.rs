@@ -10,7 +10,7 @@ mod stream;
 
 use std::future::{self, Future};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 pub use host::BoundSockets;
@@ -31,6 +31,12 @@ pub trait Network: Send + Sync + 'static {
 
     /// The address on which the node listens, unless [`Builder::listen`](crate::Builder::listen) gives another.
     fn local_addr(&self) -> SocketAddr;
+
+    /// The address at which peers reach this node, if the network does not use the machine's interfaces. `auto`,
+    /// `interface:NAME` and `network:NETWORK` then [advertise](crate::Builder::advertise) it. Default: `None`.
+    fn host_ip(&self) -> Option<IpAddr> {
+        None
+    }
 
     /// Whether the network encrypts its streams and verifies a certificate of each peer, as mutual TLS does.
     ///

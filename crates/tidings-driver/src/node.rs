@@ -181,7 +181,8 @@ pub(crate) struct Turn {
 impl Shared {
     pub(crate) fn new(node: Machine, clock: Clock, settings: SharedSettings) -> Shared {
         let id = node.id().clone();
-        let span = tracing::info_span!("node", %id);
+        // A span below the log's level is left out, and with it the node's name.
+        let span = tracing::error_span!("node", %id);
         Shared {
             max_frame: node.config().limits.decode.max_packet_bytes,
             id,

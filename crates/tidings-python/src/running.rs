@@ -327,6 +327,19 @@ impl Running {
         self.later(py, |cluster| async move { Ok(cluster.wait_until_synced(timeout).await?) }, none)
     }
 
+    fn wait_for_ended_members<'py>(&self, py: Python<'py>, timeout: f64) -> PyResult<Bound<'py, PyAny>> {
+        let timeout = duration("timeout", timeout)?;
+        self.later(py, |cluster| async move { Ok(cluster.wait_for_ended_members(timeout).await?) }, none)
+    }
+
+    fn wait_until_stopped<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        let wait = |cluster: Cluster| async move {
+            cluster.wait_until_stopped().await;
+            Ok(())
+        };
+        self.later(py, wait, none)
+    }
+
     fn wait_until_replicated<'py>(&self, py: Python<'py>, version: u64, timeout: f64) -> PyResult<Bound<'py, PyAny>> {
         let timeout = duration("timeout", timeout)?;
         self.later(py, |cluster| async move { Ok(cluster.wait_until_replicated(version, timeout).await?) }, none)

@@ -110,6 +110,27 @@ def test_blocking_writer_replicates_with_custom_replication_settings() -> None:
         blocking.Cluster("one", fetch_ended_within=timedelta(days=366)).start()
 
 
+def test_newcomer_waits_for_the_keys_of_a_member_that_has_left() -> None:
+    with blocking.Cluster("one", preset="local") as one:
+        with blocking.Cluster("gone", preset="local", seeds=[one.address]) as gone:
+            gone.wait_for_copies(gone.set("key", "value"), 1, PATIENCE)
+        with blocking.Cluster("new", preset="local", seeds=[one.address], fetch_ended_within=600) as new:
+            new.wait_for_ended_members(PATIENCE)
+            member = new.member("gone")
+            assert member is not None
+            assert member.get("key") == "value"
+
+
+@in_loop
+async def test_wait_until_stopped_ends_with_the_node() -> None:
+    async with Cluster("one", preset="local") as one:
+        waiting = asyncio.create_task(one.wait_until_stopped())
+        await asyncio.sleep(0.05)
+        assert not waiting.done()
+    await asyncio.wait_for(waiting, PATIENCE)
+    await one.wait_until_stopped()
+
+
 @in_loop
 async def test_wait_for_copies_never_lowers_its_count() -> None:
     async with Cluster("one", preset="local") as one:

@@ -43,11 +43,15 @@ impl MakeWriter<'_> for Log {
 
 /// Captures everything that this thread logs until the guard is dropped.
 fn collect() -> (Log, DefaultGuard) {
+    collect_from(tracing::Level::DEBUG)
+}
+
+fn collect_from(level: tracing::Level) -> (Log, DefaultGuard) {
     let log = Log::default();
     let subscriber = tracing_subscriber::fmt()
         .with_writer(log.clone())
         .with_ansi(false)
-        .with_max_level(tracing::Level::DEBUG)
+        .with_max_level(level)
         .with_span_events(FmtSpan::NONE)
         .finish();
     (log, tracing::subscriber::set_default(subscriber))
@@ -89,6 +93,17 @@ async fn each_rejection_is_logged_once_with_peer_and_reason() {
             assert!(line.contains(word), "{word:?} is not in: {line}");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn warnings_name_their_node_at_the_level_warn() {
+    let (log, _guard) = collect_from(tracing::Level::WARN);
+    let network = tidings_tokio::network::MemoryNetwork::new();
+    let _node = Cluster::builder("noted").network(network.host("a")).seed("10.0.0.9:7000").start().await.unwrap();
+    tokio::time::sleep(Duration::from_secs(60)).await;
+
+    let lines = log.lines();
+    assert!(!lines.is_empty() && lines.iter().all(|line| line.contains("node{id=noted-")), "{lines:#?}");
 }
 
 /// Lets `stranger` dial a node that requires certificates, and asserts that the node logs one warning with `reason`.

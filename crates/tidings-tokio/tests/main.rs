@@ -6,6 +6,7 @@ mod changes;
 mod conformance;
 mod former_names;
 mod groups;
+mod porting;
 mod reading;
 mod readme;
 mod replication;

@@ -62,6 +62,15 @@ impl Node {
         Ok(())
     }
 
+    /// Whether this node is synced and has finished [fetching ended members](Node::fetch_ended_within): each live member
+    /// that it can dial, up to 16, has listed its ended members, and their key-values have arrived as far as a member
+    /// serves them and they fit. It asks one member in each round.
+    #[must_use]
+    pub fn has_fetched_ended(&self) -> bool {
+        let tidings = self.tidings.as_ref().filter(|_| self.knowledge.dialect() == crate::Dialect::Tidings);
+        self.is_synced() && tidings.is_none_or(|tidings| !tidings.is_fetching_ended(&self.knowledge))
+    }
+
     /// Reports how many more events the caller can queue for their readers, or `None`, the default, for any number. Call
     /// it before an input if that has changed.
     ///
@@ -99,7 +108,7 @@ impl Node {
 
     /// The highest version of this node's own key-values that three live members have shown to hold, or all of them if
     /// there are fewer. It suits flow control, and proves no copy: a node that is alone, cut off or still joining lists
-    /// no member as live, and returns [`Node::version`]. For writes that must outlive this node, use [`Node::copies`].
+    /// no member as live, and returns [`Node::version`]. To be sure of copies, use [`Node::copies`].
     #[must_use]
     pub fn replicated_version(&self) -> u64 {
         self.knowledge.replicated_version()

@@ -95,6 +95,22 @@ pub(crate) struct Applied {
     pub(crate) excess: Option<Excess>,
 }
 
+/// Builds the state of a node that has set these keys in order, for tests of code that reads one. No limits apply.
+///
+/// ```
+/// let state = tidings_core::NodeState::from_iter([("role", "db"), ("zone", "a")]);
+/// assert_eq!((state.get("role"), state.max_version()), (Some("db"), 2));
+/// ```
+impl<K: AsRef<str>, V: AsRef<str>> FromIterator<(K, V)> for NodeState {
+    fn from_iter<I: IntoIterator<Item = (K, V)>>(pairs: I) -> NodeState {
+        let mut state = NodeState::default();
+        for (key, value) in pairs {
+            state.write(Instant::ZERO, key.as_ref().into(), value.as_ref().into(), ValueStatus::Set, &mut Vec::new());
+        }
+        state
+    }
+}
+
 impl NodeState {
     /// The value of a key, or `None` if the key does not exist or is deleted.
     #[must_use]

@@ -67,7 +67,10 @@ impl<R: Runtime> Builder<R> {
         let transport = if tls.is_some() || self.network.has_certificates() { Transport::Tcp } else { self.transport };
         let Bound { listener, local_addr, datagrams } = Bound::new::<R>(&self.network, &listen, transport).await?;
         let (advertised, follower) = match &advertise {
-            Some(advertise) => advertise.choose::<R>(local_addr, &seeds).await.map_err(StartError::Advertise)?,
+            Some(advertise) => {
+                let chosen = advertise.choose::<R>(local_addr, self.network.host_ip(), &seeds).await;
+                chosen.map_err(StartError::Advertise)?
+            }
             None => (listen.clone(), None),
         };
         let advertised = advertised_address(&advertised, local_addr.port())?;

@@ -170,12 +170,40 @@ impl<R: Runtime> Cluster<R> {
         self.within_and_in_groups(timeout, self.reach(Milestone::Synced), |snapshot| self.explain_sync(snapshot)).await
     }
 
+    /// Waits until this node is synced and has the members that
+    /// [`fetch_ended_within`](crate::Builder::fetch_ended_within) asks for, with their key-values. Without that setting,
+    /// it equals [`wait_until_synced`](Cluster::wait_until_synced).
+    ///
+    /// Any one member may be too new to know them. So the node asks each live member that it can dial, up to 16, and one
+    /// in each round. Key-values that exceed its limits, or that no member serves, are not awaited.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the timeout passes or the node stops.
+    pub async fn wait_for_ended_members(&self, timeout: Duration) -> Result<(), WaitError> {
+        let explain = |snapshot: &Snapshot| {
+            if self.is_synced() {
+                ("the members that ended before this node started".to_owned(), describe(&snapshot.members))
+            } else {
+                self.explain_sync(snapshot)
+            }
+        };
+        self.within_and_in_groups(timeout, self.reach(Milestone::FetchedEnded), explain).await
+    }
+
+    /// Waits until the node has stopped and its port is free, without stopping it. Use it to end a task together with the
+    /// node. The borrowed handle keeps the node running, so only [`leave`](Cluster::leave) or
+    /// [`shutdown`](Cluster::shutdown) ends this wait.
+    pub async fn wait_until_stopped(&self) {
+        self.shared().stopped.wait().await;
+    }
+
     /// Waits until three other live members, or all if there are fewer, have confirmed that they hold `version` of this
     /// node's keys. [`set`](Cluster::set) and [`write`](Cluster::write) return that version. Waiting after each write
     /// limits a writer to the rate at which the cluster replicates.
     ///
     /// **Success does not prove that a copy exists.** A node that is alone, cut off or still joining lists no other
-    /// member as live, and waits for none. For a write that must outlive this node, use
+    /// member as live, and waits for none. To be sure of copies, use
     /// [`wait_for_copies`](Cluster::wait_for_copies).
     ///
     /// # Errors
@@ -190,8 +218,9 @@ impl<R: Runtime> Cluster<R> {
     /// [`set`](Cluster::set) and [`write`](Cluster::write) return. The count is 1 to [`MAX_COPIES`], and is never lowered:
     /// with too few members, the wait goes on until more join.
     ///
-    /// Members keep their copies in memory, until they forget this node or it restarts. A copy may lack a key that was
-    /// written again after `version`, until the newer value arrives.
+    /// Members keep their copies in memory until they forget this node. **A restart under the same name erases them**, so
+    /// keep what must outlive that in the shared map. A copy may lack a key that was written again after `version`, until
+    /// the newer value arrives.
     ///
     /// ```
     /// # use std::time::Duration;

@@ -1,7 +1,7 @@
 //! A network as a trait object, so that its type is no part of `Builder` or `Cluster`.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -12,6 +12,7 @@ type Pending<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
 /// See [`Network`].
 pub(crate) trait AnyNetwork: Send + Sync {
     fn local_addr(&self) -> SocketAddr;
+    fn host_ip(&self) -> Option<IpAddr>;
     fn has_certificates(&self) -> bool;
     fn bind(self: Arc<Self>, address: SocketAddr) -> Pending<'static, (Box<dyn AnyListener>, SocketAddr)>;
     fn connect(&self, to: Destination) -> Pending<'_, NetworkStream>;
@@ -25,6 +26,10 @@ pub(crate) trait AnyListener: Send {
 impl<N: Network> AnyNetwork for N {
     fn local_addr(&self) -> SocketAddr {
         Network::local_addr(self)
+    }
+
+    fn host_ip(&self) -> Option<IpAddr> {
+        Network::host_ip(self)
     }
 
     fn has_certificates(&self) -> bool {

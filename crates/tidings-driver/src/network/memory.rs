@@ -3,7 +3,7 @@
 mod state;
 
 use std::future::poll_fn;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
@@ -22,7 +22,10 @@ const PORT: u16 = 7000;
 /// works on every runtime, and with tokio's paused time. Clones share the network.
 ///
 /// It carries streams and datagrams without delay. Hosts get the addresses 10.0.0.1, 10.0.0.2 and so on. Their names are
-/// only labels: give seeds as addresses.
+/// only labels: give seeds as addresses. As on real hosts, a loopback address does not lead to another host.
+///
+/// Let paused time pass with `sleep`. To a node, `tokio::time::advance` looks like a stall of its own process, for which
+/// it blames no peer.
 ///
 /// ```
 /// # use tidings_driver::{Cluster, Runtime, network::MemoryNetwork};
@@ -141,6 +144,10 @@ impl Network for MemoryHost {
 
     fn local_addr(&self) -> SocketAddr {
         SocketAddr::new(self.process.ip(), PORT)
+    }
+
+    fn host_ip(&self) -> Option<IpAddr> {
+        Some(self.process.ip())
     }
 
     fn has_certificates(&self) -> bool {

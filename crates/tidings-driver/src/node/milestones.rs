@@ -11,6 +11,7 @@ use crate::runtime::signal::Signal;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Milestone {
     Synced,
+    FetchedEnded,
     Replicated { version: u64 },
     Copies { count: usize, version: u64 },
 }
@@ -19,6 +20,7 @@ impl Milestone {
     pub(crate) fn is_reached(self, node: &Node) -> bool {
         match self {
             Milestone::Synced => node.is_synced(),
+            Milestone::FetchedEnded => node.has_fetched_ended(),
             Milestone::Replicated { version } => node.replicated_version() >= version,
             Milestone::Copies { count, version } => node.copies(version) >= count,
         }
@@ -27,7 +29,7 @@ impl Milestone {
     /// Returns the next milestone in order that can be reached before this one. No later version can.
     fn next_independent(self) -> Milestone {
         match self {
-            Milestone::Synced => Milestone::Replicated { version: 0 },
+            Milestone::Synced | Milestone::FetchedEnded => Milestone::Replicated { version: 0 },
             Milestone::Replicated { .. } => Milestone::Copies { count: 0, version: 0 },
             Milestone::Copies { count, .. } => Milestone::Copies { count: count + 1, version: 0 },
         }

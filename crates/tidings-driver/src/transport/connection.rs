@@ -137,7 +137,11 @@ impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Failure::Unresolved(error) => error.fmt(f),
-            Failure::Unreached(error) if error.kind() == io::ErrorKind::ConnectionRefused => Outcome::Refused.fmt(f),
+            Failure::Unreached(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                Outcome::Refused.fmt(f)?;
+                // Only a custom network adds a text.
+                error.get_ref().map_or(Ok(()), |detail| write!(f, ": {detail}"))
+            }
             Failure::Unreached(error) => error.fmt(f),
             Failure::OnlyItself => f.write_str("all addresses of the host are this node's own"),
             Failure::NotAllowed => f.write_str("dial_allowed excludes all addresses of the host"),

@@ -253,11 +253,23 @@ class Cluster(Handle):
         """
         _result(self._running.wait_until_synced(seconds(timeout)))
 
+    def wait_for_ended_members(self, timeout: Seconds = float("inf")) -> None:
+        """Waits until this node is synced and has the members that `fetch_ended_within` asks for, with their keys.
+
+        The node asks up to 16 members, one in each round.
+        """
+        _result(self._running.wait_for_ended_members(seconds(timeout)))
+
+    def wait_until_stopped(self) -> None:
+        """Waits until the node has stopped, without stopping it. Returns at once if it does not run."""
+        with suppress(StoppedError):
+            _result(self._running.wait_until_stopped())
+
     def wait_until_replicated(self, version: int, timeout: Seconds = float("inf")) -> None:
         """Waits until three other live members, or all if there are fewer, hold this version of this node's keys.
 
         It limits a writer's rate, and proves no copy: a node that is alone, cut off or still joining waits for nobody.
-        For a write that must outlive this node, use `wait_for_copies`.
+        To be sure of copies, use `wait_for_copies`.
         """
         _result(self._wait_until_replicated(version, timeout))
 
@@ -265,7 +277,7 @@ class Cluster(Handle):
         """Waits until `count` other live members, 1 to 6, hold this version of this node's keys.
 
         The count is never lowered. Raises `SettingError` if it is out of range, and `WaitError` after `timeout`. The
-        write stands in both cases.
+        write stands in both cases. A restart under the same name erases the copies.
         """
         _result(self._wait_for_copies(version, count, timeout))
 

@@ -17,6 +17,7 @@ use crate::wire::tidings::{Ended, Entry, Named, NodeHash, Status, entry_len};
 use super::Tidings;
 use super::hear::report_of;
 use super::last_writes::Turn;
+use super::membership::is_wanted;
 use super::sender::Sender;
 
 /// The search ends when this many members have listed all their ended members.
@@ -46,6 +47,10 @@ impl Inheritance {
     fn cursor(&self, member: NodeHash) -> Option<NodeHash> {
         self.cursors.get(&member).copied().unwrap_or(Some(NodeHash(0)))
     }
+
+    fn is_over(&self) -> bool {
+        self.sources >= SOURCES || self.pages >= MOST_PAGES
+    }
 }
 
 impl Tidings {
@@ -53,13 +58,33 @@ impl Tidings {
     ///
     /// Protocol: `fetched-slots`.
     pub(super) fn next_page(&mut self, knowledge: &mut Knowledge) -> Option<Purpose> {
-        let is_over = self.inheritance.sources >= SOURCES || self.inheritance.pages >= MOST_PAGES;
+        let is_over = self.inheritance.is_over();
         if knowledge.replication_settings.ended_since.is_none() || is_over || !knowledge.catch_up.is_done() {
             return None;
         }
         let has_more = |member| self.inheritance.cursor(member).is_some();
         self.inheritance.turn = self.next_turn(knowledge, self.inheritance.turn, has_more)?;
         Some(Purpose::ListEnded(self.inheritance.turn.member))
+    }
+
+    /// Returns whether a member has yet to list its ended members, or their key-values have yet to arrive.
+    pub(crate) fn is_fetching_ended(&self, knowledge: &Knowledge) -> bool {
+        if knowledge.replication_settings.ended_since.is_none() {
+            return false;
+        }
+
+        let has_more = |(member, id)| {
+            self.inheritance.cursor(member).is_some()
+                && !self.detection.one_way.is_unreachable(member)
+                && knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer))
+        };
+        let mut live = self.membership.table.successors(NodeHash(0), usize::MAX);
+        if !self.inheritance.is_over() && live.any(has_more) {
+            return true;
+        }
+
+        let mut lacking = self.replication.lacking_owners().filter_map(|owner| self.membership.peer(knowledge, owner));
+        lacking.any(|peer| peer.has_ended() && peer.heard_version > peer.complete_version)
     }
 
     /// Returns the request for the next page of `member`.

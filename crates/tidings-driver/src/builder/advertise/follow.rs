@@ -1,6 +1,6 @@
 //! Makes the first choice of an address, and moves the node when its host's addresses or routes change.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,16 +36,22 @@ const UNUSABLE: Topic = Topic {
 
 impl Advertise {
     /// Returns the address to advertise for a node that is bound to `listening`. An automatic choice is logged, and
-    /// comes with the follower that keeps it current.
+    /// comes with the follower that keeps it current. There is nothing to choose if the network has a `host_ip`.
     pub(crate) async fn choose<R: Runtime>(
         &self,
         listening: SocketAddr,
+        host_ip: Option<IpAddr>,
         seeds: &[Address],
     ) -> Result<(Address, Option<Follower>), AdvertiseError> {
         if let Advertise::Address(address) = self {
             return Ok((address.clone(), None));
         }
         let ip = listening.ip().to_canonical();
+        if let Some(host_ip) = host_ip {
+            let chosen = if ip.is_unspecified() { host_ip } else { ip };
+            return Ok((SocketAddr::new(chosen, listening.port()).into(), None));
+        }
+
         let mut seeds = Seeds::new(seeds);
         if *self != Advertise::Auto || !(ip.is_unspecified() || ip.is_loopback()) {
             // Routes decide at most a tie, which is not worth waiting for a name server.

@@ -21,7 +21,7 @@ fn chosen(setting: &str, listening: &str, seeds: &str) -> Result<String, String>
 fn started(setting: &str, listening: &str, seeds: &str) -> Result<(Address, Option<Follower>), String> {
     let seeds: Vec<_> = seeds.split_whitespace().map(|seed| Address::parse_seed(seed, Some(7000)).unwrap()).collect();
     let (setting, listening): (Advertise, _) = (setting.parse().unwrap(), format!("{listening}:7000").parse().unwrap());
-    let chosen = smol::block_on(setting.choose::<MockRuntime>(listening, &seeds));
+    let chosen = smol::block_on(setting.choose::<MockRuntime>(listening, None, &seeds));
     chosen.map_err(|error| error.to_string())
 }
 

@@ -198,7 +198,7 @@ impl State {
             Arrival::Stream(_) => Protocol::Streams,
             Arrival::Datagram(_) => Protocol::Datagrams,
         };
-        let port = self.port_at(host, protocol, to).ok_or(ErrorKind::ConnectionRefused)?;
+        let Some(port) = self.port_at(host, protocol, to) else { return Err(self.refusal(host, to)) };
         if port.arrivals.len() >= BACKLOG {
             return Err(ErrorKind::TimedOut.into());
         }
@@ -206,6 +206,18 @@ impl State {
         let receiver = port.receiver.take();
         self.woken.extend(receiver);
         Ok(())
+    }
+
+    /// Returns the error for a closed port. Tests that come from real sockets often give all hosts loopback addresses.
+    fn refusal(&self, host: usize, to: SocketAddr) -> io::Error {
+        let is_elsewhere = self.ports.values().any(|port| port.host != host && overlap(port.address, to));
+        if !(to.ip().is_loopback() && is_elsewhere) {
+            return ErrorKind::ConnectionRefused.into();
+        }
+
+        let hint = "another host listens there, but each host of a MemoryNetwork has its own loopback addresses; \
+                    leave listen and advertise unset, and use the other node's local_addr()";
+        io::Error::new(ErrorKind::ConnectionRefused, hint)
     }
 
     fn port_at(&mut self, host: usize, protocol: Protocol, address: SocketAddr) -> Option<&mut Port> {

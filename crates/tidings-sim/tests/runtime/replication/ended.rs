@@ -84,6 +84,38 @@ fn newcomer_fetches_the_members_that_ended_within_its_window() {
 }
 
 #[test]
+fn wait_for_ended_members_covers_what_only_some_members_know() {
+    for seed in 0..5 {
+        let mut sim = Sim::new(seed);
+        let [_, _, dead, left] = quiet_cluster(&mut sim, ["a", "witness", "dead", "left"]);
+        fill(&dead, 3, 50_000);
+        fill(&left, 1, 10);
+        sim.run_for(5 * SECOND);
+        sim.crash("dead");
+        leave(&mut sim, &left);
+        sim.run_for(10 * SECOND);
+        let _unaware = ["b", "c", "d"].map(|name| start(&mut sim, name));
+        sim.run_for(5 * SECOND);
+
+        let newcomer = start_fetching(&mut sim, "newcomer");
+        let waiting = newcomer.clone();
+        sim.block_on(MINUTE, async move { waiting.wait_for_ended_members(15 * SECOND).await }).unwrap();
+        assert!(has_all(&newcomer, &dead) && has_all(&newcomer, &left), "seed {seed}");
+    }
+}
+
+#[test]
+fn wait_for_ended_members_ends_if_there_is_nothing_to_fetch() {
+    let mut sim = Sim::new(1);
+    let alone = start_fetching(&mut sim, "a");
+    sim.block_on(MINUTE, async move { alone.wait_for_ended_members(SECOND).await }).unwrap();
+
+    for node in [start(&mut sim, "plain"), start_fetching(&mut sim, "fetching")] {
+        sim.block_on(MINUTE, async move { node.wait_for_ended_members(5 * SECOND).await }).unwrap();
+    }
+}
+
+#[test]
 fn fetched_member_is_forgotten_when_the_others_forget_it() {
     let mut sim = Sim::new(1);
     let [a, _] = quiet_cluster(&mut sim, ["a", "dead"]);

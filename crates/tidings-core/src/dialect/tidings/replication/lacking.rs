@@ -124,6 +124,10 @@ impl Replication {
         owners
     }
 
+    pub(in super::super) fn lacking_owners(&self) -> impl Iterator<Item = NodeHash> {
+        self.lacking.keys().copied()
+    }
+
     /// Returns the live member whose newer key-values this node has awaited longest, and for how long.
     pub(crate) fn missing<'a>(&self, membership: &'a Membership, at: Moment) -> Option<(&'a NodeId, Duration)> {
         let live = self.lacking.iter().filter(|(hash, _)| membership.table.is_live(**hash));

@@ -14,8 +14,9 @@ pub use server::serve;
 
 /// The key in which a server publishes the address of its gRPC port.
 const ADDRESS: &str = "grpc";
-/// The key that a draining server sets, so that it gets no more calls.
-const DRAINING: &str = "draining";
+/// A draining server sets this key to `MAINTENANCE`, so that it gets no more calls.
+const MODE: &str = "mode";
+const MAINTENANCE: &str = "maintenance";
 
 #[allow(unreachable_pub, missing_docs, unused_qualifications, clippy::all, reason = "generated")]
 mod rpc {

@@ -19,9 +19,9 @@ async fn hand_over(_: &Cluster) -> Result<(), WriteError> {
 async fn serve(node: &Cluster, pool: &mut BTreeMap<String, String>, turn: usize) -> Result<(), WriteError> {
     node.set("grpc", "10.0.0.7:50051")?;
 
-    let serves = |member: &Member| member.get("grpc").is_some() && member.get("draining").is_none();
+    let serves = |member: &Member| member.get("grpc").is_some() && member.get("mode") != Some("maintenance");
     let hour = Duration::from_secs(3600);
-    let servers = node.group(serves).keys(["grpc", "draining"]).ignore_other_keys().hold(hour);
+    let servers = node.group(serves).keys(["grpc", "mode"]).ignore_other_keys().hold(hour);
 
     // For each request:
     let members = servers.load();
@@ -42,7 +42,7 @@ async fn serve(node: &Cluster, pool: &mut BTreeMap<String, String>, turn: usize)
         println!("{} has a copy", owner.name());
     }
 
-    node.set("draining", true)?;
+    node.set("mode", "maintenance")?;
     tokio::time::sleep(Duration::from_secs(2)).await; // go on serving until all know
     stop_serving().await;
     hand_over(node).await?;

@@ -13,7 +13,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use super::rpc::store_client::StoreClient;
 use super::rpc::{Entries, Entry};
-use super::{ADDRESS, DRAINING};
+use super::{ADDRESS, MAINTENANCE, MODE};
 use crate::Connect;
 
 const REPLICAS: usize = 2;
@@ -34,8 +34,8 @@ impl Servers {
         connect: Connect,
         hold: Duration,
     ) -> watch::Receiver<Arc<Servers>> {
-        let serves = |member: &Member| endpoint(member).is_some() && member.get(DRAINING).is_none();
-        let group = cluster.group(serves).keys([ADDRESS, DRAINING]).ignore_other_keys().hold(hold);
+        let serves = |member: &Member| endpoint(member).is_some() && member.get(MODE) != Some(MAINTENANCE);
+        let group = cluster.group(serves).keys([ADDRESS, MODE]).ignore_other_keys().hold(hold);
         let mut seen = group.load();
         let (sender, servers) = watch::channel(Arc::new(Servers::new(&seen, None, connect)));
 

@@ -19,7 +19,7 @@ use tower::BoxError;
 use super::client::Servers;
 use super::rpc::store_server::{Store, StoreServer};
 use super::rpc::{Entries, Entry};
-use super::{ADDRESS, DRAINING};
+use super::{ADDRESS, MAINTENANCE, MODE};
 use crate::Connect;
 
 const BATCH: usize = 500;
@@ -43,7 +43,7 @@ pub async fn serve<R: Runtime>(
     // 1. Publish that this server drains, and serve until the others know.
     let announced = async {
         stop.await;
-        if cluster.set(DRAINING, true).is_ok() {
+        if cluster.set(MODE, MAINTENANCE).is_ok() {
             sleep(Duration::from_secs(2)).await;
         }
     };

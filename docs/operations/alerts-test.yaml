@@ -162,6 +162,60 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: []
+  - name: "TidingsServiceDown: all checks fail"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '3x5 0x4'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="failing"}', values: '0x5 3x4'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsServiceDown"}', value: 1}]
+  - name: "TidingsServiceDown: only an agent that is cut off sees it so"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '3x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="dead"}', values: '0x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="serving"}', values: '0x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="dead"}', values: '3x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+  - name: "TidingsServiceDown: its instances are held"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '0x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="held"}', values: '3x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+  - name: "TidingsServiceDegraded: two of four are out"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '2x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="failing"}', values: '1x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="dead"}', values: '1x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsServiceDegraded"}', value: 1}]
+  - name: "TidingsServiceDegraded: one of four is dead, and one is drained"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '2x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="drained"}', values: '1x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="dead"}', values: '1x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
   - name: "TidingsMembersHeld: gossip stays blocked"
     interval: 1m
     input_series:

@@ -55,6 +55,27 @@ groups:
           why: "Some agents are outside the cluster: they are cut off, alone, or have another cluster id."
           action: "Look at tidings_rejected_packets_total by reason, at the seeds of the agent with the lowest count, and at who can reach whom on the gossip port."
 
+      - alert: TidingsServiceDown
+        # The best view counts, so that one agent that is cut off does not trigger this.
+        expr: max by (service) (sum by (service, instance) (tidings_service_instances{job="tidings", state=~"serving|held"})) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No instance of {{ $labels.service }} serves"
+          why: "All its instances fail their check, are drained or are dead, so its callers get no address."
+          action: "`tidings services` names each with its cause. To retire the service, remove its checks and keys."
+
+      - alert: TidingsServiceDegraded
+        expr: >
+          (max by (service) (tidings_service_instances{job="tidings", state="serving"}) > 0)
+          <= min by (service) (sum by (service, instance) (tidings_service_instances{job="tidings", state=~"failing|dead"}))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Only {{ $value }} instances of {{ $labels.service }} serve, and at least as many fail or are dead"
+          why: "The remaining instances carry at least twice their share."
+          action: "`tidings services` names the others, with their causes. If one is gone for good, run `tidings forget NODE` at each agent."
+
       - alert: TidingsMembersHeld
         expr: tidings_members_held{job="tidings"} > 0
         for: 2m

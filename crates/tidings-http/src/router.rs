@@ -24,6 +24,7 @@ mod path;
 mod problem;
 mod runtime;
 mod scrape;
+mod services;
 mod slow_links;
 mod stats;
 mod stream;
@@ -43,6 +44,7 @@ pub mod internal {
     pub use super::groups::MAX_HOLD;
     pub use super::page::{PageNode, router as page};
     pub use super::problem::Problem;
+    pub use super::services::{Catalogue, Instance, Instances, Lookup, MODE_KEY};
     pub use super::slow_links::slow_links;
     pub use super::warnings::{Warning, open_to_all};
     pub use super::writer::KeyWriter;

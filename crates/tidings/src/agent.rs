@@ -222,6 +222,7 @@ fn api(
     let builder = Api::builder(cluster)
         .writable()
         .receive_messages()
+        .services(settings.service_hold)
         .max_streams(settings.http.max_streams)
         .log_lines_lost(log::lines_lost)
         .on_leave(move || leave.notify_one())

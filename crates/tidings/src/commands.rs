@@ -16,6 +16,7 @@ mod output;
 mod owners;
 mod reload;
 mod runner;
+mod services;
 mod sse;
 mod table;
 mod text;
@@ -54,6 +55,7 @@ async fn carry_out(command: AgentCommand) -> Result<(), CommandError> {
     }
     match command {
         AgentCommand::Members(args) => members::members(&args).await,
+        AgentCommand::Services { name, api } => services::services(name.as_deref(), &api).await,
         AgentCommand::Keys { node, api } | AgentCommand::State { node, api } => keys::keys(node.as_deref(), &api).await,
         AgentCommand::Key { key, api } => keys::key(&key, &api).await,
         AgentCommand::Get { words, api } => keys::get(&words, &api).await,

@@ -22,13 +22,23 @@ pub(crate) struct Launch {
     pub(crate) token: Option<String>,
     /// The initial value of the agent's key `role`.
     pub(crate) role: Option<String>,
+    /// The agent's checks, as inline TOML.
+    pub(crate) checks: Option<String>,
 }
 
 impl Launch {
     /// Returns settings for an agent with no seed, on ports that the system chooses.
     pub(crate) fn named(name: &str) -> Launch {
         let any = "127.0.0.1:0".to_owned();
-        Launch { name: name.to_owned(), listen: any.clone(), http: any, seed: None, token: None, role: None }
+        Launch {
+            name: name.to_owned(),
+            listen: any.clone(),
+            http: any,
+            seed: None,
+            token: None,
+            role: None,
+            checks: None,
+        }
     }
 
     /// Returns settings for an agent with `other` as its seed.
@@ -42,6 +52,7 @@ impl Launch {
         command.args(["--cluster-id", "browser-suite", "--gossip-interval", GOSSIP_INTERVAL]);
         command.args(self.seed.iter().flat_map(|seed| ["--seed", seed]));
         command.args(self.role.iter().flat_map(|role| ["--set".to_owned(), format!("role={role}")]));
+        command.args(self.checks.iter().flat_map(|checks| ["--checks", checks]));
         command.env_remove("RUST_LOG").env_remove("TIDINGS_HTTP_TOKEN");
         if let Some(token) = &self.token {
             command.env("TIDINGS_HTTP_TOKEN", token);

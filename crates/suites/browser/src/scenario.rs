@@ -5,6 +5,7 @@ mod demo;
 mod hostile;
 mod looks;
 mod many;
+mod services;
 mod table;
 mod token;
 
@@ -45,6 +46,11 @@ pub(crate) const ALL: &[Scenario] = &[
         name: "values",
         about: "columns for chosen keys, a search over values, the footer, the guide",
         play: cluster::values,
+    },
+    Scenario {
+        name: "services",
+        about: "services come first, with their failing, drained and held instances; a drained host is marked",
+        play: services::services,
     },
     Scenario { name: "death", about: "a killed agent is shown and announced as dead", play: cluster::death },
     Scenario {

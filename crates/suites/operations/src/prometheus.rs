@@ -42,6 +42,8 @@ pub(crate) fn scrape(program: &Path, folder: &Path) -> Result<()> {
     let data_dir = format!("--data-dir={}", folder.join("one").display());
     let one = agent(program, "one", &[&token_file[..], &[&data_dir]].concat())?;
     let two = agent(program, "two", &[&token_file[..], &["--seed", one.address()?]].concat())?;
+    two.api.set("service.orders", "10.0.0.5:8080")?;
+    two.api.set("mode", "maintenance")?;
     check_metrics(folder, one.http()?)?;
     let (_prometheus, url) = start(folder, &token, &[one.http()?, two.http()?])?;
 

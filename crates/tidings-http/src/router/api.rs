@@ -17,6 +17,7 @@ use super::large::LargeAnswers;
 use super::messages::Inbox;
 use super::mount::ApiBuilder;
 use super::runtime::NodeRuntime;
+use super::services::Catalogue;
 use super::views::Views;
 use super::writer::SharedWriter;
 use crate::Metrics;
@@ -42,6 +43,8 @@ pub(crate) struct Inner {
     pub(crate) large: LargeAnswers,
     pub(crate) views: Views,
     pub(super) groups: Arc<GroupCache>,
+    /// `None` unless the builder has asked for services.
+    pub(super) catalogue: Option<Catalogue>,
     /// `None` if the service reads its messages itself.
     pub(super) inbox: Option<Inbox>,
     pub(super) writer: Option<SharedWriter>,
@@ -54,7 +57,12 @@ pub(crate) struct Inner {
 
 impl ClusterApi {
     /// Builds the state and spawns its tasks. Must be called within a tokio runtime.
-    pub(super) fn new(builder: ApiBuilder) -> ClusterApi {
+    pub(super) fn new(mut builder: ApiBuilder) -> ClusterApi {
+        let catalogue = builder.service_hold.map(|hold| Catalogue::start(&builder.cluster, hold));
+        if let Some(catalogue) = &catalogue {
+            builder = builder.diagnostics(Arc::new(catalogue.clone()));
+        }
+
         let ApiBuilder {
             cluster,
             runtime,
@@ -63,6 +71,7 @@ impl ClusterApi {
             is_writable,
             max_streams,
             diagnostics,
+            service_hold: _,
             on_leave,
             on_reload,
             receives_messages,
@@ -78,6 +87,7 @@ impl ClusterApi {
             large: LargeAnswers::default(),
             views: Views::new(access.token.clone()),
             groups: GroupCache::start(),
+            catalogue,
             inbox,
             writer,
             access,
@@ -93,6 +103,9 @@ impl ClusterApi {
     /// Makes the API reject key writes and fail health checks from now on.
     pub(crate) fn set_leaving(&self) {
         self.leaving.store(true, Ordering::SeqCst);
+        if let Some(catalogue) = &self.catalogue {
+            catalogue.set_leaving();
+        }
     }
 
     pub(crate) fn is_leaving(&self) -> bool {

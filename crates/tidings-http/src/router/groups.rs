@@ -106,7 +106,7 @@ impl ClusterApi {
     }
 
     /// Waits until the groups include every event that a client may have seen. Returns whether they do.
-    async fn catch_up(&self) -> bool {
+    pub(super) async fn catch_up(&self) -> bool {
         let caught_up = self.cluster.wait_until_synced(Duration::MAX);
         matches!(timeout(CATCH_UP_TIMEOUT, caught_up).await, Ok(Ok(()))) && self.cluster.is_running()
     }

@@ -9,6 +9,7 @@ use tidings_tokio::{DialFailure, Member, MemberList, NodeId, NodeState, Seed, Se
 
 use super::choice::Choice;
 use super::filter::state_name;
+use super::services::is_drained;
 use super::view::View;
 use super::warnings::Warning;
 
@@ -57,6 +58,9 @@ struct MemberJson<'a, K> {
     /// Whether the member is listed only because of the `hold_s` parameter.
     #[serde(skip_serializing_if = "Option::is_none")]
     held: Option<bool>,
+    /// Whether the member has `mode=maintenance`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    drained: bool,
     /// Seconds since the member entered its current state.
     since: f64,
     /// A human-readable reason for the state, or a warning about a live member. Null for a healthy member.
@@ -171,6 +175,7 @@ fn describe<'a, K>(
         address: member.id.gossip_advertise_addr().to_string(),
         state: state_name(member.liveness),
         held: None,
+        drained: is_drained(member),
         since: seconds(member.unchanged_for),
         why: view.why(member),
         evidence: member.evidence.as_ref().map(|evidence| EvidenceJson {

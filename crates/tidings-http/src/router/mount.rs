@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::middleware::from_fn_with_state;
@@ -13,6 +14,7 @@ use super::api::{ClusterApi, OnLeave, OnReload};
 use super::diagnostics::Diagnostics;
 use super::page::{self, PageNode};
 use super::runtime::NodeRuntime;
+use super::services::{self, Catalogue};
 use super::token::Token;
 use super::views::PORT_KEY;
 use super::writer::{KeyWriter, SharedWriter};
@@ -51,6 +53,7 @@ impl Api {
             is_writable: false,
             max_streams: ApiBuilder::DEFAULT_MAX_STREAMS,
             diagnostics: Vec::new(),
+            service_hold: None,
             on_leave: None,
             on_reload: None,
             receives_messages: false,
@@ -82,14 +85,22 @@ impl Api {
 
     fn routes(&self) -> Router {
         let name = self.0.cluster.id().name().to_owned();
-        let page = page::router(vec![PageNode { name, api: String::new(), read_only: !self.0.is_writable }]);
-        routes(self.0.clone()).merge(page).method_not_allowed_fallback(wrong_method)
+        let services = self.0.catalogue.is_some();
+        let page = page::router(vec![PageNode { name, api: String::new(), read_only: !self.0.is_writable, services }]);
+        routes(self.0.clone()).merge(services::routes(&self.0)).merge(page).method_not_allowed_fallback(wrong_method)
     }
 
     /// Returns the metrics that `/metrics` serves, including this API's requests and event streams.
     #[must_use]
     pub fn metrics(&self) -> &Metrics {
         &self.0.metrics
+    }
+
+    /// Returns the catalogue that [`ApiBuilder::services`] has started, for the agent's DNS server.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn catalogue(&self) -> Option<Catalogue> {
+        self.0.catalogue.clone()
     }
 
     /// Publishes the API's port as the key `agent.http`, so that `tidings views` on other members includes this node.
@@ -125,6 +136,7 @@ pub struct ApiBuilder {
     pub(super) is_writable: bool,
     pub(super) max_streams: usize,
     pub(super) diagnostics: Vec<Arc<dyn Diagnostics>>,
+    pub(super) service_hold: Option<Duration>,
     pub(super) on_leave: Option<OnLeave>,
     pub(super) on_reload: Option<OnReload>,
     pub(super) receives_messages: bool,
@@ -170,6 +182,16 @@ impl ApiBuilder {
     /// leaves the inbox alone, and `/v1/messages` gets the status 409.
     pub fn receive_messages(mut self) -> ApiBuilder {
         self.receives_messages = true;
+        self
+    }
+
+    /// Adds `/v1/services`, the services' metrics, and their part of the page. A service is the key `service.NAME` with
+    /// `HOST:PORT`. Its instances are the live members that have that key and lack `mode=maintenance`.
+    ///
+    /// Each service [holds](tidings_driver::Group::hold) its instances for at most `hold`, which is an hour in the agent.
+    /// Default: the API knows nothing of services.
+    pub fn services(mut self, hold: Duration) -> ApiBuilder {
+        self.service_hold = Some(hold);
         self
     }
 

@@ -16,13 +16,14 @@ use serde_json::json;
 
 use super::Problem;
 
-const SCRIPTS: [&str; 12] = [
+const SCRIPTS: &[&str] = &[
     include_str!("page/script/text.js"),
     include_str!("page/script/client.js"),
     include_str!("page/script/session.js"),
     include_str!("page/script/picture.js"),
     include_str!("page/script/troubles.js"),
     include_str!("page/script/views.js"),
+    include_str!("page/script/services.js"),
     include_str!("page/script/members.js"),
     include_str!("page/script/keys.js"),
     include_str!("page/script/log.js"),
@@ -47,6 +48,9 @@ pub struct PageNode {
     /// Whether the page hides its controls for changing keys.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub read_only: bool,
+    /// Whether the node has `/v1/services`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub services: bool,
 }
 
 /// Returns the routes of the page: `/`, `/guide`, and `/page.json`, which lists `nodes`.

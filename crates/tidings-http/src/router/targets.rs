@@ -62,7 +62,8 @@ pub(crate) async fn targets(
 }
 
 fn target_group<'a>(member: &'a Member, key: &str, show: &[String], has_hold: bool) -> Option<TargetGroup<'a>> {
-    let targets: Vec<_> = member.get(key)?.split(',').map(str::trim).filter(|text| is_target(text)).collect();
+    let targets: Vec<_> =
+        member.get(key)?.split(',').map(str::trim).filter(|text| parse_target(text).is_some()).collect();
     if targets.is_empty() {
         return None;
     }
@@ -80,8 +81,9 @@ fn target_group<'a>(member: &'a Member, key: &str, show: &[String], has_hold: bo
     Some(TargetGroup { targets, labels })
 }
 
-/// Returns whether `text` is `host:port`, and nothing that would change another part of a URL.
-fn is_target(text: &str) -> bool {
+/// Parses `host:port`. Refuses anything that would change another part of a URL.
+pub(super) fn parse_target(text: &str) -> Option<Address> {
+    let text = text.trim();
     let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || ".-_:[]".contains(c));
-    is_plain && text.parse::<Address>().is_ok_and(|address| address.port() != 0)
+    text.parse().ok().filter(|address: &Address| is_plain && address.port() != 0)
 }

@@ -1,5 +1,6 @@
 //! Starts a node from the agent's settings.
 
+use tidings_http::internal::MODE_KEY;
 #[cfg(not(all(feature = "key", feature = "tls")))]
 use tidings_tokio::text::shown_path;
 use tidings_tokio::{Builder, Cluster, StartError};
@@ -32,6 +33,9 @@ pub(super) async fn start(
         data_dir.restore(&mut key_values);
         builder = builder.remember_members(data_dir.members_file());
     }
+    // Members receive keys in the order of their writes, and must never see the services of a drained host alone.
+    key_values.sort_by_key(|(key, _)| key != MODE_KEY);
+
     let cluster = builder.key_values(key_values).start().await.map_err(|error| match error {
         // The key-values of the settings have passed in `prepare`.
         StartError::KeyValue { source, .. } if data_dir.is_some() => {

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, ValueEnum};
 use tidings_http::internal::{Condition, MAX_HOLD};
 use tidings_tokio::Address;
@@ -22,6 +23,17 @@ const KINDS: [&str; 3] = ["broadcast", "direct", "query"];
 pub(crate) enum AgentCommand {
     /// List the members as the agent sees them, with problems first.
     Members(MembersArgs),
+    /// List the services and how many of their instances serve, or the instances of one.
+    ///
+    /// A member offers a service with the key service.NAME and the value HOST:PORT. 'tidings set mode maintenance'
+    /// drains all services of a member.
+    Services {
+        /// Show the instances of this service.
+        #[arg(value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+        name: Option<String>,
+        #[command(flatten)]
+        api: ApiArgs,
+    },
     /// List all key-values, or those of one node.
     Keys {
         /// Show only this node's keys.

@@ -33,6 +33,8 @@ pub(crate) enum CommandError {
     SettingsIgnored,
     /// The agent does not know the parameter `hold_s`.
     CannotHold,
+    /// The agent does not have `/v1/services`.
+    NoServices,
     /// Connecting to the agent failed.
     NotReached { api: ApiAddress, problem: String },
     /// The connection broke or timed out before the response was complete. A write may have been applied.
@@ -58,6 +60,7 @@ impl CommandError {
             CommandError::Refused(_)
             | CommandError::OldAgent
             | CommandError::SettingsIgnored
+            | CommandError::NoServices
             | CommandError::CannotHold => 1.into(),
             CommandError::TokenFile { .. }
             | CommandError::TokenVariable
@@ -101,6 +104,7 @@ impl fmt::Display for CommandError {
                     (421, _) => "; use the same name or address in --api as in the agent's --http",
                     (_, "unknown-node") => "; 'tidings members' lists all nodes",
                     (_, "unknown-key") => "; 'tidings keys NODE' lists a node's keys",
+                    (_, "unknown-service") => "; 'tidings services' lists all services",
                     _ => "",
                 })
             }
@@ -119,6 +123,7 @@ impl fmt::Display for CommandError {
             CommandError::OldAgent => f.write_str("the agent is too old to say whether it is synced; upgrade it"),
             CommandError::SettingsIgnored => f.write_str("the running agent is too old to reload its settings; restart it"),
             CommandError::CannotHold => f.write_str("the agent is too old for --hold; upgrade it, or leave the flag out"),
+            CommandError::NoServices => f.write_str("the agent is too old to list services; upgrade it"),
             CommandError::NoValue(advice) => write!(f, "set: {advice}, or KEY VALUE"),
             CommandError::Input(error) => {
                 write!(f, "cannot read the value from standard input: {error}; it must be UTF-8")

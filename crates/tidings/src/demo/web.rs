@@ -35,7 +35,7 @@ impl Web {
         let doors: Vec<Door> = nodes.iter().map(|cluster| Door::open_to(cluster)).collect();
         let pages = doors
             .iter()
-            .map(|door| PageNode { name: door.name.to_string(), api: door.path(), read_only: false })
+            .map(|door| PageNode { name: door.name.to_string(), api: door.path(), read_only: false, services: true })
             .collect();
         let mut router = page(pages).fallback(unknown_path).method_not_allowed_fallback(wrong_method);
         for door in &doors {
@@ -75,7 +75,7 @@ impl Web {
 }
 
 fn router(cluster: &Cluster) -> Router {
-    Api::builder(cluster).writable().build().standalone()
+    Api::builder(cluster).writable().services(Settings::default().service_hold).build().standalone()
 }
 
 impl Door {

@@ -18,6 +18,7 @@ mod reload;
 mod renewal;
 mod replication;
 mod service;
+mod services;
 mod settings;
 mod slow_links;
 pub(crate) mod specification;

@@ -69,6 +69,18 @@ impl Service {
 }
 
 #[test]
+fn services_are_served_only_on_request() {
+    let without = Service::start(|api| api);
+    assert_eq!(without.call("GET", "/cluster/v1/services"), (404, "no such page".to_owned()));
+    assert!(!without.call("GET", "/cluster/metrics").1.contains("tidings_service"));
+
+    let with = Service::start(|api| api.services(DEADLINE));
+    with.cluster.set("service.shop", "10.0.0.1:80").unwrap();
+    let (code, out, err) = with.command(&["services", "shop"]);
+    assert!(code == Some(0) && out.starts_with("shop: 1 of 1 serving\n"), "{out}{err}");
+}
+
+#[test]
 fn cli_commands_read_an_embedded_api() {
     let service = Service::start(|api| api);
     let _agent = service.agent();
@@ -177,7 +189,8 @@ fn a_services_registry_has_the_metrics_of_an_agent() {
     for (accept, text) in [("application/openmetrics-text", scraped), ("text/plain", metrics.to_string())] {
         let response = http_client().get(format!("http://{http}/metrics")).header("accept", accept).call();
         let mut expected = families(&response.unwrap().body_mut().read_to_string().unwrap());
-        expected.retain(|family| !family.contains("log_lines_lost") && !family.contains("checks_impaired"));
+        let optional = ["log_lines_lost", "checks_impaired", "tidings_service"];
+        expected.retain(|family| !optional.iter().any(|name| family.contains(name)));
         assert!(expected.len() > 40, "{expected:?}");
         assert_eq!(families(&text), expected, "{accept}");
     }

@@ -57,9 +57,9 @@ fn operations_files_reference_only_existing_metrics_and_labels() {
     let directory = tempfile::tempdir().unwrap();
     let data_dir = ["--data-dir", directory.path().to_str().unwrap()];
     let (_one, ready) = start("one", if cfg!(feature = "data-dir") { &data_dir } else { &[] });
-    let (_two, _) = start("two", &["--seed", field(&ready, "address")]);
-    // Wait until the per-member phi series exists.
-    let served = eventually("a phi", || Some(metrics_of(&ready)).filter(|text| text.contains("tidings_member_phi{")));
+    let (_two, _) = start("two", &["--seed", field(&ready, "address"), "--set", "service.orders=two:80"]);
+    let is_complete = |text: &String| text.contains("tidings_member_phi{") && text.contains("_instances{");
+    let served = eventually("series for the member and its service", || Some(metrics_of(&ready)).filter(is_complete));
 
     let samples: BTreeSet<&str> = served.lines().filter(|line| !line.starts_with('#')).collect();
     let mut checked = 0;

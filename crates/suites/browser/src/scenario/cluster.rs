@@ -10,7 +10,7 @@ use crate::stage::Stage;
 use crate::tab::{DESKTOP, PHONE, Tab, WAIT};
 
 /// The deadline for a death, which takes some rounds, and longer the less is known of the member.
-const DEATH: Duration = Duration::from_secs(90);
+pub(super) const DEATH: Duration = Duration::from_secs(90);
 
 /// Returns a JavaScript expression for the state that the table shows for a member.
 fn state_of(name: &str) -> String {
@@ -52,7 +52,7 @@ pub(super) fn members(stage: &Stage) -> Result<()> {
          return runs === 2; })()",
     )?;
     tab.holds("phi is hidden in this dialect", "!/phi/i.test(document.body.innerText)")?;
-    tab.holds("the members come first", "document.querySelector('main > *').id === 'members'")?;
+    tab.holds("the members come first", "document.querySelector('main > :not([hidden])').id === 'members'")?;
     tab.until("traffic is drawn", "/L/.test(document.querySelector('#traffic path.sent')?.getAttribute('d'))")?;
     // Set the browser's clock back. Earlier points must not be drawn in the future.
     let drawn = "[...document.querySelector('#traffic path.sent').getAttribute('d').matchAll(/[ML](\\S+)/g)]";

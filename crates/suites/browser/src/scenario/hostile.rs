@@ -30,6 +30,14 @@ pub(super) fn hostile(stage: &Stage) -> Result<()> {
     for seen in ["⟨U+202E⟩", "⟨U+2066⟩", "⟨U+0000⟩", "⟨U+0007⟩"] {
         ensure!(cells.contains(seen), "an invisible character is not shown as {seen}: {cells}");
     }
+
+    agent.api.set(&format!("service.{}", HOSTILE[0]), HOSTILE[1])?;
+    agent.api.set("agent.failing.service.\u{202e}x", HOSTILE[0])?;
+    tab.until("two services", "document.querySelectorAll('#service-rows tr').length === 2")?;
+    let services = tab.text("#service-rows")?;
+    for text in [&HOSTILE[0].to_ascii_lowercase(), &format!("failing: {}", HOSTILE[0]), "⟨U+202E⟩x"] {
+        ensure!(services.contains(text), "{text:?} is not shown: {services}");
+    }
     stayed_text(&tab)?;
     stage.picture(&tab, "hostile")?;
 

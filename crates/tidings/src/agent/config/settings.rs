@@ -31,6 +31,7 @@ pub(crate) struct Settings {
     pub(crate) allows_world_readable_key: bool,
     pub(crate) key_values: Vec<(String, String)>,
     pub(crate) checks: Vec<Check>,
+    pub(crate) service_hold: Duration,
     pub(crate) data_dir: Option<PathBuf>,
     /// The protocol configuration. Its `node_id` and `seeds` are ignored.
     pub(crate) protocol: Config,
@@ -129,6 +130,7 @@ impl Default for Settings {
             allows_world_readable_key: false,
             key_values: Vec::new(),
             checks: Vec::new(),
+            service_hold: 3_600 * second,
             data_dir: None,
             protocol: Config::new(NodeId::new("", 0, listen.clone())),
             listen,

@@ -152,6 +152,8 @@ pub(crate) const SETTINGS: &[Setting] = &[
     row("key_values", "This node's initial key-values.", Pairs(|s| &mut s.key_values)),
     without_default("checks", "Keys to publish while a service answers. Each has a value or a value_template with {ip}, and http = URL or tcp = HOST:PORT; optionally interval (1s), timeout (1s), failures (2), successes (1), headers, and for HTTPS ca_file and server_name.",
         r#"{ "service.orders" = { value = "10.0.0.5:8080", http = "http://127.0.0.1:8080/health" } }"#, Field::Checks(|s| &mut s.checks)),
+    row("service_hold", "How long the instances of a service stay listed if all of them seem to have ended, as when gossip fails. 0s holds none.",
+        Time(|s| &mut s.service_hold)),
     without_default("data_dir", "Directory in which the agent keeps its members, and the keys that are set or deleted through the API, for its next start.",
         r#""/var/lib/tidings""#, Field::Directory(|s| &mut s.data_dir)),
     row("gossip_interval", "Time between two gossip rounds, 1ms to 1h.", Time(|s| &mut s.protocol.gossip_interval)),

@@ -4,6 +4,7 @@ const page = { nodes: [], session: null, seen: null, foremost: new Map(), chosen
 
 const picture = new Picture(byId("picture"), byId("tip"), choose);
 const members = new Members(choose, () => page.session?.hurry());
+const services = new Services(choose);
 const troubles = new Troubles(choose);
 const views = new Views();
 const keys = new Keys();
@@ -30,7 +31,7 @@ function choose(name) {
   showChosen();
   const member = page.foremost.get(name);
   if (member && document.activeElement === byId("picture")) {
-    tell(byId("said"), `${brief(name)}, ${member.state}${phiSuffix(member)}`);
+    tell(byId("said"), `${brief(name)}, ${stateText(member)}${phiSuffix(member)}`);
   }
 }
 
@@ -51,6 +52,7 @@ const hears = {
     showHead(seen);
     if (!page.foremost.has(page.chosen)) choose(seen.self);
     if (seen.common_keys) members.setCommon(seen.common_keys);
+    services.show(seen.services);
     members.show(sorted, shared);
     troubles.show(sorted, seen.warnings, seen.notices);
     showAbout(seen);
@@ -135,7 +137,8 @@ function showHead({ cluster_id, self, warnings }) {
 function counts(list) {
   const inState = (state) => list.filter((member) => member.state === state).length;
   const suspect = inState("suspect");
-  return `${inState("live")} live, ${suspect ? `${suspect} suspect, ` : ""}${inState("dead")} dead, ${inState("left")} left`;
+  const drained = list.filter((member) => member.drained).length;
+  return `${inState("live")} live, ${suspect ? `${suspect} suspect, ` : ""}${inState("dead")} dead, ${inState("left")} left${drained ? `, ${drained} drained` : ""}`;
 }
 
 function pictureNote(many) {

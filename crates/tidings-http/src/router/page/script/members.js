@@ -9,7 +9,7 @@ const COMMON_KEYS = 4;
 /** The fixed columns before and after the key columns. Narrow screens hide those of kind `less`. */
 const BEFORE_KEYS = [
   { by: "name", says: (member) => brief(member.name) },
-  { by: "state", says: (member) => member.state },
+  { by: "state", says: stateText },
   { by: "address", says: (member) => brief(member.address) },
 ];
 const AFTER_KEYS = [
@@ -241,7 +241,7 @@ class MemberRow {
   show(member, shared) {
     this.member = member;
     const { name, state, phi, why, address, values = {} } = member;
-    this.plain = `${name} ${address} ${state}`.toLowerCase();
+    this.plain = `${name} ${address} ${stateText(member)}`.toLowerCase();
     this.values = Object.entries(values).map(([key, value]) => `${key}=${value}`);
     this.text = [this.plain, ...this.values].join("\n").toLowerCase();
     this.element.dataset.state = state;
@@ -250,7 +250,7 @@ class MemberRow {
     const title = why ? `${state}: ${brief(why, 300)}` : "";
     if (this.element.title !== title) this.element.title = title;
     const heat = state !== "live" ? "" : phi >= shared.threshold ? " hot" : why || phi >= shared.threshold / 2 ? " warm" : "";
-    const mark = `mark ${state}${heat}`;
+    const mark = `mark ${state === "live" && member.drained && !heat ? "drained" : state}${heat}`;
     if (this.mark_.className !== mark) this.mark_.className = mark;
     this.columns.forEach(({ by, says }, i) => {
       const cell = by === "name" ? this.button : by === "state" ? this.state : this.element.cells[i];

@@ -240,6 +240,17 @@ class Picture {
       context.closePath();
       context.fill();
       context.stroke();
+    } else if (member.state === "live" && member.drained) {
+      context.fillStyle = card;
+      context.strokeStyle = gone;
+      context.lineWidth = 1.5;
+      context.arc(x, y, r, 0, 2 * Math.PI);
+      context.fill();
+      context.stroke();
+      context.fillStyle = gone;
+      context.beginPath();
+      context.arc(x, y, r, 0, Math.PI);
+      context.fill();
     } else {
       context.fillStyle = this.#colour(member);
       context.arc(x, y, r, 0, 2 * Math.PI);
@@ -383,7 +394,7 @@ class Picture {
     this.tip.hidden = !member;
     if (member) {
       const phi = member.name === this.self ? ", this page's node" : phiSuffix(member);
-      this.tip.textContent = `${brief(member.name, 40)}\n${member.state} for ${age(member.since)}${phi}\n${plural(member.keys, "key")}, version ${count(member.max_version)}`;
+      this.tip.textContent = `${brief(member.name, 40)}\n${member.state} for ${age(member.since)}${member.drained ? ", drained" : ""}${phi}\n${plural(member.keys, "key")}, version ${count(member.max_version)}`;
       const { x, y } = this.#places[i];
       const { offsetWidth: wide, offsetHeight: high } = this.tip;
       const left = Math.max(4, Math.min(x - wide / 2, this.size.width - wide - 4));

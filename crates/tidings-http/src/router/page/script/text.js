@@ -44,6 +44,8 @@ function bytes(number) {
 
 const rate = (number) => `${bytes(number)}/s`;
 
+const stateText = ({ state, drained }) => (drained ? `${state}, drained` : state);
+
 const phiText = (phi) => (phi === null || phi === undefined ? "–" : phi < 99.95 ? phi.toFixed(2) : Math.round(phi).toString());
 const phiSuffix = ({ phi }) => (phi === null ? "" : `, phi ${phiText(phi)}`);
 

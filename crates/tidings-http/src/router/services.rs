@@ -1,0 +1,116 @@
+//! `GET /v1/services`: how many instances of each service serve, and why the others do not.
+
+mod catalogue;
+mod diagnostics;
+mod health;
+mod keys;
+mod service;
+
+use std::collections::BTreeMap;
+
+use axum::extract::State as Extract;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use axum::{Json, Router};
+use serde::Serialize;
+
+pub use self::catalogue::{Catalogue, Lookup};
+use self::health::{InstanceHealth, ServiceHealth, State, survey};
+pub use self::keys::MODE_KEY;
+pub(super) use self::keys::is_drained;
+pub use self::service::{Instance, Instances};
+use super::api::ClusterApi;
+use super::path::OwnPath;
+use super::problem::Problem;
+
+/// The list of services names this many instances of each that do not serve. The page reads it every second.
+const MAX_NOT_SERVING: usize = 5;
+
+#[derive(Serialize)]
+struct ServicesJson<'a> {
+    /// Whether the list can be taken to be complete.
+    synced: bool,
+    services: Vec<ServiceJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct ServiceJson<'a> {
+    name: &'a str,
+    total: usize,
+    /// The number of instances in each state.
+    #[serde(flatten)]
+    counts: BTreeMap<&'static str, usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    not_serving: Option<&'a [InstanceHealth]>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    instances: Option<&'a [InstanceHealth]>,
+}
+
+impl<'a> ServiceJson<'a> {
+    fn counts(service: &'a ServiceHealth) -> ServiceJson<'a> {
+        let counts = State::ALL.map(|state| (state.name(), service.count(state))).into();
+        ServiceJson { name: &service.name, total: service.total(), counts, not_serving: None, instances: None }
+    }
+
+    fn brief(service: &'a ServiceHealth) -> ServiceJson<'a> {
+        let count = service.instances.partition_point(|instance| instance.state < State::Serving);
+        let not_serving = Some(&service.instances[..count.min(MAX_NOT_SERVING)]);
+        ServiceJson { not_serving, ..ServiceJson::counts(service) }
+    }
+
+    fn full(service: &'a ServiceHealth) -> ServiceJson<'a> {
+        ServiceJson { instances: Some(&service.instances), ..ServiceJson::counts(service) }
+    }
+}
+
+/// Returns the routes, if the API has a catalogue.
+pub(super) fn routes(api: &ClusterApi) -> Router {
+    let Some(catalogue) = &api.catalogue else { return Router::new() };
+    Router::new()
+        .route("/v1/services", get(all))
+        .route("/v1/services/{*name}", get(one))
+        .with_state((api.clone(), catalogue.clone()))
+}
+
+async fn all(Extract((api, catalogue)): Extract<(ClusterApi, Catalogue)>) -> Response {
+    let synced = is_current(&api, &catalogue).await;
+    let services = survey(&catalogue);
+    Json(ServicesJson { synced, services: services.iter().map(ServiceJson::brief).collect() }).into_response()
+}
+
+async fn one(
+    Extract((api, catalogue)): Extract<(ClusterApi, Catalogue)>,
+    OwnPath([name]): OwnPath<1>,
+) -> Result<Response, Problem> {
+    if !api.cluster.is_synced() {
+        return Err(Problem::not_synced());
+    }
+    let is_conclusive = is_current(&api, &catalogue).await;
+    let service = survey(&catalogue).into_iter().find(|service| service.name.eq_ignore_ascii_case(&name));
+
+    // A caller may route by this answer, so it is refused when a list with a hold would be.
+    if api.is_leaving() {
+        return Err(Problem::leaving());
+    }
+    let gets_requests = |service: &ServiceHealth| service.count(State::Serving) + service.count(State::Held) > 0;
+    if !is_conclusive && !service.as_ref().is_some_and(gets_requests) {
+        return Err(Problem::inconclusive());
+    }
+
+    let Some(service) = service else {
+        let detail = format!("no member offers a service named {name:?}");
+        let problem = Problem::new(StatusCode::NOT_FOUND, "unknown-service", detail);
+        return Err(problem.hint("GET /v1/services lists all services"));
+    };
+    Ok(Json(ServiceJson::full(&service)).into_response())
+}
+
+/// Lets the groups catch up, and returns whether a survey will now be complete.
+async fn is_current(api: &ClusterApi, catalogue: &Catalogue) -> bool {
+    if !api.cluster.is_synced() {
+        return false;
+    }
+    api.catch_up().await;
+    !catalogue.is_rejoining()
+}

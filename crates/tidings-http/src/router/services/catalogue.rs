@@ -1,0 +1,262 @@
+//! The services that the members offer, by name.
+//!
+//! Each service has a group of its own, so that it is held on its own. A task follows the members' keys to create and
+//! drop these groups. Lookups create nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::time::Duration;
+
+use futures_lite::future::yield_now;
+use tidings_tokio::{Change, Cluster, Group, Member};
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{Instant, timeout_at};
+
+use super::keys::{Offer, offer_prefixes, offers, service_name};
+use super::service::{Instances, Service};
+
+/// The most service keys that are followed. Each group looks at every member that joins or ends.
+pub(super) const MAX_SERVICES: usize = 1_024;
+/// How often the catalogue drops the names that no member has any more.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The result of looking up a name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Lookup<T> {
+    /// The name is known. A service may still have no instance.
+    Found(T),
+    /// No member has this name, or offers this service.
+    Unknown,
+    /// This node cannot tell: it is not synced, has restarted while cut off, or is leaving. Keep the previous answer.
+    NoAnswer,
+}
+
+/// Finds services and members by name, in any ASCII letter case. Clones share their state, and keep the node running.
+#[derive(Clone)]
+pub struct Catalogue {
+    shared: Arc<Shared>,
+    /// Dropping the last clone ends the task.
+    _task: Arc<JoinSet<()>>,
+}
+
+struct Shared {
+    cluster: Cluster,
+    hold: Duration,
+    /// By name in lower case. Only the task writes.
+    services: RwLock<BTreeMap<String, Arc<Service>>>,
+    /// The members' names that have capitals, by their lower case.
+    spellings: RwLock<BTreeMap<String, String>>,
+    /// A group that is always empty, and so tells whether an empty list is an answer.
+    nobody: Group,
+    /// The node has been synced, and `services` has what it knew then.
+    is_ready: AtomicBool,
+    /// Some service keys are not followed.
+    is_full: AtomicBool,
+    is_leaving: AtomicBool,
+}
+
+impl Catalogue {
+    /// Starts to follow the services of `cluster`. Each [holds](Group::hold) its instances for at most `hold`.
+    ///
+    /// # Panics
+    ///
+    /// Panics outside a tokio runtime.
+    #[must_use]
+    pub fn start(cluster: &Cluster, hold: Duration) -> Catalogue {
+        let shared = Arc::new(Shared {
+            cluster: cluster.clone(),
+            hold,
+            services: RwLock::default(),
+            spellings: RwLock::default(),
+            nobody: cluster.group(|_| false).ignore_other_keys().hold(hold),
+            is_ready: AtomicBool::new(false),
+            is_full: AtomicBool::new(false),
+            is_leaving: AtomicBool::new(false),
+        });
+
+        let mut task = JoinSet::new();
+        task.spawn(follow(Arc::clone(&shared)));
+        Catalogue { shared, _task: Arc::new(task) }
+    }
+
+    /// Returns the instances that get requests. The cost does not depend on the other members, and a service that has
+    /// an instance is found without locking the node.
+    #[must_use]
+    pub fn service(&self, name: &str) -> Lookup<Instances> {
+        let service = read(&self.shared.services).get(&name.to_ascii_lowercase()).cloned();
+
+        // Each list is read before the flags, because a node that leaves drops out of its own lists.
+        match service.map(|service| service.instances()) {
+            Some(instances) if !instances.is_empty() && self.is_answering() => Lookup::Found(instances),
+            _ if !self.is_conclusive() => Lookup::NoAnswer,
+            Some(instances) => Lookup::Found(instances),
+            None if self.is_full() => Lookup::NoAnswer,
+            None => Lookup::Unknown,
+        }
+    }
+
+    /// Returns a member, even one that has ended, since it may be held. Locks the node for a moment.
+    #[must_use]
+    pub fn member(&self, name: &str) -> Lookup<Member> {
+        let lower = name.to_ascii_lowercase();
+        let spelling = read(&self.shared.spellings).get(&lower).cloned();
+        let members = spelling.into_iter().chain([lower]).filter_map(|name| self.shared.cluster.member(&name));
+
+        match members.max_by_key(Member::is_live) {
+            Some(member) if self.is_answering() => Lookup::Found(member),
+            None if self.is_conclusive() => Lookup::Unknown,
+            _ => Lookup::NoAnswer,
+        }
+    }
+
+    /// Returns whether what this node lacks can be taken not to exist.
+    #[must_use]
+    pub fn is_conclusive(&self) -> bool {
+        self.is_answering() && !self.is_rejoining() && self.shared.cluster.is_synced()
+    }
+
+    /// Returns whether this node has restarted, and has yet to find most of the members that it remembers.
+    pub(super) fn is_rejoining(&self) -> bool {
+        self.shared.nobody.load().is_inconclusive()
+    }
+
+    fn is_answering(&self) -> bool {
+        let Shared { cluster, is_ready, is_leaving, .. } = &*self.shared;
+        is_ready.load(Ordering::SeqCst) && !is_leaving.load(Ordering::SeqCst) && cluster.is_running()
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.shared.is_full.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn set_leaving(&self) {
+        self.shared.is_leaving.store(true, Ordering::SeqCst);
+    }
+
+    pub(super) fn cluster(&self) -> &Cluster {
+        &self.shared.cluster
+    }
+
+    /// Returns the services that are followed, by name.
+    pub(super) fn services(&self) -> BTreeMap<String, Arc<Service>> {
+        read(&self.shared.services).clone()
+    }
+}
+
+impl fmt::Debug for Catalogue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Catalogue").field("services", &read(&self.shared.services).keys()).finish_non_exhaustive()
+    }
+}
+
+/// Keeps the catalogue current until the node stops.
+async fn follow(shared: Arc<Shared>) {
+    // While the node fetches its cluster, each group would read all members again and again.
+    if shared.cluster.wait_until_synced(Duration::MAX).await.is_err() {
+        return;
+    }
+    let [published, failing] = offer_prefixes();
+    let changes = shared.cluster.changes(|member| has_capitals(member) || service_keys(member).next().is_some());
+    let mut changes = changes.key_prefix(published).key_prefix(failing).ignore_other_keys();
+
+    loop {
+        blocking(&shared, Shared::sweep).await;
+        shared.is_ready.store(true, Ordering::SeqCst);
+
+        let next_sweep = Instant::now() + SWEEP_INTERVAL;
+        while Instant::now() < next_sweep {
+            let member = match timeout_at(next_sweep, changes.next()).await {
+                Ok(Some(Change::Added(member) | Change::Updated { new: member, .. })) => member,
+                Ok(Some(Change::Removed(_))) | Err(_) => continue,
+                Ok(None) => return,
+            };
+
+            if has_capitals(&member) {
+                write(&shared.spellings).extend([spelling(&member)]);
+            }
+            if !service_keys(&member).all(|key| shared.follows(key)) {
+                blocking(&shared, move |shared| _ = shared.add(service_keys(&member))).await;
+            }
+            yield_now().await;
+        }
+    }
+}
+
+/// Runs `work` on another thread, because creating a group reads all members.
+async fn blocking(shared: &Arc<Shared>, work: impl FnOnce(&Shared) + Send + 'static) {
+    let shared = Arc::clone(shared);
+    // A panic has been reported already.
+    let _ = spawn_blocking(move || work(&shared)).await;
+}
+
+impl Shared {
+    fn follows(&self, key: &str) -> bool {
+        read(&self.services).get(&service_name(key)).is_some_and(|service| service.keys().contains(key))
+    }
+
+    /// Makes the catalogue match all members, including those that have ended.
+    fn sweep(&self) {
+        let members = self.cluster.snapshot().members;
+        let offered: BTreeSet<&str> = members.iter().flat_map(service_keys).collect();
+
+        let spellings = members.iter().filter(|member| has_capitals(member)).map(spelling).collect();
+        *write(&self.spellings) = spellings;
+
+        // While an instance restarts, the group may hold its former process, whose keys the node has dropped.
+        let is_wanted = |service: &Service| {
+            service.keys().iter().any(|key| offered.contains(&**key)) || !service.instances().is_empty()
+        };
+        let mut services = read(&self.services).clone();
+        services.retain(|_, service| is_wanted(service));
+        *write(&self.services) = services;
+
+        if self.add(offered.iter().copied()) {
+            self.is_full.store(false, Ordering::SeqCst);
+        }
+    }
+
+    /// Follows these keys too, as far as the limit allows. Returns whether all of them are followed.
+    fn add<'a>(&self, keys: impl Iterator<Item = &'a str>) -> bool {
+        let followed: usize = read(&self.services).values().map(|service| service.keys().len()).sum();
+        let mut new_keys = keys.filter(|key| !self.follows(key));
+
+        for key in new_keys.by_ref().take(MAX_SERVICES - followed) {
+            // Another spelling of a known name needs a new group, since a group's keys are fixed.
+            let name = service_name(key);
+            let mut keys = read(&self.services).get(&name).map(|known| known.keys().clone()).unwrap_or_default();
+            keys.insert(key.to_owned());
+            let service = Arc::new(Service::new(&self.cluster, keys, self.hold));
+            write(&self.services).insert(name, service);
+        }
+
+        let fit = new_keys.next().is_none();
+        self.is_full.fetch_or(!fit, Ordering::SeqCst);
+        fit
+    }
+}
+
+/// Returns the keys that make a service known. An invalid value does not: `service.name=shop` may mean something else.
+fn service_keys(member: &Member) -> impl Iterator<Item = &str> {
+    offers(member).filter(|(_, offer)| !matches!(offer, Offer::Invalid)).map(|(key, _)| key)
+}
+
+fn has_capitals(member: &Member) -> bool {
+    member.name().bytes().any(|byte| byte.is_ascii_uppercase())
+}
+
+fn spelling(member: &Member) -> (String, String) {
+    (member.name().to_ascii_lowercase(), member.name().to_owned())
+}
+
+fn read<T>(lock: &RwLock<T>) -> RwLockReadGuard<'_, T> {
+    lock.read().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn write<T>(lock: &RwLock<T>) -> RwLockWriteGuard<'_, T> {
+    lock.write().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests;

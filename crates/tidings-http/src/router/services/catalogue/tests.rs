@@ -1,0 +1,137 @@
+use tokio::time::{sleep, timeout};
+
+use super::*;
+use crate::router::services::Instance;
+
+const HOUR: Duration = Duration::from_secs(3_600);
+const PATIENCE: Duration = Duration::from_secs(60);
+
+async fn eventually(what: &str, is_true: impl Fn() -> bool) {
+    let wait = async {
+        while !is_true() {
+            sleep(Duration::from_millis(5)).await;
+        }
+    };
+    timeout(PATIENCE, wait).await.unwrap_or_else(|_| panic!("never: {what}"));
+}
+
+async fn observer() -> (Cluster, Catalogue) {
+    let cluster = Cluster::builder("observer").start().await.unwrap();
+    let catalogue = Catalogue::start(&cluster, HOUR);
+    eventually("an answer", || catalogue.is_conclusive()).await;
+    (cluster, catalogue)
+}
+
+async fn join(name: &str, seed: &Cluster, keys: &[(&str, &str)]) -> Cluster {
+    let builder = Cluster::builder(name).seeds([seed.local_addr()]);
+    builder.key_values(keys.iter().copied()).start().await.unwrap()
+}
+
+/// Waits for these instances, written as `MEMBER=ADDRESS`, with `(held)` after those that are.
+async fn lists(catalogue: &Catalogue, service: &str, expected: &[&str]) {
+    let describe = |instance: &Instance| {
+        format!("{}={}{}", instance.member, instance.address, if instance.is_held { " (held)" } else { "" })
+    };
+    let is_listed = || match catalogue.service(service) {
+        Lookup::Found(instances) => instances.iter().map(describe).eq(expected.iter().copied()),
+        _ => false,
+    };
+    eventually(&format!("{service} has {expected:?}"), is_listed).await;
+}
+
+#[tokio::test]
+async fn names_match_in_any_letter_case() {
+    let (cluster, catalogue) = observer().await;
+    let _a = join("Web-A", &cluster, &[("service.orders", "10.0.0.1:80")]).await;
+    lists(&catalogue, "oRDERs", &["Web-A=10.0.0.1:80"]).await;
+
+    let _b = join("b", &cluster, &[("service.Orders", "[fd00::2]:81")]).await;
+    lists(&catalogue, "orders", &["Web-A=10.0.0.1:80", "b=[fd00::2]:81"]).await;
+
+    for (asked, name) in [("wEB-a", "Web-A"), ("B", "b")] {
+        assert!(matches!(catalogue.member(asked), Lookup::Found(member) if member.name() == name), "{asked}");
+    }
+    assert_eq!(catalogue.member("c"), Lookup::Unknown);
+}
+
+#[tokio::test]
+async fn service_without_instances_is_known_until_its_keys_are_gone() {
+    let (cluster, catalogue) = observer().await;
+    cluster.set("service.name", "shop").unwrap();
+    cluster.set("service.", "10.0.0.1:80").unwrap();
+    cluster.set("agent.failing.service.mail", "refused").unwrap();
+    cluster.set("service.orders", "10.0.0.1:80").unwrap();
+    lists(&catalogue, "orders", &["observer=10.0.0.1:80"]).await;
+    lists(&catalogue, "mail", &[]).await;
+    for unknown in ["name", "", "other"] {
+        assert_eq!(catalogue.service(unknown), Lookup::Unknown, "{unknown:?}");
+    }
+
+    cluster.set("mode", "maintenance").unwrap();
+    cluster.delete("agent.failing.service.mail").unwrap();
+    catalogue.shared.sweep();
+    assert_eq!(catalogue.service("orders"), Lookup::Found([].into()));
+    assert_eq!(Vec::from_iter(catalogue.services().into_keys()), ["orders"]);
+}
+
+#[tokio::test]
+async fn each_service_is_held_on_its_own() {
+    let (cluster, catalogue) = observer().await;
+    let a = join("a", &cluster, &[("service.mail", "a:25"), ("service.orders", "a:80")]).await;
+    let _b = join("b", &cluster, &[("service.orders", "b:80")]).await;
+    lists(&catalogue, "orders", &["a=a:80", "b=b:80"]).await;
+
+    a.leave().await;
+    lists(&catalogue, "orders", &["b=b:80"]).await;
+    lists(&catalogue, "mail", &["a=a:25 (held)"]).await;
+    assert!(matches!(catalogue.member("a"), Lookup::Found(_)));
+
+    catalogue.shared.sweep();
+    lists(&catalogue, "mail", &["a=a:25 (held)"]).await;
+}
+
+#[tokio::test]
+async fn unsynced_or_leaving_node_has_no_answer() {
+    let silent_seed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let builder = Cluster::builder("late").seeds([silent_seed.local_addr().unwrap()]);
+    let late = builder.key_value("service.orders", "late:80").start().await.unwrap();
+    let unsynced = Catalogue::start(&late, HOUR);
+
+    let (cluster, leaving) = observer().await;
+    cluster.set("service.orders", "observer:80").unwrap();
+    lists(&leaving, "orders", &["observer=observer:80"]).await;
+    leaving.set_leaving();
+
+    for (catalogue, own) in [(unsynced, "late"), (leaving, "observer")] {
+        assert_eq!(["orders", "other"].map(|name| catalogue.service(name)), [Lookup::NoAnswer, Lookup::NoAnswer]);
+        assert_eq!([own, "other"].map(|name| catalogue.member(name)), [Lookup::NoAnswer, Lookup::NoAnswer]);
+    }
+}
+
+#[tokio::test]
+async fn services_past_the_limit_displace_none() {
+    let (cluster, catalogue) = observer().await;
+    for number in 0..MAX_SERVICES {
+        cluster.set(format!("service.s{number}"), "host:80").unwrap();
+    }
+    eventually("all services", || catalogue.services().len() == MAX_SERVICES).await;
+    assert_eq!(catalogue.service("first"), Lookup::Unknown);
+
+    cluster.set("service.first", "host:80").unwrap();
+    eventually("a full catalogue", || catalogue.is_full()).await;
+    catalogue.shared.sweep();
+    assert_eq!((catalogue.service("first"), catalogue.services().len()), (Lookup::NoAnswer, MAX_SERVICES));
+
+    cluster.delete("service.s0").unwrap();
+    catalogue.shared.sweep();
+    lists(&catalogue, "first", &["observer=host:80"]).await;
+    assert_eq!(catalogue.service("s0"), Lookup::Unknown);
+}
+
+#[tokio::test]
+async fn dropped_catalogue_releases_the_node() {
+    let (_, catalogue) = observer().await;
+    let shared = Arc::downgrade(&catalogue.shared);
+    drop(catalogue);
+    eventually("the end of the task", || shared.strong_count() == 0).await;
+}

@@ -1,0 +1,43 @@
+//! The metrics and notices of the services.
+
+use std::fmt;
+
+use super::catalogue::{Catalogue, MAX_SERVICES};
+use super::health::{State, survey};
+use crate::metrics::output::Output;
+use crate::router::diagnostics::Diagnostics;
+use crate::router::warnings::Warning;
+
+/// The most services that get series of their own. Every node exports all of them.
+const MAX_SERVICES_IN_METRICS: usize = 100;
+
+impl Diagnostics for Catalogue {
+    fn notices(&self) -> Vec<Warning> {
+        if !self.is_full() {
+            return Vec::new();
+        }
+        vec![Warning {
+            code: "too-many-services",
+            text: format!("the members publish over {MAX_SERVICES} services; the rest are neither held nor in DNS"),
+            since: None,
+            advice: "keep ids and versions out of the services' names, or split the cluster",
+        }]
+    }
+
+    fn metrics(&self, out: &mut Output<'_>) -> fmt::Result {
+        let mut services = survey(self);
+        services.retain(|service| service.total() > 0);
+        out.gauge("services", "Services that members offer", services.len() as u64)?;
+
+        // Past the limit, the alerts must still see the services with the smallest share of serving instances.
+        services.sort_by_cached_key(|service| 1_000 * service.count(State::Serving) / service.total());
+        services.truncate(MAX_SERVICES_IN_METRICS);
+
+        let rows = services.iter().flat_map(|service| {
+            let states = State::ALL.into_iter().filter(|state| state.is_counted());
+            states.map(|state| ([("service", &*service.name), ("state", state.name())], service.count(state) as u64))
+        });
+        let help = format!("Instances by state, of the {MAX_SERVICES_IN_METRICS} services that are worst off");
+        out.gauges("service_instances", &help, rows)
+    }
+}

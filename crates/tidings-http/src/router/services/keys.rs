@@ -1,0 +1,53 @@
+//! The key-values with which a member offers a service, or is drained.
+
+use tidings_tokio::{Address, Member};
+
+use crate::checks::FAILING_PREFIX;
+use crate::router::targets::parse_target;
+
+/// A member offers the service `NAME` by publishing `HOST:PORT` under this prefix followed by `NAME`.
+pub(super) const SERVICE_PREFIX: &str = "service.";
+/// The key that drains a member while it has the value `maintenance`.
+pub const MODE_KEY: &str = "mode";
+/// That of a whole DNS name. A key with a longer name is no service.
+const MAX_NAME_BYTES: usize = 253;
+
+/// What a member says about one of its services.
+#[derive(Debug)]
+pub(super) enum Offer<'a> {
+    Address(Address),
+    /// The service's check fails, for this reason.
+    Failing(&'a str),
+    /// The value is not `HOST:PORT`.
+    Invalid,
+}
+
+impl Offer<'_> {
+    fn of(value: &str) -> Self {
+        parse_target(value).map_or(Offer::Invalid, Offer::Address)
+    }
+}
+
+/// Returns the member's service keys, each with what the member says about it.
+pub(super) fn offers(member: &Member) -> impl Iterator<Item = (&str, Offer<'_>)> {
+    let published = member.state.iter_prefix(SERVICE_PREFIX).map(|(key, held)| (key, Offer::of(&held.value)));
+    let failing = crate::checks::failing(&member.state)
+        .filter(|(key, _)| key.starts_with(SERVICE_PREFIX) && member.get(key).is_none())
+        .map(|(key, reason)| (key, Offer::Failing(reason)));
+
+    published.chain(failing).filter(|(key, _)| (1..=MAX_NAME_BYTES).contains(&(key.len() - SERVICE_PREFIX.len())))
+}
+
+/// The prefixes of the keys that [`offers`] reads.
+pub(super) fn offer_prefixes() -> [String; 2] {
+    [SERVICE_PREFIX.to_owned(), format!("{FAILING_PREFIX}{SERVICE_PREFIX}")]
+}
+
+/// Returns the name of the service that a key from [`offers`] belongs to. As in DNS, letter case makes no difference.
+pub(super) fn service_name(key: &str) -> String {
+    key[SERVICE_PREFIX.len()..].to_ascii_lowercase()
+}
+
+pub(crate) fn is_drained(member: &Member) -> bool {
+    member.get(MODE_KEY) == Some("maintenance")
+}

@@ -8,6 +8,7 @@ pub(crate) mod error;
 mod hooks;
 #[cfg(feature = "key")]
 mod key;
+mod map;
 mod start;
 mod value;
 
@@ -23,6 +24,7 @@ use tidings_core::{
 
 use crate::cluster::Cluster;
 use crate::events::hooks::Hooks;
+use crate::map::SharedEntry;
 use crate::network::Network;
 use crate::network::erased::AnyNetwork;
 use crate::network::host::HostNetwork;
@@ -78,6 +80,8 @@ pub struct Builder<R> {
     replication_interval: Option<Duration>,
     transfer_rate: Option<u64>,
     fetch_ended_within: Option<Duration>,
+    /// The entries that the shared map starts from. `None`: the node has no map.
+    shared_map: Option<Vec<SharedEntry>>,
     predicate: Option<LivenessPredicate>,
     tls_name: Option<String>,
     #[cfg(feature = "tls-no-provider")]
@@ -115,6 +119,7 @@ impl<R: Runtime> Builder<R> {
             replication_interval: None,
             transfer_rate: None,
             fetch_ended_within: None,
+            shared_map: None,
             predicate: None,
             tls_name: None,
             #[cfg(feature = "tls-no-provider")]

@@ -34,6 +34,7 @@ use crate::events::Subscription;
 use crate::events::watch::Watch;
 use crate::group::Group;
 use crate::group::selector::Selector;
+use crate::map::{SharedError, SharedMap};
 use crate::names::lookups::check_seeds;
 use crate::node::Shared;
 use crate::runtime::Runtime;
@@ -370,6 +371,15 @@ impl<R: Runtime> Cluster<R> {
     /// ```
     pub fn group(&self, condition: impl Fn(&Member) -> bool + Send + Sync + 'static) -> Group {
         Group::new(self.shared(), Selector::new(condition))
+    }
+
+    /// Returns the map of keys that any participant may write. It may not be [open](SharedMap::wait_until_open) yet.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`SharedError::Disabled`] if the node was started without [`Builder::shared_map`].
+    pub fn shared_map(&self) -> Result<SharedMap, SharedError> {
+        SharedMap::of(self.shared()).ok_or(SharedError::Disabled)
     }
 
     /// The ended members that any group or stream of changes on this node [holds](Group::hold), in order of name.

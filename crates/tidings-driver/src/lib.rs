@@ -24,6 +24,7 @@ mod encryption;
 mod events;
 mod exchange;
 mod group;
+mod map;
 mod names;
 pub mod network;
 mod node;
@@ -60,6 +61,9 @@ pub use events::watch::LiveNodes;
 pub use events::watch::Watch;
 pub use events::{Lagged, Subscription};
 pub use group::{Group, MemberIter, MemberList};
+#[doc(hidden)]
+pub use map::replica::{Output as ReplicaOutput, Replica};
+pub use map::{SharedChange, SharedChanges, SharedEntry, SharedError, SharedLimit, SharedMap, SharedStats};
 #[doc(hidden)]
 pub use notices::{Notice, Topic};
 #[doc(hidden)]

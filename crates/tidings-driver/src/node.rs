@@ -30,6 +30,7 @@ use crate::exchange::log_limiter::LogLimiter;
 use crate::exchange::unconnected::Unconnected;
 use crate::group::attendance::Attendance;
 use crate::group::task::Groups;
+use crate::map::participation::Participation;
 use crate::names::Names;
 use crate::network::erased::AnyNetwork;
 use crate::node::milestones::Milestones;
@@ -87,6 +88,8 @@ pub(crate) struct Shared {
     /// Wakes the gossip loop: there is something to send, or an earlier deadline than it waits for.
     pub(crate) wake: Event,
     pub(crate) groups: Groups,
+    /// `None`: the node has no shared map.
+    pub(crate) map: Option<Arc<Participation>>,
     pub(crate) milestones: Milestones,
     /// Notified while the inbox holds a message.
     pub(crate) arrival: Event,
@@ -206,6 +209,7 @@ impl Shared {
             bus: EventBus::new(settings.event_buffer, node.config().limits.max_queued_event_bytes),
             wake: Event::new(),
             groups: Groups::default(),
+            map: settings.map,
             milestones: Milestones::default(),
             arrival: Event::new(),
             leaving: Signal::default(),
@@ -538,5 +542,6 @@ pub(crate) struct SharedSettings {
     pub(crate) event_buffer: usize,
     /// The number of members remembered from an earlier run.
     pub(crate) remembered: usize,
+    pub(crate) map: Option<Arc<Participation>>,
     pub(crate) recording: Option<Recording>,
 }

@@ -258,6 +258,7 @@ mod tests {
             predicate: None,
             event_buffer: 1,
             remembered: 0,
+            map: None,
             recording: Some(recording),
         };
         Shared::new(node, clock, settings)

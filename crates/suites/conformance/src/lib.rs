@@ -27,6 +27,7 @@ pub mod names;
 pub mod networks;
 pub mod recording;
 pub mod seeds;
+pub mod shared_map;
 pub mod tls;
 pub mod tls_refused;
 pub mod wait;

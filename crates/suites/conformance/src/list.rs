@@ -103,6 +103,15 @@ macro_rules! scenarios {
                 broadcast_and_query_reach_all_other_members
                 unsendable_message_is_refused_with_a_reason
                 [];
+            shared_map:
+                shared_keys_reach_all_and_outlive_their_writer
+                slow_reader_of_shared_changes_ends_up_to_date
+                saved_deletion_beats_a_saved_value
+                shared_map_passes_an_inbox_that_nobody_reads
+                full_inbox_with_a_reader_loses_no_message
+                members_without_the_map_get_none_of_its_messages
+                shared_map_refuses_with_a_reason
+                [];
             key:
                 a_cluster_with_a_key_forms
                 strangers_stay_out

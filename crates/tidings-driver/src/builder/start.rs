@@ -17,6 +17,7 @@ use crate::cluster::Cluster;
 use crate::encryption::Protection;
 use crate::encryption::key::Keyring;
 use crate::encryption::tls::Endpoint;
+use crate::map::{self, SharedMap};
 use crate::names::Names;
 use crate::names::lookups::check_seeds;
 use crate::node::background::{awaited_at_shutdown, while_running};
@@ -81,6 +82,7 @@ impl<R: Runtime> Builder<R> {
         let clock = Clock::start(R::now, R::suspended);
         let (node, protection, seed) = self.node(advertised, seeds, tls, clock)?;
         let remembered = memory.map(|memory| Remembered::new::<R>(memory, &node));
+        let map = self.participation(&node)?;
 
         let mut node = record::machine(node);
         node.detect_refusals(clock.now(), self.detects_refusals);
@@ -110,9 +112,12 @@ impl<R: Runtime> Builder<R> {
             predicate: self.predicate,
             event_buffer: self.event_buffer,
             remembered: remembered.as_ref().map_or(0, Remembered::count),
+            map,
             recording: record.as_ref().map(RecordFile::recording),
         };
         let shared = Arc::new(Shared::new(node, clock, settings));
+        // Subscribe before any connection is accepted.
+        let map_task = SharedMap::of(&shared).map(|map| map::task::run(map, remembered.is_some()));
         // If a later step fails, dropping `run` stops the tasks that the earlier steps have started.
         let port = Arc::new(Port::new(accept::<R>(Arc::clone(&shared), listener), datagrams));
         let run = run::<R>(Arc::clone(&shared), Arc::clone(&port));
@@ -126,6 +131,9 @@ impl<R: Runtime> Builder<R> {
         shared.expect_members(remembered.as_ref().is_some_and(Remembered::has_members));
         if let Some(remembered) = remembered {
             R::spawn(awaited_at_shutdown(&shared, remember::<R>(Arc::clone(&shared), remembered)));
+        }
+        if let Some(map_task) = map_task {
+            R::spawn(map_task.instrument(shared.span.clone()));
         }
         #[cfg(feature = "tls-no-provider")]
         crate::encryption::tls::renewal::start::<R>(&shared);
@@ -224,6 +232,11 @@ impl<R: Runtime> Builder<R> {
         }
         if let Some(window) = self.fetch_ended_within {
             node.fetch_ended_within(clock.now(), window)?;
+        }
+
+        if let Some(saved) = &self.shared_map {
+            super::map::check(&node, saved)?;
+            self.key_values.push((SharedMap::MARKER_KEY.to_owned(), map::marker::OPENING.to_owned()));
         }
 
         for (key, _) in self.key_values.extract_if(.., |(key, _)| protection.reserved_key() == Some(key.as_str())) {

@@ -118,13 +118,13 @@ impl<R: Runtime> Cluster<R> {
             // Register the listener before checking the inbox, so that no arrival is missed.
             let arrival = shared.arrival.listen();
             let is_stopped = shared.stopped.is_raised();
-            if shared.read(|node, _| node.unread_messages() > 0)
-                && let Some(message) = shared.with_node(|node, now| node.receive(now))
-            {
-                return Some(message);
-            }
-            if is_stopped {
-                return None;
+            let message = match &shared.map {
+                Some(map) => map.receive(shared),
+                None if shared.read(|node, _| node.unread_messages() == 0) => None,
+                None => shared.with_node(|node, now| node.receive(now)),
+            };
+            if message.is_some() || is_stopped {
+                return message;
             }
             or(arrival, shared.stopped.wait()).await;
         }

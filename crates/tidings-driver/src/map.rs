@@ -1,0 +1,159 @@
+//! The shared map: keys that any participant may write, and that outlive their writer.
+
+mod changes;
+mod error;
+mod inbox;
+pub(crate) mod marker;
+pub(crate) mod participation;
+pub(crate) mod replica;
+mod stats;
+pub(crate) mod task;
+mod wait;
+mod warnings;
+
+use std::fmt;
+use std::sync::Arc;
+
+use tidings_core::{Dialect, Node};
+
+use crate::node::Shared;
+use participation::Participation;
+
+pub use changes::{SharedChange, SharedChanges};
+pub use error::{SharedError, SharedLimit};
+pub use replica::SharedEntry;
+pub use stats::SharedStats;
+
+/// Keys that belong to the cluster: any participant may write them, and they outlive their writer.
+///
+/// The participants are the members that have turned on [`Builder::shared_map`](crate::Builder::shared_map). Each holds
+/// the whole map in memory, within fixed [limits](SharedLimit). Reads take no lock, and writes return at once.
+///
+/// **The last writer wins. Of two concurrent writes to a key, one is lost, and neither writer is told.** So the map is no
+/// lock, and cannot elect a leader or count.
+///
+/// ```
+/// # use std::time::Duration;
+/// # use tidings_driver::{Cluster, Runtime};
+/// # async fn example<R: Runtime>() -> Result<(), Box<dyn std::error::Error>> {
+/// let cluster = Cluster::<R>::builder("one").shared_map(true).start().await?;
+/// let map = cluster.shared_map()?;
+/// map.wait_until_open(Duration::from_secs(30)).await?;
+///
+/// let written = map.set("log-level", "debug")?;
+/// map.wait_for_copies(&written, 1, Duration::from_secs(5)).await?;
+/// assert_eq!(map.get("log-level").as_deref(), Some("debug"));
+/// # Ok(())
+/// # }
+/// ```
+///
+/// Clones refer to the same map. They do not keep the node running; after it has stopped, they can still be read.
+#[derive(Clone)]
+pub struct SharedMap {
+    node: Arc<Shared>,
+    participation: Arc<Participation>,
+}
+
+impl SharedMap {
+    /// The own key by which a member says that it participates.
+    pub const MARKER_KEY: &str = "cluster.shared";
+
+    /// The prefix of the own keys in which a participant publishes each write for a minute.
+    pub const WRITE_PREFIX: &str = "cluster.shared/";
+
+    /// Returns the map of `node`, if it has one.
+    pub(crate) fn of(node: &Arc<Shared>) -> Option<SharedMap> {
+        Some(SharedMap { node: Arc::clone(node), participation: node.map.clone()? })
+    }
+
+    /// Returns whether a member's key is one that the map uses. Do not write such keys yourself.
+    #[must_use]
+    pub fn is_internal_key(key: &str) -> bool {
+        key == SharedMap::MARKER_KEY || key.starts_with(SharedMap::WRITE_PREFIX)
+    }
+
+    /// Returns whether this node has fetched the map. Until then, reads may miss keys, and writes fail.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.participation.opened.is_raised()
+    }
+
+    /// The value of a key.
+    #[must_use]
+    pub fn get(&self, key: &str) -> Option<Arc<str>> {
+        self.participation.view.load().get(key)?.value.clone()
+    }
+
+    /// A key with its stamp, even if it is deleted.
+    #[must_use]
+    pub fn entry(&self, key: &str) -> Option<SharedEntry> {
+        self.participation.view.load().get(key).cloned()
+    }
+
+    /// The keys that begin with `prefix` and have a value, in order.
+    #[must_use]
+    pub fn list(&self, prefix: &str) -> Vec<SharedEntry> {
+        self.participation.view.load().sorted(&|entry| entry.value.is_some() && entry.key.starts_with(prefix))
+    }
+
+    /// All entries in order of key, including the deletions: what
+    /// [`Builder::restore_shared_map`](crate::Builder::restore_shared_map) needs.
+    #[must_use]
+    pub fn entries(&self) -> Vec<SharedEntry> {
+        self.participation.view.load().sorted(&|_| true)
+    }
+
+    /// Returns a stream of the keys that begin with `prefix`: first their present values, then their changes.
+    pub fn changes(&self, prefix: impl Into<String>) -> SharedChanges {
+        SharedChanges::new(self.clone(), prefix.into())
+    }
+
+    /// Sets a key, and returns the entry for [`wait_for_copies`](SharedMap::wait_for_copies). Its stamp is the wall clock
+    /// in milliseconds, raised above the key's last stamp. So it replaces what this node has seen, whatever the clocks say.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the map is not open, the node has stopped, the key is empty or a limit is exceeded.
+    pub fn set(&self, key: &str, value: &str) -> Result<SharedEntry, SharedError> {
+        self.participation.write(&self.node, key, Some(value), None)
+    }
+
+    /// Sets a key with your own stamp, such as a position in a log. Returns the entry that the map then has, which is the
+    /// former one if that has a higher stamp.
+    ///
+    /// A deletion has an automatic stamp, so it beats later values with small stamps.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`set`](SharedMap::set). The stamp must be below 2^52.
+    pub fn set_stamped(&self, key: &str, value: &str, stamp: u64) -> Result<SharedEntry, SharedError> {
+        self.participation.write(&self.node, key, Some(value), Some(stamp))
+    }
+
+    /// Deletes a key, and returns the entry for [`wait_for_copies`](SharedMap::wait_for_copies). The deletion is recorded
+    /// even if this node has no value, since one may be on its way. The map keeps the last 4,096 deletions.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`set`](SharedMap::set), but a full map is no obstacle.
+    pub fn delete(&self, key: &str) -> Result<SharedEntry, SharedError> {
+        self.participation.write(&self.node, key, None, None)
+    }
+
+    /// The map's size and counters.
+    #[must_use]
+    pub fn stats(&self) -> SharedStats {
+        let state = self.participation.lock();
+        SharedStats { messages_dropped: state.inbox.dropped, ..state.replica.stats() }
+    }
+}
+
+impl fmt::Debug for SharedMap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SharedMap").field("node", &self.node.id).field("open", &self.is_open()).finish_non_exhaustive()
+    }
+}
+
+fn check_dialect(node: &Node) -> Result<(), SharedError> {
+    if node.dialect() == Dialect::Tidings { Ok(()) } else { Err(SharedError::OtherDialect) }
+}

@@ -1,0 +1,342 @@
+//! One participant's part in the shared map, as a state machine without I/O.
+//!
+//! Gossip carries new writes, as keys of their writer. Messages repair the rest: every few seconds a node offers the hash
+//! of its table to a random participant, and the two fetch what differs. A node that learns something in this way offers
+//! its hash to a few more, so a repair spreads as fast as a write.
+//!
+//! Call [`Replica::handle_timeout`] after each batch of inputs and at [`Replica::poll_timeout`], then take the outputs.
+
+mod copies;
+mod entry;
+mod opening;
+mod participants;
+mod pulls;
+mod slots;
+mod table;
+mod wire;
+
+use std::mem;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tidings_core::{Instant, NodeId};
+
+use crate::map::error::{SharedError, SharedLimit};
+use crate::map::stats::SharedStats;
+use copies::Confirmation;
+use opening::Opening;
+use participants::Participants;
+use pulls::Pull;
+use slots::Slots;
+use table::{Merged, Table};
+use wire::{Kind, Message};
+
+pub use entry::SharedEntry;
+pub(crate) use table::{HARD_CAP_FACTOR, View};
+pub(crate) use wire::TAG;
+
+/// The time between two offers to a random participant.
+const OFFER_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How long gossip has to deliver an entry that came by message, before this node concludes that others lack it too.
+const SPREAD_DELAY: Duration = Duration::from_millis(500);
+
+/// The most entries whose arrival by gossip is awaited.
+const MAX_AWAITED: usize = 256;
+
+/// About this many participants make an offer to one that returns. If all did, healing would cost the square of the cluster.
+const GREETERS: usize = 4;
+
+/// How often the timeouts of the opening, pulls and confirmations are checked.
+const TICK: Duration = Duration::from_millis(250);
+
+/// What a [`Replica`] asks its node to do.
+#[derive(Debug)]
+#[doc(hidden)]
+pub enum Output {
+    /// Send a direct message. A failure need not be reported.
+    Send { to: NodeId, body: Vec<u8> },
+    /// Publish a write under the own key with this number. After a failure, call [`Replica::spread_soon`].
+    Publish { slot: usize, text: String },
+    /// Publish that the map is open.
+    Opened,
+    /// A confirmation has all its copies.
+    Confirmed,
+}
+
+/// Offers that are due because others may lack something.
+#[derive(Debug)]
+struct Spreading {
+    at: Instant,
+    /// The hashes of the entries in question. The offers are dropped if gossip delivers them all. `None` if it cannot.
+    awaited: Option<Vec<u64>>,
+}
+
+/// A participant's table, and its exchanges with the others.
+#[derive(Debug)]
+#[doc(hidden)]
+pub struct Replica {
+    table: Table,
+    participants: Participants,
+    slots: Slots,
+    /// `None` once the map is open.
+    opening: Option<Opening>,
+    pulls: Vec<Pull>,
+    /// In order of ticket.
+    confirmations: Vec<Confirmation>,
+    last_ticket: u64,
+    spreading: Option<Spreading>,
+    next_offer: Instant,
+    next_tick: Instant,
+    outputs: Vec<Output>,
+    counters: SharedStats,
+}
+
+impl Replica {
+    /// Creates the replica of the node `name` from saved entries, which must be valid.
+    #[must_use]
+    pub fn new(name: &str, seed: u64, saved: &[SharedEntry]) -> Replica {
+        let mut replica = Replica {
+            table: Table::default(),
+            participants: Participants::new(name, seed),
+            slots: Slots::default(),
+            opening: Some(Opening::default()),
+            pulls: Vec::new(),
+            confirmations: Vec::new(),
+            last_ticket: 0,
+            spreading: None,
+            next_offer: Instant::ZERO,
+            next_tick: Instant::ZERO,
+            outputs: Vec::new(),
+            counters: SharedStats::default(),
+        };
+        for entry in saved {
+            replica.merge(entry);
+        }
+        replica
+    }
+
+    /// Writes a value or a deletion. Returns the entry that the table then has: the former one if `stamp` loses.
+    pub fn write(
+        &mut self,
+        now: Instant,
+        wall_clock_ms: u64,
+        key: &str,
+        value: Option<&str>,
+        stamp: Option<u64>,
+    ) -> Result<SharedEntry, SharedError> {
+        if !self.is_open() {
+            return Err(SharedError::NotOpen);
+        }
+        let entry = self.stamped(wall_clock_ms, key, value, stamp).inspect_err(|error| {
+            self.counters.writes_refused += u64::from(matches!(error, SharedError::Limit { .. }));
+        })?;
+
+        self.counters.writes += 1;
+        if self.merge(&entry) == Merged::Changed {
+            match self.slots.take(now, key) {
+                Some(slot) => self.outputs.push(Output::Publish { slot, text: entry.to_text() }),
+                None => self.spread_soon(now),
+            }
+        }
+        Ok(self.table.view.get(key).cloned().unwrap_or(entry))
+    }
+
+    /// Merges a write that a member has published.
+    pub fn handle_published(&mut self, text: &str) {
+        let Some(entry) = SharedEntry::from_text(text) else { return };
+        self.merge(&entry);
+
+        if let Some(Spreading { awaited: Some(awaited), .. }) = &mut self.spreading {
+            let hash = entry.hash();
+            awaited.retain(|awaited| *awaited != hash);
+            if awaited.is_empty() {
+                self.spreading = None;
+            }
+        }
+    }
+
+    /// Handles the body of a direct message that begins with the map's tag.
+    pub fn handle_message(&mut self, now: Instant, from: &NodeId, body: &[u8]) {
+        self.counters.bytes_received += body.len() as u64;
+        let Some(message) = Message::decode(body) else {
+            self.counters.messages_rejected += 1;
+            return;
+        };
+
+        match message.kind {
+            Kind::Ask => self.send(from, Message::new(Kind::Tell)),
+            Kind::Tell | Kind::Offer => self.hear_summary(now, from, &message),
+            Kind::Fetch => self.serve(from, message),
+            Kind::Page | Kind::LastPage => self.hear_page(now, from, &message),
+            Kind::Store => {
+                if self.repair(now, &message.entries) {
+                    self.send(from, Message { ticket: message.ticket, ..Message::new(Kind::Stored) });
+                }
+            }
+            Kind::Stored => self.hear_stored(from, message.ticket),
+            Kind::Unknown => {}
+        }
+    }
+
+    /// Notes that another live member has the map.
+    pub fn insert_participant(&mut self, id: &NodeId, is_open: bool) {
+        let is_new = self.participants.insert(id, is_open);
+        if is_new && is_open && self.is_open() && self.participants.is_one_of(GREETERS) {
+            self.send(id, Message::new(Kind::Offer));
+        }
+    }
+
+    /// Notes that no live member of this name has the map.
+    pub fn remove_participant(&mut self, name: &str) {
+        if self.participants.remove(name) {
+            self.end_pulls_from(name);
+        }
+    }
+
+    /// Forgets all participants, so that they can be inserted anew.
+    pub(crate) fn clear_participants(&mut self) {
+        self.participants.clear();
+    }
+
+    /// Has the table compared with a few others soon, because gossip has failed to carry a write.
+    pub fn spread_soon(&mut self, now: Instant) {
+        let at = self.spreading.as_ref().map_or(now + SPREAD_DELAY, |spreading| spreading.at);
+        self.spreading = Some(Spreading { at, awaited: None });
+    }
+
+    /// Does what the inputs and the time have made due.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        self.advance_pulls(now);
+        self.advance_opening(now);
+
+        if self.next_tick <= now {
+            self.next_tick = now + TICK;
+            (0..self.confirmations.len()).for_each(|position| self.ask_for_copies(now, position));
+        }
+        if self.spreading.take_if(|spreading| spreading.at <= now).is_some() && self.is_open() {
+            self.spread();
+        }
+        if self.next_offer <= now {
+            self.next_offer = now + OFFER_INTERVAL;
+            if self.is_open()
+                && let Some(peer) = self.participants.random_open()
+            {
+                self.send(&peer, Message::new(Kind::Offer));
+            }
+        }
+    }
+
+    /// Returns when to call [`handle_timeout`](Replica::handle_timeout) if no input comes first.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Instant {
+        let is_opening = self.opening.as_ref().is_some_and(Opening::is_synced);
+        let is_waiting = is_opening || !self.pulls.is_empty() || !self.confirmations.is_empty();
+        let due = if is_waiting { self.next_offer.min(self.next_tick) } else { self.next_offer };
+        self.spreading.as_ref().map_or(due, |spreading| due.min(spreading.at))
+    }
+
+    /// Takes the outputs, oldest first.
+    pub fn take_outputs(&mut self) -> Vec<Output> {
+        mem::take(&mut self.outputs)
+    }
+
+    /// Returns whether the map is open.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.opening.is_none()
+    }
+
+    /// Returns all entries in order of key.
+    #[must_use]
+    pub fn entries(&self) -> Vec<SharedEntry> {
+        self.table.view.sorted(&|_| true)
+    }
+
+    pub(crate) fn view(&self) -> &Arc<View> {
+        &self.table.view
+    }
+
+    /// Returns the sizes and counters.
+    #[must_use]
+    pub fn stats(&self) -> SharedStats {
+        SharedStats {
+            values: self.table.values,
+            deletions: self.table.deletions.len() as u64,
+            bytes: self.table.bytes,
+            participants: self.participants.len() as u64 + 1,
+            ..self.counters
+        }
+    }
+
+    /// Returns the entry of a local write, if it is within the limits.
+    fn stamped(
+        &self,
+        wall_clock_ms: u64,
+        key: &str,
+        value: Option<&str>,
+        stamp: Option<u64>,
+    ) -> Result<SharedEntry, SharedError> {
+        entry::check_lengths(key, value)?;
+        SharedLimit::Stamp.check(stamp.unwrap_or(0))?;
+
+        let stamp = stamp.unwrap_or_else(|| self.table.next_stamp(key, value.is_none(), wall_clock_ms));
+        let entry = SharedEntry { key: key.into(), value: value.map(Arc::from), stamp };
+        entry.check()?;
+        self.table.check_room(&entry, 1)?;
+        Ok(entry)
+    }
+
+    fn merge(&mut self, entry: &SharedEntry) -> Merged {
+        let merged = self.table.merge(entry);
+        self.counters.entries_refused += u64::from(merged == Merged::Refused);
+        merged
+    }
+
+    /// Merges entries that came by message. Returns whether there was room for all.
+    fn repair(&mut self, now: Instant, entries: &[SharedEntry]) -> bool {
+        let mut has_room = true;
+        for entry in entries {
+            match self.merge(entry) {
+                Merged::Changed => {
+                    self.counters.entries_repaired += 1;
+                    self.await_gossip(now, entry);
+                }
+                Merged::Known => {}
+                Merged::Refused => has_room = false,
+            }
+        }
+        has_room
+    }
+
+    /// Plans to spread an entry, unless gossip turns out to be carrying it.
+    fn await_gossip(&mut self, now: Instant, entry: &SharedEntry) {
+        let spreading = self.spreading.get_or_insert(Spreading { at: now + SPREAD_DELAY, awaited: Some(Vec::new()) });
+        match &mut spreading.awaited {
+            Some(awaited) if awaited.len() < MAX_AWAITED => awaited.push(entry.hash()),
+            awaited => *awaited = None,
+        }
+    }
+
+    /// Makes three offers. Those to random participants spread quickly, and that to the successor leaves nobody out.
+    fn spread(&mut self) {
+        self.spreading = None;
+        let peers = [self.participants.successor(), self.participants.random_open(), self.participants.random_open()];
+        for (position, peer) in peers.iter().enumerate() {
+            if let Some(id) = peer
+                && !peers[..position].contains(peer)
+            {
+                self.send(id, Message::new(Kind::Offer));
+            }
+        }
+    }
+
+    fn send(&mut self, to: &NodeId, message: Message) {
+        let body = Message { hash: self.table.hash, is_open: self.is_open(), ..message }.encode();
+        self.counters.bytes_sent += body.len() as u64;
+        self.outputs.push(Output::Send { to: to.clone(), body });
+    }
+}
+
+#[cfg(test)]
+mod tests;

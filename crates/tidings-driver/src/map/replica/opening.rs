@@ -1,0 +1,108 @@
+//! Decides when a node has fetched enough for its map to open.
+
+use std::time::Duration;
+
+use tidings_core::{Instant, NodeId};
+
+use super::participants::{KEEPERS, Participant};
+use super::pulls::Summary;
+use super::wire::{Kind, Message};
+use super::{Output, Replica};
+
+/// How long a node waits for silent keepers. Giving up at once loses confirmed writes, and never giving up lets one
+/// broken link block a start.
+const PATIENCE: Duration = Duration::from_secs(15);
+
+/// How long a random participant has to answer before another is asked.
+const SOURCE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The most answers that are remembered. Only those of the present keepers matter.
+const MAX_ANSWERS: usize = 16 * KEEPERS;
+
+#[derive(Debug, Default)]
+pub(super) struct Opening {
+    /// Since when the node knows the participants.
+    synced_at: Option<Instant>,
+    /// When a random participant was last asked.
+    source_asked_at: Option<Instant>,
+    /// The peers whose whole tables have been merged.
+    answers: Vec<(NodeId, Summary)>,
+    has_open_answer: bool,
+}
+
+impl Opening {
+    pub(super) fn note_answer(&mut self, peer: NodeId, summary: Summary) {
+        self.has_open_answer |= summary.is_open;
+        self.answers.retain(|(answered, _)| *answered != peer);
+        if self.answers.len() == MAX_ANSWERS {
+            self.answers.remove(0);
+        }
+        self.answers.push((peer, summary));
+    }
+
+    pub(super) fn is_synced(&self) -> bool {
+        self.synced_at.is_some()
+    }
+
+    /// Returns the keeper's answer, unless the keeper has opened since.
+    fn answer_of(&self, keeper: &Participant) -> Option<Summary> {
+        let (_, summary) = self.answers.iter().find(|(peer, _)| *peer == keeper.id)?;
+        if keeper.is_open && !summary.is_open { None } else { Some(*summary) }
+    }
+}
+
+impl Replica {
+    /// Sets whether the node is synced and can send messages. The map opens only while it is.
+    pub fn set_synced(&mut self, now: Instant, is_synced: bool) {
+        if let Some(opening) = &mut self.opening {
+            opening.synced_at = if is_synced { opening.synced_at.or(Some(now)) } else { None };
+        }
+    }
+
+    /// Returns the keepers that the opening waits for.
+    pub(crate) fn silent_keepers(&self) -> Vec<NodeId> {
+        let Some(opening) = &self.opening else { return Vec::new() };
+        let keepers = self.participants.keepers();
+        keepers.iter().filter(|keeper| opening.answer_of(keeper).is_none()).map(|keeper| keeper.id.clone()).collect()
+    }
+
+    /// Pulls from a random open participant, so that the keepers do not serve every newcomer the whole map. Then pulls
+    /// from the keepers, and opens.
+    pub(super) fn advance_opening(&mut self, now: Instant) {
+        let is_fetching = self.is_fetching(now);
+        let silent = self.silent_keepers();
+        let Some(opening) = &mut self.opening else { return };
+        let Some(synced_at) = opening.synced_at else { return };
+
+        let lacks_source = !opening.has_open_answer && self.participants.open().next().is_some();
+        // If all open participants have died without an answer, this node may be the one that is cut off.
+        let may_be_cut_off = !opening.has_open_answer && opening.source_asked_at.is_some();
+        let is_complete = silent.is_empty() && !may_be_cut_off;
+        if !lacks_source && (is_complete || synced_at + PATIENCE <= now) {
+            return self.open();
+        }
+
+        if lacks_source && !is_fetching && opening.source_asked_at.is_none_or(|at| at + SOURCE_TIMEOUT <= now) {
+            opening.source_asked_at = Some(now);
+            if let Some(source) = self.participants.random_open() {
+                self.ask(now, &source);
+            }
+        }
+        if !lacks_source || synced_at + SOURCE_TIMEOUT <= now {
+            silent.iter().for_each(|keeper| self.ask(now, keeper));
+        }
+    }
+
+    /// Opens the map, and offers its table to the keepers that lack some of it.
+    fn open(&mut self) {
+        let Some(opening) = self.opening.take() else { return };
+        self.outputs.push(Output::Opened);
+
+        for keeper in self.participants.keepers() {
+            if opening.answer_of(&keeper).is_none_or(|summary| summary.hash != self.table.hash) {
+                self.send(&keeper.id, Message::new(Kind::Offer));
+            }
+        }
+        self.spread();
+    }
+}

@@ -1,0 +1,161 @@
+//! Fetches what peers' tables have and this one lacks, and serves their fetches.
+
+use std::time::Duration;
+
+use tidings_core::{Instant, NodeId};
+
+use super::Replica;
+use super::wire::{Kind, Message, encoded_len};
+
+/// The most bytes of entries in a page. The longest entry fits.
+pub(super) const PAGE_BYTES: usize = 20_000;
+
+/// The most pulls that peers can make this node begin at once.
+const MAX_PULLS: usize = 32;
+
+/// Fetches take turns, so that a newcomer gets the map only once. One that is silent for this long loses its turn.
+const TURN: Duration = Duration::from_secs(2);
+
+/// A pull ends after this much silence. By default, the node retries a message for as long.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// One pass over a peer's table.
+#[derive(Debug)]
+pub(super) struct Pull {
+    peer: NodeId,
+    step: Step,
+    /// When this node last sent something.
+    since: Instant,
+    /// Whether the peer has asked to be told if the tables still differ at the end.
+    tells_back: bool,
+}
+
+#[derive(Debug)]
+enum Step {
+    Asked,
+    Queued(Summary),
+    Fetching { after: String },
+}
+
+/// What each message says about its sender's table.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Summary {
+    pub(super) hash: u64,
+    pub(super) is_open: bool,
+}
+
+impl Summary {
+    fn of(message: &Message) -> Summary {
+        Summary { hash: message.hash, is_open: message.is_open }
+    }
+}
+
+impl Replica {
+    /// Begins a pull from `peer`, unless there is one.
+    pub(super) fn ask(&mut self, now: Instant, peer: &NodeId) {
+        if self.pull_from(peer).is_none() {
+            self.pulls.push(Pull { peer: peer.clone(), step: Step::Asked, since: now, tells_back: false });
+            self.send(peer, Message::new(Kind::Ask));
+        }
+    }
+
+    /// Handles a `Tell` or an `Offer`.
+    pub(super) fn hear_summary(&mut self, now: Instant, peer: &NodeId, message: &Message) {
+        let step = Step::Queued(Summary::of(message));
+        let tells_back = message.kind == Kind::Offer;
+        match self.pull_from(peer) {
+            Some(position) => {
+                let pull = &mut self.pulls[position];
+                pull.tells_back |= tells_back;
+                if !matches!(pull.step, Step::Fetching { .. }) {
+                    pull.step = step;
+                }
+            }
+            None if self.pulls.len() < MAX_PULLS => {
+                self.pulls.push(Pull { peer: peer.clone(), step, since: now, tells_back });
+            }
+            None => {}
+        }
+    }
+
+    /// Answers a `Fetch` with one page. The request says where to go on, so nothing is kept.
+    pub(super) fn serve(&mut self, peer: &NodeId, request: Message) {
+        let mut page = Message::new(Kind::LastPage);
+        let mut bytes = 0;
+        for entry in self.table.differing(&request.buckets, &request.after) {
+            bytes += encoded_len(entry);
+            if bytes > PAGE_BYTES {
+                page.kind = Kind::Page;
+                break;
+            }
+            page.entries.push(entry.clone());
+        }
+
+        page.after = request.after;
+        self.send(peer, page);
+    }
+
+    /// Merges a page, and continues or ends its pull.
+    pub(super) fn hear_page(&mut self, now: Instant, peer: &NodeId, page: &Message) {
+        self.repair(now, &page.entries);
+
+        let Some(position) = self.pull_from(peer) else { return };
+        if !matches!(&self.pulls[position].step, Step::Fetching { after } if *after == page.after) {
+            return;
+        }
+        match page.entries.last() {
+            Some(last) if page.kind == Kind::Page => self.fetch(now, position, &last.key),
+            _ => self.finish(position, Summary::of(page)),
+        }
+    }
+
+    /// Ends the pulls that are silent or have nothing to fetch, and gives the next one its turn.
+    pub(super) fn advance_pulls(&mut self, now: Instant) {
+        for position in (0..self.pulls.len()).rev() {
+            match self.pulls[position].step {
+                Step::Queued(summary) if summary.hash == self.table.hash => self.finish(position, summary),
+                Step::Queued(_) => {}
+                _ if self.pulls[position].since + TIMEOUT <= now => drop(self.pulls.remove(position)),
+                _ => {}
+            }
+        }
+
+        if !self.is_fetching(now)
+            && let Some(next) = self.pulls.iter().position(|pull| matches!(pull.step, Step::Queued(_)))
+        {
+            self.fetch(now, next, "");
+        }
+    }
+
+    pub(super) fn is_fetching(&self, now: Instant) -> bool {
+        self.pulls.iter().any(|pull| matches!(pull.step, Step::Fetching { .. }) && now < pull.since + TURN)
+    }
+
+    pub(super) fn end_pulls_from(&mut self, name: &str) {
+        self.pulls.retain(|pull| pull.peer.name() != name);
+    }
+
+    fn fetch(&mut self, now: Instant, position: usize, after: &str) {
+        let pull = &mut self.pulls[position];
+        pull.step = Step::Fetching { after: after.to_owned() };
+        pull.since = now;
+
+        let peer = pull.peer.clone();
+        let buckets = self.table.view.buckets.iter().map(|bucket| bucket.hash).collect();
+        self.send(&peer, Message { buckets, after: after.to_owned(), ..Message::new(Kind::Fetch) });
+    }
+
+    fn finish(&mut self, position: usize, summary: Summary) {
+        let Pull { peer, tells_back, .. } = self.pulls.remove(position);
+        if tells_back && summary.hash != self.table.hash {
+            self.send(&peer, Message::new(Kind::Tell));
+        }
+        if let Some(opening) = &mut self.opening {
+            opening.note_answer(peer, summary);
+        }
+    }
+
+    fn pull_from(&self, peer: &NodeId) -> Option<usize> {
+        self.pulls.iter().position(|pull| pull.peer == *peer)
+    }
+}

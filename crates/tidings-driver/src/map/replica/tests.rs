@@ -1,0 +1,190 @@
+use tidings_core::Address;
+
+use super::entry::MAX_STAMP;
+use super::table::MAX_DELETIONS;
+use super::*;
+
+const NOW: Instant = Instant::ZERO;
+
+fn entry(key: &str, value: Option<&str>, stamp: u64) -> SharedEntry {
+    SharedEntry { key: key.into(), value: value.map(Arc::from), stamp }
+}
+
+fn id(number: usize) -> NodeId {
+    NodeId::new(format!("node-{number}"), 1, Address::new("host", 1))
+}
+
+/// Returns a replica that has opened alone.
+fn opened(saved: &[SharedEntry]) -> Replica {
+    let mut replica = Replica::new("own", 1, saved);
+    replica.set_synced(NOW, true);
+    replica.handle_timeout(NOW);
+    assert!(matches!(replica.take_outputs()[..], [Output::Opened]));
+    replica
+}
+
+fn sent(replica: &mut Replica) -> Vec<(NodeId, Message)> {
+    let sent = replica.take_outputs().into_iter().filter_map(|output| match output {
+        Output::Send { to, body } => Some((to, Message::decode(&body).unwrap())),
+        _ => None,
+    });
+    sent.collect()
+}
+
+fn limit_of(result: Result<SharedEntry, SharedError>) -> Option<SharedLimit> {
+    match result {
+        Err(SharedError::Limit { limit, .. }) => Some(limit),
+        _ => None,
+    }
+}
+
+#[test]
+fn hashes_are_those_of_the_schema() {
+    assert_eq!(entry::hash("colour"), 0xca09_929f_b290_875a);
+    assert_eq!(opened(&[entry("colour", Some("blue"), 7), entry("old", None, 9)]).table.hash, 0x174e_0e78_0a1f_9458);
+}
+
+/// A test in `xtask` reads the same file with the schema.
+#[test]
+fn messages_are_those_of_the_schema() {
+    let sample = std::fs::read(concat!(env!("CARGO_MANIFEST_DIR"), "/../../proto/shared_map.bin")).unwrap();
+    let body = [TAG, &sample].concat();
+    let message = Message {
+        kind: Kind::LastPage,
+        hash: 0x0102_0304_0506_0708,
+        is_open: true,
+        buckets: (0..256).collect(),
+        after: "a".into(),
+        entries: vec![entry("empty", Some(""), 7), entry("old", None, 9)],
+        ticket: 3,
+    };
+    assert_eq!(message.encode(), body);
+
+    let unknown_fields = b"\x40\x01\x4a\x01x\x55abcd";
+    assert_eq!(Message::decode(&[&body[..], unknown_fields].concat()), Some(message));
+    assert_eq!(Message::decode(&body[..body.len() - 1]), None);
+}
+
+#[test]
+fn published_text_keeps_any_key_and_value() {
+    for written in [entry("a=b c", Some("=1 2"), 0), entry("é=", None, MAX_STAMP), entry("k", Some(""), 5)] {
+        assert_eq!(SharedEntry::from_text(&written.to_text()), Some(written));
+    }
+    for text in ["", "1 0 =v", "1 1 é", "1 9 k", "1 1 kv", "-1 1 k", "9007199254740992 1 k"] {
+        assert_eq!(SharedEntry::from_text(text), None, "{text:?}");
+    }
+}
+
+#[test]
+fn order_of_merges_does_not_matter() {
+    let mut entries = [entry("a", Some("x"), 2), entry("a", Some("y"), 2), entry("a", Some("z"), 1)].to_vec();
+    entries.extend([entry("b", Some("x"), 5), entry("b", None, 5)]);
+    for _ in 0..entries.len() {
+        entries.rotate_left(1);
+        assert_eq!(opened(&entries).entries(), [entry("a", Some("y"), 2), entry("b", None, 5)]);
+    }
+}
+
+#[test]
+fn deletion_with_a_slow_clock_pushes_out_the_oldest() {
+    let saved: Vec<_> =
+        (0..MAX_DELETIONS as u64).map(|number| entry(&number.to_string(), None, 100 + number)).collect();
+    let mut replica = opened(&saved);
+    replica.write(NOW, 1, "key", Some("value"), None).unwrap();
+    replica.write(NOW, 1, "key", None, None).unwrap();
+
+    replica.handle_published("1 3 key=value");
+    assert_eq!(replica.view().get("key").unwrap().value, None);
+    assert_eq!((replica.view().get("0"), replica.stats().deletions), (None, 4_096));
+    assert_eq!(replica.table.merge(&saved[0]), Merged::Known, "a dropped deletion is no news");
+}
+
+#[test]
+fn highest_stamp_blocks_only_its_own_key() {
+    let mut replica = opened(&[entry("spoilt", None, MAX_STAMP)]);
+    assert_eq!(limit_of(replica.write(NOW, 1, "spoilt", Some("v"), None)), Some(SharedLimit::Stamp));
+
+    replica.write(NOW, 1, "key", None, None).unwrap();
+    assert!(replica.write(NOW, u64::MAX, "key", Some("v"), None).unwrap().value.is_some());
+}
+
+#[test]
+fn full_map_refuses_only_local_writes_that_add() {
+    let saved: Vec<_> = (0..4_095).map(|number| entry(&number.to_string(), Some("v"), 1)).collect();
+    let mut replica = opened(&saved);
+    replica.write(NOW, 1, "last", Some("v"), None).unwrap();
+    assert_eq!(limit_of(replica.write(NOW, 1, "more", Some("v"), None)), Some(SharedLimit::Values));
+
+    replica.handle_published("1 4 more=v");
+    replica.write(NOW, 1, "more", Some("other"), None).unwrap();
+    replica.write(NOW, 1, "0", None, None).unwrap();
+    assert_eq!((replica.stats().values, replica.stats().writes_refused), (4_096, 1));
+}
+
+#[test]
+fn hard_cap_bounds_what_a_peer_stores_and_is_not_confirmed() {
+    let mut replica = opened(&[]);
+    let value = "v".repeat(16_380);
+    for ticket in 1..=520 {
+        let entries = vec![entry(&format!("{ticket:04}"), Some(&value), 1)];
+        replica.handle_message(NOW, &id(1), &Message { entries, ticket, ..Message::new(Kind::Store) }.encode());
+    }
+
+    assert_eq!((replica.stats().bytes, replica.stats().entries_refused), (8 << 20, 8));
+    assert_eq!(sent(&mut replica).last().unwrap().1.ticket, 512);
+    replica.write(NOW, 2, "0001", None, None).unwrap();
+}
+
+#[test]
+fn opening_asks_few_of_many_and_includes_those_with_copies() {
+    let [mut writer, mut newcomer] = [opened(&[]), Replica::new("new", 2, &[])];
+    for number in 0..2_000 {
+        writer.insert_participant(&id(number), true);
+        newcomer.insert_participant(&id(number), true);
+    }
+    writer.take_outputs();
+    writer.confirm(NOW, entry("key", Some("value"), 1), tidings_core::MAX_COPIES);
+
+    let mut asked = Vec::new();
+    newcomer.set_synced(NOW, true);
+    for _ in 0..5 {
+        newcomer.handle_timeout(NOW);
+        for (peer, _) in sent(&mut newcomer).into_iter().filter(|(_, message)| message.kind == Kind::Ask) {
+            newcomer.handle_message(NOW, &peer, &Message { is_open: true, ..Message::new(Kind::Tell) }.encode());
+            asked.push(peer);
+        }
+    }
+
+    assert!(newcomer.is_open() && asked.len() == 9, "{asked:?}");
+    let holders = sent(&mut writer);
+    assert!(holders.len() == 8 && holders.iter().all(|(holder, _)| asked.contains(holder)));
+}
+
+#[test]
+fn map_stays_closed_while_no_open_participant_answers() {
+    let mut replica = Replica::new("own", 1, &[]);
+    replica.insert_participant(&id(1), true);
+    replica.set_synced(NOW, true);
+    for second in 0..60 {
+        replica.handle_timeout(Instant::from_secs(second));
+    }
+    assert_eq!(replica.write(NOW, 1, "key", None, None), Err(SharedError::NotOpen));
+}
+
+#[test]
+fn repaired_entry_is_offered_on_unless_gossip_brings_it() {
+    for (is_gossiped, offers) in [(false, 1), (true, 0)] {
+        let mut replica = opened(&[]);
+        replica.insert_participant(&id(1), true);
+        let written = entry("key", Some("value"), 1);
+        let store = Message { entries: vec![written.clone()], ..Message::new(Kind::Store) };
+        replica.handle_message(NOW, &id(1), &store.encode());
+        replica.take_outputs();
+
+        if is_gossiped {
+            replica.handle_published(&written.to_text());
+        }
+        replica.handle_timeout(NOW + SPREAD_DELAY);
+        assert_eq!(sent(&mut replica).len(), offers);
+    }
+}

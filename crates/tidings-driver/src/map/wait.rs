@@ -1,0 +1,143 @@
+//! Waiting for the shared map to open, and for copies of a write.
+
+use std::future::Future;
+use std::pin::{Pin, pin};
+use std::time::Duration;
+
+use futures_lite::future::or;
+use tidings_core::{MAX_COPIES, NodeId};
+
+use super::{SharedEntry, SharedError, SharedMap, check_dialect};
+use crate::cluster::WaitError;
+use crate::runtime::deadline::LONGEST_TIMEOUT;
+
+impl SharedMap {
+    /// Waits until this node has fetched the map. A service should not report itself ready before.
+    ///
+    /// The node first has to be [synced](crate::Cluster::wait_until_synced). It then asks a few participants, among them
+    /// those that hold confirmed writes. It waits up to 15 s for one that is silent, and for as long as open participants
+    /// are live but none answers.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the timeout passes, the node stops, or the cluster speaks aiocluster's dialect. The node keeps
+    /// trying while it runs.
+    pub async fn wait_until_open(&self, timeout: Duration) -> Result<(), SharedError> {
+        if self.within(timeout, pin!(self.participation.opened.wait())).await? {
+            return Ok(());
+        }
+
+        let (is_synced, seeds) = self.node.read(|node, _| (node.is_synced(), self.node.seeds_of(node)));
+        let silent = self.participation.lock().replica.silent_keepers();
+        let found = match &silent.iter().map(NodeId::name).collect::<Vec<_>>()[..] {
+            _ if !is_synced => format!("this node is not synced{}", crate::seeds::failures(&seeds)),
+            [] => "no open participant has answered".to_owned(),
+            names => format!("no answer from {}", names.join(", ")),
+        };
+        Err(self.unmet("the shared map to open".to_owned(), found, timeout))
+    }
+
+    /// Waits until `count` other participants hold `entry`, or a later one for its key. The count is 1 to
+    /// [`MAX_COPIES`], and is never lowered: with too few open participants, the wait goes on until more join.
+    ///
+    /// The write then survives this node's crash, and restarts of one participant after the other.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the count is out of range, the timeout passes, the node stops, or the cluster speaks
+    /// aiocluster's dialect. The write is not undone, and may still spread.
+    pub async fn wait_for_copies(
+        &self,
+        entry: &SharedEntry,
+        count: usize,
+        timeout: Duration,
+    ) -> Result<(), SharedError> {
+        if !(1..=MAX_COPIES).contains(&count) {
+            return Err(SharedError::Wait(WaitError::InvalidCount { count }));
+        }
+        entry.check()?;
+
+        let ticket = Ticket::new(self, entry, count);
+        let confirmed = async {
+            loop {
+                // Register the listener before looking, so that no confirmation is missed.
+                let news = self.participation.confirmed.listen();
+                if ticket.copies() >= count {
+                    return;
+                }
+                news.await;
+            }
+        };
+        if self.within(timeout, pin!(confirmed)).await? {
+            return Ok(());
+        }
+
+        let awaited = format!("{count} {} of shared key {:?}", if count == 1 { "copy" } else { "copies" }, entry.key);
+        let others = self.stats().participants - 1;
+        Err(self.unmet(awaited, format!("{} confirmed, of {others} other participants", ticket.copies()), timeout))
+    }
+
+    /// Returns whether `work` ends before the timeout and the node do.
+    async fn within(
+        &self,
+        timeout: Duration,
+        work: Pin<&mut (dyn Future<Output = ()> + Send)>,
+    ) -> Result<bool, SharedError> {
+        let node = &self.node;
+        let other_dialect = async {
+            loop {
+                let change = node.bus.changes.listen();
+                node.read(|node, _| check_dialect(node))?;
+                change.await;
+            }
+        };
+        let done = async {
+            work.await;
+            Ok(true)
+        };
+
+        let mut outcome = pin!(or(done, other_dialect));
+        loop {
+            if let Some(outcome) = node.by(node.clock.after(timeout), outcome.as_mut()).await {
+                return outcome;
+            }
+            // Keep waiting if the timeout is longer than one timer supports.
+            if timeout <= LONGEST_TIMEOUT || node.stopped.is_raised() {
+                return Ok(false);
+            }
+        }
+    }
+
+    fn unmet(&self, awaited: String, found: String, after: Duration) -> SharedError {
+        SharedError::Wait(if self.node.stopped.is_raised() {
+            WaitError::Stopped { awaited, found }
+        } else {
+            WaitError::TimedOut { awaited, found, after }
+        })
+    }
+}
+
+/// A confirmation at the replica. Dropping it ends the confirmation.
+struct Ticket<'a> {
+    map: &'a SharedMap,
+    number: u64,
+}
+
+impl<'a> Ticket<'a> {
+    fn new(map: &'a SharedMap, entry: &SharedEntry, count: usize) -> Ticket<'a> {
+        let mut state = map.participation.lock();
+        let number = state.replica.confirm(map.node.clock.now(), entry.clone(), count);
+        map.participation.flush(&map.node, &mut state);
+        Ticket { map, number }
+    }
+
+    fn copies(&self) -> usize {
+        self.map.participation.lock().replica.copies(self.number)
+    }
+}
+
+impl Drop for Ticket<'_> {
+    fn drop(&mut self) {
+        self.map.participation.lock().replica.end_confirmation(self.number);
+    }
+}

@@ -57,6 +57,8 @@ pub(super) struct Engine {
     pub(super) hosts: Vec<Host>,
     /// The names that stand for any number of hosts.
     pub(super) names: BTreeMap<String, Vec<usize>>,
+    /// For the hosts whose wall clock was set, what it would have shown at the start.
+    pub(super) wall_clocks: BTreeMap<usize, SystemTime>,
     pub(super) connections: BTreeMap<u64, Connection>,
     /// The number of packets in transit or awaiting retransmission.
     pub(super) flights: usize,
@@ -149,6 +151,7 @@ impl Engine {
                 blocked: BTreeSet::new(),
                 hosts: Vec::new(),
                 names: BTreeMap::new(),
+                wall_clocks: BTreeMap::new(),
                 connections: BTreeMap::new(),
                 flights: 0,
                 woken: Vec::new(),
@@ -173,7 +176,7 @@ impl Engine {
     }
 
     pub(super) fn wall_clock(&self) -> SystemTime {
-        UNIX_EPOCH + BEGINNING + self.elapsed()
+        self.wall_clocks.get(&self.host).copied().unwrap_or(UNIX_EPOCH + BEGINNING) + self.elapsed()
     }
 
     pub(super) fn random_seed(&mut self) -> [u8; 32] {

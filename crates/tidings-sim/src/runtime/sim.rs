@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use std::process::{ExitCode, Termination};
 use std::rc::Rc;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tidings_core::Instant;
 
@@ -110,6 +110,16 @@ impl Sim {
     pub fn change_address(&mut self, name: &str) -> IpAddr {
         let host = self.index(name);
         engine::existing(|engine| engine.change_address(host))
+    }
+
+    /// Sets the wall clock of a host, which runs on from there. The test's own calls read that of the host `test`.
+    ///
+    /// # Panics
+    ///
+    /// Panics if there is no such host.
+    pub fn set_wall_clock(&mut self, name: &str, time: SystemTime) {
+        let host = self.index(name);
+        engine::existing(|engine| engine.wall_clocks.insert(host, time - engine.elapsed()));
     }
 
     /// Kills the process on a host. Its connections are reset, and new ones are refused until a

@@ -16,6 +16,7 @@ mod pods;
 mod remembered;
 mod replication;
 mod resizing;
+mod shared_map;
 mod synced;
 mod tcp;
 

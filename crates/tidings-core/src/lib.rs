@@ -172,8 +172,8 @@ pub use pacer::Handshake;
 #[cfg(feature = "json")]
 pub use state::JsonError;
 pub use state::{
-    AUTHORITIES_KEY, Batch, ENTRY_OVERHEAD, KeyValueUpdate, Lifetime, Limit, NodeState, RESERVED_PREFIX, SetError,
-    ValueStatus, VersionedValue,
+    AGENT_KEY, AUTHORITIES_KEY, Batch, ENTRY_OVERHEAD, KeyValueUpdate, Lifetime, Limit, MAX_AGENT_REPORT_BYTES,
+    NodeState, RESERVED_PREFIX, SetError, ValueStatus, VersionedValue,
 };
 pub use status::event::{Event, EventKind};
 #[doc(hidden)]

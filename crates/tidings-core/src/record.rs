@@ -362,6 +362,14 @@ impl Recorder {
         self.step(now, || Input::PublishAuthorities { ids }, |node| node.publish_authorities(now, ids))
     }
 
+    /// See [`Node::publish_agent_report`].
+    ///
+    /// # Errors
+    /// The same as for [`Node::publish_agent_report`].
+    pub fn publish_agent_report(&mut self, now: Instant, report: &str) -> Result<u64, SetError> {
+        self.step(now, || Input::PublishAgentReport { report }, |node| node.publish_agent_report(now, report))
+    }
+
     /// See [`Node::ask_for_copies`].
     pub fn ask_for_copies(&mut self, now: Instant, version: u64, count: usize) {
         self.step(now, || Input::AskForCopies { version, count }, |node| node.ask_for_copies(now, version, count));

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyModule, PyTuple};
-use tidings_tokio::core::AUTHORITIES_KEY;
+use tidings_tokio::core::{AGENT_KEY, AUTHORITIES_KEY};
 use tidings_tokio::core::Instant;
 use tidings_tokio::{
     Address, Change, Conflict, Event, EventKind, Evidence, KeptOut, Liveness, Member, Message, MessageKind, NodeId,
@@ -86,19 +86,21 @@ pub(crate) struct Values {
     zero: Zero,
 }
 
+/// The keys that TLS and agents add. Programs for aiocluster expect to find only their own.
+const HIDDEN_KEYS: [&str; 2] = [AGENT_KEY, AUTHORITIES_KEY];
+
 #[pymethods]
 impl Values {
     fn get<'py>(&self, py: Python<'py>, key: &str) -> PyResult<Option<Bound<'py, PyAny>>> {
         self.state.get_versioned(key).map(|held| value(py, self.zero, held)).transpose()
     }
 
-    /// Leaves out the key that TLS adds, since programs for aiocluster expect to find only their own.
     fn keys(&self) -> Vec<&str> {
-        self.state.iter_all().map(|(key, _)| key).filter(|key| *key != AUTHORITIES_KEY).collect()
+        self.state.iter_all().map(|(key, _)| key).filter(|key| !HIDDEN_KEYS.contains(key)).collect()
     }
 
     fn count(&self) -> usize {
-        self.state.entries() - usize::from(self.state.get_versioned(AUTHORITIES_KEY).is_some())
+        self.state.entries() - HIDDEN_KEYS.iter().filter(|key| self.state.get_versioned(key).is_some()).count()
     }
 }
 

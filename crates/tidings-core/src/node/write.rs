@@ -6,7 +6,10 @@ use super::Node;
 use crate::basics::time::Instant;
 use crate::dialect::aiocluster;
 use crate::knowledge::Knowledge;
-use crate::state::{AUTHORITIES_KEY, Batch, Change, Lifetime, OwnState, SetError, VersionedValue, check_key};
+use crate::state::{
+    AGENT_KEY, AUTHORITIES_KEY, Batch, Change, Lifetime, MAX_AGENT_REPORT_BYTES, OwnState, SetError, VersionedValue,
+    check_key,
+};
 
 impl Node {
     /// Sets one of this node's keys and returns its version.
@@ -66,8 +69,40 @@ impl Node {
                 knowledge.change_own(at, |own, changes| own.delete(at.now, AUTHORITIES_KEY, changes));
                 return Err(error);
             }
+
+            knowledge.own.make_room(at.now, AUTHORITIES_KEY, ids, &knowledge.config.limits);
             Ok(knowledge
                 .change_own(at, |own, changes| own.set(at.now, AUTHORITIES_KEY, ids, Lifetime::Forever, changes)))
+        })
+    }
+
+    /// Publishes an agent's report on itself under [`AGENT_KEY`], and returns the version. docs/protocol.md describes the
+    /// text. The report is withdrawn when any other key needs its room. It causes no event, and
+    /// [`unconfirmed_for`](Node::unconfirmed_for) ignores it.
+    ///
+    /// # Errors
+    /// Returns an error if the text exceeds [`MAX_AGENT_REPORT_BYTES`] or a limit; an earlier report is then withdrawn.
+    /// After [`Node::leave`], returns an error and changes nothing.
+    pub fn publish_agent_report(&mut self, now: Instant, report: &str) -> Result<u64, SetError> {
+        self.input(now, |node, at| {
+            let knowledge = &mut node.knowledge;
+            if knowledge.own.has_left() {
+                return Err(SetError::Left);
+            }
+
+            let fits = match report.len() {
+                ..=MAX_AGENT_REPORT_BYTES => {
+                    check_limits(knowledge, &knowledge.own, AGENT_KEY, report, Lifetime::Forever)
+                }
+                bytes => Err(SetError::ValueTooLong { key: AGENT_KEY.into(), bytes, max: MAX_AGENT_REPORT_BYTES }),
+            };
+            let unseen = &mut Vec::new();
+            if let Err(error) = fits {
+                knowledge.own.delete(at.now, AGENT_KEY, unseen);
+                return Err(error);
+            }
+
+            Ok(knowledge.own.set(at.now, AGENT_KEY, report, Lifetime::Forever, unseen))
         })
     }
 

@@ -211,6 +211,11 @@ pub enum Input<'a> {
         /// The ids of the authorities.
         ids: &'a str,
     },
+    /// [`Node::publish_agent_report`].
+    PublishAgentReport {
+        /// The report.
+        report: &'a str,
+    },
 }
 
 fn as_bytes<S: Serializer>(bytes: &&[u8], serializer: S) -> Result<S::Ok, S::Error> {
@@ -260,6 +265,7 @@ impl Input<'_> {
             Input::AskForCopies { version, count } => Answer::from(&node.ask_for_copies(now, *version, *count)),
             Input::FetchEndedWithin { window } => Answer::from(&node.fetch_ended_within(now, *window)),
             Input::PublishAuthorities { ids } => Answer::from(&node.publish_authorities(now, ids)),
+            Input::PublishAgentReport { report } => Answer::from(&node.publish_agent_report(now, report)),
             Input::SetEventRoom { room } => Answer::from(&node.set_event_room(now, *room)),
             Input::ReuseConnections { is_on } => Answer::from(&node.reuse_connections(now, *is_on)),
         };
@@ -310,6 +316,7 @@ impl fmt::Display for Input<'_> {
             Input::AskForCopies { version, count } => write!(f, "ask for {count} copies of version {version}"),
             Input::FetchEndedWithin { window } => write!(f, "fetch the members that ended within {window:?}"),
             Input::PublishAuthorities { ids } => write!(f, "publish the authorities {ids:?}"),
+            Input::PublishAgentReport { report } => write!(f, "publish the agent's report {report:?}"),
             Input::SetEventRoom { room } => write!(f, "the room for events is {room:?}"),
             Input::SetHandshake { handshake } => write!(f, "the handshake of connections is {handshake:?}"),
             Input::Established { exchange } => write!(f, "{exchange} is accepted by the peer's host"),

@@ -212,12 +212,13 @@ fn recorded_inputs_and_outputs_round_trip() {
         net.nodes[0].reuse_connections(now, true);
         net.nodes[0].ask_for_copies(now, 1, 2);
         net.nodes[0].publish_authorities(now, "issuers=1 trusted=1").unwrap();
+        net.nodes[0].publish_agent_report(now, "software=1").unwrap();
         net.nodes[0].fetch_ended_within(now, Duration::from_secs(60)).unwrap();
         net.nodes[0].leave(now);
         net.take(&mut bytes);
 
         let mut recording = Recording::new(&bytes).unwrap();
-        let mut kinds = [false; 35];
+        let mut kinds = [false; 36];
         while let Some(step) = recording.next_step().unwrap() {
             kinds[match &step.input {
                 Input::Accept { from } => {
@@ -241,6 +242,7 @@ fn recorded_inputs_and_outputs_round_trip() {
                 Input::AskForCopies { .. } => 32,
                 Input::FetchEndedWithin { .. } => 33,
                 Input::PublishAuthorities { .. } => 34,
+                Input::PublishAgentReport { .. } => 35,
                 Input::Set { key, value, .. } => {
                     assert!(["kept", "fading", "short", "tidings.no", "gone"].contains(key) && value.len() == 1);
                     4
@@ -316,7 +318,7 @@ fn recorded_inputs_and_outputs_round_trip() {
             }] = true;
             assert!(step.output.is_some());
         }
-        assert_eq!(kinds, [true; 35]);
+        assert_eq!(kinds, [true; 36]);
     }
 }
 

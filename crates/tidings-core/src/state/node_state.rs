@@ -21,6 +21,12 @@ pub const RESERVED_PREFIX: &str = "tidings.";
 /// The reserved key that [`Node::publish_authorities`](crate::Node::publish_authorities) writes.
 pub const AUTHORITIES_KEY: &str = "tidings.tls";
 
+/// The reserved key that [`Node::publish_agent_report`](crate::Node::publish_agent_report) writes.
+pub const AGENT_KEY: &str = "tidings.agent";
+
+/// The maximum length of the value of [`AGENT_KEY`], in bytes.
+pub const MAX_AGENT_REPORT_BYTES: usize = 256;
+
 /// The reserved key with which a node announces that it leaves. A key survives Python relays, which drop unknown
 /// fields.
 pub(crate) const LEFT_KEY: &str = "tidings.left";

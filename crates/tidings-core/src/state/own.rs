@@ -9,7 +9,7 @@ use core::fmt;
 use core::time::Duration;
 
 use super::entry::{ENTRY_OVERHEAD, entry_bytes};
-use super::node_state::{AUTHORITIES_KEY, KeyChange, LEFT_KEY, NodeState, RESERVED_PREFIX};
+use super::node_state::{AGENT_KEY, AUTHORITIES_KEY, KeyChange, LEFT_KEY, NodeState, RESERVED_PREFIX};
 use super::value::ValueStatus;
 use crate::basics::time::{Instant, Timers};
 use crate::config::limits::Limits;
@@ -314,7 +314,7 @@ impl OwnState {
     }
 
     /// Checks that the key-value fits the limits, and that its lifetime is not zero. `packet_bytes` is the size of a
-    /// packet that carries only this key-value. [`AUTHORITIES_KEY`] does not count against other keys: see
+    /// packet that carries only this key-value. The reserved keys that yield to it do not count: see
     /// [`make_room`](OwnState::make_room).
     pub(crate) fn check_limits(
         &self,
@@ -342,9 +342,11 @@ impl OwnState {
         }
 
         let (mut entries, mut bytes) = self.size_with(key, value);
-        if let Some(yielding) = self.state.get_versioned(AUTHORITIES_KEY).filter(|_| key != AUTHORITIES_KEY) {
-            entries -= 1;
-            bytes -= entry_bytes(AUTHORITIES_KEY, &yielding.value);
+        for yielding in yielding_to(key) {
+            if let Some(held) = self.state.get_versioned(yielding) {
+                entries -= 1;
+                bytes -= entry_bytes(yielding, &held.value);
+            }
         }
         let max = limits.max_keys_per_node;
         if entries > max && self.state.get_versioned(key).is_none() {
@@ -357,24 +359,26 @@ impl OwnState {
         Ok(())
     }
 
-    /// Withdraws [`AUTHORITIES_KEY`] if this key-value does not fit beside it. Receivers count that key, and would count
-    /// its tombstone, so all tombstones are collected at once. That resets the replicas.
+    /// Withdraws reserved keys until this key-value fits beside the rest. Receivers count these keys, and would count
+    /// their tombstones, so all tombstones are collected at once. That resets the replicas.
     ///
     /// Protocol: `reserved-yields`.
     pub(crate) fn make_room(&mut self, now: Instant, key: &str, value: &str, limits: &Limits) {
-        if self.state.get_versioned(AUTHORITIES_KEY).is_none() {
-            return;
-        }
-        let (entries, bytes) = self.size_with(key, value);
-        if entries <= limits.max_keys_per_node && bytes <= limits.max_state_bytes_per_node {
-            return;
-        }
+        for yielding in yielding_to(key) {
+            if self.state.get_versioned(yielding).is_none() {
+                continue;
+            }
+            let (entries, bytes) = self.size_with(key, value);
+            if entries <= limits.max_keys_per_node && bytes <= limits.max_state_bytes_per_node {
+                return;
+            }
 
-        let state = Arc::make_mut(&mut self.state);
-        let unseen = &mut Vec::new();
-        let version = state.write(now, Arc::from(AUTHORITIES_KEY), Arc::from(""), ValueStatus::Deleted, unseen);
-        state.renew_fading(version);
-        state.follow_gc(now, version, unseen);
+            let state = Arc::make_mut(&mut self.state);
+            let unseen = &mut Vec::new();
+            let version = state.write(now, Arc::from(yielding), Arc::from(""), ValueStatus::Deleted, unseen);
+            state.renew_fading(version);
+            state.follow_gc(now, version, unseen);
+        }
     }
 
     /// Returns how many entries and bytes this state would have with the key-value.
@@ -390,6 +394,11 @@ impl OwnState {
     pub(crate) fn check(&self) -> Result<(), &'static str> {
         self.state.check()
     }
+}
+
+/// Returns the reserved keys that give up their room to `key`, the least important first.
+fn yielding_to(key: &str) -> impl Iterator<Item = &'static str> {
+    [AGENT_KEY, AUTHORITIES_KEY].into_iter().take_while(move |yielding| *yielding != key)
 }
 
 /// Returns an error if the key is reserved for the protocol.

@@ -222,6 +222,12 @@ impl<R: Runtime> Cluster<R> {
         own.map_or(Ok(None), |own| own.get_json(key))
     }
 
+    /// Publishes the agent's report on itself: see [`Node::publish_agent_report`](tidings_core::Node::publish_agent_report).
+    #[doc(hidden)]
+    pub fn publish_agent_report(&self, report: &str) -> Result<u64, WriteError> {
+        self.unless_stopped(|node, now| node.publish_agent_report(now, report))
+    }
+
     fn is_reserved(&self, key: &str) -> bool {
         self.shared().protection.reserved_key() == Some(key)
     }

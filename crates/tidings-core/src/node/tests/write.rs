@@ -85,14 +85,16 @@ fn forbidden_or_throttled_dial_is_refused_with_a_reason() {
     assert_eq!(node.dial(secs(1), &host(2)), Err(DialError::Busy));
 }
 
+/// Returns the keys that count against the node's limits.
+fn keys(node: &Node) -> Vec<String> {
+    node.node_state(node.id()).unwrap().iter_all().map(|(key, _)| key.into()).collect()
+}
+
 #[test]
 fn authorities_yield_only_to_a_write_that_needs_their_room() {
     let mut config = config("a");
     config.limits.max_keys_per_node = 2;
     let mut node = node_with(config);
-    let keys = |node: &Node| -> Vec<String> {
-        node.node_state(node.id()).unwrap().iter_all().map(|(key, _)| key.into()).collect()
-    };
     node.publish_authorities(secs(1), "ids").unwrap();
     node.set(secs(1), "a", "fading", Lifetime::GracePeriod).unwrap();
     node.write(secs(1), &Batch::new().set("b", 2).set("c", 3)).unwrap_err();
@@ -102,4 +104,57 @@ fn authorities_yield_only_to_a_write_that_needs_their_room() {
     node.publish_authorities(secs(1), "ids").unwrap_err();
     assert_eq!(keys(&node), ["a", "b"]);
     assert_eq!((node.get("a").as_deref(), events(&mut node).len()), (Some("fading"), 2));
+}
+
+#[test]
+fn agent_report_yields_first_and_displaces_nothing() {
+    let mut config = config("a");
+    config.limits.max_keys_per_node = 2;
+    let mut node = node_with(config);
+    node.publish_agent_report(secs(1), "report").unwrap();
+    node.publish_authorities(secs(1), "ids").unwrap();
+    assert_eq!(keys(&node), ["tidings.agent", "tidings.tls"]);
+
+    node.set(secs(1), "a", "1", Lifetime::Forever).unwrap();
+    node.publish_agent_report(secs(1), "report").unwrap_err();
+    assert_eq!(keys(&node), ["a", "tidings.tls"]);
+}
+
+#[test]
+fn agent_report_yields_to_the_authorities() {
+    let mut config = config("a");
+    config.limits.max_keys_per_node = 2;
+    let mut node = node_with(config);
+    node.set(secs(1), "a", "1", Lifetime::Forever).unwrap();
+    node.publish_agent_report(secs(1), "report").unwrap();
+
+    node.publish_authorities(secs(1), "ids").unwrap();
+    assert_eq!(keys(&node), ["a", "tidings.tls"]);
+}
+
+#[test]
+fn both_reserved_keys_yield_to_one_large_value() {
+    let mut config = config("a");
+    config.limits.max_state_bytes_per_node = 70_000;
+    let mut node = node_with(config);
+    node.publish_agent_report(secs(1), "report").unwrap();
+    node.publish_authorities(secs(1), "ids").unwrap();
+
+    let half = "x".repeat(35_000 - 1 - crate::ENTRY_OVERHEAD);
+    node.write(secs(1), &Batch::new().set("a", &half).set("b", &half)).unwrap();
+    assert_eq!(keys(&node), ["a", "b"]);
+}
+
+#[test]
+fn agent_report_is_short_and_no_write_of_the_user() {
+    let mut node = node_with(config("a"));
+    node.publish_agent_report(secs(1), &"x".repeat(256)).unwrap();
+    assert_eq!((events(&mut node).len(), node.unconfirmed_for(secs(2))), (0, None));
+
+    let error = node.publish_agent_report(secs(2), &"x".repeat(257)).unwrap_err();
+    assert_eq!(error, SetError::ValueTooLong { key: "tidings.agent".into(), bytes: 257, max: 256 });
+    assert_eq!(node.get("tidings.agent"), None, "an outdated report is withdrawn");
+
+    node.leave(secs(3));
+    assert_eq!(node.publish_agent_report(secs(3), "report"), Err(SetError::Left));
 }

@@ -77,13 +77,14 @@ groups:
           action: "`tidings services` names the others, with their causes. If one is gone for good, run `tidings forget NODE` at each agent."
 
       - alert: TidingsMembersHeld
-        expr: tidings_members_held{job="tidings"} > 0
+        # All agents hold the last instance of a service, so this counts them instead of firing for each.
+        expr: count(tidings_members_held{job="tidings"} > 0)
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} still routes to {{ $value }} members that have ended"
-          why: "A whole group is dead or has left, as this node sees it. Its list is frozen, and will be empty when the hold runs out."
-          action: "`tidings members` there names them. Restore gossip to that node, or start their agents. If one is gone for good, run `tidings forget NODE` there."
+          summary: "{{ $value }} nodes still route to members that have ended"
+          why: "A whole service or group is dead or has left, as these nodes see it. Its list is frozen, and will be empty when the hold runs out."
+          action: "At a node whose tidings_members_held is above 0, `tidings members` names them. Restore gossip to that node, or start their agents. If one is gone for good, run `tidings forget NODE` there."
 
       - alert: TidingsMemberDied
         expr: >

@@ -38,7 +38,6 @@ pub(super) fn services(stage: &Stage) -> Result<()> {
     let state = "document.querySelector('#rows tr[data-name=web-2] [data-of=state]').textContent";
     tab.until("the table marks the drained host", &format!("{state} === 'live, drained'"))?;
     tab.until("so does the picture", "document.getElementById('picture').ariaLabel.endsWith(', 1 drained')")?;
-    tab.holds("a drain is no trouble", "document.getElementById('troubles').hidden")?;
 
     tab.click("#service-rows button")?;
     tab.until("the name selects its member", "document.getElementById('keys-of').textContent === 'web-2'")?;

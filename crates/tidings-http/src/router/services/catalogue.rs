@@ -222,7 +222,7 @@ impl Shared {
         let followed: usize = read(&self.services).values().map(|service| service.keys().len()).sum();
         let mut new_keys = keys.filter(|key| !self.follows(key));
 
-        for key in new_keys.by_ref().take(MAX_SERVICES - followed) {
+        for key in new_keys.by_ref().take(MAX_SERVICES.saturating_sub(followed)) {
             // Another spelling of a known name needs a new group, since a group's keys are fixed.
             let name = service_name(key);
             let mut keys = read(&self.services).get(&name).map(|known| known.keys().clone()).unwrap_or_default();

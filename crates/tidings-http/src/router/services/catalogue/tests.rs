@@ -123,9 +123,12 @@ async fn services_past_the_limit_displace_none() {
     assert_eq!((catalogue.service("first"), catalogue.services().len()), (Lookup::NoAnswer, MAX_SERVICES));
 
     cluster.delete("service.s0").unwrap();
-    catalogue.shared.sweep();
+    let has_room = || {
+        catalogue.shared.sweep();
+        catalogue.service("s0") == Lookup::Unknown
+    };
+    eventually("room for all", has_room).await;
     lists(&catalogue, "first", &["observer=host:80"]).await;
-    assert_eq!(catalogue.service("s0"), Lookup::Unknown);
 }
 
 #[tokio::test]

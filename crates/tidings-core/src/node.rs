@@ -80,6 +80,7 @@ impl Node {
     /// Returns the first field of `config` that is out of range.
     pub fn new(config: Config, now: Instant, seed: [u8; 32]) -> Result<Node, ConfigError> {
         config.validate()?;
+
         let mut random = Random::from_seed(seed);
         let first_round = now + random.within(config.gossip_interval);
         let seeds = config.seeds.clone();
@@ -87,6 +88,7 @@ impl Node {
         // aiocluster's first heartbeat is 1, and 0 means that none was heard.
         knowledge.own.heartbeat = 1;
         let tidings = dialect::tidings_of(&mut knowledge);
+
         let mut node = Node {
             knowledge,
             tidings,
@@ -108,6 +110,7 @@ impl Node {
             next_round: first_round,
             leaving: None,
         };
+
         node.set_seeds(seeds)?;
         node.plan_first_dial();
         Ok(node)
@@ -138,6 +141,7 @@ impl Node {
                 // The pool decides how long a connection that is used again may be silent.
                 timeouts.packet = timeouts.total;
             }
+
             let timing = timing(&node.knowledge.config, at);
             let timing = timeouts.as_ref().map_or(timing, |timeouts| timing.with(timeouts));
             let is_to_be_sent = node.exchanges.connected(timing, exchange);
@@ -170,10 +174,12 @@ impl Node {
         let deadline = self.poll_timeout().unwrap_or(Instant::FAR_FUTURE);
         self.input(now, |node, at| {
             node.clock.timer_came(at.now, deadline, node.knowledge.config.shortest_suspicion() / 4);
+
             node.fall_back_to_connections(at);
             node.overtake_slow(at);
             node.end_overdue(at);
             node.knowledge.change_own(at, |own, changes| own.expire_lifetimes(at.now, changes));
+
             if at.now >= node.next_round {
                 node.tend_pool(at);
                 node.run_round(at);
@@ -182,6 +188,7 @@ impl Node {
             } else {
                 node.knowledge.refresh_due(at);
             }
+
             node.search_seeds(at);
             node.wake_tidings(at);
             node.finish_farewell_if_over();
@@ -270,6 +277,7 @@ impl Node {
             if *old.gossip_advertise_addr() == address {
                 return Ok(old);
             }
+
             let Some(generation) = old.generation_id().checked_add(1) else {
                 let value = old.generation_id().to_string();
                 let allowed = String::from("less, so that it can go up by one");
@@ -279,6 +287,7 @@ impl Node {
             let config = Config { node_id: new.clone(), ..node.knowledge.config.clone() };
             config.validate()?;
             node.knowledge.config = config;
+
             if let Some(tidings) = &mut node.tidings {
                 tidings.moved(&node.knowledge, at);
             }
@@ -401,10 +410,12 @@ impl Node {
     /// [`LONGEST_STALL`] it prevents verdicts, and beyond `tolerance` it is a pause, which the active clock leaves out.
     fn note_delay(&mut self, before: Instant, expected: Instant, tolerance: Duration) {
         self.note_lateness(self.now.saturating_duration_since(expected));
+
         let is_long = self.now > expected + LONGEST_STALL;
         if is_long && let Some(tidings) = &mut self.tidings {
             tidings.detection.stalls.note(expected, self.now, &self.knowledge.config);
         }
+
         if self.clock.notice(self.now, expected, tolerance) {
             self.knowledge.stats.pauses += 1;
             // Delay exchange timeouts: answers may be waiting in sockets, which are read only after the timers run.
@@ -457,10 +468,12 @@ impl Node {
     /// off from the address, lowers this node's health, and lets the prober open a case.
     fn end_exchange(&mut self, exchange: ExchangeId, outcome: Outcome) {
         self.end_transfer(exchange, outcome);
+
         let carrier = self.datagrams.carrier(exchange);
         self.datagrams.close(exchange, self.exchanges.peer(exchange), outcome);
         let Some(closed) = self.exchanges.close(exchange) else { return };
         let Closed { stage, measures_reach, unanswered, pending, was_postponed } = closed;
+
         // The peer is not to blame if this node ran late for much of the time that the exchange had.
         let blamed = if was_postponed && outcome == Outcome::TimedOut { Outcome::Cancelled } else { outcome };
         if let Some(address) = &unanswered {
@@ -477,9 +490,11 @@ impl Node {
             let Knowledge { config, random, .. } = &mut self.knowledge;
             self.backoff.failed(self.now, &address, config.gossip_interval, random);
         }
+
         if measures_reach {
             self.knowledge.health.exchange_over(outcome);
         }
+
         let at = self.last_moment();
         if let Some(tidings) = &mut self.tidings
             && let Some(pending) = pending
@@ -487,6 +502,7 @@ impl Node {
         {
             tidings.prober(&mut self.knowledge, at).failed(pending, Some(blamed));
         }
+
         let acknowledged = match stage {
             Stage::Close { completed: true, acknowledged } if outcome == Outcome::Done => {
                 self.knowledge.stats.exchanges_completed += 1;
@@ -517,6 +533,7 @@ impl Node {
             Outcome::Done => Outcome::Rejected,
             _ => outcome,
         };
+
         // An unanswered datagram says less than a refused connection, and does not replace it.
         if let Some((id, peer)) = self.peer_at(address)
             && (carrier == Carrier::Connection || peer.refused_at().is_none())

@@ -46,6 +46,7 @@ impl Node {
         if self.config().dialect.is_some() {
             return false;
         }
+
         let Claimant { id, proof, written, transit } = from;
         let is_proved = matches!(proof, Proof::Address | Proof::Certificate);
         let agreement = &mut self.knowledge.agreement;
@@ -56,6 +57,7 @@ impl Node {
             None if agreement.dialect() == Dialect::Tidings => ClaimEffect::Doubtful,
             None => ClaimEffect::Nothing,
         };
+
         match heard {
             ClaimEffect::Nothing => {}
             ClaimEffect::Changed => self.change_dialect(at),
@@ -93,6 +95,7 @@ impl Node {
                 self.tidings = Some(Box::new(Tidings::resume(&self.knowledge, at)));
             }
         }
+
         self.knowledge.emit(EventKind::DialectChanged { dialect });
         // Start a round now, so that peers learn of the change at once.
         self.next_round = self.next_round.min(at.now);
@@ -140,6 +143,7 @@ impl Node {
         message: &Message,
     ) -> Result<Reply, Rejected> {
         let Incoming { via, dialled, peer, .. } = incoming;
+
         let id = introduced(message).filter(|id| self.knowledge.hash_of(id) == message.sender && *id != self.id());
         let claim = DialectClaim { changes: message.dialect_changes, aiocluster_heard_ms: None };
         if let Some(id) = id {
@@ -149,9 +153,11 @@ impl Node {
             let from = Claimant { id, proof, written: at.now, transit: Duration::ZERO };
             self.hear_claim(at, from, Some(claim));
         }
+
         if dialled.is_some() || message.kind == Kind::More {
             return Ok(self.exchanges.complete(via, None, None));
         }
+
         // If the sender gave only its hash and claims a later change of dialect, ask for its full id.
         let asks = id.is_none() && self.knowledge.agreement.is_later(claim.changes);
         let mut tidings = Tidings::new(&self.knowledge);

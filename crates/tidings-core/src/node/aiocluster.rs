@@ -27,6 +27,7 @@ impl Node {
             stage => stage,
         };
         self.forget_answer(at, via.exchange());
+
         let known = |encoded: &[u8]| aiocluster::known_id(&self.knowledge.members, self.id(), encoded);
         let decoded = decode_known(packet, &self.knowledge.config.limits.decode.with_any_length(), &known);
         let (decoded, subjects) = decoded.map_err(Rejected::Malformed)?;
@@ -34,6 +35,7 @@ impl Node {
         let Packet { cluster_id, protocol_revision, settings, dialect, message } = decoded.packet;
         let unexpected = Rejected::UnexpectedMessage { got: message.kind().name() };
         let is_opening = matches!((&stage, &message), (Stage::Syn { .. }, Message::Syn { .. }));
+
         let is_certified = match sender_of(&message) {
             Some(claimed_id) => self.identify(at, claimed_id, peer)?,
             None => false,
@@ -65,6 +67,7 @@ impl Node {
             (Stage::Syn { accepted_at, may_have_waited }, Message::Syn { digest }, _) => {
                 let from = first_of(digest).ok_or(unexpected)?.clone();
                 let proof = self.admit(None, &from, is_certified)?;
+
                 // The Syn was written before the connection was established.
                 let timeouts = &self.knowledge.config.exchange_timeouts;
                 let under_way = timeouts.total.min(timeouts.connect + timeouts.packet);
@@ -77,6 +80,7 @@ impl Node {
                     let answer = self.aiocluster.introduction(&mut self.knowledge, at);
                     return Ok(self.exchanges.complete(via, None, Some(answer)));
                 }
+
                 let sender = Sender { id: &from, source, protocol_revision, proof, written, transit };
                 self.exchanges.introduce(via, &from);
                 let answer = self.aiocluster.answer_syn(&mut self.knowledge, at, digest, subjects, sender);
@@ -92,12 +96,14 @@ impl Node {
                 let from = first_of(digest).ok_or(unexpected)?;
                 let proof = self.admit(dialled, from, is_certified)?;
                 self.backoff.answered(to);
+
                 let written = asked_at;
                 let transit = Duration::ZERO;
                 self.hear_claim(at, Claimant { id: from, proof, written, transit }, dialect);
                 if self.tidings.is_some() && dialect.is_some() {
                     return Ok(self.exchanges.complete(via, None, None));
                 }
+
                 let sender = Sender { id: from, source, protocol_revision, proof, written, transit };
                 self.exchanges.introduce(via, from);
                 let (answer, told_version) = self.aiocluster.answer_syn_ack(
@@ -120,6 +126,7 @@ impl Node {
             }
             _ => return Err(unexpected),
         };
+
         self.knowledge.stats.packets_received.count(message.kind());
         self.knowledge.stats.entries_skipped += decoded.skipped_entries as u64;
         Ok(reply)

@@ -51,6 +51,7 @@ impl Node {
     /// Finds or opens the exchange that a datagram belongs to, and passes its packet on.
     fn take_datagram(&mut self, at: Moment, from: SocketAddr, datagram: &[u8]) -> Option<Rejected> {
         self.knowledge.stats.datagrams_received += 1;
+
         if !self.datagrams.is_used() {
             return None;
         }
@@ -58,6 +59,7 @@ impl Node {
             self.knowledge.stats.rejected.malformed += 1;
             return None;
         };
+
         let (via, packet) = match body {
             Body::Question { to, packet } => (self.accept_question(at, from, number, to, packet)?, packet),
             Body::More(packet) => (Via::Accepted(self.datagrams.accepted(number, from.ip())?), packet),
@@ -82,6 +84,7 @@ impl Node {
                 return None;
             }
         };
+
         self.datagrams.received(via.exchange(), datagram.len());
         self.answer_datagram(at, via, packet)
     }
@@ -93,6 +96,7 @@ impl Node {
         if let Via::Accepted(exchange) = via {
             self.allow_for_connecting(at, exchange);
         }
+
         if let Some(packet) = packet
             && !self.datagrams.send_packet(exchange, &packet, next)
         {
@@ -119,16 +123,19 @@ impl Node {
         packet: &[u8],
     ) -> Option<Via> {
         let origin = self.origin_of(packet)?;
+
         let own = self.knowledge.hash_of(self.id());
         if origin.sender == own && origin.run == self.knowledge.run {
             // This node's own question has come back.
             self.datagrams.answered(at.now, number, own);
             return None;
         }
+
         let last = self.tidings.as_ref()?.membership.last_counter(&self.knowledge, origin.sender, origin.run);
         if last.is_some_and(|last| origin.counter <= last) || self.datagrams.accepted(number, from.ip()).is_some() {
             return None;
         }
+
         let age = match to {
             Addressee::Token(token) => self.datagrams.age(at.now, from, origin, Some(token)),
             // The counter rules out a replay only if this node knows an earlier counter of the sender's run, and the
@@ -142,6 +149,7 @@ impl Node {
             self.datagrams.challenge(at.now, from, number);
             return None;
         };
+
         let exchange = self.accept_after(at, from.ip().to_canonical(), waited.max(age.saturating_sub(TRANSIT)))?;
         self.datagrams.accept(at.now, exchange, from, number);
         Some(Via::Accepted(exchange))

@@ -70,6 +70,7 @@ impl Endpoint {
         random: impl CryptoRng + Send + 'static,
     ) -> Result<Endpoint, ConfigError> {
         within("max_datagram_bytes", config.max_datagram_bytes, EndpointConfig::DATAGRAM_BYTES)?;
+
         let mut random: Box<dyn CryptoRng + Send> = Box::new(random);
         let mut seed = [0; 32];
         random.fill_bytes(&mut seed);
@@ -77,6 +78,7 @@ impl Endpoint {
         node.detect_refusals(now, true);
         node.detect_lateness(now, true);
         node.reuse_connections(now, true);
+
         let mut endpoint = Endpoint {
             node,
             encryption: Encryption::new(random),
@@ -308,6 +310,7 @@ impl Endpoint {
             while let Some(transmit) = self.node.poll_transmit() {
                 self.dial(transmit);
             }
+
             while let Some(abort) = self.node.poll_abort() {
                 let id = ConnectionId::of(abort.exchange);
                 if let Some(connection) = self.connections.get_mut(&id) {
@@ -323,6 +326,7 @@ impl Endpoint {
                 }
                 self.remove(id);
             }
+
             let Some(id) = self.ready.pop_first() else { return };
             let Some(connection) = self.connections.get_mut(&id) else { continue };
             if connection.step(&mut Context {

@@ -84,6 +84,7 @@ impl Node {
             self.founding = Founding::default();
             return;
         }
+
         let founding = &mut self.founding;
         if founding.has_heard_peer && founding.since.is_some() {
             founding.rounds = founding.rounds.saturating_add(1);
@@ -91,12 +92,14 @@ impl Node {
         founding.has_heard_peer = false;
         founding.further_dials = 0;
         let since = *founding.since.get_or_insert(at.now);
+
         // A seed that hangs may be the only old member.
         let is_patient = at.now < since + 2 * self.knowledge.config.exchange_timeouts.connect;
         let awaits_seed = is_patient && self.exchanges.silent().any(|(_, to, _)| self.seeds.contains(to));
         if founding.rounds >= ROUNDS && !awaits_seed {
             return self.knowledge.catch_up.set_goal(at.now, &self.knowledge.members);
         }
+
         for _ in 0..DIALS.min(self.seeds.len()) {
             self.ask_next_seed(at);
         }

@@ -38,6 +38,7 @@ impl Node {
     pub(super) fn renew_kept(&mut self, at: Moment) {
         let watched = self.tidings.as_ref().and_then(|tidings| tidings.membership.watched(&self.knowledge));
         let is_settled = self.tidings.as_ref().is_some_and(|tidings| tidings.membership.is_settled(&self.knowledge));
+
         let pool = &mut self.knowledge.pool;
         let is_calling = watched.as_ref().is_some_and(|(_, id)| pool.newest_from(id).is_some());
         if let Some(former) = pool.watch.set_member(watched.as_ref().map(|(hash, _)| *hash), is_calling) {
@@ -46,6 +47,7 @@ impl Node {
         while let Some(expired) = pool.watch.next_expired(at.now) {
             self.exchanges.abort_idle(expired, LIFETIME);
         }
+
         if let Some((hash, id)) = watched
             && is_settled
             && !is_calling
@@ -63,6 +65,7 @@ impl Node {
         if !(self.knowledge.detects_refusals && self.knowledge.members.is_live(sender)) {
             return false;
         }
+
         let replaced = match via {
             Via::Accepted(exchange) if message.asks_to_watch() && !self.datagrams.carry(exchange) => {
                 self.knowledge.pool.watch.keep_accepted(self.now, exchange, sender.clone())
@@ -76,6 +79,7 @@ impl Node {
             }
             _ => return false,
         };
+
         if let Some(exchange) = replaced {
             self.exchanges.abort_idle(exchange, LIFETIME);
         }

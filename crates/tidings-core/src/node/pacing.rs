@@ -77,6 +77,7 @@ impl Node {
         if self.knowledge.pacer.waiting() == 0 {
             return;
         }
+
         self.knowledge.stats.dials_shed += self.knowledge.pacer.expire(at.now);
         loop {
             let may_repeat = self.may_repeat(at.now);
@@ -130,9 +131,11 @@ impl Node {
         if !dial.purpose.is_probe() {
             return false;
         }
+
         let Some(Unanswered { id, .. }) = hanging(&self.exchanges, &dial.to, dial.purpose) else { return false };
         let Some(tidings) = &mut self.tidings else { return false };
         let timeout = tidings.detection.timeout(&self.knowledge, Carrier::Connection);
+
         let sent = match dial.purpose {
             Purpose::Relay { .. } => Some(at.now - timeout),
             _ => self.exchanges.count_waiting(id, at.now, timeout),
@@ -150,6 +153,7 @@ impl Node {
             self.knowledge.stats.dials_refused += 1;
             return None;
         }
+
         let purpose = dial.purpose;
         let priority = dial.priority;
         let opening = if self.tidings.is_none() {
@@ -163,6 +167,7 @@ impl Node {
             self.knowledge.stats.exchanges_not_opened += 1;
             return None;
         };
+
         self.knowledge.stats.exchanges_opened += 1;
         if purpose.is_in_probe_budget() {
             self.knowledge.pacer.charge_probe(at.now, &self.knowledge.config);
@@ -209,9 +214,11 @@ impl Node {
         if let Some(pooled) = pooled {
             return self.send_pooled(at, transmit, pooled, priority);
         }
+
         let Some(Question { reader, until_fallback, timeouts }) = datagram else {
             return self.request_connection(at, transmit, priority);
         };
+
         let exchange = transmit.exchange;
         if let Err(too_long) = self.datagrams.ask(at.now, transmit, reader, until_fallback.map(|wait| at.now + wait)) {
             return self.request_connection(at, too_long, priority);
@@ -219,6 +226,7 @@ impl Node {
         if matches!(self.exchanges.purpose(exchange), Some((Purpose::Offer { .. } | Purpose::Round(_), _))) {
             self.datagrams.await_parts(at.now, exchange, reader, MOST_DATAGRAMS - 1);
         }
+
         self.knowledge.pacer.charge(at.now, priority, Carrier::Datagrams, &self.knowledge.config);
         self.exchanges.connected(timing(&self.knowledge.config, at).with(&timeouts), exchange);
     }

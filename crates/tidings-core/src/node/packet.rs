@@ -65,10 +65,12 @@ impl Node {
         self.note_unanswered_datagram(at, exchange);
         let purpose = self.exchanges.purpose(exchange).map(|(purpose, _)| purpose);
         let Some((id, mut round_trip)) = self.exchanges.answered(exchange, at.now) else { return };
+
         // A duplicated datagram may pass for the answer to a later packet, so only the time of dialling is certain.
         if let Some(dialled_at) = self.exchanges.dialled_at(exchange) {
             self.input_gaps.answer_read(dialled_at);
         }
+
         // The round trip decides how long a datagram may take, and one over a connection may include retransmissions
         // or a piece of a transfer.
         let has_datagrams = self.datagrams.may_reach(at.now, id.gossip_advertise_addr());
@@ -78,6 +80,7 @@ impl Node {
         {
             round_trip = round_trip.min(last);
         }
+
         if !self.datagrams.carry(exchange) {
             self.knowledge.members.connected(&id, at.now, None);
         }

@@ -155,11 +155,13 @@ impl Node {
         let Some((peer, transmit)) = self.knowledge.pool.fallback(connection) else { return false };
         let peer = peer.clone();
         let transmit = transmit.clone();
+
         let timeouts = self.tidings_timeouts().unwrap_or_else(|| self.knowledge.config.exchange_timeouts.clone());
         let timing = timing(&self.knowledge.config, at).with(&timeouts);
         let priority = self.exchanges.purpose(connection).map_or(Priority::Repair, |(_, priority)| priority);
         let Some(exchange) = self.exchanges.redial(timing, connection, false) else { return false };
         self.knowledge.pool.overtake(connection, exchange);
+
         let transmit = Transmit { exchange, connect_timeout: timeouts.connect, ..transmit };
         if self.knowledge.pool.has_room() {
             self.offer(at, transmit, peer, at.now, priority);
@@ -178,12 +180,14 @@ impl Node {
         if self.redial(at, connection) {
             self.withdraw(connection);
         }
+
         let Some(caller) = self.knowledge.pool.caller(connection) else { return };
         // A member that has a newer connection has closed this one on purpose.
         let is_replaced = self.knowledge.pool.newest_from(caller) != Some(connection);
         if is_replaced || outcome == Outcome::Cancelled || !self.knowledge.members.is_live(caller) {
             return;
         }
+
         let hash = self.knowledge.hash_of(caller);
         if self.knowledge.pool.watch.watches(hash)
             && let Some(tidings) = &mut self.tidings
@@ -218,6 +222,7 @@ impl Node {
         if !self.knowledge.pool.is_on && !self.knowledge.pool.has(connection) {
             return false;
         }
+
         match via {
             Via::Dialled(_) => {
                 self.cut_overtaken(connection);
@@ -267,16 +272,19 @@ impl Node {
     ) -> Reply {
         let connection = via.exchange();
         self.knowledge.pool.note_packet(at.now, connection, || keep_field(packet).is_some());
+
         let is_pooled = is_offer || self.knowledge.pool.has(connection);
         if !is_pooled || reply.rejected.is_some() || self.tidings.is_none() {
             return reply;
         }
         let Some(peer) = self.exchanges.peer(connection).cloned() else { return reply };
+
         if let Some(answer) = reply.packet.take() {
             let agrees = is_offer && self.agree(at, via, &peer, &answer);
             reply.packet = Some(if agrees { self.with_keep_field(&answer, Duration::ZERO) } else { answer });
             self.knowledge.pool.wrote(at.now, connection);
         }
+
         if reply.next == Next::Close && self.knowledge.pool.rest(connection, &peer) {
             self.end_exchange(connection, Outcome::Done);
             reply.next = Next::Read;
@@ -291,6 +299,7 @@ impl Node {
         let connection = via.exchange();
         let fits = with_keep_field(answer, Duration::ZERO).len() <= config.max_payload_size;
         let places = (config.limits.max_accepted_exchanges, config.limits.max_accepted_exchanges_per_ip);
+
         let mut agrees = false;
         if fits
             && self.knowledge.members.is_live(peer)
@@ -298,6 +307,7 @@ impl Node {
         {
             agrees = self.knowledge.pool.agree(at.now, connection, peer, from, places);
         }
+
         for lost in self.knowledge.pool.surplus(peer) {
             self.close_idle(lost);
         }

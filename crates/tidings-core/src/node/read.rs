@@ -223,6 +223,7 @@ impl View<'_> {
         } else {
             None
         };
+
         Member {
             id: id.clone(),
             liveness: peer.shown(),

@@ -38,14 +38,17 @@ impl Node {
         if self.next_round <= at.now {
             self.next_round = at.now + interval;
         }
+
         self.knowledge.own.heartbeat += 1;
         self.knowledge.stats.rounds += 1;
         self.knowledge.pacer.begin_round(at.now, &self.knowledge.config);
         self.knowledge.rounds = self.knowledge.rounds.saturating_add(1);
+
         if self.tidings.is_none() {
             self.aiocluster.maintain(&mut self.knowledge, at);
             self.return_if_quiet(at);
         }
+
         let mut avoided = self.own_addresses.avoided(at.now);
         avoided.push(self.id().gossip_advertise_addr().clone());
         self.backoff
@@ -59,6 +62,7 @@ impl Node {
         } else {
             self.dial_aiocluster_round(at, &avoided);
         }
+
         if let Some(leaving) = &mut self.leaving {
             leaving.try_again();
             self.dial_for_farewell(at);
@@ -72,6 +76,7 @@ impl Node {
         let dialling = round::Dialling { avoided, backoff: &self.backoff, hanging, detector };
         let Knowledge { members, config, random, stats, .. } = &mut self.knowledge;
         let targets = round::targets(members, &self.seeds, dialling, at, config, random, stats);
+
         // The first targets spread this node's heartbeat, which is its only proof of life in this dialect.
         let vital = config.gossip_count;
         for (number, target) in targets.into_iter().enumerate() {
@@ -79,6 +84,7 @@ impl Node {
             self.want(Dial::new(target, Purpose::Try).with(priority));
         }
         self.release_dials(at);
+
         if self.knowledge.members.live_len() == 0 {
             // The targets already include one seed.
             self.begin_seed_search(at.now, avoided, 1);
@@ -128,15 +134,18 @@ impl Node {
         if is_full || (purpose == Purpose::Try && self.exchanges.is_dialling(&to)) {
             return None;
         }
+
         let is_proven = self.seeds.contains(&to) || self.backoff.is_proven(&to);
         let packet = self.aiocluster.syn(&mut self.knowledge, at, &to, is_proven);
         self.knowledge.stats.dials_unproven += u64::from(!is_proven);
+
         let peer = self.peer_at(&to);
         let to_live = peer.is_some_and(|(_, peer)| peer.liveness() == Liveness::Live);
         let detector = self.knowledge.detector();
         let is_overdue = peer.is_some_and(|(_, peer)| peer.is_overdue(at.active, &detector));
         let tls_name = peer.and_then(|(id, _)| id.tls_name()).map(String::from);
         let tls_name = self.knowledge.demanded(tls_name, to_live);
+
         // A failed exchange with a peer that is probably dead says nothing about this node's own health.
         let measures_reach = to_live && !is_overdue;
         let exchange = self.exchanges.dial(timing(&self.knowledge.config, at), to.clone(), purpose, measures_reach);

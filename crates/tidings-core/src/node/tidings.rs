@@ -68,6 +68,7 @@ impl Node {
                 _ => {}
             }
         }
+
         let carrier = self.usual_carrier();
         if let Some(tidings) = &mut self.tidings {
             tidings.wake(&mut self.knowledge, at, carrier);
@@ -101,6 +102,7 @@ impl Node {
         let peer = tidings.membership.dialled(&self.knowledge, dial.purpose).or_else(|| self.peer_at(&dial.to));
         let is_live = peer.is_some_and(|(_, peer)| peer.liveness() == Liveness::Live);
         let hashed = peer.map(|(id, peer)| (self.knowledge.hash_of(id), peer));
+
         let suits_datagrams = dial.purpose.is_brief() && self.datagrams.may_reach(at.now, &dial.to);
         let reader = if suits_datagrams { hashed } else { None };
         let member = if is_live && reader.is_none() { peer.map(|(id, _)| id) } else { None };
@@ -110,6 +112,7 @@ impl Node {
             _ if reader.is_some() => Carrier::Datagrams,
             _ => Carrier::Connection,
         };
+
         let waits = tidings.detection.waits(&self.knowledge, at.now, &dial, hashed, carrier);
         let patience = tidings.detection.patience(&self.knowledge, waits.is_for_busy);
         let pooled = route.zip(member).map(|(route, peer)| Pooled { route, peer: peer.clone(), patience });
@@ -122,6 +125,7 @@ impl Node {
             timeouts: timeouts_in_datagrams,
         });
         let fresh_for = timeouts.connect + waits.until_fallback.unwrap_or_default();
+
         let Dial { to, purpose, priority, .. } = dial;
         let opened = Opened {
             purpose,
@@ -134,6 +138,7 @@ impl Node {
             is_brief: waits.is_for_busy && carrier == Carrier::Datagrams && priority == Priority::Vital,
             listed_since: peer.and_then(|(_, peer)| peer.listed_since()),
         };
+
         let stage = Stage::Message {
             asked_at: at.now,
             from: None,
@@ -143,11 +148,13 @@ impl Node {
         };
         let tls_name = peer.and_then(|(id, _)| id.tls_name()).map(String::from);
         let tls_name = self.knowledge.demanded(tls_name, is_live);
+
         let mut packet = self.tidings.as_mut()?.open(&mut self.knowledge, at, opened);
         // The peer may be an aiocluster node, or a tidings node that currently speaks aiocluster's dialect.
         if purpose == Purpose::Try && self.config().dialect.is_none() {
             packet = self.greet(at, &to, &packet);
         }
+
         let timing = Timing { now: at.now, active: at.active, timeouts: &timeouts };
         let late_at = at.now + waits.until_late;
         let exchange = self.exchanges.dial_tidings(timing, to.clone(), purpose, priority, stage, late_at);
@@ -169,6 +176,7 @@ impl Node {
             .map_err(Rejected::Malformed)?;
         let Packet { cluster_id, message } = decoded.packet;
         let opens = matches!(stage, Stage::Syn { .. });
+
         if message.own.is_some() && *cluster_id != *self.config().cluster_id {
             let rejected = self.reject_cluster(cluster_id, introduced(&message));
             // Answer with this node's id and cluster id, so that the peer detects the mismatch too.
@@ -178,9 +186,11 @@ impl Node {
         if self.tidings.is_none() {
             return self.take_stray_tidings(at, incoming, &message);
         }
+
         let (versions, skipped) =
             Versions::of(incoming.packet, &self.config().limits.decode).map_err(Rejected::Malformed)?;
         self.knowledge.stats.entries_skipped += (decoded.skipped_entries + skipped) as u64;
+
         let is_expected = match incoming.via {
             Via::Accepted(_) if opens => matches!(message.kind, Kind::Open | Kind::Probe),
             Via::Accepted(_) => message.kind == Kind::More,
@@ -190,9 +200,11 @@ impl Node {
         if !is_expected {
             return Err(unexpected(message.kind));
         }
+
         if let Some(id) = self.sender_of_message(&stage, &message).map_err(Rejected::Malformed)? {
             return self.take_tidings_from(at, incoming, stage, &id, &message, &versions);
         }
+
         // Ask the unknown sender for its id. A dialler may need to ask too: a different node than the known one may
         // have answered at the address. Drop this message; the sender repeats its content when it identifies itself.
         let (kind, asked_at) = match stage {

@@ -127,6 +127,7 @@ impl Node {
     pub fn write(&mut self, now: Instant, batch: &Batch) -> Result<u64, SetError> {
         self.input(now, |node, at| {
             check_expected(&node.knowledge.own, batch)?;
+
             // The clone is cheap: it shares all unchanged key-values.
             let mut own = node.knowledge.own.clone();
             let mut changes = Vec::new();
@@ -143,6 +144,7 @@ impl Node {
                     }
                 }
             }
+
             let version = own.state().max_version();
             node.knowledge.change_own(at, |state, made| {
                 *state = own;

@@ -146,11 +146,13 @@ impl Connection {
         if self.is_writing || self.stage == Stage::Closed {
             return false;
         }
+
         if let Some(bytes) = self.link.poll_write() {
             self.is_writing = true;
             cx.outputs.push_back(Output::Write { connection: self.id(), bytes });
             return false;
         }
+
         match self.stage {
             Stage::Open => match self.converse(cx) {
                 Ok(true) => {}
@@ -199,6 +201,7 @@ impl Connection {
         if self.link.phase() == LinkPhase::Finished {
             self.stage = Stage::Finishing(if reply.rejected.is_some() { Outcome::Rejected } else { Outcome::Done });
         }
+
         match reply.rejected {
             Some(Rejected::OwnPacket) if matches!(self.via, Via::Dialled(_)) => {
                 self.has_reached_itself = true;

@@ -84,9 +84,11 @@ impl Aiocluster {
         sender: Sender<'_>,
     ) -> Bytes {
         self.hear(knowledge, at, digest, &mut subjects, sender);
+
         let room = room_in_syn_ack(knowledge);
         let reader = Reader::Node(sender.id);
         let whole = self.whole_digest(knowledge, at, reader, room);
+
         // If digest and delta do not both fit, each gets its share. A larger value may take all the room except this
         // node's own entry, because a node that is never dialled receives key-values only in SynAcks.
         let delta_part = if sender.is_marked() { room / 2 } else { room / unmarked::DELTA_PART };
@@ -96,6 +98,7 @@ impl Aiocluster {
             single: room.saturating_sub(size::digest_len(own_entry, true)),
         };
         let Packed { delta, len, .. } = self.delta(knowledge, at, digest, &subjects, sender, budget);
+
         let left = room.saturating_sub(len);
         let whole = whole.filter(|whole| whole.len() <= left);
         let own_digest = whole.unwrap_or_else(|| self.cut_digest(knowledge, at, reader, left, room - delta_part));
@@ -118,9 +121,11 @@ impl Aiocluster {
         if let Some((owner, claim)) = unmarked::claim_of_silence(dialled, digest, delta, sender) {
             knowledge.apply_claim(at, owner, None, claim, &[], sender.provenance_of(owner));
         }
+
         let room = room(knowledge, Outgoing::Ack(&Delta::default()));
         let budget = Budget::of(room);
         let Packed { delta, .. } = self.delta(knowledge, at, digest, &subjects, sender, budget);
+
         let own_id = &knowledge.config.node_id;
         let own_version = knowledge.own.state().max_version();
         let told = |own: &NodeDelta| own.node_id == *own_id && own.max_version == Some(own_version);
@@ -174,6 +179,7 @@ impl Aiocluster {
         budget: Budget,
     ) -> Packed {
         let Knowledge { config, run, own, members, random, stats, .. } = knowledge;
+
         // A node that is absent from a full digest is unknown to the peer. One that is absent from a partial digest was
         // just not asked about.
         let of_own = subjects.entry_of_reader(digest);
@@ -185,6 +191,7 @@ impl Aiocluster {
             let own = news_of(&config.node_id, Some(*run), own.state(), known_of_own);
             news.extend(own.and_then(|own| news_for(reader, own, known_of_own, self.released, true)));
         }
+
         let told_of = digest.entries.iter().enumerate().filter_map(|(number, entry)| {
             let (id, peer) = members.at_position(subjects.of_entry(number).position()?)?;
             Some((id, peer, Some(entry)))
@@ -215,6 +222,7 @@ impl Aiocluster {
                 news.extend(news_for(reader, of_peer, known, released, false));
             }
         }
+
         let packed = pack(&news, budget, &Sizes, random);
         stats.work.visit(looked_at + members.stateful_len().min(most));
         stats.work += packed.work;
@@ -243,6 +251,7 @@ pub(crate) fn apply(knowledge: &mut Knowledge, at: Moment, delta: &Delta, sender
         let mut claim = unmarked::claim_of(node_delta, sender);
         let provenance = sender.provenance_of(id);
         let mut key_values = &*node_delta.key_values;
+
         // While the cluster speaks the tidings dialect, no heartbeat would expose a forged farewell, so an unproved one
         // is dropped. A node that really leaves says so in that dialect.
         if !provenance.is_proved()

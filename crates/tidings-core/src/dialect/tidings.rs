@@ -216,6 +216,7 @@ impl Tidings {
                     self.broadcast_repair.note_former_member(at.now, hash, id);
                 }
                 let may_report = was_known && !self.detection.suspects.is_lone(hash);
+
                 self.replication.forget(hash);
                 self.last_writes.forget(hash);
                 self.membership.table.remove(hash);
@@ -223,6 +224,7 @@ impl Tidings {
                 self.detection.one_way.forget(hash);
                 self.detection.busy.forget(hash);
                 self.detection.refusals.forget(hash);
+
                 if may_report && self.membership.add_obituary(knowledge, at.now, hash, id) {
                     self.news.note(at, hash, Change::Judged);
                 }
@@ -243,9 +245,11 @@ impl Tidings {
         if version == told_version && gc_version == told_gc_version {
             return;
         }
+
         self.news.told_own = (version, gc_version);
         let own = self.membership.own;
         self.membership.count_own(knowledge);
+
         if version != told_version {
             if knowledge.own.has_left() {
                 let above = self.replication.changes.earlier(own).unwrap_or(told_version);

@@ -90,6 +90,7 @@ impl NodeDigest {
             (Provenance::UnmarkedRelay, _) => (None, 0),
         };
         let allowance = Duration::from_millis(unsaid) + sender.transit;
+
         NodeReport {
             id: &self.node_id,
             // aiocluster peers know nothing of run numbers.
@@ -235,6 +236,7 @@ impl Aiocluster {
         if members.listed_len() * SHORTEST_ENTRY > room {
             return None;
         }
+
         let page = Page::new(members, &env, reader);
         let mut digest = EncodedDigest::new(&own_entry, members.listed_len(), room);
         env.stats.work.visit(members.listed_len() + members.challengers_looked_at());
@@ -245,10 +247,12 @@ impl Aiocluster {
                 return None;
             }
         }
+
         // Challengers must follow the holders of their names.
         for challenger in members.challengers(&env, begin) {
             digest.push(&challenger_entry(challenger, at));
         }
+
         if page.is_for_python(members) {
             let is_reader = |echo: &Echo<'_>| matches!(page.reader, Reader::Node(node) if node == echo.id);
             for echo in members.echoes().filter(|echo| !is_reader(echo)) {
@@ -258,6 +262,7 @@ impl Aiocluster {
                 }
             }
         }
+
         env.stats.work.touch(digest.len());
         if digest.len() <= room { Some(digest) } else { None }
     }
@@ -277,16 +282,19 @@ impl Aiocluster {
         // Draw from a copy of the generator while the members are borrowed.
         let mut random = knowledge.random.clone();
         let (members, env) = knowledge.members(at);
+
         let page = Page::new(members, &env, reader);
         let mut digest = EncodedDigest::new(&own_entry, members.listed_len(), room).into_partial();
         for (id, peer) in page.readers(members) {
             digest.push_within(&page.entry(id, peer), room);
         }
+
         let begin = members.challengers_begin(&mut random);
         let mut challengers: Vec<_> =
             members.challengers(&env, begin).map(|challenger| challenger_entry(challenger, at)).collect();
         let count = members.listed_len() + challengers.len() + 1;
         let mut looked_at = members.challengers_looked_at();
+
         'full: for rank in Rank::ALL {
             let mut drawn = 0;
             let of_rank = members.ranked_len(rank);
@@ -308,6 +316,7 @@ impl Aiocluster {
                 }
             }
         }
+
         env.stats.work.visit(looked_at);
         env.stats.work.touch(digest.len());
         knowledge.random = random;
@@ -358,6 +367,7 @@ impl Aiocluster {
         let mut is_name_taken = false;
         knowledge.stats.work.visit(digest.entries.len());
         knowledge.members.expect(subjects.strangers(), &knowledge.config);
+
         let run = knowledge.run;
         let (mut members, mut env) = knowledge.members_told_by(at, sender.id, sender.source);
         for (number, entry) in digest.entries.iter().enumerate() {
@@ -385,6 +395,7 @@ impl Aiocluster {
                 }
             }
         }
+
         // Count only proved senders, not unsolicited packets: a flood of short digests would delay all deaths.
         if sender.proof > Proof::Presence {
             let live = if digest.partial { knowledge.members.live_len() } else { live_told };
@@ -393,12 +404,14 @@ impl Aiocluster {
         if sender.is_marked() && !digest.partial && sender.proof > Proof::Presence {
             knowledge.members.take_votes(sender.id, digest.entries.iter().map(|entry| &entry.node_id));
         }
+
         let of_me = subjects.entry_of_reader(digest);
         if of_me.is_some() || !digest.partial {
             let version = of_me.map_or(0, NodeDigest::complete_version);
             let own_version = knowledge.own.state().max_version();
             knowledge.members.hear_holding(sender.id, at.active, version, own_version);
         }
+
         if !sender.is_marked() {
             if of_me.is_some() {
                 knowledge.own.keep_live_above_gc();

@@ -61,14 +61,17 @@ pub(crate) fn targets(
 
     let mut targets = round.choose_partners(&live, &dead, random);
     let has_seed = targets.iter().any(|target| seeds.contains(target));
+
     if !dead.is_empty() && random.chance(dead.len(), live.len() + 1) {
         targets.push(round.choose_dead(&dead, random));
     }
+
     let may_seed = !has_seed || live.len() < seeds.len();
     let one_in = (live.len() + dead.len()).min(seeds.len() * SEED_ROUNDS);
     if may_seed && !seeds.is_empty() && (live.is_empty() || random.chance(seeds.len(), one_in)) {
         targets.push(seeds[random.index(seeds.len())]);
     }
+
     targets.extend(round.choose_in_question(live.len(), random));
     within_allowance(&targets, &seeds, dialling.backoff, stats)
 }
@@ -133,11 +136,13 @@ impl<'a> Round<'a> {
         } else {
             self.candidates(Liveness::Live, |peer| peer.answers(self.at.active, self.config)).addresses
         };
+
         let count = partner_count(self.members, self.dialling.hanging, self.at, self.config);
         let of_proven = count / ANSWERING_PART + usize::from(random.chance(count % ANSWERING_PART, ANSWERING_PART));
         random.shuffle_to_front(&mut proven, of_proven.max(1));
         let reserve = if of_proven == 0 { proven.first().copied() } else { None };
         proven.truncate(of_proven);
+
         let mut targets = proven;
         let mut others = if live.is_empty() { dead.to_vec() } else { live.to_vec() };
         others.retain(|other| !targets.contains(other));
@@ -145,6 +150,7 @@ impl<'a> Round<'a> {
         ration(&mut others, rest, backoff, random);
         random.keep(&mut others, rest);
         targets.extend(others);
+
         // If most live members are invented, a node that dials few would otherwise reach no real peer for several
         // rounds.
         if !targets.iter().any(|target| backoff.is_proven(target)) {
@@ -168,6 +174,7 @@ impl<'a> Round<'a> {
         let Dialling { backoff, detector, .. } = self.dialling;
         let mut in_question: Vec<_> = members.in_question(at.active, detector, config.max_interval()).collect();
         in_question.retain(|(to, _)| self.may_dial(to) && !backoff.is_held_back(at.now, to, true));
+
         // Among silent members, prefer those whose last dial has not failed. After a mass failure, one of them may
         // still run.
         let is_silent = |question: &Question| matches!(question, Question::Silence);
@@ -175,6 +182,7 @@ impl<'a> Round<'a> {
             in_question.retain(|(to, question)| !is_silent(question) || backoff.failures(to) == 0);
         }
         random.keep(&mut in_question, MOST_IN_QUESTION);
+
         // Only a few of the nodes with the same question ask it, so that a large cluster does not dial one node all
         // at once.
         in_question.retain(|(_, question)| match question {

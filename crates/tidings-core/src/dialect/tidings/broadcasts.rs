@@ -99,10 +99,12 @@ impl Tidings {
         }
 
         let Some(sum) = from.extras.broadcast_sum else { return };
+
         let pull = from.versions.broadcasts.as_ref();
         if knowledge.own.has_left() && stays {
             knowledge.messages.broadcasts.hand_over(at.now, sum, pull.map(|pull| &pull.held));
         }
+
         // Sums can differ for good reasons, so a pull must not cause the next.
         if pull.is_none() && !knowledge.messages.broadcasts.covers(at.now, sum) {
             self.broadcast_repair.note_holder(at.now, from.hash, sum);
@@ -143,6 +145,7 @@ impl Tidings {
                 MessageKind::Query { query: MessageId(broadcast.id), until }
             }
         };
+
         let incoming = Incoming { from: author, body: broadcast.body.clone(), kind };
         if !knowledge.messages.deliver(incoming, &knowledge.config.limits) {
             knowledge.stats.broadcasts_dropped += 1;

@@ -131,6 +131,7 @@ impl Prober<'_> {
     pub(super) fn early_verdict_at(&self, member: NodeHash) -> Option<Instant> {
         let hangup = self.hangup(member)?;
         let peer = self.membership.peer(self.knowledge, member)?;
+
         let live = self.membership.table.live();
         let answering = live.saturating_sub(1 + self.detection.undecided_len());
         // In a cluster of two, nobody can confirm.
@@ -140,6 +141,7 @@ impl Prober<'_> {
         if !is_confirmed || !still_refuses {
             return None;
         }
+
         let round = round_of(self.knowledge, peer);
         let usual = self.knowledge.config.detection.suspicion_time;
         let silence = time_to_refute(&self.knowledge.config).max(round * 3 / 2).max(usual * 3 / 8);
@@ -173,11 +175,13 @@ impl Prober<'_> {
             }
             return;
         }
+
         let may_hurry = self.knowledge.detects_refusals
             && self.detection.suspects.may_hurry(self.at.now, member, &self.knowledge.config);
         if !may_hurry || self.detection.one_way.is_unreachable(member) {
             return;
         }
+
         if !self.detection.refusals.roles.contains_key(&member) && self.detection.undecided_len() <= MOST_CASES {
             let heard_at = self.at.now;
             let is_witness = self.knowledge.random.chance(WITNESSES, self.membership.table.live().max(WITNESSES));
@@ -187,6 +191,7 @@ impl Prober<'_> {
             let role = if is_witness { Role::Witness { heard_at } } else { Role::Bystander { heard_at } };
             self.detection.refusals.roles.insert(member, role);
         }
+
         if matches!(status, Status::Dead { .. }) {
             self.follow_early_verdict(member);
         }

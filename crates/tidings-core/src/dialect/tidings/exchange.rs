@@ -69,6 +69,7 @@ impl Tidings {
             || message.counter.is_multiple_of(TELLS_SETTINGS);
         let settings = if tells_settings { knowledge.settings() } else { Settings::default() };
         let mut packet = Packet { cluster_id, message: Message { settings, ..message } };
+
         let mut told = self.view().extras(knowledge, at, &packet.message, self.unsynced(knowledge, at));
         let mut bytes = encode_with(&packet, versions, &told, USUAL_MESSAGE - ENVELOPE);
         // Each list is sized on its own, so a large value may leave no room for the others.
@@ -77,6 +78,7 @@ impl Tidings {
         {
             bytes = encode_with(&packet, versions, &told, USUAL_MESSAGE - ENVELOPE);
         }
+
         let stats = &mut knowledge.stats;
         stats.bytes_sent += bytes.len() as u64;
         stats.max_packet_bytes_sent = stats.max_packet_bytes_sent.max(bytes.len() as u64);
@@ -91,15 +93,18 @@ impl Tidings {
             Purpose::Probe(_) | Purpose::Relay { .. } | Purpose::Keep(_) => Kind::Probe,
             _ => Kind::Open,
         };
+
         if purpose.is_in_probe_budget() {
             knowledge.stats.probes += 1;
         }
+
         self.follow(knowledge, at);
         let mut message = self.blank(knowledge, kind);
         message.void_after_ms = u32::try_from(void_after.as_millis()).unwrap_or(u32::MAX);
         if !is_known {
             message.own = Some(self.membership.own_entry(knowledge, true));
         }
+
         match purpose {
             Purpose::Ask { target, .. } => message.ask = Some(target),
             Purpose::Report { target, is_alive, at: then, .. } => {
@@ -113,11 +118,13 @@ impl Tidings {
             }
             _ => {}
         }
+
         if purpose.reconciles() && !is_brief {
             message.known = u32::try_from(self.membership.table.live()).unwrap_or(u32::MAX);
         }
         message.cursor = self.membership.table_request(purpose);
         let versions = self.open_versions(knowledge, at, purpose, &mut message);
+
         if let Purpose::Deliver(to) = purpose {
             // Name the recipient, because its address may have passed to another process. One that was forgotten while
             // the dial waited cannot be named, so its messages stay here.
@@ -132,6 +139,7 @@ impl Tidings {
             let reader = Reader { has_sent: None, may_have_missed: Missed::None, most_bytes, listed_since };
             self.tell_news(knowledge, at, reader, &mut message);
         }
+
         self.packet(knowledge, at, message, &versions)
     }
 
@@ -174,11 +182,13 @@ impl Tidings {
             self.detection.refusals.called(at.now, from.hash);
             self.detection.is_isolated = false;
         }
+
         let mut answer = self.blank(knowledge, Kind::Answer);
         answer.receipt = heard.receipt;
         if message.own.is_some() {
             answer.own = Some(self.membership.own_entry(knowledge, true));
         }
+
         let request = message.request(from.versions, self.membership.own);
         if !matches!(request, Request::Probe | Request::Piece { .. } | Request::Ended(_) | Request::Broadcasts(_)) {
             self.prober(knowledge, at).doubt_farewell(from);
@@ -196,6 +206,7 @@ impl Tidings {
             }
             Request::Table { .. } | Request::Sums | Request::News => {}
         }
+
         // A peer that asks about a member gets this node's entry at once: whether the member is dead, or when it was
         // seen.
         answer.rumours.extend(message.ask.and_then(|target| self.view().entry(knowledge, at, target, false)));
@@ -208,6 +219,7 @@ impl Tidings {
             }
             _ => {}
         }
+
         self.finish_answer(knowledge, at, from, message, answer)
     }
 
@@ -255,6 +267,7 @@ impl Tidings {
         } else if !message.wants.is_empty() {
             self.replication.budget.charge(from.source, 0);
         }
+
         if answer.next.is_none() {
             // While many nodes join through this one, it leaves spreading news to the other members.
             let most_bytes = if self.replication.budget.is_crowded() { 0 } else { room_for_news(message) };
@@ -266,6 +279,7 @@ impl Tidings {
                 &mut answer,
             );
         }
+
         // An opening message may be a second old. If the sender is unreachable, only a reply shows that it is alive
         // now.
         let is_unreached = knowledge.members.get(from.id).is_some_and(|peer| peer.has_failed());
@@ -295,6 +309,7 @@ impl Tidings {
         if let Some(Purpose::Deliver(to)) = answered {
             knowledge.messages.outbox.exchange_over(at.now, to);
         }
+
         let asked = match answered {
             _ if message.kind != Kind::Answer => Asked::All,
             // A short table is passed on. If many nodes are starting, the first ones would otherwise know only the seed.
@@ -306,6 +321,7 @@ impl Tidings {
         };
         self.take(knowledge, at, from, message, asked);
         self.membership.note_agreement(from, message);
+
         if let Some(Purpose::Transfer(server)) = purpose {
             return self.pull_on(knowledge, at, from, server, message);
         }
@@ -320,6 +336,7 @@ impl Tidings {
         if let Some(Purpose::Probe(hash)) = answered {
             self.hear_no_farewell(knowledge, at, hash, from, message);
         }
+
         let mut more = self.blank(knowledge, Kind::More);
         let follow_up = message.follow_up_of_acceptor();
         match follow_up {
@@ -331,6 +348,7 @@ impl Tidings {
             FollowUp::Ranges => return self.show_ranges(knowledge, at, from, message, more),
             _ => {}
         }
+
         if let Some(first) = table_request
             && let Some(next) = self.hear_table_piece(knowledge, at, from, first, message.next)
         {
@@ -340,6 +358,7 @@ impl Tidings {
             self.give(knowledge, at, from, message, &mut more);
             return Step::last(more);
         }
+
         // In the answer to a `Keep`, the same field says that the connection stays open.
         let wants_reply = follow_up == FollowUp::Reply && !matches!(answered, Some(Purpose::Keep(_)));
         if (was_announced || wants_reply) && message.kind == Kind::Answer {
@@ -405,11 +424,13 @@ impl Tidings {
         message: &Message,
     ) -> Step {
         self.take(knowledge, at, from, message, Asked::All);
+
         let mut more = self.blank(knowledge, Kind::More);
         let follow_up = message.follow_up_of_dialler(from.versions);
         if !matches!(follow_up, FollowUp::Piece { .. }) {
             self.replicator(knowledge, at).finish_serving(from);
         }
+
         match follow_up {
             FollowUp::Piece { size } => return self.serve_piece(knowledge, at, from, message, size, more),
             FollowUp::Broadcasts(pull) => return self.serve_broadcasts(knowledge, at, from, pull, more),
@@ -418,6 +439,7 @@ impl Tidings {
             FollowUp::Comparison => self.compare(knowledge, at, from, message, &mut more),
             _ => return Step::END,
         }
+
         let reads_on = more.next.is_some() || !more.wants.is_empty();
         Step::new(more, reads_on)
     }
@@ -436,9 +458,11 @@ impl Tidings {
         knowledge.members.outages.hear(at.now, &knowledge.config);
 
         let mut heard = Heard::default();
+
         // TCP may deliver an opening message minutes after its exchange has failed, and the ages in it are then too low.
         let last_counter = self.membership.last_counter(knowledge, from.hash, message.run);
         let is_overtaken = message.kind == Kind::Open && last_counter.is_some_and(|last| message.counter <= last);
+
         let was_alone = self.membership.table.live() == 1;
         self.hear_sender(knowledge, at, from, message);
         self.follow(knowledge, at);
@@ -446,6 +470,7 @@ impl Tidings {
             self.join_through(knowledge, at, from);
         }
         self.hear_fingerprint(knowledge, at, from, message);
+
         let asked = if message.next.is_some() { Asked::All } else { asked };
         let origin = if asked == Asked::All { Origin::Asked } else { Origin::Unasked };
         // The entry in a request for short key-values is no report: its version may lie beyond a gap.
@@ -457,6 +482,7 @@ impl Tidings {
             }
         }
         self.dial_one_unlisted(knowledge, at, heard.other_runs.drain(..));
+
         for delta in &message.delta.node_deltas {
             let owner = knowledge.hash_of(&delta.node_id);
             self.hear_delta(
@@ -468,6 +494,7 @@ impl Tidings {
                 asked == Asked::ShortKeys,
             );
         }
+
         if let Some(target) = message.ask {
             heard.report = self.prober(knowledge, at).relay(target, from);
         }
@@ -476,6 +503,7 @@ impl Tidings {
         }
         self.hear_broadcasts(knowledge, at, from, message);
         heard.receipt = self.messenger(knowledge, at).hear_messages(from, message);
+
         self.follow(knowledge, at);
         self.hear_of_synced(knowledge, at, from, message);
         heard

@@ -51,6 +51,7 @@ impl Tidings {
         if is_stale && from.proof == Proof::Presence {
             return;
         }
+
         let (max_version, last_gc_version) = match (&message.own, same_run) {
             (Some(own), _) => (own.max_version, own.last_gc_version),
             // Keep the known versions. During a reset, `last_gc_version` can be ahead of the versions that have arrived.
@@ -71,6 +72,7 @@ impl Tidings {
             last_gc_version,
             released_version: None,
         };
+
         let is_new = known.is_none();
         let is_heard = self.hear_report(knowledge, at, from, from.hash, &report);
         if message.settings.if_known().is_some() {
@@ -79,12 +81,14 @@ impl Tidings {
         if !is_heard {
             return;
         }
+
         self.hear_busy(at, from, message);
         if let Some(own) = &message.own {
             knowledge.members.hear_incarnation(from.id, own.incarnation, from.is_proved());
             let source = VersionSource { hash: from.hash, is_sure: from.is_proved() };
             self.replication.note_lacking(&self.membership, knowledge, at, from.hash, source, SeenIn::News);
         }
+
         self.prober(knowledge, at).hear_alive(from, MemberRef { hash: from.hash, id: from.id }, from.seen());
         if is_new && knowledge.members.is_live(from.id) {
             self.news.note(at, from.hash, Change::Appeared(Origin::Unasked));
@@ -144,10 +148,12 @@ impl Tidings {
                 members.hear_of_stranger(&mut env, report);
             }
         }
+
         let is_known = members.get(report.id).is_some_and(|peer| !peer.is_other_run(report.run));
         if is_known && Run::differ(run_before, report.run) {
             self.detection.dismiss(hash);
         }
+
         // Only the callers know the origin of a new member, so `follow` must not report it.
         if knowledge.members.get(report.id).is_some() {
             self.membership.table.enter(hash, report.id);
@@ -174,6 +180,7 @@ impl Tidings {
                 None => return heard.wants.push(*hash),
             },
         };
+
         if hash == self.membership.own {
             return self.refute(knowledge, at, from, entry, heard);
         }
@@ -186,6 +193,7 @@ impl Tidings {
                 return;
             }
         }
+
         if origin == Origin::Asked
             && knowledge.members.get(&id).is_some_and(|peer| peer.complete_version < entry.max_version)
             && self.membership.declined_version(knowledge, at, hash).is_none()
@@ -208,12 +216,14 @@ impl Tidings {
         if knowledge.members.get(id).is_none_or(|peer| peer.is_other_run(Some(entry.run))) {
             return;
         }
+
         if knowledge.members.hear_incarnation(id, entry.incarnation, from.is_proved()) {
             if let Some(known) = knowledge.members.get(id).map(Peer::account) {
                 self.prober(knowledge, at).hear_account(MemberRef { hash, id }, known, Some(from), None);
             }
             self.news.note(at, hash, Change::Renumbered(origin));
         }
+
         let (members, mut env) = knowledge.members(at);
         let Some(position) = members.position_of(id) else { return };
         if from.is_proved() {
@@ -223,6 +233,7 @@ impl Tidings {
         if members.follow_gc(&mut env, position, entry.last_gc_version) {
             self.news.note(at, hash, Change::Renumbered(origin));
         }
+
         if from.is_proved() && knowledge.members.raise_heard_version(id, entry.max_version) {
             let source = VersionSource { hash, is_sure: true };
             self.replication.note_lacking(&self.membership, knowledge, at, hash, source, seen_in(origin));
@@ -250,10 +261,12 @@ impl Tidings {
             Status::Live { seen_ms } | Status::Left { seen_ms } => Some(seen_ms),
             Status::Suspect { .. } | Status::Dead { .. } | Status::Replaced { .. } => None,
         };
+
         // There is no need to learn of an unknown node that is not live.
         if !was_known && !matches!(entry.status, Status::Live { .. }) {
             return false;
         }
+
         let report = NodeReport { is_declared_live: !was_known, ..report_of(entry, id, from, seen_ms) };
         if !self.hear_report(knowledge, at, from, hash, &report) {
             if was_known {
@@ -261,6 +274,7 @@ impl Tidings {
             }
             return false;
         }
+
         let Some(known) = knowledge.members.get(id).map(Peer::account) else { return false };
         // One message raises an incarnation by at most one step, however often it repeats the entry.
         let may_rise = !is_outdated && !heard.raised.contains(&hash);
@@ -272,6 +286,7 @@ impl Tidings {
                 self.news.note(at, hash, Change::Renumbered(origin));
             }
         }
+
         let told = if is_outdated { known } else { account_of(entry.status, incarnation, from, known) };
         let by =
             Accuser { id: from.id, strength: None, is_lone: false, port_refuses: from.extras.refusing.contains(hash) };
@@ -280,11 +295,13 @@ impl Tidings {
         if by.port_refuses && incarnation >= known.incarnation {
             self.prober(knowledge, at).hear_of_refusal(MemberRef { hash, id }, entry.status);
         }
+
         if knowledge.members.get(id).is_some_and(|peer| peer.complete_version < entry.max_version) {
             let seen_in = if matches!(entry.status, Status::Left { .. }) { SeenIn::Table } else { seen_in(origin) };
             let source = VersionSource { hash: from.hash, is_sure: false };
             self.replication.note_lacking(&self.membership, knowledge, at, hash, source, seen_in);
         }
+
         // The farewell is stuck behind key-values that do not arrive, and meanwhile this node tells newcomers that the
         // member is live.
         if matches!(entry.status, Status::Left { .. }) {
@@ -295,6 +312,7 @@ impl Tidings {
             // Otherwise the grace period would begin here only with the case, long after the member has left.
             self.detection.cases.backdate(hash, known.seen.plus(knowledge.config.longest_farewell()).instant());
         }
+
         if !was_known {
             self.news.note(at, hash, Change::Appeared(origin));
         }

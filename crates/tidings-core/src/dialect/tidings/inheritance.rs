@@ -115,6 +115,7 @@ impl Tidings {
         let room = PAGE.min(knowledge.config.max_payload_size / 2).min(self.replication.budget.for_table(from.source));
         let within = Duration::from_millis(request.within_ms).saturating_add(from.transit);
         let last = request.known.get(Ended::MOST_ITEMS - 1).copied().unwrap_or(NodeHash(u64::MAX));
+
         let mut page = Ended::default();
         let mut len = 0;
         for (examined, (hash, id)) in self.membership.table.rows_from(cursor).enumerate() {
@@ -123,10 +124,12 @@ impl Tidings {
                 break;
             }
             knowledge.stats.work.visit(1);
+
             let Some(peer) = knowledge.members.get(id) else { continue };
             if request.known.binary_search(&hash).is_ok() {
                 continue;
             }
+
             // The newcomer may have its table from a member that had the verdict already, so it has to ask again after the verdict.
             if peer.shown() == Liveness::Suspect {
                 page.cursor.get_or_insert(hash);
@@ -134,6 +137,7 @@ impl Tidings {
             if peer.gone_for(at.now) > within {
                 continue;
             }
+
             let Some(entry) = self.ended_entry(knowledge, at, hash) else { continue };
             let entry = Entry { node: Named::Id(id.clone()), ..entry };
             if len + entry_len(&entry) > room {
@@ -143,6 +147,7 @@ impl Tidings {
             len += entry_len(&entry);
             page.entries.push(entry);
         }
+
         self.replication.budget.charge(from.source, len);
         page
     }
@@ -155,10 +160,12 @@ impl Tidings {
             self.inheritance.cursors.insert(from.hash, None);
             return;
         };
+
         self.inheritance.cursors.insert(from.hash, page.cursor);
         if page.cursor.is_none() {
             self.inheritance.sources = self.inheritance.sources.saturating_add(1);
         }
+
         let members_before = knowledge.members.len();
         for entry in &page.entries {
             self.inherit(knowledge, at, from, entry);
@@ -180,6 +187,7 @@ impl Tidings {
         if knowledge.replication_settings.ended_since.is_none_or(|since| ended_at < since) {
             return;
         }
+
         let (members, mut env) = knowledge.members_told_by(at, from.id, from.source);
         if members.inherit(&mut env, &report_of(entry, id, from, Some(seen_ms)), ended_at) {
             let hash = knowledge.hash_of(id);

@@ -65,6 +65,7 @@ impl Tidings {
             }
             _ => versions.members = None,
         }
+
         versions.short_table = message.cursor.is_some() && self.membership.wants_short_table;
         let is_joining = !self.membership.has_joined() && purpose.reconciles();
         // A newcomer's first transfers are ahead of the news of its join.
@@ -102,8 +103,10 @@ impl Tidings {
         if let Some(lists) = &from.versions.lists {
             self.reply_to_lists(knowledge, at, from, message, lists, &mut step);
         }
+
         let Some(reply) = &mut step.message else { return step };
         step.versions.short_table = reply.cursor.is_some() && self.membership.wants_short_table;
+
         let is_pulling = from.versions.pull.is_some() || from.versions.broadcasts.is_some();
         let can_send_piece = from.is_dialler && message.kind != Kind::Probe && !is_pulling;
         // This node drops the key-values of a caller that is no member, and so would ask for them at every call.
@@ -115,9 +118,11 @@ impl Tidings {
             step.versions.deletions_known = self.replicator(knowledge, at).deletions_known(reply);
             self.show_wanted_ended(knowledge, at, reply, &mut step.versions);
         }
+
         if !from.reads_lists && message.kind == Kind::Open && message.wants.is_empty() && reply.next.is_none() {
             self.replicator(knowledge, at).add_changes(from.hash, reply);
         }
+
         if from.versions.members.is_some() {
             step.versions.members = Some(self.membership.table.members_fingerprint());
             if is_member && let Some(peer) = knowledge.members.get(from.id) {
@@ -142,6 +147,7 @@ impl Tidings {
         if !may_reply || !lists.wants_reply() {
             return;
         }
+
         if !from.is_dialler
             && roster.can_read(lists)
             && let Some(Offer::Changed(changed)) = &lists.offer
@@ -155,12 +161,14 @@ impl Tidings {
                 }
             }
         }
+
         let reply = step.message.get_or_insert_with(|| self.blank(knowledge, Kind::More));
         let cluster_id_len = if reply.own.is_some() { knowledge.config.cluster_id.len() } else { 0 };
         let sum_len = knowledge.messages.broadcasts.sum(at.now).map_or(0, |_| BROADCAST_SUM_LEN);
         let taken = reply.body_len() + cluster_id_len + sum_len + AROUND;
         let is_trusted = self.replicator(knowledge, at).trusts(from);
         let is_spent = !is_trusted && self.replication.budget.for_keys(from.source) == 0;
+
         // A round's exchange stays short on a connection. If the path dropped it, this node would be suspected.
         let packets = if is_spent || (from.datagram_room.is_none() && message.known > 0) { 1 } else { MOST_DATAGRAMS };
         let room = match from.datagram_room.map(|room| room.min(USUAL_MESSAGE)) {
@@ -170,12 +178,14 @@ impl Tidings {
                 Room { in_packet: room.saturating_sub(taken), in_part: USUAL_MESSAGE, parts: 0 }
             }
         };
+
         let Reply { lists, parts } =
             self.replicator(knowledge, at).reply(&roster, from.hash, lists, from.is_dialler, room);
         if !is_trusted {
             let bytes = parts.iter().chain([&lists]).map(Lists::body_len).sum();
             self.replication.budget.charge(from.source, bytes);
         }
+
         step.reads_on |= lists.wants_reply();
         step.versions.lists = if lists.is_empty() { None } else { Some(lists) };
         step.parts = parts;
@@ -188,6 +198,7 @@ impl Tidings {
         if !roster.can_read(lists) {
             return roster;
         }
+
         for update in &lists.updates {
             let Some((_, replica)) = roster.find(update.name) else { continue };
             let Some(id) = self.membership.id_of(knowledge, replica.hash) else { continue };
@@ -202,11 +213,13 @@ impl Tidings {
             };
             self.hear_delta(knowledge, at, source, replica.hash, &delta, false);
         }
+
         for long in &lists.long {
             if let Some((_, replica)) = roster.find(long.name) {
                 self.hear_version(knowledge, at, replica.hash, long.hint.resolve(0), source.hash, SeenIn::LongList);
             }
         }
+
         self.follow(knowledge, at);
         roster
     }
@@ -255,6 +268,7 @@ impl Tidings {
         if are_short_keys && provenance.is_proved() && !has_no_gap {
             claim.complete_to = None;
         }
+
         // A gap that the limits have caused may never close, and must not turn a leave into a death.
         if before.is_some() && !has_no_gap && delta.has_farewell() && knowledge.members.waits_for_room(id) {
             self.hear_version(knowledge, at, owner, claim.as_of, source.hash, SeenIn::LongList);
@@ -290,6 +304,7 @@ impl Tidings {
                 self.replication.changes.note(knowledge, at.now, owner, 0);
             }
         }
+
         if version != from {
             self.replication.lacking.entry(owner).and_modify(|lacking| lacking.advance(at.now));
             // Any peer that dials in can claim that a member is leaving. If the member was just seen alive, ask it.
@@ -297,6 +312,7 @@ impl Tidings {
                 self.prober(knowledge, at).probe_once(owner, id);
             }
         }
+
         if claim.as_of > version {
             // Nothing else would bring the farewell soon: nodes that hold it no longer list its owner. And what
             // was left out is requested at once if room has been made for it.
@@ -319,10 +335,12 @@ impl Tidings {
         let mut replicator = self.replicator(knowledge, at);
         let is_trusted = replicator.trusts(from);
         let served = replicator.serve(from, size, message);
+
         // A reader that answers at its address gets the full rate.
         if !is_trusted && message.kind == Kind::Open && knowledge.members.is_live(from.id) {
             self.prober(knowledge, at).probe_once(from.hash, from.id);
         }
+
         match served {
             Ok(delta) if !delta.node_deltas.is_empty() => {
                 // The reader knows this node, and a large value needs all the room.

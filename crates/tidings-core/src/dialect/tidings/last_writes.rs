@@ -77,17 +77,20 @@ impl LastWrites {
             }
             return;
         }
+
         self.compared.remove(&hash);
         let version = peer.complete_version;
         let before = self.copies.get(&hash).map(|copy| copy.version);
         if is_in_fingerprint || before == Some(version) {
             return;
         }
+
         // What this node gets late, others may lack too.
         let is_late = before.is_some() && !peer.is_inherited();
         if is_late {
             self.hurry();
         }
+
         let is_final = peer.state.get_versioned(LEFT_KEY).is_some_and(|farewell| farewell.version <= version);
         if is_final && !is_late {
             self.remove(hash);
@@ -164,6 +167,7 @@ impl Tidings {
         if self.detection.is_isolated {
             self.last_writes.hurry();
         }
+
         if knowledge.catch_up.seeks_goal() || knowledge.own.has_left() {
             return;
         }
@@ -172,6 +176,7 @@ impl Tidings {
         } else {
             self.next_page(knowledge).or_else(|| self.next_comparison(knowledge))
         };
+
         if let Some(purpose) = question
             && let Some((id, _)) = self.membership.dialled(knowledge, purpose)
         {

@@ -176,6 +176,7 @@ impl Membership {
                 CountedAs::Dead { fades_at: at.now + (FADE - silence) + Duration::from_millis(1) }
             }
         };
+
         Some(Counted {
             run: peer.run()?,
             incarnation: peer.incarnation,
@@ -297,6 +298,7 @@ impl Membership {
         if !self.table.is_consistent() {
             return Err("the count of live nodes is wrong");
         }
+
         // A live member's part of the fingerprint does not depend on the time.
         let at = Moment { now: Instant::ZERO, active: Instant::ZERO };
         for (id, peer) in knowledge.members.with_liveness(Liveness::Live) {
@@ -326,6 +328,7 @@ impl Membership {
             };
             (id, peer.run(), &*peer.state)
         };
+
         let known = Known::new(from, state.last_gc_version());
         let Some(news) = news_of(id, run, state, Some(known)) else { return Some((Delta::default(), 0)) };
         if let Some((whole, len)) = pack_whole(&news, NEWS_KEYS, &Sizes) {
@@ -334,6 +337,7 @@ impl Membership {
             }
             return Some((Delta { node_deltas: vec![whole] }, len));
         }
+
         let packed = pack(&[news], Budget::of(room), &Sizes, random);
         Some((packed.delta, packed.len))
     }

@@ -44,6 +44,7 @@ impl Messenger<'_> {
         if len > limit {
             return Err(MessageError::TooLong { len, limit });
         }
+
         let id = self.knowledge.random.below(u64::MAX);
         let body = Bytes::copy_from_slice(body);
         if *to == self.knowledge.config.node_id {
@@ -53,6 +54,7 @@ impl Messenger<'_> {
             self.knowledge.messages.respond(Response::Sent { message: MessageId(id), result });
             return Ok(MessageId(id));
         }
+
         if !self.knowledge.members.is_live(to) {
             return Err(MessageError::NotLive { node: to.clone() });
         }
@@ -74,6 +76,7 @@ impl Messenger<'_> {
         if len > limit {
             return Err(MessageError::TooLong { len, limit });
         }
+
         let id = self.knowledge.random.below(u64::MAX);
         let until = timeout.map(|timeout| self.at.now + timeout.min(LONGEST_QUERY));
         let messages = &mut self.knowledge.messages;
@@ -82,6 +85,7 @@ impl Messenger<'_> {
         if !has_room || !messages.broadcasts.send(self.at, self.membership.own, id, body, until) {
             return Err(MessageError::TooMany);
         }
+
         if let Some(until) = until {
             messages.queries.begin(id, until);
         }
@@ -94,6 +98,7 @@ impl Messenger<'_> {
         let MessageKind::Query { query: MessageId(answers), until } = query.kind else {
             return Err(MessageError::NotAsked);
         };
+
         let len = body.len();
         let limit = longest_message(self.knowledge);
         if len > limit {
@@ -105,10 +110,12 @@ impl Messenger<'_> {
         if !self.knowledge.members.is_live(&query.from) {
             return Err(MessageError::NotLive { node: query.from.clone() });
         }
+
         let members = u32::try_from(self.membership.table.live()).unwrap_or(u32::MAX);
         let spread = BETWEEN_ANSWERS.saturating_mul(members).min(Duration::from_secs(1));
         let spread = spread.min(until.saturating_duration_since(self.at.now) / 4);
         let wait = self.knowledge.random.within(spread);
+
         let id = self.knowledge.random.below(u64::MAX);
         let message = Outgoing { id, body: Bytes::copy_from_slice(body), answers: Some(answers), due: until };
         let hash = self.knowledge.hash_of(&query.from);
@@ -140,11 +147,13 @@ impl Messenger<'_> {
             self.knowledge.messages.acknowledged(self.at, from.hash, &receipt.taken, receipt.refusal);
             self.deliver();
         }
+
         // The entry beside messages is that of their recipient. Earlier versions send none.
         let is_for_another = message.rumours.first().is_some_and(|to| to.node != Named::Hash(self.membership.own));
         if message.messages.is_empty() || is_for_another {
             return None;
         }
+
         let mut receipt = Receipt { taken: Vec::new(), refusal: None };
         if !is_proven(self.knowledge, from) {
             receipt.refusal = Some(Refusal::Unproven);

@@ -131,6 +131,7 @@ impl NewsQueue {
         let heard = reader.has_sent.map(|sent| ReaderKnows::of(view, knowledge, sent));
         let mut packer =
             Packer { view, at, message, heard, room, keys_len: 0, named: Vec::new(), newcomers: Vec::new() };
+
         let mut told = Vec::new();
         let missed = self.rumours.recent(at.now).filter(|(hash, rumour)| reader.may_have_missed(*hash, *rumour));
         for (hash, rumour) in self.rumours.iter().take(MOST_CONSIDERED).chain(missed) {
@@ -148,6 +149,7 @@ impl NewsQueue {
         }
         packer.add_suspects(knowledge);
         knowledge.pacer.charge_news(at.now, room - packer.room);
+
         let mut keys_to_offer = Vec::new();
         for hash in core::mem::take(&mut packer.newcomers) {
             let is_carried = self.rumours.are_few() && packer.add_keys(knowledge, hash);
@@ -156,10 +158,12 @@ impl NewsQueue {
             }
         }
         let bytes = room - packer.room;
+
         let most = rumours::times(view.membership.table.live());
         for hash in told {
             self.rumours.count(at.now, hash, 1, most);
         }
+
         if reader.most_bytes >= USUAL_MESSAGE
             && let Some(listed_since) = reader.listed_since
         {
@@ -236,6 +240,7 @@ impl Packer<'_> {
         if self.heard.as_ref().is_some_and(|heard| heard.knows(hash, rumour)) {
             return true;
         }
+
         let mut is_told = false;
         if rumour.is_entry && (self.heard.is_some() || !rumour.is_aged) {
             let entry = self.new_entry(knowledge, hash, rumour.is_in_full);
@@ -246,6 +251,7 @@ impl Packer<'_> {
                 self.newcomers.push(hash);
             }
         }
+
         let room = NEWS_KEYS.saturating_sub(self.keys_len).min(self.room);
         let keys = rumour.farewell_from.and_then(|from| self.view.membership.keys_above(knowledge, hash, from, room));
         if let Some((delta, len)) = keys {

@@ -79,6 +79,7 @@ impl Caller {
         if gap * 2 < interval {
             return;
         }
+
         self.calls = self.calls.saturating_add(1);
         self.called_at = now;
         if self.calls <= 2 {
@@ -86,6 +87,7 @@ impl Caller {
             self.deviation = interval / 2;
             return;
         }
+
         let off = gap.abs_diff(self.mean);
         self.mean = (self.mean * (WEIGHT - 1) + gap) / WEIGHT;
         self.deviation = (self.deviation * (WEIGHT - 1) + off) / WEIGHT;

@@ -44,6 +44,7 @@ impl View<'_> {
         if !knowledge.pool.partners.are_used() || self.detection.one_way.is_unreachable(member) {
             return drawn;
         }
+
         let lost: Vec<NodeHash> =
             knowledge.pool.partners.iter().filter(|hash| !self.answers(knowledge, *hash)).collect();
         for partner in lost {
@@ -52,6 +53,7 @@ impl View<'_> {
         if knowledge.pool.partners.adopt(member, knowledge.members.live_len() + 1) {
             return drawn;
         }
+
         let busy = &self.detection.busy;
         let mut partners: Vec<NodeHash> = knowledge.pool.partners.iter().filter(|hash| !but.contains(hash)).collect();
         let are_all_busy = partners.iter().all(|partner| busy.is_spared(now, *partner));

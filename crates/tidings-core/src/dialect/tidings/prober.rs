@@ -70,6 +70,7 @@ impl Prober<'_> {
         self.detection.cases.answered(self.at.now, by);
         self.detection.one_way.answered(by);
         self.detection.is_isolated = false;
+
         let Some(Pending { purpose, sent, carried_since, is_late }) = pending else { return };
         // The delay of a busy member says nothing about the links, or about other members.
         // Nor does the time that a piece of a transfer takes.
@@ -82,6 +83,7 @@ impl Prober<'_> {
             round_trips.took(self.at.now.saturating_duration_since(carried_since));
             self.knowledge.pacer.answered(by, is_late);
         }
+
         match purpose {
             // Another node may have the target's address by now. A late answer corrects the failure that was reported.
             Purpose::Relay { target, asked_by } if by == target || !is_late => {
@@ -118,12 +120,14 @@ impl Prober<'_> {
         if let Purpose::Deliver(to) = purpose {
             return self.knowledge.messages.outbox.exchange_over(self.at.now, to);
         }
+
         // This node's own faults are no evidence against a peer.
         if self.detection.cases.links.is_before_waking(sent)
             || matches!(outcome, Some(Outcome::NotOpened | Outcome::Cancelled))
         {
             return;
         }
+
         if let Some(hash) = purpose.dialled()
             && let Some(id) = self.membership.table.id_of(hash).cloned()
         {
@@ -132,12 +136,14 @@ impl Prober<'_> {
                 return;
             }
         }
+
         if let (Purpose::Probe(hash) | Purpose::Keep(hash), Some(Outcome::Refused)) = (purpose, outcome) {
             self.refused(hash, sent);
         }
         if matches!(purpose, Purpose::Round(_) | Purpose::News(_)) {
             self.detection.unanswered = self.detection.unanswered.saturating_add(1);
         }
+
         match purpose {
             Purpose::Round(hash) => self.round_failed(hash, sent, outcome),
             // When many members have vanished at once, rounds alone find too few of them.
@@ -168,6 +174,7 @@ impl Prober<'_> {
         if self.detection.is_in_doubt(hash) || self.detection.one_way.is_unreachable(hash) {
             return;
         }
+
         if let Some(id) = self.membership.table.id_of(hash) {
             self.detection.one_way.missed(hash);
             if self.detection.one_way.is_unreachable(hash) {
@@ -176,10 +183,12 @@ impl Prober<'_> {
                 return;
             }
         }
+
         // Neither a refusal nor a busy member says anything about packet loss.
         let is_counted = outcome.is_none_or(|outcome| outcome.shows_loss().is_some()) && !self.may_be_late(hash);
         let was_successor = self.view().successor(self.knowledge).is_some_and(|(successor, _)| successor == hash);
         self.open_case(hash, sent, is_counted);
+
         // Try the following member at once. If several neighbours end together, each would otherwise take another round
         // to be missed.
         if was_successor
@@ -232,6 +241,7 @@ impl Prober<'_> {
         let live = self.membership.known_live(self.knowledge);
         let is_called = self.detection.one_way.is_called(self.at.now, self.knowledge.config.gossip_interval);
         let complete = self.detection.cases.complete(self.at.now, hash, live, is_called, &self.knowledge.config);
+
         let port_refuses = self.is_refused_by(hash);
         // Refusals are immediate, so they would add up before a live member has had its turn to call.
         let least = if port_refuses {
@@ -240,14 +250,17 @@ impl Prober<'_> {
             Duration::ZERO
         };
         let complete = complete.filter(|complete| complete.failed_at >= complete.start + least);
+
         let verdict_at = self.early_verdict_at(hash);
         // A watcher with enough refusals does not wait for the rest of the evidence.
         let early = if verdict_at.is_some() { self.detection.cases.so_far(hash) } else { None };
         let Some(complete) = early.or(complete) else { return };
+
         if complete.is_lone && !is_called {
             self.detection.is_isolated = true;
         }
         self.knowledge.stats.accusations += 1;
+
         let Some(id) = self.membership.table.id_of(hash).cloned() else { return };
         let own = self.knowledge.config.node_id.clone();
         let Some(known) = self.knowledge.members.get(&id).map(Peer::account) else { return };
@@ -257,6 +270,7 @@ impl Prober<'_> {
         let by = Accuser { id: &own, strength: Some(complete.evidence), is_lone: complete.is_lone, port_refuses };
         self.hear_account(MemberRef { hash, id: &id }, Account { accusation, ..known }, None, Some(by));
         self.detection.cases.close(hash);
+
         if let Some(due) = verdict_at {
             self.await_call(hash, due);
         }
@@ -284,6 +298,7 @@ impl Prober<'_> {
             let Some(turn) = self.detection.cases.take_turn(self.at.now, hash, is_slow, &self.knowledge.config) else {
                 continue;
             };
+
             self.probe_once(hash, id);
             if turn.asks_helper {
                 let helper = self.next_helper(hash);
@@ -340,6 +355,7 @@ impl Prober<'_> {
         if target == self.membership.own || target == asked_by {
             return None;
         }
+
         let Some((id, _)) = self.membership.member(self.knowledge, target) else {
             if !self.view().has_table(self.knowledge, self.at.now) {
                 return None;
@@ -348,6 +364,7 @@ impl Prober<'_> {
             // have its name. Report a failure, or a requester that missed the change would wait for one for ever.
             return Some(Report::of(target, false, self.at.now, self.at.now));
         };
+
         let expects_refusal = from.extras.refusing.contains(target);
         self.want(Dial { expects_refusal, ..Dial::to(id, Purpose::Relay { target, asked_by }) });
         None
@@ -371,6 +388,7 @@ impl Prober<'_> {
     ) {
         let Some(id) = self.membership.table.id_of(target).cloned() else { return };
         self.detection.cases.answered(self.at.now, from.hash);
+
         let sent = match outcome {
             ProbeOutcome::Alive { age_ms } => {
                 if !is_overtaken {
@@ -385,6 +403,7 @@ impl Prober<'_> {
             // A failure dates from when the probe was sent, which was at least `age_ms` ago.
             ProbeOutcome::Failed { age_ms } => LastSeen::at(self.at.now).instant() - Duration::from_millis(age_ms),
         };
+
         if has_dialled && from.extras.refusing.contains(target) {
             self.detection.refusals.confirm(target, from.hash, sent);
         }
@@ -430,6 +449,7 @@ impl Prober<'_> {
                 if is_busy { awaited_since(self.membership.peer(knowledge, hash)?) } else { None }
             },
         );
+
         let Some(hash) = next else {
             return false;
         };
@@ -459,12 +479,14 @@ impl Prober<'_> {
     ) {
         let unanswered = self.detection.cases.unanswered(hash);
         let was_suspected = self.detection.suspects.is_suspected(hash);
+
         let (members, mut env) = match from {
             Some(from) => self.knowledge.members_told_by(self.at, from.id, from.source),
             None => self.knowledge.members(self.at),
         };
         members.hear_account(&mut env, id, told, by);
         let Some(peer) = self.knowledge.members.get(id) else { return };
+
         if by.is_some()
             && let Some(accusation) = told.accusation
             && peer.pulse.last_seen().is_later_than(accusation.failed_at)
@@ -475,6 +497,7 @@ impl Prober<'_> {
         if self.detection.follow_account(&self.knowledge.config, self.at, hash, peer, by) {
             self.news.note(self.at, hash, Change::Judged);
         }
+
         let was_shut = self.knowledge.detects_refusals
             && !self.detection.one_way.is_unreachable(hash)
             && peer.shut_at().is_some_and(|then| was_suspected || peer.pulse.last_seen() > LastSeen::at(then));

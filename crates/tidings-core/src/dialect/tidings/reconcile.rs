@@ -48,6 +48,7 @@ impl Tidings {
         let is_far = buckets.len() > FAR_BEHIND && self.news.rumours.aged() < FAR_BEHIND;
         let mut room =
             if is_far { TABLE_PIECE.min(knowledge.config.max_payload_size / 2) } else { USUAL_MESSAGE - ENVELOPE };
+
         let first = knowledge.random.index(buckets.len());
         buckets.rotate_left(first);
         if knowledge.own.has_left() {
@@ -57,6 +58,7 @@ impl Tidings {
         if is_far {
             buckets.truncate(buckets.len() / 2);
         }
+
         for bucket in buckets {
             let parts = self.parts_of(knowledge, at, reader, bucket, room);
             room = room.saturating_sub(parts.iter().map(range_len).sum());
@@ -93,10 +95,12 @@ impl Tidings {
             }
             all.push((hash, entry));
         }
+
         let whole = fitting(&all, first, last, room);
         if whole.to == last {
             return vec![whole];
         }
+
         // A leaving node starts with its own entry, because it has no later chance to show it.
         let start = match all.iter().position(|(hash, _)| *hash == self.membership.own) {
             Some(own) if knowledge.own.has_left() => own,
@@ -108,6 +112,7 @@ impl Tidings {
         if behind.entries.is_empty() {
             return Vec::new();
         }
+
         let room = room.saturating_sub(range_len(&behind));
         if behind.to < last || before.is_empty() || room < RANGE_LEN {
             return vec![behind];
@@ -132,6 +137,7 @@ impl Tidings {
         let mut sender_lacks: Vec<(NodeHash, Known)> = Vec::new();
         let shown = message.ranges.iter().map(|range| range.entries.len()).sum::<usize>();
         let mut left = shown + MOST_COMPARED;
+
         for range in &message.ranges {
             let theirs = by_hash(&range.entries);
             let wanted_before = heard.wants.len();
@@ -139,6 +145,7 @@ impl Tidings {
                 self.hear_entry(knowledge, at, from, entry, Origin::Asked, &mut heard);
             }
             let wanted: BTreeSet<NodeHash> = heard.wants.iter().skip(wanted_before).copied().collect();
+
             // Sorted by hash, for the binary search below.
             let own: Vec<NodeHash> =
                 self.membership.table.counted(range.from, range.to).map(|(hash, _)| hash).take(left).collect();
@@ -153,6 +160,7 @@ impl Tidings {
                 if entry_of_theirs.is_none() && self.membership.may_have_missed_end(knowledge, at.now, hash) {
                     continue;
                 }
+
                 let Some(ours) = self.view().entry(knowledge, at, hash, entry_of_theirs.is_none()) else {
                     // This node may not speak of the member. Ask for it as for an unknown one, so that the sender checks it.
                     let is_listed_live =
@@ -162,6 +170,7 @@ impl Tidings {
                     }
                     continue;
                 };
+
                 let differs = entry_of_theirs.is_none_or(|theirs| !says_the_same(theirs, &ours));
                 let known = entry_of_theirs.copied().map(known_of).unwrap_or_default();
                 let is_ahead =
@@ -169,6 +178,7 @@ impl Tidings {
                 if ours.max_version > 0 && hash != from.hash && is_ahead {
                     sender_lacks.push((hash, known));
                 }
+
                 if differs || wanted.contains(&hash) {
                     let len = entry_len(&ours);
                     if len > room {
@@ -179,6 +189,7 @@ impl Tidings {
                 }
             }
         }
+
         heard.wants.truncate(room / 8);
         more.wants = heard.wants;
         more.delta = self.replicator(knowledge, at).keys_of(from, &sender_lacks);
@@ -208,6 +219,7 @@ impl Tidings {
                 more.rumours.push(ours);
             }
         }
+
         more.delta = self.replicator(knowledge, at).wanted(from, message);
         let unknown = message.wants.iter().copied().filter(|hash| !shown.contains_key(hash));
         self.dial_one_unlisted(knowledge, at, unknown);
@@ -235,6 +247,7 @@ impl Tidings {
                 silent.push((hash, id));
             }
         }
+
         if !silent.is_empty() {
             let (hash, id) = silent[knowledge.random.index(silent.len())];
             knowledge.pacer.want(at.now, Dial::to(id, Purpose::Round(hash)).with(Priority::Repair));
@@ -269,6 +282,7 @@ impl Tidings {
         if from.versions.short_table || (!from.reads_lists && knowledge.random.chance(1, SHORT_PART)) {
             piece = piece.min(SHORT_PIECE);
         }
+
         let last = NodeHash(u64::MAX);
         let mut room = piece;
         for (hash, _) in self.membership.table.counted(cursor, last) {
@@ -282,6 +296,7 @@ impl Tidings {
             message.rumours.extend(entries.into_iter().flatten());
         }
         self.replication.budget.charge(from.source, piece - room);
+
         if message.rumours.is_empty() && message.next.is_some() {
             message.next = Some(cursor);
             for _ in 0..PASSED_ON_TO {

@@ -60,6 +60,7 @@ impl Tidings {
         self.broadcast_repair.expire(at.now);
         self.detection.refusals.expire(at.now, knowledge.config.detection.suspicion_time);
         self.membership.agreed = self.membership.agreed.saturating_add(1);
+
         self.maintain(knowledge, at);
         self.prober(knowledge, at).look_for_missing();
         if self.membership.stopped_at.is_some()
@@ -68,6 +69,7 @@ impl Tidings {
             self.membership.stopped_at = None;
         }
         self.membership.expire_obituaries(knowledge, at.now);
+
         let count = self.exchanges_of_round(knowledge);
         // If all members are unreachable, the fault is probably this node's, and ends for all of them at once.
         let has_peers = self.call_members(knowledge, at, count, SELDOM)
@@ -76,6 +78,7 @@ impl Tidings {
         self.follow_lead(knowledge, at);
         self.prober(knowledge, at).try_dead();
         self.prober(knowledge, at).try_next_unreachable();
+
         let is_alone =
             !has_peers && !self.detection.one_way.unreachable().any(|hash| self.membership.table.is_live(hash));
         self.replicator(knowledge, at).fetch_short();
@@ -158,6 +161,7 @@ impl Tidings {
         members.refresh_some(&mut env, from, SWEEP);
         self.membership.swept = from.saturating_add(SWEEP);
         self.follow(knowledge, at);
+
         let mut asked = ask_possible_predecessors(knowledge, at);
         for position in from..from.saturating_add(SWEEP).min(knowledge.members.len()) {
             let Some((id, peer)) = knowledge.members.at_position(position) else { break };
@@ -169,6 +173,7 @@ impl Tidings {
                 asked += 1;
                 knowledge.pacer.want(at.now, Dial::to(challenger.id(), Purpose::Try));
             }
+
             let id = id.clone();
             let hash = knowledge.hash_of(&id);
             // Only the member can confirm an implausible version, and kept connections may never lead to it.
@@ -180,10 +185,12 @@ impl Tidings {
                 asked += 1;
                 knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(hash)).with(Priority::Repair));
             }
+
             // The first probe may have been lost, and the member may never call this node.
             if peer.is_to_confirm_farewell(&knowledge.config) {
                 self.prober(knowledge, at).probe_once(hash, &id);
             }
+
             if !knowledge.config.allows_dial(id.gossip_advertise_addr()) || self.detection.one_way.is_unreachable(hash)
             {
                 self.prober(knowledge, at).look_after_unreachable(hash, &id);
@@ -206,6 +213,7 @@ impl Tidings {
             return false;
         };
         knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(first)).with(Priority::Vital));
+
         let differs = !self.membership.is_quiet(knowledge);
         if knowledge.pacer.is_busy(at.now) {
             // A busy member passes on neither that this node lives, nor that it is busy.
@@ -221,6 +229,7 @@ impl Tidings {
             }
             return true;
         }
+
         // Whoever reports all other members as busy must not be the only one that this node compares tables with.
         if knowledge.rounds.is_multiple_of(UNSPARING_ROUNDS)
             && self.detection.busy.has_any()
@@ -228,6 +237,7 @@ impl Tidings {
         {
             knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(hash)).with(Priority::Repair));
         }
+
         // The call to a busy member may compare no tables either.
         let is_brief = self.detection.busy.is_awaited(at.now, first);
         let count = if is_brief && differs { count.max(2) } else { count };
@@ -247,16 +257,19 @@ impl Tidings {
         while self.prober(knowledge, at).judge_next() {
             self.follow(knowledge, at);
         }
+
         self.prober(knowledge, at).judge_refusing();
         self.follow(knowledge, at);
         while let Some(id) = self.membership.table.pop_faded(at.now) {
             self.sync_member(knowledge, at, &id);
         }
+
         self.messenger(knowledge, at).deliver();
         self.pull_broadcasts(knowledge, at);
         if let Some(priority) = self.news.begin_wave(knowledge, at.now, carrier) {
             self.pass_news_on(knowledge, at, priority);
         }
+
         self.replicator(knowledge, at).offer_changes(carrier);
         self.replicator(knowledge, at).ask_for_copies();
         self.replicator(knowledge, at).begin_transfers();
@@ -274,6 +287,7 @@ impl Tidings {
             || (self.membership.has_joined() && !self.news.rumours.has_newcomers());
         let trusts_order = knows_order && !view.is_mostly_unanswered(knowledge);
         let mut next = if trusts_order { view.idle_successor(knowledge, at.now) } else { None };
+
         let mut drawn: Vec<NodeHash> = Vec::new();
         let count = if self.detection.refusals.is_urgent() { NEWS_TO + 1 } else { NEWS_TO };
         for _ in 0..count {

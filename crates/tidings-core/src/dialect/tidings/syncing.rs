@@ -53,6 +53,7 @@ impl Tidings {
         if knowledge.catch_up.is_done() {
             return;
         }
+
         if from.is_synced() && knowledge.catch_up.seeks_goal() {
             let holds_the_same = message.fingerprint == self.membership.table.fingerprint();
             // Only a dialler can ask for a table.
@@ -61,6 +62,7 @@ impl Tidings {
                 self.take_goal(knowledge, at, from);
             }
         }
+
         let lead = match from.extras.unsynced {
             None => Lead { member: from.hash, seen: from.seen() },
             Some(Unsynced { lead: Some(told) }) => Lead { member: told.member, seen: from.instant(told.age_ms) },
@@ -71,6 +73,7 @@ impl Tidings {
             return;
         }
         knowledge.catch_up.lead = Some(lead);
+
         let is_being_asked = from.is_synced() && !from.is_dialler;
         // Older versions seem synced even while they ask for a table themselves.
         let is_joining = from.is_synced() && message.cursor.is_some();
@@ -99,6 +102,7 @@ impl Tidings {
             knowledge.catch_up.lead = None;
             return;
         }
+
         if !knowledge.catch_up.seeks_goal() || !knowledge.random.chance(FOLLOWERS, self.membership.table.live()) {
             return;
         }
@@ -129,10 +133,12 @@ impl Tidings {
         if next.is_none() {
             self.membership.wants_short_table = false;
         }
+
         if self.membership.cursor.is_some_and(covers) {
             self.membership.cursor = next;
             wanted = next;
         }
+
         if from.is_synced() && knowledge.catch_up.cursor().is_some_and(covers) {
             match next {
                 Some(next) => knowledge.catch_up.advance(next),

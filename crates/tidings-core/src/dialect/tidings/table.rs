@@ -159,6 +159,7 @@ impl Table {
         if row.id != *id {
             return;
         }
+
         let before = row.sums();
         if row.is_live() {
             self.live = self.live.saturating_sub(1);
@@ -169,6 +170,7 @@ impl Table {
         }
         let after = row.sums();
         self.count(hash, before, after);
+
         match counted {
             Some(Counted { counted_as: CountedAs::Dead { fades_at }, .. }) => self.fading.set(hash, fades_at),
             _ => self.fading.cancel(&hash),

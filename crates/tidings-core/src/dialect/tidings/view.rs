@@ -54,6 +54,7 @@ impl View<'_> {
         if let Some(obituary) = self.membership.obituary(knowledge, at.now, hash) {
             return Some(obituary);
         }
+
         let id = self.membership.table.id_of(hash)?;
         let peer = knowledge.members.get(id)?;
         let seen_ms = millis(peer.silence(at.now));
@@ -65,6 +66,7 @@ impl View<'_> {
             let silent_since = accusation.silent_since.min(accusation.failed_at);
             (millis(silent_since.silence(at.now)), millis(accusation.failed_at.silence(at.now)))
         });
+
         let status = match (ages, peer.liveness()) {
             (_, Liveness::Left) => Status::Left { seen_ms },
             (Some((_, failed_ms)), _) if peer.account().is_replaced() => Status::Replaced { silent_ms: failed_ms },
@@ -74,6 +76,7 @@ impl View<'_> {
             (None, _) if self.membership.is_out_of_date(peer) => return None,
             (None, _) => Status::Live { seen_ms },
         };
+
         Some(Entry {
             node: if is_in_full { Named::Id(id.clone()) } else { Named::Hash(hash) },
             run: peer.run()?,
@@ -184,6 +187,7 @@ impl View<'_> {
         {
             refusing.push(probed);
         }
+
         for entry in &message.rumours {
             let member = subject_of(knowledge, entry);
             if self.is_refusing(knowledge, member, entry.status) {
@@ -297,6 +301,7 @@ impl View<'_> {
         let len = knowledge.members.live_len();
         let one_way = &self.detection.one_way;
         let takes_unreachable = one_in > 0 && !one_way.is_empty() && knowledge.random.chance(1, one_in);
+
         let mut index = 0;
         let mut busy = 0;
         for attempt in 0..DRAWS + len {
@@ -306,6 +311,7 @@ impl View<'_> {
             if attempt < DRAWS && !knowledge.config.allows_dial(id.gossip_advertise_addr()) {
                 knowledge.stats.dials_refused += 1;
             }
+
             let lacks_proof = matches!(among, Among::IdleAndProved(_)) && !peer.has_proved_itself();
             if lacks_proof || !is_wanted(&knowledge.config, id, peer) {
                 continue;
@@ -351,6 +357,7 @@ impl View<'_> {
             if peer.liveness() != Liveness::Live || peer.run().is_none() {
                 continue;
             }
+
             let is_unreachable = self.detection.one_way.is_unreachable(hash);
             if is_unreachable || self.detection.one_way.has_reopened(hash) || peer.round_trip().is_none() {
                 expected.push(hash);

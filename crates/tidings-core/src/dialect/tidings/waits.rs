@@ -58,6 +58,7 @@ impl Detection {
         let is_peer_busy = peer.is_some_and(|(hash, _)| self.busy.is_awaited(now, hash));
         let is_for_busy = (is_peer_busy || knowledge.pacer.is_busy(now)) && !dial.expects_refusal;
         let timeout = self.timeout(knowledge, carrier);
+
         if carrier == Carrier::Reused {
             // The exchange fails only when the new connection has had its time too.
             let patience = self.patience(knowledge, is_for_busy);
@@ -65,6 +66,7 @@ impl Detection {
             let until_late = patience + self.over_connections.timeout(least);
             return Waits { until_fallback: Some(patience), until_late, is_for_busy };
         }
+
         if is_for_busy {
             // The answer is most likely late, not lost. A connection costs several times as much as a datagram, so only
             // this node's own probes try one, and its proof of life if the peer should have answered by now.
@@ -75,9 +77,11 @@ impl Detection {
             let until_fallback = if falls_back { Some(until_late * 3 / 4) } else { None };
             return Waits { until_fallback, until_late, is_for_busy };
         }
+
         if carrier != Carrier::Datagrams || !dial.purpose.is_repeated() {
             return Waits { until_fallback: None, until_late: timeout, is_for_busy };
         }
+
         let until_fallback = match peer.and_then(|(_, peer)| peer.round_trip()) {
             Some(round_trip) if !is_peer_busy => SHORTEST.max(round_trip * 5 / 4),
             _ => self.in_datagrams.timeout(SHORTEST),

@@ -39,6 +39,7 @@ impl Prober<'_> {
         let Some(peer) = self.knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live) else {
             return;
         };
+
         let config = &self.knowledge.config;
         let seen = peer.pulse.last_seen();
         let silence = seen.silence(self.at.now);
@@ -46,6 +47,7 @@ impl Prober<'_> {
         let until_dead = self.time_between_calls().saturating_mul(MOST_MISSED_CALLS).max(config.max_interval() * 4);
         let is_missed = self.is_missed_for(peer, until_asked.saturating_add(until_asked / 2));
         let can_ask = !self.detection.one_way.cannot_dial_out(self.at.now, config.gossip_interval);
+
         // Callers compare tables with this node, so they would have named a member that is out of date if it lived.
         if self.is_missed_for(peer, until_dead) || (is_missed && !can_ask && self.membership.is_out_of_date(peer)) {
             self.declare_dead(id);
@@ -93,10 +95,12 @@ impl Prober<'_> {
         if self.detection.stalls.lasted(self.at.now) < grace / 2 {
             return;
         }
+
         let Some(peer) = self.knowledge.members.get(id) else { return };
         if peer.liveness() != Liveness::Live || peer.silence(self.at.now) < grace {
             return;
         }
+
         let known = peer.account();
         if known.standing().is_none() {
             let own = self.knowledge.config.node_id.clone();
@@ -104,6 +108,7 @@ impl Prober<'_> {
             let by = Accuser { id: &own, strength: None, is_lone: true, port_refuses: false };
             self.hear_account(MemberRef { hash, id }, Account { accusation, ..known }, None, Some(by));
         }
+
         self.detection.suspects.decide(hash, self.at.now);
         self.declare_dead(id);
     }
@@ -120,6 +125,7 @@ impl Prober<'_> {
             Vec::new()
         };
         self.detection.one_way.expect(self.at.now, &expected);
+
         for Missing { hash, called_at, is_long } in self.detection.one_way.missing(self.at.now, interval) {
             let peer = self.membership.peer(self.knowledge, hash);
             let Some(peer) = peer.filter(|peer| peer.liveness() == Liveness::Live) else { continue };

@@ -175,6 +175,7 @@ impl Replicator<'_> {
             return;
         }
         changes.expire(self.knowledge, now);
+
         // The answers to further offers show who holds this node's own writes.
         if let Some(own) = changes.of.get_mut(&membership.own)
             && own.offers == 0
@@ -182,11 +183,13 @@ impl Replicator<'_> {
         {
             own.offers = 1;
         }
+
         let (slices, waves) = changes.untold(membership.table.slice_bits());
         if slices.is_empty() || self.knowledge.own.has_left() {
             changes.waiting = None;
             return;
         }
+
         let pause = pause(self.knowledge, carrier);
         // The first wave after a rest goes to the next member, so that a lone change misses nobody.
         let is_rested = changes.waves.opens_at(Duration::ZERO) <= now || (changes.are_lone() && waves == OFFERS);
@@ -194,6 +197,7 @@ impl Replicator<'_> {
         if is_rested && self.view.knows_order(self.knowledge) {
             successor = self.view.idle_successor(self.knowledge, now);
         }
+
         let mut drawn = Vec::new();
         for _ in 0..waves {
             if self.replication.changes.due(self.knowledge, carrier).is_some_and(|due| due > now) {
@@ -225,6 +229,7 @@ impl Replicator<'_> {
                 changes.offered(slice);
                 continue;
             };
+
             drawn.push(to);
             // Under steady writes, the next offer makes up for a lost one.
             let is_repeated = changes.are_lone()

@@ -100,6 +100,7 @@ impl Replicator<'_> {
         let (before, behind) = lacking.split_at(random.index(lacking.len()));
         let deletions_known: BTreeMap<NodeHash, u64> = reader.versions.deletions_known.iter().copied().collect();
         let ended = reader.versions.ended.as_ref().map(|ended| by_hash(&ended.entries)).unwrap_or_default();
+
         let mut delta = Delta::default();
         let mut len = 0;
         let mut large = Vec::new();
@@ -123,6 +124,7 @@ impl Replicator<'_> {
                 _ => left_out += 1,
             }
         }
+
         if left_out == 0 && !large.is_empty() {
             let usual = room - len;
             let of_all = large.len();
@@ -132,9 +134,11 @@ impl Replicator<'_> {
             delta.node_deltas.extend(packed.delta.node_deltas);
             len += packed.len;
         }
+
         if let Some(most) = size.and_then(|size| size.key_values) {
             keep_first(&mut delta, most);
         }
+
         self.knowledge.random = random;
         self.knowledge.stats.deltas_truncated += left_out;
         (delta, len)

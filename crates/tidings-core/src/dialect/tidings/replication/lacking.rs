@@ -89,6 +89,7 @@ impl Replication {
         if !is_wanted || membership.declined_version(knowledge, at, owner).is_some() {
             return;
         }
+
         let due = match seen_in {
             SeenIn::News => at.now + knowledge.config.gossip_interval,
             SeenIn::Table => at.now + REST_OF_EXCHANGE,
@@ -105,6 +106,7 @@ impl Replication {
             }
             lacking.source = source;
         }
+
         self.transfers.look_at(lacking.due);
     }
 

@@ -84,6 +84,7 @@ impl Replicator<'_> {
             Purpose::Round(to) => (to, self.slice_of_round(), true),
             _ => return None,
         };
+
         let reads_lists = !self.replication.without_lists.contains(&to);
         if !reads_lists || (!is_exact && self.replication.changes.are_lone()) {
             self.add_changes(to, message);
@@ -94,6 +95,7 @@ impl Replicator<'_> {
         if !reads_lists {
             return None;
         }
+
         let roster = Roster::of(&self.view.membership.table, slice);
         self.knowledge.stats.work.visit(roster.len());
         let changed = self.changed(&roster).count();
@@ -131,6 +133,7 @@ impl Replicator<'_> {
         let first = starting_hash(message);
         let others = changes.from(first).filter(|(owner, _)| *owner != membership.own);
         let all = changes.get(membership.own).map(|own| (membership.own, own)).into_iter().chain(others);
+
         let mut room = NEWS_KEYS.saturating_sub(message.delta.body_len());
         for (owner, change) in all.take(MOST_CONSIDERED) {
             if change.offers == 0 || owner == reader {
@@ -193,6 +196,7 @@ impl Replicator<'_> {
             }
             return reply;
         }
+
         let held = self.held_by_peer(roster, theirs);
         let mut behind = Vec::new();
         for (place, (replica, held)) in roster.replicas.iter().zip(held).enumerate() {
@@ -203,6 +207,7 @@ impl Replicator<'_> {
                 reply.lists.asks.push(self.listed(roster, place, held - replica.version >= Hint::NEAR));
             }
         }
+
         self.give(roster, &behind, room, &mut reply);
         reply
     }
@@ -228,6 +233,7 @@ impl Replicator<'_> {
             }
             _ => {}
         }
+
         for Listed { name, hint } in listed.iter().chain(&lists.asks) {
             if let Some((place, replica)) = roster.find(*name) {
                 held[place] = Some(hint.resolve(replica.version));
@@ -260,6 +266,7 @@ impl Replicator<'_> {
             in_packet: room.in_packet.saturating_sub(taken),
             in_parts: vec![room.in_part.saturating_sub(EMPTY_LISTS); room.parts],
         };
+
         // A delta is longer than the update that is made of it.
         let longest_delta = 2 * room.in_part.saturating_sub(EMPTY_LISTS);
         let mut misfits = 0;
@@ -277,6 +284,7 @@ impl Replicator<'_> {
                     continue;
                 }
             }
+
             let long = Listed { name, hint: Hint::Exact(replica.version) };
             if misfits < reserved {
                 reply.lists.long.push(long);

@@ -128,6 +128,7 @@ impl Replicator<'_> {
         let now = self.at.now;
         let host = reader.source;
         let is_trusted = self.trusts(reader);
+
         let last = self.replication.serving.places.remove(&reader.exchange);
         let is_admitted = last.is_some() || self.replication.serving.admits(now, host);
         let left = self.budget(is_trusted).for_keys(host);
@@ -137,9 +138,11 @@ impl Replicator<'_> {
             self.budget(is_trusted).charge(host, 0);
             return Err(self.replication.serving.refer(now, reader.hash));
         }
+
         let (delta, len) =
             self.pack(reader, &wants_of(message), Some(PieceSize { bytes: size.bytes.min(left), ..size }));
         self.budget(is_trusted).charge(host, len);
+
         let is_fast = last.is_some_and(|last| now < last.sent_at + FAST);
         let slow_bytes = if is_fast || !is_trusted { 0 } else { len };
         let place = Place { reader: reader.hash, host, sent_at: now, slow_bytes };

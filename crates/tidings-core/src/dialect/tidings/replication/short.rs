@@ -57,6 +57,7 @@ impl Replicator<'_> {
         if overdue.is_empty() {
             return;
         }
+
         let first = self.knowledge.random.index(overdue.len());
         overdue.rotate_left(first);
         for owner in overdue {

@@ -120,12 +120,14 @@ impl Replicator<'_> {
         if !self.view.membership.has_joined() {
             return;
         }
+
         self.release_stalled();
         while self.replication.transfers.pulls.len() < MOST_PULLS as usize {
             let mut owners = self.due_owners();
             if owners.is_empty() {
                 return;
             }
+
             let allowed_at = self.replication.transfers.fruitless.opens_at(self.knowledge.config.gossip_interval);
             let size = match self.next_size(FIRST_PIECE) {
                 Some(size) if allowed_at <= now => size,
@@ -134,6 +136,7 @@ impl Replicator<'_> {
                     return;
                 }
             };
+
             let Some((first, (server, id))) = self.first_with_server(&owners) else { return };
             owners.rotate_left(first);
             self.claim(server, &owners, size);
@@ -168,6 +171,7 @@ impl Replicator<'_> {
     fn due_owners(&mut self) -> Vec<NodeHash> {
         let membership = self.view.membership;
         let now = self.at.now;
+
         // Each round starts elsewhere in the order of hashes, so that all owners get their turn.
         let first = NodeHash(self.knowledge.rounds.reverse_bits());
         let lacking = self.replication.lacking.range(first..).chain(self.replication.lacking.range(..first));
@@ -184,6 +188,7 @@ impl Replicator<'_> {
                 owners.push((peer.has_ended(), peer.heard_version.saturating_sub(peer.complete_version), *owner));
             }
         }
+
         owners.sort_unstable();
         owners.into_iter().map(|(_, _, owner)| owner).collect()
     }
@@ -340,6 +345,7 @@ impl Replicator<'_> {
             self.fail(&pull, referrals, false);
             return false;
         }
+
         let took = now.saturating_duration_since(pull.asked_at);
         let piece = &mut self.replication.transfers.piece;
         if took < QUICK {
@@ -347,6 +353,7 @@ impl Replicator<'_> {
         } else if took > QUICK * 4 {
             *piece = (pull.size / 2).max(SHORT_PIECE);
         }
+
         if !goes_on {
             return false;
         }
@@ -378,6 +385,7 @@ impl Replicator<'_> {
         let round = self.knowledge.config.gossip_interval;
         self.replication.transfers.fruitless.add(now, round / MOST_PULLS, 2 * round);
         let referral = referrals.and_then(|members| members.get(self.knowledge.random.index(members.len())));
+
         for (owner, _) in &pull.owners {
             let Some(lacking) = self.replication.lacking.get_mut(owner) else { continue };
             lacking.is_unreached = is_unreached;
@@ -402,6 +410,7 @@ impl Replicator<'_> {
         if self.replication.lacking.is_empty() && !is_unproved {
             return None;
         }
+
         let now = self.at.now;
         let is_dialable = self.dialable(caller).is_some();
         let invited = self.replication.lacking.iter().take(MOST_CONSIDERED).filter(|(owner, lacking)| {
@@ -414,6 +423,7 @@ impl Replicator<'_> {
         if invited.is_empty() && !is_unproved {
             return None;
         }
+
         let size = self.next_size(LEAST_PIECE)?;
         for owner in invited {
             self.want(owner, message);

@@ -221,28 +221,33 @@ impl Knowledge {
             self.stats.own_deltas_rejected += 1;
             return;
         }
+
         let (members, mut env) = self.members(at);
         let found = members.position_of(id).and_then(|position| Some((position, members.at_position(position)?.1)));
         let Some((position, peer)) = found.filter(|(_, peer)| !peer.is_other_run(run)) else {
             self.stats.deltas_ignored += 1;
             return;
         };
+
         let last = key_values.last().map_or(0, |last| last.version);
         let highest = last.max(claim.as_of).max(claim.last_gc).max(claim.complete_to.unwrap_or(0));
         if !provenance.is_proved() && !peer.believes_delta(highest, &env) {
             self.stats.versions_refused += 1;
             return;
         }
+
         // If the sender is not proved and its delta may have holes, accept only versions that were reported before.
         // Otherwise the owner would never hear of a forged one.
         let may_lie = claim.complete_to.is_none() && !provenance.is_proved();
         let shown = if may_lie { peer.heard_version } else { u64::MAX };
         let key_values = &key_values[..key_values.partition_point(|update| update.version <= shown)];
+
         let complete_before = peer.complete_version;
         let Some(applied) = members.apply(&mut env, position, claim, key_values, provenance) else { return };
         let is_stuck = members.at_position(position).is_some_and(|(_, peer)| peer.complete_version == complete_before);
         let declined = if is_stuck { Some(claim.as_of) } else { None };
         members.note_excess(&mut env, id, applied.excess, declined);
+
         self.stats.deltas_ignored += u64::from(applied.ignored);
         self.stats.resets += u64::from(applied.reset);
         self.stats.key_values_applied += applied.taken;

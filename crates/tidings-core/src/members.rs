@@ -250,6 +250,7 @@ impl Members {
         let taken = owner.state.bytes();
         let is_marked = owner.is_marked();
         let limits = Limits { max_state_bytes: taken.saturating_add(self.unused_bytes(limits)), ..limits.clone() };
+
         let now = env.now;
         let last = if provenance.is_proved() { key_values.last().map_or(0, |last| last.version) } else { 0 };
         let is_farewell = |update: &KeyValueUpdate| *update.key == *LEFT_KEY && update.status != ValueStatus::Deleted;
@@ -308,6 +309,7 @@ impl Members {
         if self.addresses.len() != self.peers.len() || !self.peers.ids().enumerate().all(is_found) {
             return Err("the address index does not match the peers");
         }
+
         for (id, peer) in self.peers.iter() {
             let kept = (peer.complete_version, peer.last_gc_version, peer.is_leaving());
             if kept != (peer.state.max_version(), peer.state.last_gc_version(), peer.state.get(LEFT_KEY).is_some()) {
@@ -321,6 +323,7 @@ impl Members {
             }
             peer.state.check()?;
         }
+
         let is_placed = |(position, peer): (usize, &Peer)| self.unproven.contains(position) != peer.was_live();
         if !self.unproven.is_consistent() || !self.peers.peers().enumerate().all(is_placed) {
             return Err("the set of unproven nodes does not match the nodes that were never live");
@@ -329,6 +332,7 @@ impl Members {
         if !are_live || self.live.len() != self.with_liveness(Liveness::Live).count() {
             return Err("the set of live members is wrong");
         }
+
         if self.state_bytes != self.peers.peers().map(|peer| peer.state.bytes()).sum::<usize>() {
             return Err("the byte count of the key-values is wrong");
         }

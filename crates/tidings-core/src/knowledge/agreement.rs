@@ -102,6 +102,7 @@ impl Agreement {
         self.changes = changes;
         // Each relay adds the longest transit time to an age, so news of an aiocluster node may seem a minute old at once.
         self.stays_until = now + if changes > 1 { BETWEEN_RETURNS } else { QUIET };
+
         // No death is detected while the dialect changes. So a third return within `BETWEEN_RETURNS`, which may be
         // forged, is answered with another change. That keeps the cluster on the dialect that all nodes understand.
         let is_return = before == Dialect::Aiocluster && self.dialect() == Dialect::Tidings;
@@ -112,6 +113,7 @@ impl Agreement {
             // Assume that news of the node that needs this dialect will arrive soon.
             self.aiocluster_heard = Some(LastSeen::at(now));
         }
+
         if self.dialect() == before {
             return ClaimEffect::Nothing;
         }

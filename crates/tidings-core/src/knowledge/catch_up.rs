@@ -122,6 +122,7 @@ impl CatchUp {
             }
             goal.pop();
         }
+
         self.phase = Phase::Done;
         self.lead = None;
     }

@@ -55,9 +55,11 @@ impl Knowledge {
         let version = heard.max(held.complete_version).max(held.last_gc_version);
         let own_version = state.max_version();
         let own_gc = state.last_gc_version();
+
         if !is_of_earlier_run && version <= own_version {
             self.confirm_own(at, by, Complete(held.complete_version));
         }
+
         if version.saturating_sub(own_version) > FARTHEST_CLAIM {
             self.refuse_claim(own_version, version);
         } else if is_of_earlier_run || version > own_version {

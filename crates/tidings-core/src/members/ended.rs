@@ -228,6 +228,7 @@ impl EndedRuns {
             }
             return is_welcome;
         };
+
         let is_other_run = Run::differ(run, report.run) && !self.is_of_replaced(report);
         // The last packets of a node that has left may arrive after it was forgotten.
         let is_leaving = signs.last_seen > LastSeen::at(env.now);
@@ -236,6 +237,7 @@ impl EndedRuns {
             && report.is_news(heartbeat, signs.last_seen)
             && !is_leaving;
         let has_returned = is_other_run || says_so || report.lived_after(self.presumed_end(env, report.id, signs));
+
         let is_beat = !has_returned && signs.count_beat(env, report.heartbeat.saturating_sub(heartbeat));
         if is_beat {
             self.update(&RunId { id: report.id.clone(), run }, report.heartbeat, signs);
@@ -244,6 +246,7 @@ impl EndedRuns {
         let has_gone_on = env.detector.is_long_after(signs.beats_since, env.active);
         let is_back = has_returned || (has_beaten && (has_gone_on || !self.has_later(report.id)));
         env.stats.forgotten_ignored += u64::from(!is_back);
+
         if report.provenance == Provenance::UnmarkedRelay {
             let NodeReport { max_version, last_gc_version, .. } = *report;
             self.relayed.insert(report.id.clone(), Relayed { at: env.active, max_version, last_gc_version });
@@ -331,6 +334,7 @@ impl EndedRuns {
         if self.relayed.keys().any(|id| !self.is_forgotten(id)) {
             return Err("a node is marked as relayed but is not forgotten");
         }
+
         let mut unclaimed = self.rows.keys().filter(|run| !self.is_forgotten(&run.id)).count();
         for run in predecessors {
             if self.get(run).is_none() || self.is_forgotten(&run.id) {

@@ -27,6 +27,7 @@ impl Members {
             let has_taken_over = self.hear_of_challenger(env, position, report);
             return if has_taken_over { Some(position) } else { None };
         }
+
         if !self.decide_admission(env, report) {
             return None;
         }
@@ -53,15 +54,18 @@ impl Members {
             }
             return;
         };
+
         if heard == LifeSign::Doubtful {
             return;
         }
+
         if report.provenance.is_proved() {
             self.correct(env, position, report.max_version);
         }
         if report.provenance.is_trusted() {
             self.follow_gc(env, position, report.last_gc_version);
         }
+
         let Some((_, peer)) = self.peers.at(position) else { return };
         // Fast path: nearly always this is just another heartbeat of a live node, and nothing else changes.
         let is_plain = peer.liveness() == Liveness::Live && !peer.is_leaving() && peer.challenger().is_none();
@@ -79,6 +83,7 @@ impl Members {
         let Some(peer) = self.peers.get(id) else { return };
         let is_heard = Provenance::Own(proof).is_proved() || !peer.has_proved_itself();
         let is_new = is_heard && peer.settings() != settings.if_known();
+
         // Nearly all members have the same settings, so they share one copy.
         if is_new && *self.usual_settings != settings {
             self.usual_settings = Arc::new(settings);
@@ -174,6 +179,7 @@ impl Peer {
             self.is_doubted = true;
             return heard;
         }
+
         if report.provenance == Provenance::UnmarkedRelay {
             self.cold_mut().relayed_at = Some(env.active);
         }
@@ -183,6 +189,7 @@ impl Peer {
         if report.heartbeat == self.pulse.heartbeat() && report.provenance.is_trusted() {
             self.release(report.released_version);
         }
+
         self.hear_version(env, report);
         heard
     }

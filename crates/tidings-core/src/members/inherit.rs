@@ -23,6 +23,7 @@ impl Members {
         if is_name_taken || is_over || !self.has_spare_places(env.config) {
             return false;
         }
+
         let Some(position) = self.take_place(env, report) else { return false };
         self.change(position, |id, peer| {
             let cold = peer.cold_mut();

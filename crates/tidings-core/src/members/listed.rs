@@ -181,6 +181,7 @@ impl Members {
         if ranks.iter().chain([stateful, challenged, echoed]).any(of_nobody) {
             return Err("a set holds a position at which there is no member");
         }
+
         for (position, peer) in self.peers.peers().enumerate() {
             if ranks.iter().filter(|positions| positions.contains(position)).count() > 1 {
                 return Err("a node has two ranks");

@@ -43,6 +43,7 @@ impl Peer {
     /// is taken out of this record, and the caller must install it.
     fn contest(&mut self, env: &mut Env<'_>, id: &NodeId) -> Option<Contest> {
         let mut challenger = self.take_challenger()?;
+
         let standing = self.standing(id, env);
         let other = challenger.standing(env);
         let has_stayed_alive = challenger.has_stayed_alive(env);
@@ -62,6 +63,7 @@ impl Peer {
         };
         let other = weigh(standing, other, history);
         let ruling = rule(standing, other, history);
+
         let is_seen_twice = history.was_replaced && standing.beats && other.proof > Some(Proof::Presence);
         let is_conflict = both_stayed_alive || is_seen_twice;
         challenger.conflict_reported &= challenger.is_alive(env) || other.proof.is_some();
@@ -69,6 +71,7 @@ impl Peer {
             challenger.conflict_reported = true;
             env.emit(EventKind::NodeConflict { node: id.clone(), other: challenger.id.clone() });
         }
+
         if ruling == Ruling::Yields {
             return Some(Contest { is_conflict, winner: Some(challenger) });
         }
@@ -99,6 +102,7 @@ impl Members {
     pub(super) fn hear_of_challenger(&mut self, env: &mut Env<'_>, position: usize, report: &NodeReport<'_>) -> bool {
         // The holder and the challenger.
         env.stats.work.visit(2);
+
         let Some((_, peer)) = self.peers.at(position) else { return false };
         let is_reported = |run: &&RunId| run.id == *report.id && !Run::differ(run.run, report.run);
         let replaced = peer.predecessor().filter(is_reported).and_then(|run| self.ended.get(run));
@@ -107,6 +111,7 @@ impl Members {
         let was_replaced = replaced.is_some();
         let conflict_reported = replaced.is_some_and(EndedRun::was_conflict_reported);
         let last_heartbeat = replaced.map(|run| run.heartbeat).or_else(|| self.ended.heartbeat_of(report));
+
         let is_heard = self.change(position, |id, peer| {
             let is_same_process = report.run.is_some() && report.run == peer.run();
             // A delayed report about the holder itself, under the id that it had before it moved.
@@ -118,6 +123,7 @@ impl Members {
                 env.stats.departed_ignored += 1;
                 return false;
             }
+
             // A process that has moved has numbered its ids itself.
             let is_current = is_same_process || is_dated_since(env, report, peer.pulse.first_heard());
             match peer.challenger_mut() {
@@ -160,6 +166,7 @@ impl Members {
     /// key-values; any other run starts with none.
     fn take_over(&mut self, env: &mut Env<'_>, position: usize, challenger: Challenger) {
         let Some((old_id, old)) = self.peers.at(position) else { return };
+
         let old_id = old_id.clone();
         let new_id = challenger.id.clone();
         let has_moved = challenger.is_moved(&old_id, old.run());
@@ -170,17 +177,20 @@ impl Members {
         } else {
             Peer::succeeding(env, challenger, old_run, self.no_state.clone())
         };
+
         let is_conflict = self.conflicts.contains(&old_id);
         let Some((_, old)) = self.replace(env, position, new_id.clone(), successor) else { return };
         if is_conflict {
             self.conflicts.insert(new_id.clone());
         }
         self.ended.replace(env, &old_id, &old, ended, &new_id);
+
         let told_by = self.unproven.remove(position);
         if self.peers.at(position).is_some_and(|(_, successor)| !successor.was_live()) {
             let source = if has_moved { told_by.unwrap_or(env.source) } else { env.source };
             self.unproven.insert(source, old.spoke, position);
         }
+
         match old.liveness() {
             _ if has_moved && (old.was_live() || old.keys_reported) => {
                 // The suspicion applied to the old address.
@@ -271,6 +281,7 @@ impl Members {
         if votes.is_empty() {
             return;
         }
+
         for id in told {
             for (holder, shown) in &mut votes {
                 // A name's holder is listed before its challenger.
@@ -279,6 +290,7 @@ impl Members {
                 }
             }
         }
+
         for (holder, shown) in votes {
             self.change_by_id(&holder, |peer| {
                 if let (Some(challenger), Some(shown)) = (peer.challenger_mut(), shown) {

@@ -37,6 +37,7 @@ impl Members {
         let has_room =
             self.peers.len() < env.config.limits.max_nodes && self.unproven.len() < most_unproven(env.config);
         let position = if has_room { self.peers.len() } else { self.vacate_place(env, spoke)? };
+
         let report = &report.with_at_least(self.ended.heartbeat_of(report));
         let id = report.id.clone();
         let mut peer = Peer::new(env, report, self.no_state.clone());
@@ -48,6 +49,7 @@ impl Members {
             }
         }
         peer.spoke = spoke;
+
         self.unproven.insert(env.source, spoke, position);
         if has_room {
             self.push(env, id, peer);
@@ -62,6 +64,7 @@ impl Members {
                 env.emit(EventKind::NodeForgotten { node: old_id });
             }
         }
+
         self.note(env, position);
         Some(position)
     }
@@ -90,6 +93,7 @@ impl Members {
                 first
             }
         };
+
         self.unproven.remove(position);
         if position < self.peers.len() { Some(position) } else { None }
     }

@@ -131,11 +131,13 @@ pub(super) fn rule(holder: Standing<'_>, challenger: Standing<'_>, history: Hist
     if proof.is_none() && !challenger.beats {
         return Ruling::Holds;
     }
+
     if !holder.beats {
         let is_earlier = challenger.id.generation_id() < holder.id.generation_id();
         let may_have_ended = history.was_replaced || (is_earlier && !history.is_by_verdict);
         return yields(!may_have_ended || history.has_stayed_alive || proof.is_some());
     }
+
     let Some(proof) = proof else { return Ruling::Holds };
     let is_there_instead = challenger.id.gossip_advertise_addr() == holder.id.gossip_advertise_addr();
     let is_up_to_votes =
@@ -143,6 +145,7 @@ pub(super) fn rule(holder: Standing<'_>, challenger: Standing<'_>, history: Hist
     if history.was_replaced && holder.proof > Some(Proof::Presence) && !is_up_to_votes {
         return yields(is_later(challenger, holder));
     }
+
     let is_better = Some(proof) > holder.proof.filter(|proof| *proof > Proof::Presence);
     let is_successor = (proof == Proof::Certificate || history.is_suspect_under_key) && is_later(challenger, holder);
     yields(is_there_instead || is_better || is_successor || (history.both_stayed_alive && history.has_majority))

@@ -62,12 +62,14 @@ impl Pulse {
             env.stats.versions_refused += 1;
             return LifeSign::Doubtful;
         }
+
         match report.silence {
             Some(silence) => self.see(LastSeen::reported(report.written, silence), env.speaker),
             None if is_beat => self.see(LastSeen::at(env.now), env.speaker),
             None => {}
         }
         self.is_by_verdict |= report.is_declared_live;
+
         if !is_beat {
             return LifeSign::Nothing;
         }

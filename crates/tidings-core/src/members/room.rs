@@ -86,10 +86,12 @@ impl Members {
             }
             return;
         };
+
         // A farewell in the delta may have passed the name to another run.
         if self.get(owner).is_none() {
             return;
         }
+
         let since = before.map_or(env.now, |shortage| shortage.since);
         self.room.shortages.insert(owner.clone(), Shortage { excess, since, tried_at: env.now, declined });
         if excess.limit == Limit::StateBytes && self.is_live(owner) && !self.room.is_exhausted {
@@ -187,6 +189,7 @@ impl Members {
         let has_ended = |peer: &Peer| peer.liveness() != Liveness::Live && !peer.was_never_live();
         let mut ended: Vec<_> = self.iter().filter(|(_, peer)| has_ended(peer) && peer.state.bytes() > 0).collect();
         ended.sort_by_key(|(_, peer)| (peer.liveness() != Liveness::Left, peer.since()));
+
         let mut free = self.unused_bytes(&env.config.limits);
         let mut chosen = Vec::new();
         for (id, peer) in ended {

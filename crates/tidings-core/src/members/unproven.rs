@@ -68,6 +68,7 @@ impl Unproven {
         let before = summary(places);
         act(places);
         let after = summary(places);
+
         if let Some((first, len)) = before {
             self.sizes.remove(&(len, source));
             if after.is_none_or(|(now_first, _)| now_first != first) {

@@ -16,6 +16,7 @@ impl Members {
         if self.peers.at(position).is_some_and(|(_, peer)| peer.stays_live(env)) {
             return self.note(env, position);
         }
+
         let may_be_succeeded = self.change(position, |id, peer| {
             if peer.pulse.is_by_verdict() && peer.account().standing().is_none() {
                 peer.conclude(env, id, Finding::Cleared);
@@ -27,6 +28,7 @@ impl Members {
         if may_be_succeeded == Some(true) && self.settle(env, position) {
             return;
         }
+
         let informed_at = self.outages.informed_at();
         let is_first_join = self.change(position, |id, peer| update_liveness(env, id, peer, informed_at));
         if is_first_join == Some(true) {
@@ -71,6 +73,7 @@ impl Members {
         self.due = Timers::default();
         env.stats.work.visit(self.peers.len());
         self.expire(env);
+
         for position in 0..self.peers.len() {
             over.extend(self.sweep(env, position));
             self.watch(env, position);
@@ -78,6 +81,7 @@ impl Members {
         for id in &over {
             self.forget(env, id);
         }
+
         self.free_places(env);
         self.free_names(env);
         self.free_bytes(env);
@@ -96,6 +100,7 @@ impl Members {
         for id in &over {
             self.forget(env, id);
         }
+
         // A full sweep of a large cluster takes an hour. Newcomers that were refused a place should not wait for it.
         if from == 0 || self.is_crowded {
             self.free_places(env);
@@ -165,6 +170,7 @@ impl Members {
         if peer.liveness() != Liveness::Live {
             return;
         }
+
         let until = env.active + env.config.gossip_interval;
         let dead_at = peer.pulse.suspect_at(env);
         let at = if peer.is_leaving() {

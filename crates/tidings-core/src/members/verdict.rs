@@ -22,6 +22,7 @@ impl Members {
             if was_accused && by.is_some_and(|by| by.port_refuses) {
                 peer.amend_evidence(|evidence| evidence.port_refuses = true);
             }
+
             // A replaced run is not reported as suspect. Users are told once its successor is known here, or once it is
             // declared dead.
             let account = peer.account();
@@ -30,6 +31,7 @@ impl Members {
             }
             let Some(accusation) = account.standing() else { return };
             let Some(by) = by else { return };
+
             let silent_for = accusation.silent_since.silence(env.now);
             let evidence = Evidence {
                 silent_for,
@@ -39,6 +41,7 @@ impl Members {
             };
             peer.conclude(env, id, Finding::Accused(evidence));
         });
+
         self.refresh(env, position);
     }
 

@@ -138,6 +138,7 @@ impl Cases {
         if is_counted {
             self.links.exchange_failed();
         }
+
         let case = Case {
             is_counted,
             start: sent,
@@ -151,6 +152,7 @@ impl Cases {
             helpers: BTreeSet::new(),
             is_missing: false,
         };
+
         self.open.insert(who, case);
         self.probes.set(who, now);
         self.fail(who, sent, None);
@@ -228,6 +230,7 @@ impl Cases {
         if !is_complete {
             return None;
         }
+
         let Case { start, failed_at, evidence, .. } = *case;
         // A lack of answers does not mean isolation if the other nodes cannot be dialled either.
         let has_only_callers = case.is_missing && is_called;
@@ -264,6 +267,7 @@ impl Cases {
         let per_batch = (1..MOST_A_BATCH).find(|probes| f64::from(*probes) >= needed).unwrap_or(MOST_A_BATCH);
         let per_batch = if is_slow { 1 } else { per_batch };
         let batch = if is_slow { BATCH * SLOWER } else { BATCH };
+
         let case = self.open.get_mut(&who)?;
         let begins_batch = case.probes_left == 0;
         case.batches = case.batches.saturating_add(u32::from(begins_batch));
@@ -271,11 +275,13 @@ impl Cases {
         case.probes_left = probes_left - 1;
         // A relayed probe counts only if both the request and the report arrive, so most probes are direct.
         let asks_helper = (per_batch - case.probes_left) % 2 == 1;
+
         if case.batches > MAX_BATCHES {
             self.open.remove(&who);
             return None;
         }
         self.probes.set(who, now + batch / per_batch);
+
         let asks_successors = self.open.len() <= MOST_WITH_EXTRA_QUESTIONS && self.is_time_for_watchers(who);
         let successors = if asks_successors { 1 + usize::from(self.links.is_lossy()) } else { 0 };
         Some(Turn { begins_batch, asks_helper, successors })

@@ -115,6 +115,7 @@ fn log10(number: f64) -> f64 {
         mantissa *= 2.0;
         twos += 1.0;
     }
+
     let quotient = (mantissa - 1.0) / (mantissa + 1.0);
     let square = quotient * quotient;
     let mut term = quotient;

@@ -117,6 +117,7 @@ impl Suspects {
         let Some(accusation) = account.standing() else {
             return self.refute(&mut cases.links, who, account.seen.instant());
         };
+
         let silent_since = accusation.silent_since;
         let failed_at = accusation.failed_at;
         let usual_patience = self.patience(now, who, false);
@@ -134,16 +135,19 @@ impl Suspects {
             }
             return is_news;
         }
+
         let is_lone = by.is_some_and(|by| by.is_lone);
         // A dead member's silence says nothing about the network. If it counted, a node that sees many members vanish
         // at once would take all links for bad, and need many times the evidence.
         let is_uncounted = cases.close(who);
         cases.links.discount(u8::from(is_uncounted));
+
         let mut due = due_of(now, silent_since, self.patience(now, who, is_lone), config);
         // When a partition ends, each side accuses the whole other side. So many refutations take longer to spread.
         if failed_at.silence(now) > OLD {
             due = due.max(now + config.detection.suspicion_time);
         }
+
         let verdict_at = if is_dead { Some(now) } else { None };
         self.suspicions.insert(who, Suspicion { failed_at, verdict_at, is_lone, is_uncounted });
         if !is_dead {
@@ -223,6 +227,7 @@ impl Suspects {
                 self.verdicts.set(who, later);
                 continue;
             }
+
             self.decide(who, due);
             return Some(who);
         }

@@ -92,6 +92,7 @@ impl Peer {
     fn transition(&mut self, env: &Env<'_>, id: &NodeId, finding: Finding) -> Option<EventKind> {
         let before = self.shown();
         self.life = self.life.after(&finding);
+
         match finding {
             Finding::Accused(evidence) => self.cold_mut().evidence = Some(evidence),
             Finding::Condemned => {
@@ -112,14 +113,17 @@ impl Peer {
             }
             Finding::Alive | Finding::Gone | Finding::Left => {}
         }
+
         let after = self.shown();
         if after == before {
             return None;
         }
+
         self.since = env.now;
         if matches!(after, Liveness::Live | Liveness::Left) {
             self.clear_cold(|cold| cold.evidence = None);
         }
+
         let node = id.clone();
         match (before, after) {
             (Liveness::Suspect, Liveness::Live) => Some(EventKind::NodeRecovered { node }),

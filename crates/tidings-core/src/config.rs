@@ -334,6 +334,7 @@ impl Config {
             let field = "node_id.gossip_advertise_addr.host";
             return Err(ConfigError { field, value: format!("{:?}", address.host()), allowed });
         }
+
         if let Some(tls_name) = self.node_id.tls_name() {
             check_name("node_id.tls_name", tls_name, max_name)?;
         }
@@ -342,6 +343,7 @@ impl Config {
             let allowed = String::from("the same as node_id.tls_name, because strict_node_names is set");
             return Err(ConfigError { field: "node_id.name", value, allowed });
         }
+
         check_name("cluster_id", &self.cluster_id, max_name)?;
         self.check_seeds(&self.seeds)?;
         within("gossip_interval", self.gossip_interval, MILLISECOND..=Duration::from_secs(3600))?;
@@ -349,6 +351,7 @@ impl Config {
         within("marked_for_deletion_grace_period", self.marked_for_deletion_grace_period, MILLISECOND..=YEAR)?;
         within("max_payload_size", self.max_payload_size, smallest_payload..=16 << 20)?;
         within("max_concurrent_gossip", self.max_concurrent_gossip, 1..=4_096)?;
+
         self.exchange_timeouts.validate()?;
         self.failure_detector.validate()?;
         self.detection.validate()?;

@@ -290,6 +290,7 @@ impl Exchanges {
         let Some(exchange) = self.open.get_mut(&id).filter(|exchange| exchange.step == Deadline::Connect) else {
             return false;
         };
+
         // The receiver assumes that the packet is no older than connecting may take. The connect deadline cannot
         // enforce that, because the active clock leaves out pauses.
         if timing.now > exchange.stale_after {
@@ -298,6 +299,7 @@ impl Exchanges {
             exchange.is_silent = false;
             return false;
         }
+
         if !exchange.only_fetches {
             exchange.asked_at = timing.now;
             if let Stage::Message { asked_at, .. } = &mut exchange.stage {
@@ -417,6 +419,7 @@ impl Exchanges {
         if self.accepted != by_ip.values().sum::<usize>() || self.accepted_by_ip != by_ip {
             return Err("the count of accepted exchanges is wrong");
         }
+
         if self.gossip != self.open.values().filter(|exchange| exchange.purpose.is_some_and(Purpose::is_gossip)).count()
         {
             return Err("the count of gossip exchanges is wrong");
@@ -608,6 +611,7 @@ impl Exchanges {
         let exchange = self.open.remove(&id)?;
         self.late.cancel(&id);
         self.deadlines.cancel(id);
+
         if let Some(ip) = exchange.accepted_from {
             self.accepted -= 1;
             let caller = caller_network(ip);

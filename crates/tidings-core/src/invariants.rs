@@ -100,6 +100,7 @@ pub fn check(node: &Node) -> Result<(), Violation> {
     for (table, result) in tables {
         result.map_err(|what| Violation { invariant: 7, message: format!("{}: {table}: {what}", node.id()) })?;
     }
+
     let bounded = |what: &str, is: usize, limit: usize| {
         ensure(7, is <= limit, || format!("{}: holds {is} {what}, but the limit is {limit}", node.id()))
     };
@@ -110,6 +111,7 @@ pub fn check(node: &Node) -> Result<(), Violation> {
     let idle = idle.map_err(|what| Violation { invariant: 7, message: format!("{}: pool: {what}", node.id()) })?;
     bounded("accepted exchanges", node.exchanges().accepted() + idle, limits.max_accepted_exchanges)?;
     bounded("dialled exchanges", node.exchanges().dialled(), knowledge.config.max_dialled())?;
+
     let open = limits.max_accepted_exchanges
         + knowledge.config.max_dialled()
         + crate::transport::pool::MOST_WATCHING
@@ -119,6 +121,7 @@ pub fn check(node: &Node) -> Result<(), Violation> {
         node.exchanges().aborts().len(),
         open + crate::transport::pool::MOST_DIALLED,
     )?;
+
     for (_, peer) in knowledge.members.iter() {
         // The farewell key does not count towards the limits.
         let farewell = peer.state.get_versioned(LEFT_KEY);
@@ -128,6 +131,7 @@ pub fn check(node: &Node) -> Result<(), Violation> {
         bounded("keys of one node", entries, limits.max_keys_per_node)?;
         bounded("bytes of one node", peer.state.bytes() - farewell_bytes, limits.max_state_bytes_per_node)?;
     }
+
     let max = knowledge.config.max_payload_size as u64;
     let sent = knowledge.stats.max_packet_bytes_sent;
     ensure(7, sent <= max, || format!("{}: sent a packet of {sent} bytes, but the limit is {max}", node.id()))
@@ -152,6 +156,7 @@ pub fn ownership(owner: &Node, replica: &Node) -> Result<(), Violation> {
         let truth = truth.last_gc_version();
         format!("{}: last_gc_version {copy} exceeds the owner's {truth}", place())
     })?;
+
     for (key, held) in copy.iter_all() {
         let written = truth.get_versioned(key);
         let is_older = match written {
@@ -194,6 +199,7 @@ pub fn prefix_completeness(owner: &Node, replica: &Node) -> Result<(), Violation
     let Some((truth, copy)) = same_run(owner, replica) else { return Ok(()) };
     let version = copy.max_version();
     let place = || format!("{}'s copy of {}, complete up to version {version}", replica.id(), owner.id());
+
     for (key, written) in truth.iter_all().filter(|(_, written)| written.version <= version) {
         let held = copy.get_versioned(key);
         let is_held = held.is_some_and(|held| held.version == written.version);
@@ -202,6 +208,7 @@ pub fn prefix_completeness(owner: &Node, replica: &Node) -> Result<(), Violation
             format!("{}: key {key:?} of version {} is missing; the copy has {held:?}", place(), written.version)
         })?;
     }
+
     for (key, held) in copy.iter_all().filter(|(_, held)| held.version <= version) {
         if copy.is_superseded(held.version) && version < truth.max_version() {
             continue;
@@ -409,12 +416,14 @@ impl Monitor {
         let tells_lives = node.dialect() == Dialect::Tidings;
         let remembered_until = self.observed_at + node.config().failure_detector.dead_node_grace_period * 2;
         self.observed_at = now;
+
         let absent: Vec<NodeId> =
             self.seen.keys().filter(|id| members.binary_search_by(|m| m.id.cmp(id)).is_err()).cloned().collect();
         for id in absent {
             let Seen { run, heartbeat, lived, .. } = self.seen.remove(&id).unwrap_or_default();
             self.gone.insert(id, Gone { run, heartbeat, lived, remembered_until });
         }
+
         for member in members {
             let id = &member.id;
             let lived = LastSeen::reported(now, member.silent_for.unwrap_or_default());
@@ -433,6 +442,7 @@ impl Monitor {
                 })?;
                 self.gone.remove(id);
             }
+
             let seen = self.seen.entry(id.clone()).or_default();
             // Another run may have held the name in between. The replica of this run then started from scratch.
             let began_anew = seen.since != since && member.state.max_version() < seen.version.1;
@@ -458,10 +468,12 @@ impl Seen {
         if self.state.as_ref().is_some_and(|state| Arc::ptr_eq(state, &member.state)) {
             return Ok(());
         }
+
         let version = (member.state.last_gc_version(), member.state.max_version());
         ensure(3, version >= self.version, || {
             format!("{}: (last_gc_version, max_version) went from {:?} to {version:?}", place(), self.version)
         })?;
+
         let readable = member.state.iter_all().filter(|(_, value)| value.is_readable());
         let readable: BTreeMap<Arc<str>, u64> = readable.map(|(key, value)| (Arc::from(key), value.version)).collect();
         for (key, version) in &self.readable {
@@ -479,6 +491,7 @@ impl Seen {
                 })?;
             }
         }
+
         self.version = version;
         self.readable = readable;
         self.state = Some(member.state.clone());

@@ -132,15 +132,18 @@ impl Messages {
         if self.taken.holds(hash, message.id) {
             return Ok(());
         }
+
         if let Some(query) = message.answers {
             let answer = self.queries.answered(query, hash, from, &message.body, limits);
             self.responses.extend(answer);
             return Ok(());
         }
+
         let incoming = Message { from: from.clone(), body: message.body.clone(), kind: MessageKind::Direct };
         if !self.inbox.has_room_for(&incoming, limits) {
             return Err(Refusal::Full);
         }
+
         let seconds = LATE_COPY_SECONDS.max(3 * config.exchange_timeouts.total.as_secs());
         let noted = match self.taken.note(at.active, &Bounds { seconds, ..DIRECT }, hash, message.id) {
             // Make room: forget the ids that were kept only against late copies.

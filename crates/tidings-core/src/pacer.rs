@@ -174,10 +174,12 @@ impl Pacer {
         let has_probes = self.probes.opens_at(PROBE_BURST) <= now;
         let is_ready = |dial: &Dial| (has_probes || !dial.purpose.is_in_probe_budget()) && !is_blocked(dial);
         let first_ready = |queue: &Queue| queue.dials.iter().position(|(_, dial)| is_ready(dial));
+
         let [vital, others @ ..] = &mut self.queues;
         if let Some(position) = first_ready(vital) {
             return vital.dials.remove(position).map(|(_, dial)| dial);
         }
+
         if self.allowance.opens_at() > now {
             return None;
         }
@@ -185,6 +187,7 @@ impl Pacer {
         let is_starved = |index: &usize| others[*index].passed_over >= MOST_PASSED_OVER;
         let mut candidates = (0..others.len()).filter(|index| ready[*index].is_some());
         let chosen = candidates.clone().find(is_starved).or_else(|| candidates.next())?;
+
         for (queue, position) in others.iter_mut().zip(ready) {
             if position.is_some() {
                 queue.passed_over = queue.passed_over.saturating_add(1);

@@ -94,6 +94,7 @@ impl Limits {
         within("limits.decode.max_digest_entries", self.decode.max_digest_entries, 2..=1_000_001)?;
         within("limits.decode.max_node_deltas", self.decode.max_node_deltas, 1..=1_000_000)?;
         within("limits.decode.max_key_values", self.decode.max_key_values, 1..=10_000_000)?;
+
         within("limits.max_nodes", self.max_nodes, 1..=1_000_000)?;
         self.check_digest_limit()?;
         within("limits.max_forgotten_nodes", self.max_forgotten_nodes, 1..=1_000_000)?;

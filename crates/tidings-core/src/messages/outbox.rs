@@ -67,6 +67,7 @@ impl Outbox {
         if self.bytes + bytes > MOST_BYTES {
             return false;
         }
+
         self.bytes += bytes;
         let queue = self.of.entry(to).or_insert_with(|| Queue {
             waiting: VecDeque::new(),

@@ -60,6 +60,7 @@ pub(crate) fn draw(news: &mut Vec<News<'_>>, room: usize, lengths: &impl Lengths
     let most = (room / LARGEST_PART).max(1);
     let mut left = room;
     let mut drawn = 0;
+
     for news in news.iter() {
         let mut len = lengths.node_delta_header_len(&news.header());
         let mut lens = news.lens(lengths);
@@ -74,6 +75,7 @@ pub(crate) fn draw(news: &mut Vec<News<'_>>, room: usize, lengths: &impl Lengths
         left -= len.min(most);
         drawn += 1;
     }
+
     news.truncate(drawn.max(1));
 }
 
@@ -109,6 +111,7 @@ pub(crate) fn pack(news: &[News<'_>], budget: Budget, lengths: &impl Lengths, ra
     let most = budget.usual.max(budget.single);
     let mut reserved = order.get(lead).map(|measure| measure.smallest).filter(|len| *len <= most).unwrap_or(0);
     let mut left = budget.usual.saturating_sub(reserved);
+
     for (position, measure) in order.iter().enumerate() {
         let news = measure.news;
         let smallest = measure.smallest;
@@ -120,6 +123,7 @@ pub(crate) fn pack(news: &[News<'_>], budget: Budget, lengths: &impl Lengths, ra
         } else {
             left / sharing
         };
+
         let whole_len = measure.len(lengths);
         let (node_delta, len) = if measure.is_whole && whole_len <= room {
             (Some(news.whole()), whole_len)
@@ -128,6 +132,7 @@ pub(crate) fn pack(news: &[News<'_>], budget: Budget, lengths: &impl Lengths, ra
         } else {
             (None, 0)
         };
+
         let is_cut = node_delta.as_ref().is_none_or(|node_delta| node_delta.max_version != Some(news.up_to));
         packed.truncated += u64::from(is_cut);
         left -= len;

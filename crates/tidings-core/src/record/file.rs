@@ -147,10 +147,12 @@ impl<'a> Frames<'a> {
             let is_blank = header.iter().chain(rest).all(|byte| *byte == 0);
             return if is_blank { Ok(None) } else { Err(damaged("the length is wrong")) };
         }
+
         let Some(payload) = usize::try_from(len).ok().and_then(|len| rest.get(..len)) else { return Ok(None) };
         if xxh3_64_with_seed(payload, self.records) != u64::from_le_bytes(sum) {
             return Err(damaged("the checksum is wrong"));
         }
+
         self.at += HEADER_LEN + payload.len();
         self.records += 1;
         Ok(Some(payload))

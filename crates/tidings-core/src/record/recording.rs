@@ -143,6 +143,7 @@ impl<'a> Steps<'a> {
             },
         };
         let Some((at, input)) = next else { return Ok(None) };
+
         let output = match self.next_record()? {
             None => None,
             Some(Record::Input { at, input }) => {
@@ -152,6 +153,7 @@ impl<'a> Steps<'a> {
             Some(Record::Output(output)) => Some(output),
             Some(Record::OutputAndDatagrams(output, datagrams)) => Some(Output { datagrams, ..output }),
         };
+
         self.steps += 1;
         Ok(Some(Step { number: self.steps, at, input, output }))
     }

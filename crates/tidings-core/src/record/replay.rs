@@ -81,6 +81,7 @@ impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Difference { step, at, input, recorded, played } = self;
         write!(f, "step {step} at {at:?}, {input}: the outputs differ from the recorded ones")?;
+
         let recorded = recorded.to_string();
         let played = played.to_string();
         let recorded: Vec<&str> = recorded.lines().collect();
@@ -173,6 +174,7 @@ fn play_while(bytes: &[u8], goes_on: impl Fn(&Option<Box<Difference>>) -> bool) 
     let mut recording = Recording::new(bytes)?;
     let node = recording.start();
     let mut replayed = Replayed { node, steps: 0, unchecked: 0, end: End::Complete, difference: None };
+
     while goes_on(&replayed.difference)
         && let Some(step) = recording.next_step()?
     {
@@ -183,6 +185,7 @@ fn play_while(bytes: &[u8], goes_on: impl Fn(&Option<Box<Difference>>) -> bool) 
         replayed.steps += 1;
         replayed.unchecked += u64::from(step.output.is_none());
     }
+
     replayed.end = recording.end();
     Ok(replayed)
 }

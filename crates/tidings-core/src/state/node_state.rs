@@ -547,6 +547,7 @@ impl NodeState {
             self.remove_version(old.value.version);
             self.note_removed(old);
         }
+
         // Only a corrupt owner gives two keys the same version. The key received later wins.
         if let Some(other) = self.by_version.insert(new.clone()).or_else(|| self.superseded.remove(&new.value.version))
         {
@@ -554,11 +555,13 @@ impl NodeState {
             self.note_removed(&other);
             changes.extend(deletion(new.value.changed_at, &other));
         }
+
         self.bytes += new.bytes();
         if new.value.status != ValueStatus::Set {
             self.ending.insert(new.clone());
             self.waiting.insert(new.clone());
         }
+
         let old = old.map(|old| old.value.clone());
         let change = KeyChange { key: new.key.clone(), old, new: new.value.clone() };
         if change.is_visible() {
@@ -604,6 +607,7 @@ impl NodeState {
         if !self.by_version.iter().is_sorted_by_key(|entry| entry.value.version) {
             return Err("the index by version is out of order");
         }
+
         let ending = |entry: &&Arc<Entry>| entry.value.status != ValueStatus::Set;
         if all().filter(ending).count() != self.ending.len() || !self.ending.iter().all(|it| ending(&it) && by_key(it))
         {
@@ -612,6 +616,7 @@ impl NodeState {
         if !self.waiting.iter().all(|entry| self.ending.get(&entry.value.version) == Some(entry)) {
             return Err("an entry is queued for expiry but does not expire");
         }
+
         if self.bytes != self.by_key.iter().map(|entry| entry.bytes()).sum::<usize>() {
             return Err("the byte count is wrong");
         }

@@ -204,6 +204,7 @@ impl OwnState {
             Lifetime::For(duration) => self.lifetimes.set(Arc::from(key), now + duration),
             _ => self.lifetimes.cancel(key),
         }
+
         // Restarting a grace period needs a new version, because that is how replicas learn of it.
         let unchanged = self
             .state

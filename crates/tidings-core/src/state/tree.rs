@@ -165,6 +165,7 @@ impl Node {
                 let is_last_child = at + 1 == children.len();
                 debug_assert!(at < children.len(), "a branch has at least one child");
                 let Some(child) = children.get_mut(at) else { return (None, None) };
+
                 let node = Arc::make_mut(&mut child.node);
                 let (old, right) = node.insert(entry, compare, is_last && is_last_child);
                 child.update();
@@ -241,6 +242,7 @@ fn insert_at<T>(items: &mut Vec<T>, at: usize, item: T, is_last: bool) -> Option
         items.insert(at, item);
         return None;
     }
+
     // On an append, split at the end, so that a tree that grows by appends keeps its nodes full.
     let middle = if is_last && at == items.len() { at } else { MAX / 2 };
     let mut right = items.split_off(middle);
@@ -341,6 +343,7 @@ impl<'a> Iterator for Iter<'a> {
             if let Some(entry) = self.leaf.next() {
                 return Some(entry);
             }
+
             let mut child = self.branches.last_mut()?.next();
             if child.is_none() {
                 self.branches.pop();

@@ -227,6 +227,7 @@ impl Datagrams {
         if !self.fits(&transmit.packet) {
             return Err(transmit);
         }
+
         let mut number = self.random.number();
         let exchange = transmit.exchange;
         while self.dialled.contains_key(&number) {
@@ -236,6 +237,7 @@ impl Datagrams {
         if let Some(silent_at) = silent_at {
             self.silent.set(exchange, silent_at);
         }
+
         let side = Side::Dialled { transmit, reader, has_proved: false, has_strayed: false };
         self.open.insert(exchange, Open { number, began: now, sent: 0, received: 0, side });
         self.send_question(now, exchange, reader.into());
@@ -443,6 +445,7 @@ impl Datagrams {
                 (Recipient::Source(*from), Body::Connect)
             }
         };
+
         let payload = encode(*number, &body);
         *sent = sent.saturating_add(payload.len() as u64);
         self.waiting.push_back(Datagram { to, payload });

@@ -194,6 +194,7 @@ impl Link {
         if let Some(packet) = &reply.packet {
             self.send(packet).map_err(|error| self.fail(error))?;
         }
+
         self.is_reusable = keeping.is_reusable;
         self.phase = match reply.next {
             Next::Close => LinkPhase::Finished,

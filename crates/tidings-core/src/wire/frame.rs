@@ -168,6 +168,7 @@ impl FrameDecoder {
             }
             Part::Failed(_) => {}
         }
+
         match self.part {
             Part::Failed(error) => Err(error),
             _ => Ok(None),

@@ -61,11 +61,13 @@ impl Unheard {
         if self.0.len() >= MOST {
             self.0.clear();
         }
+
         let record = self.0.entry(node).or_insert(Record { times: 0, until: now });
         // Datagrams that were under way together count once.
         if now < record.until {
             return;
         }
+
         let most = if miss == Miss::SilenceUnderLoss { MOST_MISSES_UNDER_LOSS } else { MOST_MISSES };
         record.times = record.times.saturating_add(1);
         if miss == Miss::Stray {

@@ -21,6 +21,7 @@ fn entry(word: &str) -> Result<Entry, &'static str> {
     if word == PLAINTEXT_ID {
         return Ok(Entry::Plaintext);
     }
+
     // The buffer fits 64 hexadecimal digits and a line end, to detect a hexadecimal key that was also encoded in
     // base64.
     let mut buffer = Zeroizing::new([0; 66]);
@@ -30,6 +31,7 @@ fn entry(word: &str) -> Result<Entry, &'static str> {
     } else {
         base64(word, &mut *buffer).ok_or(NO_KEY)?
     };
+
     match (bytes.try_into(), bytes.len()) {
         (Ok(secret), _) => Entry::of(secret),
         (_, 16 | 24) => Err("is a key of 16 or 24 bytes, and 32 are needed; 'openssl rand -base64 32' makes one"),

@@ -48,6 +48,7 @@ pub(crate) fn decode_known(
     let mut dialect_changes = None;
     let mut aiocluster_heard_ms = None;
     let mut body: Option<Body> = None;
+
     let cluster_id = read_packet("PacketPb", bytes, limits, |tag, value| {
         match (tag, value) {
             (arm @ tag::packet::SYN..=tag::packet::BAD_CLUSTER, Value::Bytes(bytes)) => {
@@ -65,6 +66,7 @@ pub(crate) fn decode_known(
         }
         Ok(())
     })?;
+
     let (message, subjects, skipped_entries) = body.ok_or(DecodeError::NoMessage)?.finish()?;
     let dialect = dialect_changes.map(|changes| DialectClaim { changes, aiocluster_heard_ms });
     let packet = Packet { cluster_id, protocol_revision, settings, dialect, message };

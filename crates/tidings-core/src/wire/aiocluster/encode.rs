@@ -69,6 +69,7 @@ impl<D: Fields> Fields for Envelope<'_, D> {
             Outgoing::Ack(_) => tag::packet::ACK,
             Outgoing::BadCluster => tag::packet::BAD_CLUSTER,
         };
+
         out.bytes(tag::packet::CLUSTER_ID, cluster_id.as_bytes());
         out.nested(arm, message);
         out.uint(tag::packet::PROTOCOL_REVISION, protocol_revision);

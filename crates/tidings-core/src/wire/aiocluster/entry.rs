@@ -171,6 +171,7 @@ impl DeltaReader {
                 self.skipped += 1;
                 return Ok(());
             }
+
             match key_value(update, limits)?.filter(|update| update.version > above) {
                 Some(update) => {
                     above = update.version;
@@ -188,6 +189,7 @@ impl DeltaReader {
             }
             Ok(())
         })?;
+
         if ended {
             node_delta.max_version = None;
         }
@@ -213,6 +215,7 @@ fn node_delta_header(
     let mut sender_complete_version = None;
     let mut run = None;
     let mut key_values = 0;
+
     read_fields("NodeDeltaPb", bytes, |tag, value| {
         match (tag, value) {
             (tag::node_delta::NODE_ID, Value::Bytes(bytes)) => add_piece(&mut id, bytes)?,
@@ -228,12 +231,14 @@ fn node_delta_header(
         }
         Ok(())
     })?;
+
     let node_id = find_node_id(&id, limits, known)?;
     let versions = [Some(from_version_excluded), Some(last_gc_version), max_version, sender_complete_version];
     if !versions.into_iter().flatten().all(in_range) {
         return Ok(None);
     }
     let Some((node_id, _)) = node_id else { return Ok(None) };
+
     let node_delta = NodeDelta {
         node_id,
         from_version_excluded,
@@ -260,6 +265,7 @@ fn node_digest(
     let mut released_version = None;
     let mut run = None;
     let mut silence_ms = None;
+
     read_fields("NodeDigestPb", bytes, |tag, value| {
         match (tag, value) {
             (tag::node_digest::NODE_ID, Value::Bytes(bytes)) => add_piece(&mut id, bytes)?,
@@ -274,12 +280,14 @@ fn node_digest(
         }
         Ok(())
     })?;
+
     let node_id = find_node_id(&id, limits, known)?;
     let numbers = [heartbeat, last_gc_version, max_version];
     if !numbers.into_iter().chain(complete_version).chain(released_version).all(in_range) {
         return Ok(None);
     }
     let Some((node_id, subject)) = node_id else { return Ok(None) };
+
     let entry = NodeDigest {
         node_id,
         heartbeat,
@@ -345,6 +353,7 @@ fn node_id(encoded: &[u8], limits: &DecodeLimits) -> Result<Option<NodeId>, Deco
     let mut tls_name = &[][..];
     let mut last = 0;
     let mut is_in_order = true;
+
     read_fields(MESSAGE, encoded, |tag, value| {
         is_in_order &= tag > last;
         last = tag;
@@ -367,6 +376,7 @@ fn node_id(encoded: &[u8], limits: &DecodeLimits) -> Result<Option<NodeId>, Deco
         }
         Ok(())
     })?;
+
     let port = u16::try_from(port).unwrap_or(0);
     let mut is_valid = !name.is_empty() && !host.is_empty() && port != 0;
     for bytes in [name, host, tls_name] {
@@ -376,6 +386,7 @@ fn node_id(encoded: &[u8], limits: &DecodeLimits) -> Result<Option<NodeId>, Deco
     if !is_valid {
         return Ok(None);
     }
+
     let written = if is_in_order { Some(encoded) } else { None };
     Ok(Some(NodeId::of(name, generation_id, Address::of(host, port), tls_name, written)))
 }
@@ -387,6 +398,7 @@ fn key_value(bytes: &[u8], limits: &DecodeLimits) -> Result<Option<KeyValueUpdat
     let mut value = "";
     let mut version = 0;
     let mut status = 0;
+
     read_fields(MESSAGE, bytes, |tag, field| {
         match (tag, field) {
             (tag::key_value::KEY, Value::Bytes(bytes)) => key = text(MESSAGE, bytes)?,
@@ -397,6 +409,7 @@ fn key_value(bytes: &[u8], limits: &DecodeLimits) -> Result<Option<KeyValueUpdat
         }
         Ok(())
     })?;
+
     let status = match status {
         0 => ValueStatus::Set,
         1 => ValueStatus::Deleted,
@@ -406,6 +419,7 @@ fn key_value(bytes: &[u8], limits: &DecodeLimits) -> Result<Option<KeyValueUpdat
     if !in_range(version) || key.len() > limits.max_key_bytes || value.len() > limits.max_value_bytes {
         return Ok(None);
     }
+
     // A tombstone has no value, whatever the peer sent.
     let value = if status == ValueStatus::Deleted { "" } else { value };
     Ok(Some(KeyValueUpdate { key: Arc::from(key), value: Arc::from(value), version, status }))

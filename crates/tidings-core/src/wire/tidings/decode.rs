@@ -56,6 +56,7 @@ pub(crate) fn decode_known(bytes: &[u8], limits: &DecodeLimits, known: KnownIds<
         entries: 0,
         skipped: 0,
     };
+
     let cluster_id = read_packet(PACKET, bytes, limits, |tag, value| match (tag, value) {
         (tag::TIDINGS, Value::Bytes(body)) => read_fields(MESSAGE, body, |tag, value| reader.field(tag, value)),
         _ => Ok(()),
@@ -141,6 +142,7 @@ impl Reader<'_> {
             }
             Ok(())
         })?;
+
         // Comparing a range costs work for each node in it, so ranges must not overlap.
         let overlaps = |range: &Range| from <= range.to && range.from <= to;
         if self.message.ranges.len() >= BUCKETS || from > to || self.message.ranges.iter().any(overlaps) {
@@ -170,16 +172,19 @@ impl Reader<'_> {
             4 => Kind::More,
             _ => return Err(DecodeError::NoMessage),
         };
+
         let lowest = message.lowest_revision;
         let highest = message.revision;
         if highest < LOWEST_REVISION || lowest > REVISION {
             return Err(DecodeError::OtherRevision { lowest, highest, own: REVISION });
         }
+
         let sender = sender.ok_or(DecodeError::NoSender)?;
         let run = run.ok_or(DecodeError::NoSender)?;
         if !in_range(message.counter) {
             return Err(DecodeError::NoSender);
         }
+
         let (delta, skipped) = self.delta.finish();
         Ok((Message { kind, sender, run, delta, ..message }, self.skipped + skipped))
     }
@@ -241,6 +246,7 @@ pub(super) fn entry(body: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> 
     let mut failed_ms = 0;
     let mut max_version = 0;
     let mut last_gc_version = 0;
+
     read_fields("EntryPb", body, |tag, value| {
         match (tag, value) {
             (tag::entry::NODE_ID, Value::Bytes(bytes)) => add_piece(&mut id, bytes)?,
@@ -256,6 +262,7 @@ pub(super) fn entry(body: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> 
         }
         Ok(())
     })?;
+
     let node = if id.is_empty() {
         Some(Named::Hash(hash))
     } else {
@@ -269,6 +276,7 @@ pub(super) fn entry(body: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> 
         4 => Status::Replaced { silent_ms: seen_ms },
         _ => return Ok(None),
     };
+
     let is_in_range = [incarnation, max_version, last_gc_version].iter().all(|number| in_range(*number));
     if is_in_range
         && let Some(node) = node

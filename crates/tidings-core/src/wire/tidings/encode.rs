@@ -49,6 +49,7 @@ impl Fields for Message {
             Kind::Answer => 3,
             Kind::More => 4,
         };
+
         out.uint(tag::message::KIND, kind);
         out.uint(tag::message::REVISION, self.revision);
         out.uint(tag::message::LOWEST_REVISION, self.lowest_revision);
@@ -58,6 +59,7 @@ impl Fields for Message {
         out.fixed64(tag::message::FINGERPRINT, self.fingerprint);
         out.uint(tag::message::VOID_AFTER_MS, self.void_after_ms);
         out.uint(tag::message::KNOWN, self.known);
+
         if let Some(own) = &self.own {
             out.nested(tag::message::OWN, own);
         }
@@ -80,10 +82,12 @@ impl Fields for Message {
         out.uint(tag::message::WHO, self.who);
         out.fixed64(tag::message::NEXT, self.next.map(|hash| hash.0));
         out.uint(tag::message::MORE, self.more);
+
         out.uint(tag::message::GOSSIP_INTERVAL_MS, self.settings.gossip_interval_ms);
         out.uint(tag::message::SUSPICION_MS, self.settings.suspicion_ms);
         out.uint(tag::message::DEAD_NODE_GRACE_PERIOD_MS, self.settings.grace_ms);
         out.uint(tag::message::DIALECT_CHANGES, self.dialect_changes);
+
         for message in &self.messages {
             out.nested(tag::message::MESSAGES, message);
         }
@@ -132,6 +136,7 @@ impl Fields for Entry {
             Named::Id(id) => out.raw(id.encoded_field()),
             Named::Hash(hash) => out.fixed64(tag::entry::HASH, hash.0),
         }
+
         let (status, seen_ms, failed_ms): (u64, _, _) = match self.status {
             Status::Live { seen_ms } => (0, seen_ms, 0),
             Status::Suspect { silent_ms, failed_ms } => (1, silent_ms, failed_ms),
@@ -139,6 +144,7 @@ impl Fields for Entry {
             Status::Left { seen_ms } => (3, seen_ms, 0),
             Status::Replaced { silent_ms } => (4, silent_ms, 0),
         };
+
         out.uint(tag::entry::RUN, self.run.number());
         out.uint(tag::entry::INCARNATION, self.incarnation);
         out.uint(tag::entry::STATUS, status);

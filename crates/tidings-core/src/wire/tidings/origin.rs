@@ -32,6 +32,7 @@ impl Origin {
         let mut counter = 0;
         let mut void_after_ms = 0;
         let mut clock_ms = None;
+
         read_fields("TidingsPacketPb", packet, |tag, value| match (tag, value) {
             (tag::TIDINGS, Value::Bytes(body)) => read_fields("TidingsPb", body, |tag, value| {
                 match (tag, value) {
@@ -50,6 +51,7 @@ impl Origin {
             _ => Ok(()),
         })
         .ok()?;
+
         let void_after = Duration::from_millis(void_after_ms.into());
         Some(Origin { sender: sender?, run: run?, counter, void_after, clock_ms })
     }

@@ -71,6 +71,7 @@ impl Message {
         if self.kind == Kind::Probe {
             return Request::Probe;
         }
+
         // Only a dialler that compares tables says how many members it knows.
         if self.known > 0 {
             return match self.cursor {

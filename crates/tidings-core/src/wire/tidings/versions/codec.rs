@@ -150,6 +150,7 @@ impl Item for Update {
         let is_plain = self.to == last && self.as_of == last && self.last_gc == 0;
         out.varint(self.from);
         out.varint((self.key_values.len() as u64) << 1 | u64::from(!is_plain));
+
         let mut before = self.from;
         for KeyValueUpdate { key, value, version, status } in &self.key_values {
             let status = match status {
@@ -164,6 +165,7 @@ impl Item for Update {
             out.raw(value.as_bytes());
             before = *version;
         }
+
         if !is_plain {
             out.varint(self.to.saturating_sub(last));
             out.varint(self.as_of.saturating_sub(self.to));
@@ -212,6 +214,7 @@ impl Versions {
         let mut updates = &[][..];
         let mut long = &[][..];
         let size = |number| Some(usize::try_from(number).unwrap_or(usize::MAX));
+
         read_fields(MESSAGE, bytes, |tag, value| {
             match (tag, value) {
                 (tag::MEMBERS, Value::Fixed32(members)) => versions.members = Some(members),
@@ -243,6 +246,7 @@ impl Versions {
             Ok(())
         })?;
         versions.pull = pull_bytes.map(|bytes| PieceSize { bytes, key_values });
+
         let Some(slice) = slice.map(Slice) else { return Ok((versions, 0)) };
         let by_place = sum.is_some();
         let listed = |list| named(list, by_place, |name, rest| Some(Listed { name, hint: rest.hint()? }));
@@ -251,6 +255,7 @@ impl Versions {
             (None, Some(list)) => Some(Offer::Changed(listed(list)?)),
             (None, None) => None,
         };
+
         let mut count = Count { left: limits.max_key_values, skipped: 0 };
         let updates = named(updates, by_place, |name, rest| rest.update(name, &mut count))?;
         versions.lists = Some(Lists { slice, sum, offer, asks: listed(asks)?, updates, long: listed(long)? });
@@ -329,6 +334,7 @@ impl<'a> Rest<'a> {
     fn update(&mut self, name: u64, count: &mut Count) -> Option<Update> {
         let from = self.above(0)?;
         let head = self.varint()?;
+
         let mut key_values = Vec::new();
         let mut version = from;
         let mut is_cut = false;
@@ -343,6 +349,7 @@ impl<'a> Rest<'a> {
                 2 => (ValueStatus::DeleteAfterTtl, value),
                 _ => return None,
             };
+
             is_cut |= count.left == 0;
             if is_cut {
                 count.skipped += 1;
@@ -351,6 +358,7 @@ impl<'a> Rest<'a> {
                 key_values.push(KeyValueUpdate { key: Arc::from(key), value: Arc::from(value), version, status });
             }
         }
+
         let mut to = version;
         let mut as_of = version;
         let mut last_gc = 0;

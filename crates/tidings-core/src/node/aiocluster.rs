@@ -5,12 +5,23 @@ use core::time::Duration;
 use super::Node;
 use super::agreement::Claimant;
 use super::packet::Incoming;
-use crate::basics::id::NodeId;
+use crate::basics::id::{Address, NodeId};
 use crate::basics::identity::Proof;
 use crate::basics::time::Moment;
+use crate::config::settings::Settings;
 use crate::dialect::aiocluster::{self, ReceivedDigest, Sender};
-use crate::exchange::{Rejected, Reply, Stage};
+use crate::exchange::{Rejected, Reply, Stage, Via};
+use crate::reconcile::Delta;
 use crate::wire::aiocluster::{Digest, Message, Packet, decode_known};
+use crate::wire::claim::DialectClaim;
+
+/// The exchange of a Syn or SynAck, and what its packet says beside the message.
+#[derive(Clone, Copy)]
+struct Header {
+    via: Via,
+    settings: Settings,
+    dialect: Option<DialectClaim>,
+}
 
 impl Node {
     /// Handles one packet of this dialect.
@@ -63,60 +74,23 @@ impl Node {
             return Ok(Reply::rejecting(Rejected::OwnPacket, answer));
         }
 
+        let header = Header { via, settings, dialect };
         let reply = match (stage, &message, dialled) {
             (Stage::Syn { accepted_at, may_have_waited }, Message::Syn { digest }, _) => {
-                let from = first_of(digest).ok_or(unexpected)?.clone();
-                let proof = self.admit(None, &from, is_certified)?;
-
+                let id = first_of(digest).ok_or(unexpected)?;
+                let proof = self.admit(None, id, is_certified)?;
                 // The Syn was written before the connection was established.
                 let timeouts = &self.knowledge.config.exchange_timeouts;
-                let under_way = timeouts.total.min(timeouts.connect + timeouts.packet);
-                let written = accepted_at;
-                let transit = under_way + may_have_waited;
-                self.hear_claim(at, Claimant { id: &from, proof, written, transit }, dialect);
-                if self.tidings.is_some() && dialect.is_some() {
-                    // The sender has missed a change of dialect. The answer tells it so, and it dials again.
-                    self.exchanges.introduce(via, &from);
-                    let answer = self.aiocluster.introduction(&mut self.knowledge, at);
-                    return Ok(self.exchanges.complete(via, None, Some(answer)));
-                }
-
-                let sender = Sender { id: &from, source, protocol_revision, proof, written, transit };
-                self.exchanges.introduce(via, &from);
-                let answer = self.aiocluster.answer_syn(&mut self.knowledge, at, digest, subjects, sender);
-                self.knowledge.members.hear_settings(&from, settings, proof);
-                self.learn_of_dialler(via, &from);
-                self.exchanges.wait_for(
-                    via,
-                    Stage::Ack { from, protocol_revision, proof, asked_at: at.now },
-                    Some(answer),
-                )
+                let transit = timeouts.total.min(timeouts.connect + timeouts.packet) + may_have_waited;
+                let sender = Sender { id, source, protocol_revision, proof, written: accepted_at, transit };
+                self.take_syn(at, header, sender, ReceivedDigest { digest, subjects })
             }
             (Stage::SynAck { asked_at }, Message::SynAck { digest, delta }, Some(to)) => {
-                let from = first_of(digest).ok_or(unexpected)?;
-                let proof = self.admit(dialled, from, is_certified)?;
-                self.backoff.answered(to);
-
-                let written = asked_at;
+                let id = first_of(digest).ok_or(unexpected)?;
+                let proof = self.admit(dialled, id, is_certified)?;
                 let transit = Duration::ZERO;
-                self.hear_claim(at, Claimant { id: from, proof, written, transit }, dialect);
-                if self.tidings.is_some() && dialect.is_some() {
-                    return Ok(self.exchanges.complete(via, None, None));
-                }
-
-                let sender = Sender { id: from, source, protocol_revision, proof, written, transit };
-                self.exchanges.introduce(via, from);
-                let (answer, told_version) = self.aiocluster.answer_syn_ack(
-                    &mut self.knowledge,
-                    at,
-                    to,
-                    ReceivedDigest { digest, subjects },
-                    delta,
-                    sender,
-                );
-                let acknowledged = told_version.map(|version| (from.clone(), version));
-                self.knowledge.members.hear_settings(from, settings, proof);
-                self.exchanges.complete(via, acknowledged, Some(answer))
+                let sender = Sender { id, source, protocol_revision, proof, written: asked_at, transit };
+                self.take_syn_ack(at, header, sender, to, ReceivedDigest { digest, subjects }, delta)
             }
             (Stage::Ack { from, protocol_revision, proof, asked_at }, Message::Ack { delta }, _) => {
                 let transit = Duration::ZERO;
@@ -130,6 +104,52 @@ impl Node {
         self.knowledge.stats.packets_received.count(message.kind());
         self.knowledge.stats.entries_skipped += decoded.skipped_entries as u64;
         Ok(reply)
+    }
+
+    /// Answers the Syn of an admitted peer.
+    fn take_syn(&mut self, at: Moment, header: Header, sender: Sender<'_>, received: ReceivedDigest<'_>) -> Reply {
+        let Header { via, settings, dialect } = header;
+        let Sender { id, protocol_revision, proof, written, transit, .. } = sender;
+        self.hear_claim(at, Claimant { id, proof, written, transit }, dialect);
+        self.exchanges.introduce(via, id);
+        if self.tidings.is_some() && dialect.is_some() {
+            // The sender has missed a change of dialect. The answer tells it so, and it dials again.
+            let answer = self.aiocluster.introduction(&mut self.knowledge, at);
+            return self.exchanges.complete(via, None, Some(answer));
+        }
+
+        let answer = self.aiocluster.answer_syn(&mut self.knowledge, at, received.digest, received.subjects, sender);
+        self.knowledge.members.hear_settings(id, settings, proof);
+        self.learn_of_dialler(via, id);
+
+        let stage = Stage::Ack { from: id.clone(), protocol_revision, proof, asked_at: at.now };
+        self.exchanges.wait_for(via, stage, Some(answer))
+    }
+
+    /// Answers the SynAck of the admitted peer at `dialled`.
+    fn take_syn_ack(
+        &mut self,
+        at: Moment,
+        Header { via, settings, dialect }: Header,
+        sender: Sender<'_>,
+        dialled: &Address,
+        received: ReceivedDigest<'_>,
+        delta: &Delta,
+    ) -> Reply {
+        let Sender { id, proof, written, transit, .. } = sender;
+        self.backoff.answered(dialled);
+        self.hear_claim(at, Claimant { id, proof, written, transit }, dialect);
+        if self.tidings.is_some() && dialect.is_some() {
+            return self.exchanges.complete(via, None, None);
+        }
+
+        self.exchanges.introduce(via, id);
+        let (answer, version) =
+            self.aiocluster.answer_syn_ack(&mut self.knowledge, at, dialled, received, delta, sender);
+        self.knowledge.members.hear_settings(id, settings, proof);
+
+        let acknowledged = version.map(|version| (id.clone(), version));
+        self.exchanges.complete(via, acknowledged, Some(answer))
     }
 }
 

@@ -10,9 +10,10 @@ use super::pacing::{Opening, Question};
 use super::packet::Incoming;
 use super::pool::Pooled;
 use super::{Node, timing};
+use crate::basics::id::hash::NodeHash;
 use crate::basics::id::{Address, NodeId};
 use crate::basics::identity::Proof;
-use crate::basics::time::Moment;
+use crate::basics::time::{Instant, Moment};
 use crate::config::ExchangeTimeouts;
 use crate::dialect::aiocluster;
 use crate::dialect::tidings::{MOST_DATAGRAMS, Opened, Progress, Sender, Step};
@@ -220,12 +221,13 @@ impl Node {
     fn take_tidings_from(
         &mut self,
         at: Moment,
-        Incoming { via, source, dialled, packet, peer }: Incoming<'_>,
+        incoming: Incoming<'_>,
         stage: Stage,
         id: &NodeId,
         message: &Message,
         versions: &Versions,
     ) -> Result<Reply, Rejected> {
+        let Incoming { via, dialled, peer, .. } = incoming;
         let is_certified = self.identify(at, id, peer)?;
         let is_first = matches!(stage, Stage::Syn { .. });
         if id == self.id() {
@@ -234,111 +236,173 @@ impl Node {
             let answer = if is_first { self.who_are_you(Kind::Answer) } else { None };
             return Ok(Reply::rejecting(Rejected::OwnPacket, answer));
         }
-        let (lived, is_opening, is_announced, acknowledged, table_request) = match stage {
-            Stage::Syn { accepted_at, .. } => (accepted_at, true, false, None, None),
-            Stage::Message { asked_at, ref from, is_announced, acknowledged, table_request }
-                if from.iter().all(|from| from == id) =>
-            {
-                (asked_at, from.is_none(), is_announced, acknowledged, table_request)
-            }
-            _ => return Err(unexpected(message.kind)),
-        };
+
+        let state = ExchangeState::of(&stage, id).ok_or_else(|| unexpected(message.kind))?;
         let proof = self.admit(dialled, id, is_certified)?;
         if let Some(to) = dialled {
             self.backoff.answered_again(to);
         }
         self.exchanges.introduce(via, id);
-        // An answer was written after this node's question. An opening message may be older than its exchange.
-        let hash = message.sender;
-        let extras = Extras::of(packet);
-        let mut from = Sender {
-            id,
-            hash,
-            source,
-            proof,
-            lived,
-            slack: Duration::ZERO,
-            transit: Duration::ZERO,
-            extras,
-            versions,
-            reads_lists: message.revision >= 2,
-            exchange: via.exchange(),
-            is_dialler: dialled.is_none(),
-            datagram_room: self.datagrams.room(via.exchange()),
-        };
-        if let Stage::Syn { may_have_waited, .. } = stage {
-            from.slack = may_have_waited + self.datagrams.transit(via.exchange());
-            from.transit = may_have_waited + Duration::from_millis(message.void_after_ms.into());
-        }
+        let from = self.describe_sender(incoming, state, id, proof, message, versions);
+
         let claim = DialectClaim { changes: message.dialect_changes, aiocluster_heard_ms: None };
-        if self.hear_claim(at, Claimant { id, proof, written: lived, transit: from.transit }, Some(claim)) {
+        if self.hear_claim(at, Claimant { id, proof, written: from.lived, transit: from.transit }, Some(claim)) {
             return Ok(self.exchanges.complete(via, None, None));
         }
-        let Some(tidings) = &mut self.tidings else { return Err(Rejected::UnknownExchange) };
-        let knowledge = &mut self.knowledge;
-        let pending = if message.kind == Kind::Answer { self.exchanges.take_pending(via.exchange()) } else { None };
-        if message.kind == Kind::Answer {
-            let is_reused = knowledge.pool.has(via.exchange());
-            let carrier = if is_reused { Carrier::Reused } else { self.datagrams.carrier(via.exchange()) };
-            tidings.prober(knowledge, at).answered(pending, from, carrier);
-        }
-        let answered = pending.map(|pending| pending.purpose);
-        if matches!(answered, Some(Purpose::Offer { .. })) && from.datagram_room.is_some() {
-            tidings.replication.hear_of_offer(true);
-        }
-        let purpose = self.exchanges.purpose(from.exchange).map(|(purpose, _)| purpose);
-        let step = match via {
-            Via::Accepted(_) if is_opening => tidings.answer(knowledge, at, from, message),
-            Via::Accepted(_) => tidings.continue_accepted(knowledge, at, from, message),
-            Via::Dialled(_) => tidings.continue_dialled(
-                knowledge,
-                at,
-                from,
-                message,
-                Progress { purpose, is_first: answered.is_some(), was_announced: is_announced, table_request },
-            ),
-        };
-        let Step { message: answer, versions, parts, reads_on, is_transfer } =
-            tidings.replicate(knowledge, at, from, message, step);
-        let acknowledged = match answered {
-            // A peer that had to ask for this node's id has dropped the farewell, so its answer acknowledges nothing.
-            Some(Purpose::Farewell { version }) if !message.who => Some(version),
-            _ => acknowledged,
-        };
-        // A peer that lacks earlier key-values may have no room for them, or the reply with them may be lost.
-        let acknowledged = acknowledged.map(|version| tidings.own_version_held(message).unwrap_or(version));
-        let table_request = answer.as_ref().and_then(|answer| answer.cursor);
-        self.hear_while_founding(at, hash, if answered == Some(Purpose::Try) { dialled } else { None });
-        self.send_parts(from.exchange, &parts);
-        if versions.lists.as_ref().is_some_and(Lists::wants_reply) {
-            self.datagrams.await_parts(at.now, from.exchange, from.hash, MOST_DATAGRAMS - 1);
-        }
-        let is_kept = !reads_on && self.keep(via, id, message, answered);
-        let answer = if let Some(mut answer) = answer
-            && let Some(tidings) = &mut self.tidings
-        {
-            answer.more |= is_kept;
-            Some(tidings.packet(&mut self.knowledge, at, answer, &versions))
-        } else {
-            None
-        };
-        if is_transfer {
-            let piece = if from.is_dialler { answer.as_ref().map_or(0, Bytes::len) } else { packet.len() };
-            self.exchanges.prolong(timing(&self.knowledge.config, at), from.exchange, piece);
-        }
+
+        let answered = self.note_first_answer(at, from, message);
+        let step = self.next_step(at, via, from, message, state, answered).ok_or(Rejected::UnknownExchange)?;
+        let acknowledged = self.acknowledged_version(message, state, answered);
+        self.hear_while_founding(at, from.hash, if answered == Some(Purpose::Try) { dialled } else { None });
+
+        let reads_on = step.reads_on;
+        let table_request = step.message.as_ref().and_then(|answer| answer.cursor);
+        let answer = self.carry_out_step(at, incoming, from, message, answered, step);
+
         // A sender that shows a sum proves itself when this node pulls from it.
-        if !message.messages.is_empty() || (!message.broadcasts.is_empty() && extras.broadcast_sum.is_none()) {
+        if !message.messages.is_empty() || (!message.broadcasts.is_empty() && from.extras.broadcast_sum.is_none()) {
             self.let_prove_itself(at, id);
         }
+
         if !reads_on {
             return Ok(self.exchanges.complete(via, acknowledged.map(|version| (id.clone(), version)), answer));
         }
         // The next message may be a copy of an earlier one, so it only proves that the peer was alive when this node
         // sent its first packet.
-        let asked_at = if is_first { at.now } else { lived };
+        let asked_at = if is_first { at.now } else { state.lived };
         let stage =
             Stage::Message { asked_at, from: Some(id.clone()), is_announced: false, acknowledged, table_request };
         Ok(self.exchanges.wait_for(via, stage, answer))
+    }
+
+    /// Returns the admitted sender of `message`, with the bounds on when it wrote that.
+    fn describe_sender<'a>(
+        &self,
+        Incoming { via, source, dialled, packet, .. }: Incoming<'a>,
+        state: ExchangeState,
+        id: &'a NodeId,
+        proof: Proof,
+        message: &Message,
+        versions: &'a Versions,
+    ) -> Sender<'a> {
+        let exchange = via.exchange();
+        // An answer was written after this node's question. An opening message may be older than its exchange.
+        let (slack, transit) = match state.may_have_waited {
+            Some(waited) => (
+                waited + self.datagrams.transit(exchange),
+                waited + Duration::from_millis(message.void_after_ms.into()),
+            ),
+            None => (Duration::ZERO, Duration::ZERO),
+        };
+
+        Sender {
+            id,
+            hash: message.sender,
+            source,
+            proof,
+            lived: state.lived,
+            slack,
+            transit,
+            extras: Extras::of(packet),
+            versions,
+            reads_lists: message.revision >= 2,
+            exchange,
+            is_dialler: dialled.is_none(),
+            datagram_room: self.datagrams.room(exchange),
+        }
+    }
+
+    /// If `message` is an answer, tells failure detection and replication. Returns the purpose of the dial if that was
+    /// still waiting for its first answer.
+    fn note_first_answer(&mut self, at: Moment, from: Sender<'_>, message: &Message) -> Option<Purpose> {
+        if message.kind != Kind::Answer {
+            return None;
+        }
+        let tidings = self.tidings.as_mut()?;
+
+        let pending = self.exchanges.take_pending(from.exchange);
+        let is_reused = self.knowledge.pool.has(from.exchange);
+        let carrier = if is_reused { Carrier::Reused } else { self.datagrams.carrier(from.exchange) };
+        tidings.prober(&mut self.knowledge, at).answered(pending, from, carrier);
+
+        let purpose = pending?.purpose;
+        if matches!(purpose, Purpose::Offer { .. }) && from.datagram_room.is_some() {
+            tidings.replication.hear_of_offer(true);
+        }
+        Some(purpose)
+    }
+
+    /// Has the dialect process `message`, and returns how the exchange continues. Returns `None` in aiocluster's
+    /// dialect. `answered` is the result of [`Node::note_first_answer`].
+    fn next_step(
+        &mut self,
+        at: Moment,
+        via: Via,
+        from: Sender<'_>,
+        message: &Message,
+        state: ExchangeState,
+        answered: Option<Purpose>,
+    ) -> Option<Step> {
+        let tidings = self.tidings.as_mut()?;
+        let knowledge = &mut self.knowledge;
+
+        let step = match via {
+            Via::Accepted(_) if state.is_opening => tidings.answer(knowledge, at, from, message),
+            Via::Accepted(_) => tidings.continue_accepted(knowledge, at, from, message),
+            Via::Dialled(exchange) => {
+                let progress = Progress {
+                    purpose: self.exchanges.purpose(exchange).map(|(purpose, _)| purpose),
+                    is_first: answered.is_some(),
+                    was_announced: state.was_announced,
+                    table_request: state.table_request,
+                };
+                tidings.continue_dialled(knowledge, at, from, message, progress)
+            }
+        };
+        Some(tidings.replicate(knowledge, at, from, message, step))
+    }
+
+    /// Returns the version of this node that the peer holds after `message`, if the exchange delivers a farewell.
+    fn acknowledged_version(&self, message: &Message, state: ExchangeState, answered: Option<Purpose>) -> Option<u64> {
+        let version = match answered {
+            // A peer that had to ask for this node's id has dropped the farewell, so its answer acknowledges nothing.
+            Some(Purpose::Farewell { version }) if !message.who => version,
+            _ => state.acknowledged?,
+        };
+        // A peer that lacks earlier key-values may have no room for them, or the reply with them may be lost.
+        Some(self.tidings.as_ref()?.own_version_held(message).unwrap_or(version))
+    }
+
+    /// Sends the further datagrams of `step`, decides whether its connection is kept, and returns its packet, if any.
+    fn carry_out_step(
+        &mut self,
+        at: Moment,
+        Incoming { via, packet, .. }: Incoming<'_>,
+        from: Sender<'_>,
+        message: &Message,
+        answered: Option<Purpose>,
+        step: Step,
+    ) -> Option<Bytes> {
+        self.send_parts(from.exchange, &step.parts);
+        if step.versions.lists.as_ref().is_some_and(Lists::wants_reply) {
+            self.datagrams.await_parts(at.now, from.exchange, from.hash, MOST_DATAGRAMS - 1);
+        }
+
+        let is_kept = !step.reads_on && self.keep(via, from.id, message, answered);
+        let answer = if let Some(mut answer) = step.message
+            && let Some(tidings) = &self.tidings
+        {
+            answer.more |= is_kept;
+            Some(tidings.packet(&mut self.knowledge, at, answer, &step.versions))
+        } else {
+            None
+        };
+
+        if step.is_transfer {
+            let piece = if from.is_dialler { answer.as_ref().map_or(0, Bytes::len) } else { packet.len() };
+            self.exchanges.prolong(timing(&self.knowledge.config, at), from.exchange, piece);
+        }
+        answer
     }
 
     /// Builds a packet that introduces this node, and asks the peer for its id. Returns `None` in aiocluster's dialect.
@@ -383,6 +447,47 @@ impl Node {
             released_version: None,
         };
         self.hear_itself(at, dialled, &report);
+    }
+}
+
+/// What an exchange's [`Stage`] says about the message that has just arrived.
+#[derive(Clone, Copy)]
+struct ExchangeState {
+    /// When the exchange was accepted, or this node sent its first packet. See [`Sender::lived`].
+    lived: Instant,
+    /// How long the first packet of an accepted exchange may have waited for this process. `None` for any other.
+    may_have_waited: Option<Duration>,
+    /// Whether the peer has not identified itself in this exchange before.
+    is_opening: bool,
+    /// This field and the next two are those of [`Stage::Message`].
+    was_announced: bool,
+    acknowledged: Option<u64>,
+    table_request: Option<NodeHash>,
+}
+
+impl ExchangeState {
+    /// Returns `None` unless the exchange waits for a message of this dialect, and `sender` may send it.
+    fn of(stage: &Stage, sender: &NodeId) -> Option<ExchangeState> {
+        match *stage {
+            Stage::Syn { accepted_at, may_have_waited } => Some(ExchangeState {
+                lived: accepted_at,
+                may_have_waited: Some(may_have_waited),
+                is_opening: true,
+                was_announced: false,
+                acknowledged: None,
+                table_request: None,
+            }),
+            Stage::Message { from: Some(ref from), .. } if from != sender => None,
+            Stage::Message { asked_at, ref from, is_announced, acknowledged, table_request } => Some(ExchangeState {
+                lived: asked_at,
+                may_have_waited: None,
+                is_opening: from.is_none(),
+                was_announced: is_announced,
+                acknowledged,
+                table_request,
+            }),
+            Stage::SynAck { .. } | Stage::Ack { .. } | Stage::Close { .. } => None,
+        }
     }
 }
 

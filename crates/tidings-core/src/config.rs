@@ -397,15 +397,15 @@ impl Config {
     /// The effective `failure_detector.max_interval`.
     #[must_use]
     pub fn max_interval(&self) -> Duration {
-        const SHORTEST: Duration = Duration::from_secs(10);
-        self.failure_detector.max_interval.unwrap_or_else(|| SHORTEST.max(self.gossip_interval.saturating_mul(10)))
+        const MIN: Duration = Duration::from_secs(10);
+        self.failure_detector.max_interval.unwrap_or_else(|| MIN.max(self.gossip_interval.saturating_mul(10)))
     }
 
     /// The effective `failure_detector.initial_interval`.
     #[must_use]
     pub fn initial_interval(&self) -> Duration {
-        const SHORTEST: Duration = Duration::from_secs(1);
-        self.failure_detector.initial_interval.unwrap_or_else(|| SHORTEST.max(self.gossip_interval))
+        const MIN: Duration = Duration::from_secs(1);
+        self.failure_detector.initial_interval.unwrap_or_else(|| MIN.max(self.gossip_interval))
     }
 
     /// In aiocluster's dialect: how long a node is silent, at the usual intervals, before it is taken for dead.

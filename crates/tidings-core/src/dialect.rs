@@ -32,7 +32,7 @@ impl Config {
     /// # Errors
     /// The first field that is outside its range.
     pub fn validate(&self) -> Result<(), ConfigError> {
-        let smallest = if self.speaks_tidings() { tidings::SMALLEST_PAYLOAD } else { 0 };
+        let smallest = if self.speaks_tidings() { tidings::MIN_PAYLOAD_SIZE } else { 0 };
         self.check(aiocluster::smallest_payload(self).max(smallest))
     }
 

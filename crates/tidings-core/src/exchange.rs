@@ -33,7 +33,7 @@ pub use source::caller_network;
 pub(crate) use waiting::{Pending, Unanswered};
 
 /// The most connections that may be given up for other dials before the caller has cut them.
-pub(crate) const MOST_GIVEN_UP: usize = 16;
+pub(crate) const MAX_PENDING_ABORTS: usize = 16;
 
 /// What an exchange waits for.
 #[derive(Clone, Debug)]
@@ -338,15 +338,15 @@ impl Exchanges {
         }
     }
 
-    /// Gives a transfer time for its next piece, after one of `bytes`. A transfer that is slower than `LEAST_RATE` uses
+    /// Gives a transfer time for its next piece, after one of `bytes`. A transfer that is slower than `MIN_RATE` uses
     /// up its total timeout, so that a slow peer holds no place for ever.
     ///
     /// Protocol: `slowest-transfer`.
     pub(crate) fn prolong(&mut self, timing: Timing<'_>, id: ExchangeId, bytes: usize) {
         /// In bytes per second.
-        const LEAST_RATE: u32 = 4 << 10;
+        const MIN_RATE: u32 = 4 << 10;
         let Some(exchange) = self.open.get_mut(&id) else { return };
-        let earned = Duration::from_secs(bytes as u64) / LEAST_RATE;
+        let earned = Duration::from_secs(bytes as u64) / MIN_RATE;
         exchange.total_due = (exchange.total_due + earned).min(timing.active + timing.timeouts.total);
         exchange.is_transfer = true;
         self.begin_step(timing, id);

@@ -34,10 +34,10 @@ use crate::basics::time::{Instant, LastSeen};
 use crate::basics::work::Work;
 use crate::config::Dialect;
 use crate::config::limits::DecodeLimits;
-use crate::exchange::MOST_GIVEN_UP;
+use crate::exchange::MAX_PENDING_ABORTS;
 use crate::exchange::{Reply, Via};
 use crate::node::Node;
-use crate::state::{ENTRY_OVERHEAD, LEFT_KEY, LONGEST_FAREWELL, NodeState, ValueStatus, VersionedValue};
+use crate::state::{ENTRY_OVERHEAD, LEFT_KEY, MAX_FAREWELL_BYTES, NodeState, ValueStatus, VersionedValue};
 use crate::status::snapshot::Member;
 use crate::wire::tidings::Versions;
 
@@ -114,19 +114,19 @@ pub fn check(node: &Node) -> Result<(), Violation> {
 
     let open = limits.max_accepted_exchanges
         + knowledge.config.max_dialled()
-        + crate::transport::pool::MOST_WATCHING
-        + MOST_GIVEN_UP;
+        + crate::transport::pool::MAX_WATCH_CONNECTIONS
+        + MAX_PENDING_ABORTS;
     bounded(
         "connections waiting to be aborted",
         node.exchanges().aborts().len(),
-        open + crate::transport::pool::MOST_DIALLED,
+        open + crate::transport::pool::MAX_DIALLED,
     )?;
 
     for (_, peer) in knowledge.members.iter() {
         // The farewell key does not count towards the limits.
         let farewell = peer.state.get_versioned(LEFT_KEY);
         let farewell_bytes = farewell.map_or(0, |farewell| LEFT_KEY.len() + farewell.value.len() + ENTRY_OVERHEAD);
-        bounded("bytes of a farewell", farewell_bytes, LEFT_KEY.len() + LONGEST_FAREWELL + ENTRY_OVERHEAD)?;
+        bounded("bytes of a farewell", farewell_bytes, LEFT_KEY.len() + MAX_FAREWELL_BYTES + ENTRY_OVERHEAD)?;
         let entries = peer.state.entries() - usize::from(farewell.is_some());
         bounded("keys of one node", entries, limits.max_keys_per_node)?;
         bounded("bytes of one node", peer.state.bytes() - farewell_bytes, limits.max_state_bytes_per_node)?;

@@ -71,7 +71,7 @@ use unproven::Unproven;
 pub(crate) use verdict::capped_incarnation;
 
 /// The most members to examine among those that advertise one address. Any number of them may claim it.
-const MOST_AT_ONE_ADDRESS: usize = 64;
+const MAX_SCANNED_PER_ADDRESS: usize = 64;
 
 /// The context of a change to the members: time, config, and where events and counters go. `active` is the time this
 /// process has been running; see [`ActiveClock`](crate::suspicion::ActiveClock).
@@ -191,10 +191,10 @@ impl Members {
         all.into_iter().map(|(_, id, peer)| (id, peer))
     }
 
-    /// Returns the peers at this address, up to `MOST_AT_ONE_ADDRESS`.
+    /// Returns the peers at this address, up to `MAX_SCANNED_PER_ADDRESS`.
     pub(crate) fn at(&self, address: &Address) -> impl Iterator<Item = (&NodeId, &Peer)> {
         let found = self.addresses.at(address).filter_map(|position| self.peers.at(position));
-        found.filter(move |(id, _)| id.gossip_advertise_addr() == address).take(MOST_AT_ONE_ADDRESS)
+        found.filter(move |(id, _)| id.gossip_advertise_addr() == address).take(MAX_SCANNED_PER_ADDRESS)
     }
 
     /// Returns the distinct addresses of the peers that match `is_wanted`.

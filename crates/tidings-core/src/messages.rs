@@ -35,7 +35,7 @@ use outbox::Outbox;
 use queries::Queries;
 use recent::{Bounds, Recent};
 
-pub(crate) use broadcasts::LIFE as BROADCAST_LIFE;
+pub(crate) use broadcasts::TTL as BROADCAST_TTL;
 pub(crate) use outbox::{Outgoing, WIRE_OVERHEAD};
 pub(crate) use recent::Noted;
 

@@ -35,7 +35,7 @@ use crate::transport::datagrams::Datagrams;
 const MIN_PAUSE: Duration = Duration::from_millis(250);
 
 /// The longest pause after which a node that detects its lateness keeps the evidence that it has gathered.
-const LONGEST_STALL: Duration = Duration::from_secs(1);
+const MAX_STALL: Duration = Duration::from_secs(1);
 
 /// The protocol state of one member. It takes in the time and packets, and puts out packets and events.
 ///
@@ -407,11 +407,11 @@ impl Node {
     /// Accounts for an input that may have come later than `expected`. The previous one came at `before`.
     ///
     /// A delay has up to three effects, each with a threshold of its own: from [`LATE`] it slows the pacer, beyond
-    /// [`LONGEST_STALL`] it prevents verdicts, and beyond `tolerance` it is a pause, which the active clock leaves out.
+    /// [`MAX_STALL`] it prevents verdicts, and beyond `tolerance` it is a pause, which the active clock leaves out.
     fn note_delay(&mut self, before: Instant, expected: Instant, tolerance: Duration) {
         self.note_lateness(self.now.saturating_duration_since(expected));
 
-        let is_long = self.now > expected + LONGEST_STALL;
+        let is_long = self.now > expected + MAX_STALL;
         if is_long && let Some(tidings) = &mut self.tidings {
             tidings.detection.stalls.note(expected, self.now, &self.knowledge.config);
         }

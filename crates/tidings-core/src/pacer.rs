@@ -24,13 +24,13 @@ use waves::Waves;
 
 pub(crate) use bucket::Bucket;
 pub(crate) use lateness::LATE;
-pub(crate) use waves::SOON;
+pub(crate) use waves::COALESCE_DELAY;
 
 /// The most dials that wait with one priority, apart from deliveries and transfers. Those are limited by their callers.
-const MOST_WAITING: usize = 256;
+const MAX_QUEUED: usize = 256;
 
 /// A priority that has waited while this many other dials passed goes next.
-const MOST_PASSED_OVER: u8 = 8;
+const MAX_PASSED_OVER: u8 = 8;
 
 /// The probes of this much time may be sent at once.
 const PROBE_BURST: Duration = Duration::from_millis(500);
@@ -135,7 +135,7 @@ impl Pacer {
     pub(crate) fn want(&mut self, now: Instant, dial: Dial) {
         let dials = &mut self.queues[dial.priority as usize].dials;
         let is_same = |(_, other): &(Instant, Dial)| other.purpose == dial.purpose && other.to == dial.to;
-        if dial.lifetime().is_none() || (dials.len() < MOST_WAITING && !dials.iter().any(is_same)) {
+        if dial.lifetime().is_none() || (dials.len() < MAX_QUEUED && !dials.iter().any(is_same)) {
             self.next_expiry = self.next_expiry.min(dial.expiry(now));
             dials.push_back((now, dial));
         }
@@ -184,7 +184,7 @@ impl Pacer {
             return None;
         }
         let ready = others.each_ref().map(first_ready);
-        let is_starved = |index: &usize| others[*index].passed_over >= MOST_PASSED_OVER;
+        let is_starved = |index: &usize| others[*index].passed_over >= MAX_PASSED_OVER;
         let mut candidates = (0..others.len()).filter(|index| ready[*index].is_some());
         let chosen = candidates.clone().find(is_starved).or_else(|| candidates.next())?;
 

@@ -21,13 +21,13 @@ pub(crate) const HEARSAY_STEP_PER_SEC: u64 = 1 << 22;
 
 /// How far a node raises its own heartbeat per second to move past a false claim. Half of `HEARSAY_STEP`, so that peers
 /// that lag slightly still believe its next heartbeat.
-pub(crate) const OWN_STEP: u64 = HEARSAY_STEP_PER_SEC;
+pub(crate) const OWN_HEARTBEAT_STEP: u64 = HEARSAY_STEP_PER_SEC;
 
 /// How far a node raises its versions in one step to move past a false claim.
 pub(crate) const OWN_VERSIONS_STEP: u64 = 1 << 28;
 
 /// How far ahead a false claim may be for a node to still move past it. This is further than any peer believes.
-pub(crate) const FARTHEST_CLAIM: u64 = 4 * OWN_VERSIONS_STEP;
+pub(crate) const MAX_CLAIM_AHEAD: u64 = 4 * OWN_VERSIONS_STEP;
 
 /// Limits on a node's memory and on input from peers.
 #[derive(Clone, Debug, PartialEq, Eq)]

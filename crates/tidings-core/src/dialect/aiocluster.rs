@@ -37,11 +37,11 @@ pub(crate) use sender::{PROTOCOL_REVISION, Sender};
 
 /// The most members absent from a digest to examine for one delta, beyond the digest's length. The next delta examines
 /// others.
-const MOST_UNTOLD: usize = 1_024;
+const MAX_UNLISTED_SCANNED: usize = 1_024;
 
 /// In a cluster larger than this, the released version is updated once per round, not for each packet from an unmarked
 /// peer.
-const MOST_TO_RELEASE_AT_ONCE: usize = 1_024;
+const MAX_MEMBERS_FOR_EAGER_RELEASE: usize = 1_024;
 
 /// A received digest, and the nodes that its entries are about.
 pub(crate) struct ReceivedDigest<'a> {
@@ -91,7 +91,7 @@ impl Aiocluster {
 
         // If digest and delta do not both fit, each gets its share. A larger value may take all the room except this
         // node's own entry, because a node that is never dialled receives key-values only in SynAcks.
-        let delta_part = if sender.is_marked() { room / 2 } else { room / unmarked::DELTA_PART };
+        let delta_part = if sender.is_marked() { room / 2 } else { room / unmarked::DELTA_SHARE_DIVISOR };
         let own_entry = size::node_digest_len(&self.own_entry(knowledge));
         let budget = Budget {
             usual: whole.as_ref().map_or(0, |whole| room - whole.len()).max(delta_part),
@@ -197,7 +197,7 @@ impl Aiocluster {
             Some((id, peer, Some(entry)))
         });
         // If there are too many, start at a random member so that each has its turn.
-        let most = if digest.partial { 0 } else { digest.entries.len() + MOST_UNTOLD };
+        let most = if digest.partial { 0 } else { digest.entries.len() + MAX_UNLISTED_SCANNED };
         let begin = if members.stateful_len() > most { random.index(members.stateful_len()) } else { 0 };
         let untold = members.stateful_from(begin).take(most).filter(|(position, ..)| !subjects.has_peer(*position));
         let mut looked_at = 0;
@@ -292,7 +292,7 @@ fn envelope<'a>(
 /// Returns the length of a packet around an `empty` message, with all length prefixes at their longest.
 fn envelope_len(config: &Config, settings: Settings, empty: Outgoing<'_>) -> usize {
     let dialect = if config.speaks_tidings() { Some(DialectClaim::LONGEST) } else { None };
-    envelope(config, empty, settings, dialect).body_len() + size::GROWTH_OF_LENGTHS
+    envelope(config, empty, settings, dialect).body_len() + size::MAX_PREFIX_GROWTH
 }
 
 /// Returns the room for digest and delta in a packet with a message of this kind.

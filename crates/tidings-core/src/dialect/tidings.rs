@@ -56,7 +56,7 @@ use crate::wire::tidings::NodeHash;
 use broadcasts::BroadcastRepair;
 use detection::Detection;
 use inheritance::Inheritance;
-pub(crate) use key_values::MOST_DATAGRAMS;
+pub(crate) use key_values::MAX_REPLY_DATAGRAMS;
 use last_writes::LastWrites;
 use membership::{Membership, Moved};
 pub(crate) use messages::Messenger;
@@ -70,7 +70,7 @@ use view::View;
 
 /// The minimum `max_payload_size`: a normal message, the Syn that precedes it when the peer is unknown, and room for
 /// key-values.
-pub(crate) const SMALLEST_PAYLOAD: usize = 4_096;
+pub(crate) const MIN_PAYLOAD_SIZE: usize = 4_096;
 
 /// The state that the tidings dialect keeps in addition to `Knowledge`.
 #[derive(Clone, Debug, Default)]

@@ -12,13 +12,13 @@ use crate::config::Dialect;
 use crate::wire::claim::DialectClaim;
 
 /// The cluster returns to the tidings dialect when no node has needed aiocluster's for this long.
-const QUIET: Duration = Duration::from_secs(60);
+const QUIET_PERIOD: Duration = Duration::from_secs(60);
 
 /// The minimum time between two returns to the tidings dialect.
-const BETWEEN_RETURNS: Duration = Duration::from_secs(300);
+const MIN_RETURN_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The minimum time between two dials to verify an unproved claim, such as one about the dialect.
-const BETWEEN_QUESTIONS: Duration = Duration::from_millis(100);
+const MIN_VERIFICATION_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The result of processing a claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl Agreement {
 
     /// Returns this node's claim about the dialect.
     pub(crate) fn claim(&self, now: Instant) -> DialectClaim {
-        let silence = self.aiocluster_heard.map(|heard| heard.silence(now)).filter(|silence| *silence < QUIET);
+        let silence = self.aiocluster_heard.map(|heard| heard.silence(now)).filter(|silence| *silence < QUIET_PERIOD);
         DialectClaim { changes: self.changes, aiocluster_heard_ms: silence.map(millis) }
     }
 
@@ -101,12 +101,12 @@ impl Agreement {
         let before = self.dialect();
         self.changes = changes;
         // Each relay adds the longest transit time to an age, so news of an aiocluster node may seem a minute old at once.
-        self.stays_until = now + if changes > 1 { BETWEEN_RETURNS } else { QUIET };
+        self.stays_until = now + if changes > 1 { MIN_RETURN_INTERVAL } else { QUIET_PERIOD };
 
-        // No death is detected while the dialect changes. So a third return within `BETWEEN_RETURNS`, which may be
+        // No death is detected while the dialect changes. So a third return within `MIN_RETURN_INTERVAL`, which may be
         // forged, is answered with another change. That keeps the cluster on the dialect that all nodes understand.
         let is_return = before == Dialect::Aiocluster && self.dialect() == Dialect::Tidings;
-        if is_return && self.returns[1].is_some_and(|at| now < at + BETWEEN_RETURNS) {
+        if is_return && self.returns[1].is_some_and(|at| now < at + MIN_RETURN_INTERVAL) {
             self.changes = self.changes.wrapping_add(1);
         }
         if self.dialect() == Dialect::Aiocluster && self.aiocluster_heard.is_none() {
@@ -138,11 +138,11 @@ impl Agreement {
     ///
     /// Protocol: `dialect-return`.
     pub(crate) fn return_if_quiet(&mut self, now: Instant) -> ClaimEffect {
-        let is_quiet = self.aiocluster_heard.is_none_or(|heard| heard.silence(now) >= QUIET);
+        let is_quiet = self.aiocluster_heard.is_none_or(|heard| heard.silence(now) >= QUIET_PERIOD);
         if self.dialect() == Dialect::Tidings || !is_quiet || now < self.stays_until {
             return ClaimEffect::Nothing;
         }
-        self.stays_until = now + BETWEEN_RETURNS;
+        self.stays_until = now + MIN_RETURN_INTERVAL;
         self.returns = [Some(now), self.returns[0]];
         self.changes = self.changes.wrapping_add(1);
         ClaimEffect::Changed
@@ -150,7 +150,7 @@ impl Agreement {
 
     /// Returns whether a peer may be asked to prove a claim now, and if so starts the wait for the next question.
     pub(crate) fn take_turn_to_ask(&mut self, now: Instant) -> bool {
-        let is_due = self.asked_at.is_none_or(|at| now >= at + BETWEEN_QUESTIONS);
+        let is_due = self.asked_at.is_none_or(|at| now >= at + MIN_VERIFICATION_INTERVAL);
         if is_due {
             self.asked_at = Some(now);
         }

@@ -14,7 +14,7 @@ use crate::members::{Members, Peer};
 use crate::status::snapshot::Liveness;
 
 /// How long a node that is not synced waits for a member that may only be paused or cut off.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const GOAL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How far a node has caught up with its cluster.
 #[derive(Clone, Debug)]
@@ -108,7 +108,7 @@ impl CatchUp {
             // An owner that has moved keeps its name and its key-values.
             if let Some((id, peer)) = members.holder(owner.name()).and_then(|id| members.get_full(id)) {
                 let awaits_name = peer.likely_successor(id).is_some_and(|successor| successor.id() == owner);
-                if awaits_name && now < *since + PATIENCE {
+                if awaits_name && now < *since + GOAL_TIMEOUT {
                     return;
                 }
 
@@ -156,7 +156,7 @@ pub(crate) fn may_be_running(peer: &Peer, now: Instant, is_isolated: bool) -> bo
             let refuses = peer.refused_at().is_some() || peer.evidence().is_some_and(|evidence| evidence.port_refuses);
             // A firewall that isolates this node may refuse its connections too.
             let is_killed = refuses && !is_isolated;
-            peer.was_live() && !is_killed && now < peer.since() + PATIENCE
+            peer.was_live() && !is_killed && now < peer.since() + GOAL_TIMEOUT
         }
     }
 }

@@ -3,7 +3,7 @@
 use crate::basics::id::NodeId;
 use crate::basics::time::{Instant, Moment};
 use crate::config::Dialect;
-use crate::config::limits::{FARTHEST_CLAIM, OWN_VERSIONS_STEP};
+use crate::config::limits::{MAX_CLAIM_AHEAD, OWN_VERSIONS_STEP};
 use crate::knowledge::Knowledge;
 use crate::members::NodeReport;
 use crate::reconcile::Known;
@@ -12,11 +12,11 @@ use crate::status::event::EventKind;
 
 /// The margin added when moving past a claim. Another peer may know an earlier run of this node up to a higher version
 /// than the first peer heard. If this run's versions overlapped those, that peer would not notice the difference.
-pub(crate) const MOST_UNHEARD_VERSIONS: u64 = 1 << 20;
+pub(crate) const VERSION_JUMP_MARGIN: u64 = 1 << 20;
 
 /// The minimum number of rounds between two republications of all own keys. By then every member has heard of the last
 /// one, and false claims cannot make the cluster send more than that.
-const ROUNDS_BETWEEN: u32 = 4;
+const MIN_REPUBLISH_ROUNDS: u32 = 4;
 
 /// The outcome of earlier claims.
 #[derive(Clone, Debug, Default)]
@@ -60,12 +60,12 @@ impl Knowledge {
             self.confirm_own(at, by, Complete(held.complete_version));
         }
 
-        if version.saturating_sub(own_version) > FARTHEST_CLAIM {
+        if version.saturating_sub(own_version) > MAX_CLAIM_AHEAD {
             self.refuse_claim(own_version, version);
         } else if is_of_earlier_run || version > own_version {
             if self.take_turn_to_republish(at) {
                 let reached = version.min(own_version + OWN_VERSIONS_STEP);
-                self.own.move_past(reached + MOST_UNHEARD_VERSIONS);
+                self.own.move_past(reached + VERSION_JUMP_MARGIN);
                 self.stats.republished += 1;
             }
         } else if held.last_gc_version > own_gc && self.take_turn_to_republish(at) {
@@ -89,7 +89,7 @@ impl Knowledge {
 
     /// Returns whether the caller may republish now, and if so starts the wait for the next time.
     fn take_turn_to_republish(&mut self, at: Moment) -> bool {
-        let pause = self.config.gossip_interval * ROUNDS_BETWEEN;
+        let pause = self.config.gossip_interval * MIN_REPUBLISH_ROUNDS;
         if self.claims.published_at.is_some_and(|published_at| at.now < published_at + pause) {
             return false;
         }

@@ -31,7 +31,7 @@ pub(super) struct Binding {
 }
 
 /// How often `NameRefused` is repeated for a name while another certificate keeps using it.
-const TOLD_AGAIN_AFTER: Duration = Duration::from_secs(3_600);
+const REPORT_INTERVAL: Duration = Duration::from_secs(3_600);
 
 impl Bindings {
     /// Binds the name of a node that has shown its certificate. Binds no new names once there are `max`. A name that
@@ -82,7 +82,7 @@ impl Binding {
 
     /// Records that another certificate used the name. Returns whether to tell the user.
     pub(super) fn notice_other(&mut self, now: Instant) -> bool {
-        let is_due = self.told_at.is_none_or(|told_at| now >= told_at + TOLD_AGAIN_AFTER);
+        let is_due = self.told_at.is_none_or(|told_at| now >= told_at + REPORT_INTERVAL);
         if is_due {
             self.told_at = Some(now);
         }

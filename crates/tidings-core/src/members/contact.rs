@@ -88,9 +88,9 @@ impl Peer {
     /// Like `refused_at`, but also returns the time of the last failure if more dials failed in a row than packet loss
     /// explains.
     pub(crate) fn shut_at(&self) -> Option<Instant> {
-        const MANY: u32 = 16;
+        const MIN_FAILURES: u32 = 16;
         let failure = self.cold()?.failure?;
-        if failure.consecutive_failures >= MANY { Some(failure.at) } else { self.refused_at() }
+        if failure.consecutive_failures >= MIN_FAILURES { Some(failure.at) } else { self.refused_at() }
     }
 
     /// Clears the last dial failure, which no longer matters once the peer is live.

@@ -274,13 +274,10 @@ impl EndedRuns {
     /// Returns the next later generation of `id`'s name among the forgotten runs.
     fn later(&self, id: &NodeId) -> Option<&NodeId> {
         // Few ids share a generation (they differ in address, say), so a short scan is enough.
-        const MOST_SCANNED: usize = 4;
+        const MAX_SCANNED: usize = 4;
         let of_name = self.rows_from(id).take_while(|(other, _)| other.id.name() == id.name());
         let forgotten = of_name.filter(|(other, row)| other.id != *id && row.signs().is_some());
-        forgotten
-            .take(MOST_SCANNED)
-            .map(|(other, _)| &other.id)
-            .find(|other| other.generation_id() > id.generation_id())
+        forgotten.take(MAX_SCANNED).map(|(other, _)| &other.id).find(|other| other.generation_id() > id.generation_id())
     }
 
     /// Returns whether the report says nothing newer than what was known when the node was forgotten.

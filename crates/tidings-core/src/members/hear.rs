@@ -227,9 +227,9 @@ impl Peer {
     /// silence. The first version of a peer that has not proved itself always passes.
     fn is_within(&self, step: u64, version: u64, env: &Env<'_>) -> bool {
         // With this cap, hearsay cannot get further ahead than the owner will follow.
-        const MOST_SECS: u64 = 60;
+        const MAX_SECS: u64 = 60;
         let known = self.heard_version.max(self.complete_version);
-        let secs = self.pulse.silence(env.now).as_secs().min(MOST_SECS);
+        let secs = self.pulse.silence(env.now).as_secs().min(MAX_SECS);
         let step = step.saturating_add(HEARSAY_STEP_PER_SEC.saturating_mul(secs));
         let is_first = known == 0 && !self.has_proved_itself();
         is_first || version.saturating_sub(known) <= step

@@ -9,7 +9,7 @@ use crate::members::positions::Positions;
 use crate::members::{Challenger, Env, Members, Peer, Rank};
 
 /// The most challengers considered for one digest. Later digests consider others.
-const MOST_CHALLENGERS: usize = 256;
+const MAX_CHALLENGERS: usize = 256;
 
 /// The members to list in digests, as of each one's last refresh. A change that is due only to the passing of time is
 /// picked up in the next round.
@@ -141,14 +141,14 @@ impl Members {
     /// Returns the index at which a digest starts to consider challengers.
     pub(crate) fn challengers_begin(&self, random: &mut Random) -> usize {
         let len = self.listed.challenged.len();
-        if len > MOST_CHALLENGERS { random.index(len) } else { 0 }
+        if len > MAX_CHALLENGERS { random.index(len) } else { 0 }
     }
 
     /// Returns the challengers to list beside the holders, since they may soon replace them. Considers at most
-    /// `MOST_CHALLENGERS` members. An id appears only once in a digest, so a challenger with the holder's id is left
+    /// `MAX_CHALLENGERS` members. An id appears only once in a digest, so a challenger with the holder's id is left
     /// out.
     pub(crate) fn challengers<'a>(&'a self, env: &'a Env<'_>, begin: usize) -> impl Iterator<Item = &'a Challenger> {
-        let some = self.listed.challenged.iter_from(begin).take(MOST_CHALLENGERS);
+        let some = self.listed.challenged.iter_from(begin).take(MAX_CHALLENGERS);
         let of_peers = some.filter_map(|position| {
             let (id, peer) = self.peers.at(position)?;
             Some((id, peer.challenger()?))
@@ -159,16 +159,16 @@ impl Members {
     }
 
     /// Returns the challengers that have appeared after `since` (in active time), and that may have ended before their
-    /// holders began. Considers at most `MOST_CHALLENGERS` members.
+    /// holders began. Considers at most `MAX_CHALLENGERS` members.
     pub(crate) fn possible_predecessors(&self, begin: usize, since: Instant) -> impl Iterator<Item = &Challenger> {
-        let some = self.listed.challenged.iter_from(begin).take(MOST_CHALLENGERS);
+        let some = self.listed.challenged.iter_from(begin).take(MAX_CHALLENGERS);
         let challengers = some.filter_map(|position| self.peers.at(position)?.1.challenger());
         challengers.filter(move |challenger| challenger.may_be_predecessor && challenger.since >= since)
     }
 
     /// Returns how many challengers one digest considers.
     pub(crate) fn challengers_looked_at(&self) -> usize {
-        self.listed.challenged.len().min(MOST_CHALLENGERS) + 1
+        self.listed.challenged.len().min(MAX_CHALLENGERS) + 1
     }
 
     /// Checks the consistency of the sets, for `invariants`.

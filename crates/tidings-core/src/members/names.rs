@@ -275,8 +275,8 @@ impl Members {
 
     /// Records `member`'s votes: for each name in conflict, the run that it lists as the holder in `told`.
     pub(crate) fn take_votes<'a>(&mut self, member: &NodeId, told: impl Iterator<Item = &'a NodeId>) {
-        const MOST_AT_A_TIME: usize = 8;
-        let holders = self.conflicts.iter().take(MOST_AT_A_TIME).filter(|holder| holder.name() != member.name());
+        const MAX_CONFLICTS_SCANNED: usize = 8;
+        let holders = self.conflicts.iter().take(MAX_CONFLICTS_SCANNED).filter(|holder| holder.name() != member.name());
         let mut votes: Vec<(NodeId, Option<&NodeId>)> = holders.map(|holder| (holder.clone(), None)).collect();
         if votes.is_empty() {
             return;

@@ -10,13 +10,13 @@ use crate::members::{Env, Members, NodeReport, Peer, Provenance};
 use crate::status::event::EventKind;
 
 /// Nodes that were never live here get at most one in this many places.
-const UNPROVEN_PART: usize = 4;
+const UNPROVEN_ONE_IN: usize = 4;
 
 /// The lower bound of that quota, unless `max_nodes` is smaller.
-const FEWEST_UNPROVEN: usize = 64;
+const MIN_UNPROVEN: usize = 64;
 
 /// When all places are taken, up to one in this many is freed.
-const DEPARTED_PART: usize = 16;
+const FREED_ONE_IN: usize = 16;
 
 /// How long a departed node keeps its place when places run out, in multiples of `max_interval`.
 const DEPARTED_INTERVALS: u32 = 3;
@@ -109,7 +109,7 @@ impl Members {
         let silences = departed.map(|(id, peer)| (peer.gone_for(env.now), id)).filter(|(silence, _)| *silence >= least);
         let mut silences: Vec<_> = silences.map(|(silence, id)| (silence, id.clone())).collect();
         silences.sort_unstable_by(|a, b| b.cmp(a));
-        let wanted = env.config.limits.max_nodes.div_ceil(DEPARTED_PART);
+        let wanted = env.config.limits.max_nodes.div_ceil(FREED_ONE_IN);
         for (_, id) in silences.into_iter().take(wanted) {
             self.forget(env, &id);
         }
@@ -119,5 +119,5 @@ impl Members {
 /// Returns how many nodes that were never live here may be known at once.
 fn most_unproven(config: &Config) -> usize {
     let max = config.limits.max_nodes;
-    (max / UNPROVEN_PART).max(FEWEST_UNPROVEN.min(max))
+    (max / UNPROVEN_ONE_IN).max(MIN_UNPROVEN.min(max))
 }

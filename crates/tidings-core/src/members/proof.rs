@@ -7,7 +7,7 @@ use crate::basics::time::Instant;
 use crate::members::precedence::Provenance;
 
 /// How long a proof stays valid, in multiples of `max_interval`.
-const INTERVALS: u32 = 3;
+const VALID_INTERVALS: u32 = 3;
 
 /// A node's last proof that it is running, and when it was given (in active time).
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,7 +28,7 @@ impl LastProof {
     /// Returns the proof, unless it has expired.
     pub(super) fn in_force(self, active: Instant, max_interval: Duration) -> Option<Proof> {
         let (proof, at) = self.0?;
-        if active <= at + max_interval * INTERVALS { Some(proof) } else { None }
+        if active <= at + max_interval * VALID_INTERVALS { Some(proof) } else { None }
     }
 }
 

@@ -142,7 +142,7 @@ impl Pulse {
         if self.is_by_verdict {
             return self.silence(env.now) <= env.config.gossip_interval * 2;
         }
-        self.phi(env.active, &env.detector).is_some_and(|phi| phi <= env.detector.phi_threshold().min(SOME_INTERVALS))
+        self.phi(env.active, &env.detector).is_some_and(|phi| phi <= env.detector.phi_threshold().min(MAX_BEATING_PHI))
     }
 
     /// Returns when the run will no longer have [just beaten](Pulse::beats_now) (in active time).
@@ -150,7 +150,7 @@ impl Pulse {
         if self.is_by_verdict {
             return None;
         }
-        self.window.exceeds_at(SOME_INTERVALS.min(env.detector.phi_threshold()), &env.detector)
+        self.window.exceeds_at(MAX_BEATING_PHI.min(env.detector.phi_threshold()), &env.detector)
     }
 
     /// Returns when the run will count as dead if no more heartbeats arrive (in active time).
@@ -233,7 +233,7 @@ impl Pulse {
 
 /// A silence of up to this many mean intervals is no sign that a node has stopped. In a small cluster, where a node is
 /// heard of several times per round, that is little more than two rounds.
-const SOME_INTERVALS: f64 = 4.0;
+const MAX_BEATING_PHI: f64 = 4.0;
 
 /// How long a node that was never live is kept without a heartbeat, in multiples of `max_interval`.
 pub(super) const UNPROVEN_INTERVALS: u32 = 3;

@@ -20,7 +20,7 @@ use crate::status::snapshot::Liveness;
 const DECLINED_ROUNDS: u32 = 60;
 
 /// Making room frees one part in this many of `max_state_bytes`, so that not every piece of a transfer has to wait for it.
-const FREED_PART: usize = 16;
+const FREED_SHARE_DIVISOR: usize = 16;
 
 /// A live member whose key-values are incomplete on this node, because they exceed one of this node's limits.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -171,7 +171,7 @@ impl Members {
             return;
         }
         env.stats.work.visit(self.len());
-        let wanted = needed.max(config.limits.max_state_bytes / FREED_PART);
+        let wanted = needed.max(config.limits.max_state_bytes / FREED_SHARE_DIVISOR);
         for id in self.choose_ended(env, needed, wanted) {
             self.forget(env, &id);
             // Peers may know later signs of life than this node does. Only one from now on shows that the member is back.

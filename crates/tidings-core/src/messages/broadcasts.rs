@@ -14,17 +14,17 @@ use crate::basics::time::{Instant, Moment};
 use crate::wire::tidings::{Broadcast, BroadcastPull, NodeHash};
 
 /// The age at which a broadcast is no longer relayed or accepted.
-pub(crate) const LIFE: Duration = Duration::from_secs(20);
+pub(crate) const TTL: Duration = Duration::from_secs(20);
 
 /// The maximum number of broadcasts that this node sends per minute.
 const MAX_OWN: u32 = 100;
 
 /// The limits on broadcasts accepted from other members. An author's bursts of two minutes arrive within one if the
-/// first is late. Ids are remembered for longer than `LIFE`.
-const TAKEN: Bounds = Bounds { seconds: 60, of_one: 2 * MAX_OWN, of_all: 16_384 };
+/// first is late. Ids are remembered for longer than `TTL`.
+const ACCEPT_BOUNDS: Bounds = Bounds { seconds: 60, of_one: 2 * MAX_OWN, of_all: 16_384 };
 
 /// The room for pushed broadcasts in one packet, in bytes. The first broadcast is included even if it is longer.
-const ROOM: usize = 1_200;
+const MAX_PUSH_BYTES: usize = 1_200;
 
 /// The maximum number of bytes that a broadcast takes in a packet besides its body.
 const WIRE_OVERHEAD: usize = 40;
@@ -61,7 +61,7 @@ struct Held {
 
 impl Held {
     fn is_current(&self, now: Instant) -> bool {
-        now < self.sent_at + LIFE && self.until.is_none_or(|until| now < until)
+        now < self.sent_at + TTL && self.until.is_none_or(|until| now < until)
     }
 
     fn wire_len(&self) -> usize {
@@ -82,7 +82,7 @@ impl Held {
 impl Broadcasts {
     /// Starts to spread a broadcast of this node. Returns `false` if the rate limit is reached.
     pub(crate) fn send(&mut self, at: Moment, own: NodeHash, id: u64, body: Bytes, until: Option<Instant>) -> bool {
-        let bounds = Bounds { of_one: MAX_OWN, ..TAKEN };
+        let bounds = Bounds { of_one: MAX_OWN, ..ACCEPT_BOUNDS };
         if self.first_hand.note(at.active, &bounds, own, id) != Noted::New {
             return false;
         }
@@ -107,12 +107,12 @@ impl Broadcasts {
     /// Protocol: `broadcast-rate`.
     pub(crate) fn hear(&mut self, at: Moment, teller: NodeHash, broadcast: &Broadcast, age: Duration) -> Noted {
         let Broadcast { author, id, wait_ms, .. } = *broadcast;
-        if age >= LIFE || wait_ms == Some(0) || self.first_hand.holds(author, id) || self.relayed.holds(author, id) {
+        if age >= TTL || wait_ms == Some(0) || self.first_hand.holds(author, id) || self.relayed.holds(author, id) {
             return Noted::Known;
         }
 
         let taken = if teller == author { &mut self.first_hand } else { &mut self.relayed };
-        let noted = taken.note(at.active, &TAKEN, author, id);
+        let noted = taken.note(at.active, &ACCEPT_BOUNDS, author, id);
         if noted == Noted::New {
             let number = self.make_room(at.now);
             let body = broadcast.body.clone();
@@ -161,7 +161,7 @@ impl Broadcasts {
         let mut bytes = 0;
         for held in due {
             bytes += held.wire_len();
-            if bytes > ROOM && !pushed.is_empty() {
+            if bytes > MAX_PUSH_BYTES && !pushed.is_empty() {
                 break;
             }
             held.pushes += 1;
@@ -227,8 +227,8 @@ impl Broadcasts {
     }
 
     pub(super) fn check(&self) -> Result<(), &'static str> {
-        self.first_hand.check(&TAKEN)?;
-        self.relayed.check(&TAKEN)?;
+        self.first_hand.check(&ACCEPT_BOUNDS)?;
+        self.relayed.check(&ACCEPT_BOUNDS)?;
         if self.held.len() <= BroadcastPull::MAX_HELD { Ok(()) } else { Err("too many broadcasts are held") }
     }
 }

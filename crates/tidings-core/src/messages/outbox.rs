@@ -13,17 +13,17 @@ use crate::basics::time::Instant;
 use crate::wire::tidings::{NodeHash, Refusal, UserMessage};
 
 /// The maximum total size of unacknowledged messages, in bytes.
-const MOST_BYTES: usize = 16 << 20;
+const MAX_BYTES: usize = 16 << 20;
 
 /// The maximum number of messages in one packet.
-const MOST_AT_ONCE: usize = 64;
+const MAX_PER_PACKET: usize = 64;
 
 /// The maximum number of bytes that a message takes in a packet besides its body: two ids and two lengths.
 pub(crate) const WIRE_OVERHEAD: usize = 32;
 
-/// The wait before the first retry after a failure or a refusal. It doubles up to `LONGEST_PAUSE`.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+/// The wait before the first retry after a failure or a refusal. It doubles up to `MAX_BACKOFF`.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(2);
 
 /// A queue of messages per member, in the order of sending. One exchange per member is open at a time, and carries as
 /// many messages as fit.
@@ -64,7 +64,7 @@ impl Outbox {
     /// Queues a message. A new queue is first tried at `first_try`. Returns `false` if the outbox is full.
     pub(crate) fn push(&mut self, to: NodeHash, message: Outgoing, first_try: Instant) -> bool {
         let bytes = weight(&message.body);
-        if self.bytes + bytes > MOST_BYTES {
+        if self.bytes + bytes > MAX_BYTES {
             return false;
         }
 
@@ -73,7 +73,7 @@ impl Outbox {
             waiting: VecDeque::new(),
             due: message.due,
             next_try: first_try,
-            pause: FIRST_PAUSE,
+            pause: INITIAL_BACKOFF,
             is_open: false,
             refusal: None,
         });
@@ -107,7 +107,7 @@ impl Outbox {
     pub(crate) fn batch(&self, to: NodeHash, now: Instant, mut room: usize) -> Vec<UserMessage> {
         let Some(queue) = self.of.get(&to) else { return Vec::new() };
         let mut batch = Vec::new();
-        for message in queue.waiting.iter().filter(|message| message.due > now).take(MOST_AT_ONCE) {
+        for message in queue.waiting.iter().filter(|message| message.due > now).take(MAX_PER_PACKET) {
             let len = message.body.len() + WIRE_OVERHEAD;
             if len > room {
                 break;
@@ -124,7 +124,7 @@ impl Outbox {
         if let Some(queue) = self.of.get_mut(&to) {
             queue.is_open = false;
             queue.next_try = now + queue.pause;
-            queue.pause = (queue.pause * 2).min(LONGEST_PAUSE);
+            queue.pause = (queue.pause * 2).min(MAX_BACKOFF);
         }
     }
 
@@ -143,7 +143,7 @@ impl Outbox {
         let removed: Vec<Outgoing> = queue.waiting.iter().filter(|message| is_taken(message)).cloned().collect();
         queue.waiting.retain(|message| !is_taken(message));
         if !removed.is_empty() && refusal.is_none() {
-            queue.pause = FIRST_PAUSE;
+            queue.pause = INITIAL_BACKOFF;
             queue.next_try = now;
         }
         self.note_removed(by, removed)
@@ -196,7 +196,7 @@ impl Outbox {
         let bytes: usize = self.of.values().flat_map(|queue| &queue.waiting).map(|message| weight(&message.body)).sum();
         let is_timed = |queue: &Queue| queue.waiting.iter().map(|message| message.due).min() == Some(queue.due);
         let is_sound = bytes == self.bytes && self.of.values().all(is_timed);
-        if is_sound && bytes <= MOST_BYTES {
+        if is_sound && bytes <= MAX_BYTES {
             Ok(())
         } else {
             Err("the outbox does not match its counters, or is over its limit")

@@ -12,7 +12,7 @@ use crate::config::limits::Limits;
 use crate::wire::tidings::NodeHash;
 
 /// The maximum number of open queries.
-const MOST_OPEN: usize = 64;
+const MAX_OPEN: usize = 64;
 
 /// The queries that wait for answers.
 #[derive(Clone, Debug, Default)]
@@ -30,7 +30,7 @@ struct Query {
 
 impl Queries {
     pub(crate) fn has_room(&self) -> bool {
-        self.0.len() < MOST_OPEN
+        self.0.len() < MAX_OPEN
     }
 
     pub(crate) fn begin(&mut self, id: u64, until: Instant) {

@@ -14,17 +14,17 @@ use crate::pacer::Dial;
 use crate::status::snapshot::Liveness;
 
 /// The number of whole rounds among unsynced peers after which a node founds a cluster.
-const ROUNDS: u32 = 2;
+const FOUNDING_ROUNDS: u32 = 2;
 
 /// The most seeds to dial at the start of a round. Up to as many follow, one after each answer.
-const DIALS: usize = 4;
+const MAX_SEED_DIALS: usize = 4;
 
 /// About this many nodes of a cluster dial a seed name again that has led them to the same member twice. If all did,
 /// they would overload the only member behind it.
-const REPEATERS: usize = 8;
+const REDIALLING_NODES: usize = 8;
 
 /// The most answers of seeds that are remembered.
-const MOST_ANSWERS: usize = 64;
+const MAX_ANSWERS: usize = 64;
 
 /// The state of a node that has met only unsynced peers.
 #[derive(Clone, Debug, Default)]
@@ -96,27 +96,27 @@ impl Node {
         // A seed that hangs may be the only old member.
         let is_patient = at.now < since + 2 * self.knowledge.config.exchange_timeouts.connect;
         let awaits_seed = is_patient && self.exchanges.silent().any(|(_, to, _)| self.seeds.contains(to));
-        if founding.rounds >= ROUNDS && !awaits_seed {
+        if founding.rounds >= FOUNDING_ROUNDS && !awaits_seed {
             return self.knowledge.catch_up.set_goal(at.now, &self.knowledge.members);
         }
 
-        for _ in 0..DIALS.min(self.seeds.len()) {
+        for _ in 0..MAX_SEED_DIALS.min(self.seeds.len()) {
             self.ask_next_seed(at);
         }
     }
 
     /// Notes a message of `peer` while this node may found a cluster. After a seed's answer, dials the next seed, up to
-    /// `DIALS` times a round. `tried` is the dialled address, if the message is the answer to a `Try`.
+    /// `MAX_SEED_DIALS` times a round. `tried` is the dialled address, if the message is the answer to a `Try`.
     pub(super) fn hear_while_founding(&mut self, at: Moment, peer: NodeHash, tried: Option<&Address>) {
         if !self.may_found(at) {
             return;
         }
         self.founding.has_heard_peer = true;
         let Some(seed) = tried.filter(|address| self.seeds.contains(address)) else { return };
-        if self.founding.answers.len() < MOST_ANSWERS {
+        if self.founding.answers.len() < MAX_ANSWERS {
             self.founding.answers.push((seed.clone(), peer));
         }
-        if self.founding.further_dials < DIALS {
+        if self.founding.further_dials < MAX_SEED_DIALS {
             self.founding.further_dials += 1;
             self.ask_next_seed(at);
         }
@@ -128,7 +128,7 @@ impl Node {
     fn ask_next_seed(&mut self, at: Moment) {
         let knowledge = &mut self.knowledge;
         let avoided = self.own_addresses.avoided(at.now);
-        let may_repeat = knowledge.random.chance(REPEATERS, knowledge.members.live_len() + 1);
+        let may_repeat = knowledge.random.chance(REDIALLING_NODES, knowledge.members.live_len() + 1);
         let first = self.founding.turn.unwrap_or_else(|| knowledge.random.index(self.seeds.len()));
         let in_turn = self.seeds.iter().enumerate().cycle().skip(first.min(self.seeds.len()));
         for (position, seed) in in_turn.take(self.seeds.len()) {

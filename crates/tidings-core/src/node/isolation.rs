@@ -8,9 +8,9 @@ use crate::basics::time::Instant;
 use crate::config::Config;
 use crate::status::event::EventKind;
 
-/// Members that died within this many rounds, or within `TOGETHER` if that is longer, count as vanishing together.
-const TOGETHER_ROUNDS: u32 = 60;
-const TOGETHER: Duration = Duration::from_secs(60);
+/// Members that died within this many rounds, or within `MIN_WINDOW` if that is longer, count as vanishing together.
+const WINDOW_ROUNDS: u32 = 60;
+const MIN_WINDOW: Duration = Duration::from_secs(60);
 
 /// Whether this node is isolated, judged by how many members it reaches.
 ///
@@ -43,7 +43,7 @@ impl Isolation {
     /// while this node is isolated.
     pub(crate) fn advance_window(&mut self, now: Instant, config: &Config) -> Instant {
         if !self.is_isolated() {
-            let together = TOGETHER.max(config.gossip_interval.saturating_mul(TOGETHER_ROUNDS));
+            let together = MIN_WINDOW.max(config.gossip_interval.saturating_mul(WINDOW_ROUNDS));
             self.counts_from = self.counts_from.max(now - together);
             if now >= self.period_began + together {
                 self.most_live = [self.most_live[1], self.reachable];

@@ -17,25 +17,25 @@ use crate::status::snapshot::Liveness;
 pub(crate) const ROUNDS: u32 = 4;
 
 /// The minimum time that a farewell is allowed, however short the rounds are.
-const SHORTEST: Duration = Duration::from_secs(4);
+const MIN_FAREWELL_TIME: Duration = Duration::from_secs(4);
 
 /// How long a node waits, after its farewell, for members to pull its broadcasts.
-const HANDOVER: Duration = Duration::from_secs(1);
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The minimum number of members to notify, if there are that many. One of them may fail before it passes the news on.
-const MIN_TOLD: usize = 3;
+const MIN_NOTIFIED: usize = 3;
 
 /// If at most this many members stay, all are notified, because any of them may be about to leave too.
-const MAX_ALL_TOLD: usize = 4;
+const NOTIFY_ALL_UP_TO: usize = 4;
 
 /// One round tries at most this many times the number of members to notify. Otherwise, if every exchange fails at once,
 /// as during process shutdown, this node would dial the whole cluster.
-const TRIES: usize = 4;
+const ATTEMPTS_PER_TARGET: usize = 4;
 
 impl Config {
     /// Returns how long a farewell may take. With short rounds, one answer may take longer than several rounds.
     pub(crate) fn longest_farewell(&self) -> Duration {
-        (self.gossip_interval * ROUNDS).max(SHORTEST)
+        (self.gossip_interval * ROUNDS).max(MIN_FAREWELL_TIME)
     }
 }
 
@@ -85,7 +85,7 @@ impl Leaving {
     ///
     /// Protocol: `broadcast-handover`.
     pub(crate) fn await_handover(&mut self, now: Instant) -> bool {
-        self.deadline = self.deadline.min(now + HANDOVER);
+        self.deadline = self.deadline.min(now + HANDOVER_TIMEOUT);
         now < self.deadline
     }
 
@@ -107,7 +107,7 @@ impl Leaving {
         hanging: &[&Address],
         random: &mut Random,
     ) -> Vec<Address> {
-        let tries_left = enough(config).saturating_mul(TRIES).saturating_sub(self.tried.len());
+        let tries_left = enough(config).saturating_mul(ATTEMPTS_PER_TARGET).saturating_sub(self.tried.len());
         let missing = self.missing(members, config).saturating_sub(open).min(tries_left);
         if missing == 0 {
             return Vec::new();
@@ -164,14 +164,14 @@ impl Leaving {
     /// Returns how many of the members that stay still have to be notified.
     fn missing(&self, members: &Members, config: &Config) -> usize {
         let stay = candidates(members, config).len();
-        let wanted = if stay <= MAX_ALL_TOLD { stay } else { stay.min(enough(config)) };
+        let wanted = if stay <= NOTIFY_ALL_UP_TO { stay } else { stay.min(enough(config)) };
         wanted.saturating_sub(self.notified(members, config))
     }
 }
 
 /// Returns the number of members to notify if many stay.
 fn enough(config: &Config) -> usize {
-    config.gossip_count.max(MIN_TOLD)
+    config.gossip_count.max(MIN_NOTIFIED)
 }
 
 /// Returns the members that may be dialled and are not known to be leaving: the live ones or, if there are none, the

@@ -8,9 +8,9 @@ use crate::basics::id::Address;
 use crate::basics::id::hash::NodeHash;
 use crate::basics::time::{Instant, Moment};
 use crate::config::ExchangeTimeouts;
-use crate::dialect::tidings::MOST_DATAGRAMS;
+use crate::dialect::tidings::MAX_REPLY_DATAGRAMS;
 use crate::exchange::{
-    ExchangeId, Exchanges, MOST_GIVEN_UP, Outcome, Pending, Priority, Purpose, Transmit, Unanswered,
+    ExchangeId, Exchanges, MAX_PENDING_ABORTS, Outcome, Pending, Priority, Purpose, Transmit, Unanswered,
 };
 use crate::pacer::{Carrier, Dial, Handshake, LATE};
 
@@ -185,11 +185,11 @@ impl Node {
         // Connections that the caller has yet to cut count too.
         let uncut = self.exchanges.aborts().len();
         if !self.is_full(dial.purpose) {
-            return self.exchanges.dialled() + uncut < self.knowledge.config.max_dialled() + MOST_GIVEN_UP;
+            return self.exchanges.dialled() + uncut < self.knowledge.config.max_dialled() + MAX_PENDING_ABORTS;
         }
         let others = self.exchanges.unanswered().filter(|other| gives_way(other, dial));
         let least = others.min_by_key(|other| (!other.is_late, core::cmp::Reverse(other.priority)));
-        if uncut < MOST_GIVEN_UP
+        if uncut < MAX_PENDING_ABORTS
             && let Some(Unanswered { id: exchange, .. }) = least
         {
             self.give_up_connection(exchange);
@@ -224,7 +224,7 @@ impl Node {
             return self.request_connection(at, too_long, priority);
         }
         if matches!(self.exchanges.purpose(exchange), Some((Purpose::Offer { .. } | Purpose::Round(_), _))) {
-            self.datagrams.await_parts(at.now, exchange, reader, MOST_DATAGRAMS - 1);
+            self.datagrams.await_parts(at.now, exchange, reader, MAX_REPLY_DATAGRAMS - 1);
         }
 
         self.knowledge.pacer.charge(at.now, priority, Carrier::Datagrams, &self.knowledge.config);

@@ -15,17 +15,17 @@ use crate::pacer::Dial;
 use crate::status::snapshot::Liveness;
 
 /// The least wait before a new node dials. Its user may subscribe and write first.
-const FIRST_DIAL: Duration = Duration::from_millis(10);
+const FIRST_DIAL_DELAY: Duration = Duration::from_millis(10);
 
 /// The most that is added to that wait, so that nodes which start together do not reach a seed in one instant.
-const FIRST_DIAL_SPREAD: Duration = Duration::from_millis(40);
+const FIRST_DIAL_JITTER: Duration = Duration::from_millis(40);
 
 impl Node {
     /// Has a new node search its seeds without waiting for a round, unless it has no other node to join.
     pub(super) fn plan_first_dial(&mut self) {
         let own = [self.id().gossip_advertise_addr().clone()];
         if !self.knowledge.catch_up.is_first() {
-            let wait = FIRST_DIAL + self.knowledge.random.within(FIRST_DIAL_SPREAD);
+            let wait = FIRST_DIAL_DELAY + self.knowledge.random.within(FIRST_DIAL_JITTER);
             self.begin_seed_search(self.now + wait, &own, 0);
         }
     }

@@ -16,7 +16,7 @@ use crate::basics::identity::Proof;
 use crate::basics::time::{Instant, Moment};
 use crate::config::ExchangeTimeouts;
 use crate::dialect::aiocluster;
-use crate::dialect::tidings::{MOST_DATAGRAMS, Opened, Progress, Sender, Step};
+use crate::dialect::tidings::{MAX_REPLY_DATAGRAMS, Opened, Progress, Sender, Step};
 use crate::exchange::{Outcome, Priority, Purpose, Rejected, Reply, Stage, Timing, Transmit, Via};
 use crate::members::{NodeReport, Provenance};
 use crate::pacer::{Carrier, Dial};
@@ -32,11 +32,11 @@ impl Node {
     /// They outlast the time after which an exchange counts as failed. So a late handshake is not cut and repeated, and a
     /// late answer is used.
     pub(super) fn tidings_timeouts(&self) -> Option<ExchangeTimeouts> {
-        const LATE: Duration = Duration::from_secs(2);
+        const GRACE: Duration = Duration::from_secs(2);
         let step = self.tidings.as_ref()?.detection.timeout(&self.knowledge, Carrier::Connection);
         let configured = &self.knowledge.config.exchange_timeouts;
-        let connect = (step * 2 + LATE).min(configured.connect);
-        let packet = (step + LATE).min(configured.packet);
+        let connect = (step * 2 + GRACE).min(configured.connect);
+        let packet = (step + GRACE).min(configured.packet);
         Some(ExchangeTimeouts { connect, packet, total: configured.total })
     }
 
@@ -385,7 +385,7 @@ impl Node {
     ) -> Option<Bytes> {
         self.send_parts(from.exchange, &step.parts);
         if step.versions.lists.as_ref().is_some_and(Lists::wants_reply) {
-            self.datagrams.await_parts(at.now, from.exchange, from.hash, MOST_DATAGRAMS - 1);
+            self.datagrams.await_parts(at.now, from.exchange, from.hash, MAX_REPLY_DATAGRAMS - 1);
         }
 
         let is_kept = !step.reads_on && self.keep(via, from.id, message, answered);

@@ -13,22 +13,22 @@ const UNLIMITED: u32 = 1_024;
 
 /// The first halving starts from what the node has spent, but from no less than this. A quiet node spends next to
 /// nothing, and one stall should not leave it unable to probe.
-const LEAST_HALVED: u32 = 16;
+const MIN_BEFORE_HALVING: u32 = 16;
 
 /// The allowance never falls below this, nor below half of a connection. So late peers cannot stop a node.
-const FLOOR: u32 = 2;
+const MIN_ALLOWANCE: u32 = 2;
 
 /// The allowance doubles in each round once it has not been halved for this long. Until then it grows by a quarter.
-const CALM: Duration = Duration::from_secs(5);
+const FAST_GROWTH_AFTER: Duration = Duration::from_secs(5);
 
 /// The late answers of this many members halve the allowance, if most answers of a round are late.
-const SEVERAL: usize = 3;
+const MIN_LATE_MEMBERS: usize = 3;
 
 /// The dials of this much time may be opened at once.
 const BURST: Duration = Duration::from_millis(500);
 
 /// The most time that a node can owe, however much it has spent.
-const MOST_OWED: Duration = Duration::from_secs(5);
+const MAX_DEBT: Duration = Duration::from_secs(5);
 
 /// The cost that this node may spend in a *period*: a round, or a second if rounds are longer.
 #[derive(Clone, Debug, Default)]
@@ -57,7 +57,7 @@ impl Allowance {
 
     pub(super) fn spend(&mut self, now: Instant, cost: u32, config: &Config) {
         self.spent[0] = self.spent[0].saturating_add(cost);
-        self.bucket.add(now, self.time_for(cost, config), MOST_OWED);
+        self.bucket.add(now, self.time_for(cost, config), MAX_DEBT);
     }
 
     /// Sets the allowance to half of itself, or of the recent spending if that is less, down to a floor. Does so at
@@ -69,13 +69,13 @@ impl Allowance {
             return;
         }
         let spent = self.spent[0].max(self.spent[1]) / periods_a_round(config);
-        let before = self.limit.map_or(UNLIMITED, |(limit, _)| limit).min(spent.max(LEAST_HALVED));
-        self.limit = Some(((before / 2).max(connection / 2).max(FLOOR), now));
+        let before = self.limit.map_or(UNLIMITED, |(limit, _)| limit).min(spent.max(MIN_BEFORE_HALVING));
+        self.limit = Some(((before / 2).max(connection / 2).max(MIN_ALLOWANCE), now));
     }
 
     pub(super) fn answered(&mut self, by: NodeHash, is_late: bool) {
         self.late_surplus = self.late_surplus.saturating_add(if is_late { 1 } else { -1 });
-        if is_late && self.late_members.len() < SEVERAL {
+        if is_late && self.late_members.len() < MIN_LATE_MEMBERS {
             self.late_members.insert(by);
         }
     }
@@ -85,7 +85,7 @@ impl Allowance {
     ///
     /// Protocol: `allowance-increase`.
     pub(super) fn begin_round(&mut self, now: Instant, connection: u32, config: &Config) {
-        if self.late_members.len() >= SEVERAL && self.late_surplus > 0 {
+        if self.late_members.len() >= MIN_LATE_MEMBERS && self.late_surplus > 0 {
             self.halve(now, connection, config);
         }
         self.late_members.clear();
@@ -95,7 +95,7 @@ impl Allowance {
         if now < halved_at + period(config) {
             return;
         }
-        let step = if now >= halved_at + CALM { limit } else { limit / 4 + 1 };
+        let step = if now >= halved_at + FAST_GROWTH_AFTER { limit } else { limit / 4 + 1 };
         let raised = limit.saturating_add(step.saturating_mul(periods_a_round(config)));
         self.limit = if raised < UNLIMITED { Some((raised, halved_at)) } else { None };
     }

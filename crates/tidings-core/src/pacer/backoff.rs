@@ -15,16 +15,16 @@ const MAX_DOUBLINGS_ANSWERED: u32 = 3;
 
 /// The backoff applies to a live node that has answered only after this many failures in a row, because the network may
 /// be lossy.
-const PATIENCE: u32 = 8;
+const TOLERATED_FAILURES: u32 = 8;
 
 /// The number of dials to unproven addresses that may fail before such dials are rationed.
-const ALLOWANCE: u32 = 16;
+const UNPROVEN_DIAL_BUDGET: u32 = 16;
 
 /// The allowance regains one dial in this many rounds.
 const ROUNDS_PER_DIAL: u64 = 16;
 
 /// The cap on `spent`. Dials that are under way when the allowance runs out still count, up to this total.
-const MOST_SPENT: u32 = 2 * ALLOWANCE;
+const MAX_SPENT: u32 = 2 * UNPROVEN_DIAL_BUDGET;
 
 /// The interval, in rounds, for dropping the records of addresses where no node is known.
 const ROUNDS_BETWEEN_PRUNES: u64 = 64;
@@ -90,7 +90,7 @@ impl Backoff {
     /// Records that a dial to `address` got no valid answer, and starts its backoff.
     pub(crate) fn failed(&mut self, now: Instant, address: &Address, interval: Duration, random: &mut Random) {
         if !self.is_proven(address) {
-            self.spent = self.spent.saturating_add(1).min(MOST_SPENT);
+            self.spent = self.spent.saturating_add(1).min(MAX_SPENT);
         }
         let record = self.record(address);
         let most = if record.has_answered { MAX_DOUBLINGS_ANSWERED } else { MAX_DOUBLINGS };
@@ -103,14 +103,14 @@ impl Backoff {
     }
 
     /// Returns whether `address` is backing off and must not be dialled now. A live node that has answered there before
-    /// is held back only after `PATIENCE` failures in a row.
+    /// is held back only after `TOLERATED_FAILURES` failures in a row.
     pub(crate) fn is_held_back(&self, now: Instant, address: &Address, is_live: bool) -> bool {
         // Fast path: usually no address is backing off.
         if now >= self.longest_wait {
             return false;
         }
         self.records.get(address).is_some_and(|record| {
-            let is_spared = is_live && record.has_answered && record.failures < PATIENCE;
+            let is_spared = is_live && record.has_answered && record.failures < TOLERATED_FAILURES;
             now < record.not_before && !is_spared
         })
     }
@@ -122,7 +122,7 @@ impl Backoff {
 
     /// Returns how many unproven addresses may be dialled now.
     pub(crate) fn allowance(&self) -> usize {
-        ALLOWANCE.saturating_sub(self.spent) as usize
+        UNPROVEN_DIAL_BUDGET.saturating_sub(self.spent) as usize
     }
 
     /// Returns how many dials to `address` have failed in a row.
@@ -170,7 +170,7 @@ mod tests {
     fn backoff_is_milder_for_proven_addresses_and_live_members() {
         let mut backoff = Backoff::default();
         backoff.answered(&host(1));
-        for _ in 1..PATIENCE {
+        for _ in 1..TOLERATED_FAILURES {
             backoff.failed(secs(10), &host(1), SECOND, &mut random(1));
             assert!(!backoff.is_held_back(secs(10), &host(1), true));
             assert!(backoff.is_held_back(secs(10), &host(1), false));
@@ -194,7 +194,7 @@ mod tests {
                 backoff.failed(secs(round), &host(dialled), SECOND, &mut random);
             }
         }
-        assert!(dialled <= ALLOWANCE + 3_600 / 16 + 3, "{dialled}");
+        assert!(dialled <= UNPROVEN_DIAL_BUDGET + 3_600 / 16 + 3, "{dialled}");
         assert!(backoff.records.len() < 64, "{} are remembered", backoff.records.len());
     }
 
@@ -203,11 +203,11 @@ mod tests {
         let mut backoff = Backoff::default();
         backoff.note_inbound(&host(1));
         backoff.failed(secs(1), &host(1), SECOND, &mut random(1));
-        assert_eq!(backoff.allowance(), ALLOWANCE as usize);
+        assert_eq!(backoff.allowance(), UNPROVEN_DIAL_BUDGET as usize);
         assert!(backoff.is_held_back(secs(1), &host(1), true), "it waits all the same");
         for number in 2..1_000 {
             backoff.failed(secs(1), &host(number), SECOND, &mut random(1));
         }
-        assert_eq!((backoff.allowance(), backoff.spent), (0, MOST_SPENT));
+        assert_eq!((backoff.allowance(), backoff.spent), (0, MAX_SPENT));
     }
 }

@@ -11,10 +11,10 @@ pub(crate) const LATE: Duration = Duration::from_millis(50);
 
 /// A node is *busy* once its timers have been late by this much in all. That is early on purpose: under a quota, stalls
 /// grow from a fifth of a second to many seconds when the demand does not even double.
-const BUSY: Duration = Duration::from_millis(150);
+const BUSY_THRESHOLD: Duration = Duration::from_millis(150);
 
 /// Lateness is forgotten once timers have been on time for this long.
-const MEMORY: Duration = Duration::from_secs(5);
+const RECOVERY_TIME: Duration = Duration::from_secs(5);
 
 /// The recent lateness of this node's timers.
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,18 +28,18 @@ pub(super) struct Lateness {
 }
 
 impl Lateness {
-    /// Adds a timer that ran `late`. The sum starts anew if timers had been on time for `MEMORY`.
+    /// Adds a timer that ran `late`. The sum starts anew if timers had been on time for `RECOVERY_TIME`.
     pub(super) fn note(&mut self, now: Instant, late: Duration) {
         let due = now - late;
-        if self.sum.is_zero() || due >= self.last_at + MEMORY {
+        if self.sum.is_zero() || due >= self.last_at + RECOVERY_TIME {
             self.sum = Duration::ZERO;
             self.first_at = due;
         }
-        self.sum = self.sum.saturating_add(late).min(BUSY);
+        self.sum = self.sum.saturating_add(late).min(BUSY_THRESHOLD);
         self.last_at = now;
     }
 
     pub(super) fn busy_since(&self, now: Instant) -> Option<Instant> {
-        if self.sum >= BUSY && now < self.last_at + MEMORY { Some(self.first_at) } else { None }
+        if self.sum >= BUSY_THRESHOLD && now < self.last_at + RECOVERY_TIME { Some(self.first_at) } else { None }
     }
 }

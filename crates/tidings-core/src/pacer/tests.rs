@@ -141,5 +141,5 @@ fn blocked_dials_delay_no_others_and_expire_except_deliveries() {
 fn dial_queue_is_bounded() {
     let mut pacer = Pacer::default();
     (0..1_000).for_each(|number| pacer.want(at(0), dial(number, Priority::Relay)));
-    assert_eq!(pacer.waiting(), MOST_WAITING);
+    assert_eq!(pacer.waiting(), MAX_QUEUED);
 }

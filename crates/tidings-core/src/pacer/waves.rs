@@ -6,17 +6,17 @@ use super::bucket::Bucket;
 use crate::basics::time::Instant;
 
 /// The delay before news is passed on, so that news that follows shortly can go with it.
-pub(crate) const SOON: Duration = Duration::from_millis(50);
+pub(crate) const COALESCE_DELAY: Duration = Duration::from_millis(50);
 
 /// The minimum time between two waves of news.
-const PAUSE: Duration = Duration::from_millis(150);
+const MIN_INTERVAL: Duration = Duration::from_millis(150);
 
 /// The burst allowance and the drain rate of the bucket. A node that sends more news has to wait.
 const BURST: Duration = Duration::from_millis(90);
 const BYTES_PER_MS: u64 = 10;
 
 /// The cap on that wait: a seed answers thousands of nodes at once, and still has its own news to pass on.
-const LONGEST: Duration = Duration::from_secs(2);
+const MAX_DELAY: Duration = Duration::from_secs(2);
 
 /// The timing of waves. A *wave* is the few exchanges that pass pending news on at one instant.
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,7 +31,7 @@ pub(super) struct Waves {
 impl Waves {
     /// Returns when news that has waited since `since` is due, if waves are at least `pause` apart.
     pub(super) fn due(&self, since: Instant, pause: Duration) -> Instant {
-        (since + SOON).max(self.sent_at + pause.max(PAUSE)).max(self.bytes.opens_at(BURST))
+        (since + COALESCE_DELAY).max(self.sent_at + pause.max(MIN_INTERVAL)).max(self.bytes.opens_at(BURST))
     }
 
     pub(super) fn sent(&mut self, now: Instant) {
@@ -40,7 +40,7 @@ impl Waves {
 
     pub(super) fn charge(&mut self, now: Instant, bytes: usize) {
         let micros = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_mul(1_000) / BYTES_PER_MS;
-        self.bytes.add(now, Duration::from_micros(micros), LONGEST);
+        self.bytes.add(now, Duration::from_micros(micros), MAX_DELAY);
     }
 }
 

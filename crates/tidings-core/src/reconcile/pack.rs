@@ -47,9 +47,9 @@ impl Budget {
     }
 }
 
-/// In `draw`, one node's news counts as at most `room / LARGEST_PART`, so that large news does not shut out other
+/// In `draw`, one node's news counts as at most `room / NODE_SHARE_DIVISOR`, so that large news does not shut out other
 /// nodes.
-const LARGEST_PART: usize = 8;
+const NODE_SHARE_DIVISOR: usize = 8;
 
 /// Keeps the news of a random selection of nodes if not all of it fits in `room`. Peers that are asked at the same time
 /// then send different news, instead of all sending the same small part of every node's. The selection is consecutive
@@ -57,7 +57,7 @@ const LARGEST_PART: usize = 8;
 pub(crate) fn draw(news: &mut Vec<News<'_>>, room: usize, lengths: &impl Lengths, random: &mut Random) {
     let first = random.index(news.len());
     news.rotate_left(first);
-    let most = (room / LARGEST_PART).max(1);
+    let most = (room / NODE_SHARE_DIVISOR).max(1);
     let mut left = room;
     let mut drawn = 0;
 

@@ -6,7 +6,7 @@ use crate::invariants;
 use crate::node::Node;
 
 /// The highest counter value that a checkpoint may contain. No real value comes close, and it leaves room to count up.
-const HIGHEST: u64 = MAX_VERSION + (MAX_VERSION >> 1);
+const MAX_COUNTER: u64 = MAX_VERSION + (MAX_VERSION >> 1);
 
 /// # Errors
 /// Returns the condition that is violated.
@@ -20,7 +20,7 @@ pub(super) fn check(node: &Node) -> Result<(), &'static str> {
         knowledge.events.last_sequence(),
         node.exchanges().last_id().number(),
     ];
-    if numbers.iter().any(|number| *number > HIGHEST) {
+    if numbers.iter().any(|number| *number > MAX_COUNTER) {
         return Err("a number is higher than anything can be counted");
     }
     invariants::check(node).map_err(|_| "its tables do not agree with each other, or are over a limit")

@@ -32,7 +32,7 @@ pub const MAX_AGENT_REPORT_BYTES: usize = 256;
 pub(crate) const LEFT_KEY: &str = "tidings.left";
 
 /// The maximum accepted length of that key's value in bytes. This node writes one byte.
-pub(crate) const LONGEST_FAREWELL: usize = 64;
+pub(crate) const MAX_FAREWELL_BYTES: usize = 64;
 
 /// One node's key-values as known here, including tombstones.
 ///
@@ -503,7 +503,7 @@ impl NodeState {
         let bytes = self.bytes - held.map_or(0, Entry::bytes) + entry_bytes(&update.key, &update.value);
         let limit = if &*update.key == LEFT_KEY {
             // Accept a farewell even if the owner's state is at its limits, but not an oversized value hidden in it.
-            if update.value.len() <= LONGEST_FAREWELL {
+            if update.value.len() <= MAX_FAREWELL_BYTES {
                 return None;
             }
             Limit::ValueBytes

@@ -241,8 +241,8 @@ struct Beginning<'a>(&'a str);
 
 impl fmt::Display for Beginning<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const MOST_CHARS: usize = 40;
-        match self.0.char_indices().nth(MOST_CHARS) {
+        const MAX_CHARS: usize = 40;
+        match self.0.char_indices().nth(MAX_CHARS) {
             Some((end, _)) => write!(f, "{:?}… of {} bytes", &self.0[..end], self.0.len()),
             None => write!(f, "{:?}", self.0),
         }

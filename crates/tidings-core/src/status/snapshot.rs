@@ -150,8 +150,8 @@ impl Member {
     /// failed. Dials that failed before the member came back to life do not count.
     #[must_use]
     pub fn is_out_of_reach(&self) -> bool {
-        const MOST_FAILURES: u32 = 2;
-        let is_failing = |failure: DialFailure| failure.consecutive_failures > MOST_FAILURES;
+        const MAX_FAILURES: u32 = 2;
+        let is_failing = |failure: DialFailure| failure.consecutive_failures > MAX_FAILURES;
         self.is_live() && self.contact.failure.is_some_and(is_failing)
     }
 

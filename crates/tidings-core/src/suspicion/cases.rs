@@ -22,22 +22,22 @@ pub(crate) const BATCH: Duration = Duration::from_millis(250);
 const MAX_BATCHES: u32 = 60;
 
 /// The number of nodes, including this one, that must report a failure. Fewer suffice if fewer answer.
-const PATHS: usize = 5;
+const MIN_PATHS: usize = 5;
 
 /// The number of distinct instants (see `instant_of`) at which probes must have failed.
-const INSTANTS: u32 = 6;
+const MIN_INSTANTS: u32 = 6;
 
 /// The most nodes that a case remembers as asked, and as reporting a failure.
 const MAX_HELPERS: usize = 64;
 
 /// The most direct probes in a batch, however little one failure is worth.
-const MOST_A_BATCH: u32 = 12;
+const MAX_PROBES_PER_BATCH: u32 = 12;
 
 /// If the member or this node is busy, a batch has a single probe and lasts this many times as long.
-pub(super) const SLOWER: u32 = 4;
+pub(super) const BUSY_SLOWDOWN: u32 = 4;
 
 /// With up to this many cases or suspects, a node asks additional members about each.
-pub(super) const MOST_WITH_EXTRA_QUESTIONS: usize = 2;
+pub(super) const MAX_CASES_WITH_EXTRA_PROBES: usize = 2;
 
 /// The evidence against a member that does not answer.
 #[derive(Clone, Debug)]
@@ -223,10 +223,10 @@ impl Cases {
         let case = self.open.get(&who)?;
         let others = self.links.answerers(now).filter(|other| *other != who).count();
         let most = live.saturating_sub(2).max(1);
-        let paths = if others == 0 { 1 } else { PATHS.min(others + 1).max(2).min(most) };
+        let paths = if others == 0 { 1 } else { MIN_PATHS.min(others + 1).max(2).min(most) };
         let is_complete = case.evidence >= config.detection.threshold
             && case.paths.len() >= paths
-            && case.instants.count_ones() >= INSTANTS;
+            && case.instants.count_ones() >= MIN_INSTANTS;
         if !is_complete {
             return None;
         }
@@ -263,10 +263,11 @@ impl Cases {
     ///
     /// Protocol: `case`.
     pub(crate) fn take_turn(&mut self, now: Instant, who: NodeHash, is_slow: bool, config: &Config) -> Option<Turn> {
-        let needed = config.detection.threshold / self.links.worth() / f64::from(INSTANTS);
-        let per_batch = (1..MOST_A_BATCH).find(|probes| f64::from(*probes) >= needed).unwrap_or(MOST_A_BATCH);
+        let needed = config.detection.threshold / self.links.worth() / f64::from(MIN_INSTANTS);
+        let per_batch =
+            (1..MAX_PROBES_PER_BATCH).find(|probes| f64::from(*probes) >= needed).unwrap_or(MAX_PROBES_PER_BATCH);
         let per_batch = if is_slow { 1 } else { per_batch };
-        let batch = if is_slow { BATCH * SLOWER } else { BATCH };
+        let batch = if is_slow { BATCH * BUSY_SLOWDOWN } else { BATCH };
 
         let case = self.open.get_mut(&who)?;
         let begins_batch = case.probes_left == 0;
@@ -282,7 +283,7 @@ impl Cases {
         }
         self.probes.set(who, now + batch / per_batch);
 
-        let asks_successors = self.open.len() <= MOST_WITH_EXTRA_QUESTIONS && self.is_time_for_watchers(who);
+        let asks_successors = self.open.len() <= MAX_CASES_WITH_EXTRA_PROBES && self.is_time_for_watchers(who);
         let successors = if asks_successors { 1 + usize::from(self.links.is_lossy()) } else { 0 };
         Some(Turn { begins_batch, asks_helper, successors })
     }

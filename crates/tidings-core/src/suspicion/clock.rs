@@ -23,7 +23,7 @@ pub(crate) struct ActiveClock {
 }
 
 /// The number of timers that the moving average roughly covers.
-const WEIGHT: u32 = 8;
+const SMOOTHING_DIVISOR: u32 = 8;
 
 impl ActiveClock {
     /// Compares an input's time with the time at which one was `expected`. Returns whether it found a pause, which the
@@ -43,7 +43,8 @@ impl ActiveClock {
     pub(crate) fn timer_came(&mut self, now: Instant, deadline: Instant, most: Duration) {
         if now >= deadline {
             let late = now.saturating_duration_since(deadline).min(most);
-            self.usual_lateness = self.usual_lateness - self.usual_lateness / WEIGHT + late / WEIGHT;
+            self.usual_lateness =
+                self.usual_lateness - self.usual_lateness / SMOOTHING_DIVISOR + late / SMOOTHING_DIVISOR;
         }
     }
 
@@ -63,7 +64,7 @@ mod tests {
     use super::*;
 
     const TOLERANCE: Duration = Duration::from_secs(1);
-    const MOST_USUAL: Duration = Duration::from_secs(2);
+    const MAX_USUAL: Duration = Duration::from_secs(2);
 
     fn at(millis: u64) -> Instant {
         Instant::ZERO + Duration::from_millis(millis)
@@ -87,7 +88,7 @@ mod tests {
             let deadline = now + 100;
             now = deadline + late_ms;
             clock.notice(at(now), at(deadline), TOLERANCE);
-            clock.timer_came(at(now), at(deadline), MOST_USUAL);
+            clock.timer_came(at(now), at(deadline), MAX_USUAL);
         }
         let active = clock.at(at(now)).saturating_duration_since(Instant::ZERO);
         (u64::try_from(active.as_millis()).unwrap_or(u64::MAX), now)
@@ -99,7 +100,7 @@ mod tests {
             let (active, now) = shows_after(100, late_ms);
             assert!(active * 10 > now * 8, "late by {late_ms} ms: {active} of {now}");
         }
-        // Lateness beyond `MOST_USUAL` counts as a pause.
+        // Lateness beyond `MAX_USUAL` counts as a pause.
         let (active, now) = shows_after(100, 10_000);
         assert!((now / 6..now / 4).contains(&active), "{active} of {now}");
     }
@@ -109,9 +110,9 @@ mod tests {
         let mut clock = ActiveClock::default();
         let hour = 3_600_000;
         assert!(clock.notice(at(hour), at(0), TOLERANCE));
-        clock.timer_came(at(hour), at(0), MOST_USUAL);
+        clock.timer_came(at(hour), at(0), MAX_USUAL);
         assert!(clock.notice(at(2 * hour), at(hour), TOLERANCE));
         let shown = clock.at(at(2 * hour)).saturating_duration_since(Instant::ZERO);
-        assert!(shown <= MOST_USUAL, "{shown:?}");
+        assert!(shown <= MAX_USUAL, "{shown:?}");
     }
 }

@@ -21,18 +21,18 @@ pub(crate) struct InputGaps {
 }
 
 /// The time allowed for working off the backlog after a gap.
-const CATCHING_UP: Duration = Duration::from_secs(3);
+const BACKLOG_TIME: Duration = Duration::from_secs(3);
 
 /// Gaps up to this long are ignored. Instead, twice this is added to every estimate.
-const SHORT: Duration = Duration::from_millis(250);
+const MIN_GAP: Duration = Duration::from_millis(250);
 
 impl InputGaps {
     /// Records an input. The previous one, or the start of the node, was at `before`.
     pub(crate) fn input(&mut self, before: Instant, now: Instant) {
-        if now.saturating_duration_since(before) > SHORT {
+        if now.saturating_duration_since(before) > MIN_GAP {
             self.gaps.push_back((before, now));
         }
-        while self.gaps.front().is_some_and(|(_, end)| *end + CATCHING_UP < now) {
+        while self.gaps.front().is_some_and(|(_, end)| *end + BACKLOG_TIME < now) {
             self.gaps.pop_front();
         }
     }
@@ -47,7 +47,7 @@ impl InputGaps {
     pub(crate) fn longest_wait(&self, now: Instant, busy_since: Option<Instant>) -> Duration {
         let since = self.gaps.front().map_or(now, |(start, _)| *start);
         let backlog_since = busy_since.map_or(now, |busy_since| busy_since.max(self.read_up_to));
-        now.saturating_duration_since(since.min(backlog_since)) + SHORT * 2
+        now.saturating_duration_since(since.min(backlog_since)) + MIN_GAP * 2
     }
 }
 
@@ -64,7 +64,7 @@ mod tests {
         for tenth in 0..100 {
             input_gaps.input(Instant::from_millis(100 * tenth) - TENTH, Instant::from_millis(100 * tenth));
         }
-        assert_eq!(input_gaps.longest_wait(secs(10), None), SHORT * 2, "it was there all the time");
+        assert_eq!(input_gaps.longest_wait(secs(10), None), MIN_GAP * 2, "it was there all the time");
         // The process was paused from 9.9 s to 40 s, and now works off its backlog.
         for tenth in 0..30 {
             let now = secs(40) + Duration::from_millis(100 * tenth);
@@ -75,22 +75,22 @@ mod tests {
             let now = secs(40) + Duration::from_millis(100 * tenth);
             input_gaps.input(now - TENTH, now);
         }
-        assert_eq!(input_gaps.longest_wait(secs(44), None), SHORT * 2, "that is over");
+        assert_eq!(input_gaps.longest_wait(secs(44), None), MIN_GAP * 2, "that is over");
     }
 
     #[test]
     fn input_wait_estimate_is_minimal_at_startup() {
         let mut input_gaps = InputGaps::default();
         input_gaps.input(secs(1_000), Instant::from_millis(1_000_100));
-        assert_eq!(input_gaps.longest_wait(Instant::from_millis(1_000_100), None), SHORT * 2);
+        assert_eq!(input_gaps.longest_wait(Instant::from_millis(1_000_100), None), MIN_GAP * 2);
     }
 
     #[test]
     fn busy_nodes_backlog_dates_from_last_answered_request() {
         let mut input_gaps = InputGaps::default();
-        assert_eq!(input_gaps.longest_wait(secs(60), Some(secs(40))), Duration::from_secs(20) + SHORT * 2);
+        assert_eq!(input_gaps.longest_wait(secs(60), Some(secs(40))), Duration::from_secs(20) + MIN_GAP * 2);
         input_gaps.answer_read(secs(55));
-        assert_eq!(input_gaps.longest_wait(secs(60), Some(secs(40))), Duration::from_secs(5) + SHORT * 2);
+        assert_eq!(input_gaps.longest_wait(secs(60), Some(secs(40))), Duration::from_secs(5) + MIN_GAP * 2);
     }
 
     #[test]

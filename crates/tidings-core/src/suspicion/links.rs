@@ -8,13 +8,13 @@ use crate::basics::id::hash::NodeHash;
 use crate::basics::time::Instant;
 
 /// How long a peer counts as answering after its last answer.
-const ANSWERS: Duration = Duration::from_secs(2);
+const ANSWER_TTL: Duration = Duration::from_secs(2);
 
 /// The maximum number of answers remembered.
 const MAX_ANSWERS: usize = 64;
 
 /// The decay per exchange of the counts behind the failure ratio. About the last hundred exchanges matter.
-const FADES: f64 = 0.99;
+const DECAY: f64 = 0.99;
 
 /// The failure ratio above which this node may miss the news of a refutation.
 const LOSSY: f64 = 0.08;
@@ -39,14 +39,14 @@ impl Default for Links {
 impl Links {
     /// Records an answered regular exchange.
     pub(crate) fn exchange_succeeded(&mut self) {
-        self.succeeded = self.succeeded * FADES + 1.0;
-        self.failed *= FADES;
+        self.succeeded = self.succeeded * DECAY + 1.0;
+        self.failed *= DECAY;
     }
 
     /// Records a failed regular exchange with a member that is not suspected.
     pub(crate) fn exchange_failed(&mut self) {
-        self.failed = self.failed * FADES + 1.0;
-        self.succeeded *= FADES;
+        self.failed = self.failed * DECAY + 1.0;
+        self.succeeded *= DECAY;
     }
 
     /// Takes failures that say nothing about the network out of the failure ratio.
@@ -75,7 +75,7 @@ impl Links {
 
     /// Records that `who` has answered this node.
     pub(super) fn answered(&mut self, now: Instant, who: NodeHash) {
-        while self.answers.front().is_some_and(|(at, _)| *at + ANSWERS <= now) || self.answers.len() >= MAX_ANSWERS {
+        while self.answers.front().is_some_and(|(at, _)| *at + ANSWER_TTL <= now) || self.answers.len() >= MAX_ANSWERS {
             self.answers.pop_front();
         }
         self.answers.retain(|(_, other)| *other != who);
@@ -84,7 +84,7 @@ impl Links {
 
     /// Returns the peers that have answered recently.
     pub(crate) fn answerers(&self, now: Instant) -> impl Iterator<Item = NodeHash> {
-        self.answers.iter().filter(move |(at, _)| *at + ANSWERS > now).map(|(_, who)| *who)
+        self.answers.iter().filter(move |(at, _)| *at + ANSWER_TTL > now).map(|(_, who)| *who)
     }
 
     /// Returns whether `sent` is before the end of this process's last pause.

@@ -9,25 +9,25 @@ use core::time::Duration;
 use crate::basics::id::hash::NodeHash;
 use crate::basics::time::{Instant, LastSeen, Timers};
 use crate::config::Config;
-use crate::suspicion::cases::{BATCH, MOST_WITH_EXTRA_QUESTIONS, SLOWER};
+use crate::suspicion::cases::{BATCH, BUSY_SLOWDOWN, MAX_CASES_WITH_EXTRA_PROBES};
 use crate::suspicion::links::Links;
 use crate::suspicion::{Account, Accuser, Cases};
 
 /// The minimum time until a verdict, after hearing an accusation or waking from a pause.
-const FLOOR: Duration = Duration::from_millis(1_500);
+const MIN_TIME_TO_REFUTE: Duration = Duration::from_millis(1_500);
 
 /// An accusation is old if its last failure is longer ago than this. A node that hears it only then was paused or cut
 /// off.
-const OLD: Duration = Duration::from_secs(10);
+const MAX_ACCUSATION_AGE: Duration = Duration::from_secs(10);
 
 /// A verdict was false if the member is alive again within this time. The member is slow or hard to reach.
-const WRONGLY: Duration = Duration::from_secs(10);
+const FALSE_VERDICT_WINDOW: Duration = Duration::from_secs(10);
 
 /// How long a member gets extra time after a false verdict. Each false verdict adds one `suspicion_time`.
-const LENIENCY: Duration = Duration::from_secs(300);
+const FLAP_DAMPING_PERIOD: Duration = Duration::from_secs(300);
 
 /// The limit on that extended time, in multiples of `suspicion_time`.
-const MOST_LENIENCY: u32 = 4;
+const MAX_SUSPICION_MULTIPLIER: u32 = 4;
 
 /// This node's state for a member with a standing accusation.
 #[derive(Clone, Copy, Debug)]
@@ -144,7 +144,7 @@ impl Suspects {
 
         let mut due = due_of(now, silent_since, self.patience(now, who, is_lone), config);
         // When a partition ends, each side accuses the whole other side. So many refutations take longer to spread.
-        if failed_at.silence(now) > OLD {
+        if failed_at.silence(now) > MAX_ACCUSATION_AGE {
             due = due.max(now + config.detection.suspicion_time);
         }
 
@@ -152,8 +152,8 @@ impl Suspects {
         self.suspicions.insert(who, Suspicion { failed_at, verdict_at, is_lone, is_uncounted });
         if !is_dead {
             self.verdicts.set(who, due);
-            if self.verdicts.len() <= MOST_WITH_EXTRA_QUESTIONS {
-                self.last_calls.set(who, due - FLOOR / 3);
+            if self.verdicts.len() <= MAX_CASES_WITH_EXTRA_PROBES {
+                self.last_calls.set(who, due - MIN_TIME_TO_REFUTE / 3);
             }
         }
         !is_lone
@@ -166,10 +166,10 @@ impl Suspects {
     fn refute(&mut self, links: &mut Links, who: NodeHash, seen: Instant) -> bool {
         // An isolated node declares all members dead, which says nothing about them.
         let verdict = self.suspicions.get(&who).filter(|suspicion| !suspicion.is_lone).and_then(|of| of.verdict_at);
-        if verdict.is_some_and(|at| seen < at + WRONGLY) {
+        if verdict.is_some_and(|at| seen < at + FALSE_VERDICT_WINDOW) {
             let times = self.patience(seen, who, false);
             self.false_verdicts.retain(|_, (_, until)| seen < *until);
-            self.false_verdicts.insert(who, (times, seen + LENIENCY));
+            self.false_verdicts.insert(who, (times, seen + FLAP_DAMPING_PERIOD));
         }
         let Some(suspicion) = self.end_suspicion(who) else { return false };
         // The member lives, so the failure was the network's after all.
@@ -180,10 +180,10 @@ impl Suspects {
     }
 
     /// Returns the time until a verdict, in multiples of `suspicion_time`. Each recent false verdict adds one, up to
-    /// `MOST_LENIENCY`, and a lone accusation doubles the result.
+    /// `MAX_SUSPICION_MULTIPLIER`, and a lone accusation doubles the result.
     fn patience(&self, now: Instant, who: NodeHash, is_lone: bool) -> u32 {
         let false_verdicts = self.false_verdicts.get(&who).filter(|(_, until)| now < *until);
-        let patience = false_verdicts.map_or(1, |(times, _)| times.saturating_add(1).min(MOST_LENIENCY));
+        let patience = false_verdicts.map_or(1, |(times, _)| times.saturating_add(1).min(MAX_SUSPICION_MULTIPLIER));
         if is_lone { 2 * patience } else { patience }
     }
 
@@ -216,9 +216,9 @@ impl Suspects {
             let rested = links.woke_at.map_or(Instant::ZERO, |at| at + time_to_refute(config));
             let awaited = match awaited_since(who) {
                 Some(since) => {
-                    let longest = since.plus(config.detection.suspicion_time * MOST_LENIENCY).instant();
+                    let longest = since.plus(config.detection.suspicion_time * MAX_SUSPICION_MULTIPLIER).instant();
                     // Look again soon: the wait ends when neither node is busy any more.
-                    longest.min(now + BATCH * SLOWER)
+                    longest.min(now + BATCH * BUSY_SLOWDOWN)
                 }
                 None => Instant::ZERO,
             };
@@ -277,7 +277,7 @@ impl Suspects {
 /// Returns the minimum time from an accusation to the verdict. The news of a refutation occasionally misses a node, so
 /// one of that node's regular exchanges must fit in between.
 pub(crate) fn time_to_refute(config: &Config) -> Duration {
-    FLOOR.max(config.gossip_interval * 3 / 2)
+    MIN_TIME_TO_REFUTE.max(config.gossip_interval * 3 / 2)
 }
 
 /// Returns when a verdict is due: `times` the `suspicion_time` after the `start` of the silence, but no sooner than

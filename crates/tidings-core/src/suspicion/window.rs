@@ -52,7 +52,7 @@ impl Detector {
             return self;
         }
         // Only half of the factor, because digests list nodes with a new heartbeat first.
-        let longer = (0.5 + 0.5 / share).clamp(1.0, MOST_PATIENCE);
+        let longer = (0.5 + 0.5 / share).clamp(1.0, MAX_COVERAGE_FACTOR);
         let max_interval = Duration::try_from_secs_f64(self.max_interval.as_secs_f64() * longer);
         Detector { patience: self.patience * longer, max_interval: max_interval.unwrap_or(Duration::MAX), ..self }
     }
@@ -72,7 +72,7 @@ impl Detector {
 }
 
 /// The maximum factor by which low digest coverage extends the allowed silence.
-const MOST_PATIENCE: f64 = 16.0;
+const MAX_COVERAGE_FACTOR: f64 = 16.0;
 
 /// The heartbeat history of one node, in constant memory. Its instants come from a clock that stops while this
 /// process is paused.
@@ -178,10 +178,10 @@ impl HeartbeatWindow {
     /// Returns when phi will exceed `phi` if no more heartbeats arrive. `None` while phi is unknown.
     pub(crate) fn exceeds_at(&self, phi: f64, detector: &Detector) -> Option<Instant> {
         // A margin for rounding errors.
-        const ABOVE: Duration = Duration::from_micros(1);
+        const ROUNDING_MARGIN: Duration = Duration::from_micros(1);
         let silence = phi * self.unit_secs(detector)?;
         let silence = Duration::try_from_secs_f64(silence).unwrap_or(Duration::MAX);
-        Some(self.last_heartbeat()? + silence + ABOVE)
+        Some(self.last_heartbeat()? + silence + ROUNDING_MARGIN)
     }
 }
 

@@ -85,7 +85,7 @@ pub struct Carried {
 }
 
 /// The maximum number of ended exchanges waiting to be drained. Beyond it, the oldest are dropped.
-const MOST_ENDED: usize = 256;
+const MAX_ENDED: usize = 256;
 
 /// The least time that a question is taken to have been in transit. A connection proves that the peer was alive when it
 /// was established; a datagram only proves that the sender was alive when it sent it.
@@ -460,7 +460,7 @@ impl Datagrams {
             Side::Dialled { transmit, .. } => (Via::Dialled(exchange), Recipient::Node(transmit.to)),
             Side::Accepted { from, .. } => (Via::Accepted(exchange), Recipient::Source(from)),
         };
-        if self.ended.len() >= MOST_ENDED {
+        if self.ended.len() >= MAX_ENDED {
             self.ended.pop_front();
         }
         self.ended.push_back(Carried { via, address, peer: peer.cloned(), began, outcome, sent, received });

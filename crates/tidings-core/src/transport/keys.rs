@@ -21,7 +21,7 @@ use zeroize::Zeroizing;
 pub use error::{KeysError, RotationError};
 
 /// The maximum number of keys. It bounds the work for an incoming connection, on which every key may be tried.
-const MOST_KEYS: usize = 8;
+const MAX_KEYS: usize = 8;
 
 /// The keys that a node accepts, up to 8. The node uses the first one on the connections that it opens.
 ///
@@ -131,7 +131,7 @@ impl Keys {
             if entries.iter().any(|other| other.id() == entry.id()) {
                 return Err(KeysError::Invalid { line: number, fault: "repeats an earlier key" });
             }
-            if entries.len() == MOST_KEYS {
+            if entries.len() == MAX_KEYS {
                 return Err(KeysError::Invalid { line: number, fault: "is one too many; a node holds at most 8 keys" });
             }
             entries.push(entry);

@@ -24,7 +24,7 @@ const GREETING: [u8; 4] = *b"tdk1";
 /// How far a read may go beyond the bytes that are known to come. It fits a handshake or a typical packet.
 const READ_AHEAD: usize = 1_024;
 /// The most bytes of a long packet that one read asks for.
-const LONGEST_READ: usize = 1 << 16;
+const MAX_READ: usize = 1 << 16;
 
 /// One connection without I/O. It turns the bytes of a stream into packets for a [`Node`](crate::Node), and the node's
 /// packets into bytes.
@@ -128,7 +128,7 @@ impl Link {
     /// [`Link::advance`] next.
     pub fn space(&mut self) -> &mut [u8] {
         let expected = match &self.layer {
-            Layer::Plaintext => self.decoder.space().len().min(LONGEST_READ),
+            Layer::Plaintext => self.decoder.space().len().min(MAX_READ),
             Layer::Sealed(_) => noise::missing_of_record(self.incoming.bytes()),
             Layer::Greeting(_) | Layer::Failed(_) => 0,
         };

@@ -16,7 +16,7 @@ use crate::basics::time::{Instant, Timers};
 use crate::exchange::{ExchangeId, Transmit, caller_network};
 
 pub(crate) use partners::Partners;
-pub(crate) use watch::MOST_WATCHING;
+pub(crate) use watch::MAX_WATCH_CONNECTIONS;
 use watch::Watch;
 
 /// A connection is replaced after this time, before common firewalls forget it.
@@ -27,13 +27,13 @@ pub(crate) const LIFETIME: Duration = Duration::from_secs(400);
 
 /// The most connections in the pool that this node has dialled. It needs one for each partner and for the next member,
 /// and more while those change.
-pub(crate) const MOST_DIALLED: usize = 16;
+pub(crate) const MAX_DIALLED: usize = 16;
 
 /// The most connections that one member may keep to this node. It has two while it replaces one.
-const MOST_OF_A_MEMBER: usize = 2;
+const MAX_PER_MEMBER: usize = 2;
 
 /// The pool may take one in this many places for accepted exchanges, in all and for one caller.
-pub(crate) const SHARE_OF_PLACES: usize = 4;
+pub(crate) const SLOT_SHARE_DIVISOR: usize = 4;
 
 /// A connection that is no longer needed is closed after this many idle rounds, in case it is needed again.
 const SPARE_ROUNDS: u32 = 3;
@@ -303,7 +303,7 @@ impl Pool {
         places: (usize, usize),
     ) -> bool {
         let (all, of_caller) = self.count(from, |_| true);
-        let agrees = self.is_on && all < places.0 / SHARE_OF_PLACES && of_caller < places.1 / SHARE_OF_PLACES;
+        let agrees = self.is_on && all < places.0 / SLOT_SHARE_DIVISOR && of_caller < places.1 / SLOT_SHARE_DIVISOR;
         if agrees {
             let accepted = Accepted { peer: peer.clone(), from, opened_at: now, wrote_at: now, is_idle: false };
             self.accepted.insert(connection, accepted);
@@ -314,7 +314,7 @@ impl Pool {
     /// Returns the idle connections that a member has kept beyond its newest ones. It has probably lost them.
     pub(crate) fn surplus(&self, member: &NodeId) -> Vec<ExchangeId> {
         let newest_first = self.accepted.iter().rev().filter(|(_, it)| it.peer == *member);
-        newest_first.skip(MOST_OF_A_MEMBER).filter(|(_, it)| it.is_idle).map(|(id, _)| *id).collect()
+        newest_first.skip(MAX_PER_MEMBER).filter(|(_, it)| it.is_idle).map(|(id, _)| *id).collect()
     }
 
     /// Begins an exchange on an accepted connection. Returns the peer's IP address, and when this node last wrote to it.
@@ -357,7 +357,7 @@ impl Pool {
         if !self.dialled.iter().all(is_right) || self.accepted.iter().any(|(id, it)| it.is_idle == is_open(*id)) {
             return Err("the connections in use do not match the open exchanges");
         }
-        if self.dialled.len() > MOST_DIALLED || self.slow.iter().any(|(_, id)| !self.dialled.contains_key(id)) {
+        if self.dialled.len() > MAX_DIALLED || self.slow.iter().any(|(_, id)| !self.dialled.contains_key(id)) {
             return Err("there are too many connections, or a timer has no connection");
         }
         Ok(self.accepted.values().filter(|it| it.is_idle).count())
@@ -365,7 +365,7 @@ impl Pool {
 
     /// Returns whether one more dialled connection fits.
     pub(crate) fn has_room(&self) -> bool {
-        self.dialled.len() < MOST_DIALLED
+        self.dialled.len() < MAX_DIALLED
     }
 }
 

@@ -36,12 +36,12 @@ pub(crate) use decode::{decode_known, holds_message};
 pub use encode::encode;
 pub(crate) use encode::{encode_with, entry_len};
 pub(crate) use ended::Ended;
-pub(crate) use extras::{BusyMember, Extras, MOST_BUSY, SyncedMember, Told, Unsynced};
+pub(crate) use extras::{BusyMember, Extras, MAX_BUSY_MEMBERS, SyncedMember, Told, Unsynced};
 pub(crate) use keep::{keep_field, with_keep_field};
 pub(crate) use origin::{CLOCK_LEN, Origin, with_clock};
 pub(crate) use request::{FollowUp, Request};
 pub(crate) use versions::{
-    Hint, Listed, Lists, MOST_LISTED, MOST_REFERRALS, Offer, PieceSize, Slice, Update, Versions,
+    Hint, Listed, Lists, MAX_LIST_ITEMS, MAX_REFERRALS, Offer, PieceSize, Slice, Update, Versions,
 };
 
 /// The revision of the dialect that this node speaks. Revision 2 has added [`Versions`].

@@ -5,21 +5,21 @@ use core::cmp::Ordering;
 use core::hash::{Hash, Hasher};
 
 /// The maximum length of a host that is stored inline. It covers any IPv4 address and most names.
-const SHORT: usize = 22;
+const MAX_INLINE_LEN: usize = 22;
 
 /// A host name or an IP address, as a string.
 ///
 /// Each node keeps one for every member, so short ones are stored without an allocation.
 #[derive(Clone)]
 pub(super) enum Host {
-    Short { len: u8, bytes: [u8; SHORT] },
+    Short { len: u8, bytes: [u8; MAX_INLINE_LEN] },
     Long(Arc<str>),
 }
 
 impl Host {
     /// Creates a host from UTF-8 bytes.
     pub(super) fn new(text: &[u8]) -> Host {
-        let mut bytes = [0; SHORT];
+        let mut bytes = [0; MAX_INLINE_LEN];
         match (bytes.get_mut(..text.len()), u8::try_from(text.len())) {
             (Some(place), Ok(len)) => {
                 place.copy_from_slice(text);
@@ -95,7 +95,7 @@ mod tests {
         let texts = ["", "10.0.0.7", "K\u{f6}ln", "a.name.of.22.bytes.xxx", "a.name.of.22.bytes.xxxx", "fe80::1"];
         for left in texts {
             assert_eq!(Host::new(left.as_bytes()).as_str(), left);
-            assert_eq!(matches!(Host::new(left.as_bytes()), Host::Long(_)), left.len() > SHORT, "{left}");
+            assert_eq!(matches!(Host::new(left.as_bytes()), Host::Long(_)), left.len() > MAX_INLINE_LEN, "{left}");
             for right in texts {
                 assert_eq!(
                     Host::new(left.as_bytes()).cmp(&Host::new(right.as_bytes())),

@@ -16,10 +16,10 @@ use crate::status::snapshot::Liveness;
 use crate::wire::aiocluster::size;
 use crate::wire::aiocluster::{Digest, EncodedDigest, FRESH_MS, NodeDigest, Subject, Subjects};
 
-use super::{Aiocluster, MOST_TO_RELEASE_AT_ONCE, Sender, unmarked};
+use super::{Aiocluster, MAX_MEMBERS_FOR_EAGER_RELEASE, Sender, unmarked};
 
 /// The most members that the first packet to an unproven address mentions.
-const MOST_AT_FIRST: usize = 4;
+const MAX_FIRST_DIGEST_MEMBERS: usize = 4;
 
 /// The recipient of a digest: a known node, or only an address.
 #[derive(Clone, Copy)]
@@ -29,7 +29,7 @@ pub(super) enum Reader<'a> {
 }
 
 /// A lower bound on the bytes of a digest entry, which has a name, a host and a port.
-const SHORTEST_ENTRY: usize = 16;
+const MIN_ENTRY_LEN: usize = 16;
 
 /// Returns the size of a digest with two entries, each as long as this node's own entry can become.
 pub(super) fn room_for_two(config: &Config) -> usize {
@@ -233,7 +233,7 @@ impl Aiocluster {
         let own_entry = self.own_entry(knowledge);
         let begin = knowledge.members.challengers_begin(&mut knowledge.random);
         let (members, env) = knowledge.members(at);
-        if members.listed_len() * SHORTEST_ENTRY > room {
+        if members.listed_len() * MIN_ENTRY_LEN > room {
             return None;
         }
 
@@ -336,8 +336,8 @@ impl Aiocluster {
         let own_entry = self.own_entry(knowledge);
         let (members, env) = knowledge.members(at);
         let page = Page::new(members, &env, Reader::At(to));
-        let mut digest = EncodedDigest::new(&own_entry, MOST_AT_FIRST, room).into_partial();
-        for (id, peer) in members.at(to).filter(|(id, _)| members.is_listed(id)).take(MOST_AT_FIRST) {
+        let mut digest = EncodedDigest::new(&own_entry, MAX_FIRST_DIGEST_MEMBERS, room).into_partial();
+        for (id, peer) in members.at(to).filter(|(id, _)| members.is_listed(id)).take(MAX_FIRST_DIGEST_MEMBERS) {
             digest.push_within(&page.entry(id, peer), room);
         }
         digest
@@ -416,7 +416,7 @@ impl Aiocluster {
             if of_me.is_some() {
                 knowledge.own.keep_live_above_gc();
             }
-            if knowledge.members.len() <= MOST_TO_RELEASE_AT_ONCE {
+            if knowledge.members.len() <= MAX_MEMBERS_FOR_EAGER_RELEASE {
                 self.update_released(knowledge, at);
             }
         }

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use crate::basics::id::NodeId;
 use crate::basics::time::Moment;
-use crate::config::limits::{FARTHEST_CLAIM, OWN_STEP};
+use crate::config::limits::{MAX_CLAIM_AHEAD, OWN_HEARTBEAT_STEP};
 use crate::knowledge::Knowledge;
 use crate::members::NodeReport;
 
@@ -27,18 +27,18 @@ impl Aiocluster {
         knowledge.hear_own_held(at, by, said, is_from_earlier_run);
     }
 
-    /// If `claimed` is above this node's heartbeat, raises the heartbeat towards `claimed + 1`: by at most `OWN_STEP`
+    /// If `claimed` is above this node's heartbeat, raises the heartbeat towards `claimed + 1`: by at most `OWN_HEARTBEAT_STEP`
     /// and at most once a second, so that all peers accept it. A claim too far ahead is also reported to the user.
     fn raise_heartbeat_towards(&mut self, knowledge: &mut Knowledge, at: Moment, claimed: u64) {
-        const PAUSE: Duration = Duration::from_secs(1);
+        const MIN_STEP_INTERVAL: Duration = Duration::from_secs(1);
         let own = knowledge.own.heartbeat;
-        if claimed <= own || self.stepped_at.is_some_and(|stepped_at| at.now < stepped_at + PAUSE) {
+        if claimed <= own || self.stepped_at.is_some_and(|stepped_at| at.now < stepped_at + MIN_STEP_INTERVAL) {
             return;
         }
-        if claimed - own > FARTHEST_CLAIM {
+        if claimed - own > MAX_CLAIM_AHEAD {
             knowledge.refuse_claim(own, claimed);
         }
         self.stepped_at = Some(at.now);
-        knowledge.own.heartbeat = claimed.saturating_add(1).min(own.saturating_add(OWN_STEP));
+        knowledge.own.heartbeat = claimed.saturating_add(1).min(own.saturating_add(OWN_HEARTBEAT_STEP));
     }
 }

@@ -14,21 +14,21 @@ use crate::suspicion::Detector;
 
 /// About this many nodes of the cluster dial a node in question per round, such as a challenger or the subject of
 /// implausible hearsay.
-const ASKED_BY: usize = 10;
+const VERIFYING_NODES: usize = 10;
 
 /// The most nodes in question that one round dials.
-const MOST_IN_QUESTION: usize = 2;
+const MAX_VERIFICATION_DIALS: usize = 2;
 
 /// A round dials one live node more than there are hanging exchanges and recent refusals, up to this many, even if
 /// `gossip_count` is lower. Otherwise a few unlucky draws in a row would keep this node's heartbeat from everybody.
-const MOST_WHILE_UNANSWERED: usize = 3;
+const MAX_FANOUT_WHILE_UNANSWERED: usize = 3;
 
 /// For how many rounds a live member's refusal is recent.
 const REFUSAL_ROUNDS: u32 = 3;
 
 /// One in this many of a round's live targets is a member that has answered lately, if there is one. Any other member
 /// listed as live may be invented.
-const ANSWERING_PART: usize = 3;
+const ANSWERING_ONE_IN: usize = 3;
 
 /// The probability, as a fraction, that the dead node to try is one that was live here, if there is one. Among those,
 /// nodes that have answered are preferred.
@@ -138,7 +138,8 @@ impl<'a> Round<'a> {
         };
 
         let count = partner_count(self.members, self.dialling.hanging, self.at, self.config);
-        let of_proven = count / ANSWERING_PART + usize::from(random.chance(count % ANSWERING_PART, ANSWERING_PART));
+        let of_proven =
+            count / ANSWERING_ONE_IN + usize::from(random.chance(count % ANSWERING_ONE_IN, ANSWERING_ONE_IN));
         random.shuffle_to_front(&mut proven, of_proven.max(1));
         let reserve = if of_proven == 0 { proven.first().copied() } else { None };
         proven.truncate(of_proven);
@@ -181,17 +182,17 @@ impl<'a> Round<'a> {
         if in_question.iter().any(|(to, question)| is_silent(question) && backoff.failures(to) == 0) {
             in_question.retain(|(to, question)| !is_silent(question) || backoff.failures(to) == 0);
         }
-        random.keep(&mut in_question, MOST_IN_QUESTION);
+        random.keep(&mut in_question, MAX_VERIFICATION_DIALS);
 
         // Only a few of the nodes with the same question ask it, so that a large cluster does not dial one node all
         // at once.
         in_question.retain(|(_, question)| match question {
-            Question::Claim => random.chance(ASKED_BY, live + 1),
+            Question::Claim => random.chance(VERIFYING_NODES, live + 1),
             // Only nodes that the member has answered ask this. They are about as many as have answered this node, and
             // invented members do not add to that number.
             Question::Silence => {
                 let answered = members.with_liveness(Liveness::Live).filter(|(_, peer)| peer.has_proved_itself());
-                random.chance(ASKED_BY, answered.count())
+                random.chance(VERIFYING_NODES, answered.count())
             }
             // A farewell may be forged for a single node.
             Question::Farewell => true,
@@ -221,15 +222,15 @@ fn within_allowance(targets: &[&Address], seeds: &[&Address], backoff: &Backoff,
     allowed
 }
 
-/// Returns how many partners a round dials: `gossip_count`, or up to `MOST_WHILE_UNANSWERED` while exchanges hang or
+/// Returns how many partners a round dials: `gossip_count`, or up to `MAX_FANOUT_WHILE_UNANSWERED` while exchanges hang or
 /// live members refuse.
 fn partner_count(members: &Members, hanging: usize, at: Moment, config: &Config) -> usize {
-    if config.gossip_count >= MOST_WHILE_UNANSWERED {
+    if config.gossip_count >= MAX_FANOUT_WHILE_UNANSWERED {
         return config.gossip_count;
     }
     let refusals = members.with_liveness(Liveness::Live).filter_map(|(_, peer)| peer.refused_at());
     let recent = refusals.filter(|then| at.now < *then + config.gossip_interval * REFUSAL_ROUNDS).count();
-    (1 + hanging + recent).clamp(config.gossip_count, MOST_WHILE_UNANSWERED)
+    (1 + hanging + recent).clamp(config.gossip_count, MAX_FANOUT_WHILE_UNANSWERED)
 }
 
 /// The inputs to a round's choice of peers, besides the members.

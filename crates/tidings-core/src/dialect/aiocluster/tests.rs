@@ -13,8 +13,10 @@ use crate::basics::id::NodeId;
 use crate::basics::identity::Proof;
 use crate::basics::time::Instant;
 use crate::config::Config;
-use crate::config::limits::{FARTHEST_CLAIM, HEARSAY_STEP, HEARSAY_STEP_PER_SEC, OWN_STEP, OWN_VERSIONS_STEP};
-use crate::knowledge::claims::MOST_UNHEARD_VERSIONS;
+use crate::config::limits::{
+    HEARSAY_STEP, HEARSAY_STEP_PER_SEC, MAX_CLAIM_AHEAD, OWN_HEARTBEAT_STEP, OWN_VERSIONS_STEP,
+};
+use crate::knowledge::claims::VERSION_JUMP_MARGIN;
 use crate::members::Provenance;
 use crate::reconcile::Known;
 use crate::reconcile::NodeDelta;

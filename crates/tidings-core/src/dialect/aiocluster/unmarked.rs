@@ -87,7 +87,7 @@ pub(crate) fn claim_of_silence<'a>(
 
 /// The delta gets an eighth of a SynAck if digest and delta do not both fit. The share is small because an unmarked
 /// peer resends the whole state of every node that a partial digest omits.
-pub(crate) const DELTA_PART: usize = 8;
+pub(crate) const DELTA_SHARE_DIVISOR: usize = 8;
 
 /// Limits the key-values of one node that are sent to an unmarked peer. Returns `None` if nothing may be sent.
 ///

@@ -11,12 +11,12 @@ use crate::basics::protobuf::Fields;
 use crate::basics::time::{Instant, Moment, millis};
 use crate::exchange::{Priority, Purpose};
 use crate::knowledge::Knowledge;
-use crate::messages::{BROADCAST_LIFE, Message as Incoming, MessageId, MessageKind, Noted};
+use crate::messages::{BROADCAST_TTL, Message as Incoming, MessageId, MessageKind, Noted};
 use crate::pacer::{Carrier, Dial};
 use crate::wire::tidings::{Broadcast, BroadcastPull, Kind, Message, NodeHash, Versions};
 
 use super::Tidings;
-use super::messages::LONGEST_QUERY;
+use super::messages::MAX_QUERY_TIMEOUT;
 use super::sender::Sender;
 use super::step::Step;
 
@@ -27,13 +27,13 @@ const MAX_HOLDERS: usize = 8;
 const MAX_FORMER_MEMBERS: usize = 256;
 
 /// The size limit of a page, in bytes.
-const PAGE: usize = 32 << 10;
+const MAX_PAGE_BYTES: usize = 32 << 10;
 
 /// The pause after a pull has ended.
-const PAUSE: Duration = Duration::from_millis(100);
+const PULL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long a pull may go without a page before the next one begins.
-const PATIENCE: Duration = Duration::from_millis(500);
+const PAGE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// What this node needs to get the broadcasts that it has missed.
 #[derive(Clone, Debug, Default)]
@@ -57,7 +57,7 @@ impl BroadcastRepair {
     }
 
     pub(super) fn expire(&mut self, now: Instant) {
-        self.former_members.retain(|(since, ..)| now < *since + BROADCAST_LIFE);
+        self.former_members.retain(|(since, ..)| now < *since + BROADCAST_TTL);
     }
 
     fn note_holder(&mut self, now: Instant, holder: NodeHash, sum: u64) {
@@ -141,7 +141,7 @@ impl Tidings {
         let kind = match broadcast.wait_ms {
             None => MessageKind::Broadcast,
             Some(wait_ms) => {
-                let until = at.now + Duration::from_millis(wait_ms.into()).min(LONGEST_QUERY);
+                let until = at.now + Duration::from_millis(wait_ms.into()).min(MAX_QUERY_TIMEOUT);
                 MessageKind::Query { query: MessageId(broadcast.id), until }
             }
         };
@@ -173,7 +173,7 @@ impl Tidings {
             {
                 knowledge.pacer.want(at.now, Dial::to(id, Purpose::PullBroadcasts(holder)));
                 // An unreachable member may have become reachable, but is not worth waiting for.
-                let time = if self.detection.one_way.is_unreachable(holder) { PAUSE } else { PATIENCE };
+                let time = if self.detection.one_way.is_unreachable(holder) { PULL_INTERVAL } else { PAGE_TIMEOUT };
                 repair.wait(knowledge, at.now, time);
             }
         }
@@ -188,11 +188,11 @@ impl Tidings {
         cursor: u64,
     ) -> Step {
         if page.broadcasts.is_empty() {
-            self.broadcast_repair.wait(knowledge, at.now, PAUSE);
+            self.broadcast_repair.wait(knowledge, at.now, PULL_INTERVAL);
             return Step::END;
         }
 
-        self.broadcast_repair.wait(knowledge, at.now, PATIENCE);
+        self.broadcast_repair.wait(knowledge, at.now, PAGE_TIMEOUT);
         let versions = Versions { broadcasts: Some(page_request(knowledge, at, cursor)), ..Versions::NONE };
         Step { versions, ..Step::new(self.blank(knowledge, Kind::More), true) }
     }
@@ -207,7 +207,8 @@ impl Tidings {
         mut reply: Message,
     ) -> Step {
         let is_trusted = self.replicator(knowledge, at).trusts(from);
-        let budget = if is_trusted { PAGE } else { self.replication.budget.for_keys(from.source).min(PAGE) };
+        let budget =
+            if is_trusted { MAX_PAGE_BYTES } else { self.replication.budget.for_keys(from.source).min(MAX_PAGE_BYTES) };
         let room = budget.min(knowledge.config.max_payload_size / 2);
 
         let (page, cursor) = knowledge.messages.broadcasts.page(at.now, pull, room);
@@ -225,7 +226,7 @@ impl Tidings {
 /// Returns the request for the page at `cursor`.
 pub(super) fn page_request(knowledge: &Knowledge, at: Moment, cursor: u64) -> BroadcastPull {
     let held = knowledge.messages.broadcasts.ids(at.now).collect();
-    BroadcastPull { held, within_ms: millis(uptime(knowledge, at).min(BROADCAST_LIFE)), cursor }
+    BroadcastPull { held, within_ms: millis(uptime(knowledge, at).min(BROADCAST_TTL)), cursor }
 }
 
 fn uptime(knowledge: &Knowledge, at: Moment) -> Duration {

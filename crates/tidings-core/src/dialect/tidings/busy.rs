@@ -12,11 +12,11 @@ use crate::basics::time::{Instant, LastSeen};
 use crate::wire::tidings::{BusyMember, NodeHash};
 
 /// A member is spared for this long after it last said that it is busy.
-const SPARED: Duration = Duration::from_secs(10);
+const SPARE_PERIOD: Duration = Duration::from_secs(10);
 
-/// A member gets extra time to answer for this long after it last said that it is busy. That covers `SPARED` and the
+/// A member gets extra time to answer for this long after it last said that it is busy. That covers `SPARE_PERIOD` and the
 /// longest silence that is tolerated after it.
-const AWAITED: Duration = Duration::from_secs(30);
+const EXTRA_TIME_PERIOD: Duration = Duration::from_secs(30);
 
 /// A member's latest known word about itself.
 #[derive(Clone, Copy, Debug)]
@@ -51,7 +51,7 @@ impl Busy {
 
     /// Returns since when a member has been busy, if it has said so lately. It then gets no work that others can do.
     pub(crate) fn since(&self, now: Instant, member: NodeHash) -> Option<Instant> {
-        self.0.get(&member).filter(|report| report.said_at.silence(now) < SPARED)?.since
+        self.0.get(&member).filter(|report| report.said_at.silence(now) < SPARE_PERIOD)?.since
     }
 
     /// Returns whether any member has been busy lately, even if it has recovered.
@@ -65,7 +65,9 @@ impl Busy {
 
     /// Returns whether a member may still be busy, and so gets more time to answer.
     pub(super) fn is_awaited(&self, now: Instant, member: NodeHash) -> bool {
-        self.0.get(&member).is_some_and(|report| report.since.is_some() && report.said_at.silence(now) < AWAITED)
+        self.0
+            .get(&member)
+            .is_some_and(|report| report.since.is_some() && report.said_at.silence(now) < EXTRA_TIME_PERIOD)
     }
 
     /// Returns the spared members among the first `most` records from `first` on, wrapping around at the end.
@@ -79,7 +81,7 @@ impl Busy {
     /// Drops the words that no longer have any effect.
     pub(super) fn expire(&mut self, now: Instant) {
         self.0.retain(|_, report| {
-            let lifetime = if report.since.is_some() { AWAITED } else { SPARED };
+            let lifetime = if report.since.is_some() { EXTRA_TIME_PERIOD } else { SPARE_PERIOD };
             report.said_at.silence(now) < lifetime
         });
     }

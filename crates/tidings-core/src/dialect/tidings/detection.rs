@@ -96,8 +96,8 @@ impl Detection {
 
     /// Returns whether many of this node's exchanges with members that are not busy fail.
     pub(crate) fn loses_much(&self) -> bool {
-        const MUCH: f64 = 0.2;
-        self.cases.links.failure_ratio() > MUCH
+        const HEAVY_LOSS: f64 = 0.2;
+        self.cases.links.failure_ratio() > HEAVY_LOSS
     }
 
     /// Returns whether no peer answers this node.

@@ -30,10 +30,10 @@ use super::refusals::{CONFIRMATIONS, Hangup, Role};
 const WITNESSES: usize = 100;
 
 /// A member calls its first reachable successor in hash order, which is nearly always among this many.
-const CALLED: usize = 3;
+const LIKELY_SUCCESSORS: usize = 3;
 
 /// If more members than this do not answer, their cases need the whole probe budget.
-const MOST_CASES: usize = 8;
+const MAX_CASES: usize = 8;
 
 impl Prober<'_> {
     /// Handles the end of the connection that was kept to a member.
@@ -94,7 +94,7 @@ impl Prober<'_> {
     /// Asks more peers about a case. The watcher asks for the confirmations that it still needs; any other node asks
     /// the peers that the member may call.
     pub(super) fn ask_to_confirm(&mut self, member: NodeHash) {
-        if self.detection.undecided_len() > MOST_CASES {
+        if self.detection.undecided_len() > MAX_CASES {
             return;
         }
         let Some(hangup) = self.hangup(member) else {
@@ -112,7 +112,7 @@ impl Prober<'_> {
     /// Asks the peers that a member may call: several if its port refuses, and otherwise at most its watcher.
     fn ask_successors(&mut self, member: NodeHash) {
         let count = if self.is_refused_by(member) {
-            CALLED
+            LIKELY_SUCCESSORS
         } else if self.knowledge.detects_refusals && self.detection.cases.is_time_for_watchers(member) {
             1
         } else {
@@ -182,7 +182,7 @@ impl Prober<'_> {
             return;
         }
 
-        if !self.detection.refusals.roles.contains_key(&member) && self.detection.undecided_len() <= MOST_CASES {
+        if !self.detection.refusals.roles.contains_key(&member) && self.detection.undecided_len() <= MAX_CASES {
             let heard_at = self.at.now;
             let is_witness = self.knowledge.random.chance(WITNESSES, self.membership.table.live().max(WITNESSES));
             if is_witness {

@@ -30,10 +30,10 @@ use super::view::View;
 use super::{Tidings, rumours};
 
 /// One in this many messages carries this node's settings, as does every message that introduces it.
-const TELLS_SETTINGS: u64 = 16;
+const SETTINGS_ONE_IN: u64 = 16;
 
 /// A write that no peer has confirmed within a round plus this time may be too long for the path.
-const UNCONFIRMED: Duration = Duration::from_secs(2);
+const CONFIRMATION_MARGIN: Duration = Duration::from_secs(2);
 
 /// The part of a message that this node had asked for. Entries in it are not passed on as news: other nodes ask for
 /// themselves.
@@ -66,7 +66,7 @@ impl Tidings {
         // The member's watcher needs its gossip interval, and is the reader of the answer that keeps a connection.
         let tells_settings = introduces_self
             || (message.kind == Kind::Answer && message.more)
-            || message.counter.is_multiple_of(TELLS_SETTINGS);
+            || message.counter.is_multiple_of(SETTINGS_ONE_IN);
         let settings = if tells_settings { knowledge.settings() } else { Settings::default() };
         let mut packet = Packet { cluster_id, message: Message { settings, ..message } };
 
@@ -245,7 +245,7 @@ impl Tidings {
     fn show_sums(&self, knowledge: &Knowledge, at: Moment, scope: Scope, answer: &mut Message) {
         answer.sums = self.membership.table.sums(scope);
         // Messages with this node's writes may be too long to arrive. This one shows that they exist.
-        if knowledge.confirmation.waits_for(at.now) > Some(knowledge.config.gossip_interval + UNCONFIRMED) {
+        if knowledge.confirmation.waits_for(at.now) > Some(knowledge.config.gossip_interval + CONFIRMATION_MARGIN) {
             answer.rumours.push(self.membership.own_entry(knowledge, false));
         }
     }

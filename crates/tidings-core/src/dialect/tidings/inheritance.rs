@@ -21,16 +21,16 @@ use super::membership::is_wanted;
 use super::sender::Sender;
 
 /// The search ends when this many members have listed all their ended members.
-const SOURCES: u8 = 16;
+const MAX_SOURCES: u8 = 16;
 
 /// It also ends after this many pages, because a peer can announce further ones for ever.
-const MOST_PAGES: u16 = 1_024;
+const MAX_PAGES: u16 = 1_024;
 
 /// The size limit of a page.
-const PAGE: usize = 8 << 10;
+const MAX_PAGE_BYTES: usize = 8 << 10;
 
 /// The most members to examine for a request or a page.
-const MOST_EXAMINED: usize = 512;
+const MAX_SCANNED: usize = 512;
 
 /// The progress of the search.
 #[derive(Clone, Debug, Default)]
@@ -49,7 +49,7 @@ impl Inheritance {
     }
 
     fn is_over(&self) -> bool {
-        self.sources >= SOURCES || self.pages >= MOST_PAGES
+        self.sources >= MAX_SOURCES || self.pages >= MAX_PAGES
     }
 }
 
@@ -91,12 +91,12 @@ impl Tidings {
     pub(super) fn ask_for_page(&self, knowledge: &Knowledge, at: Moment, member: NodeHash) -> Option<Ended> {
         let since = knowledge.replication_settings.ended_since?;
         let cursor = self.inheritance.cursor(member)?;
-        let rows = self.membership.table.rows_from(cursor).take(MOST_EXAMINED);
+        let rows = self.membership.table.rows_from(cursor).take(MAX_SCANNED);
         let known = rows.filter(|(_, id)| knowledge.members.get(id).is_some_and(|peer| peer.shown() != Liveness::Live));
         Some(Ended {
             cursor: Some(cursor),
             within_ms: millis(since.silence(at.now)),
-            known: known.map(|(hash, _)| hash).take(Ended::MOST_ITEMS).collect(),
+            known: known.map(|(hash, _)| hash).take(Ended::MAX_ITEMS).collect(),
             ..Ended::default()
         })
     }
@@ -112,14 +112,16 @@ impl Tidings {
         cursor: NodeHash,
         request: &Ended,
     ) -> Ended {
-        let room = PAGE.min(knowledge.config.max_payload_size / 2).min(self.replication.budget.for_table(from.source));
+        let room = MAX_PAGE_BYTES
+            .min(knowledge.config.max_payload_size / 2)
+            .min(self.replication.budget.for_table(from.source));
         let within = Duration::from_millis(request.within_ms).saturating_add(from.transit);
-        let last = request.known.get(Ended::MOST_ITEMS - 1).copied().unwrap_or(NodeHash(u64::MAX));
+        let last = request.known.get(Ended::MAX_ITEMS - 1).copied().unwrap_or(NodeHash(u64::MAX));
 
         let mut page = Ended::default();
         let mut len = 0;
         for (examined, (hash, id)) in self.membership.table.rows_from(cursor).enumerate() {
-            if examined == MOST_EXAMINED || hash > last || page.entries.len() == Ended::MOST_ITEMS {
+            if examined == MAX_SCANNED || hash > last || page.entries.len() == Ended::MAX_ITEMS {
                 page.cursor.get_or_insert(hash);
                 break;
             }

@@ -18,10 +18,10 @@ use super::sizes::{BROADCAST_SUM_LEN, USUAL_MESSAGE};
 use super::step::Step;
 
 /// The most datagrams of one reply.
-pub(crate) const MOST_DATAGRAMS: usize = 8;
+pub(crate) const MAX_REPLY_DATAGRAMS: usize = 8;
 
 /// The most bytes that a packet has beside its message and its lists, without busy members.
-const AROUND: usize = 64;
+const PACKET_OVERHEAD: usize = 64;
 
 /// The peer that key-values came from, and the proof of its identity.
 #[derive(Clone, Copy, Debug)]
@@ -165,12 +165,13 @@ impl Tidings {
         let reply = step.message.get_or_insert_with(|| self.blank(knowledge, Kind::More));
         let cluster_id_len = if reply.own.is_some() { knowledge.config.cluster_id.len() } else { 0 };
         let sum_len = knowledge.messages.broadcasts.sum(at.now).map_or(0, |_| BROADCAST_SUM_LEN);
-        let taken = reply.body_len() + cluster_id_len + sum_len + AROUND;
+        let taken = reply.body_len() + cluster_id_len + sum_len + PACKET_OVERHEAD;
         let is_trusted = self.replicator(knowledge, at).trusts(from);
         let is_spent = !is_trusted && self.replication.budget.for_keys(from.source) == 0;
 
         // A round's exchange stays short on a connection. If the path dropped it, this node would be suspected.
-        let packets = if is_spent || (from.datagram_room.is_none() && message.known > 0) { 1 } else { MOST_DATAGRAMS };
+        let packets =
+            if is_spent || (from.datagram_room.is_none() && message.known > 0) { 1 } else { MAX_REPLY_DATAGRAMS };
         let room = match from.datagram_room.map(|room| room.min(USUAL_MESSAGE)) {
             Some(room) => Room { in_packet: room.saturating_sub(taken), in_part: room, parts: packets - 1 },
             None => {

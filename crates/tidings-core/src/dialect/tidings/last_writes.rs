@@ -19,12 +19,12 @@ use crate::wire::tidings::{Ended, Entry, Message, Named, NodeHash, Status, Versi
 
 use super::Tidings;
 use super::entries::by_hash;
-use super::membership::{MOST_LOOKED_AT, is_wanted};
+use super::membership::{MAX_NEIGHBOURS_SCANNED, is_wanted};
 use super::replication::SeenIn;
 use super::sender::Sender;
 
 /// The most copies in one question, which then fits in a datagram.
-const MOST_SHOWN: usize = 24;
+const MAX_COPIES_PER_QUESTION: usize = 24;
 
 /// In a large cluster, a node asks once in this many rounds unless it has reason to expect a difference.
 const QUIET_ROUNDS: u64 = 60;
@@ -132,12 +132,12 @@ impl LastWrites {
         let mut end = self.next_number;
         if let Some((first, last)) = self.compared.get(&with) {
             let above = last.saturating_add(1);
-            if let Some((last, _)) = self.owners.range(above..).take(MOST_SHOWN).last() {
+            if let Some((last, _)) = self.owners.range(above..).take(MAX_COPIES_PER_QUESTION).last() {
                 return Some(Purpose::CompareEnded { with, first: above, last: *last });
             }
             end = *first;
         }
-        let (first, _) = self.owners.range(..end).rev().take(MOST_SHOWN).last()?;
+        let (first, _) = self.owners.range(..end).rev().take(MAX_COPIES_PER_QUESTION).last()?;
         Some(Purpose::CompareEnded { with, first: *first, last: end - 1 })
     }
 
@@ -201,7 +201,7 @@ impl Tidings {
 
     /// Returns whether the members are so few that this node can ask all of them in turn.
     fn is_small(&self) -> bool {
-        self.membership.table.live() <= MOST_LOOKED_AT
+        self.membership.table.live() <= MAX_NEIGHBOURS_SCANNED
     }
 
     /// Chooses a member that answers this node and passes `has_question`. The search in hash order starts at the last
@@ -219,7 +219,7 @@ impl Tidings {
         } else {
             NodeHash(knowledge.random.below(u64::MAX))
         };
-        let (member, _) = self.membership.table.successors(after, MOST_LOOKED_AT).find(|(member, id)| {
+        let (member, _) = self.membership.table.successors(after, MAX_NEIGHBOURS_SCANNED).find(|(member, id)| {
             has_question(*member)
                 && !self.detection.is_in_doubt(*member)
                 && !self.detection.one_way.is_unreachable(*member)
@@ -263,7 +263,7 @@ impl Tidings {
             return self.serve_page(knowledge, at, from, cursor, question);
         }
         let mut entries = Vec::new();
-        for (owner, theirs) in by_hash(&question.entries).into_iter().take(MOST_SHOWN) {
+        for (owner, theirs) in by_hash(&question.entries).into_iter().take(MAX_COPIES_PER_QUESTION) {
             self.hear_of_copy(knowledge, at, from, owner, theirs);
             entries.extend(self.ended_entry(knowledge, at, owner).filter(|ours| is_ahead(ours, theirs)));
         }

@@ -16,8 +16,8 @@ use crate::wire::aiocluster::size::Sizes;
 use crate::wire::tidings::{Entry, Message, Named, NodeHash, Status};
 
 use super::sender::Sender;
-use super::sizes::NEWS_KEYS;
-use super::table::{Counted, CountedAs, FADE, Table};
+use super::sizes::MAX_NEWS_DELTA_BYTES;
+use super::table::{Counted, CountedAs, FADE_TIME, Table};
 
 /// A node is quiet after this many rounds in which no peer showed a different fingerprint.
 const QUIET_ROUNDS: u8 = 3;
@@ -26,13 +26,13 @@ const QUIET_ROUNDS: u8 = 3;
 const AGREEING_MESSAGES: u8 = 2;
 
 /// A node is never quiet in this many first rounds, in which it measures its links.
-const FIRST_FULL_ROUNDS: u64 = 20;
+const WARM_UP_ROUNDS: u64 = 20;
 
 /// The most members to examine when searching for the next member that answers, or for this node's callers.
-pub(super) const MOST_LOOKED_AT: usize = 16;
+pub(super) const MAX_NEIGHBOURS_SCANNED: usize = 16;
 
 /// The most runs that this node reports as replaced at one time.
-const MOST_OBITUARIES: usize = 256;
+const MAX_OBITUARIES: usize = 256;
 
 /// A node's hash and id.
 pub(super) type Drawn = (NodeHash, NodeId);
@@ -156,7 +156,7 @@ impl Membership {
     /// Protocol: `no-stale-introduction`.
     pub(super) fn may_have_missed_end(&self, knowledge: &Knowledge, now: Instant, hash: NodeHash) -> bool {
         knowledge.members.outages.is_recovering()
-            && self.peer(knowledge, hash).is_some_and(|peer| peer.silence(now) > FADE)
+            && self.peer(knowledge, hash).is_some_and(|peer| peer.silence(now) > FADE_TIME)
     }
 
     /// Returns a member's part of the fingerprint, or `None` if it has none and is left out of table comparisons.
@@ -170,10 +170,10 @@ impl Membership {
             Liveness::Left => return None,
             Liveness::Dead => {
                 let silence = peer.account().standing()?.silent_since.silence(at.now);
-                if !peer.was_live() || silence >= FADE {
+                if !peer.was_live() || silence >= FADE_TIME {
                     return None;
                 }
-                CountedAs::Dead { fades_at: at.now + (FADE - silence) + Duration::from_millis(1) }
+                CountedAs::Dead { fades_at: at.now + (FADE_TIME - silence) + Duration::from_millis(1) }
             }
         };
 
@@ -205,7 +205,7 @@ impl Membership {
     /// Protocol: `replacement`.
     pub(super) fn add_obituary(&mut self, knowledge: &Knowledge, now: Instant, hash: NodeHash, id: &NodeId) -> bool {
         let Some(run) = knowledge.members.replaced_run(id) else { return false };
-        if self.obituaries.len() >= MOST_OBITUARIES || !is_young(knowledge, now, run) {
+        if self.obituaries.len() >= MAX_OBITUARIES || !is_young(knowledge, now, run) {
             return false;
         }
         self.obituaries.insert(hash, run.clone());
@@ -242,17 +242,17 @@ impl Membership {
     /// Returns whether this node calls the next member in each round. It does not while many nodes join at once: a node
     /// that knows few members would call the same one again and again.
     pub(crate) fn is_settled(&self, knowledge: &Knowledge) -> bool {
-        self.agreed >= QUIET_ROUNDS || knowledge.rounds >= FIRST_FULL_ROUNDS
+        self.agreed >= QUIET_ROUNDS || knowledge.rounds >= WARM_UP_ROUNDS
     }
 
     /// Returns whether all peers have lately shown the same fingerprint, so that a round needs few exchanges.
     pub(super) fn is_quiet(&self, knowledge: &Knowledge) -> bool {
-        self.agreed >= QUIET_ROUNDS && knowledge.rounds >= FIRST_FULL_ROUNDS
+        self.agreed >= QUIET_ROUNDS && knowledge.rounds >= WARM_UP_ROUNDS
     }
 
     /// Returns whether the latest messages show that this node has nothing to catch up on.
     pub(super) fn is_up_to_date(&self, knowledge: &Knowledge) -> bool {
-        self.agreeing_messages >= AGREEING_MESSAGES && knowledge.rounds >= FIRST_FULL_ROUNDS
+        self.agreeing_messages >= AGREEING_MESSAGES && knowledge.rounds >= WARM_UP_ROUNDS
     }
 
     /// Returns whether the sender of `message` shows the same fingerprint, in the scope that the exchange compares.
@@ -279,7 +279,7 @@ impl Membership {
         if !knowledge.detects_refusals {
             return None;
         }
-        for (hash, id) in self.table.predecessors(self.own, MOST_LOOKED_AT) {
+        for (hash, id) in self.table.predecessors(self.own, MAX_NEIGHBOURS_SCANNED) {
             if knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer)) {
                 return Some((hash, id.clone()));
             }
@@ -310,7 +310,7 @@ impl Membership {
     }
 
     /// Returns a delta of a node's key-values above `from`, and its length; it is empty if there are none. One of up to
-    /// `NEWS_KEYS` bytes is never cut, because key-values written in one step must arrive in one step: if it exceeds
+    /// `MAX_NEWS_DELTA_BYTES` bytes is never cut, because key-values written in one step must arrive in one step: if it exceeds
     /// `room`, the result is `None`. A longer one is cut to `room`.
     pub(super) fn keys_above(
         &self,
@@ -331,7 +331,7 @@ impl Membership {
 
         let known = Known::new(from, state.last_gc_version());
         let Some(news) = news_of(id, run, state, Some(known)) else { return Some((Delta::default(), 0)) };
-        if let Some((whole, len)) = pack_whole(&news, NEWS_KEYS, &Sizes) {
+        if let Some((whole, len)) = pack_whole(&news, MAX_NEWS_DELTA_BYTES, &Sizes) {
             if len > room {
                 return None;
             }
@@ -346,7 +346,7 @@ impl Membership {
 /// Returns whether a run of a tidings node was replaced so lately that peers may not know it yet.
 fn is_young(knowledge: &Knowledge, now: Instant, run: &RunId) -> bool {
     let replaced_at = knowledge.members.ended_run(run).and_then(|ended| ended.replaced_at);
-    run.run.is_some() && replaced_at.is_some_and(|at| at + FADE > now)
+    run.run.is_some() && replaced_at.is_some_and(|at| at + FADE_TIME > now)
 }
 
 /// Returns whether a member is eligible as a gossip peer.

@@ -20,11 +20,11 @@ use super::sender::Sender;
 use super::sizes::ENVELOPE;
 
 /// The longest time that a query waits for answers.
-pub(super) const LONGEST_QUERY: Duration = Duration::from_secs(3_600);
+pub(super) const MAX_QUERY_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// Answers to a query are spread over this much time per member, at most a second in all, so that they do not arrive at
 /// once.
-const BETWEEN_ANSWERS: Duration = Duration::from_millis(1);
+const ANSWER_JITTER_PER_MEMBER: Duration = Duration::from_millis(1);
 
 /// User messages during one input. Their state is in [`Knowledge`], because it outlasts a change of dialect.
 pub(crate) struct Messenger<'a> {
@@ -78,7 +78,7 @@ impl Messenger<'_> {
         }
 
         let id = self.knowledge.random.below(u64::MAX);
-        let until = timeout.map(|timeout| self.at.now + timeout.min(LONGEST_QUERY));
+        let until = timeout.map(|timeout| self.at.now + timeout.min(MAX_QUERY_TIMEOUT));
         let messages = &mut self.knowledge.messages;
         let body = Bytes::copy_from_slice(body);
         let has_room = until.is_none() || messages.queries.has_room();
@@ -112,7 +112,7 @@ impl Messenger<'_> {
         }
 
         let members = u32::try_from(self.membership.table.live()).unwrap_or(u32::MAX);
-        let spread = BETWEEN_ANSWERS.saturating_mul(members).min(Duration::from_secs(1));
+        let spread = ANSWER_JITTER_PER_MEMBER.saturating_mul(members).min(Duration::from_secs(1));
         let spread = spread.min(until.saturating_duration_since(self.at.now) / 4);
         let wait = self.knowledge.random.within(spread);
 

@@ -17,21 +17,21 @@ use super::entries::says_the_same;
 use super::replication::add_short_state;
 use super::rumours::{self, Rumour, Rumours};
 use super::sender::Sender;
-use super::sizes::{BRIEF_MESSAGE, ENVELOPE, NEWS_KEYS, USUAL_MESSAGE, range_len};
+use super::sizes::{BRIEF_MESSAGE, ENVELOPE, MAX_NEWS_DELTA_BYTES, USUAL_MESSAGE, range_len};
 use super::view::{View, subject_of};
 pub(super) use change::{Change, Origin};
 
 /// The number of members that a wave goes to. News of a killed process goes to one more.
-pub(super) const NEWS_TO: u32 = 3;
+pub(super) const NEWS_FANOUT: u32 = 3;
 
 /// In this many first rounds, a node pushes its own broadcasts to any member: it may have sent them before it joined.
 const JOINING_ROUNDS: u64 = 2;
 
 /// The most queued rumours that one message considers.
-const MOST_CONSIDERED: usize = 256;
+const MAX_RUMOURS_SCANNED: usize = 256;
 
 /// No entry fits in fewer bytes than this.
-const SMALLEST_ENTRY: usize = 40;
+const MIN_ENTRY_LEN: usize = 40;
 
 /// The news that waits to be passed on.
 #[derive(Clone, Debug, Default)]
@@ -103,7 +103,7 @@ impl NewsQueue {
     /// Returns when the next wave is due, if news waits. `carrier` is the usual one.
     pub(super) fn due(&self, knowledge: &Knowledge, carrier: Carrier) -> Option<Instant> {
         let (since, priority) = self.waiting?;
-        Some(knowledge.pacer.news_due(since, priority, NEWS_TO, carrier, &knowledge.config))
+        Some(knowledge.pacer.news_due(since, priority, NEWS_FANOUT, carrier, &knowledge.config))
     }
 
     /// Begins a wave if one is due, and returns its priority.
@@ -134,8 +134,8 @@ impl NewsQueue {
 
         let mut told = Vec::new();
         let missed = self.rumours.recent(at.now).filter(|(hash, rumour)| reader.may_have_missed(*hash, *rumour));
-        for (hash, rumour) in self.rumours.iter().take(MOST_CONSIDERED).chain(missed) {
-            if packer.room < SMALLEST_ENTRY {
+        for (hash, rumour) in self.rumours.iter().take(MAX_RUMOURS_SCANNED).chain(missed) {
+            if packer.room < MIN_ENTRY_LEN {
                 break;
             }
             // A brief message has no room for a newcomer's key-values, and the join would spread without them.
@@ -252,7 +252,7 @@ impl Packer<'_> {
             }
         }
 
-        let room = NEWS_KEYS.saturating_sub(self.keys_len).min(self.room);
+        let room = MAX_NEWS_DELTA_BYTES.saturating_sub(self.keys_len).min(self.room);
         let keys = rumour.farewell_from.and_then(|from| self.view.membership.keys_above(knowledge, hash, from, room));
         if let Some((delta, len)) = keys {
             is_told |= !delta.node_deltas.is_empty() || !rumour.is_entry;

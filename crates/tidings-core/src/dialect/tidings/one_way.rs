@@ -15,23 +15,23 @@ use crate::wire::tidings::NodeHash;
 const UNREACHABLE_AFTER: u8 = 3;
 
 /// If no peer has answered for this many rounds while peers still call, this node concludes that it can dial no member.
-const MOST_UNANSWERED_ROUNDS: u8 = 6;
+const MAX_UNANSWERED_ROUNDS: u8 = 6;
 
 /// A member that has called this many times, once per round, is a regular caller and is missed when it stops.
-const OFTEN: u8 = 8;
+const MIN_REGULAR_CALLS: u8 = 8;
 
 /// Any other expected caller is missed after this many rounds. The wait doubles each time the member turns out to be
 /// alive and calling others.
-const FIRST_PATIENCE: u32 = 4;
-const MOST_DOUBLINGS: u32 = 10;
+const INITIAL_WAIT_ROUNDS: u32 = 4;
+const MAX_DOUBLINGS: u32 = 10;
 
 /// A regular caller is missed after the mean time between its calls plus this many deviations, and no sooner than after
-/// `LEAST` rounds.
+/// `MIN_SILENT_ROUNDS` rounds.
 const DEVIATIONS: u32 = 12;
-const LEAST: u32 = 3;
+const MIN_SILENT_ROUNDS: u32 = 3;
 
 /// The inverse of the weight that the latest call has in the mean and in the deviation.
-const WEIGHT: u32 = 8;
+const SMOOTHING_DIVISOR: u32 = 8;
 
 /// The state of the links that work in only one direction.
 #[derive(Clone, Debug, Default)]
@@ -89,13 +89,13 @@ impl Caller {
         }
 
         let off = gap.abs_diff(self.mean);
-        self.mean = (self.mean * (WEIGHT - 1) + gap) / WEIGHT;
-        self.deviation = (self.deviation * (WEIGHT - 1) + off) / WEIGHT;
+        self.mean = (self.mean * (SMOOTHING_DIVISOR - 1) + gap) / SMOOTHING_DIVISOR;
+        self.deviation = (self.deviation * (SMOOTHING_DIVISOR - 1) + off) / SMOOTHING_DIVISOR;
     }
 
     /// Returns whether the member calls in every round, not just now and then.
     fn is_regular(&self, interval: Duration) -> bool {
-        self.calls >= OFTEN && self.mean <= interval * 3 / 2
+        self.calls >= MIN_REGULAR_CALLS && self.mean <= interval * 3 / 2
     }
 
     /// Returns the silence after which the member is missed.
@@ -103,9 +103,9 @@ impl Caller {
     /// Protocol: `irregular-caller`.
     fn patience(&self, interval: Duration) -> Duration {
         if self.is_regular(interval) {
-            (self.mean + self.deviation * DEVIATIONS).max(interval * LEAST)
+            (self.mean + self.deviation * DEVIATIONS).max(interval * MIN_SILENT_ROUNDS)
         } else {
-            interval * FIRST_PATIENCE * (1 << self.excuses.min(MOST_DOUBLINGS))
+            interval * INITIAL_WAIT_ROUNDS * (1 << self.excuses.min(MAX_DOUBLINGS))
         }
     }
 }
@@ -195,12 +195,12 @@ impl OneWay {
     /// Returns whether a member has called lately. If so, this node is not cut off, even if its own dials go
     /// unanswered.
     pub(super) fn is_called(&self, now: Instant, interval: Duration) -> bool {
-        self.called_at.is_some_and(|at| now.saturating_duration_since(at) <= interval * LEAST)
+        self.called_at.is_some_and(|at| now.saturating_duration_since(at) <= interval * MIN_SILENT_ROUNDS)
     }
 
     /// Returns whether peers can dial this node although it can dial none of them.
     pub(super) fn cannot_dial_out(&self, now: Instant, interval: Duration) -> bool {
-        self.unanswered_rounds >= MOST_UNANSWERED_ROUNDS && self.is_called(now, interval)
+        self.unanswered_rounds >= MAX_UNANSWERED_ROUNDS && self.is_called(now, interval)
     }
 
     /// Returns the callers that have been silent for longer than chance explains. If this node can dial no member, only
@@ -285,7 +285,7 @@ mod tests {
     #[test]
     fn node_detects_the_direction_of_one_way_links() {
         let mut links = OneWay::default();
-        (0..MOST_UNANSWERED_ROUNDS).for_each(|_| links.begin_round());
+        (0..MAX_UNANSWERED_ROUNDS).for_each(|_| links.begin_round());
         assert!(!links.cannot_dial_out(secs(5), SECOND), "nobody calls it");
         links.called(secs(5), OTHER, SECOND);
         assert!(links.cannot_dial_out(secs(8), SECOND), "nobody answers it");

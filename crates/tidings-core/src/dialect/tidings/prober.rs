@@ -19,19 +19,19 @@ use super::news::{Change, NewsQueue};
 use super::sender::Sender;
 use super::view::{NEVER, View};
 
-/// Unanswered news also opens a case once at least `MANY` members, and one in `MANY_OF` of all, do not answer.
-const MANY: usize = 4;
-const MANY_OF: usize = 8;
+/// Unanswered news also opens a case once at least `MASS_FAILURE_MIN` members, and one in `MASS_FAILURE_ONE_IN` of all, do not answer.
+const MASS_FAILURE_MIN: usize = 4;
+const MASS_FAILURE_ONE_IN: usize = 8;
 
 /// A case based on refusals lasts at least two rounds. This caps that time, so that the case can complete before it is
 /// given up.
-const LONGEST_REFUSED: Duration = Duration::from_secs(10);
+const MAX_REFUSAL_WAIT: Duration = Duration::from_secs(10);
 
 /// The most undelivered probe results to keep.
-const MOST_UNDELIVERED: usize = 64;
+const MAX_UNDELIVERED: usize = 64;
 
 /// A live member counts as unreachable once probes at this many instants have gone unanswered.
-const UNANSWERED: u32 = 3;
+const UNREACHABLE_AFTER: u32 = 3;
 
 /// Failure detection during one input: its state, and all that it reads and changes.
 pub(crate) struct Prober<'a> {
@@ -160,7 +160,7 @@ impl Prober<'_> {
             Purpose::Keep(hash) => self.confirm_hangup(hash),
             Purpose::Relay { target, asked_by } => self.report(target, asked_by, false, sent),
             Purpose::Report { to, target, is_alive, at: then } => {
-                self.detection.undelivered.truncate(MOST_UNDELIVERED - 1);
+                self.detection.undelivered.truncate(MAX_UNDELIVERED - 1);
                 self.detection.undelivered.push_front(Undelivered { to, target, is_alive, at: then });
             }
             _ => {}
@@ -204,7 +204,7 @@ impl Prober<'_> {
     /// Protocol: `mass-failure`.
     fn misses_many(&self) -> bool {
         let missed = self.detection.undecided_len();
-        missed >= MANY && missed * MANY_OF >= self.membership.table.live()
+        missed >= MASS_FAILURE_MIN && missed * MASS_FAILURE_ONE_IN >= self.membership.table.live()
     }
 
     /// Opens a case on a member that did not answer a message sent at `sent`, and accuses it if the evidence is
@@ -245,7 +245,7 @@ impl Prober<'_> {
         let port_refuses = self.is_refused_by(hash);
         // Refusals are immediate, so they would add up before a live member has had its turn to call.
         let least = if port_refuses {
-            (self.knowledge.config.gossip_interval * 2).min(LONGEST_REFUSED)
+            (self.knowledge.config.gossip_interval * 2).min(MAX_REFUSAL_WAIT)
         } else {
             Duration::ZERO
         };
@@ -324,7 +324,7 @@ impl Prober<'_> {
         if let Some(answerer) = view.draw_answerer(self.knowledge, self.at, &asked) {
             return Some(answerer);
         }
-        let asks_again = self.knowledge.random.chance(1, 2) && self.detection.undecided_len() > MANY;
+        let asks_again = self.knowledge.random.chance(1, 2) && self.detection.undecided_len() > MASS_FAILURE_MIN;
         let unasked = view.draw_live(self.knowledge, self.at.now, &asked, NEVER);
         if unasked.is_some() && !asks_again {
             return unasked;
@@ -501,7 +501,7 @@ impl Prober<'_> {
         let was_shut = self.knowledge.detects_refusals
             && !self.detection.one_way.is_unreachable(hash)
             && peer.shut_at().is_some_and(|then| was_suspected || peer.pulse.last_seen() > LastSeen::at(then));
-        if (unanswered >= UNANSWERED || was_shut) && !self.detection.is_in_doubt(hash) {
+        if (unanswered >= UNREACHABLE_AFTER || was_shut) && !self.detection.is_in_doubt(hash) {
             // The member is alive but unreachable, or was unreachable until now.
             let failures = self.detection.one_way.mark_unreachable(hash);
             self.discount(id, failures);

@@ -17,21 +17,21 @@ use super::entries::{by_hash, known_of, says_the_same};
 use super::hear::Heard;
 use super::membership::is_wanted;
 use super::news::Origin;
-use super::replication::{SHORT_PART, SHORT_PIECE};
+use super::replication::{SHORT_ANSWER_ONE_IN, SHORT_PIECE};
 use super::sender::Sender;
 use super::sizes::{ENVELOPE, RANGE_LEN, TABLE_PIECE, USUAL_MESSAGE, range_len};
-use super::table::FADE;
+use super::table::FADE_TIME;
 use super::view::NEVER;
 
 /// A node that differs from its peer in more buckets than this is far behind.
-const FAR_BEHIND: usize = 24;
+const FAR_BEHIND_BUCKETS: usize = 24;
 
 /// The most members to examine for a message with ranges, beyond the number that it lists. A single range may cover the
 /// whole table.
-const MOST_COMPARED: usize = 1_024;
+const MAX_COMPARED: usize = 1_024;
 
 /// The number of other members that a joining node is referred to when this round's budget for tables is used up.
-const PASSED_ON_TO: usize = 2;
+const TABLE_REFERRALS: usize = 2;
 
 impl Tidings {
     /// Adds this node's entries in the differing buckets to `more`, as many as fit, starting at a random bucket.
@@ -45,7 +45,7 @@ impl Tidings {
     ) {
         // When many members vanish at once, tables differ until every node has heard of them all. That news is already
         // spreading, so this node is not far behind.
-        let is_far = buckets.len() > FAR_BEHIND && self.news.rumours.aged() < FAR_BEHIND;
+        let is_far = buckets.len() > FAR_BEHIND_BUCKETS && self.news.rumours.aged() < FAR_BEHIND_BUCKETS;
         let mut room =
             if is_far { TABLE_PIECE.min(knowledge.config.max_payload_size / 2) } else { USUAL_MESSAGE - ENVELOPE };
 
@@ -130,13 +130,13 @@ impl Tidings {
         message: &Message,
         more: &mut Message,
     ) {
-        let is_far = message.ranges.len() > FAR_BEHIND;
+        let is_far = message.ranges.len() > FAR_BEHIND_BUCKETS;
         let mut room =
             if is_far { TABLE_PIECE.min(knowledge.config.max_payload_size / 3) } else { USUAL_MESSAGE - ENVELOPE };
         let mut heard = Heard::default();
         let mut sender_lacks: Vec<(NodeHash, Known)> = Vec::new();
         let shown = message.ranges.iter().map(|range| range.entries.len()).sum::<usize>();
-        let mut left = shown + MOST_COMPARED;
+        let mut left = shown + MAX_COMPARED;
 
         for range in &message.ranges {
             let theirs = by_hash(&range.entries);
@@ -241,7 +241,8 @@ impl Tidings {
             if !self.detection.is_in_doubt(hash)
                 && let Some(id) = self.membership.table.id_of(hash)
                 && let Some(peer) = knowledge.members.get(id)
-                && (peer.silence(at.now) > FADE || peer.challenger().is_some_and(|challenger| challenger.id() != id))
+                && (peer.silence(at.now) > FADE_TIME
+                    || peer.challenger().is_some_and(|challenger| challenger.id() != id))
                 && is_wanted(&knowledge.config, id, peer)
             {
                 silent.push((hash, id));
@@ -279,7 +280,7 @@ impl Tidings {
     ) {
         let served = self.replication.budget.for_table(from.source);
         let mut piece = TABLE_PIECE.min(knowledge.config.max_payload_size / 2).min(served);
-        if from.versions.short_table || (!from.reads_lists && knowledge.random.chance(1, SHORT_PART)) {
+        if from.versions.short_table || (!from.reads_lists && knowledge.random.chance(1, SHORT_ANSWER_ONE_IN)) {
             piece = piece.min(SHORT_PIECE);
         }
 
@@ -299,7 +300,7 @@ impl Tidings {
 
         if message.rumours.is_empty() && message.next.is_some() {
             message.next = Some(cursor);
-            for _ in 0..PASSED_ON_TO {
+            for _ in 0..TABLE_REFERRALS {
                 let drawn = self.view().draw_live(knowledge, at.now, &[], NEVER);
                 let entry = drawn.and_then(|(hash, _)| self.view().entry(knowledge, at, hash, true));
                 message.rumours.extend(entry);

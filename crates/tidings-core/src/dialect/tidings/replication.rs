@@ -30,7 +30,7 @@ pub(super) use lacking::{Lacking, SeenIn, VersionSource};
 pub(super) use lists::{Reply, Room};
 pub(super) use roster::Roster;
 use serving::Serving;
-pub(super) use short::{SHORT_PART, SHORT_PIECE};
+pub(super) use short::{SHORT_ANSWER_ONE_IN, SHORT_PIECE};
 use transfers::Transfers;
 
 /// The state of replication.
@@ -68,7 +68,7 @@ impl Replication {
 
     /// Renews the budgets, and looks again at what is missing.
     pub(super) fn begin_round(&mut self, knowledge: &Knowledge, now: Instant) {
-        self.budget.begin_round(budget::A_ROUND);
+        self.budget.begin_round(budget::BYTES_PER_ROUND);
         self.serving.begin_round(knowledge);
         self.changes.expire(knowledge, now);
         self.transfers.expire(&knowledge.config, now);

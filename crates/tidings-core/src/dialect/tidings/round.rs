@@ -13,20 +13,20 @@ use crate::wire::tidings::NodeHash;
 
 use super::Tidings;
 use super::membership::is_wanted;
-use super::news::NEWS_TO;
+use super::news::NEWS_FANOUT;
 use super::view::{Among, NEVER};
 
 /// A seed is tried about once in this many rounds, in case the cluster has split.
 const SEED_ROUNDS: usize = 60;
 
 /// The most members to examine among those that advertise a seed's address.
-const MOST_AT_A_SEED: usize = 16;
+const MAX_SCANNED_PER_SEED: usize = 16;
 
 /// The number of members that each round sweeps, whatever the size of the cluster.
-const SWEEP: usize = 8;
+const MEMBERS_PER_SWEEP: usize = 8;
 
 /// Unreachable live members are eligible in one of this many draws of a round, because they may become reachable.
-pub(super) const SELDOM: usize = 8;
+pub(super) const UNREACHABLE_ONE_IN: usize = 8;
 
 /// A busy node compares tables with a random member once in this many rounds, because that often takes a connection.
 const BUSY_ROUNDS: u64 = 2;
@@ -36,7 +36,7 @@ const BUSY_ROUNDS: u64 = 2;
 const UNSPARING_ROUNDS: u64 = 16;
 
 /// The most nodes that one round dials to check hearsay about them.
-const MOST_ASKED: usize = 2;
+const MAX_VERIFICATION_DIALS: usize = 2;
 
 /// For how many rounds a new challenger is asked whether it still runs. After that, only the sweep asks it.
 const ASKING_ROUNDS: u32 = 3;
@@ -72,7 +72,7 @@ impl Tidings {
 
         let count = self.exchanges_of_round(knowledge);
         // If all members are unreachable, the fault is probably this node's, and ends for all of them at once.
-        let has_peers = self.call_members(knowledge, at, count, SELDOM)
+        let has_peers = self.call_members(knowledge, at, count, UNREACHABLE_ONE_IN)
             || (self.detection.one_way.has_unreachable() && self.call_members(knowledge, at, 1, 1));
         self.call_former_watcher(knowledge, at);
         self.follow_lead(knowledge, at);
@@ -134,7 +134,7 @@ impl Tidings {
         let seed = seeds[knowledge.random.index(seeds.len())];
         let live = self.membership.table.live().clamp(1, SEED_ROUNDS);
         let tries_rarely = live == SEED_ROUNDS
-            || knowledge.members.at(seed).take(MOST_AT_A_SEED).any(|(_, peer)| peer.liveness() == Liveness::Live);
+            || knowledge.members.at(seed).take(MAX_SCANNED_PER_SEED).any(|(_, peer)| peer.liveness() == Liveness::Live);
         let one_in = if tries_rarely { SEED_ROUNDS } else { live };
         if knowledge.random.chance(1, one_in) { Some(seed.clone()) } else { None }
     }
@@ -145,28 +145,28 @@ impl Tidings {
     ///
     /// Protocol: `seed-over-tcp`.
     fn purpose_at_seed(&self, knowledge: &Knowledge, seed: &Address) -> Purpose {
-        let mut there = knowledge.members.at(seed).take(MOST_AT_A_SEED);
+        let mut there = knowledge.members.at(seed).take(MAX_SCANNED_PER_SEED);
         match there.find(|(id, peer)| is_wanted(&knowledge.config, id, peer) && peer.has_proved_itself()) {
             Some((id, _)) if self.membership.is_quiet(knowledge) => Purpose::Round(knowledge.hash_of(id)),
             _ => Purpose::Try,
         }
     }
 
-    /// Expires grace periods, and sweeps the next `SWEEP` members. The sweep checks doubtful challengers, versions and
+    /// Expires grace periods, and sweeps the next `MEMBERS_PER_SWEEP` members. The sweep checks doubtful challengers, versions and
     /// farewells by dialling, and may declare a member dead that has long been silent.
     fn maintain(&mut self, knowledge: &mut Knowledge, at: Moment) {
         knowledge.collect_own(at, false);
         let from = if self.membership.swept < knowledge.members.len() { self.membership.swept } else { 0 };
         let (members, mut env) = knowledge.members(at);
-        members.refresh_some(&mut env, from, SWEEP);
-        self.membership.swept = from.saturating_add(SWEEP);
+        members.refresh_some(&mut env, from, MEMBERS_PER_SWEEP);
+        self.membership.swept = from.saturating_add(MEMBERS_PER_SWEEP);
         self.follow(knowledge, at);
 
         let mut asked = ask_possible_predecessors(knowledge, at);
-        for position in from..from.saturating_add(SWEEP).min(knowledge.members.len()) {
+        for position in from..from.saturating_add(MEMBERS_PER_SWEEP).min(knowledge.members.len()) {
             let Some((id, peer)) = knowledge.members.at_position(position) else { break };
             let max_interval = knowledge.config.max_interval();
-            if asked < MOST_ASKED
+            if asked < MAX_VERIFICATION_DIALS
                 && let Some(challenger) = peer.challenger()
                 && challenger.is_worth_asking(at.active, max_interval)
             {
@@ -181,7 +181,10 @@ impl Tidings {
             let is_unchecked = self.membership.is_out_of_date(peer)
                 && !self.detection.is_in_doubt(hash)
                 && !self.detection.one_way.is_unreachable(hash);
-            if (peer.is_doubted || is_unchecked) && is_wanted(&knowledge.config, &id, peer) && asked < MOST_ASKED {
+            if (peer.is_doubted || is_unchecked)
+                && is_wanted(&knowledge.config, &id, peer)
+                && asked < MAX_VERIFICATION_DIALS
+            {
                 asked += 1;
                 knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(hash)).with(Priority::Repair));
             }
@@ -289,7 +292,7 @@ impl Tidings {
         let mut next = if trusts_order { view.idle_successor(knowledge, at.now) } else { None };
 
         let mut drawn: Vec<NodeHash> = Vec::new();
-        let count = if self.detection.refusals.is_urgent() { NEWS_TO + 1 } else { NEWS_TO };
+        let count = if self.detection.refusals.is_urgent() { NEWS_FANOUT + 1 } else { NEWS_FANOUT };
         for _ in 0..count {
             let recipient = if next.is_some() {
                 next.take()
@@ -311,7 +314,7 @@ fn ask_possible_predecessors(knowledge: &mut Knowledge, at: Moment) -> usize {
     let begin = knowledge.members.challengers_begin(&mut knowledge.random);
     let since = at.active - knowledge.config.gossip_interval * ASKING_ROUNDS;
     let mut asked = 0;
-    for challenger in knowledge.members.possible_predecessors(begin, since).take(MOST_ASKED) {
+    for challenger in knowledge.members.possible_predecessors(begin, since).take(MAX_VERIFICATION_DIALS) {
         knowledge.pacer.want(at.now, Dial::to(challenger.id(), Purpose::Try));
         asked += 1;
     }

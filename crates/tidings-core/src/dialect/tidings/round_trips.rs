@@ -13,7 +13,7 @@ pub(super) struct RoundTrips {
 }
 
 /// The cap on the adaptive timeout, however slow exchanges are.
-const LONGEST: Duration = Duration::from_secs(5);
+const MAX_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl RoundTrips {
     /// Records that an exchange was answered after `time`.
@@ -35,7 +35,7 @@ impl RoundTrips {
 
     /// Returns the timeout for an exchange, which is at least `least`.
     pub(super) fn timeout(&self, least: Duration) -> Duration {
-        (self.mean + self.deviation * 4).clamp(least, LONGEST.max(least))
+        (self.mean + self.deviation * 4).clamp(least, MAX_TIMEOUT.max(least))
     }
 }
 
@@ -55,6 +55,6 @@ mod tests {
         let timeout = round_trips.timeout(LEAST);
         assert!((Duration::from_millis(970)..Duration::from_millis(1_400)).contains(&timeout), "{timeout:?}");
         (0..50).for_each(|_| round_trips.took(Duration::from_secs(3_600)));
-        assert_eq!(round_trips.timeout(LEAST), LONGEST);
+        assert_eq!(round_trips.timeout(LEAST), MAX_TIMEOUT);
     }
 }

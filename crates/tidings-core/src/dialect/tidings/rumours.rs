@@ -13,11 +13,11 @@ const MAX_RUMOURS: usize = 2_048;
 
 /// How many fully spread rumours are kept, and for how long. A peer whose fingerprint differs has probably missed some
 /// of them.
-const MOST_RECENT: usize = 64;
-const RECENT: Duration = Duration::from_secs(60);
+const MAX_RECENT: usize = 64;
+const RECENT_TTL: Duration = Duration::from_secs(60);
 
 /// With more queued rumours than this, messages have no room for the key-values of all newcomers.
-const FEW: usize = 8;
+const MAX_RUMOURS_WITH_KEYS: usize = 8;
 
 /// What is new in a node's entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,7 +123,7 @@ impl Rumours {
 
     /// Returns the recently retired rumours, latest first.
     pub(super) fn recent(&self, now: Instant) -> impl Iterator<Item = (NodeHash, Rumour)> {
-        let recent = self.recent.iter().take_while(move |(at, ..)| *at + RECENT > now);
+        let recent = self.recent.iter().take_while(move |(at, ..)| *at + RECENT_TTL > now);
         recent.map(|(_, hash, rumour)| (*hash, *rumour))
     }
 
@@ -138,7 +138,7 @@ impl Rumours {
             self.put(hash, rumour);
         } else if !rumour.is_aged {
             self.recent.retain(|(_, other, _)| *other != hash);
-            self.recent.truncate(MOST_RECENT - 1);
+            self.recent.truncate(MAX_RECENT - 1);
             self.recent.push_front((now, hash, rumour));
         }
     }
@@ -161,10 +161,10 @@ impl Rumours {
     /// Counts all rumours as told a few more times, because a peer has the same fingerprint. A fingerprint has no ages,
     /// so among aged rumours it confirms only deaths.
     pub(super) fn count_as_known(&mut self, now: Instant, most: u32, is_dead: impl Fn(NodeHash) -> bool) {
-        const TIMES: u32 = 3;
+        const TRANSMITS_PER_AGREEMENT: u32 = 3;
         let known = self.of.iter().filter(|(hash, rumour)| !rumour.is_aged || is_dead(**hash));
         for hash in known.map(|(hash, _)| *hash).collect::<Vec<_>>() {
-            self.count(now, hash, TIMES, most);
+            self.count(now, hash, TRANSMITS_PER_AGREEMENT, most);
         }
     }
 
@@ -187,7 +187,7 @@ impl Rumours {
     ///
     /// Protocol: `members-before-keys`.
     pub(super) fn are_few(&self) -> bool {
-        self.of.len() <= FEW
+        self.of.len() <= MAX_RUMOURS_WITH_KEYS
     }
 
     /// Leaves a member's first key-values to the news of its join, if that has yet to be passed on. Returns whether it

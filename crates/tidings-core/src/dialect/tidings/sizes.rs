@@ -13,7 +13,7 @@ pub(super) const ENVELOPE: usize = 100;
 pub(super) const BRIEF_MESSAGE: usize = 240;
 
 /// The most bytes of a message that key-values may take when they are passed on as news.
-pub(super) const NEWS_KEYS: usize = 480;
+pub(super) const MAX_NEWS_DELTA_BYTES: usize = 480;
 
 /// The size limit of a table piece for a peer that is joining or far behind.
 pub(super) const TABLE_PIECE: usize = 24 << 10;

@@ -4,7 +4,7 @@
 use crate::basics::time::{Moment, millis};
 use crate::exchange::Purpose;
 use crate::knowledge::Knowledge;
-use crate::knowledge::catch_up::{Lead, PATIENCE, may_be_running};
+use crate::knowledge::catch_up::{GOAL_TIMEOUT, Lead, may_be_running};
 use crate::pacer::Dial;
 use crate::wire::tidings::{Message, NodeHash, SyncedMember, Unsynced};
 
@@ -87,7 +87,7 @@ impl Tidings {
         let age = lead.seen.silence(at.now);
         let rounds = knowledge.config.gossip_interval * ROUNDS_FOR_UNKNOWN;
         match self.membership.peer(knowledge, lead.member) {
-            Some(peer) => age < PATIENCE.max(rounds) && may_be_running(peer, at.now, self.detection.is_isolated),
+            Some(peer) => age < GOAL_TIMEOUT.max(rounds) && may_be_running(peer, at.now, self.detection.is_isolated),
             None => age < rounds && lead.member != self.membership.own,
         }
     }

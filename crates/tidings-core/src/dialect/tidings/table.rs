@@ -18,7 +18,7 @@ use crate::wire::tidings::{BUCKETS, NodeHash, Slice};
 
 /// How long a dead member stays in the fingerprint after its silence began. By then every node has heard of the death.
 /// Reports carry ages, so all nodes drop the member at about the same time.
-pub(super) const FADE: Duration = Duration::from_secs(25);
+pub(super) const FADE_TIME: Duration = Duration::from_secs(25);
 
 /// The fields of a node that go into the fingerprint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,14 +105,14 @@ impl Row {
 }
 
 /// The most rows that one search examines. If each start uses a new name, most rows belong to nodes that have ended.
-const MOST_ROWS: usize = 2_048;
+const MAX_ROWS_SCANNED: usize = 2_048;
 
 /// A slice has about this many live members at most.
-const SLICE: usize = 256;
+const MEMBERS_PER_SLICE: usize = 256;
 
-/// Returns the live nodes among the first `MOST_ROWS` rows.
+/// Returns the live nodes among the first `MAX_ROWS_SCANNED` rows.
 fn live<'a>(rows: impl Iterator<Item = (&'a NodeHash, &'a Row)>) -> impl Iterator<Item = (NodeHash, &'a NodeId)> {
-    rows.take(MOST_ROWS).filter(|(_, row)| row.is_live()).map(|(hash, row)| (*hash, &row.id))
+    rows.take(MAX_ROWS_SCANNED).filter(|(_, row)| row.is_live()).map(|(hash, row)| (*hash, &row.id))
 }
 
 /// A bit that is set in the digest of every counted node, so that 0 can mean "not counted".
@@ -226,14 +226,14 @@ impl Table {
 
     /// Returns the number of bits that select a slice in the offers of this node.
     pub(super) fn slice_bits(&self) -> u32 {
-        let slices = self.live.div_ceil(SLICE).max(self.rows.len().div_ceil(MOST_ROWS / 2));
-        slices.next_power_of_two().ilog2().min(Slice::MOST_BITS)
+        let slices = self.live.div_ceil(MEMBERS_PER_SLICE).max(self.rows.len().div_ceil(MAX_ROWS_SCANNED / 2));
+        slices.next_power_of_two().ilog2().min(Slice::MAX_BITS)
     }
 
     /// Returns the counted nodes of a slice, each with its run and the version that this node holds.
     pub(super) fn slice(&self, slice: Slice) -> impl Iterator<Item = (NodeHash, Run, u64)> {
         let (first, last) = slice.range();
-        let rows = self.rows.range(first..=last).take(MOST_ROWS).filter(|(_, row)| row.digest != 0);
+        let rows = self.rows.range(first..=last).take(MAX_ROWS_SCANNED).filter(|(_, row)| row.digest != 0);
         rows.map(|(hash, row)| (*hash, row.run, row.version))
     }
 

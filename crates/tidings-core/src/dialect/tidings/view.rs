@@ -5,13 +5,15 @@ use alloc::vec::Vec;
 use crate::basics::id::NodeId;
 use crate::basics::time::{Instant, Moment, millis};
 use crate::knowledge::Knowledge;
-use crate::knowledge::catch_up::PATIENCE;
+use crate::knowledge::catch_up::GOAL_TIMEOUT;
 use crate::members::{Peer, RunId};
 use crate::status::snapshot::Liveness;
-use crate::wire::tidings::{Entry, Kind, MOST_BUSY, Message, Named, NodeHash, ProbeOutcome, Status, Told, Unsynced};
+use crate::wire::tidings::{
+    Entry, Kind, MAX_BUSY_MEMBERS, Message, Named, NodeHash, ProbeOutcome, Status, Told, Unsynced,
+};
 
 use super::detection::Detection;
-use super::membership::{Drawn, MOST_LOOKED_AT, Membership, is_wanted};
+use super::membership::{Drawn, MAX_NEIGHBOURS_SCANNED, Membership, is_wanted};
 
 /// Excludes unreachable members from a draw. Used to pick a peer for news or for a question.
 pub(super) const NEVER: usize = 0;
@@ -19,14 +21,14 @@ pub(super) const NEVER: usize = 0;
 /// After this many unanswered exchanges in a row, this node prefers members that have answered before. Any peer can
 /// report thousands of members that do not exist. Gossip must continue among the real ones while the others are
 /// detected.
-const MOST_UNANSWERED: u8 = 5;
+const MAX_UNANSWERED: u8 = 5;
 
-/// `MOST_UNANSWERED` does not apply in this many first rounds. If a cluster starts under heavy packet loss, all nodes
+/// `MAX_UNANSWERED` does not apply in this many first rounds. If a cluster starts under heavy packet loss, all nodes
 /// would otherwise turn to the seed.
 const FIRST_ROUNDS: u64 = 60;
 
 /// A draw gives up after this many busy members. On a machine that is used up, all members are busy.
-const MOST_BUSY_DRAWN: usize = 64;
+const MAX_BUSY_DRAWN: usize = 64;
 
 /// The live members that a draw may return.
 #[derive(Clone, Copy)]
@@ -97,7 +99,7 @@ impl View<'_> {
             && let Some(peer) = self.membership.peer(knowledge, hash)
             && peer.liveness() == Liveness::Live
             // Each newcomer waits before its own verdict, so a stream of them could pass a suspect on for ever.
-            && peer.gone_for(at.now) < PATIENCE
+            && peer.gone_for(at.now) < GOAL_TIMEOUT
         {
             let accusation = Entry { node: Named::Hash(hash), ..entry };
             let status = Status::Live { seen_ms: millis(peer.silence(at.now)) };
@@ -166,7 +168,7 @@ impl View<'_> {
         let busy_for = knowledge.pacer.busy_since(at.now).map(|since| at.now.saturating_duration_since(since));
         let mut busy_members = Vec::new();
         if busy_for.is_none() && matches!(message.kind, Kind::Answer | Kind::More) {
-            busy_members.extend(self.detection.busy.spared(at.now, starting_hash(message), MOST_BUSY));
+            busy_members.extend(self.detection.busy.spared(at.now, starting_hash(message), MAX_BUSY_MEMBERS));
         }
         let broadcast_sum = knowledge.messages.broadcasts.sum(at.now);
         Told { refusing: self.refusing(knowledge, message), busy_for, busy_members, unsynced, broadcast_sum }
@@ -220,7 +222,7 @@ impl View<'_> {
     }
 
     fn answering_successors(&self, knowledge: &Knowledge, of: NodeHash) -> impl Iterator<Item = (NodeHash, &NodeId)> {
-        self.membership.table.successors(of, MOST_LOOKED_AT).filter(move |(hash, id)| {
+        self.membership.table.successors(of, MAX_NEIGHBOURS_SCANNED).filter(move |(hash, id)| {
             let is_other = ![self.membership.own, of].contains(hash) && !self.detection.one_way.is_unreachable(*hash);
             let answers = is_other && !self.detection.is_in_doubt(*hash);
             answers && knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer))
@@ -257,7 +259,7 @@ impl View<'_> {
     ///
     /// Protocol: `prefer-proved`.
     pub(super) fn is_mostly_unanswered(&self, knowledge: &Knowledge) -> bool {
-        self.detection.unanswered >= MOST_UNANSWERED && knowledge.rounds > FIRST_ROUNDS
+        self.detection.unanswered >= MAX_UNANSWERED && knowledge.rounds > FIRST_ROUNDS
     }
 
     /// Returns a random live member that is not in `but`, and is not busy if there is a choice. Unreachable members are
@@ -297,18 +299,18 @@ impl View<'_> {
         among: Among,
     ) -> Option<Drawn> {
         // The first draw usually succeeds. After this many, the live members are examined in turn.
-        const DRAWS: usize = 24;
+        const RANDOM_DRAWS: usize = 24;
         let len = knowledge.members.live_len();
         let one_way = &self.detection.one_way;
         let takes_unreachable = one_in > 0 && !one_way.is_empty() && knowledge.random.chance(1, one_in);
 
         let mut index = 0;
         let mut busy = 0;
-        for attempt in 0..DRAWS + len {
-            index = if attempt <= DRAWS { knowledge.random.index(len) } else { (index + 1) % len };
+        for attempt in 0..RANDOM_DRAWS + len {
+            index = if attempt <= RANDOM_DRAWS { knowledge.random.index(len) } else { (index + 1) % len };
             let (id, peer) = knowledge.members.nth_live(index)?;
             knowledge.stats.work.visit(1);
-            if attempt < DRAWS && !knowledge.config.allows_dial(id.gossip_advertise_addr()) {
+            if attempt < RANDOM_DRAWS && !knowledge.config.allows_dial(id.gossip_advertise_addr()) {
                 knowledge.stats.dials_refused += 1;
             }
 
@@ -321,7 +323,7 @@ impl View<'_> {
                 && self.detection.busy.is_spared(now, hash)
             {
                 busy += 1;
-                if busy == MOST_BUSY_DRAWN {
+                if busy == MAX_BUSY_DRAWN {
                     break;
                 }
             } else if !but.contains(&hash) && (takes_unreachable || !one_way.is_unreachable(hash)) {
@@ -349,7 +351,7 @@ impl View<'_> {
     /// all members in between are unreachable.
     pub(super) fn expected_callers(&self, knowledge: &Knowledge) -> Vec<NodeHash> {
         let mut expected = Vec::new();
-        for (hash, id) in self.membership.table.predecessors(self.membership.own, MOST_LOOKED_AT) {
+        for (hash, id) in self.membership.table.predecessors(self.membership.own, MAX_NEIGHBOURS_SCANNED) {
             if hash == self.membership.own {
                 break;
             }

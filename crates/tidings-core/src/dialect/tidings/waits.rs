@@ -12,10 +12,10 @@ use crate::wire::tidings::NodeHash;
 use super::detection::Detection;
 
 /// The minimum wait for the answer to a datagram before the question is repeated over a connection.
-const SHORTEST: Duration = Duration::from_millis(100);
+const MIN_FALLBACK_DELAY: Duration = Duration::from_millis(100);
 
 /// If either side is busy, a dial waits this many times `probe_timeout` before it counts as failed.
-const BUSY_TIMEOUTS: u32 = 6;
+const BUSY_TIMEOUT_FACTOR: u32 = 6;
 
 /// The waits of one dial, from the moment when it is opened.
 #[derive(Clone, Copy, Debug)]
@@ -41,7 +41,7 @@ impl Detection {
     /// Returns how long an exchange on a kept connection may take before this node turns to a new one.
     pub(crate) fn patience(&self, knowledge: &Knowledge, is_for_busy: bool) -> Duration {
         let timeout = knowledge.config.detection.probe_timeout;
-        self.over_reused.timeout(if is_for_busy { timeout * BUSY_TIMEOUTS } else { timeout / 2 })
+        self.over_reused.timeout(if is_for_busy { timeout * BUSY_TIMEOUT_FACTOR } else { timeout / 2 })
     }
 
     /// Returns the waits of a dial to `peer` that begins on `carrier`.
@@ -70,7 +70,7 @@ impl Detection {
         if is_for_busy {
             // The answer is most likely late, not lost. A connection costs several times as much as a datagram, so only
             // this node's own probes try one, and its proof of life if the peer should have answered by now.
-            let until_late = timeout.max(knowledge.config.detection.probe_timeout * BUSY_TIMEOUTS);
+            let until_late = timeout.max(knowledge.config.detection.probe_timeout * BUSY_TIMEOUT_FACTOR);
             let is_worth_it =
                 matches!(dial.purpose, Purpose::Probe(_)) || (dial.priority == Priority::Vital && !is_peer_busy);
             let falls_back = carrier == Carrier::Datagrams && is_worth_it;
@@ -83,8 +83,8 @@ impl Detection {
         }
 
         let until_fallback = match peer.and_then(|(_, peer)| peer.round_trip()) {
-            Some(round_trip) if !is_peer_busy => SHORTEST.max(round_trip * 5 / 4),
-            _ => self.in_datagrams.timeout(SHORTEST),
+            Some(round_trip) if !is_peer_busy => MIN_FALLBACK_DELAY.max(round_trip * 5 / 4),
+            _ => self.in_datagrams.timeout(MIN_FALLBACK_DELAY),
         };
         // A connection takes twice as many round trips as the datagram before it.
         let until_late = timeout.max(until_fallback * 8 / 3);

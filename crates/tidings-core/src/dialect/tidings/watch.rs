@@ -16,7 +16,7 @@ use crate::wire::tidings::NodeHash;
 use super::MemberRef;
 use super::one_way::Missing;
 use super::prober::Prober;
-use super::round::{RANDOM_ROUNDS, SELDOM};
+use super::round::{RANDOM_ROUNDS, UNREACHABLE_ONE_IN};
 
 /// This node asks about an unreachable member after this many silent rounds per member. So the questions about all of
 /// them cost about half an exchange per round at most.
@@ -24,7 +24,7 @@ const ASK_ROUNDS_PER_MEMBER: usize = 2;
 
 /// An unreachable member is dead after a silence of this many times the mean time between its random calls to this
 /// node. Chance hardly ever causes a gap that long.
-const MOST_MISSED_CALLS: u32 = 20;
+const MAX_MISSED_CALLS: u32 = 20;
 
 impl Prober<'_> {
     /// Checks a member that this node may not or cannot dial, in case the node that it calls has not reported its end.
@@ -44,7 +44,7 @@ impl Prober<'_> {
         let seen = peer.pulse.last_seen();
         let silence = seen.silence(self.at.now);
         let until_asked = self.rounds(self.knowledge.members.len() * ASK_ROUNDS_PER_MEMBER).max(config.max_interval());
-        let until_dead = self.time_between_calls().saturating_mul(MOST_MISSED_CALLS).max(config.max_interval() * 4);
+        let until_dead = self.time_between_calls().saturating_mul(MAX_MISSED_CALLS).max(config.max_interval() * 4);
         let is_missed = self.is_missed_for(peer, until_asked.saturating_add(until_asked / 2));
         let can_ask = !self.detection.one_way.cannot_dial_out(self.at.now, config.gossip_interval);
 
@@ -145,7 +145,7 @@ impl Prober<'_> {
     /// Occasionally dials the next member in hash order if it is unreachable. Once it answers, it has to be asked in
     /// each round again. Under heavy loss it is dialled every time, because it may only have been unlucky.
     pub(super) fn try_next_unreachable(&mut self) {
-        let one_in = if self.detection.loses_much() { 1 } else { SELDOM };
+        let one_in = if self.detection.loses_much() { 1 } else { UNREACHABLE_ONE_IN };
         if !self.detection.one_way.has_unreachable() || !self.knowledge.random.chance(1, one_in) {
             return;
         }

@@ -19,7 +19,7 @@ use crate::transport::link::{Link, LinkError, LinkPhase};
 const LINGER: Duration = Duration::from_secs(1);
 /// How many packets of the greatest length may wait while a write is in progress. An honest peer sends at most the last
 /// packet of one exchange and the first of the next; the third allows for framing and encryption.
-const MOST_UNREAD_PACKETS: usize = 3;
+const MAX_UNREAD_PACKETS: usize = 3;
 
 /// What a connection acts on.
 pub(super) struct Context<'a> {
@@ -99,7 +99,7 @@ impl Connection {
 
     /// Takes bytes from the stream. No bytes mean its end.
     pub(super) fn read(&mut self, cx: &mut Context<'_>, bytes: &[u8]) {
-        let most_unread = cx.node.config().limits.decode.max_packet_bytes.saturating_mul(MOST_UNREAD_PACKETS);
+        let most_unread = cx.node.config().limits.decode.max_packet_bytes.saturating_mul(MAX_UNREAD_PACKETS);
         match self.stage {
             Stage::Connecting | Stage::Securing if bytes.is_empty() => self.close(cx, Outcome::Failed),
             Stage::Connecting => self.misuse(cx, "call handle_connected before handle_read"),

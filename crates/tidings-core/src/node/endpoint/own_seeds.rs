@@ -9,7 +9,7 @@ use crate::basics::time::Instant;
 use crate::node::Node;
 
 /// After this many dials in a row have led back to this node, a seed is taken to stand for no other.
-const DIALS: u32 = 8;
+const SELF_DIAL_THRESHOLD: u32 = 8;
 
 /// For each seed, how many dials in a row have led back to this node.
 #[derive(Default)]
@@ -29,7 +29,7 @@ impl OwnSeeds {
         // Once is normal for a name that stands for all members.
         let is_repeated = *dials == 2;
 
-        let is_own = |seed| seed == node.id().gossip_advertise_addr() || self.0.get(seed) >= Some(&DIALS);
+        let is_own = |seed| seed == node.id().gossip_advertise_addr() || self.0.get(seed) >= Some(&SELF_DIAL_THRESHOLD);
         if node.seeds().iter().all(is_own) {
             node.set_first(now, true);
         }

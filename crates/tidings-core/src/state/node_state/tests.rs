@@ -513,12 +513,12 @@ fn full_replica_still_accepts_a_farewell() {
 
 #[test]
 fn oversized_farewell_cannot_bypass_the_state_limit() {
-    for (len, is_taken) in [(LONGEST_FAREWELL, true), (LONGEST_FAREWELL + 1, false), (6 << 20, false)] {
+    for (len, is_taken) in [(MAX_FAREWELL_BYTES, true), (MAX_FAREWELL_BYTES + 1, false), (6 << 20, false)] {
         let mut replica = Replica::default();
         replica.limits.max_state_bytes_per_node = 100 + ENTRY_OVERHEAD;
         replica.apply(whole(0, 2), &[set("a", "1", 1), set(LEFT_KEY, &"v".repeat(len), 2)]);
         assert_eq!(replica.state.get(LEFT_KEY).is_some(), is_taken, "{len} bytes");
-        assert!(replica.state.bytes() <= 100 + LEFT_KEY.len() + LONGEST_FAREWELL + 2 * ENTRY_OVERHEAD);
+        assert!(replica.state.bytes() <= 100 + LEFT_KEY.len() + MAX_FAREWELL_BYTES + 2 * ENTRY_OVERHEAD);
         // What is left out is not told as if it were held.
         assert_eq!(replica.state.max_version(), 1 + u64::from(is_taken));
     }

@@ -156,7 +156,7 @@ fn low_digest_coverage_delays_suspicion_within_a_bound() {
     let usual = last_for(1.0);
     assert!((last_for(0.2) / usual - 3.0).abs() < 0.01, "{} and {usual}", last_for(0.2));
     for share in [0.0, -1.0, f64::NAN, f64::MIN_POSITIVE] {
-        assert!(last_for(share) <= MOST_PATIENCE * usual + 0.01, "{share}");
+        assert!(last_for(share) <= MAX_COVERAGE_FACTOR * usual + 0.01, "{share}");
     }
     assert!(all.with_coverage(0.2).max_interval() > all.max_interval() * 2);
 }

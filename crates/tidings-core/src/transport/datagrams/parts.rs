@@ -11,10 +11,10 @@ use crate::wire::datagram::{Body, HEADER, TOKEN, encode};
 use crate::wire::tidings::NodeHash;
 
 /// How long parts are accepted after this node has asked for key-values.
-const AWAITED: Duration = Duration::from_secs(2);
+const PART_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The most exchanges whose parts are awaited. Beyond it, the oldest are dropped.
-const MOST_AWAITED: usize = 256;
+const MAX_AWAITED: usize = 256;
 
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -49,10 +49,10 @@ impl Datagrams {
     pub(crate) fn await_parts(&mut self, now: Instant, exchange: ExchangeId, from: NodeHash, most: usize) {
         let Some(open) = self.open.get(&exchange) else { return };
         let awaited = &mut self.parts.0;
-        while awaited.len() >= MOST_AWAITED || awaited.front().is_some_and(|oldest| oldest.until <= now) {
+        while awaited.len() >= MAX_AWAITED || awaited.front().is_some_and(|oldest| oldest.until <= now) {
             awaited.pop_front();
         }
-        awaited.push_back(Awaited { number: open.number, from, until: now + AWAITED, left: most });
+        awaited.push_back(Awaited { number: open.number, from, until: now + PART_TIMEOUT, left: most });
     }
 
     /// Sends a part to the peer of an exchange. That peer has answered this node's question or returned its token, so

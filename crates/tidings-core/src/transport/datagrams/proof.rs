@@ -13,19 +13,19 @@ use crate::basics::rng::Random;
 use crate::basics::time::Instant;
 
 /// The low bits of a token hold the millisecond of its issue. It expires when they wrap, after 65 s.
-const ISSUED: u64 = 0xffff;
+const ISSUE_TIME_MASK: u64 = 0xffff;
 
 /// How far a sender's clock may gain on this node's before the two are compared again. It is added to every age.
-const DRIFT: Duration = Duration::from_millis(250);
+const MAX_DRIFT: Duration = Duration::from_millis(250);
 
 /// The most that is taken off an age as an error of the reading.
-const MOST_ERROR: Duration = Duration::from_secs(5);
+const MAX_ERROR: Duration = Duration::from_secs(5);
 
 /// Nothing is taken off the age of a question that took this much longer than the quickest.
-const MOST_DELAY: Duration = Duration::from_secs(10);
+const MAX_DELAY: Duration = Duration::from_secs(10);
 
 /// The maximum number of proved addresses remembered. Beyond it, all must be proved again.
-const MOST: usize = 1 << 14;
+const MAX_ADDRESSES: usize = 1 << 14;
 
 /// The proved addresses, and the secret behind their tokens.
 #[derive(Clone, Debug)]
@@ -60,26 +60,26 @@ impl Proofs {
         };
         let [a, b, c, d, e, f, g, h, rest @ ..] = address.octets();
         let address = Random::of(self.secret, [[a, b, c, d, e, f, g, h], rest].map(u64::from_be_bytes));
-        (Random::of(self.secret, [address, now.as_millis()]) & !ISSUED) | (now.as_millis() & ISSUED)
+        (Random::of(self.secret, [address, now.as_millis()]) & !ISSUE_TIME_MASK) | (now.as_millis() & ISSUE_TIME_MASK)
     }
 
     /// Returns when this node issued `token` to `address`, or `None` if it did not, or the token has expired.
     pub(super) fn issued_at(&self, now: Instant, address: IpAddr, token: u64) -> Option<Instant> {
         let now_ms = now.as_millis();
-        let issued_at = Instant::from_millis(now_ms.checked_sub(now_ms.wrapping_sub(token) & ISSUED)?);
+        let issued_at = Instant::from_millis(now_ms.checked_sub(now_ms.wrapping_sub(token) & ISSUE_TIME_MASK)?);
         if self.token(issued_at, address) == token { Some(issued_at) } else { None }
     }
 
     /// Records that the process `run` at `from` has returned a token that was issued `at`, when its clock showed `clock_ms`.
     pub(super) fn note(&mut self, from: SocketAddr, run: Run, clock_ms: u32, at: Instant) {
-        if self.proved.len() >= MOST {
+        if self.proved.len() >= MAX_ADDRESSES {
             self.proved.clear();
         }
-        self.proved.insert(from, Reading { run, clock_ms, at, least_age: MOST_ERROR });
+        self.proved.insert(from, Reading { run, clock_ms, at, least_age: MAX_ERROR });
     }
 
     /// Returns the age of a question that the process `run` at `from` sent when its clock showed `clock_ms`: how much
-    /// longer it took than the quickest one, or all its time if that delay exceeds `MOST_DELAY`, plus `DRIFT`. Notes a
+    /// longer it took than the quickest one, or all its time if that delay exceeds `MAX_DELAY`, plus `MAX_DRIFT`. Notes a
     /// new quickest one. Returns `None` if the process has not returned a token from there, or its clock has since run
     /// ahead or gone back.
     ///
@@ -87,7 +87,7 @@ impl Proofs {
     pub(super) fn age(&mut self, now: Instant, from: SocketAddr, run: Run, clock_ms: u32) -> Option<Duration> {
         let reading = self.proved.get_mut(&from).filter(|reading| reading.run == run)?;
         let written = reading.at + Duration::from_millis(clock_ms.wrapping_sub(reading.clock_ms).into());
-        if written > now + DRIFT {
+        if written > now + MAX_DRIFT {
             return None;
         }
         let age = now.saturating_duration_since(written);
@@ -95,7 +95,7 @@ impl Proofs {
         // If this process is the starved one, even the quickest question was late. So one that is late in any case gets no
         // benefit of the doubt.
         let delay = age - reading.least_age;
-        Some(if delay > MOST_DELAY { age } else { delay } + DRIFT)
+        Some(if delay > MAX_DELAY { age } else { delay } + MAX_DRIFT)
     }
 }
 
@@ -121,8 +121,8 @@ mod tests {
         let mut proofs = Proofs::new(&mut random(1));
         let (from, run) = ("10.0.0.1:7000".parse().unwrap(), Run::new(1).unwrap());
         proofs.note(from, run, 3_000, secs(0));
-        assert_eq!(proofs.age(secs(3), from, run, 3_000), Some(DRIFT));
-        assert_eq!(proofs.age(secs(20), from, run, 10_000), Some(Duration::from_secs(10) + DRIFT));
+        assert_eq!(proofs.age(secs(3), from, run, 3_000), Some(MAX_DRIFT));
+        assert_eq!(proofs.age(secs(20), from, run, 10_000), Some(Duration::from_secs(10) + MAX_DRIFT));
     }
 
     #[test]
@@ -131,7 +131,7 @@ mod tests {
         let from = "10.0.0.1:7000".parse().unwrap();
         let run = Run::new(1).unwrap();
         proofs.note(from, run, 30_000, secs(30));
-        assert_eq!(proofs.age(secs(90), from, run, 30_000), Some(Duration::from_secs(60) + DRIFT));
+        assert_eq!(proofs.age(secs(90), from, run, 30_000), Some(Duration::from_secs(60) + MAX_DRIFT));
     }
 
     #[test]
@@ -141,8 +141,8 @@ mod tests {
         assert_eq!(proofs.age(secs(10), from, run, 0), None);
         // The clock wraps a second later.
         proofs.note(from, run, u32::MAX - 999, secs(10));
-        assert_eq!(proofs.age(secs(20), from, run, 9_000), Some(DRIFT));
-        assert_eq!(proofs.age(secs(130), from, run, 9_000), Some(Duration::from_secs(110) + DRIFT));
+        assert_eq!(proofs.age(secs(20), from, run, 9_000), Some(MAX_DRIFT));
+        assert_eq!(proofs.age(secs(130), from, run, 9_000), Some(Duration::from_secs(110) + MAX_DRIFT));
         assert_eq!(proofs.age(secs(20), from, other, 9_000), None);
         assert_eq!(proofs.age(secs(20), from, run, 10_000), None, "it has run ahead");
         assert_eq!(proofs.age(secs(20), from, run, u32::MAX - 5_000), None, "it has gone back");

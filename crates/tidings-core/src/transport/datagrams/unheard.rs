@@ -7,17 +7,17 @@ use crate::basics::id::Address;
 use crate::basics::time::Instant;
 
 /// The number of consecutive unanswered datagrams after which only connections are used with a node.
-const MOST_MISSES: u32 = 4;
+const MAX_MISSES: u32 = 4;
 
 /// The same while many exchanges fail. Packet loss alone would often cause four misses in a row, and TCP copes with it worse.
-const MOST_MISSES_UNDER_LOSS: u32 = 16;
+const MAX_MISSES_UNDER_LOSS: u32 = 16;
 
-/// How long only connections are used. Doubles with each further miss, at most `MOST_DOUBLINGS` times.
-const WITHOUT: Duration = Duration::from_secs(60);
-const MOST_DOUBLINGS: u32 = 6;
+/// How long only connections are used. Doubles with each further miss, at most `MAX_DOUBLINGS` times.
+const INITIAL_TCP_ONLY_TIME: Duration = Duration::from_secs(60);
+const MAX_DOUBLINGS: u32 = 6;
 
 /// The maximum number of nodes remembered. Beyond it, datagrams are tried again for all.
-const MOST: usize = 1 << 14;
+const MAX_NODES: usize = 1 << 14;
 
 /// What became of a datagram that its addressee did not answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl Unheard {
     ///
     /// Protocol: `tcp-only`.
     pub(super) fn missed(&mut self, now: Instant, node: Address, miss: Miss) {
-        if self.0.len() >= MOST {
+        if self.0.len() >= MAX_NODES {
             self.0.clear();
         }
 
@@ -68,13 +68,13 @@ impl Unheard {
             return;
         }
 
-        let most = if miss == Miss::SilenceUnderLoss { MOST_MISSES_UNDER_LOSS } else { MOST_MISSES };
+        let most = if miss == Miss::SilenceUnderLoss { MAX_MISSES_UNDER_LOSS } else { MAX_MISSES };
         record.times = record.times.saturating_add(1);
         if miss == Miss::Stray {
             record.times = record.times.max(most);
         }
         if let Some(again) = record.times.checked_sub(most) {
-            record.until = now + WITHOUT * (1 << again.min(MOST_DOUBLINGS));
+            record.until = now + INITIAL_TCP_ONLY_TIME * (1 << again.min(MAX_DOUBLINGS));
         }
     }
 }
@@ -116,6 +116,6 @@ mod tests {
             unheard.missed(secs(0), node.clone(), Miss::SilenceUnderLoss);
             !unheard.may_answer(secs(0), &node)
         };
-        assert_eq!((1..100).find(gives_up), Some(MOST_MISSES_UNDER_LOSS));
+        assert_eq!((1..100).find(gives_up), Some(MAX_MISSES_UNDER_LOSS));
     }
 }

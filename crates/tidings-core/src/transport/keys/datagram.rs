@@ -14,12 +14,12 @@ use rand_core::TryCryptoRng;
 
 use super::{Key, Keys};
 
-const NONCE: usize = 24;
-const TAG: usize = 16;
+const NONCE_LEN: usize = 24;
+const TAG_LEN: usize = 16;
 
 impl Keys {
     /// The number of bytes that [`Keys::seal`] adds to a datagram.
-    pub const DATAGRAM_OVERHEAD: usize = NONCE + TAG;
+    pub const DATAGRAM_OVERHEAD: usize = NONCE_LEN + TAG_LEN;
 
     /// Replaces the contents of `datagram` with `payload`, encrypted for the cluster `cluster_id` under a nonce from
     /// `random`. If the first entry is `plaintext`, the payload is copied unchanged.
@@ -41,7 +41,7 @@ impl Keys {
             datagram.extend_from_slice(payload);
             return Ok(());
         };
-        let mut nonce = [0; NONCE];
+        let mut nonce = [0; NONCE_LEN];
         random.try_fill_bytes(&mut nonce)?;
         key.encrypt(cluster_id, nonce, payload, datagram);
         Ok(())
@@ -51,18 +51,18 @@ impl Keys {
     /// for another cluster, unless plaintext is accepted.
     pub fn open<'a>(&self, cluster_id: &str, datagram: &'a mut [u8]) -> Option<&'a [u8]> {
         if self.accepted().any(|key| key.decrypt(cluster_id, datagram)) {
-            return datagram.get(NONCE..datagram.len() - TAG);
+            return datagram.get(NONCE_LEN..datagram.len() - TAG_LEN);
         }
         if self.accepts_plaintext() { Some(datagram) } else { None }
     }
 }
 
 impl Key {
-    fn encrypt(&self, cluster_id: &str, nonce: [u8; NONCE], payload: &[u8], datagram: &mut Vec<u8>) {
+    fn encrypt(&self, cluster_id: &str, nonce: [u8; NONCE_LEN], payload: &[u8], datagram: &mut Vec<u8>) {
         datagram.reserve(payload.len() + Keys::DATAGRAM_OVERHEAD);
         datagram.extend_from_slice(&nonce);
         datagram.extend_from_slice(payload);
-        let content = &mut datagram[NONCE..];
+        let content = &mut datagram[NONCE_LEN..];
         match self.cipher().encrypt_inout_detached(&nonce.into(), cluster_id.as_bytes(), content.into()) {
             Ok(tag) => datagram.extend_from_slice(&tag),
             // Only a payload of 256 GiB fails. It must not leave as plaintext.
@@ -72,8 +72,8 @@ impl Key {
 
     /// Decrypts in place, and returns whether this key fits. If not, the datagram is unchanged for the next key.
     fn decrypt(&self, cluster_id: &str, datagram: &mut [u8]) -> bool {
-        let Some((nonce, rest)) = datagram.split_first_chunk_mut::<NONCE>() else { return false };
-        let Some((content, tag)) = rest.split_last_chunk_mut::<TAG>() else { return false };
+        let Some((nonce, rest)) = datagram.split_first_chunk_mut::<NONCE_LEN>() else { return false };
+        let Some((content, tag)) = rest.split_last_chunk_mut::<TAG_LEN>() else { return false };
         self.cipher()
             .decrypt_inout_detached(&(*nonce).into(), cluster_id.as_bytes(), content.into(), &(*tag).into())
             .is_ok()

@@ -24,15 +24,15 @@ use crate::transport::keys::{Key, Keys};
 
 const PATTERN: &str = "Noise_NNpsk0_25519_ChaChaPoly_BLAKE2s";
 /// The length of an authentication tag.
-const TAG: usize = 16;
+const TAG_LEN: usize = 16;
 /// The length of a handshake message: an ephemeral public key and a tag.
-const MESSAGE: usize = 32 + TAG;
+const HANDSHAKE_LEN: usize = 32 + TAG_LEN;
 /// The acceptor's first byte if it has the dialler's key. Otherwise it sends [`REFUSED`].
 const WELCOME: u8 = 1;
 const REFUSED: u8 = 0;
 /// The length of a record's length prefix.
-const HEADER: usize = 2;
-const LONGEST_CONTENT: usize = u16::MAX as usize - TAG;
+const HEADER_LEN: usize = 2;
+const MAX_PLAINTEXT_LEN: usize = u16::MAX as usize - TAG_LEN;
 
 /// The private key that one side uses for one handshake. It is boxed, so that moving it leaves no copy behind.
 type Ephemeral = Box<Zeroizing<[u8; 32]>>;
@@ -90,11 +90,11 @@ fn read_verdict(mut noise: Box<HandshakeState>, incoming: &mut Buffer) -> Result
     if incoming.bytes().first().is_some_and(|verdict| *verdict != WELCOME) {
         return Err(LinkError::KeyRefused);
     }
-    let Some(message) = incoming.bytes().get(1..=MESSAGE) else {
+    let Some(message) = incoming.bytes().get(1..=HANDSHAKE_LEN) else {
         return Ok(Layer::Greeting(Greeting::Dialler(noise)));
     };
     noise.read_message(message, &mut []).map_err(corrupt)?;
-    incoming.consume(1 + MESSAGE);
+    incoming.consume(1 + HANDSHAKE_LEN);
     sealed(*noise)
 }
 
@@ -111,7 +111,7 @@ impl Acceptor {
         if incoming.bytes().first().is_some_and(|first| *first != GREETING[0]) {
             return if self.keys.accepts_plaintext() { Ok(Layer::Plaintext) } else { Err(LinkError::KeyMissing) };
         }
-        let Some(hello) = incoming.bytes().get(..GREETING.len() + MESSAGE) else {
+        let Some(hello) = incoming.bytes().get(..GREETING.len() + HANDSHAKE_LEN) else {
             return Ok(Layer::Greeting(Greeting::Acceptor(self)));
         };
         let Some(mut noise) = self.keys.accepted().find_map(|key| self.try_key(key, hello)) else {
@@ -138,7 +138,7 @@ fn builder<'a>(key: &'a Key, cluster_id: &'a str, ephemeral: Ephemeral) -> Resul
 }
 
 fn write_message(noise: &mut HandshakeState, prefix: &[u8], outgoing: &mut Vec<u8>) -> Result<(), LinkError> {
-    let mut message = [0; MESSAGE];
+    let mut message = [0; HANDSHAKE_LEN];
     noise.write_message(&[], &mut message).map_err(corrupt)?;
     outgoing.extend_from_slice(prefix);
     outgoing.extend_from_slice(&message);
@@ -161,7 +161,7 @@ impl Session {
     pub(super) fn decrypt(&mut self, incoming: &mut Buffer, decrypted: &mut Buffer) -> Result<(), LinkError> {
         while decrypted.bytes().is_empty() {
             let len = record_len(incoming.bytes());
-            let Some(message) = incoming.bytes().get(HEADER..len) else { break };
+            let Some(message) = incoming.bytes().get(HEADER_LEN..len) else { break };
             let count = self.0.read_message(message, decrypted.space(message.len())).map_err(corrupt)?;
             decrypted.advance(count);
             incoming.consume(len);
@@ -171,9 +171,9 @@ impl Session {
 
     /// Appends `bytes` to `outgoing`, as records.
     pub(super) fn encrypt(&mut self, bytes: &[u8], outgoing: &mut Vec<u8>) -> Result<(), LinkError> {
-        outgoing.reserve(bytes.len() + bytes.len().div_ceil(LONGEST_CONTENT) * (HEADER + TAG));
-        for content in bytes.chunks(LONGEST_CONTENT) {
-            let len = u16::try_from(content.len() + TAG).map_err(|_| LinkError::Corrupt)?;
+        outgoing.reserve(bytes.len() + bytes.len().div_ceil(MAX_PLAINTEXT_LEN) * (HEADER_LEN + TAG_LEN));
+        for content in bytes.chunks(MAX_PLAINTEXT_LEN) {
+            let len = u16::try_from(content.len() + TAG_LEN).map_err(|_| LinkError::Corrupt)?;
             outgoing.extend_from_slice(&len.to_be_bytes());
             let start = outgoing.len();
             outgoing.resize(start + usize::from(len), 0);
@@ -190,7 +190,7 @@ pub(super) fn missing_of_record(bytes: &[u8]) -> usize {
 
 /// Returns the length of the record that begins with `bytes`, with its header, as far as it is known.
 fn record_len(bytes: &[u8]) -> usize {
-    HEADER + bytes.first_chunk().map_or(0, |header| usize::from(u16::from_be_bytes(*header)))
+    HEADER_LEN + bytes.first_chunk().map_or(0, |header| usize::from(u16::from_be_bytes(*header)))
 }
 
 /// Gives snow its usual algorithms, and the ephemeral key in place of a random source, which snow would have to own.

@@ -5,10 +5,10 @@ use alloc::vec::Vec;
 use crate::basics::id::hash::NodeHash;
 
 /// The number of partners. A wave of news goes to two of them, and an accusation needs the results of four helpers.
-const COUNT: usize = 5;
+const MAX_PARTNERS: usize = 5;
 
 /// The oldest partner is replaced after this many rounds, so that the cluster still mixes.
-const ROUNDS: u32 = 30;
+const ROTATION_ROUNDS: u32 = 30;
 
 /// This node's partners, oldest first. Each was drawn at random.
 #[derive(Clone, Debug, Default)]
@@ -23,7 +23,7 @@ pub(crate) struct Partners {
 impl Partners {
     /// Returns the mean number of rounds until a node makes a given one of `members` its partner.
     pub(crate) fn rounds_between_calls(members: usize) -> usize {
-        members.saturating_sub(COUNT).saturating_mul(ROUNDS as usize)
+        members.saturating_sub(MAX_PARTNERS).saturating_mul(ROTATION_ROUNDS as usize)
     }
 
     pub(crate) fn are_used(&self) -> bool {
@@ -41,7 +41,7 @@ impl Partners {
             return self.drawn.clear();
         }
         let biased = self.drawn.iter().position(|(_, among)| among.saturating_mul(2) <= members);
-        let oldest = if self.rounds_unchanged >= ROUNDS { Some(0) } else { None };
+        let oldest = if self.rounds_unchanged >= ROTATION_ROUNDS { Some(0) } else { None };
         if self.is_full()
             && let Some(position) = biased.or(oldest)
         {
@@ -51,7 +51,7 @@ impl Partners {
     }
 
     fn is_full(&self) -> bool {
-        self.drawn.len() >= COUNT
+        self.drawn.len() >= MAX_PARTNERS
     }
 
     /// Makes a member that was drawn among `members` a partner, if a place is free. Returns whether it is one now.
@@ -93,8 +93,8 @@ mod tests {
     #[test]
     fn partners_rotate_slowly_and_all_change_when_cluster_doubles() {
         let mut partners = Partners::default();
-        assert_eq!(adopted(&mut partners, 90, 20), COUNT + 3);
+        assert_eq!(adopted(&mut partners, 90, 20), MAX_PARTNERS + 3);
         assert_eq!(adopted(&mut partners, 10, 39), 0);
-        assert_eq!(adopted(&mut partners, 10, 40), COUNT);
+        assert_eq!(adopted(&mut partners, 10, 40), MAX_PARTNERS);
     }
 }

@@ -13,10 +13,10 @@ use super::{LIFETIME, RENEWAL};
 
 /// The maximum number of connections kept for watchers. A node has one watcher, but while members come and go, several
 /// may assume that role.
-const MOST_ACCEPTED: usize = 3;
+const MAX_ACCEPTED: usize = 3;
 
 /// The maximum number of these connections.
-pub(crate) const MOST_WATCHING: usize = MOST_ACCEPTED + 1;
+pub(crate) const MAX_WATCH_CONNECTIONS: usize = MAX_ACCEPTED + 1;
 
 /// The watchers' part of the pool. If a method returns an exchange, the caller must close its connection.
 #[derive(Clone, Debug, Default)]
@@ -85,7 +85,7 @@ impl Watch {
     /// Keeps a watcher's connection. Returns the oldest one if there are now too many.
     pub(crate) fn keep_accepted(&mut self, now: Instant, exchange: ExchangeId, peer: NodeId) -> Option<ExchangeId> {
         self.accepted.push_back(Connection { exchange, peer, since: now });
-        if self.accepted.len() <= MOST_ACCEPTED {
+        if self.accepted.len() <= MAX_ACCEPTED {
             return None;
         }
         self.accepted.pop_front().map(|oldest| oldest.exchange)

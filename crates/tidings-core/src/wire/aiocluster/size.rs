@@ -11,7 +11,7 @@ use crate::wire::aiocluster::{NodeDigest, tag};
 
 /// The maximum growth of the three length prefixes (message, digest, delta) beyond the one byte that each takes when
 /// empty.
-pub(crate) const GROWTH_OF_LENGTHS: usize = 3 * 4;
+pub(crate) const MAX_PREFIX_GROWTH: usize = 3 * 4;
 
 /// Returns the length of a digest's body, given the total length of its entries and its `partial` flag.
 pub(crate) fn digest_len(node_digests_len: usize, partial: bool) -> usize {

@@ -25,19 +25,19 @@ pub(crate) struct Ended {
 
 impl Ended {
     /// The most items of each list. A reader ignores the rest.
-    pub(crate) const MOST_ITEMS: usize = 100;
+    pub(crate) const MAX_ITEMS: usize = 100;
 
     pub(super) fn decode(bytes: &[u8], limits: &DecodeLimits) -> Result<Ended, DecodeError> {
         let mut ended = Ended::default();
         read_fields("EndedPb", bytes, |tag, value| {
             match (tag, value) {
-                (tag::ENTRIES, Value::Bytes(body)) if ended.entries.len() < Ended::MOST_ITEMS => {
+                (tag::ENTRIES, Value::Bytes(body)) if ended.entries.len() < Ended::MAX_ITEMS => {
                     ended.entries.extend(entry(body, limits, &|_| None)?);
                 }
                 (tag::CURSOR, Value::Fixed64(hash)) => ended.cursor = Some(NodeHash(hash)),
                 (tag::WITHIN_MS, Value::Varint(millis)) => ended.within_ms = millis,
                 (tag::KNOWN, Value::Bytes(list)) => {
-                    let hashes = list.as_chunks().0.iter().take(Ended::MOST_ITEMS);
+                    let hashes = list.as_chunks().0.iter().take(Ended::MAX_ITEMS);
                     ended.known = hashes.map(|hash| NodeHash(u64::from_le_bytes(*hash))).collect();
                 }
                 _ => {}

@@ -9,10 +9,10 @@ use crate::wire::reader::{Value, read_fields};
 use crate::wire::tidings::{NodeHash, tag};
 
 /// The maximum number of nodes in [`Refusing`]. Any further nodes are judged by their silence.
-const MOST_REFUSING: usize = 8;
+const MAX_REFUSING: usize = 8;
 
 /// The maximum number of nodes in [`BusyMembers`].
-pub(crate) const MOST_BUSY: usize = 16;
+pub(crate) const MAX_BUSY_MEMBERS: usize = 16;
 
 /// The encoded length of a [`BusyMember`].
 const BUSY_LEN: usize = 14;
@@ -86,7 +86,7 @@ impl<'a> Extras<'a> {
 
     /// Appends the fields to a packet. Busy members are added only while the packet stays within `room` bytes.
     pub(super) fn put(packet: &mut Vec<u8>, told: &Told, room: usize) {
-        packet.packed(tag::REFUSING, told.refusing.iter().take(MOST_REFUSING).map(|node| node.0.to_le_bytes()));
+        packet.packed(tag::REFUSING, told.refusing.iter().take(MAX_REFUSING).map(|node| node.0.to_le_bytes()));
         packet.uint(tag::BUSY_MS, told.busy_for.map_or(0, |time| millis(time).max(1)));
         if let Some(Unsynced { lead }) = told.unsynced {
             let lead = lead.map(SyncedMember::encode).unwrap_or_default();
@@ -95,7 +95,10 @@ impl<'a> Extras<'a> {
         }
         packet.fixed64(tag::BROADCAST_SUM, told.broadcast_sum);
         let fitting = room.saturating_sub(packet.len() + BUSY_HEAD) / BUSY_LEN;
-        packet.packed(tag::BUSY_MEMBERS, told.busy_members.iter().take(fitting.min(MOST_BUSY)).map(BusyMember::encode));
+        packet.packed(
+            tag::BUSY_MEMBERS,
+            told.busy_members.iter().take(fitting.min(MAX_BUSY_MEMBERS)).map(BusyMember::encode),
+        );
     }
 }
 
@@ -124,13 +127,13 @@ impl SyncedMember {
 
 impl Refusing<'_> {
     pub(crate) fn contains(self, node: NodeHash) -> bool {
-        self.0.chunks_exact(8).take(MOST_REFUSING).any(|hash| hash == node.0.to_le_bytes())
+        self.0.chunks_exact(8).take(MAX_REFUSING).any(|hash| hash == node.0.to_le_bytes())
     }
 }
 
 impl BusyMembers<'_> {
     pub(crate) fn iter(self) -> impl Iterator<Item = BusyMember> {
-        self.0.as_chunks::<BUSY_LEN>().0.iter().take(MOST_BUSY).map(BusyMember::decode)
+        self.0.as_chunks::<BUSY_LEN>().0.iter().take(MAX_BUSY_MEMBERS).map(BusyMember::decode)
     }
 }
 
@@ -179,7 +182,7 @@ mod tests {
             busy_members: (0..20).map(busy).collect(),
             ..Told::default()
         };
-        for (room, expected) in [(0, 0), (50, 2), (1_000, MOST_BUSY)] {
+        for (room, expected) in [(0, 0), (50, 2), (1_000, MAX_BUSY_MEMBERS)] {
             let mut packet = Vec::new();
             Extras::put(&mut packet, &told, room);
             let read = Extras::of(&packet);

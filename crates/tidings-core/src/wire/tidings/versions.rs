@@ -10,10 +10,10 @@ use crate::state::KeyValueUpdate;
 use crate::wire::tidings::{BroadcastPull, Ended, NodeHash};
 
 /// The most entries of one list, and the most members that a slice may have.
-pub(crate) const MOST_LISTED: usize = 512;
+pub(crate) const MAX_LIST_ITEMS: usize = 512;
 
 /// The most members that a refusal refers to.
-pub(crate) const MOST_REFERRALS: usize = 3;
+pub(crate) const MAX_REFERRALS: usize = 3;
 
 /// The fields of `VersionsPb`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -109,12 +109,12 @@ pub(crate) struct Slice(core::num::NonZeroU8);
 
 impl Slice {
     /// The most bits that select a slice.
-    pub(crate) const MOST_BITS: u32 = 7;
+    pub(crate) const MAX_BITS: u32 = 7;
 
     /// Returns the slice of the hashes that share their first `bits` with `hash`.
     pub(crate) fn of(hash: NodeHash, bits: u32) -> Slice {
         let [first, ..] = hash.0.to_be_bytes();
-        let number = (0x80 | first >> 1) >> (Slice::MOST_BITS - bits.min(Slice::MOST_BITS));
+        let number = (0x80 | first >> 1) >> (Slice::MAX_BITS - bits.min(Slice::MAX_BITS));
         Slice(core::num::NonZeroU8::new(number).unwrap_or(core::num::NonZeroU8::MIN))
     }
 

@@ -84,7 +84,7 @@ fn own_counters_advance_only_past_strictly_higher_claims() {
     assert_eq!((a.own.heartbeat, a.own.state().max_version(), a.stats.republished), (1, 1, 0));
     hear(&mut a, at(1), &said_of_a(1, 0, 2), ours(&b));
     assert_eq!((a.own.heartbeat, a.stats.republished), (1, 1));
-    assert_eq!(a.own.state().max_version(), 2 + MOST_UNHEARD_VERSIONS + 2, "the floor, and one key above it");
+    assert_eq!(a.own.state().max_version(), 2 + VERSION_JUMP_MARGIN + 2, "the floor, and one key above it");
     hear(&mut a, at(1), &said_of_a(2, 0, 0), ours(&b));
     assert_eq!((a.own.heartbeat, a.stats.republished), (3, 1));
 }
@@ -109,7 +109,7 @@ fn own_version_overtakes_plausible_claims_and_refuses_others() {
     let (mut a, b) = (node("a"), id("b", 1));
     own_set(&mut a, "k", "v");
     let state = a.own.state().clone();
-    for said in [said_of_a(1, 0, 1 + FARTHEST_CLAIM + 1), said_of_a(1, 1 + FARTHEST_CLAIM + 1, 1)] {
+    for said in [said_of_a(1, 0, 1 + MAX_CLAIM_AHEAD + 1), said_of_a(1, 1 + MAX_CLAIM_AHEAD + 1, 1)] {
         hear(&mut a, at(1), &said, ours(&b));
         assert_eq!(a.own.state(), &state, "{said:?}");
     }
@@ -117,7 +117,7 @@ fn own_version_overtakes_plausible_claims_and_refuses_others() {
     let told = events(&mut a);
     assert!(told.len() == 1 && told[0].contains("refused"), "{told:?}");
 
-    let claim = 1 + FARTHEST_CLAIM;
+    let claim = 1 + MAX_CLAIM_AHEAD;
     for second in (1..).step_by(10).take(4) {
         let before = a.own.state().max_version();
         hear(&mut a, at(second), &said_of_a(1, 0, claim), ours(&b));
@@ -137,7 +137,7 @@ fn own_heartbeat_overtakes_a_claim_in_bounded_steps() {
             let claim = said_of_a(u64::MAX >> 1, 0, 0);
             hear(&mut a, at(second), &claim, ours(&liar));
         }
-        assert_eq!(a.own.heartbeat, start + second * OWN_STEP);
+        assert_eq!(a.own.heartbeat, start + second * OWN_HEARTBEAT_STEP);
     }
     assert_eq!(events(&mut a).len(), 1);
     let next = a.own.heartbeat + 7;

@@ -5,11 +5,11 @@ use alloc::collections::BTreeMap;
 use crate::exchange::Source;
 
 /// The byte budget of one round. Half of it is reserved for key-values.
-pub(super) const A_ROUND: usize = 448 << 10;
+pub(super) const BYTES_PER_ROUND: usize = 448 << 10;
 
-/// When several hosts ask, each gets at most `1 / PART_OF_A_HOST` of what the others leave. So a host that asks without
+/// When several hosts ask, each gets at most `1 / HOST_SHARE_DIVISOR` of what the others leave. So a host that asks without
 /// end cannot starve them.
-pub(super) const PART_OF_A_HOST: usize = 4;
+pub(super) const HOST_SHARE_DIVISOR: usize = 4;
 
 /// The most hosts that can ask in one round without this node counting as crowded.
 const MAX_UNCROWDED_HOSTS: usize = 4;
@@ -27,7 +27,7 @@ pub(in super::super) struct SendBudget {
 
 impl Default for SendBudget {
     fn default() -> SendBudget {
-        SendBudget { left: A_ROUND, taken: BTreeMap::new(), is_shared: false }
+        SendBudget { left: BYTES_PER_ROUND, taken: BTreeMap::new(), is_shared: false }
     }
 }
 
@@ -47,17 +47,17 @@ impl SendBudget {
             return self.left;
         }
         let taken = self.taken.get(&host).copied().unwrap_or(0);
-        (self.left.saturating_add(taken) / PART_OF_A_HOST).saturating_sub(taken)
+        (self.left.saturating_add(taken) / HOST_SHARE_DIVISOR).saturating_sub(taken)
     }
 
     /// Returns how many bytes of table pieces a host may still be sent.
     pub(in super::super) fn for_table(&self, host: Source) -> usize {
-        self.for_keys(host).min(self.left.saturating_sub(A_ROUND / 2))
+        self.for_keys(host).min(self.left.saturating_sub(BYTES_PER_ROUND / 2))
     }
 
     /// Returns whether so many nodes are joining that this node leaves news out of its answers until the next round.
     pub(in super::super) fn is_crowded(&self) -> bool {
-        self.taken.len() > MAX_UNCROWDED_HOSTS && self.left <= A_ROUND / 2
+        self.taken.len() > MAX_UNCROWDED_HOSTS && self.left <= BYTES_PER_ROUND / 2
     }
 
     /// Records that a host made a request and was sent `bytes`.
@@ -93,11 +93,11 @@ mod tests {
         let greedy = Source::of_host(0, "greedy");
         let other = Source::of_host(0, "other");
         let mut budget = SendBudget::default();
-        assert_eq!(take_all(&mut budget, greedy), A_ROUND, "nobody else asks");
+        assert_eq!(take_all(&mut budget, greedy), BYTES_PER_ROUND, "nobody else asks");
         budget.charge(other, 0);
         assert!(!budget.is_crowded());
-        budget.begin_round(A_ROUND);
-        assert_eq!(take_all(&mut budget, greedy), A_ROUND / PART_OF_A_HOST);
+        budget.begin_round(BYTES_PER_ROUND);
+        assert_eq!(take_all(&mut budget, greedy), BYTES_PER_ROUND / HOST_SHARE_DIVISOR);
         assert!(budget.for_table(other) >= 64 << 10 && budget.for_keys(other) >= 64 << 10, "{budget:?}");
     }
 

@@ -7,7 +7,7 @@ use core::time::Duration;
 use crate::basics::time::Instant;
 use crate::exchange::Purpose;
 use crate::knowledge::Knowledge;
-use crate::pacer::{Bucket, Carrier, Dial, SOON};
+use crate::pacer::{Bucket, COALESCE_DELAY, Carrier, Dial};
 use crate::wire::tidings::{NodeHash, Slice};
 
 use super::super::membership::Drawn;
@@ -15,20 +15,20 @@ use super::super::view::NEVER;
 use super::Replicator;
 
 /// The number of offers that a change causes. So many may also be opened at once.
-const OFFERS: u8 = 3;
+const OFFERS_PER_CHANGE: u8 = 3;
 
 /// A change is recent for this long, or for `RECENT_INTERVALS` replication intervals if that is longer.
 const RECENT: Duration = Duration::from_secs(2);
 const RECENT_INTERVALS: u32 = 10;
 
 /// While no more owners than this have changed recently, offers carry the key-values themselves.
-const MOST_LONE: usize = 3;
+const MAX_LONE_OWNERS: usize = 3;
 
 /// The most slices that one wave offers.
-const MOST_SLICES: usize = 8;
+const MAX_SLICES: usize = 8;
 
 /// After this many unanswered offers in a row, datagrams may be blocked, so offers are repeated over connections.
-const MOST_UNANSWERED: u8 = 3;
+const MAX_UNANSWERED: u8 = 3;
 
 /// The recent change of one owner.
 #[derive(Clone, Copy, Debug)]
@@ -81,7 +81,7 @@ impl Changes {
             change.untold = before;
         }
         change.at = now;
-        change.offers = OFFERS;
+        change.offers = OFFERS_PER_CHANGE;
         self.waiting.get_or_insert(now);
     }
 
@@ -103,7 +103,7 @@ impl Changes {
     ///
     /// Protocol: `lone-writes`.
     pub(super) fn are_lone(&self) -> bool {
-        self.of.len() <= MOST_LONE
+        self.of.len() <= MAX_LONE_OWNERS
     }
 
     pub(super) fn get(&self, owner: NodeHash) -> Option<&RecentChange> {
@@ -136,10 +136,13 @@ impl Changes {
     /// Returns when the next wave is due, if changes wait. `carrier` is the usual one.
     pub(in super::super) fn due(&self, knowledge: &Knowledge, carrier: Carrier) -> Option<Instant> {
         let since = self.waiting?;
-        Some((since + SOON).max(self.waves.opens_at(pause(knowledge, carrier) * u32::from(OFFERS - 1))))
+        Some(
+            (since + COALESCE_DELAY)
+                .max(self.waves.opens_at(pause(knowledge, carrier) * u32::from(OFFERS_PER_CHANGE - 1))),
+        )
     }
 
-    /// Returns up to `MOST_SLICES` slices that have changes to offer, and the most offers that one of these needs. The
+    /// Returns up to `MAX_SLICES` slices that have changes to offer, and the most offers that one of these needs. The
     /// next call starts at the first slice that did not fit.
     ///
     /// Protocol: `slices`.
@@ -150,7 +153,7 @@ impl Changes {
         for (owner, change) in self.from(self.next).filter(|(_, change)| change.offers > 0) {
             let slice = Slice::of(owner, bits);
             if !slices.contains(&slice) {
-                if slices.len() == MOST_SLICES {
+                if slices.len() == MAX_SLICES {
                     next = slice.range().0;
                     break;
                 }
@@ -192,7 +195,8 @@ impl Replicator<'_> {
 
         let pause = pause(self.knowledge, carrier);
         // The first wave after a rest goes to the next member, so that a lone change misses nobody.
-        let is_rested = changes.waves.opens_at(Duration::ZERO) <= now || (changes.are_lone() && waves == OFFERS);
+        let is_rested =
+            changes.waves.opens_at(Duration::ZERO) <= now || (changes.are_lone() && waves == OFFERS_PER_CHANGE);
         let mut successor = None;
         if is_rested && self.view.knows_order(self.knowledge) {
             successor = self.view.idle_successor(self.knowledge, now);
@@ -203,7 +207,7 @@ impl Replicator<'_> {
             if self.replication.changes.due(self.knowledge, carrier).is_some_and(|due| due > now) {
                 break;
             }
-            self.replication.changes.waves.add(now, pause, pause * u32::from(OFFERS));
+            self.replication.changes.waves.add(now, pause, pause * u32::from(OFFERS_PER_CHANGE));
             if membership.has_joined() {
                 self.queue_wave(&slices, successor.take(), &mut drawn);
             }
@@ -233,7 +237,7 @@ impl Replicator<'_> {
             drawn.push(to);
             // Under steady writes, the next offer makes up for a lost one.
             let is_repeated = changes.are_lone()
-                || changes.unanswered >= MOST_UNANSWERED
+                || changes.unanswered >= MAX_UNANSWERED
                 || self.replication.without_lists.contains(&to);
             self.knowledge.pacer.want(now, Dial::to(&id, Purpose::Offer { to, slice, is_repeated }));
         }

@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use crate::basics::time::Instant;
 use crate::exchange::Purpose;
-use crate::pacer::{Dial, SOON};
+use crate::pacer::{COALESCE_DELAY, Dial};
 use crate::wire::tidings::{NodeHash, Slice};
 
 use super::super::view::NEVER;
@@ -19,7 +19,7 @@ use super::{Replication, Replicator};
 const REQUEST_LIFETIME: Duration = Duration::from_secs(2);
 
 /// The time between two waves of questions.
-const PAUSE: Duration = Duration::from_millis(200);
+const WAVE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The copies that callers wait for.
 #[derive(Clone, Debug, Default)]
@@ -36,7 +36,7 @@ impl Replication {
         let wanted = &mut self.wanted_copies;
         if wanted.requests.is_empty() {
             // The regular offers of a new write go first, and often suffice.
-            wanted.next_wave = now + 2 * SOON;
+            wanted.next_wave = now + 2 * COALESCE_DELAY;
         }
 
         let highest = wanted.requests.get(&count).map_or(version, |(earlier, _)| version.max(*earlier));
@@ -61,7 +61,7 @@ impl Replicator<'_> {
 
         let knowledge = &mut *self.knowledge;
         let wanted = &mut self.replication.wanted_copies;
-        wanted.next_wave = now + PAUSE;
+        wanted.next_wave = now + WAVE_INTERVAL;
         wanted.requests.retain(|count, (version, until)| {
             now < *until && !knowledge.own.has_left() && knowledge.holders_of(*version).count() < *count
         });

@@ -11,12 +11,12 @@ use crate::wire::tidings::{Message, NodeHash, PieceSize};
 use super::super::entries::{by_hash, known_of};
 use super::super::membership::Membership;
 use super::super::sender::Sender;
-use super::super::sizes::{ENVELOPE, NEWS_KEYS, TABLE_PIECE, USUAL_MESSAGE};
+use super::super::sizes::{ENVELOPE, MAX_NEWS_DELTA_BYTES, TABLE_PIECE, USUAL_MESSAGE};
 use super::Replicator;
-use super::short::{SHORT, SHORT_PART};
+use super::short::{SHORT_ANSWER_ONE_IN, SHORT_DELTA_BYTES};
 
-/// No delta of `NEWS_KEYS` bytes has more key-values than this.
-const MOST_IN_A_BATCH: usize = NEWS_KEYS / 6;
+/// No delta of `MAX_NEWS_DELTA_BYTES` bytes has more key-values than this.
+const MAX_BATCH_KEY_VALUES: usize = MAX_NEWS_DELTA_BYTES / 6;
 
 /// Returns what a peer whose copy is at `known` lacks of an owner's key-values.
 pub(super) fn news_for<'a>(
@@ -42,7 +42,7 @@ pub(in super::super) fn add_short_state(
     message: &mut Message,
 ) -> usize {
     let Some(news) = news_for(membership, knowledge, owner, Known::default()) else { return 0 };
-    let Some((delta, len)) = pack_whole(&news, room.min(NEWS_KEYS), &Sizes) else { return 0 };
+    let Some((delta, len)) = pack_whole(&news, room.min(MAX_NEWS_DELTA_BYTES), &Sizes) else { return 0 };
     if message.delta.node_deltas.iter().any(|other| other.node_id == delta.node_id) {
         return 0;
     }
@@ -71,10 +71,10 @@ impl Replicator<'_> {
         }
         let most = self.knowledge.config.max_payload_size;
         let room = most.saturating_sub(TABLE_PIECE.min(most / 2) + USUAL_MESSAGE);
-        let room = room.min(self.replication.budget.for_keys(reader.source)).max(SHORT);
+        let room = room.min(self.replication.budget.for_keys(reader.source)).max(SHORT_DELTA_BYTES);
         let size = match reader.versions.pull {
             Some(size) => Some(PieceSize { bytes: size.bytes.min(room), ..size }),
-            None if reader.reads_lists || self.knowledge.random.chance(1, SHORT_PART) => None,
+            None if reader.reads_lists || self.knowledge.random.chance(1, SHORT_ANSWER_ONE_IN) => None,
             None => Some(PieceSize { bytes: room, key_values: None }),
         };
         let (delta, len) = self.pack(reader, lacking, size);
@@ -94,7 +94,8 @@ impl Replicator<'_> {
     ) -> (Delta, usize) {
         // A single value may be as large as a packet that holds nothing else.
         let single = self.knowledge.config.max_payload_size.saturating_sub(ENVELOPE);
-        let room = size.map_or(SHORT, |size| size.bytes.clamp(SHORT, single.max(SHORT)));
+        let room =
+            size.map_or(SHORT_DELTA_BYTES, |size| size.bytes.clamp(SHORT_DELTA_BYTES, single.max(SHORT_DELTA_BYTES)));
         // The news borrows all of `knowledge`, so draw from a copy of its generator, and store that at the end.
         let mut random = self.knowledge.random.clone();
         let (before, behind) = lacking.split_at(random.index(lacking.len()));
@@ -111,11 +112,11 @@ impl Replicator<'_> {
             }
             known.knows_deletions_to = deletions_known.get(&owner).copied().unwrap_or(0);
             let Some(news) = news_for(self.view.membership, self.knowledge, owner, known) else { continue };
-            if room - len < NEWS_KEYS / 8 {
+            if room - len < MAX_NEWS_DELTA_BYTES / 8 {
                 left_out += 1;
                 break;
             }
-            match pack_whole(&news, NEWS_KEYS, &Sizes) {
+            match pack_whole(&news, MAX_NEWS_DELTA_BYTES, &Sizes) {
                 Some((whole, whole_len)) if whole_len <= room - len => {
                     delta.node_deltas.push(whole);
                     len += whole_len;
@@ -152,7 +153,7 @@ fn keep_first(delta: &mut Delta, most: usize) {
         if left == 0 {
             return false;
         }
-        let kept = left.max(MOST_IN_A_BATCH);
+        let kept = left.max(MAX_BATCH_KEY_VALUES);
         if node_delta.key_values.len() > kept {
             node_delta.key_values.truncate(kept);
             node_delta.max_version = Some(node_delta.last_sent());

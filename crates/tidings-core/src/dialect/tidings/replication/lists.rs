@@ -12,7 +12,7 @@ use crate::reconcile::{Known, NodeDelta, pack_whole};
 use crate::wire::aiocluster::size::Sizes;
 use crate::wire::tidings::{Hint, Listed, Lists, Message, NodeHash, Offer, Slice, Update};
 
-use super::super::sizes::NEWS_KEYS;
+use super::super::sizes::MAX_NEWS_DELTA_BYTES;
 use super::super::view::starting_hash;
 use super::Replicator;
 use super::changes::{RecentChange, recent};
@@ -20,16 +20,16 @@ use super::giving::news_for;
 use super::roster::{Replica, Roster};
 
 /// The most owners that one reply names as too long.
-const MOST_LONG: usize = 32;
+const MAX_LONG_OWNERS: usize = 32;
 
 /// The bytes of lists without any items, rounded up.
-const EMPTY_LISTS: usize = 24;
+const EMPTY_LISTS_LEN: usize = 24;
 
 /// The most bytes of a version under a tag, but for versions in the millions.
-const TAGGED: usize = 11;
+const TAGGED_VERSION_LEN: usize = 11;
 
 /// The most changes to examine for a message to a node of revision 1.
-const MOST_CONSIDERED: usize = 32;
+const MAX_CHANGES_SCANNED: usize = 32;
 
 /// The bytes that the lists of a reply may take.
 #[derive(Clone, Copy, Debug)]
@@ -134,8 +134,8 @@ impl Replicator<'_> {
         let others = changes.from(first).filter(|(owner, _)| *owner != membership.own);
         let all = changes.get(membership.own).map(|own| (membership.own, own)).into_iter().chain(others);
 
-        let mut room = NEWS_KEYS.saturating_sub(message.delta.body_len());
-        for (owner, change) in all.take(MOST_CONSIDERED) {
+        let mut room = MAX_NEWS_DELTA_BYTES.saturating_sub(message.delta.body_len());
+        for (owner, change) in all.take(MAX_CHANGES_SCANNED) {
             if change.offers == 0 || owner == reader {
                 continue;
             }
@@ -250,7 +250,7 @@ impl Replicator<'_> {
         let places = (first..roster.len())
             .chain(0..first)
             .filter(|place| is_exact || self.replication.changes.get(roster.replicas[*place].hash).is_some());
-        let most = room.in_packet.min(room.in_part).saturating_sub(EMPTY_LISTS) / TAGGED;
+        let most = room.in_packet.min(room.in_part).saturating_sub(EMPTY_LISTS_LEN) / TAGGED_VERSION_LEN;
         Offer::Changed(places.take(most).map(|place| self.listed(roster, place, is_exact)).collect())
     }
 
@@ -260,15 +260,15 @@ impl Replicator<'_> {
     /// Protocol: `whole-update`.
     fn give(&mut self, roster: &Roster, behind: &[(usize, u64)], room: Room, reply: &mut Reply) {
         // Some room stays free for the first owners that are too long.
-        let reserved = behind.len().min(MOST_LONG / 4);
-        let taken = reply.lists.body_len() + EMPTY_LISTS + reserved * TAGGED;
+        let reserved = behind.len().min(MAX_LONG_OWNERS / 4);
+        let taken = reply.lists.body_len() + EMPTY_LISTS_LEN + reserved * TAGGED_VERSION_LEN;
         let mut free = FreeRoom {
             in_packet: room.in_packet.saturating_sub(taken),
-            in_parts: vec![room.in_part.saturating_sub(EMPTY_LISTS); room.parts],
+            in_parts: vec![room.in_part.saturating_sub(EMPTY_LISTS_LEN); room.parts],
         };
 
         // A delta is longer than the update that is made of it.
-        let longest_delta = 2 * room.in_part.saturating_sub(EMPTY_LISTS);
+        let longest_delta = 2 * room.in_part.saturating_sub(EMPTY_LISTS_LEN);
         let mut misfits = 0;
         for &(place, held) in behind {
             let name = roster.name(place);
@@ -288,12 +288,12 @@ impl Replicator<'_> {
             let long = Listed { name, hint: Hint::Exact(replica.version) };
             if misfits < reserved {
                 reply.lists.long.push(long);
-            } else if free.in_packet >= TAGGED {
-                free.in_packet -= TAGGED;
+            } else if free.in_packet >= TAGGED_VERSION_LEN {
+                free.in_packet -= TAGGED_VERSION_LEN;
                 reply.lists.long.push(long);
             }
             misfits += 1;
-            if misfits == MOST_LONG {
+            if misfits == MAX_LONG_OWNERS {
                 break;
             }
         }

@@ -5,7 +5,7 @@
 use alloc::vec::Vec;
 
 use crate::basics::id::Run;
-use crate::wire::tidings::{Lists, MOST_LISTED, NodeHash, Slice};
+use crate::wire::tidings::{Lists, MAX_LIST_ITEMS, NodeHash, Slice};
 
 use super::super::table::Table;
 
@@ -42,8 +42,8 @@ pub(in super::super) struct Roster {
 impl Roster {
     /// Lists the members of `slice`, to be named by place.
     pub(super) fn of(table: &Table, slice: Slice) -> Roster {
-        let mut replicas = Vec::with_capacity(table.slice(slice).take(MOST_LISTED).count());
-        for (hash, run, version) in table.slice(slice).take(MOST_LISTED) {
+        let mut replicas = Vec::with_capacity(table.slice(slice).take(MAX_LIST_ITEMS).count());
+        for (hash, run, version) in table.slice(slice).take(MAX_LIST_ITEMS) {
             replicas.push(Replica { hash, run, version });
         }
         let sum = replicas.iter().map(Replica::checksum).fold(0, u64::wrapping_add);

@@ -10,28 +10,28 @@ use crate::exchange::{ExchangeId, Source};
 use crate::knowledge::Knowledge;
 use crate::pacer::Handshake;
 use crate::reconcile::Delta;
-use crate::wire::tidings::{MOST_REFERRALS, Message, NodeHash, PieceSize};
+use crate::wire::tidings::{MAX_REFERRALS, Message, NodeHash, PieceSize};
 
 use super::super::sender::Sender;
-use super::budget::{PART_OF_A_HOST, SendBudget};
+use super::budget::{HOST_SHARE_DIVISOR, SendBudget};
 use super::giving::wants_of;
 use super::{Replication, Replicator};
 
 /// The most transfers that this node serves at a time.
-const PLACES: usize = 8;
+const MAX_TRANSFERS: usize = 8;
 
 /// A reader that asks for the next piece within this time is on a fast path.
-const FAST: Duration = Duration::from_millis(100);
+const FAST_PATH_RTT: Duration = Duration::from_millis(100);
 
 /// While this many bytes are under way on paths that may be slow, no further transfer begins. On a slow link, one copy
 /// after the other arrives sooner than all at once, because each reader then serves others.
-const MOST_UNDER_WAY: usize = 48 << 10;
+const MAX_BYTES_IN_FLIGHT: usize = 48 << 10;
 
 /// A piece holds up other readers for at most this long.
-const LONGEST_HOLD: Duration = Duration::from_secs(3);
+const MAX_HOLD: Duration = Duration::from_secs(3);
 
 /// A reader that has finished is recommended to others for this long.
-const RECOMMENDED: Duration = Duration::from_secs(5);
+const REFERRAL_TTL: Duration = Duration::from_secs(5);
 
 /// A transfer that this node serves.
 #[derive(Clone, Copy, Debug)]
@@ -41,7 +41,7 @@ struct Place {
     host: Source,
     /// When the last piece was sent.
     sent_at: Instant,
-    /// The bytes of that piece that count towards `MOST_UNDER_WAY`.
+    /// The bytes of that piece that count towards `MAX_BYTES_IN_FLIGHT`.
     slow_bytes: usize,
 }
 
@@ -72,10 +72,10 @@ impl Serving {
     fn admits(&self, now: Instant, host: Source) -> bool {
         let its_own = self.places.values().filter(|place| place.host == host).count();
         let is_shared = its_own < self.places.len() || self.trusted_budget.is_shared_with(host);
-        let under_way = self.places.values().filter(|place| now < place.sent_at + LONGEST_HOLD);
-        self.places.len() < PLACES
-            && (its_own < PLACES / PART_OF_A_HOST || !is_shared)
-            && under_way.map(|place| place.slow_bytes).sum::<usize>() < MOST_UNDER_WAY
+        let under_way = self.places.values().filter(|place| now < place.sent_at + MAX_HOLD);
+        self.places.len() < MAX_TRANSFERS
+            && (its_own < MAX_TRANSFERS / HOST_SHARE_DIVISOR || !is_shared)
+            && under_way.map(|place| place.slow_bytes).sum::<usize>() < MAX_BYTES_IN_FLIGHT
     }
 
     /// Returns the members that a refused reader should ask instead, or none if it should ask this node again.
@@ -85,9 +85,9 @@ impl Serving {
     ///
     /// Protocol: `referrals`, `referral-rotation`.
     fn refer(&mut self, now: Instant, reader: NodeHash) -> Vec<NodeHash> {
-        let finished = self.finished.iter().filter(|(at, member)| now < *at + RECOMMENDED && *member != reader);
+        let finished = self.finished.iter().filter(|(at, member)| now < *at + REFERRAL_TTL && *member != reader);
         let finished = finished.map(|(_, member)| *member);
-        let Some(long) = self.places.values().find(|place| place.slow_bytes >= MOST_UNDER_WAY) else {
+        let Some(long) = self.places.values().find(|place| place.slow_bytes >= MAX_BYTES_IN_FLIGHT) else {
             return finished.collect();
         };
         self.refusals = self.refusals.wrapping_add(1);
@@ -143,7 +143,7 @@ impl Replicator<'_> {
             self.pack(reader, &wants_of(message), Some(PieceSize { bytes: size.bytes.min(left), ..size }));
         self.budget(is_trusted).charge(host, len);
 
-        let is_fast = last.is_some_and(|last| now < last.sent_at + FAST);
+        let is_fast = last.is_some_and(|last| now < last.sent_at + FAST_PATH_RTT);
         let slow_bytes = if is_fast || !is_trusted { 0 } else { len };
         let place = Place { reader: reader.hash, host, sent_at: now, slow_bytes };
         self.replication.serving.places.insert(reader.exchange, place);
@@ -155,7 +155,7 @@ impl Replicator<'_> {
         let serving = &mut self.replication.serving;
         if serving.places.remove(&reader.exchange).is_some() {
             serving.finished.retain(|(_, member)| *member != reader.hash);
-            serving.finished.truncate(MOST_REFERRALS - 1);
+            serving.finished.truncate(MAX_REFERRALS - 1);
             serving.finished.push_front((self.at.now, reader.hash));
         }
     }

@@ -19,26 +19,26 @@ use crate::wire::tidings::{Entry, Message, NodeHash, Status};
 use super::{Lacking, Replicator};
 
 /// One in this many long answers to a node of revision 1 is kept short, because such a node cannot ask for that.
-pub(in super::super) const SHORT_PART: usize = 6;
+pub(in super::super) const SHORT_ANSWER_ONE_IN: usize = 6;
 
 /// The byte budgets for the key-values of a short answer, and for the entries of a short table piece. With all its
 /// other fields, such a message stays below 1,200 bytes.
-pub(in super::super) const SHORT: usize = 500;
+pub(in super::super) const SHORT_DELTA_BYTES: usize = 500;
 pub(in super::super) const SHORT_PIECE: usize = 900;
 
 /// The byte budget for the key-values of a short answer that holds nothing else.
-const SHORT_ALONE: usize = 900;
+const SOLE_SHORT_DELTA_BYTES: usize = 900;
 
 /// The most bytes that a message adds to a single key and its value. Ids may be long.
-const AROUND: usize = 200;
+const MESSAGE_OVERHEAD: usize = 200;
 
 /// After this many rounds without any of a member's newer key-values, this node asks the owner directly.
-const PATIENCE: u32 = 3;
+const OVERDUE_ROUNDS: u32 = 3;
 
 impl Lacking {
     /// Returns whether the key-values should have arrived by now.
     pub(in super::super) fn is_overdue(&self, now: Instant, config: &Config) -> bool {
-        self.since + config.gossip_interval * PATIENCE <= now
+        self.since + config.gossip_interval * OVERDUE_ROUNDS <= now
     }
 }
 
@@ -88,10 +88,11 @@ impl Replicator<'_> {
         let state = self.knowledge.own.state();
         let long = state
             .news(held, state.max_version())
-            .take_while(|entry| entry.key.len() + entry.value.value.len() + AROUND > SHORT_ALONE);
+            .take_while(|entry| entry.key.len() + entry.value.value.len() + MESSAGE_OVERHEAD > SOLE_SHORT_DELTA_BYTES);
         let from = long.last().map_or(held, |entry| entry.value.version);
         let membership = self.view.membership;
-        let (delta, _) = membership.keys_above(self.knowledge, membership.own, from, SHORT_ALONE).unwrap_or_default();
+        let (delta, _) =
+            membership.keys_above(self.knowledge, membership.own, from, SOLE_SHORT_DELTA_BYTES).unwrap_or_default();
         delta
     }
 }

@@ -16,38 +16,38 @@ use super::Replicator;
 use super::short::SHORT_PIECE;
 
 /// The most transfers that this node pulls at a time. So many a round may bring nothing.
-const MOST_PULLS: u32 = 3;
+const MAX_PULLS: u32 = 3;
 
 /// The most owners that one piece is asked for.
-const MOST_OWNERS: usize = 64;
+const MAX_OWNERS: usize = 64;
 
 /// The most lacking owners to examine at once.
-const MOST_CONSIDERED: usize = 1_024;
+const MAX_OWNERS_SCANNED: usize = 1_024;
 
 /// The most members to examine for one piece, in search of those whose key-values nobody has shown.
-const MOST_GUESSED: usize = 256;
+const MAX_GUESSED: usize = 256;
 
 /// The largest first piece of a transfer, whose path may be slower than the last.
 const FIRST_PIECE: usize = 16 << 10;
 
 /// Pieces double while they take less time than this, and halve if they take four times as long.
-const QUICK: Duration = Duration::from_millis(250);
+const TARGET_PIECE_TIME: Duration = Duration::from_millis(250);
 
 /// The wait after a transfer that brought nothing. It doubles each time, up to a round.
-const FIRST_WAIT: Duration = Duration::from_millis(100);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 
 /// How often to look whether the readers of events have made room.
-const ROOM_POLL: Duration = Duration::from_millis(25);
+const ROOM_POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// While readers of events make no room, `MOST_PULLS` pieces of this size are still pulled in each round. A reader that
+/// While readers of events make no room, `MAX_PULLS` pieces of this size are still pulled in each round. A reader that
 /// has stopped must not stop replication.
-const LEAST_PIECE: usize = 40 << 10;
+const GUARANTEED_PIECE: usize = 40 << 10;
 
 /// The wait for a piece from a server that has stopped answering, after which other members are asked.
-const STALLED: Duration = Duration::from_secs(2);
+const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The wait for a piece that a caller was asked for.
-const INVITATION: Duration = Duration::from_secs(3);
+const INVITATION_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A transfer that this node pulls, or is about to.
 #[derive(Clone, Debug)]
@@ -122,7 +122,7 @@ impl Replicator<'_> {
         }
 
         self.release_stalled();
-        while self.replication.transfers.pulls.len() < MOST_PULLS as usize {
+        while self.replication.transfers.pulls.len() < MAX_PULLS as usize {
             let mut owners = self.due_owners();
             if owners.is_empty() {
                 return;
@@ -132,7 +132,7 @@ impl Replicator<'_> {
             let size = match self.next_size(FIRST_PIECE) {
                 Some(size) if allowed_at <= now => size,
                 _ => {
-                    self.replication.transfers.look_at(allowed_at.max(now + ROOM_POLL));
+                    self.replication.transfers.look_at(allowed_at.max(now + ROOM_POLL_INTERVAL));
                     return;
                 }
             };
@@ -146,7 +146,7 @@ impl Replicator<'_> {
 
     /// Returns the index of the first owner for which a server is free, and that server.
     fn first_with_server(&mut self, owners: &[NodeHash]) -> Option<(usize, Drawn)> {
-        for (index, owner) in owners.iter().take(MOST_OWNERS).enumerate() {
+        for (index, owner) in owners.iter().take(MAX_OWNERS).enumerate() {
             if let Some(server) = self.server_for(*owner) {
                 return Some((index, server));
             }
@@ -161,7 +161,7 @@ impl Replicator<'_> {
     fn release_stalled(&mut self) {
         for (server, pull) in &mut self.replication.transfers.pulls {
             let is_silent = self.view.detection.is_in_doubt(*server) || !self.view.membership.table.is_live(*server);
-            if is_silent && self.at.now >= pull.asked_at + STALLED {
+            if is_silent && self.at.now >= pull.asked_at + STALL_TIMEOUT {
                 pull.owners.retain(|(owner, _)| owner == server);
             }
         }
@@ -176,7 +176,7 @@ impl Replicator<'_> {
         let first = NodeHash(self.knowledge.rounds.reverse_bits());
         let lacking = self.replication.lacking.range(first..).chain(self.replication.lacking.range(..first));
         let mut owners = Vec::new();
-        for (owner, lacking) in lacking.take(MOST_CONSIDERED) {
+        for (owner, lacking) in lacking.take(MAX_OWNERS_SCANNED) {
             let due = lacking.due.max(lacking.invited_until);
             if due > now {
                 self.replication.transfers.look_at(due);
@@ -224,12 +224,12 @@ impl Replicator<'_> {
     }
 
     /// Returns the size of the next piece: at most `most` bytes, and a share of the room for events. Without such room,
-    /// returns `None`, except for `MOST_PULLS` pieces a round of up to `LEAST_PIECE` bytes, whatever `most` is.
+    /// returns `None`, except for `MAX_PULLS` pieces a round of up to `GUARANTEED_PIECE` bytes, whatever `most` is.
     ///
     /// Protocol: `subscriber-pace`.
     fn next_size(&self, most: usize) -> Option<PieceSize> {
         let transfers = &self.replication.transfers;
-        let pulls = MOST_PULLS as usize;
+        let pulls = MAX_PULLS as usize;
         let bytes = transfers.piece.min(most);
         let Some(room) = self.knowledge.replication_settings.event_room else {
             return Some(PieceSize { bytes, key_values: None });
@@ -237,17 +237,17 @@ impl Replicator<'_> {
         if room.events >= pulls && room.bytes >= pulls * SHORT_PIECE {
             return Some(PieceSize { bytes: bytes.min(room.bytes / pulls), key_values: Some(room.events / pulls) });
         }
-        if self.at.now < transfers.asked_at + self.knowledge.config.gossip_interval / MOST_PULLS {
+        if self.at.now < transfers.asked_at + self.knowledge.config.gossip_interval / MAX_PULLS {
             return None;
         }
-        Some(PieceSize { bytes: transfers.piece.min(LEAST_PIECE), key_values: None })
+        Some(PieceSize { bytes: transfers.piece.min(GUARANTEED_PIECE), key_values: None })
     }
 
     /// Reserves a share of `owners` for the next piece from `server`, and leaves the rest to transfers yet to begin.
     fn claim(&mut self, server: NodeHash, owners: &[NodeHash], PieceSize { bytes, key_values }: PieceSize) {
         debug_assert!(!self.replication.transfers.pulls.contains_key(&server), "two pieces from one server at once");
-        let free = (MOST_PULLS as usize).saturating_sub(self.replication.transfers.pulls.len()).max(1);
-        let share = if owners.len() > MOST_OWNERS { MOST_OWNERS } else { owners.len().div_ceil(free) };
+        let free = (MAX_PULLS as usize).saturating_sub(self.replication.transfers.pulls.len()).max(1);
+        let share = if owners.len() > MAX_OWNERS { MAX_OWNERS } else { owners.len().div_ceil(free) };
         let mut owners = owners[..share].to_vec();
         owners.extend(self.uncopied_beside(&owners));
         let owners = owners.into_iter().map(|owner| (owner, self.versions_of(owner))).collect();
@@ -263,12 +263,12 @@ impl Replicator<'_> {
     fn uncopied_beside(&mut self, owners: &[NodeHash]) -> Vec<NodeHash> {
         let table = &self.view.membership.table;
         // In a small cluster, one comparison shows all that is missing.
-        if table.live() <= MOST_OWNERS || owners.iter().all(|owner| self.versions_of(*owner).0 > 0) {
+        if table.live() <= MAX_OWNERS || owners.iter().all(|owner| self.versions_of(*owner).0 > 0) {
             return Vec::new();
         }
         let from = NodeHash(self.knowledge.random.below(u64::MAX));
-        let members = table.successors(from, MOST_GUESSED).map(|(hash, _)| hash);
-        members.filter(|member| self.is_uncopied(*member)).take(MOST_OWNERS - owners.len()).collect()
+        let members = table.successors(from, MAX_GUESSED).map(|(hash, _)| hash);
+        members.filter(|member| self.is_uncopied(*member)).take(MAX_OWNERS - owners.len()).collect()
     }
 
     /// Returns whether this node has neither got, heard of nor asked for any key-value of a member.
@@ -324,7 +324,7 @@ impl Replicator<'_> {
             }
         }
         known.dedup();
-        known.truncate(MOST_OWNERS);
+        known.truncate(MAX_OWNERS);
         known
     }
 
@@ -348,9 +348,9 @@ impl Replicator<'_> {
 
         let took = now.saturating_duration_since(pull.asked_at);
         let piece = &mut self.replication.transfers.piece;
-        if took < QUICK {
+        if took < TARGET_PIECE_TIME {
             *piece = (*piece).max(pull.size.saturating_mul(2)).min(self.knowledge.config.max_payload_size);
-        } else if took > QUICK * 4 {
+        } else if took > TARGET_PIECE_TIME * 4 {
             *piece = (pull.size / 2).max(SHORT_PIECE);
         }
 
@@ -383,13 +383,13 @@ impl Replicator<'_> {
     fn fail(&mut self, pull: &Pull, referrals: Option<&[NodeHash]>, is_unreached: bool) {
         let now = self.at.now;
         let round = self.knowledge.config.gossip_interval;
-        self.replication.transfers.fruitless.add(now, round / MOST_PULLS, 2 * round);
+        self.replication.transfers.fruitless.add(now, round / MAX_PULLS, 2 * round);
         let referral = referrals.and_then(|members| members.get(self.knowledge.random.index(members.len())));
 
         for (owner, _) in &pull.owners {
             let Some(lacking) = self.replication.lacking.get_mut(owner) else { continue };
             lacking.is_unreached = is_unreached;
-            lacking.due = now + (FIRST_WAIT * (1 << lacking.failures.min(8))).min(round);
+            lacking.due = now + (INITIAL_BACKOFF * (1 << lacking.failures.min(8))).min(round);
             // The count keeps turning, because it also selects the next server.
             lacking.failures = lacking.failures.checked_add(1).unwrap_or(u8::MAX - 2);
             if let Some(referral) = referral {
@@ -413,21 +413,24 @@ impl Replicator<'_> {
 
         let now = self.at.now;
         let is_dialable = self.dialable(caller).is_some();
-        let invited = self.replication.lacking.iter().take(MOST_CONSIDERED).filter(|(owner, lacking)| {
+        let invited = self.replication.lacking.iter().take(MAX_OWNERS_SCANNED).filter(|(owner, lacking)| {
             (lacking.source == caller || **owner == caller)
                 && (lacking.is_unreached || !is_dialable)
                 && lacking.invited_until <= now
                 && !self.replication.transfers.is_under_way(**owner)
         });
-        let invited: Vec<NodeHash> = invited.map(|(owner, _)| *owner).take(MOST_OWNERS / 4).collect();
+        let invited: Vec<NodeHash> = invited.map(|(owner, _)| *owner).take(MAX_OWNERS / 4).collect();
         if invited.is_empty() && !is_unproved {
             return None;
         }
 
-        let size = self.next_size(LEAST_PIECE)?;
+        let size = self.next_size(GUARANTEED_PIECE)?;
         for owner in invited {
             self.want(owner, message);
-            self.replication.lacking.entry(owner).and_modify(|lacking| lacking.invited_until = now + INVITATION);
+            self.replication
+                .lacking
+                .entry(owner)
+                .and_modify(|lacking| lacking.invited_until = now + INVITATION_TIMEOUT);
         }
         Some(size)
     }

@@ -6,7 +6,7 @@ use core::num::NonZeroU8;
 
 use prost::encoding::decode_varint;
 
-use super::{Hint, Listed, Lists, MOST_LISTED, MOST_REFERRALS, Offer, PieceSize, Slice, Update, Versions};
+use super::{Hint, Listed, Lists, MAX_LIST_ITEMS, MAX_REFERRALS, Offer, PieceSize, Slice, Update, Versions};
 use crate::basics::protobuf::{Fields, Length, Sink};
 use crate::config::limits::{DecodeLimits, MAX_VERSION};
 use crate::state::{KeyValueUpdate, ValueStatus};
@@ -238,7 +238,7 @@ impl Versions {
                 (tag::ENDED, Value::Bytes(body)) => versions.ended = Some(Ended::decode(body, limits)?),
                 (tag::BROADCASTS, Value::Bytes(body)) => versions.broadcasts = Some(BroadcastPull::decode(body)?),
                 (tag::REFERRALS, Value::Bytes(list)) => {
-                    let hashes = list.as_chunks().0.iter().take(MOST_REFERRALS);
+                    let hashes = list.as_chunks().0.iter().take(MAX_REFERRALS);
                     versions.referrals = Some(hashes.map(|hash| NodeHash(u64::from_le_bytes(*hash))).collect());
                 }
                 _ => {}
@@ -263,12 +263,12 @@ impl Versions {
     }
 }
 
-/// Reads a list of at most [`MOST_LISTED`] items. A longer list or an invalid item is an error.
+/// Reads a list of at most [`MAX_LIST_ITEMS`] items. A longer list or an invalid item is an error.
 fn items<'a, T>(list: &'a [u8], mut item: impl FnMut(&mut Rest<'a>) -> Option<T>) -> Result<Vec<T>, DecodeError> {
     let mut rest = Rest(list);
     let mut items = Vec::new();
     while !rest.0.is_empty() {
-        if items.len() >= MOST_LISTED {
+        if items.len() >= MAX_LIST_ITEMS {
             return Err(INVALID);
         }
         items.push(item(&mut rest).ok_or(INVALID)?);

@@ -51,7 +51,7 @@ fn versions() -> impl Strategy<Value = Versions> {
     });
     let pull = any::<(usize, Option<usize>)>().prop_map(|(bytes, key_values)| PieceSize { bytes, key_values });
     let pull = (option::of(pull), list((any::<u64>().prop_map(NodeHash), 0..1_u64 << 62), 0..4));
-    let referrals = list(any::<u64>().prop_map(NodeHash), 0..=MOST_REFERRALS);
+    let referrals = list(any::<u64>().prop_map(NodeHash), 0..=MAX_REFERRALS);
     let broadcasts = (list(any::<u64>(), 0..4), any::<(u64, u64)>())
         .prop_map(|(held, (within_ms, cursor))| BroadcastPull { held: held.into_iter().collect(), within_ms, cursor });
     let questions = (option::of(ended()), option::of(broadcasts));
@@ -122,7 +122,7 @@ fn oversized_update_is_complete_only_up_to_the_limit() {
 
 #[test]
 fn version_list_longer_than_any_slice_is_refused() {
-    for (len, is_read) in [(MOST_LISTED, true), (MOST_LISTED + 1, false)] {
+    for (len, is_read) in [(MAX_LIST_ITEMS, true), (MAX_LIST_ITEMS + 1, false)] {
         let offer = Some(Offer::All(vec![Hint::Low(1); len]));
         let lists = Lists { offer, ..Lists::new(Slice::of(NodeHash(0), 0), Some(1)) };
         assert_eq!(Versions::decode(&lists.to_vec(), &DecodeLimits::default()).is_ok(), is_read);

@@ -108,7 +108,7 @@ impl Knowledge {
     }
 
     /// Like `members`, for the reports in a message that `speaker` has sent from the host `source`.
-    pub(crate) fn members_told_by<'a>(
+    pub(crate) fn members_reported_by<'a>(
         &'a mut self,
         at: Moment,
         speaker: &'a NodeId,

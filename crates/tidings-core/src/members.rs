@@ -26,11 +26,11 @@ mod challenger;
 pub(crate) mod conflict;
 mod contact;
 mod ended;
+mod fetched;
 mod forget;
 mod hear;
 #[cfg(feature = "record")]
 mod in_order;
-mod inherit;
 mod listed;
 mod names;
 mod outage;
@@ -55,7 +55,7 @@ use ended::EndedRuns;
 pub(crate) use ended::{Echo, EndedRun, RunId};
 pub use forget::ForgetError;
 use listed::Listed;
-pub(crate) use names::Question;
+pub(crate) use names::VerifyReason;
 use outage::Outages;
 #[cfg(test)]
 pub(crate) use peer::Holding;

@@ -22,7 +22,7 @@ mod text;
 
 pub use address::{Address, HostNameError, ParseAddressError};
 pub use dial_rule::{DialRule, ParseDialRuleError};
-use encoded::Places;
+use encoded::Offsets;
 pub use run::Run;
 pub(crate) use text::{is_plain, refused_char};
 
@@ -40,7 +40,7 @@ struct Parts {
     /// The id encoded as a protobuf field. Ids are sent far more often than they are created, and two ids are equal
     /// exactly if these bytes are.
     field: Box<[u8]>,
-    places: Places,
+    places: Offsets,
 }
 
 impl NodeId {

@@ -30,7 +30,7 @@ pub(crate) mod round;
 mod sender;
 pub(crate) mod unmarked;
 
-use digest::Reader;
+use digest::DigestRecipient;
 pub(crate) use digest::known_id;
 use digest::room_for_two;
 pub(crate) use sender::{PROTOCOL_REVISION, Sender};
@@ -69,8 +69,8 @@ impl Aiocluster {
             let digest = self.first_digest(knowledge, at, to, room);
             return packet(knowledge, at, Outgoing::Syn(&digest));
         }
-        let whole = self.whole_digest(knowledge, at, Reader::At(to), room);
-        let digest = whole.unwrap_or_else(|| self.cut_digest(knowledge, at, Reader::At(to), room, room));
+        let whole = self.whole_digest(knowledge, at, DigestRecipient::At(to), room);
+        let digest = whole.unwrap_or_else(|| self.cut_digest(knowledge, at, DigestRecipient::At(to), room, room));
         packet(knowledge, at, Outgoing::Syn(&digest))
     }
 
@@ -86,7 +86,7 @@ impl Aiocluster {
         self.hear(knowledge, at, digest, &mut subjects, sender);
 
         let room = room_in_syn_ack(knowledge);
-        let reader = Reader::Node(sender.id);
+        let reader = DigestRecipient::Node(sender.id);
         let whole = self.whole_digest(knowledge, at, reader, room);
 
         // If digest and delta do not both fit, each gets its share. A larger value may take all the room except this
@@ -128,11 +128,12 @@ impl Aiocluster {
 
         let own_id = &knowledge.config.node_id;
         let own_version = knowledge.own.state().max_version();
-        let told = |own: &NodeDelta| own.node_id == *own_id && own.max_version == Some(own_version);
+        let is_complete_delta = |own: &NodeDelta| own.node_id == *own_id && own.max_version == Some(own_version);
         let knew = |entry: &NodeDigest| entry.complete_version() >= own_version;
-        let is_told_all = delta.node_deltas.iter().any(told) || subjects.entry_of_reader(digest).is_some_and(knew);
-        let told_version = if is_told_all { Some(own_version) } else { None };
-        (packet(knowledge, at, Outgoing::Ack(&delta)), told_version)
+        let is_up_to_date =
+            delta.node_deltas.iter().any(is_complete_delta) || subjects.entry_of_reader(digest).is_some_and(knew);
+        let held_version = if is_up_to_date { Some(own_version) } else { None };
+        (packet(knowledge, at, Outgoing::Ack(&delta)), held_version)
     }
 
     /// Builds a SynAck that only introduces this node.
@@ -192,16 +193,17 @@ impl Aiocluster {
             news.extend(own.and_then(|own| news_for(reader, own, known_of_own, self.released, true)));
         }
 
-        let told_of = digest.entries.iter().enumerate().filter_map(|(number, entry)| {
+        let listed = digest.entries.iter().enumerate().filter_map(|(number, entry)| {
             let (id, peer) = members.at_position(subjects.of_entry(number).position()?)?;
             Some((id, peer, Some(entry)))
         });
         // If there are too many, start at a random member so that each has its turn.
-        let most = if digest.partial { 0 } else { digest.entries.len() + MAX_UNLISTED_SCANNED };
-        let begin = if members.stateful_len() > most { random.index(members.stateful_len()) } else { 0 };
-        let untold = members.stateful_from(begin).take(most).filter(|(position, ..)| !subjects.has_peer(*position));
+        let max_unlisted = if digest.partial { 0 } else { digest.entries.len() + MAX_UNLISTED_SCANNED };
+        let begin = if members.stateful_len() > max_unlisted { random.index(members.stateful_len()) } else { 0 };
+        let unlisted =
+            members.stateful_from(begin).take(max_unlisted).filter(|(position, ..)| !subjects.has_peer(*position));
         let mut looked_at = 0;
-        for (id, peer, entry) in told_of.chain(untold.map(|(_, id, peer)| (id, peer, None))) {
+        for (id, peer, entry) in listed.chain(unlisted.map(|(_, id, peer)| (id, peer, None))) {
             looked_at += 1;
             // If the reader knows a different run of a member, it cannot use this node's key-values, and its versions
             // are irrelevant.
@@ -224,7 +226,7 @@ impl Aiocluster {
         }
 
         let packed = pack(&news, budget, &Sizes, random);
-        stats.work.visit(looked_at + members.stateful_len().min(most));
+        stats.work.visit(looked_at + members.stateful_len().min(max_unlisted));
         stats.work += packed.work;
         stats.deltas_truncated += packed.truncated;
         packed

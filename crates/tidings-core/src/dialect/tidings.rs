@@ -19,10 +19,10 @@ mod broadcasts;
 mod busy;
 mod detection;
 mod early_verdicts;
+mod ended_fetch;
 mod entries;
 mod exchange;
 mod hear;
-mod inheritance;
 mod key_values;
 mod last_writes;
 mod membership;
@@ -55,7 +55,7 @@ use crate::wire::tidings::NodeHash;
 
 use broadcasts::BroadcastRepair;
 use detection::Detection;
-use inheritance::Inheritance;
+use ended_fetch::EndedFetch;
 pub(crate) use key_values::MAX_REPLY_DATAGRAMS;
 use last_writes::LastWrites;
 use membership::{Membership, Moved};
@@ -81,7 +81,8 @@ pub(crate) struct Tidings {
     pub(crate) replication: Replication,
     news: NewsQueue,
     last_writes: LastWrites,
-    inheritance: Inheritance,
+    #[cfg_attr(feature = "record", serde(rename = "inheritance"))]
+    ended_fetch: EndedFetch,
     broadcast_repair: BroadcastRepair,
 }
 
@@ -241,8 +242,8 @@ impl Tidings {
     fn follow_own(&mut self, knowledge: &Knowledge, at: Moment) {
         let version = knowledge.own.state().max_version();
         let gc_version = knowledge.own.state().last_gc_version();
-        let (told_version, told_gc_version) = self.news.told_own;
-        if version == told_version && gc_version == told_gc_version {
+        let (announced_version, announced_gc_version) = self.news.told_own;
+        if version == announced_version && gc_version == announced_gc_version {
             return;
         }
 
@@ -250,15 +251,15 @@ impl Tidings {
         let own = self.membership.own;
         self.membership.count_own(knowledge);
 
-        if version != told_version {
+        if version != announced_version {
             if knowledge.own.has_left() {
-                let above = self.replication.changes.earlier(own).unwrap_or(told_version);
+                let above = self.replication.changes.earlier(own).unwrap_or(announced_version);
                 self.news.note(at, own, Change::OwnFarewell { above });
             } else {
-                self.replication.changes.note(knowledge, at.now, own, told_version);
+                self.replication.changes.note(knowledge, at.now, own, announced_version);
             }
         }
-        if gc_version != told_gc_version {
+        if gc_version != announced_gc_version {
             self.news.note(at, own, Change::OwnCollection);
         }
     }

@@ -167,7 +167,7 @@ impl Challenger {
     }
 
     /// Returns whether to tell other nodes about the challenger, because it may become the next holder.
-    pub(super) fn is_told_of(&self, env: &Env<'_>) -> bool {
+    pub(super) fn is_worth_spreading(&self, env: &Env<'_>) -> bool {
         self.is_alive(env) || self.valid_proof(env).is_some()
     }
 

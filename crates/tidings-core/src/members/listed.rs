@@ -155,7 +155,7 @@ impl Members {
         });
         let own = self.namesake.as_deref().map(|namesake| (&env.config.node_id, namesake));
         let others = of_peers.chain(own).filter(|(holder, challenger)| *challenger.id() != **holder);
-        others.map(|(_, challenger)| challenger).filter(|challenger| challenger.is_told_of(env))
+        others.map(|(_, challenger)| challenger).filter(|challenger| challenger.is_worth_spreading(env))
     }
 
     /// Returns the challengers that have appeared after `since` (in active time), and that may have ended before their

@@ -21,7 +21,7 @@ use crate::suspicion::Detector;
 
 /// The reason to ask a node directly.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Question {
+pub(crate) enum VerifyReason {
     /// It is an unproved challenger, one of the two runs in a conflict, or the subject of implausible hearsay.
     Claim,
     /// It has answered before and will soon be declared dead.
@@ -85,12 +85,12 @@ impl Peer {
     }
 
     /// Returns the reason to dial this member out of turn, if there is one.
-    fn question(&self, active: Instant, detector: &Detector, is_in_conflict: bool) -> Option<Question> {
+    fn question(&self, active: Instant, detector: &Detector, is_in_conflict: bool) -> Option<VerifyReason> {
         let may_leave = self.has_doubtful_farewell();
         if (may_leave || self.has_proved_itself()) && self.is_overdue(active, detector) {
-            Some(if may_leave { Question::Farewell } else { Question::Silence })
+            Some(if may_leave { VerifyReason::Farewell } else { VerifyReason::Silence })
         } else if self.is_doubted || is_in_conflict {
-            Some(Question::Claim)
+            Some(VerifyReason::Claim)
         } else {
             None
         }
@@ -185,9 +185,9 @@ impl Members {
         }
         self.ended.replace(env, &old_id, &old, ended, &new_id);
 
-        let told_by = self.unproven.remove(position);
+        let former_source = self.unproven.remove(position);
         if self.peers.at(position).is_some_and(|(_, successor)| !successor.was_live()) {
-            let source = if has_moved { told_by.unwrap_or(env.source) } else { env.source };
+            let source = if has_moved { former_source.unwrap_or(env.source) } else { env.source };
             self.unproven.insert(source, old.spoke, position);
         }
 
@@ -273,8 +273,8 @@ impl Members {
         self.bindings.retain(|name| self.peers.holder(name.as_bytes()).is_some() || forgotten.contains(name));
     }
 
-    /// Records `member`'s votes: for each name in conflict, the run that it lists as the holder in `told`.
-    pub(crate) fn take_votes<'a>(&mut self, member: &NodeId, told: impl Iterator<Item = &'a NodeId>) {
+    /// Records `member`'s votes: for each name in conflict, the run that it lists as the holder in `listed`.
+    pub(crate) fn take_votes<'a>(&mut self, member: &NodeId, listed: impl Iterator<Item = &'a NodeId>) {
         const MAX_CONFLICTS_SCANNED: usize = 8;
         let holders = self.conflicts.iter().take(MAX_CONFLICTS_SCANNED).filter(|holder| holder.name() != member.name());
         let mut votes: Vec<(NodeId, Option<&NodeId>)> = holders.map(|holder| (holder.clone(), None)).collect();
@@ -282,7 +282,7 @@ impl Members {
             return;
         }
 
-        for id in told {
+        for id in listed {
             for (holder, shown) in &mut votes {
                 // A name's holder is listed before its challenger.
                 if shown.is_none() && id.name() == holder.name() {
@@ -306,13 +306,13 @@ impl Members {
         active: Instant,
         detector: Detector,
         max_interval: Duration,
-    ) -> impl Iterator<Item = (&Address, Question)> {
+    ) -> impl Iterator<Item = (&Address, VerifyReason)> {
         self.peers.iter().flat_map(move |(id, peer)| {
             let challenger = peer.challenger();
             let challenger = challenger.filter(|challenger| challenger.is_worth_asking(active, max_interval));
             let is_in_conflict = challenger.is_some_and(|challenger| challenger.conflict_reported);
             let question = peer.question(active, &detector, is_in_conflict);
-            let challenger = challenger.map(|challenger| (challenger.id.gossip_advertise_addr(), Question::Claim));
+            let challenger = challenger.map(|challenger| (challenger.id.gossip_advertise_addr(), VerifyReason::Claim));
             challenger.into_iter().chain(question.map(|question| (id.gossip_advertise_addr(), question)))
         })
     }

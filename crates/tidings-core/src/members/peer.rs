@@ -103,7 +103,8 @@ pub(crate) struct ColdFields {
     /// Whether the peer was forgotten and has come back.
     pub(super) has_returned: bool,
     /// Whether the peer had ended when this node learned of it.
-    pub(super) is_inherited: bool,
+    #[cfg_attr(feature = "record", serde(rename = "is_inherited"))]
+    pub(super) is_fetched: bool,
     /// The version up to which the peer's key-values may be sent to unmarked peers.
     released_version: Option<u64>,
     /// How much of this node's state the peer has, by its own last report.
@@ -126,7 +127,7 @@ impl ColdFields {
                 failure: None,
                 connection_failure: None,
                 has_returned: false,
-                is_inherited: false,
+                is_fetched: false,
                 released_version: None,
                 holding: None,
                 relayed_at: None,
@@ -320,9 +321,9 @@ impl Peer {
 
     /// Merges an account that another node sent. The accusation is stored only if it stands. The peer's life does not
     /// change here.
-    pub(super) fn merge(&mut self, env: &Env<'_>, told: Account) {
+    pub(super) fn merge(&mut self, env: &Env<'_>, reported: Account) {
         let mut account = self.account();
-        account.merge(told);
+        account.merge(reported);
         self.incarnation = account.incarnation;
         self.pulse.see(account.seen, env.speaker);
         if account.standing().is_some() {
@@ -353,7 +354,7 @@ impl Peer {
     }
 
     /// Returns whether the peer was heard of but has not been live yet. Unlike `!was_live()`, this is false for a peer
-    /// that has left or is inherited.
+    /// that has left or was fetched as an ended member.
     pub(crate) fn was_never_live(&self) -> bool {
         self.liveness() == Liveness::Dead && !self.has_ended()
     }
@@ -559,9 +560,9 @@ impl Peer {
     /// Returns whether the peer is live but its phi is above two thirds of the threshold, or one third if it has a
     /// farewell. It will soon be declared dead, or its farewell believed.
     pub(crate) fn is_overdue(&self, active: Instant, detector: &Detector) -> bool {
-        let most = if self.is_leaving() { 1.0 / 3.0 } else { 2.0 / 3.0 };
+        let fraction = if self.is_leaving() { 1.0 / 3.0 } else { 2.0 / 3.0 };
         self.liveness() == Liveness::Live
-            && self.phi(active, detector).is_some_and(|phi| phi > detector.phi_threshold() * most)
+            && self.phi(active, detector).is_some_and(|phi| phi > detector.phi_threshold() * fraction)
     }
 }
 

@@ -25,7 +25,7 @@ impl Members {
     /// Reserves memory for this many unknown nodes, or for as many of them as would get a place.
     pub(crate) fn expect(&mut self, strangers: usize, config: &Config) {
         let free = config.limits.max_nodes.saturating_sub(self.peers.len());
-        let unproven = most_unproven(config).saturating_sub(self.unproven.len());
+        let unproven = max_unproven(config).saturating_sub(self.unproven.len());
         let places = strangers.min(free).min(unproven);
         self.peers.reserve(places);
         self.unproven.reserve(places);
@@ -34,8 +34,7 @@ impl Members {
     /// Gives an unknown node a place, evicting an unproven node if none is free. Returns `None` if it gets no place.
     pub(super) fn take_place(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> Option<usize> {
         let spoke = matches!(report.provenance, Provenance::Own(_));
-        let has_room =
-            self.peers.len() < env.config.limits.max_nodes && self.unproven.len() < most_unproven(env.config);
+        let has_room = self.peers.len() < env.config.limits.max_nodes && self.unproven.len() < max_unproven(env.config);
         let position = if has_room { self.peers.len() } else { self.vacate_place(env, spoke)? };
 
         let report = &report.with_at_least(self.ended.heartbeat_of(report));
@@ -71,7 +70,7 @@ impl Members {
 
     /// Returns whether half of all places, and half of those for nodes that were never live here, are free.
     pub(super) fn has_spare_places(&self, config: &Config) -> bool {
-        self.peers.len() < config.limits.max_nodes / 2 && self.unproven.len() < most_unproven(config) / 2
+        self.peers.len() < config.limits.max_nodes / 2 && self.unproven.len() < max_unproven(config) / 2
     }
 
     /// Picks a node to evict, takes it out of `unproven`, and returns its position, which the caller must fill.
@@ -117,7 +116,7 @@ impl Members {
 }
 
 /// Returns how many nodes that were never live here may be known at once.
-fn most_unproven(config: &Config) -> usize {
+fn max_unproven(config: &Config) -> usize {
     let max = config.limits.max_nodes;
     (max / UNPROVEN_ONE_IN).max(MIN_UNPROVEN.min(max))
 }

@@ -37,12 +37,12 @@ pub(super) enum LifeSign {
 impl Pulse {
     /// Creates a pulse from the first report. Its heartbeat is no proof of life, because it may be old.
     pub(super) fn new(env: &Env<'_>, report: &NodeReport<'_>) -> Pulse {
-        let told = report.silence.map(|silence| LastSeen::reported(report.written, silence));
+        let reported_at = report.silence.map(|silence| LastSeen::reported(report.written, silence));
         Pulse {
             heartbeat: report.heartbeat,
             window: HeartbeatWindow::default(),
             // aiocluster relays report no age. Assuming "now" is harmless: without heartbeats, the node soon expires.
-            last_seen: told.unwrap_or(LastSeen::at(env.now)),
+            last_seen: reported_at.unwrap_or(LastSeen::at(env.now)),
             heard_from: env.speaker.cloned(),
             is_by_verdict: report.is_declared_live,
             first_heard: env.active,

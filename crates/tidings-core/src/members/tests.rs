@@ -356,7 +356,7 @@ fn relayed_farewell_waits_for_a_direct_check() {
         world.silence(1);
         let (members, env) = world.env();
         let asked: Vec<_> = members.in_question(env.active, env.detector, env.config.max_interval()).collect();
-        assert!(matches!(asked[..], [(_, Question::Farewell)]), "{asked:?}");
+        assert!(matches!(asked[..], [(_, VerifyReason::Farewell)]), "{asked:?}");
         if answers {
             world.hear_itself(&entry(&a, 26));
         }

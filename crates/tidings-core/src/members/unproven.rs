@@ -12,14 +12,14 @@ use crate::members::positions::short;
 /// for itself. The lowest is evicted first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-struct Place(u64);
+struct EvictionKey(u64);
 
-impl Place {
+impl EvictionKey {
     const SPOKE: u64 = 1 << 63;
 }
 
 /// The positions of one source's nodes, in eviction order.
-type Places = BTreeMap<Place, u32>;
+type EvictionOrder = BTreeMap<EvictionKey, u32>;
 
 /// The nodes that were never live here, by their positions among the members. All operations are logarithmic.
 #[derive(Clone, Debug, Default)]
@@ -27,12 +27,12 @@ type Places = BTreeMap<Place, u32>;
 pub(super) struct Unproven {
     /// This node chooses the positions, so peers cannot force hash collisions.
     #[cfg_attr(feature = "record", serde(with = "crate::members::in_order"))]
-    all: IndexMap<u32, (Source, Place), FixedState>,
-    by_source: BTreeMap<Source, Places>,
+    all: IndexMap<u32, (Source, EvictionKey), FixedState>,
+    by_source: BTreeMap<Source, EvictionOrder>,
     /// The sources, ordered by their number of nodes.
     sizes: BTreeSet<(usize, Source)>,
     /// The sources, ordered by their lowest place.
-    firsts: BTreeSet<(Place, Source)>,
+    firsts: BTreeSet<(EvictionKey, Source)>,
     last: u64,
 }
 
@@ -49,7 +49,7 @@ impl Unproven {
     pub(super) fn insert(&mut self, source: Source, spoke: bool, position: usize) {
         self.last += 1;
         let position = short(position);
-        let place = Place(self.last | if spoke { Place::SPOKE } else { 0 });
+        let place = EvictionKey(self.last | if spoke { EvictionKey::SPOKE } else { 0 });
         self.all.insert(position, (source, place));
         self.change(source, |places| _ = places.insert(place, position));
     }
@@ -62,8 +62,8 @@ impl Unproven {
     }
 
     /// Changes the places of one source, and updates `sizes` and `firsts`.
-    fn change(&mut self, source: Source, act: impl FnOnce(&mut Places)) {
-        let summary = |places: &Places| Some((*places.first_key_value()?.0, places.len()));
+    fn change(&mut self, source: Source, act: impl FnOnce(&mut EvictionOrder)) {
+        let summary = |places: &EvictionOrder| Some((*places.first_key_value()?.0, places.len()));
         let places = self.by_source.entry(source).or_default();
         let before = summary(places);
         act(places);
@@ -95,7 +95,7 @@ impl Unproven {
     }
 
     fn len_of(&self, source: Source) -> usize {
-        self.by_source.get(&source).map_or(0, Places::len)
+        self.by_source.get(&source).map_or(0, EvictionOrder::len)
     }
 
     fn first_of(&self, source: Source) -> Option<usize> {
@@ -125,19 +125,19 @@ impl Unproven {
     pub(super) fn is_consistent(&self) -> bool {
         let sizes = self.by_source.iter().map(|(source, places)| (places.len(), *source));
         let firsts = self.by_source.iter().filter_map(|(source, places)| Some((*places.first_key_value()?.0, *source)));
-        let has_place = |(position, (source, place)): (&u32, &(Source, Place))| {
+        let has_place = |(position, (source, place)): (&u32, &(Source, EvictionKey))| {
             self.by_source.get(source).is_some_and(|places| places.get(place) == Some(position))
         };
         firsts.collect::<BTreeSet<_>>() == self.firsts
             && sizes.collect::<BTreeSet<_>>() == self.sizes
-            && self.by_source.values().map(Places::len).sum::<usize>() == self.all.len()
+            && self.by_source.values().map(EvictionOrder::len).sum::<usize>() == self.all.len()
             && self.all.iter().all(has_place)
     }
 
     /// Returns the highest counter value, so that a restore can reject one that might overflow.
     #[cfg(feature = "record")]
     pub(super) fn highest_number(&self) -> u64 {
-        self.all.values().map(|(_, place)| place.0 & !Place::SPOKE).max().unwrap_or(0).max(self.last)
+        self.all.values().map(|(_, place)| place.0 & !EvictionKey::SPOKE).max().unwrap_or(0).max(self.last)
     }
 }
 

@@ -14,11 +14,11 @@ impl Members {
 
     /// Merges an account of a member. `by` is the accuser, if this is an accusation. A live member becomes suspect only
     /// if no accusation stood before, and the new one has an accuser.
-    pub(crate) fn hear_account(&mut self, env: &mut Env<'_>, id: &NodeId, told: Account, by: Option<Accuser<'_>>) {
+    pub(crate) fn hear_account(&mut self, env: &mut Env<'_>, id: &NodeId, reported: Account, by: Option<Accuser<'_>>) {
         let Some(position) = self.peers.position(id) else { return };
         self.change(position, |id, peer| {
             let was_accused = peer.account().standing().is_some();
-            peer.merge(env, told);
+            peer.merge(env, reported);
             if was_accused && by.is_some_and(|by| by.port_refuses) {
                 peer.amend_evidence(|evidence| evidence.port_refuses = true);
             }

@@ -101,17 +101,17 @@ impl Broadcasts {
         true
     }
 
-    /// Handles a broadcast of this `age` from `teller`, and holds it if it is new and within the rate limits. An expired
-    /// one counts as `Known`.
+    /// Handles a broadcast of this `age` from `relayer`, and holds it if it is new and within the rate limits. An
+    /// expired one counts as `Known`.
     ///
     /// Protocol: `broadcast-rate`.
-    pub(crate) fn hear(&mut self, at: Moment, teller: NodeHash, broadcast: &Broadcast, age: Duration) -> Noted {
+    pub(crate) fn hear(&mut self, at: Moment, relayer: NodeHash, broadcast: &Broadcast, age: Duration) -> Noted {
         let Broadcast { author, id, wait_ms, .. } = *broadcast;
         if age >= TTL || wait_ms == Some(0) || self.first_hand.holds(author, id) || self.relayed.holds(author, id) {
             return Noted::Known;
         }
 
-        let taken = if teller == author { &mut self.first_hand } else { &mut self.relayed };
+        let taken = if relayer == author { &mut self.first_hand } else { &mut self.relayed };
         let noted = taken.note(at.active, &ACCEPT_BOUNDS, author, id);
         if noted == Noted::New {
             let number = self.make_room(at.now);

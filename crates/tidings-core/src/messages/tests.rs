@@ -42,7 +42,7 @@ fn with(limits: &Limits) -> Config {
 #[derive(Clone, Debug)]
 enum Step {
     Sent { from: usize, id: u64 },
-    Told { from: usize, id: u64 },
+    OutgoingExtras { from: usize, id: u64 },
     Read,
     Wait { millis: u64 },
 }
@@ -50,7 +50,7 @@ enum Step {
 fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         4 => (0..NAMES.len(), 0..20_u64).prop_map(|(from, id)| Step::Sent { from, id }),
-        4 => (0..NAMES.len(), 0..20_u64).prop_map(|(from, id)| Step::Told { from, id }),
+        4 => (0..NAMES.len(), 0..20_u64).prop_map(|(from, id)| Step::OutgoingExtras { from, id }),
         2 => Just(Step::Read),
         1 => (0..60_u64).prop_map(|millis| Step::Wait { millis }),
     ]
@@ -71,7 +71,7 @@ proptest! {
                     let message = UserMessage { id: number, body, answers: None };
                     refused += usize::from(messages.take(at(now), sender, &message, &with(&limits)).is_err());
                 }
-                Step::Told { from, id: number } => {
+                Step::OutgoingExtras { from, id: number } => {
                     let body = Bytes::from(vec![1, u8::try_from(number).unwrap()]);
                     let author = NodeHash(from as u64);
                     let broadcast = Broadcast { author, id: number, age_ms: 0, wait_ms: None, body: body.clone() };

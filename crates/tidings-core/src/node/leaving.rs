@@ -112,8 +112,8 @@ impl Leaving {
         if missing == 0 {
             return Vec::new();
         }
-        let untold = candidates(members, config).into_iter().filter(|id| !self.notified.contains(*id));
-        let mut targets: Vec<Address> = untold.map(|id| id.gossip_advertise_addr().clone()).collect();
+        let unnotified = candidates(members, config).into_iter().filter(|id| !self.notified.contains(*id));
+        let mut targets: Vec<Address> = unnotified.map(|id| id.gossip_advertise_addr().clone()).collect();
         targets.retain(|address| !self.tried.contains(address));
         random.shuffle_to_front(&mut targets, missing);
         targets.sort_by_key(|address| (hanging.contains(&address), Some(address) != self.watcher.as_ref()));

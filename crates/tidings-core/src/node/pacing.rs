@@ -215,7 +215,7 @@ impl Node {
             return self.send_pooled(at, transmit, pooled, priority);
         }
 
-        let Some(Question { reader, until_fallback, timeouts }) = datagram else {
+        let Some(DatagramPlan { reader, until_fallback, timeouts }) = datagram else {
             return self.request_connection(at, transmit, priority);
         };
 
@@ -271,13 +271,13 @@ impl Node {
 pub(super) struct Opening {
     pub(super) transmit: Transmit,
     /// Set if the packet may go in a datagram.
-    pub(super) datagram: Option<Question>,
+    pub(super) datagram: Option<DatagramPlan>,
     /// Set if the packet goes on a connection that is kept, or may be.
     pub(super) pooled: Option<Pooled>,
 }
 
 /// How an opening packet is sent in a datagram.
-pub(super) struct Question {
+pub(super) struct DatagramPlan {
     pub(super) reader: NodeHash,
     /// The wait before the packet is repeated over a connection. `None` if it is not.
     pub(super) until_fallback: Option<Duration>,

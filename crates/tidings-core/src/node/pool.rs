@@ -107,9 +107,9 @@ impl Node {
     pub(super) fn send_pooled(&mut self, at: Moment, transmit: Transmit, pooled: Pooled, priority: Priority) {
         let Pooled { route, peer, patience } = pooled;
         let slow_at = at.now + patience;
-        let most_bytes = self.knowledge.config.max_payload_size;
+        let max_bytes = self.knowledge.config.max_payload_size;
         // The time since the last packet is not known yet, so allow for the longest.
-        if with_keep_field(&transmit.packet, LIFETIME).len() > most_bytes {
+        if with_keep_field(&transmit.packet, LIFETIME).len() > max_bytes {
             return self.request_connection(at, transmit, priority);
         }
         let Route::Reuse(connection) = route else { return self.offer(at, transmit, peer, slow_at, priority) };

@@ -6,7 +6,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::agreement::Claimant;
-use super::pacing::{Opening, Question};
+use super::pacing::{DatagramPlan, Opening};
 use super::packet::Incoming;
 use super::pool::Pooled;
 use super::{Node, timing};
@@ -120,7 +120,7 @@ impl Node {
         // Waiting for a datagram costs nothing, and a starved process can take many seconds to answer.
         let packet = if waits.is_for_busy { timeouts.total } else { timeouts.packet };
         let timeouts_in_datagrams = ExchangeTimeouts { packet, ..timeouts.clone() };
-        let datagram = reader.map(|(reader, _)| Question {
+        let datagram = reader.map(|(reader, _)| DatagramPlan {
             reader,
             until_fallback: waits.until_fallback,
             timeouts: timeouts_in_datagrams,

@@ -93,8 +93,8 @@ impl Backoff {
             self.spent = self.spent.saturating_add(1).min(MAX_SPENT);
         }
         let record = self.record(address);
-        let most = if record.has_answered { MAX_DOUBLINGS_ANSWERED } else { MAX_DOUBLINGS };
-        let wait = interval * (1 << record.failures.min(most));
+        let max_doublings = if record.has_answered { MAX_DOUBLINGS_ANSWERED } else { MAX_DOUBLINGS };
+        let wait = interval * (1 << record.failures.min(max_doublings));
         record.failures = record.failures.saturating_add(1);
         // Wait 0.5 to 1.5 times as long, so that nodes that failed together do not retry together.
         let not_before = now + wait / 2 + random.within(wait);

@@ -12,9 +12,9 @@ pub(crate) struct Bucket {
 }
 
 impl Bucket {
-    /// Adds `time`. The bucket never holds more than `most`.
-    pub(crate) fn add(&mut self, now: Instant, time: Duration, most: Duration) {
-        self.empty_at = (self.empty_at.max(now) + time).min(now + most);
+    /// Adds `time`. The bucket never holds more than `capacity`.
+    pub(crate) fn add(&mut self, now: Instant, time: Duration, capacity: Duration) {
+        self.empty_at = (self.empty_at.max(now) + time).min(now + capacity);
     }
 
     /// Returns when the bucket will hold no more than `burst`.

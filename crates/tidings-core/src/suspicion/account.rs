@@ -47,11 +47,11 @@ pub(crate) struct Accuser<'a> {
 }
 
 impl Account {
-    pub(crate) fn merge(&mut self, told: Account) {
-        self.incarnation = self.incarnation.max(told.incarnation);
-        self.seen = self.seen.max(told.seen);
-        self.accusation = self.accusation.max(told.accusation);
-        self.replaced = self.replaced.max(told.replaced);
+    pub(crate) fn merge(&mut self, reported: Account) {
+        self.incarnation = self.incarnation.max(reported.incarnation);
+        self.seen = self.seen.max(reported.seen);
+        self.accusation = self.accusation.max(reported.accusation);
+        self.replaced = self.replaced.max(reported.replaced);
     }
 
     /// Returns whether the run is reported as replaced, and has not refuted that.

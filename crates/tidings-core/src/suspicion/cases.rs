@@ -65,7 +65,7 @@ struct Case {
 
 /// What a case does beside a direct probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Turn {
+pub(crate) struct ProbePlan {
     pub(crate) begins_batch: bool,
     /// Whether to ask another member to probe.
     pub(crate) asks_helper: bool,
@@ -75,7 +75,7 @@ pub(crate) struct Turn {
 
 /// The evidence of a completed case.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Complete {
+pub(crate) struct CaseEvidence {
     pub(crate) start: Instant,
     pub(crate) failed_at: Instant,
     pub(crate) evidence: f64,
@@ -95,8 +95,8 @@ pub(crate) struct Cases {
 }
 
 impl Cases {
-    pub(crate) fn is_open(&self, who: NodeHash) -> bool {
-        self.open.contains_key(&who)
+    pub(crate) fn is_open(&self, member: NodeHash) -> bool {
+        self.open.contains_key(&member)
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -108,18 +108,19 @@ impl Cases {
         self.probes.next()
     }
 
-    /// Records that `who` has answered this node. An open case stays open, but its count of `unanswered` starts again.
-    pub(crate) fn answered(&mut self, now: Instant, who: NodeHash) {
-        self.links.answered(now, who);
-        if let Some(case) = self.open.get_mut(&who) {
+    /// Records that `member` has answered this node. An open case stays open, but its count of `unanswered` starts
+    /// again.
+    pub(crate) fn answered(&mut self, now: Instant, member: NodeHash) {
+        self.links.answered(now, member);
+        if let Some(case) = self.open.get_mut(&member) {
             case.own_instants = 0;
         }
     }
 
-    /// Closes the case against `who` if the member was `seen` after its start.
-    pub(super) fn see(&mut self, who: NodeHash, seen: LastSeen) {
-        if self.open.get(&who).is_some_and(|case| seen > LastSeen::at(case.start)) {
-            self.close(who);
+    /// Closes the case against `member` if the member was `seen` after its start.
+    pub(super) fn see(&mut self, member: NodeHash, seen: LastSeen) {
+        if self.open.get(&member).is_some_and(|case| seen > LastSeen::at(case.start)) {
+            self.close(member);
         }
     }
 
@@ -131,8 +132,8 @@ impl Cases {
     }
 
     /// Opens a case for a failed exchange that was sent at `sent`. If `is_counted`, it counts in the failure ratio.
-    pub(crate) fn open(&mut self, now: Instant, who: NodeHash, sent: Instant, is_counted: bool) {
-        if self.is_open(who) {
+    pub(crate) fn open(&mut self, now: Instant, member: NodeHash, sent: Instant, is_counted: bool) {
+        if self.is_open(member) {
             return;
         }
         if is_counted {
@@ -153,40 +154,40 @@ impl Cases {
             is_missing: false,
         };
 
-        self.open.insert(who, case);
-        self.probes.set(who, now);
-        self.fail(who, sent, None);
+        self.open.insert(member, case);
+        self.probes.set(member, now);
+        self.fail(member, sent, None);
     }
 
     /// Opens a case for a member that cannot be dialled and has stopped its regular calls, the last at `called_at`.
-    pub(crate) fn open_missing(&mut self, now: Instant, who: NodeHash, called_at: Instant) {
-        if !self.is_open(who) {
-            self.open(now, who, called_at, false);
-            self.open.entry(who).and_modify(|case| case.is_missing = true);
+    pub(crate) fn open_missing(&mut self, now: Instant, member: NodeHash, called_at: Instant) {
+        if !self.is_open(member) {
+            self.open(now, member, called_at, false);
+            self.open.entry(member).and_modify(|case| case.is_missing = true);
         }
     }
 
     /// Moves the start of an open case back to `start`, by when the member is said to have ended.
-    pub(crate) fn backdate(&mut self, who: NodeHash, start: Instant) {
-        self.open.entry(who).and_modify(|case| case.start = case.start.min(start));
+    pub(crate) fn backdate(&mut self, member: NodeHash, start: Instant) {
+        self.open.entry(member).and_modify(|case| case.start = case.start.min(start));
     }
 
-    /// Returns at how many instants of its open case `who` failed to answer this node's own probes.
-    pub(crate) fn unanswered(&self, who: NodeHash) -> u32 {
-        self.open.get(&who).map_or(0, |case| case.own_instants.count_ones())
+    /// Returns at how many instants of its open case `member` failed to answer this node's own probes.
+    pub(crate) fn unanswered(&self, member: NodeHash) -> u32 {
+        self.open.get(&member).map_or(0, |case| case.own_instants.count_ones())
     }
 
     /// Returns whether to ask the member's watchers now: the nodes that it calls even if it cannot be dialled. Most
     /// cases close before then.
-    pub(crate) fn is_time_for_watchers(&self, who: NodeHash) -> bool {
-        self.open.get(&who).is_some_and(|case| (3..=6).contains(&case.batches))
+    pub(crate) fn is_time_for_watchers(&self, member: NodeHash) -> bool {
+        self.open.get(&member).is_some_and(|case| (3..=6).contains(&case.batches))
     }
 
     /// Records a failed probe that was sent at `sent`. `relay` is the node that sent it, unless this node did. Does
     /// nothing unless a case is open that had started by then.
-    pub(crate) fn fail(&mut self, who: NodeHash, sent: Instant, relay: Option<NodeHash>) {
+    pub(crate) fn fail(&mut self, member: NodeHash, sent: Instant, relay: Option<NodeHash>) {
         let worth = self.links.worth();
-        let Some(case) = self.open.get_mut(&who).filter(|case| sent >= case.start) else { return };
+        let Some(case) = self.open.get_mut(&member).filter(|case| sent >= case.start) else { return };
         case.evidence += worth;
         case.failed_at = case.failed_at.max(sent);
         if case.paths.len() < MAX_HELPERS {
@@ -203,9 +204,9 @@ impl Cases {
     /// the node behind it has crashed.
     ///
     /// Protocol: `closed-probes`.
-    pub(crate) fn fail_closed_by_peer(&mut self, who: NodeHash, sent: Instant) {
-        if self.open.get(&who).is_some_and(|case| case.instants & instant_of(sent) == 0) {
-            self.fail(who, sent, None);
+    pub(crate) fn fail_closed_by_peer(&mut self, member: NodeHash, sent: Instant) {
+        if self.open.get(&member).is_some_and(|case| case.instants & instant_of(sent) == 0) {
+            self.fail(member, sent, None);
         }
     }
 
@@ -215,15 +216,15 @@ impl Cases {
     pub(crate) fn complete(
         &self,
         now: Instant,
-        who: NodeHash,
+        member: NodeHash,
         live: usize,
         is_called: bool,
         config: &Config,
-    ) -> Option<Complete> {
-        let case = self.open.get(&who)?;
-        let others = self.links.answerers(now).filter(|other| *other != who).count();
-        let most = live.saturating_sub(2).max(1);
-        let paths = if others == 0 { 1 } else { MIN_PATHS.min(others + 1).max(2).min(most) };
+    ) -> Option<CaseEvidence> {
+        let case = self.open.get(&member)?;
+        let others = self.links.answerers(now).filter(|other| *other != member).count();
+        let max_paths = live.saturating_sub(2).max(1);
+        let paths = if others == 0 { 1 } else { MIN_PATHS.min(others + 1).max(2).min(max_paths) };
         let is_complete = case.evidence >= config.detection.threshold
             && case.paths.len() >= paths
             && case.instants.count_ones() >= MIN_INSTANTS;
@@ -235,25 +236,25 @@ impl Cases {
         // A lack of answers does not mean isolation if the other nodes cannot be dialled either.
         let has_only_callers = case.is_missing && is_called;
         let is_lone = others == 0 && live > 2 && !has_only_callers;
-        Some(Complete { start, failed_at, evidence, is_lone })
+        Some(CaseEvidence { start, failed_at, evidence, is_lone })
     }
 
     /// Returns the case's evidence so far, for a caller that accuses on other grounds.
-    pub(crate) fn so_far(&self, who: NodeHash) -> Option<Complete> {
-        let Case { start, failed_at, evidence, .. } = *self.open.get(&who)?;
-        Some(Complete { start, failed_at, evidence, is_lone: false })
+    pub(crate) fn so_far(&self, member: NodeHash) -> Option<CaseEvidence> {
+        let Case { start, failed_at, evidence, .. } = *self.open.get(&member)?;
+        Some(CaseEvidence { start, failed_at, evidence, is_lone: false })
     }
 
     /// Closes a case, whatever its outcome. Returns whether its failure counts in the failure ratio.
-    pub(crate) fn close(&mut self, who: NodeHash) -> bool {
-        let Some(case) = self.open.remove(&who) else { return false };
-        self.probes.cancel(&who);
+    pub(crate) fn close(&mut self, member: NodeHash) -> bool {
+        let Some(case) = self.open.remove(&member) else { return false };
+        self.probes.cancel(&member);
         case.is_counted
     }
 
-    /// Returns the next case whose probe is due. Call `take_turn` for it.
+    /// Returns the next case whose probe is due. Call `plan_probe` for it.
     pub(crate) fn next_probe(&mut self, now: Instant) -> Option<NodeHash> {
-        self.probes.pop(now).map(|(_, who)| who)
+        self.probes.pop(now).map(|(_, member)| member)
     }
 
     /// Schedules a case's next probe, and returns what to do with this one. Returns `None` if the case is given up.
@@ -262,14 +263,20 @@ impl Cases {
     /// when there have been enough instants. `is_slow` means that answers may be late, which more probes would make worse.
     ///
     /// Protocol: `case`.
-    pub(crate) fn take_turn(&mut self, now: Instant, who: NodeHash, is_slow: bool, config: &Config) -> Option<Turn> {
+    pub(crate) fn plan_probe(
+        &mut self,
+        now: Instant,
+        member: NodeHash,
+        is_slow: bool,
+        config: &Config,
+    ) -> Option<ProbePlan> {
         let needed = config.detection.threshold / self.links.worth() / f64::from(MIN_INSTANTS);
         let per_batch =
             (1..MAX_PROBES_PER_BATCH).find(|probes| f64::from(*probes) >= needed).unwrap_or(MAX_PROBES_PER_BATCH);
         let per_batch = if is_slow { 1 } else { per_batch };
         let batch = if is_slow { BATCH * BUSY_SLOWDOWN } else { BATCH };
 
-        let case = self.open.get_mut(&who)?;
+        let case = self.open.get_mut(&member)?;
         let begins_batch = case.probes_left == 0;
         case.batches = case.batches.saturating_add(u32::from(begins_batch));
         let probes_left = if begins_batch { per_batch } else { case.probes_left.min(per_batch) };
@@ -278,26 +285,26 @@ impl Cases {
         let asks_helper = (per_batch - case.probes_left) % 2 == 1;
 
         if case.batches > MAX_BATCHES {
-            self.open.remove(&who);
+            self.open.remove(&member);
             return None;
         }
-        self.probes.set(who, now + batch / per_batch);
+        self.probes.set(member, now + batch / per_batch);
 
-        let asks_successors = self.open.len() <= MAX_CASES_WITH_EXTRA_PROBES && self.is_time_for_watchers(who);
+        let asks_successors = self.open.len() <= MAX_CASES_WITH_EXTRA_PROBES && self.is_time_for_watchers(member);
         let successors = if asks_successors { 1 + usize::from(self.links.is_lossy()) } else { 0 };
-        Some(Turn { begins_batch, asks_helper, successors })
+        Some(ProbePlan { begins_batch, asks_helper, successors })
     }
 
-    /// Records that `helper` is asked to probe `who`.
-    pub(crate) fn asked(&mut self, who: NodeHash, helper: NodeHash) {
-        if let Some(case) = self.open.get_mut(&who).filter(|case| case.helpers.len() < MAX_HELPERS) {
+    /// Records that `helper` is asked to probe `member`.
+    pub(crate) fn asked(&mut self, member: NodeHash, helper: NodeHash) {
+        if let Some(case) = self.open.get_mut(&member).filter(|case| case.helpers.len() < MAX_HELPERS) {
             case.helpers.insert(helper);
         }
     }
 
-    /// Returns the members that were asked to probe `who` in its open case.
-    pub(crate) fn helpers(&self, who: NodeHash) -> impl Iterator<Item = NodeHash> {
-        self.open.get(&who).into_iter().flat_map(|case| case.helpers.iter().copied())
+    /// Returns the members that were asked to probe `member` in its open case.
+    pub(crate) fn helpers(&self, member: NodeHash) -> impl Iterator<Item = NodeHash> {
+        self.open.get(&member).into_iter().flat_map(|case| case.helpers.iter().copied())
     }
 }
 

@@ -38,11 +38,11 @@ impl ActiveClock {
         true
     }
 
-    /// Updates the usual lateness with a timer that was set for `deadline`, counting at most `most`. Call it after
-    /// `notice`.
-    pub(crate) fn timer_came(&mut self, now: Instant, deadline: Instant, most: Duration) {
+    /// Updates the usual lateness with a timer that was set for `deadline`, counting at most `max_lateness`. Call it
+    /// after `notice`.
+    pub(crate) fn timer_came(&mut self, now: Instant, deadline: Instant, max_lateness: Duration) {
         if now >= deadline {
-            let late = now.saturating_duration_since(deadline).min(most);
+            let late = now.saturating_duration_since(deadline).min(max_lateness);
             self.usual_lateness =
                 self.usual_lateness - self.usual_lateness / SMOOTHING_DIVISOR + late / SMOOTHING_DIVISOR;
         }

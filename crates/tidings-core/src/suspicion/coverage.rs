@@ -19,9 +19,9 @@ impl Default for DigestCoverage {
 }
 
 impl DigestCoverage {
-    /// Records an answer that listed `told` of the `live` nodes.
-    pub(crate) fn digest_heard(&mut self, told: usize, live: usize) {
-        let share = if told >= live { 1.0 } else { told as f64 / live as f64 };
+    /// Records an answer that listed `listed` of the `live` nodes.
+    pub(crate) fn digest_heard(&mut self, listed: usize, live: usize) {
+        let share = if listed >= live { 1.0 } else { listed as f64 / live as f64 };
         self.share += (share - self.share) * WEIGHT;
     }
 

@@ -73,18 +73,18 @@ impl Links {
         -log10(self.failure_ratio())
     }
 
-    /// Records that `who` has answered this node.
-    pub(super) fn answered(&mut self, now: Instant, who: NodeHash) {
+    /// Records that `member` has answered this node.
+    pub(super) fn answered(&mut self, now: Instant, member: NodeHash) {
         while self.answers.front().is_some_and(|(at, _)| *at + ANSWER_TTL <= now) || self.answers.len() >= MAX_ANSWERS {
             self.answers.pop_front();
         }
-        self.answers.retain(|(_, other)| *other != who);
-        self.answers.push_back((now, who));
+        self.answers.retain(|(_, other)| *other != member);
+        self.answers.push_back((now, member));
     }
 
     /// Returns the peers that have answered recently.
     pub(crate) fn answerers(&self, now: Instant) -> impl Iterator<Item = NodeHash> {
-        self.answers.iter().filter(move |(at, _)| *at + ANSWER_TTL > now).map(|(_, who)| *who)
+        self.answers.iter().filter(move |(at, _)| *at + ANSWER_TTL > now).map(|(_, member)| *member)
     }
 
     /// Returns whether `sent` is before the end of this process's last pause.

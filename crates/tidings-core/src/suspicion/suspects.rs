@@ -66,19 +66,20 @@ pub(crate) struct Suspects {
 }
 
 impl Suspects {
-    /// Returns whether an accusation stands against `who`, with or without a verdict.
-    pub(crate) fn is_suspected(&self, who: NodeHash) -> bool {
-        self.suspicions.contains_key(&who)
+    /// Returns whether an accusation stands against `member`, with or without a verdict.
+    pub(crate) fn is_suspected(&self, member: NodeHash) -> bool {
+        self.suspicions.contains_key(&member)
     }
 
-    /// Returns whether only this node accuses `who`, while no peer answers this node. Such an accusation is not spread.
-    pub(crate) fn is_lone(&self, who: NodeHash) -> bool {
-        self.suspicions.get(&who).is_some_and(|suspicion| suspicion.is_lone)
+    /// Returns whether only this node accuses `member`, while no peer answers this node. Such an accusation is not
+    /// spread.
+    pub(crate) fn is_lone(&self, member: NodeHash) -> bool {
+        self.suspicions.get(&member).is_some_and(|suspicion| suspicion.is_lone)
     }
 
     /// Returns the suspects that await a verdict, except those with a lone accusation (see `is_lone`).
     pub(crate) fn awaiting_verdict(&self) -> impl Iterator<Item = NodeHash> {
-        self.verdicts.iter().map(|(_, who)| *who).filter(|who| !self.is_lone(*who))
+        self.verdicts.iter().map(|(_, member)| *member).filter(|member| !self.is_lone(*member))
     }
 
     /// Returns the number of suspects that await a verdict.
@@ -91,42 +92,42 @@ impl Suspects {
         self.suspicions.keys().copied()
     }
 
-    /// Returns when `who` was declared dead, if that verdict stands.
-    pub(crate) fn verdict_at(&self, who: NodeHash) -> Option<Instant> {
-        self.suspicions.get(&who)?.verdict_at
+    /// Returns when `member` was declared dead, if that verdict stands.
+    pub(crate) fn verdict_at(&self, member: NodeHash) -> Option<Instant> {
+        self.suspicions.get(&member)?.verdict_at
     }
 
-    fn awaits_verdict(&self, who: NodeHash) -> bool {
-        self.verdicts.get(&who).is_some()
+    fn awaits_verdict(&self, member: NodeHash) -> bool {
+        self.verdicts.get(&member).is_some()
     }
 
-    /// Updates the case and suspicion of `who` from its account. `by` is the accuser, if this is an accusation. Returns
-    /// whether to spread the accusation or its refutation.
+    /// Updates the case and suspicion of `member` from its account. `by` is the accuser, if this is an accusation.
+    /// Returns whether to spread the accusation or its refutation.
     ///
     /// Protocol: `lone-accuser`, `old-accusation`, `death-is-no-loss`.
     pub(crate) fn follow(
         &mut self,
         cases: &mut Cases,
         now: Instant,
-        who: NodeHash,
+        member: NodeHash,
         MemberStatus { account, is_dead }: MemberStatus<'_>,
         by: Option<Accuser<'_>>,
         config: &Config,
     ) -> bool {
-        cases.see(who, account.seen);
+        cases.see(member, account.seen);
         let Some(accusation) = account.standing() else {
-            return self.refute(&mut cases.links, who, account.seen.instant());
+            return self.refute(&mut cases.links, member, account.seen.instant());
         };
 
         let silent_since = accusation.silent_since;
         let failed_at = accusation.failed_at;
-        let usual_patience = self.patience(now, who, false);
-        if let Some(known) = self.suspicions.get_mut(&who) {
+        let usual_patience = self.patience(now, member, false);
+        if let Some(known) = self.suspicions.get_mut(&member) {
             if known.is_lone && by.is_some_and(|by| !by.is_lone) {
                 // Another node accuses the member too.
                 known.is_lone = false;
-                if self.verdicts.get(&who).is_some() {
-                    self.verdicts.set(who, due_of(now, silent_since, usual_patience, config));
+                if self.verdicts.get(&member).is_some() {
+                    self.verdicts.set(member, due_of(now, silent_since, usual_patience, config));
                 }
             }
             let is_news = failed_at.is_later_than(known.failed_at);
@@ -139,21 +140,21 @@ impl Suspects {
         let is_lone = by.is_some_and(|by| by.is_lone);
         // A dead member's silence says nothing about the network. If it counted, a node that sees many members vanish
         // at once would take all links for bad, and need many times the evidence.
-        let is_uncounted = cases.close(who);
+        let is_uncounted = cases.close(member);
         cases.links.discount(u8::from(is_uncounted));
 
-        let mut due = due_of(now, silent_since, self.patience(now, who, is_lone), config);
+        let mut due = due_of(now, silent_since, self.patience(now, member, is_lone), config);
         // When a partition ends, each side accuses the whole other side. So many refutations take longer to spread.
         if failed_at.silence(now) > MAX_ACCUSATION_AGE {
             due = due.max(now + config.detection.suspicion_time);
         }
 
         let verdict_at = if is_dead { Some(now) } else { None };
-        self.suspicions.insert(who, Suspicion { failed_at, verdict_at, is_lone, is_uncounted });
+        self.suspicions.insert(member, Suspicion { failed_at, verdict_at, is_lone, is_uncounted });
         if !is_dead {
-            self.verdicts.set(who, due);
+            self.verdicts.set(member, due);
             if self.verdicts.len() <= MAX_CASES_WITH_EXTRA_PROBES {
-                self.last_calls.set(who, due - MIN_TIME_TO_REFUTE / 3);
+                self.last_calls.set(member, due - MIN_TIME_TO_REFUTE / 3);
             }
         }
         !is_lone
@@ -163,15 +164,15 @@ impl Suspects {
     /// was suspected.
     ///
     /// Protocol: `flap-damping`.
-    fn refute(&mut self, links: &mut Links, who: NodeHash, seen: Instant) -> bool {
+    fn refute(&mut self, links: &mut Links, member: NodeHash, seen: Instant) -> bool {
         // An isolated node declares all members dead, which says nothing about them.
-        let verdict = self.suspicions.get(&who).filter(|suspicion| !suspicion.is_lone).and_then(|of| of.verdict_at);
+        let verdict = self.suspicions.get(&member).filter(|suspicion| !suspicion.is_lone).and_then(|of| of.verdict_at);
         if verdict.is_some_and(|at| seen < at + FALSE_VERDICT_WINDOW) {
-            let times = self.patience(seen, who, false);
+            let times = self.patience(seen, member, false);
             self.false_verdicts.retain(|_, (_, until)| seen < *until);
-            self.false_verdicts.insert(who, (times, seen + FLAP_DAMPING_PERIOD));
+            self.false_verdicts.insert(member, (times, seen + FLAP_DAMPING_PERIOD));
         }
-        let Some(suspicion) = self.end_suspicion(who) else { return false };
+        let Some(suspicion) = self.end_suspicion(member) else { return false };
         // The member lives, so the failure was the network's after all.
         if suspicion.is_uncounted {
             links.exchange_failed();
@@ -181,17 +182,17 @@ impl Suspects {
 
     /// Returns the time until a verdict, in multiples of `suspicion_time`. Each recent false verdict adds one, up to
     /// `MAX_SUSPICION_MULTIPLIER`, and a lone accusation doubles the result.
-    fn patience(&self, now: Instant, who: NodeHash, is_lone: bool) -> u32 {
-        let false_verdicts = self.false_verdicts.get(&who).filter(|(_, until)| now < *until);
+    fn patience(&self, now: Instant, member: NodeHash, is_lone: bool) -> u32 {
+        let false_verdicts = self.false_verdicts.get(&member).filter(|(_, until)| now < *until);
         let patience = false_verdicts.map_or(1, |(times, _)| times.saturating_add(1).min(MAX_SUSPICION_MULTIPLIER));
         if is_lone { 2 * patience } else { patience }
     }
 
     /// Removes a suspicion and its timers.
-    fn end_suspicion(&mut self, who: NodeHash) -> Option<Suspicion> {
-        let suspicion = self.suspicions.remove(&who)?;
-        self.last_calls.cancel(&who);
-        self.verdicts.cancel(&who);
+    fn end_suspicion(&mut self, member: NodeHash) -> Option<Suspicion> {
+        let suspicion = self.suspicions.remove(&member)?;
+        self.last_calls.cancel(&member);
+        self.verdicts.cancel(&member);
         Some(suspicion)
     }
 
@@ -210,11 +211,11 @@ impl Suspects {
         seen: impl Fn(NodeHash) -> Option<LastSeen>,
         awaited_since: impl Fn(NodeHash) -> Option<LastSeen>,
     ) -> Option<NodeHash> {
-        while let Some((due, who)) = self.verdicts.pop(now) {
-            let Some(seen) = seen(who) else { continue };
-            let usual = due_of(Instant::ZERO, seen, self.patience(now, who, self.is_lone(who)), config);
+        while let Some((due, member)) = self.verdicts.pop(now) {
+            let Some(seen) = seen(member) else { continue };
+            let usual = due_of(Instant::ZERO, seen, self.patience(now, member, self.is_lone(member)), config);
             let rested = links.woke_at.map_or(Instant::ZERO, |at| at + time_to_refute(config));
-            let awaited = match awaited_since(who) {
+            let awaited = match awaited_since(member) {
                 Some(since) => {
                     let longest = since.plus(config.detection.suspicion_time * MAX_SUSPICION_MULTIPLIER).instant();
                     // Look again soon: the wait ends when neither node is busy any more.
@@ -224,29 +225,29 @@ impl Suspects {
             };
             let later = usual.max(rested).max(awaited);
             if later > now {
-                self.verdicts.set(who, later);
+                self.verdicts.set(member, later);
                 continue;
             }
 
-            self.decide(who, due);
-            return Some(who);
+            self.decide(member, due);
+            return Some(member);
         }
         None
     }
 
     /// Returns whether a suspect may be declared dead early: the accusation is fresh, and the suspect gets no extra
     /// time.
-    pub(crate) fn may_hurry(&self, now: Instant, who: NodeHash, config: &Config) -> bool {
-        self.suspicions.get(&who).is_some_and(|suspicion| {
+    pub(crate) fn may_hurry(&self, now: Instant, member: NodeHash, config: &Config) -> bool {
+        self.suspicions.get(&member).is_some_and(|suspicion| {
             let is_fresh = suspicion.failed_at.silence(now) < config.detection.suspicion_time;
-            is_fresh && self.awaits_verdict(who) && self.patience(now, who, suspicion.is_lone) == 1
+            is_fresh && self.awaits_verdict(member) && self.patience(now, member, suspicion.is_lone) == 1
         })
     }
 
     /// Ends the wait for a suspect that the caller declares dead as of `at`.
-    pub(crate) fn decide(&mut self, who: NodeHash, at: Instant) {
-        self.verdicts.cancel(&who);
-        if let Some(suspicion) = self.suspicions.get_mut(&who) {
+    pub(crate) fn decide(&mut self, member: NodeHash, at: Instant) {
+        self.verdicts.cancel(&member);
+        if let Some(suspicion) = self.suspicions.get_mut(&member) {
             suspicion.verdict_at = Some(at);
         }
     }
@@ -255,10 +256,10 @@ impl Suspects {
     /// answer. The number is 0 unless this node may have missed a refutation: its links are lossy, or it `is_left_out`
     /// by some members when they pass news on.
     pub(crate) fn next_last_call(&mut self, links: &Links, now: Instant, is_left_out: bool) -> Option<(NodeHash, u32)> {
-        let (_, who) = self.last_calls.pop(now)?;
+        let (_, member) = self.last_calls.pop(now)?;
         let enough = (1..8).find(|asked| f64::from(*asked) * links.worth() >= 2.0).unwrap_or(8);
         let may_have_missed = is_left_out || links.is_lossy();
-        Some((who, if may_have_missed && self.awaits_verdict(who) { enough } else { 0 }))
+        Some((member, if may_have_missed && self.awaits_verdict(member) { enough } else { 0 }))
     }
 
     /// Returns when the next timer is due.
@@ -267,10 +268,10 @@ impl Suspects {
     }
 
     /// Forgets a node, and closes its case.
-    pub(crate) fn forget(&mut self, cases: &mut Cases, who: NodeHash) {
-        self.false_verdicts.remove(&who);
-        cases.close(who);
-        self.end_suspicion(who);
+    pub(crate) fn forget(&mut self, cases: &mut Cases, member: NodeHash) {
+        self.false_verdicts.remove(&member);
+        cases.close(member);
+        self.end_suspicion(member);
     }
 }
 

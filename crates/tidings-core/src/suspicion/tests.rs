@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::cases::Complete;
+use super::cases::CaseEvidence;
 use super::*;
 use crate::basics::id::hash::NodeHash;
 use crate::basics::time::{Instant, LastSeen};
@@ -90,7 +90,7 @@ impl Suspect {
     }
 }
 
-fn complete(cases: &mut Cases) -> Option<Complete> {
+fn complete(cases: &mut Cases) -> Option<CaseEvidence> {
     cases.complete(at(12_500), X, 10, false, &config())
 }
 
@@ -260,7 +260,7 @@ fn forgetting_a_suspect_does_not_raise_the_loss_estimate() {
 fn turns(cases: &mut Cases, is_slow: bool, count: usize) -> Vec<(u64, bool)> {
     let next = || {
         let now = cases.next_due()?;
-        let turn = cases.next_probe(now).and_then(|who| cases.take_turn(now, who, is_slow, &config()))?;
+        let turn = cases.next_probe(now).and_then(|who| cases.plan_probe(now, who, is_slow, &config()))?;
         Some((now.as_nanos() / 1_000_000, turn.asks_helper))
     };
     core::iter::from_fn(next).take(count).collect()

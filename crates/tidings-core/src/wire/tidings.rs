@@ -36,7 +36,7 @@ pub(crate) use decode::{decode_known, holds_message};
 pub use encode::encode;
 pub(crate) use encode::{encode_with, entry_len};
 pub(crate) use ended::Ended;
-pub(crate) use extras::{BusyMember, Extras, MAX_BUSY_MEMBERS, SyncedMember, Told, Unsynced};
+pub(crate) use extras::{BusyMember, Extras, MAX_BUSY_MEMBERS, OutgoingExtras, SyncedMember, Unsynced};
 pub(crate) use keep::{keep_field, with_keep_field};
 pub(crate) use origin::{CLOCK_LEN, Origin, with_clock};
 pub(crate) use request::{FollowUp, Request};

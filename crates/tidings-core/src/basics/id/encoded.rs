@@ -25,7 +25,7 @@ pub(crate) const PORT: u32 = 2;
 
 /// The offsets of an id's parts within its encoded field.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Places {
+pub(super) struct Offsets {
     /// The offset of the id itself, after the field key and length.
     begin: u32,
     name_end: u32,
@@ -34,7 +34,7 @@ pub(super) struct Places {
     tls_name: u32,
 }
 
-impl Places {
+impl Offsets {
     pub(super) fn id(self) -> RangeFrom<usize> {
         self.begin as usize..
     }
@@ -59,7 +59,7 @@ pub(super) fn encode(
     address: &Address,
     tls_name: &[u8],
     written: Option<&[u8]>,
-) -> (Box<[u8]>, Places) {
+) -> (Box<[u8]>, Offsets) {
     let id = Id { name, generation_id, address, tls_name };
     let id_len = id.body_len();
     // Allocate only once: the id is most of the cost of decoding a stranger's entry.
@@ -72,7 +72,7 @@ pub(super) fn encode(
         None => id.write(&mut field),
     }
     let tls_name = short(field.len() - tls_name.len());
-    (field.into_boxed_slice(), Places { begin, name_end, name_len: short(name.len()), tls_name })
+    (field.into_boxed_slice(), Offsets { begin, name_end, name_len: short(name.len()), tls_name })
 }
 
 /// Returns the name in an encoded id, or `None` if the name is not its first field. This node always writes it first.

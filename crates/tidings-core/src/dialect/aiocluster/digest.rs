@@ -23,7 +23,7 @@ const MAX_FIRST_DIGEST_MEMBERS: usize = 4;
 
 /// The recipient of a digest: a known node, or only an address.
 #[derive(Clone, Copy)]
-pub(super) enum Reader<'a> {
+pub(super) enum DigestRecipient<'a> {
     At(&'a Address),
     Node(&'a NodeId),
 }
@@ -117,44 +117,44 @@ fn is_former_self(own: &NodeId, run: Run, entry: &NodeDigest) -> bool {
 }
 
 /// Builds the entries of a digest for one reader at one time.
-struct Page<'a> {
+struct EntryBuilder<'a> {
     now: Instant,
-    reader: Reader<'a>,
+    reader: DigestRecipient<'a>,
     /// Whether the reader could be any member, because none is known at its address. The address may be a seed's alias,
     /// for example.
     may_be_anyone: bool,
 }
 
-impl<'a> Page<'a> {
-    fn new(members: &Members, env: &Env<'_>, reader: Reader<'a>) -> Page<'a> {
+impl<'a> EntryBuilder<'a> {
+    fn new(members: &Members, env: &Env<'_>, reader: DigestRecipient<'a>) -> EntryBuilder<'a> {
         let may_be_anyone = match reader {
-            Reader::At(address) => members.at(address).next().is_none(),
-            Reader::Node(_) => false,
+            DigestRecipient::At(address) => members.at(address).next().is_none(),
+            DigestRecipient::Node(_) => false,
         };
-        Page { now: env.now, reader, may_be_anyone }
+        EntryBuilder { now: env.now, reader, may_be_anyone }
     }
 
     /// Returns whether `id` is the reader.
     fn is_for(&self, id: &NodeId) -> bool {
         match self.reader {
-            Reader::At(address) => id.gossip_advertise_addr() == address,
-            Reader::Node(node) => id == node,
+            DigestRecipient::At(address) => id.gossip_advertise_addr() == address,
+            DigestRecipient::Node(node) => id == node,
         }
     }
 
     /// Returns whether the reader is known and is not a tidings node.
     fn is_for_python(&self, members: &Members) -> bool {
         match self.reader {
-            Reader::At(address) => members.at(address).any(|(_, peer)| !peer.is_marked()),
-            Reader::Node(node) => members.get(node).is_some_and(|peer| !peer.is_marked()),
+            DigestRecipient::At(address) => members.at(address).any(|(_, peer)| !peer.is_marked()),
+            DigestRecipient::Node(node) => members.get(node).is_some_and(|peer| !peer.is_marked()),
         }
     }
 
     /// Returns the reader if it is known, or the members at its address.
     fn readers<'m>(&self, members: &'m Members) -> impl Iterator<Item = (&'m NodeId, &'m Peer)> {
         let (at, node) = match self.reader {
-            Reader::At(address) => (Some(members.at(address)), None),
-            Reader::Node(node) => (None, members.get_full(node)),
+            DigestRecipient::At(address) => (Some(members.at(address)), None),
+            DigestRecipient::Node(node) => (None, members.get_full(node)),
         };
         at.into_iter().flatten().chain(node)
     }
@@ -162,8 +162,8 @@ impl<'a> Page<'a> {
     /// Returns the reader if digests for other peers no longer list it.
     fn unlisted_reader<'m>(&self, members: &'m Members) -> impl Iterator<Item = (&'m NodeId, &'m Peer)> {
         let node = match self.reader {
-            Reader::Node(node) if !members.is_listed(node) => members.get_full(node),
-            Reader::Node(_) | Reader::At(_) => None,
+            DigestRecipient::Node(node) if !members.is_listed(node) => members.get_full(node),
+            DigestRecipient::Node(_) | DigestRecipient::At(_) => None,
         };
         node.into_iter()
     }
@@ -227,7 +227,7 @@ impl Aiocluster {
         &self,
         knowledge: &mut Knowledge,
         at: Moment,
-        reader: Reader<'_>,
+        reader: DigestRecipient<'_>,
         room: usize,
     ) -> Option<EncodedDigest> {
         let own_entry = self.own_entry(knowledge);
@@ -237,11 +237,11 @@ impl Aiocluster {
             return None;
         }
 
-        let page = Page::new(members, &env, reader);
+        let builder = EntryBuilder::new(members, &env, reader);
         let mut digest = EncodedDigest::new(&own_entry, members.listed_len(), room);
         env.stats.work.visit(members.listed_len() + members.challengers_looked_at());
-        for (id, peer) in page.unlisted_reader(members).chain(members.listed()) {
-            digest.push(&page.entry(id, peer));
+        for (id, peer) in builder.unlisted_reader(members).chain(members.listed()) {
+            digest.push(&builder.entry(id, peer));
             if digest.len() > room {
                 env.stats.work.touch(digest.len());
                 return None;
@@ -253,8 +253,8 @@ impl Aiocluster {
             digest.push(&challenger_entry(challenger, at));
         }
 
-        if page.is_for_python(members) {
-            let is_reader = |echo: &Echo<'_>| matches!(page.reader, Reader::Node(node) if node == echo.id);
+        if builder.is_for_python(members) {
+            let is_reader = |echo: &Echo<'_>| matches!(builder.reader, DigestRecipient::Node(node) if node == echo.id);
             for echo in members.echoes().filter(|echo| !is_reader(echo)) {
                 env.stats.work.visit(1);
                 if !digest.push_within(&echo_entry(echo), room) {
@@ -274,7 +274,7 @@ impl Aiocluster {
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
-        reader: Reader<'_>,
+        reader: DigestRecipient<'_>,
         room: usize,
         usual: usize,
     ) -> EncodedDigest {
@@ -283,10 +283,10 @@ impl Aiocluster {
         let mut random = knowledge.random.clone();
         let (members, env) = knowledge.members(at);
 
-        let page = Page::new(members, &env, reader);
+        let builder = EntryBuilder::new(members, &env, reader);
         let mut digest = EncodedDigest::new(&own_entry, members.listed_len(), room).into_partial();
-        for (id, peer) in page.readers(members) {
-            digest.push_within(&page.entry(id, peer), room);
+        for (id, peer) in builder.readers(members) {
+            digest.push_within(&builder.entry(id, peer), room);
         }
 
         let begin = members.challengers_begin(&mut random);
@@ -306,10 +306,10 @@ impl Aiocluster {
                 } else {
                     let Some((id, peer)) = members.draw(rank, drawn, &mut random) else { break };
                     drawn += 1;
-                    if page.is_for(id) {
+                    if builder.is_for(id) {
                         continue;
                     }
-                    page.entry(id, peer)
+                    builder.entry(id, peer)
                 };
                 if !digest.push_within(&entry, room) {
                     break 'full;
@@ -320,7 +320,7 @@ impl Aiocluster {
         env.stats.work.visit(looked_at);
         env.stats.work.touch(digest.len());
         knowledge.random = random;
-        self.tell_truncation(knowledge, count.saturating_sub(digest.count()), room >= usual);
+        self.report_truncation(knowledge, count.saturating_sub(digest.count()), room >= usual);
         digest
     }
 
@@ -335,16 +335,16 @@ impl Aiocluster {
     ) -> EncodedDigest {
         let own_entry = self.own_entry(knowledge);
         let (members, env) = knowledge.members(at);
-        let page = Page::new(members, &env, Reader::At(to));
+        let builder = EntryBuilder::new(members, &env, DigestRecipient::At(to));
         let mut digest = EncodedDigest::new(&own_entry, MAX_FIRST_DIGEST_MEMBERS, room).into_partial();
         for (id, peer) in members.at(to).filter(|(id, _)| members.is_listed(id)).take(MAX_FIRST_DIGEST_MEMBERS) {
-            digest.push_within(&page.entry(id, peer), room);
+            digest.push_within(&builder.entry(id, peer), room);
         }
         digest
     }
 
     /// Counts a truncated digest. Emits `DigestTruncated` for the first one that had the usual room.
-    fn tell_truncation(&mut self, knowledge: &mut Knowledge, left_out: usize, had_usual_room: bool) {
+    fn report_truncation(&mut self, knowledge: &mut Knowledge, left_out: usize, had_usual_room: bool) {
         knowledge.stats.digests_truncated += 1;
         if had_usual_room && !self.digest_truncation_reported {
             self.digest_truncation_reported = true;
@@ -363,18 +363,18 @@ impl Aiocluster {
         subjects: &mut Subjects,
         sender: Sender<'_>,
     ) {
-        let mut live_told = 0;
+        let mut live_listed = 0;
         let mut is_name_taken = false;
         knowledge.stats.work.visit(digest.entries.len());
         knowledge.members.expect(subjects.strangers(), &knowledge.config);
 
         let run = knowledge.run;
-        let (mut members, mut env) = knowledge.members_told_by(at, sender.id, sender.source);
+        let (mut members, mut env) = knowledge.members_reported_by(at, sender.id, sender.source);
         for (number, entry) in digest.entries.iter().enumerate() {
             let mut report = entry.report(sender);
             match subjects.of_entry(number) {
                 Subject::Peer(position) => {
-                    live_told += usize::from(members.is_live_at(position));
+                    live_listed += usize::from(members.is_live_at(position));
                     members.hear_of_peer(&mut env, position, &report);
                 }
                 Subject::Stranger if !is_former_self(&env.config.node_id, run, entry) => {
@@ -391,15 +391,15 @@ impl Aiocluster {
                     }
                     is_name_taken = true;
                     self.refute(knowledge, at, sender.id, &report);
-                    (members, env) = knowledge.members_told_by(at, sender.id, sender.source);
+                    (members, env) = knowledge.members_reported_by(at, sender.id, sender.source);
                 }
             }
         }
 
         // Count only proved senders, not unsolicited packets: a flood of short digests would delay all deaths.
         if sender.proof > Proof::Presence {
-            let live = if digest.partial { knowledge.members.live_len() } else { live_told };
-            knowledge.coverage.digest_heard(live_told, live);
+            let live = if digest.partial { knowledge.members.live_len() } else { live_listed };
+            knowledge.coverage.digest_heard(live_listed, live);
         }
         if sender.is_marked() && !digest.partial && sender.proof > Proof::Presence {
             knowledge.members.take_votes(sender.id, digest.entries.iter().map(|entry| &entry.node_id));

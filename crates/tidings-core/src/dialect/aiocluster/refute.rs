@@ -27,8 +27,9 @@ impl Aiocluster {
         knowledge.hear_own_held(at, by, said, is_from_earlier_run);
     }
 
-    /// If `claimed` is above this node's heartbeat, raises the heartbeat towards `claimed + 1`: by at most `OWN_HEARTBEAT_STEP`
-    /// and at most once a second, so that all peers accept it. A claim too far ahead is also reported to the user.
+    /// If `claimed` is above this node's heartbeat, raises the heartbeat towards `claimed + 1`: by at most
+    /// `OWN_HEARTBEAT_STEP` and at most once a second, so that all peers accept it. A claim too far ahead is also
+    /// reported to the user.
     fn raise_heartbeat_towards(&mut self, knowledge: &mut Knowledge, at: Moment, claimed: u64) {
         const MIN_STEP_INTERVAL: Duration = Duration::from_secs(1);
         let own = knowledge.own.heartbeat;

@@ -6,7 +6,7 @@ use crate::basics::id::Address;
 use crate::basics::rng::Random;
 use crate::basics::time::Moment;
 use crate::config::Config;
-use crate::members::{Members, Peer, Question};
+use crate::members::{Members, Peer, VerifyReason};
 use crate::pacer::backoff::Backoff;
 use crate::status::snapshot::Liveness;
 use crate::status::stats::Stats;
@@ -178,7 +178,7 @@ impl<'a> Round<'a> {
 
         // Among silent members, prefer those whose last dial has not failed. After a mass failure, one of them may
         // still run.
-        let is_silent = |question: &Question| matches!(question, Question::Silence);
+        let is_silent = |question: &VerifyReason| matches!(question, VerifyReason::Silence);
         if in_question.iter().any(|(to, question)| is_silent(question) && backoff.failures(to) == 0) {
             in_question.retain(|(to, question)| !is_silent(question) || backoff.failures(to) == 0);
         }
@@ -187,15 +187,15 @@ impl<'a> Round<'a> {
         // Only a few of the nodes with the same question ask it, so that a large cluster does not dial one node all
         // at once.
         in_question.retain(|(_, question)| match question {
-            Question::Claim => random.chance(VERIFYING_NODES, live + 1),
+            VerifyReason::Claim => random.chance(VERIFYING_NODES, live + 1),
             // Only nodes that the member has answered ask this. They are about as many as have answered this node, and
             // invented members do not add to that number.
-            Question::Silence => {
+            VerifyReason::Silence => {
                 let answered = members.with_liveness(Liveness::Live).filter(|(_, peer)| peer.has_proved_itself());
                 random.chance(VERIFYING_NODES, answered.count())
             }
             // A farewell may be forged for a single node.
-            Question::Farewell => true,
+            VerifyReason::Farewell => true,
         });
         in_question.into_iter().map(|(to, _)| to).collect()
     }
@@ -222,8 +222,8 @@ fn within_allowance(targets: &[&Address], seeds: &[&Address], backoff: &Backoff,
     allowed
 }
 
-/// Returns how many partners a round dials: `gossip_count`, or up to `MAX_FANOUT_WHILE_UNANSWERED` while exchanges hang or
-/// live members refuse.
+/// Returns how many partners a round dials: `gossip_count`, or up to `MAX_FANOUT_WHILE_UNANSWERED` while exchanges hang
+/// or live members refuse.
 fn partner_count(members: &Members, hanging: usize, at: Moment, config: &Config) -> usize {
     if config.gossip_count >= MAX_FANOUT_WHILE_UNANSWERED {
         return config.gossip_count;

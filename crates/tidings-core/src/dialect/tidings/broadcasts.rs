@@ -118,7 +118,7 @@ impl Tidings {
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
-        teller: NodeHash,
+        relayer: NodeHash,
         broadcast: &Broadcast,
         unread: Duration,
     ) {
@@ -129,7 +129,7 @@ impl Tidings {
         // If the author is not known here yet, a later copy is accepted.
         let Some(author) = self.author(knowledge, broadcast.author).cloned() else { return };
 
-        match knowledge.messages.broadcasts.hear(at, teller, broadcast, age) {
+        match knowledge.messages.broadcasts.hear(at, relayer, broadcast, age) {
             Noted::New => self.news.hurry(at.now, Priority::Data),
             Noted::Known => return,
             Noted::TooMany => {

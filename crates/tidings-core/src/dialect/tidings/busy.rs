@@ -14,8 +14,8 @@ use crate::wire::tidings::{BusyMember, NodeHash};
 /// A member is spared for this long after it last said that it is busy.
 const SPARE_PERIOD: Duration = Duration::from_secs(10);
 
-/// A member gets extra time to answer for this long after it last said that it is busy. That covers `SPARE_PERIOD` and the
-/// longest silence that is tolerated after it.
+/// A member gets extra time to answer for this long after it last said that it is busy. That covers `SPARE_PERIOD` and
+/// the longest silence that is tolerated after it.
 const EXTRA_TIME_PERIOD: Duration = Duration::from_secs(30);
 
 /// A member's latest known word about itself.
@@ -70,9 +70,9 @@ impl Busy {
             .is_some_and(|report| report.since.is_some() && report.said_at.silence(now) < EXTRA_TIME_PERIOD)
     }
 
-    /// Returns the spared members among the first `most` records from `first` on, wrapping around at the end.
-    pub(super) fn spared(&self, now: Instant, first: NodeHash, most: usize) -> impl Iterator<Item = BusyMember> {
-        self.0.range(first..).chain(self.0.range(..first)).take(most).filter_map(move |(member, report)| {
+    /// Returns the spared members among the first `max_count` records from `first` on, wrapping around at the end.
+    pub(super) fn spared(&self, now: Instant, first: NodeHash, max_count: usize) -> impl Iterator<Item = BusyMember> {
+        self.0.range(first..).chain(self.0.range(..first)).take(max_count).filter_map(move |(member, report)| {
             let busy_for = now.saturating_duration_since(self.since(now, *member)?);
             Some(BusyMember { member: *member, age: report.said_at.silence(now), busy_for })
         })

@@ -83,7 +83,7 @@ impl Detection {
     ) -> bool {
         let status = MemberStatus { account: &peer.account(), is_dead: peer.liveness() == Liveness::Dead };
         let mut is_news = false;
-        if peer.liveness() == Liveness::Left || peer.is_inherited() {
+        if peer.liveness() == Liveness::Left || peer.is_fetched() {
             self.dismiss(hash);
         } else {
             is_news = self.suspects.follow(&mut self.cases, at.now, hash, status, by, config);

@@ -21,7 +21,7 @@ use crate::wire::tidings::{
 use super::hear::Heard;
 use super::key_values::DeltaSource;
 use super::messages::longest_message;
-use super::news::{Missed, Origin, Reader};
+use super::news::{Missed, NewsRecipient, Origin};
 use super::sender::Sender;
 use super::sizes::{BRIEF_MESSAGE, ENVELOPE, USUAL_MESSAGE};
 use super::step::{Opened, Progress, Step};
@@ -64,19 +64,19 @@ impl Tidings {
         let introduces_self = message.own.is_some();
         let cluster_id = if introduces_self { knowledge.config.cluster_id.as_str().into() } else { Arc::default() };
         // The member's watcher needs its gossip interval, and is the reader of the answer that keeps a connection.
-        let tells_settings = introduces_self
+        let has_settings = introduces_self
             || (message.kind == Kind::Answer && message.more)
             || message.counter.is_multiple_of(SETTINGS_ONE_IN);
-        let settings = if tells_settings { knowledge.settings() } else { Settings::default() };
+        let settings = if has_settings { knowledge.settings() } else { Settings::default() };
         let mut packet = Packet { cluster_id, message: Message { settings, ..message } };
 
-        let mut told = self.view().extras(knowledge, at, &packet.message, self.unsynced(knowledge, at));
-        let mut bytes = encode_with(&packet, versions, &told, USUAL_MESSAGE - ENVELOPE);
+        let mut extras = self.view().extras(knowledge, at, &packet.message, self.unsynced(knowledge, at));
+        let mut bytes = encode_with(&packet, versions, &extras, USUAL_MESSAGE - ENVELOPE);
         // Each list is sized on its own, so a large value may leave no room for the others.
         while bytes.len() > knowledge.config.max_payload_size
-            && (told.broadcast_sum.take().is_some() || shorten(&mut packet.message))
+            && (extras.broadcast_sum.take().is_some() || shorten(&mut packet.message))
         {
-            bytes = encode_with(&packet, versions, &told, USUAL_MESSAGE - ENVELOPE);
+            bytes = encode_with(&packet, versions, &extras, USUAL_MESSAGE - ENVELOPE);
         }
 
         let stats = &mut knowledge.stats;
@@ -135,18 +135,18 @@ impl Tidings {
             }
         } else if purpose.carries_news() {
             message.more = self.has_more(purpose);
-            let most_bytes = room_for_news(&message).saturating_sub(versions.lists.as_ref().map_or(0, Lists::body_len));
-            let reader = Reader { has_sent: None, may_have_missed: Missed::None, most_bytes, listed_since };
-            self.tell_news(knowledge, at, reader, &mut message);
+            let max_bytes = room_for_news(&message).saturating_sub(versions.lists.as_ref().map_or(0, Lists::body_len));
+            let reader = NewsRecipient { has_sent: None, may_have_missed: Missed::None, max_bytes, listed_since };
+            self.add_news(knowledge, at, reader, &mut message);
         }
 
         self.packet(knowledge, at, message, &versions)
     }
 
     /// Adds news to `message`, and charges it to this round's budget.
-    fn tell_news(&mut self, knowledge: &mut Knowledge, at: Moment, reader: Reader<'_>, message: &mut Message) {
+    fn add_news(&mut self, knowledge: &mut Knowledge, at: Moment, reader: NewsRecipient<'_>, message: &mut Message) {
         let view = View { membership: &self.membership, detection: &self.detection };
-        let packed = self.news.tell(view, knowledge, at, reader, message);
+        let packed = self.news.fill(view, knowledge, at, reader, message);
         self.replication.budget.charge_unrequested(packed.bytes);
         for owner in packed.keys_to_offer {
             self.replication.changes.note(knowledge, at.now, owner, 0);
@@ -270,12 +270,12 @@ impl Tidings {
 
         if answer.next.is_none() {
             // While many nodes join through this one, it leaves spreading news to the other members.
-            let most_bytes = if self.replication.budget.is_crowded() { 0 } else { room_for_news(message) };
+            let max_bytes = if self.replication.budget.is_crowded() { 0 } else { room_for_news(message) };
             let may_have_missed = self.missed_by(knowledge, at, from, message);
-            self.tell_news(
+            self.add_news(
                 knowledge,
                 at,
-                Reader { may_have_missed, ..Reader::of(knowledge, from, message, most_bytes) },
+                NewsRecipient { may_have_missed, ..NewsRecipient::of(knowledge, from, message, max_bytes) },
                 &mut answer,
             );
         }
@@ -363,10 +363,10 @@ impl Tidings {
         let wants_reply = follow_up == FollowUp::Reply && !matches!(answered, Some(Purpose::Keep(_)));
         if (was_announced || wants_reply) && message.kind == Kind::Answer {
             let is_brief = matches!(answered, Some(Purpose::Ask { .. } | Purpose::Report { .. }));
-            self.tell_news(
+            self.add_news(
                 knowledge,
                 at,
-                Reader::of(knowledge, from, message, if is_brief { BRIEF_MESSAGE } else { USUAL_MESSAGE }),
+                NewsRecipient::of(knowledge, from, message, if is_brief { BRIEF_MESSAGE } else { USUAL_MESSAGE }),
                 &mut more,
             );
             return Step::last(more);
@@ -387,7 +387,7 @@ impl Tidings {
         more.known = u32::try_from(self.membership.table.live()).unwrap_or(u32::MAX);
         more.cursor = self.membership.cursor;
         self.add_own_keys(knowledge, &mut more);
-        self.tell_news(knowledge, at, Reader::of(knowledge, from, message, USUAL_MESSAGE), &mut more);
+        self.add_news(knowledge, at, NewsRecipient::of(knowledge, from, message, USUAL_MESSAGE), &mut more);
         Step::new(more, true)
     }
 
@@ -405,11 +405,11 @@ impl Tidings {
         if from.scope() == Scope::All && !differing.contains(&self.membership.own.bucket()) {
             knowledge.confirm_own(at, from.id, Complete(knowledge.own.state().max_version()));
         }
-        let reader = Reader {
+        let reader = NewsRecipient {
             may_have_missed: Missed::Buckets(&differing),
-            ..Reader::of(knowledge, from, message, USUAL_MESSAGE)
+            ..NewsRecipient::of(knowledge, from, message, USUAL_MESSAGE)
         };
-        self.tell_news(knowledge, at, reader, &mut more);
+        self.add_news(knowledge, at, reader, &mut more);
         // If the tables have converged since the opening message, the peer has nothing to reply.
         let reads_on = !more.ranges.is_empty();
         Step::new(more, reads_on)
@@ -519,10 +519,10 @@ impl Tidings {
         }
         if self.membership.agrees(from, message) {
             let view = View { membership: &self.membership, detection: &self.detection };
-            let most = rumours::times(self.membership.table.live());
+            let max_transmits = rumours::retransmit_limit(self.membership.table.live());
             // An early verdict has to reach the nodes that wait for it, however many know it already.
             let is_urgent = self.detection.refusals.is_urgent();
-            self.news.rumours.count_as_known(at.now, most, |hash| !is_urgent && view.is_dead(knowledge, hash));
+            self.news.rumours.count_as_known(at.now, max_transmits, |hash| !is_urgent && view.is_dead(knowledge, hash));
         }
     }
 }

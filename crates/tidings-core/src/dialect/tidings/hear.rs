@@ -101,9 +101,9 @@ impl Tidings {
         busy.hear_own(at.now, from.hash, from.extras.busy_for);
         // The ages in an opening message are too vague.
         if matches!(message.kind, Kind::Answer | Kind::More) {
-            for told in from.extras.busy_members.iter() {
-                if told.member != self.membership.own && self.membership.table.is_live(told.member) {
-                    busy.hear_of(from.lived, told);
+            for reported in from.extras.busy_members.iter() {
+                if reported.member != self.membership.own && self.membership.table.is_live(reported.member) {
+                    busy.hear_of(from.lived, reported);
                 }
             }
         }
@@ -141,7 +141,7 @@ impl Tidings {
         report: &NodeReport<'_>,
     ) -> bool {
         let run_before = knowledge.members.get(report.id).and_then(Peer::run);
-        let (members, mut env) = knowledge.members_told_by(at, from.id, from.source);
+        let (members, mut env) = knowledge.members_reported_by(at, from.id, from.source);
         match members.position_of(report.id) {
             Some(position) => members.hear_of_peer(&mut env, position, report),
             None => {
@@ -287,11 +287,11 @@ impl Tidings {
             }
         }
 
-        let told = if is_outdated { known } else { account_of(entry.status, incarnation, from, known) };
+        let reported = if is_outdated { known } else { account_of(entry.status, incarnation, from, known) };
         let by =
             Accuser { id: from.id, strength: None, is_lone: false, port_refuses: from.extras.refusing.contains(hash) };
-        let accuser = if told.accusation == known.accusation { None } else { Some(by) };
-        self.prober(knowledge, at).hear_account(MemberRef { hash, id }, told, Some(from), accuser);
+        let accuser = if reported.accusation == known.accusation { None } else { Some(by) };
+        self.prober(knowledge, at).hear_account(MemberRef { hash, id }, reported, Some(from), accuser);
         if by.port_refuses && incarnation >= known.incarnation {
             self.prober(knowledge, at).hear_of_refusal(MemberRef { hash, id }, entry.status);
         }

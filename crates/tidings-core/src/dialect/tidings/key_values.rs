@@ -12,7 +12,7 @@ use crate::wire::tidings::{Hint, Kind, Lists, Message, NodeHash, Offer, PieceSiz
 use super::Tidings;
 use super::broadcasts::page_request;
 use super::news::Change;
-use super::replication::{Reply, Room, Roster, SeenIn, VersionSource, add_short_state};
+use super::replication::{ListsReply, ReplyRoom, Roster, SeenIn, VersionSource, add_short_state};
 use super::sender::Sender;
 use super::sizes::{BROADCAST_SUM_LEN, USUAL_MESSAGE};
 use super::step::Step;
@@ -173,14 +173,14 @@ impl Tidings {
         let packets =
             if is_spent || (from.datagram_room.is_none() && message.known > 0) { 1 } else { MAX_REPLY_DATAGRAMS };
         let room = match from.datagram_room.map(|room| room.min(USUAL_MESSAGE)) {
-            Some(room) => Room { in_packet: room.saturating_sub(taken), in_part: room, parts: packets - 1 },
+            Some(room) => ReplyRoom { in_packet: room.saturating_sub(taken), in_part: room, parts: packets - 1 },
             None => {
                 let room = (packets * USUAL_MESSAGE).min(knowledge.config.max_payload_size / 2);
-                Room { in_packet: room.saturating_sub(taken), in_part: USUAL_MESSAGE, parts: 0 }
+                ReplyRoom { in_packet: room.saturating_sub(taken), in_part: USUAL_MESSAGE, parts: 0 }
             }
         };
 
-        let Reply { lists, parts } =
+        let ListsReply { lists, parts } =
             self.replicator(knowledge, at).reply(&roster, from.hash, lists, from.is_dialler, room);
         if !is_trusted {
             let bytes = parts.iter().chain([&lists]).map(Lists::body_len).sum();
@@ -291,7 +291,7 @@ impl Tidings {
             if has_no_gap && !knowledge.members.waits_for_room(id) {
                 return;
             }
-        } else if peer.is_inherited() {
+        } else if peer.is_fetched() {
             // The other members heard of this before this node joined.
         } else if peer.is_leaving() {
             let above = self.replication.changes.earlier(owner).unwrap_or(from).min(from);

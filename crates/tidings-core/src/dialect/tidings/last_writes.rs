@@ -44,7 +44,7 @@ pub(super) struct LastWrites {
     compared: BTreeMap<NodeHash, (u64, u64)>,
     /// How many of `URGENT_MEMBERS` remain.
     urgent: u8,
-    turn: Turn,
+    turn: RoundRobin,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -57,7 +57,7 @@ struct NumberedCopy {
 /// Whose turn it is to be asked.
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(super) struct Turn {
+pub(super) struct RoundRobin {
     /// The member that was asked last.
     pub(super) member: NodeHash,
     /// Whether it has answered, and should get the next question too.
@@ -86,7 +86,7 @@ impl LastWrites {
         }
 
         // What this node gets late, others may lack too.
-        let is_late = before.is_some() && !peer.is_inherited();
+        let is_late = before.is_some() && !peer.is_fetched();
         if is_late {
             self.hurry();
         }
@@ -209,9 +209,9 @@ impl Tidings {
     pub(super) fn next_turn(
         &self,
         knowledge: &mut Knowledge,
-        last: Turn,
+        last: RoundRobin,
         has_question: impl Fn(NodeHash) -> bool,
-    ) -> Option<Turn> {
+    ) -> Option<RoundRobin> {
         let after = if last.continues {
             NodeHash(last.member.0.wrapping_sub(1))
         } else if self.is_small() {
@@ -225,7 +225,7 @@ impl Tidings {
                 && !self.detection.one_way.is_unreachable(*member)
                 && knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer))
         })?;
-        Some(Turn { member, continues: false })
+        Some(RoundRobin { member, continues: false })
     }
 
     /// Returns the question that shows the copies with the numbers `first..=last`.

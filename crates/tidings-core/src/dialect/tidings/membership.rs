@@ -35,7 +35,7 @@ pub(super) const MAX_NEIGHBOURS_SCANNED: usize = 16;
 const MAX_OBITUARIES: usize = 256;
 
 /// A node's hash and id.
-pub(super) type Drawn = (NodeHash, NodeId);
+pub(super) type HashAndId = (NodeHash, NodeId);
 
 /// The table of members, and how far this node has got with it.
 #[derive(Clone, Debug, Default)]
@@ -275,7 +275,7 @@ impl Membership {
 
     /// Returns the member that this node watches: the nearest gossip peer before it in hash order. A node that cannot
     /// detect refusals watches none.
-    pub(crate) fn watched(&self, knowledge: &Knowledge) -> Option<Drawn> {
+    pub(crate) fn watched(&self, knowledge: &Knowledge) -> Option<HashAndId> {
         if !knowledge.detects_refusals {
             return None;
         }
@@ -310,8 +310,8 @@ impl Membership {
     }
 
     /// Returns a delta of a node's key-values above `from`, and its length; it is empty if there are none. One of up to
-    /// `MAX_NEWS_DELTA_BYTES` bytes is never cut, because key-values written in one step must arrive in one step: if it exceeds
-    /// `room`, the result is `None`. A longer one is cut to `room`.
+    /// `MAX_NEWS_DELTA_BYTES` bytes is never cut, because key-values written in one step must arrive in one step: if it
+    /// exceeds `room`, the result is `None`. A longer one is cut to `room`.
     pub(super) fn keys_above(
         &self,
         knowledge: &mut Knowledge,

@@ -46,13 +46,13 @@ pub(crate) struct NewsQueue {
 
 /// The reader of a message with news.
 #[derive(Clone, Copy)]
-pub(super) struct Reader<'a> {
+pub(super) struct NewsRecipient<'a> {
     /// What the reader has just sent, which is not repeated. `None` if the message opens an exchange: its time in
     /// transit is unknown, so it carries no news that depends on an age.
     pub(super) has_sent: Option<&'a Message>,
     pub(super) may_have_missed: Missed<'a>,
     /// The size limit of the message.
-    pub(super) most_bytes: usize,
+    pub(super) max_bytes: usize,
     /// Since when this node has surely listed the reading process, if it does.
     pub(super) listed_since: Option<Instant>,
 }
@@ -69,18 +69,23 @@ pub(super) enum Missed<'a> {
 }
 
 /// The result of adding news to a message.
-pub(super) struct Packed {
+pub(super) struct PackedNews {
     /// The bytes added, without those of broadcasts.
     pub(super) bytes: usize,
     /// The newcomers whose key-values were left to the news, and did not fit.
     pub(super) keys_to_offer: Vec<NodeHash>,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> NewsRecipient<'a> {
     /// Returns the reader of a reply to `message`.
-    pub(super) fn of(knowledge: &Knowledge, from: Sender<'_>, message: &'a Message, most_bytes: usize) -> Reader<'a> {
+    pub(super) fn of(
+        knowledge: &Knowledge,
+        from: Sender<'_>,
+        message: &'a Message,
+        max_bytes: usize,
+    ) -> NewsRecipient<'a> {
         let listed_since = knowledge.members.get(from.id).and_then(Peer::listed_since);
-        Reader { has_sent: Some(message), may_have_missed: Missed::None, most_bytes, listed_since }
+        NewsRecipient { has_sent: Some(message), may_have_missed: Missed::None, max_bytes, listed_since }
     }
 
     fn may_have_missed(&self, hash: NodeHash, rumour: Rumour) -> bool {
@@ -119,32 +124,32 @@ impl NewsQueue {
     /// Adds news to `message`: first the queued rumours, least told first; then recent rumours that the reader may have
     /// missed; then every suspect without a verdict. Key-values of newcomers take the room that is left. Broadcasts
     /// have room of their own. Everything that is added counts as told once more.
-    pub(super) fn tell(
+    pub(super) fn fill(
         &mut self,
         view: View<'_>,
         knowledge: &mut Knowledge,
         at: Moment,
-        reader: Reader<'_>,
+        reader: NewsRecipient<'_>,
         message: &mut Message,
-    ) -> Packed {
-        let room = reader.most_bytes.saturating_sub(ENVELOPE + knowledge.config.cluster_id.len() + taken(message));
-        let heard = reader.has_sent.map(|sent| ReaderKnows::of(view, knowledge, sent));
+    ) -> PackedNews {
+        let room = reader.max_bytes.saturating_sub(ENVELOPE + knowledge.config.cluster_id.len() + taken(message));
+        let heard = reader.has_sent.map(|sent| RecipientKnows::of(view, knowledge, sent));
         let mut packer =
             Packer { view, at, message, heard, room, keys_len: 0, named: Vec::new(), newcomers: Vec::new() };
 
-        let mut told = Vec::new();
+        let mut sent_rumours = Vec::new();
         let missed = self.rumours.recent(at.now).filter(|(hash, rumour)| reader.may_have_missed(*hash, *rumour));
         for (hash, rumour) in self.rumours.iter().take(MAX_RUMOURS_SCANNED).chain(missed) {
             if packer.room < MIN_ENTRY_LEN {
                 break;
             }
             // A brief message has no room for a newcomer's key-values, and the join would spread without them.
-            if rumour.is_join() && reader.most_bytes <= BRIEF_MESSAGE {
+            if rumour.is_join() && reader.max_bytes <= BRIEF_MESSAGE {
                 continue;
             }
             // A recent rumour may be in the queue again, and so come up twice.
-            if !told.contains(&hash) && packer.add_rumour(knowledge, hash, rumour) {
-                told.push(hash);
+            if !sent_rumours.contains(&hash) && packer.add_rumour(knowledge, hash, rumour) {
+                sent_rumours.push(hash);
             }
         }
         packer.add_suspects(knowledge);
@@ -159,20 +164,20 @@ impl NewsQueue {
         }
         let bytes = room - packer.room;
 
-        let most = rumours::times(view.membership.table.live());
-        for hash in told {
-            self.rumours.count(at.now, hash, 1, most);
+        let max_transmits = rumours::retransmit_limit(view.membership.table.live());
+        for hash in sent_rumours {
+            self.rumours.count(at.now, hash, 1, max_transmits);
         }
 
-        if reader.most_bytes >= USUAL_MESSAGE
+        if reader.max_bytes >= USUAL_MESSAGE
             && let Some(listed_since) = reader.listed_since
         {
             // Protocol: `push-to-listed`.
             let may_predate_join = |author| author == view.membership.own && knowledge.rounds <= JOINING_ROUNDS;
             let suits_reader = |author, sent_at| listed_since <= sent_at || may_predate_join(author);
-            message.broadcasts = knowledge.messages.broadcasts.push(at.now, most, suits_reader);
+            message.broadcasts = knowledge.messages.broadcasts.push(at.now, max_transmits, suits_reader);
         }
-        Packed { bytes, keys_to_offer }
+        PackedNews { bytes, keys_to_offer }
     }
 }
 
@@ -187,16 +192,16 @@ fn taken(message: &Message) -> usize {
 }
 
 /// What a reader's last message shows that it knows.
-struct ReaderKnows<'a> {
+struct RecipientKnows<'a> {
     entries: BTreeMap<NodeHash, &'a Entry>,
     farewells: BTreeSet<NodeHash>,
     has_same_fingerprint: bool,
 }
 
-impl<'a> ReaderKnows<'a> {
-    fn of(view: View<'_>, knowledge: &Knowledge, message: &'a Message) -> ReaderKnows<'a> {
+impl<'a> RecipientKnows<'a> {
+    fn of(view: View<'_>, knowledge: &Knowledge, message: &'a Message) -> RecipientKnows<'a> {
         let farewells = message.delta.node_deltas.iter().filter(|delta| delta.has_farewell());
-        ReaderKnows {
+        RecipientKnows {
             entries: message.rumours.iter().map(|entry| (subject_of(knowledge, entry), entry)).collect(),
             farewells: farewells.map(|delta| knowledge.hash_of(&delta.node_id)).collect(),
             has_same_fingerprint: message.fingerprint == view.membership.table.fingerprint(),
@@ -220,8 +225,8 @@ struct Packer<'a> {
     view: View<'a>,
     at: Moment,
     message: &'a mut Message,
-    /// See [`Reader::has_sent`].
-    heard: Option<ReaderKnows<'a>>,
+    /// See [`NewsRecipient::has_sent`].
+    heard: Option<RecipientKnows<'a>>,
     /// The bytes that are left.
     room: usize,
     /// The bytes of the key-values added so far.
@@ -241,13 +246,13 @@ impl Packer<'_> {
             return true;
         }
 
-        let mut is_told = false;
+        let mut is_sent = false;
         if rumour.is_entry && (self.heard.is_some() || !rumour.is_aged) {
             let entry = self.new_entry(knowledge, hash, rumour.is_in_full);
             let replacement = if entry.is_some() { self.view.replacement_of(knowledge, self.at, hash) } else { None };
             let is_join = entry.is_some() && rumour.is_join();
-            is_told = self.add_entries(hash, [entry, replacement]);
-            if is_told && is_join {
+            is_sent = self.add_entries(hash, [entry, replacement]);
+            if is_sent && is_join {
                 self.newcomers.push(hash);
             }
         }
@@ -255,12 +260,12 @@ impl Packer<'_> {
         let room = MAX_NEWS_DELTA_BYTES.saturating_sub(self.keys_len).min(self.room);
         let keys = rumour.farewell_from.and_then(|from| self.view.membership.keys_above(knowledge, hash, from, room));
         if let Some((delta, len)) = keys {
-            is_told |= !delta.node_deltas.is_empty() || !rumour.is_entry;
+            is_sent |= !delta.node_deltas.is_empty() || !rumour.is_entry;
             self.message.delta.node_deltas.extend(delta.node_deltas);
             self.room = self.room.saturating_sub(len);
             self.keys_len += len;
         }
-        is_told
+        is_sent
     }
 
     /// Adds a newcomer's key-values if they are short, so that `NodeJoined` finds them. Returns whether it did.

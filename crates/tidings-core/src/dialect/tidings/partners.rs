@@ -6,7 +6,7 @@ use crate::basics::time::Instant;
 use crate::knowledge::Knowledge;
 use crate::wire::tidings::NodeHash;
 
-use super::membership::{Drawn, is_wanted};
+use super::membership::{HashAndId, is_wanted};
 use super::view::View;
 
 impl View<'_> {
@@ -15,11 +15,11 @@ impl View<'_> {
         &self,
         knowledge: &mut Knowledge,
         now: Instant,
-        but: &[NodeHash],
+        excluded: &[NodeHash],
         one_in: usize,
-    ) -> Option<Drawn> {
-        let drawn = self.draw_idle(knowledge, now, but, one_in)?;
-        Some(self.prefer_partner(knowledge, now, but, drawn))
+    ) -> Option<HashAndId> {
+        let drawn = self.draw_idle(knowledge, now, excluded, one_in)?;
+        Some(self.prefer_partner(knowledge, now, excluded, drawn))
     }
 
     /// Like `draw_live`, but prefers the members to which a connection is kept.
@@ -27,18 +27,24 @@ impl View<'_> {
         &self,
         knowledge: &mut Knowledge,
         now: Instant,
-        but: &[NodeHash],
+        excluded: &[NodeHash],
         one_in: usize,
-    ) -> Option<Drawn> {
-        let drawn = self.draw_live(knowledge, now, but, one_in)?;
-        Some(self.prefer_partner(knowledge, now, but, drawn))
+    ) -> Option<HashAndId> {
+        let drawn = self.draw_live(knowledge, now, excluded, one_in)?;
+        Some(self.prefer_partner(knowledge, now, excluded, drawn))
     }
 
     /// Returns a partner to dial instead of a random member, or that member if it becomes a partner or none will do. A
     /// busy partner will do only if the member or this node is busy too.
     ///
     /// Protocol: `partners`, `partner-change`.
-    fn prefer_partner(&self, knowledge: &mut Knowledge, now: Instant, but: &[NodeHash], drawn: Drawn) -> Drawn {
+    fn prefer_partner(
+        &self,
+        knowledge: &mut Knowledge,
+        now: Instant,
+        excluded: &[NodeHash],
+        drawn: HashAndId,
+    ) -> HashAndId {
         let (member, _) = drawn;
         // An unreachable member is drawn in order to try it.
         if !knowledge.pool.partners.are_used() || self.detection.one_way.is_unreachable(member) {
@@ -55,7 +61,8 @@ impl View<'_> {
         }
 
         let busy = &self.detection.busy;
-        let mut partners: Vec<NodeHash> = knowledge.pool.partners.iter().filter(|hash| !but.contains(hash)).collect();
+        let mut partners: Vec<NodeHash> =
+            knowledge.pool.partners.iter().filter(|hash| !excluded.contains(hash)).collect();
         let are_all_busy = partners.iter().all(|partner| busy.is_spared(now, *partner));
         let takes_busy = are_all_busy && (busy.is_spared(now, member) || knowledge.pacer.is_busy(now));
         if !takes_busy {
@@ -76,7 +83,7 @@ impl View<'_> {
     }
 
     /// Returns this node's successor: the member that it calls in each round.
-    pub(crate) fn successor(&self, knowledge: &Knowledge) -> Option<Drawn> {
+    pub(crate) fn successor(&self, knowledge: &Knowledge) -> Option<HashAndId> {
         self.answering_successor(knowledge, self.membership.own, 0)
     }
 

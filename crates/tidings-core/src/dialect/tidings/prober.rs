@@ -14,12 +14,13 @@ use crate::wire::tidings::{NodeHash, ProbeOutcome, Report};
 
 use super::MemberRef;
 use super::detection::{Detection, Undelivered};
-use super::membership::{Drawn, Membership};
+use super::membership::{HashAndId, Membership};
 use super::news::{Change, NewsQueue};
 use super::sender::Sender;
 use super::view::{NEVER, View};
 
-/// Unanswered news also opens a case once at least `MASS_FAILURE_MIN` members, and one in `MASS_FAILURE_ONE_IN` of all, do not answer.
+/// Unanswered news also opens a case once at least `MASS_FAILURE_MIN` members, and one in `MASS_FAILURE_ONE_IN` of all,
+/// do not answer.
 const MASS_FAILURE_MIN: usize = 4;
 const MASS_FAILURE_ONE_IN: usize = 8;
 
@@ -56,10 +57,10 @@ impl Prober<'_> {
         self.knowledge.pacer.is_busy(self.at.now) || self.detection.busy.is_awaited(self.at.now, hash)
     }
 
-    /// Returns a random live member to ask, other than those in `but`.
-    pub(super) fn draw_helper(&mut self, but: &[NodeHash]) -> Option<Drawn> {
+    /// Returns a random live member to ask, other than those in `excluded`.
+    pub(super) fn draw_helper(&mut self, excluded: &[NodeHash]) -> Option<HashAndId> {
         let view = View { membership: self.membership, detection: self.detection };
-        view.draw_live(self.knowledge, self.at.now, but, NEVER)
+        view.draw_live(self.knowledge, self.at.now, excluded, NEVER)
     }
 
     /// Handles an answer in an exchange that this node opened. `pending` is set for the first answer.
@@ -244,12 +245,12 @@ impl Prober<'_> {
 
         let port_refuses = self.is_refused_by(hash);
         // Refusals are immediate, so they would add up before a live member has had its turn to call.
-        let least = if port_refuses {
+        let min_duration = if port_refuses {
             (self.knowledge.config.gossip_interval * 2).min(MAX_REFUSAL_WAIT)
         } else {
             Duration::ZERO
         };
-        let complete = complete.filter(|complete| complete.failed_at >= complete.start + least);
+        let complete = complete.filter(|complete| complete.failed_at >= complete.start + min_duration);
 
         let verdict_at = self.early_verdict_at(hash);
         // A watcher with enough refusals does not wait for the rest of the evidence.
@@ -295,18 +296,18 @@ impl Prober<'_> {
                 continue;
             };
             let is_slow = self.may_be_late(hash) && !self.expects_refusal(hash);
-            let Some(turn) = self.detection.cases.take_turn(self.at.now, hash, is_slow, &self.knowledge.config) else {
+            let Some(plan) = self.detection.cases.plan_probe(self.at.now, hash, is_slow, &self.knowledge.config) else {
                 continue;
             };
 
             self.probe_once(hash, id);
-            if turn.asks_helper {
+            if plan.asks_helper {
                 let helper = self.next_helper(hash);
                 self.ask_about(hash, helper);
             }
-            if turn.begins_batch {
+            if plan.begins_batch {
                 // If the member is unreachable but still dials out, its successors in hash order have heard from it.
-                for skipped in 0..turn.successors {
+                for skipped in 0..plan.successors {
                     if let Some(successor) = self.view().answering_successor(self.knowledge, hash, skipped) {
                         self.ask_about(hash, Some(successor));
                     }
@@ -318,7 +319,7 @@ impl Prober<'_> {
 
     /// Returns a member to ask about `target`, preferably one that this case has not asked yet. Members that have answered
     /// lately come first: when most members have vanished at once, few of those listed as live can relay a probe.
-    fn next_helper(&mut self, target: NodeHash) -> Option<Drawn> {
+    fn next_helper(&mut self, target: NodeHash) -> Option<HashAndId> {
         let view = View { membership: self.membership, detection: self.detection };
         let asked: Vec<NodeHash> = self.detection.cases.helpers(target).chain([target]).collect();
         if let Some(answerer) = view.draw_answerer(self.knowledge, self.at, &asked) {
@@ -334,7 +335,7 @@ impl Prober<'_> {
 
     /// Asks `helper`, or a random live member, to probe `target`. The answer includes what the helper knows about the
     /// target.
-    pub(super) fn ask_about(&mut self, target: NodeHash, helper: Option<Drawn>) {
+    pub(super) fn ask_about(&mut self, target: NodeHash, helper: Option<HashAndId>) {
         if let Some((helper, id)) = helper.or_else(|| self.draw_helper(&[target])) {
             self.detection.cases.asked(target, helper);
             self.want(Dial::to(&id, Purpose::Ask { helper, target }));
@@ -462,8 +463,8 @@ impl Prober<'_> {
     /// Records that a member was alive at `seen`, according to `from`.
     pub(super) fn hear_alive(&mut self, from: Sender<'_>, member: MemberRef<'_>, seen: LastSeen) {
         if let Some(peer) = self.knowledge.members.get(member.id) {
-            let told = Account { seen, ..peer.account() };
-            self.hear_account(member, told, Some(from), None);
+            let reported = Account { seen, ..peer.account() };
+            self.hear_account(member, reported, Some(from), None);
         }
     }
 
@@ -473,7 +474,7 @@ impl Prober<'_> {
     pub(super) fn hear_account(
         &mut self,
         MemberRef { hash, id }: MemberRef<'_>,
-        told: Account,
+        reported: Account,
         from: Option<Sender<'_>>,
         by: Option<Accuser<'_>>,
     ) {
@@ -481,14 +482,14 @@ impl Prober<'_> {
         let was_suspected = self.detection.suspects.is_suspected(hash);
 
         let (members, mut env) = match from {
-            Some(from) => self.knowledge.members_told_by(self.at, from.id, from.source),
+            Some(from) => self.knowledge.members_reported_by(self.at, from.id, from.source),
             None => self.knowledge.members(self.at),
         };
-        members.hear_account(&mut env, id, told, by);
+        members.hear_account(&mut env, id, reported, by);
         let Some(peer) = self.knowledge.members.get(id) else { return };
 
         if by.is_some()
-            && let Some(accusation) = told.accusation
+            && let Some(accusation) = reported.accusation
             && peer.pulse.last_seen().is_later_than(accusation.failed_at)
         {
             // The accuser has to learn that the member was seen after the failure.

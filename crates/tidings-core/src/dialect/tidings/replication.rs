@@ -27,7 +27,7 @@ use changes::Changes;
 use copies::WantedCopies;
 pub(super) use giving::add_short_state;
 pub(super) use lacking::{Lacking, SeenIn, VersionSource};
-pub(super) use lists::{Reply, Room};
+pub(super) use lists::{ListsReply, ReplyRoom};
 pub(super) use roster::Roster;
 use serving::Serving;
 pub(super) use short::{SHORT_ANSWER_ONE_IN, SHORT_PIECE};

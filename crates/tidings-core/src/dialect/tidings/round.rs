@@ -152,8 +152,8 @@ impl Tidings {
         }
     }
 
-    /// Expires grace periods, and sweeps the next `MEMBERS_PER_SWEEP` members. The sweep checks doubtful challengers, versions and
-    /// farewells by dialling, and may declare a member dead that has long been silent.
+    /// Expires grace periods, and sweeps the next `MEMBERS_PER_SWEEP` members. The sweep checks doubtful challengers,
+    /// versions and farewells by dialling, and may declare a member dead that has long been silent.
     fn maintain(&mut self, knowledge: &mut Knowledge, at: Moment) {
         knowledge.collect_own(at, false);
         let from = if self.membership.swept < knowledge.members.len() { self.membership.swept } else { 0 };

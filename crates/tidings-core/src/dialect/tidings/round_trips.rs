@@ -33,9 +33,9 @@ impl RoundTrips {
         !self.mean.is_zero()
     }
 
-    /// Returns the timeout for an exchange, which is at least `least`.
-    pub(super) fn timeout(&self, least: Duration) -> Duration {
-        (self.mean + self.deviation * 4).clamp(least, MAX_TIMEOUT.max(least))
+    /// Returns the timeout for an exchange, which is at least `min`.
+    pub(super) fn timeout(&self, min: Duration) -> Duration {
+        (self.mean + self.deviation * 4).clamp(min, MAX_TIMEOUT.max(min))
     }
 }
 

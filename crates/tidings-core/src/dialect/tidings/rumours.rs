@@ -127,14 +127,14 @@ impl Rumours {
         recent.map(|(_, hash, rumour)| (*hash, *rumour))
     }
 
-    /// Counts `times` more transmissions of a rumour. At `most`, the rumour leaves the queue, and is kept as recent
-    /// unless it depends on an age.
+    /// Counts `times` more transmissions of a rumour. At `max_transmits`, the rumour leaves the queue, and is kept as
+    /// recent unless it depends on an age.
     ///
     /// Protocol: `news-repeats`.
-    pub(super) fn count(&mut self, now: Instant, hash: NodeHash, times: u32, most: u32) {
+    pub(super) fn count(&mut self, now: Instant, hash: NodeHash, times: u32, max_transmits: u32) {
         let Some(mut rumour) = self.take(hash) else { return };
         rumour.transmits = rumour.transmits.saturating_add(times);
-        if rumour.transmits < most {
+        if rumour.transmits < max_transmits {
             self.put(hash, rumour);
         } else if !rumour.is_aged {
             self.recent.retain(|(_, other, _)| *other != hash);
@@ -160,11 +160,11 @@ impl Rumours {
 
     /// Counts all rumours as told a few more times, because a peer has the same fingerprint. A fingerprint has no ages,
     /// so among aged rumours it confirms only deaths.
-    pub(super) fn count_as_known(&mut self, now: Instant, most: u32, is_dead: impl Fn(NodeHash) -> bool) {
+    pub(super) fn count_as_known(&mut self, now: Instant, max_transmits: u32, is_dead: impl Fn(NodeHash) -> bool) {
         const TRANSMITS_PER_AGREEMENT: u32 = 3;
         let known = self.of.iter().filter(|(hash, rumour)| !rumour.is_aged || is_dead(**hash));
         for hash in known.map(|(hash, _)| *hash).collect::<Vec<_>>() {
-            self.count(now, hash, TRANSMITS_PER_AGREEMENT, most);
+            self.count(now, hash, TRANSMITS_PER_AGREEMENT, max_transmits);
         }
     }
 
@@ -213,7 +213,7 @@ impl Rumours {
 }
 
 /// Returns how often each node passes a rumour on: the logarithm of the cluster size, plus a margin.
-pub(super) fn times(nodes: usize) -> u32 {
+pub(super) fn retransmit_limit(nodes: usize) -> u32 {
     nodes.max(1).ilog2() + 5
 }
 

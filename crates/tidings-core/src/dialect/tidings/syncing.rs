@@ -65,7 +65,9 @@ impl Tidings {
 
         let lead = match from.extras.unsynced {
             None => Lead { member: from.hash, seen: from.seen() },
-            Some(Unsynced { lead: Some(told) }) => Lead { member: told.member, seen: from.instant(told.age_ms) },
+            Some(Unsynced { lead: Some(reported) }) => {
+                Lead { member: reported.member, seen: from.instant(reported.age_ms) }
+            }
             Some(Unsynced { lead: None }) => return,
         };
         let known = knowledge.catch_up.lead;

@@ -9,11 +9,11 @@ use crate::knowledge::catch_up::GOAL_TIMEOUT;
 use crate::members::{Peer, RunId};
 use crate::status::snapshot::Liveness;
 use crate::wire::tidings::{
-    Entry, Kind, MAX_BUSY_MEMBERS, Message, Named, NodeHash, ProbeOutcome, Status, Told, Unsynced,
+    Entry, Kind, MAX_BUSY_MEMBERS, Message, Named, NodeHash, OutgoingExtras, ProbeOutcome, Status, Unsynced,
 };
 
 use super::detection::Detection;
-use super::membership::{Drawn, MAX_NEIGHBOURS_SCANNED, Membership, is_wanted};
+use super::membership::{HashAndId, MAX_NEIGHBOURS_SCANNED, Membership, is_wanted};
 
 /// Excludes unreachable members from a draw. Used to pick a peer for news or for a question.
 pub(super) const NEVER: usize = 0;
@@ -164,14 +164,14 @@ impl View<'_> {
         at: Moment,
         message: &Message,
         unsynced: Option<Unsynced>,
-    ) -> Told {
+    ) -> OutgoingExtras {
         let busy_for = knowledge.pacer.busy_since(at.now).map(|since| at.now.saturating_duration_since(since));
         let mut busy_members = Vec::new();
         if busy_for.is_none() && matches!(message.kind, Kind::Answer | Kind::More) {
             busy_members.extend(self.detection.busy.spared(at.now, starting_hash(message), MAX_BUSY_MEMBERS));
         }
         let broadcast_sum = knowledge.messages.broadcasts.sum(at.now);
-        Told { refusing: self.refusing(knowledge, message), busy_for, busy_members, unsynced, broadcast_sum }
+        OutgoingExtras { refusing: self.refusing(knowledge, message), busy_for, busy_members, unsynced, broadcast_sum }
     }
 
     /// Returns the members to flag as refusing in a message: accused or probed members whose ports refuse connections,
@@ -217,7 +217,7 @@ impl View<'_> {
 
     /// Returns the first member after `of` in hash order that answers this node, skipping `skipped` such members. `of`
     /// calls the first member that answers its own dials, which may be a different one.
-    pub(super) fn answering_successor(&self, knowledge: &Knowledge, of: NodeHash, skipped: usize) -> Option<Drawn> {
+    pub(super) fn answering_successor(&self, knowledge: &Knowledge, of: NodeHash, skipped: usize) -> Option<HashAndId> {
         self.answering_successors(knowledge, of).nth(skipped).map(|(hash, id)| (hash, id.clone()))
     }
 
@@ -230,7 +230,7 @@ impl View<'_> {
     }
 
     /// Returns the first member after this node that answers it and is not busy.
-    pub(super) fn idle_successor(&self, knowledge: &Knowledge, now: Instant) -> Option<Drawn> {
+    pub(super) fn idle_successor(&self, knowledge: &Knowledge, now: Instant) -> Option<HashAndId> {
         let mut successors = self.answering_successors(knowledge, self.membership.own);
         successors.find(|(hash, _)| !self.detection.busy.is_spared(now, *hash)).map(|(hash, id)| (hash, id.clone()))
     }
@@ -262,16 +262,16 @@ impl View<'_> {
         self.detection.unanswered >= MAX_UNANSWERED && knowledge.rounds > FIRST_ROUNDS
     }
 
-    /// Returns a random live member that is not in `but`, and is not busy if there is a choice. Unreachable members are
-    /// eligible in one of `one_in` draws, or never if `one_in` is 0.
+    /// Returns a random live member that is not in `excluded`, and is not busy if there is a choice. Unreachable
+    /// members are eligible in one of `one_in` draws, or never if `one_in` is 0.
     pub(super) fn draw_live(
         &self,
         knowledge: &mut Knowledge,
         now: Instant,
-        but: &[NodeHash],
+        excluded: &[NodeHash],
         one_in: usize,
-    ) -> Option<Drawn> {
-        self.draw_idle(knowledge, now, but, one_in).or_else(|| self.draw(knowledge, but, one_in, Among::All))
+    ) -> Option<HashAndId> {
+        self.draw_idle(knowledge, now, excluded, one_in).or_else(|| self.draw(knowledge, excluded, one_in, Among::All))
     }
 
     /// Like `draw_live`, but never returns a busy member.
@@ -279,25 +279,25 @@ impl View<'_> {
         &self,
         knowledge: &mut Knowledge,
         now: Instant,
-        but: &[NodeHash],
+        excluded: &[NodeHash],
         one_in: usize,
-    ) -> Option<Drawn> {
+    ) -> Option<HashAndId> {
         if self.is_mostly_unanswered(knowledge)
-            && let Some(proved) = self.draw(knowledge, but, one_in, Among::IdleAndProved(now))
+            && let Some(proved) = self.draw(knowledge, excluded, one_in, Among::IdleAndProved(now))
         {
             return Some(proved);
         }
-        self.draw(knowledge, but, one_in, Among::Idle(now))
+        self.draw(knowledge, excluded, one_in, Among::Idle(now))
     }
 
     /// Like `draw_live`, among the given members.
     pub(super) fn draw(
         &self,
         knowledge: &mut Knowledge,
-        but: &[NodeHash],
+        excluded: &[NodeHash],
         one_in: usize,
         among: Among,
-    ) -> Option<Drawn> {
+    ) -> Option<HashAndId> {
         // The first draw usually succeeds. After this many, the live members are examined in turn.
         const RANDOM_DRAWS: usize = 24;
         let len = knowledge.members.live_len();
@@ -326,19 +326,24 @@ impl View<'_> {
                 if busy == MAX_BUSY_DRAWN {
                     break;
                 }
-            } else if !but.contains(&hash) && (takes_unreachable || !one_way.is_unreachable(hash)) {
+            } else if !excluded.contains(&hash) && (takes_unreachable || !one_way.is_unreachable(hash)) {
                 return Some((hash, id.clone()));
             }
         }
         None
     }
 
-    /// Returns a random live member that has answered lately, is not busy, and is not in `but`.
-    pub(super) fn draw_answerer(&self, knowledge: &mut Knowledge, at: Moment, but: &[NodeHash]) -> Option<Drawn> {
+    /// Returns a random live member that has answered lately, is not busy, and is not in `excluded`.
+    pub(super) fn draw_answerer(
+        &self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        excluded: &[NodeHash],
+    ) -> Option<HashAndId> {
         let table = &self.membership.table;
         let mut answerers = Vec::new();
         for hash in self.detection.cases.links.answerers(at.now) {
-            if !but.contains(&hash) && table.is_live(hash) && !self.detection.busy.is_spared(at.now, hash) {
+            if !excluded.contains(&hash) && table.is_live(hash) && !self.detection.busy.is_spared(at.now, hash) {
                 answerers.push(hash);
             }
         }

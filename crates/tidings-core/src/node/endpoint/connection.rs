@@ -99,13 +99,13 @@ impl Connection {
 
     /// Takes bytes from the stream. No bytes mean its end.
     pub(super) fn read(&mut self, cx: &mut Context<'_>, bytes: &[u8]) {
-        let most_unread = cx.node.config().limits.decode.max_packet_bytes.saturating_mul(MAX_UNREAD_PACKETS);
+        let max_unread = cx.node.config().limits.decode.max_packet_bytes.saturating_mul(MAX_UNREAD_PACKETS);
         match self.stage {
             Stage::Connecting | Stage::Securing if bytes.is_empty() => self.close(cx, Outcome::Failed),
             Stage::Connecting => self.misuse(cx, "call handle_connected before handle_read"),
             Stage::Securing => self.misuse(cx, "with SecuredStreams, call handle_secured before handle_read"),
             _ if bytes.is_empty() => self.is_at_end = true,
-            Stage::Open if self.is_writing && self.link.unread() + bytes.len() > most_unread => {
+            Stage::Open if self.is_writing && self.link.unread() + bytes.len() > max_unread => {
                 self.fail(cx, LinkError::Trailing);
             }
             Stage::Open => self.link.receive(bytes),

@@ -45,14 +45,14 @@ impl Datagrams {
         if self.carry(exchange) { Some(self.max_bytes.saturating_sub(HEADER + TOKEN)) } else { None }
     }
 
-    /// Accepts up to `most` parts from the peer of an exchange, if datagrams carry it.
-    pub(crate) fn await_parts(&mut self, now: Instant, exchange: ExchangeId, from: NodeHash, most: usize) {
+    /// Accepts up to `max_count` parts from the peer of an exchange, if datagrams carry it.
+    pub(crate) fn await_parts(&mut self, now: Instant, exchange: ExchangeId, from: NodeHash, max_count: usize) {
         let Some(open) = self.open.get(&exchange) else { return };
         let awaited = &mut self.parts.0;
         while awaited.len() >= MAX_AWAITED || awaited.front().is_some_and(|oldest| oldest.until <= now) {
             awaited.pop_front();
         }
-        awaited.push_back(Awaited { number: open.number, from, until: now + PART_TIMEOUT, left: most });
+        awaited.push_back(Awaited { number: open.number, from, until: now + PART_TIMEOUT, left: max_count });
     }
 
     /// Sends a part to the peer of an exchange. That peer has answered this node's question or returned its token, so

@@ -79,9 +79,9 @@ impl Proofs {
     }
 
     /// Returns the age of a question that the process `run` at `from` sent when its clock showed `clock_ms`: how much
-    /// longer it took than the quickest one, or all its time if that delay exceeds `MAX_DELAY`, plus `MAX_DRIFT`. Notes a
-    /// new quickest one. Returns `None` if the process has not returned a token from there, or its clock has since run
-    /// ahead or gone back.
+    /// longer it took than the quickest one, or all its time if that delay exceeds `MAX_DELAY`, plus `MAX_DRIFT`. Notes
+    /// a new quickest one. Returns `None` if the process has not returned a token from there, or its clock has since
+    /// run ahead or gone back.
     ///
     /// Protocol: `fastest-question`.
     pub(super) fn age(&mut self, now: Instant, from: SocketAddr, run: Run, clock_ms: u32) -> Option<Duration> {

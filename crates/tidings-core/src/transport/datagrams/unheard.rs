@@ -68,12 +68,12 @@ impl Unheard {
             return;
         }
 
-        let most = if miss == Miss::SilenceUnderLoss { MAX_MISSES_UNDER_LOSS } else { MAX_MISSES };
+        let max_misses = if miss == Miss::SilenceUnderLoss { MAX_MISSES_UNDER_LOSS } else { MAX_MISSES };
         record.times = record.times.saturating_add(1);
         if miss == Miss::Stray {
-            record.times = record.times.max(most);
+            record.times = record.times.max(max_misses);
         }
-        if let Some(again) = record.times.checked_sub(most) {
+        if let Some(again) = record.times.checked_sub(max_misses) {
             record.until = now + INITIAL_TCP_ONLY_TIME * (1 << again.min(MAX_DOUBLINGS));
         }
     }

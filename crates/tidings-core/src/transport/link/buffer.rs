@@ -51,9 +51,9 @@ impl Buffer {
         count
     }
 
-    /// Frees the storage if it is unused and longer than `most` bytes.
-    pub(super) fn shrink(&mut self, most: usize) {
-        if self.bytes().is_empty() && self.storage.len() > most {
+    /// Frees the storage if it is unused and longer than `max_len` bytes.
+    pub(super) fn shrink(&mut self, max_len: usize) {
+        if self.bytes().is_empty() && self.storage.len() > max_len {
             *self = Buffer::default();
         }
     }

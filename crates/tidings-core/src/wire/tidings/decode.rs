@@ -45,7 +45,7 @@ pub fn decode(bytes: &[u8], limits: &DecodeLimits) -> Result<Decoded, DecodeErro
 
 /// Decodes a packet like [`decode`]. `known` looks up the ids that this node already knows by their encoded form.
 pub(crate) fn decode_known(bytes: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> Result<Decoded, DecodeError> {
-    let mut reader = Reader {
+    let mut reader = MessageReader {
         limits,
         known,
         message: Message { revision: 0, lowest_revision: 0, ..Message::new(Kind::Open, NodeHash(0), Run::FIRST, 0) },
@@ -79,7 +79,7 @@ const PACKET: &str = "TidingsPacketPb";
 const MESSAGE: &str = "TidingsPb";
 
 /// The part of a message that has been read so far.
-struct Reader<'a> {
+struct MessageReader<'a> {
     limits: &'a DecodeLimits,
     known: KnownIds<'a>,
     /// Its `kind`, `sender`, `run` and `delta` are placeholders until `finish` has checked the next four fields.
@@ -92,7 +92,7 @@ struct Reader<'a> {
     skipped: usize,
 }
 
-impl Reader<'_> {
+impl MessageReader<'_> {
     fn field(&mut self, tag: u32, value: Value<'_>) -> Result<(), DecodeError> {
         match (tag, value) {
             (tag::message::OWN, Value::Bytes(body)) => {
@@ -164,7 +164,7 @@ impl Reader<'_> {
 
     /// Checks the kind, revisions, sender, run and counter. Returns the message and the number of skipped parts.
     fn finish(self) -> Result<(Message, usize), DecodeError> {
-        let Reader { message, kind, sender, run, .. } = self;
+        let MessageReader { message, kind, sender, run, .. } = self;
         let kind = match kind {
             1 => Kind::Open,
             2 => Kind::Probe,
@@ -227,10 +227,10 @@ impl Reader<'_> {
     }
 }
 
-/// Returns up to `most` eight-byte numbers, and how many were skipped as surplus or truncated.
-fn numbers(bytes: &[u8], most: usize) -> (impl Iterator<Item = u64>, usize) {
+/// Returns up to `max_count` eight-byte numbers, and how many were skipped as surplus or truncated.
+fn numbers(bytes: &[u8], max_count: usize) -> (impl Iterator<Item = u64>, usize) {
     let (whole, rest) = bytes.as_chunks();
-    let taken = &whole[..whole.len().min(most)];
+    let taken = &whole[..whole.len().min(max_count)];
     (taken.iter().copied().map(u64::from_le_bytes), whole.len() - taken.len() + usize::from(!rest.is_empty()))
 }
 

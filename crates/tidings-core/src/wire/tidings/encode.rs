@@ -6,14 +6,14 @@ use bytes::Bytes;
 
 use crate::basics::protobuf::{Fields, Sink};
 use crate::wire::tidings::{
-    Broadcast, Entry, Extras, Kind, Message, Named, Packet, ProbeOutcome, Range, Receipt, Refusal, Report, Status,
-    Told, UserMessage, Versions, tag,
+    Broadcast, Entry, Extras, Kind, Message, Named, OutgoingExtras, Packet, ProbeOutcome, Range, Receipt, Refusal,
+    Report, Status, UserMessage, Versions, tag,
 };
 
 /// Encodes a packet, without the length prefix used on streams.
 #[must_use]
 pub fn encode(packet: &Packet) -> Bytes {
-    encode_with(packet, &Versions::NONE, &Told::default(), 0)
+    encode_with(packet, &Versions::NONE, &OutgoingExtras::default(), 0)
 }
 
 /// Encodes a packet like [`encode`], and appends its [`Versions`] and [`Extras`]. `room` limits only the busy members:
@@ -21,17 +21,17 @@ pub fn encode(packet: &Packet) -> Bytes {
 pub(crate) fn encode_with(
     Packet { cluster_id, message }: &Packet,
     versions: &Versions,
-    told: &Told,
+    extras: &OutgoingExtras,
     room: usize,
 ) -> Bytes {
     let len = message.body_len();
     let mut out =
-        Vec::with_capacity(len + cluster_id.len() + 16 + 8 * told.refusing.len() + 16 * told.busy_members.len());
+        Vec::with_capacity(len + cluster_id.len() + 16 + 8 * extras.refusing.len() + 16 * extras.busy_members.len());
     out.bytes(tag::CLUSTER_ID, cluster_id.as_bytes());
     out.head(tag::TIDINGS, len);
     message.write(&mut out);
     versions.put(&mut out);
-    Extras::put(&mut out, told, room);
+    Extras::put(&mut out, extras, room);
     Bytes::from(out)
 }
 

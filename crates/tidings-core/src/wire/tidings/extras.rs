@@ -85,26 +85,26 @@ impl<'a> Extras<'a> {
     }
 
     /// Appends the fields to a packet. Busy members are added only while the packet stays within `room` bytes.
-    pub(super) fn put(packet: &mut Vec<u8>, told: &Told, room: usize) {
-        packet.packed(tag::REFUSING, told.refusing.iter().take(MAX_REFUSING).map(|node| node.0.to_le_bytes()));
-        packet.uint(tag::BUSY_MS, told.busy_for.map_or(0, |time| millis(time).max(1)));
-        if let Some(Unsynced { lead }) = told.unsynced {
+    pub(super) fn put(packet: &mut Vec<u8>, extras: &OutgoingExtras, room: usize) {
+        packet.packed(tag::REFUSING, extras.refusing.iter().take(MAX_REFUSING).map(|node| node.0.to_le_bytes()));
+        packet.uint(tag::BUSY_MS, extras.busy_for.map_or(0, |time| millis(time).max(1)));
+        if let Some(Unsynced { lead }) = extras.unsynced {
             let lead = lead.map(SyncedMember::encode).unwrap_or_default();
             packet.head(tag::UNSYNCED, lead.len());
             packet.raw(&lead);
         }
-        packet.fixed64(tag::BROADCAST_SUM, told.broadcast_sum);
+        packet.fixed64(tag::BROADCAST_SUM, extras.broadcast_sum);
         let fitting = room.saturating_sub(packet.len() + BUSY_HEAD) / BUSY_LEN;
         packet.packed(
             tag::BUSY_MEMBERS,
-            told.busy_members.iter().take(fitting.min(MAX_BUSY_MEMBERS)).map(BusyMember::encode),
+            extras.busy_members.iter().take(fitting.min(MAX_BUSY_MEMBERS)).map(BusyMember::encode),
         );
     }
 }
 
 /// The fields of a packet that this node sends; see [`Extras`].
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Told {
+pub(crate) struct OutgoingExtras {
     pub(crate) refusing: Vec<NodeHash>,
     pub(crate) busy_for: Option<Duration>,
     pub(crate) busy_members: Vec<BusyMember>,
@@ -163,7 +163,7 @@ mod tests {
         let lead = Some(SyncedMember { member: NodeHash(u64::MAX - 1), age_ms: 70_000 });
         for unsynced in [None, Some(Unsynced { lead: None }), Some(Unsynced { lead })] {
             let mut packet = Vec::new();
-            Extras::put(&mut packet, &Told { unsynced, ..Told::default() }, 0);
+            Extras::put(&mut packet, &OutgoingExtras { unsynced, ..OutgoingExtras::default() }, 0);
             assert_eq!(Extras::of(&packet).unsynced, unsynced);
         }
     }
@@ -176,18 +176,18 @@ mod tests {
             busy_for: Duration::from_secs(100_000),
         };
         let busy_for = Some(Duration::from_millis(1_500));
-        let told = Told {
+        let extras = OutgoingExtras {
             refusing: [NodeHash(3)].into(),
             busy_for,
             busy_members: (0..20).map(busy).collect(),
-            ..Told::default()
+            ..OutgoingExtras::default()
         };
         for (room, expected) in [(0, 0), (50, 2), (1_000, MAX_BUSY_MEMBERS)] {
             let mut packet = Vec::new();
-            Extras::put(&mut packet, &told, room);
+            Extras::put(&mut packet, &extras, room);
             let read = Extras::of(&packet);
             assert!(read.refusing.contains(NodeHash(3)) && read.busy_for == busy_for);
-            assert_eq!(read.busy_members.iter().collect::<Vec<_>>(), told.busy_members[..expected]);
+            assert_eq!(read.busy_members.iter().collect::<Vec<_>>(), extras.busy_members[..expected]);
             assert!(expected == 0 || packet.len() <= room);
         }
     }

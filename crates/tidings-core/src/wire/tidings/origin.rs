@@ -70,13 +70,14 @@ pub(crate) fn with_clock(packet: &[u8], now: Instant) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::tidings::{Kind, Message, Packet, Told, Versions, encode_with};
+    use crate::wire::tidings::{Kind, Message, OutgoingExtras, Packet, Versions, encode_with};
 
     #[test]
     fn trailing_clock_field_decodes_and_wraps() {
         let run = Run::new(7).unwrap();
         let message = Message { void_after_ms: 5_000, ..Message::new(Kind::Open, NodeHash(3), run, 9) };
-        let packet = encode_with(&Packet { cluster_id: "".into(), message }, &Versions::NONE, &Told::default(), 0);
+        let packet =
+            encode_with(&Packet { cluster_id: "".into(), message }, &Versions::NONE, &OutgoingExtras::default(), 0);
         let origin =
             Origin { sender: NodeHash(3), run, counter: 9, void_after: Duration::from_secs(5), clock_ms: None };
         assert_eq!(Origin::of(&packet), Some(origin));

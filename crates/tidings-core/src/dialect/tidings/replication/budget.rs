@@ -7,8 +7,8 @@ use crate::exchange::Source;
 /// The byte budget of one round. Half of it is reserved for key-values.
 pub(super) const BYTES_PER_ROUND: usize = 448 << 10;
 
-/// When several hosts ask, each gets at most `1 / HOST_SHARE_DIVISOR` of what the others leave. So a host that asks without
-/// end cannot starve them.
+/// When several hosts ask, each gets at most `1 / HOST_SHARE_DIVISOR` of what the others leave. So a host that asks
+/// without end cannot starve them.
 pub(super) const HOST_SHARE_DIVISOR: usize = 4;
 
 /// The most hosts that can ask in one round without this node counting as crowded.

@@ -10,7 +10,7 @@ use crate::knowledge::Knowledge;
 use crate::pacer::{Bucket, COALESCE_DELAY, Carrier, Dial};
 use crate::wire::tidings::{NodeHash, Slice};
 
-use super::super::membership::Drawn;
+use super::super::membership::HashAndId;
 use super::super::view::NEVER;
 use super::Replicator;
 
@@ -148,7 +148,7 @@ impl Changes {
     /// Protocol: `slices`.
     fn untold(&mut self, bits: u32) -> (Vec<Slice>, u8) {
         let mut slices = Vec::new();
-        let mut most = 0;
+        let mut max_offers = 0;
         let mut next = self.next;
         for (owner, change) in self.from(self.next).filter(|(_, change)| change.offers > 0) {
             let slice = Slice::of(owner, bits);
@@ -159,10 +159,10 @@ impl Changes {
                 }
                 slices.push(slice);
             }
-            most = most.max(change.offers);
+            max_offers = max_offers.max(change.offers);
         }
         self.next = next;
-        (slices, most)
+        (slices, max_offers)
     }
 }
 
@@ -217,17 +217,17 @@ impl Replicator<'_> {
     /// Queues one offer of each slice, to `successor` or else to random members, and adds the recipients to `drawn`.
     ///
     /// Protocol: `offer-fallback`.
-    fn queue_wave(&mut self, slices: &[Slice], successor: Option<Drawn>, drawn: &mut Vec<NodeHash>) {
+    fn queue_wave(&mut self, slices: &[Slice], successor: Option<HashAndId>, drawn: &mut Vec<NodeHash>) {
         let now = self.at.now;
         let changes = &mut self.replication.changes;
         for &slice in slices {
-            let but = if slices.len() == 1 { &drawn[..] } else { &[] };
+            let excluded = if slices.len() == 1 { &drawn[..] } else { &[] };
             let recipient = if successor.is_some() {
                 successor.clone()
             } else if self.knowledge.pacer.is_busy(now) {
-                self.view.draw_any_partner(self.knowledge, now, but, NEVER)
+                self.view.draw_any_partner(self.knowledge, now, excluded, NEVER)
             } else {
-                self.view.draw_partner(self.knowledge, now, but, NEVER)
+                self.view.draw_partner(self.knowledge, now, excluded, NEVER)
             };
             let Some((to, id)) = recipient else {
                 changes.offered(slice);

@@ -33,7 +33,7 @@ const MAX_CHANGES_SCANNED: usize = 32;
 
 /// The bytes that the lists of a reply may take.
 #[derive(Clone, Copy, Debug)]
-pub(in super::super) struct Room {
+pub(in super::super) struct ReplyRoom {
     /// In the packet of the reply itself.
     pub(in super::super) in_packet: usize,
     /// In each further datagram.
@@ -44,7 +44,7 @@ pub(in super::super) struct Room {
 
 /// The lists of a reply, and those of its further datagrams.
 #[derive(Debug)]
-pub(in super::super) struct Reply {
+pub(in super::super) struct ListsReply {
     pub(in super::super) lists: Lists,
     pub(in super::super) parts: Vec<Lists>,
 }
@@ -55,7 +55,7 @@ struct FreeRoom {
     in_parts: Vec<usize>,
 }
 
-impl Reply {
+impl ListsReply {
     /// Adds an update to the first datagram that has room for it. Returns whether there was one.
     fn add_update(&mut self, roster: &Roster, update: Update, free: &mut FreeRoom) -> bool {
         let len = update.len(roster.is_by_place());
@@ -187,9 +187,9 @@ impl Replicator<'_> {
         reader: NodeHash,
         theirs: &Lists,
         is_acceptor: bool,
-        room: Room,
-    ) -> Reply {
-        let mut reply = Reply { lists: roster.lists(), parts: Vec::new() };
+        room: ReplyRoom,
+    ) -> ListsReply {
+        let mut reply = ListsReply { lists: roster.lists(), parts: Vec::new() };
         if !roster.can_read(theirs) {
             if is_acceptor && let Some(offer) = &theirs.offer {
                 reply.lists.offer = Some(self.counter_offer(roster, offer, room));
@@ -244,21 +244,21 @@ impl Replicator<'_> {
 
     /// Returns an offer in place of the peer's, which this node cannot read. If that one was to compare the slice in
     /// full, this one has a random part of all members.
-    fn counter_offer(&mut self, roster: &Roster, theirs: &Offer, room: Room) -> Offer {
+    fn counter_offer(&mut self, roster: &Roster, theirs: &Offer, room: ReplyRoom) -> Offer {
         let is_exact = matches!(theirs, Offer::All(hints) if hints.iter().all(|hint| matches!(hint, Hint::Exact(_))));
         let first = self.knowledge.random.index(roster.len());
         let places = (first..roster.len())
             .chain(0..first)
             .filter(|place| is_exact || self.replication.changes.get(roster.replicas[*place].hash).is_some());
-        let most = room.in_packet.min(room.in_part).saturating_sub(EMPTY_LISTS_LEN) / TAGGED_VERSION_LEN;
-        Offer::Changed(places.take(most).map(|place| self.listed(roster, place, is_exact)).collect())
+        let max_count = room.in_packet.min(room.in_part).saturating_sub(EMPTY_LISTS_LEN) / TAGGED_VERSION_LEN;
+        Offer::Changed(places.take(max_count).map(|place| self.listed(roster, place, is_exact)).collect())
     }
 
     /// Adds to `reply` the key-values of each place above the version beside it. Each owner's go whole or not at all, so
     /// that a batch arrives in one step.
     ///
     /// Protocol: `whole-update`.
-    fn give(&mut self, roster: &Roster, behind: &[(usize, u64)], room: Room, reply: &mut Reply) {
+    fn give(&mut self, roster: &Roster, behind: &[(usize, u64)], room: ReplyRoom, reply: &mut ListsReply) {
         // Some room stays free for the first owners that are too long.
         let reserved = behind.len().min(MAX_LONG_OWNERS / 4);
         let taken = reply.lists.body_len() + EMPTY_LISTS_LEN + reserved * TAGGED_VERSION_LEN;

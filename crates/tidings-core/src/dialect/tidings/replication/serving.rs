@@ -36,7 +36,7 @@ const REFERRAL_TTL: Duration = Duration::from_secs(5);
 /// A transfer that this node serves.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-struct Place {
+struct Slot {
     reader: NodeHash,
     host: Source,
     /// When the last piece was sent.
@@ -49,7 +49,7 @@ struct Place {
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Serving {
-    places: BTreeMap<ExchangeId, Place>,
+    places: BTreeMap<ExchangeId, Slot>,
     /// The last readers that got all that they lacked, latest first.
     finished: VecDeque<(Instant, NodeHash)>,
     /// The number of refusals so far, by which readers are spread over the members.
@@ -70,12 +70,12 @@ impl Serving {
     ///
     /// Protocol: `transfer-slots`, `referrals`.
     fn admits(&self, now: Instant, host: Source) -> bool {
-        let its_own = self.places.values().filter(|place| place.host == host).count();
+        let its_own = self.places.values().filter(|slot| slot.host == host).count();
         let is_shared = its_own < self.places.len() || self.trusted_budget.is_shared_with(host);
-        let under_way = self.places.values().filter(|place| now < place.sent_at + MAX_HOLD);
+        let under_way = self.places.values().filter(|slot| now < slot.sent_at + MAX_HOLD);
         self.places.len() < MAX_TRANSFERS
             && (its_own < MAX_TRANSFERS / HOST_SHARE_DIVISOR || !is_shared)
-            && under_way.map(|place| place.slow_bytes).sum::<usize>() < MAX_BYTES_IN_FLIGHT
+            && under_way.map(|slot| slot.slow_bytes).sum::<usize>() < MAX_BYTES_IN_FLIGHT
     }
 
     /// Returns the members that a refused reader should ask instead, or none if it should ask this node again.
@@ -87,7 +87,7 @@ impl Serving {
     fn refer(&mut self, now: Instant, reader: NodeHash) -> Vec<NodeHash> {
         let finished = self.finished.iter().filter(|(at, member)| now < *at + REFERRAL_TTL && *member != reader);
         let finished = finished.map(|(_, member)| *member);
-        let Some(long) = self.places.values().find(|place| place.slow_bytes >= MAX_BYTES_IN_FLIGHT) else {
+        let Some(long) = self.places.values().find(|slot| slot.slow_bytes >= MAX_BYTES_IN_FLIGHT) else {
             return finished.collect();
         };
         self.refusals = self.refusals.wrapping_add(1);
@@ -145,8 +145,8 @@ impl Replicator<'_> {
 
         let is_fast = last.is_some_and(|last| now < last.sent_at + FAST_PATH_RTT);
         let slow_bytes = if is_fast || !is_trusted { 0 } else { len };
-        let place = Place { reader: reader.hash, host, sent_at: now, slow_bytes };
-        self.replication.serving.places.insert(reader.exchange, place);
+        let slot = Slot { reader: reader.hash, host, sent_at: now, slow_bytes };
+        self.replication.serving.places.insert(reader.exchange, slot);
         Ok(delta)
     }
 

@@ -10,7 +10,7 @@ use crate::exchange::Purpose;
 use crate::pacer::{Bucket, Dial};
 use crate::wire::tidings::{Message, NodeHash, PieceSize};
 
-use super::super::membership::{Drawn, is_wanted};
+use super::super::membership::{HashAndId, is_wanted};
 use super::super::view::NEVER;
 use super::Replicator;
 use super::short::SHORT_PIECE;
@@ -145,7 +145,7 @@ impl Replicator<'_> {
     }
 
     /// Returns the index of the first owner for which a server is free, and that server.
-    fn first_with_server(&mut self, owners: &[NodeHash]) -> Option<(usize, Drawn)> {
+    fn first_with_server(&mut self, owners: &[NodeHash]) -> Option<(usize, HashAndId)> {
         for (index, owner) in owners.iter().take(MAX_OWNERS).enumerate() {
             if let Some(server) = self.server_for(*owner) {
                 return Some((index, server));
@@ -200,7 +200,7 @@ impl Replicator<'_> {
     }
 
     /// Returns a member that this node can dial.
-    fn dialable(&self, member: NodeHash) -> Option<Drawn> {
+    fn dialable(&self, member: NodeHash) -> Option<HashAndId> {
         let (id, peer) = self.view.membership.member(self.knowledge, member)?;
         let answers = !self.view.detection.one_way.is_unreachable(member) && !self.view.detection.is_in_doubt(member);
         if answers && is_wanted(&self.knowledge.config, id, peer) { Some((member, id.clone())) } else { None }
@@ -208,14 +208,14 @@ impl Replicator<'_> {
 
     /// Returns the peer to ask for an owner's key-values: the one that showed them, or the owner, and after failures
     /// also any member. Returns `None` if these serve this node already.
-    fn server_for(&mut self, owner: NodeHash) -> Option<Drawn> {
+    fn server_for(&mut self, owner: NodeHash) -> Option<HashAndId> {
         let lacking = self.replication.lacking.get(&owner)?;
         let preferred: &[NodeHash] = match lacking.failures % 3 {
             0 => &[lacking.source, owner],
             1 => &[owner, lacking.source],
             _ => &[],
         };
-        let dialable: Vec<Drawn> = preferred.iter().filter_map(|member| self.dialable(*member)).collect();
+        let dialable: Vec<HashAndId> = preferred.iter().filter_map(|member| self.dialable(*member)).collect();
         let serving: Vec<NodeHash> = self.replication.transfers.pulls.keys().copied().collect();
         if dialable.is_empty() {
             return self.view.draw_live(self.knowledge, self.at.now, &serving, NEVER);
@@ -223,14 +223,15 @@ impl Replicator<'_> {
         dialable.into_iter().find(|(member, _)| !serving.contains(member))
     }
 
-    /// Returns the size of the next piece: at most `most` bytes, and a share of the room for events. Without such room,
-    /// returns `None`, except for `MAX_PULLS` pieces a round of up to `GUARANTEED_PIECE` bytes, whatever `most` is.
+    /// Returns the size of the next piece: at most `max_bytes` bytes, and a share of the room for events. Without such
+    /// room, returns `None`, except for `MAX_PULLS` pieces a round of up to `GUARANTEED_PIECE` bytes, whatever
+    /// `max_bytes` is.
     ///
     /// Protocol: `subscriber-pace`.
-    fn next_size(&self, most: usize) -> Option<PieceSize> {
+    fn next_size(&self, max_bytes: usize) -> Option<PieceSize> {
         let transfers = &self.replication.transfers;
         let pulls = MAX_PULLS as usize;
-        let bytes = transfers.piece.min(most);
+        let bytes = transfers.piece.min(max_bytes);
         let Some(room) = self.knowledge.replication_settings.event_room else {
             return Some(PieceSize { bytes, key_values: None });
         };

@@ -40,7 +40,7 @@ impl Fields for Versions {
         }
         out.uint(tag::SHORT_TABLE, u64::from(self.short_table));
         if !self.deletions_known.is_empty() {
-            out.nested(tag::DELETIONS_KNOWN, &Named { items: &self.deletions_known, by_place: false });
+            out.nested(tag::DELETIONS_KNOWN, &OwnerList { items: &self.deletions_known, by_place: false });
         }
         if let Some(ended) = &self.ended {
             out.nested(tag::ENDED, ended);
@@ -58,17 +58,17 @@ impl Fields for Lists {
         out.fixed64(tag::SLICE_SUM, self.sum);
         match &self.offer {
             Some(Offer::All(hints)) => out.nested(tag::ALL, &Hints(hints)),
-            Some(Offer::Changed(items)) => out.nested(tag::CHANGED, &Named { items, by_place }),
+            Some(Offer::Changed(items)) => out.nested(tag::CHANGED, &OwnerList { items, by_place }),
             None => {}
         }
         if !self.asks.is_empty() {
-            out.nested(tag::ASKS, &Named { items: &self.asks, by_place });
+            out.nested(tag::ASKS, &OwnerList { items: &self.asks, by_place });
         }
         if !self.updates.is_empty() {
-            out.nested(tag::UPDATES, &Named { items: &self.updates, by_place });
+            out.nested(tag::UPDATES, &OwnerList { items: &self.updates, by_place });
         }
         if !self.long.is_empty() {
-            out.nested(tag::LONG, &Named { items: &self.long, by_place });
+            out.nested(tag::LONG, &OwnerList { items: &self.long, by_place });
         }
     }
 }
@@ -98,12 +98,12 @@ trait Item {
     fn write(&self, out: &mut impl Sink);
 }
 
-struct Named<'a, T> {
+struct OwnerList<'a, T> {
     items: &'a [T],
     by_place: bool,
 }
 
-impl<T: Item> Fields for Named<'_, T> {
+impl<T: Item> Fields for OwnerList<'_, T> {
     fn write(&self, out: &mut impl Sink) {
         let mut next = 0;
         for item in self.items {
@@ -251,12 +251,12 @@ impl Versions {
         let by_place = sum.is_some();
         let listed = |list| named(list, by_place, |name, rest| Some(Listed { name, hint: rest.hint()? }));
         let offer = match (all, changed) {
-            (Some(list), _) => Some(Offer::All(items(list, Rest::hint)?)),
+            (Some(list), _) => Some(Offer::All(items(list, ListReader::hint)?)),
             (None, Some(list)) => Some(Offer::Changed(listed(list)?)),
             (None, None) => None,
         };
 
-        let mut count = Count { left: limits.max_key_values, skipped: 0 };
+        let mut count = KeyValueBudget { left: limits.max_key_values, skipped: 0 };
         let updates = named(updates, by_place, |name, rest| rest.update(name, &mut count))?;
         versions.lists = Some(Lists { slice, sum, offer, asks: listed(asks)?, updates, long: listed(long)? });
         Ok((versions, count.skipped))
@@ -264,8 +264,8 @@ impl Versions {
 }
 
 /// Reads a list of at most [`MAX_LIST_ITEMS`] items. A longer list or an invalid item is an error.
-fn items<'a, T>(list: &'a [u8], mut item: impl FnMut(&mut Rest<'a>) -> Option<T>) -> Result<Vec<T>, DecodeError> {
-    let mut rest = Rest(list);
+fn items<'a, T>(list: &'a [u8], mut item: impl FnMut(&mut ListReader<'a>) -> Option<T>) -> Result<Vec<T>, DecodeError> {
+    let mut rest = ListReader(list);
     let mut items = Vec::new();
     while !rest.0.is_empty() {
         if items.len() >= MAX_LIST_ITEMS {
@@ -281,7 +281,7 @@ fn items<'a, T>(list: &'a [u8], mut item: impl FnMut(&mut Rest<'a>) -> Option<T>
 fn named<'a, T>(
     list: &'a [u8],
     by_place: bool,
-    mut item: impl FnMut(u64, &mut Rest<'a>) -> Option<T>,
+    mut item: impl FnMut(u64, &mut ListReader<'a>) -> Option<T>,
 ) -> Result<Vec<T>, DecodeError> {
     let mut next = 0;
     items(list, |rest| {
@@ -292,15 +292,15 @@ fn named<'a, T>(
 }
 
 /// How many more key-values a packet may hold, and how many were skipped.
-struct Count {
+struct KeyValueBudget {
     left: usize,
     skipped: usize,
 }
 
 /// The unread rest of a list.
-struct Rest<'a>(&'a [u8]);
+struct ListReader<'a>(&'a [u8]);
 
-impl<'a> Rest<'a> {
+impl<'a> ListReader<'a> {
     fn varint(&mut self) -> Option<u64> {
         decode_varint(&mut self.0).ok()
     }
@@ -331,7 +331,7 @@ impl<'a> Rest<'a> {
 
     /// Reads an update, or returns `None` if it is malformed. Key-values beyond `count.left` are read but skipped, and
     /// `to` is then lowered to the last version kept.
-    fn update(&mut self, name: u64, count: &mut Count) -> Option<Update> {
+    fn update(&mut self, name: u64, count: &mut KeyValueBudget) -> Option<Update> {
         let from = self.above(0)?;
         let head = self.varint()?;
 

@@ -16,7 +16,7 @@ use crate::wire::tidings::{Ended, Entry, Named, NodeHash, Status, entry_len};
 
 use super::Tidings;
 use super::hear::report_of;
-use super::last_writes::Turn;
+use super::last_writes::RoundRobin;
 use super::membership::is_wanted;
 use super::sender::Sender;
 
@@ -35,15 +35,15 @@ const MAX_SCANNED: usize = 512;
 /// The progress of the search.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(super) struct Inheritance {
+pub(super) struct EndedFetch {
     /// Where the next page of each member that has answered begins. `None` after its last one.
     cursors: BTreeMap<NodeHash, Option<NodeHash>>,
     sources: u8,
     pages: u16,
-    turn: Turn,
+    turn: RoundRobin,
 }
 
-impl Inheritance {
+impl EndedFetch {
     fn cursor(&self, member: NodeHash) -> Option<NodeHash> {
         self.cursors.get(&member).copied().unwrap_or(Some(NodeHash(0)))
     }
@@ -58,13 +58,13 @@ impl Tidings {
     ///
     /// Protocol: `fetched-slots`.
     pub(super) fn next_page(&mut self, knowledge: &mut Knowledge) -> Option<Purpose> {
-        let is_over = self.inheritance.is_over();
+        let is_over = self.ended_fetch.is_over();
         if knowledge.replication_settings.ended_since.is_none() || is_over || !knowledge.catch_up.is_done() {
             return None;
         }
-        let has_more = |member| self.inheritance.cursor(member).is_some();
-        self.inheritance.turn = self.next_turn(knowledge, self.inheritance.turn, has_more)?;
-        Some(Purpose::ListEnded(self.inheritance.turn.member))
+        let has_more = |member| self.ended_fetch.cursor(member).is_some();
+        self.ended_fetch.turn = self.next_turn(knowledge, self.ended_fetch.turn, has_more)?;
+        Some(Purpose::ListEnded(self.ended_fetch.turn.member))
     }
 
     /// Returns whether a member has yet to list its ended members, or their key-values have yet to arrive.
@@ -74,12 +74,12 @@ impl Tidings {
         }
 
         let has_more = |(member, id)| {
-            self.inheritance.cursor(member).is_some()
+            self.ended_fetch.cursor(member).is_some()
                 && !self.detection.one_way.is_unreachable(member)
                 && knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer))
         };
         let mut live = self.membership.table.successors(NodeHash(0), usize::MAX);
-        if !self.inheritance.is_over() && live.any(has_more) {
+        if !self.ended_fetch.is_over() && live.any(has_more) {
             return true;
         }
 
@@ -90,7 +90,7 @@ impl Tidings {
     /// Returns the request for the next page of `member`.
     pub(super) fn ask_for_page(&self, knowledge: &Knowledge, at: Moment, member: NodeHash) -> Option<Ended> {
         let since = knowledge.replication_settings.ended_since?;
-        let cursor = self.inheritance.cursor(member)?;
+        let cursor = self.ended_fetch.cursor(member)?;
         let rows = self.membership.table.rows_from(cursor).take(MAX_SCANNED);
         let known = rows.filter(|(_, id)| knowledge.members.get(id).is_some_and(|peer| peer.shown() != Liveness::Live));
         Some(Ended {
@@ -156,29 +156,29 @@ impl Tidings {
 
     /// Handles the answer to a request for a page.
     pub(super) fn hear_page(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>) {
-        self.inheritance.pages = self.inheritance.pages.saturating_add(1);
+        self.ended_fetch.pages = self.ended_fetch.pages.saturating_add(1);
         let Some(page) = &from.versions.ended else {
             // Older versions do not know the request.
-            self.inheritance.cursors.insert(from.hash, None);
+            self.ended_fetch.cursors.insert(from.hash, None);
             return;
         };
 
-        self.inheritance.cursors.insert(from.hash, page.cursor);
+        self.ended_fetch.cursors.insert(from.hash, page.cursor);
         if page.cursor.is_none() {
-            self.inheritance.sources = self.inheritance.sources.saturating_add(1);
+            self.ended_fetch.sources = self.ended_fetch.sources.saturating_add(1);
         }
 
         let members_before = knowledge.members.len();
         for entry in &page.entries {
-            self.inherit(knowledge, at, from, entry);
+            self.admit_ended(knowledge, at, from, entry);
         }
-        self.inheritance.turn.continues = page.cursor.is_some() && knowledge.members.len() > members_before;
+        self.ended_fetch.turn.continues = page.cursor.is_some() && knowledge.members.len() > members_before;
         self.follow(knowledge, at);
     }
 
     /// Admits the member of a page's entry if it has died or left since `ended_since`, and plans the transfer of its
     /// key-values.
-    fn inherit(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>, entry: &Entry) {
+    fn admit_ended(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>, entry: &Entry) {
         let Named::Id(id) = &entry.node else { return };
         let (seen_ms, ended_ms) = match entry.status {
             Status::Left { seen_ms } => (seen_ms, seen_ms),
@@ -190,8 +190,8 @@ impl Tidings {
             return;
         }
 
-        let (members, mut env) = knowledge.members_told_by(at, from.id, from.source);
-        if members.inherit(&mut env, &report_of(entry, id, from, Some(seen_ms)), ended_at) {
+        let (members, mut env) = knowledge.members_reported_by(at, from.id, from.source);
+        if members.admit_ended(&mut env, &report_of(entry, id, from, Some(seen_ms)), ended_at) {
             let hash = knowledge.hash_of(id);
             // With a row, `follow` does not spread the member as a newcomer.
             self.membership.table.enter(hash, id);

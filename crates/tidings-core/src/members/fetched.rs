@@ -12,7 +12,7 @@ impl Members {
     /// The run challenges no name, takes no other node's place, and does not return if it was forgotten here.
     ///
     /// Protocol: `fetched-age`, `fetched-slots`.
-    pub(crate) fn inherit(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>, ended_at: LastSeen) -> bool {
+    pub(crate) fn admit_ended(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>, ended_at: LastSeen) -> bool {
         let id = report.id;
         let is_name_taken = id.name() == env.config.node_id.name()
             || self.holder_of(id).is_some()
@@ -27,7 +27,7 @@ impl Members {
         let Some(position) = self.take_place(env, report) else { return false };
         self.change(position, |id, peer| {
             let cold = peer.cold_mut();
-            cold.is_inherited = true;
+            cold.is_fetched = true;
             // Peers that missed the end still report the run as live, at any incarnation. Only a sign of life from now
             // on refutes this accusation.
             cold.accusation = Some(Accusation::new(u64::MAX, ended_at, LastSeen::at(env.now)));
@@ -42,12 +42,12 @@ impl Peer {
     /// Returns whether the peer was admitted as an ended member, and has not been live since.
     ///
     /// Protocol: `fetched-stays-ended`.
-    pub(crate) fn is_inherited(&self) -> bool {
-        !self.was_live() && self.cold().is_some_and(|cold| cold.is_inherited)
+    pub(crate) fn is_fetched(&self) -> bool {
+        !self.was_live() && self.cold().is_some_and(|cold| cold.is_fetched)
     }
 
     /// Returns whether the peer was a live member, here or elsewhere, and is now dead or has left.
     pub(crate) fn has_ended(&self) -> bool {
-        self.liveness() != Liveness::Live && (self.was_live() || self.is_inherited())
+        self.liveness() != Liveness::Live && (self.was_live() || self.is_fetched())
     }
 }

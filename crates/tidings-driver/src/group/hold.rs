@@ -50,7 +50,6 @@ pub(super) struct Doubts {
 
 #[derive(Clone, Copy, Debug)]
 struct Outage {
-    began: Instant,
     /// The range of endings that belong to the outage.
     first: Instant,
     last: Instant,
@@ -67,7 +66,7 @@ enum Step {
 impl Doubts {
     pub(super) fn new(backends: &[&Past], situation: Situation) -> Doubts {
         // In a pair, a kill and a rejecting firewall look the same. A node that serves can do without one backend.
-        let needed = |outage: &Outage| if situation.served_until >= outage.began { 2 } else { 1 };
+        let needed = |outage: &Outage| if situation.served_until >= outage.last { 2 } else { 1 };
         let outage = last_outage(backends)
             .filter(|outage| situation.now < outage.over && outage.count_affected(backends) >= needed(outage));
 
@@ -113,10 +112,9 @@ fn last_outage(backends: &[&Past]) -> Option<Outage> {
             Step::Ended { onset } => {
                 live -= 1;
                 if live == 0 {
-                    let first = latest_join.max(onset - TOGETHER);
-                    let new = Outage { began: at, first, last: at, over: Instant::FAR_FUTURE };
                     // A link that flaps continues the outage, or only the backends that got through would be held.
-                    outage = Some(outage.map_or(new, |old| Outage { began: old.began, first: old.first, ..new }));
+                    let first = outage.map_or(latest_join.max(onset - TOGETHER), |old| old.first);
+                    outage = Some(Outage { first, last: at, over: Instant::FAR_FUTURE });
                 }
             }
             Step::Returned(Return { is_restart, .. }) => {

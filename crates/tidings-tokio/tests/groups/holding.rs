@@ -274,6 +274,21 @@ fn consumer_that_serves_holds_only_two_or_more_others() {
 }
 
 #[test]
+fn consumer_that_has_withdrawn_holds_a_sole_backend_that_ends_again() {
+    let mut world = World::new("a b");
+    let group = holding(&world, "a");
+    world.kill("b");
+    world.run(10);
+    world.start("b");
+    world.run(5);
+
+    world.set("a", "mode", "maintenance");
+    world.run(5);
+    world.kill("b");
+    world.keeps(90, &group, "b");
+}
+
+#[test]
 fn empty_list_is_inconclusive_after_a_restart_without_gossip() {
     let folder = env::temp_dir().join(format!("tidings-holding-{}", process::id()));
     fs::create_dir_all(&folder).expect("a temporary folder");

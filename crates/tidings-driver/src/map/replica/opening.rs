@@ -70,7 +70,7 @@ impl Replica {
     /// from the keepers, and opens.
     pub(super) fn advance_opening(&mut self, now: Instant) {
         let is_fetching = self.is_fetching(now);
-        let silent = self.silent_keepers();
+        let mut silent = self.silent_keepers();
         let Some(opening) = &mut self.opening else { return };
         let Some(synced_at) = opening.synced_at else { return };
 
@@ -82,6 +82,10 @@ impl Replica {
             return self.open();
         }
 
+        // A keeper whose answer contradicts its marker would otherwise be asked without a pause.
+        if now < self.next_tick {
+            silent.retain(|keeper| opening.answers.iter().all(|(peer, _)| peer != keeper));
+        }
         if lacks_source && !is_fetching && opening.source_asked_at.is_none_or(|at| at + SOURCE_TIMEOUT <= now) {
             opening.source_asked_at = Some(now);
             if let Some(source) = self.participants.random_open() {

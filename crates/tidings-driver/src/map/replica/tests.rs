@@ -172,6 +172,22 @@ fn map_stays_closed_while_no_open_participant_answers() {
 }
 
 #[test]
+fn keeper_that_contradicts_its_marker_is_asked_at_intervals() {
+    let mut replica = Replica::new("own", 1, &[]);
+    replica.insert_participant(&id(1), true);
+    replica.set_synced(NOW, true);
+    let now = Instant::from_secs(2);
+    replica.handle_timeout(now);
+    assert_eq!(sent(&mut replica).len(), 1);
+
+    replica.handle_message(now, &id(1), &Message::new(Kind::Tell).encode());
+    replica.handle_timeout(now);
+    assert_eq!(sent(&mut replica).len(), 0);
+    replica.handle_timeout(now + TICK);
+    assert_eq!(sent(&mut replica).len(), 1);
+}
+
+#[test]
 fn repaired_entry_is_offered_on_unless_gossip_brings_it() {
     for (is_gossiped, offers) in [(false, 1), (true, 0)] {
         let mut replica = opened(&[]);

@@ -34,6 +34,7 @@ mod scenario;
 mod sealed_datagrams;
 mod secret_file;
 pub mod seeds;
+mod shared_map;
 mod soup;
 #[cfg(not(test))]
 #[allow(dead_code, reason = "the agent needs it")]
@@ -53,6 +54,7 @@ pub use key_file::key_file;
 pub use link::link;
 pub use scenario::scenario;
 pub use sealed_datagrams::sealed_datagrams;
+pub use shared_map::shared_map;
 
 /// The body of a fuzz target: a function that checks arbitrary bytes.
 #[cfg(not(test))]
@@ -60,7 +62,7 @@ pub type Body = fn(&[u8]);
 
 /// The name and body of each fuzz target.
 #[cfg(not(test))]
-pub const TARGETS: [(&str, Body); 16] = [
+pub const TARGETS: [(&str, Body); 17] = [
     ("against_prost", against_prost),
     ("agent_events", agent_events),
     ("agent_http", agent_http),
@@ -79,6 +81,7 @@ pub const TARGETS: [(&str, Body); 16] = [
     ("recording", recording),
     ("scenario", scenario),
     ("sealed_datagrams", sealed_datagrams),
+    ("shared_map", shared_map),
 ];
 
 /// Decodes `data` as an aiocluster packet.

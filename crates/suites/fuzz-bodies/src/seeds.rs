@@ -9,7 +9,7 @@ use tidings_core::wire::frame;
 use tidings_core::{Address, KeyValueUpdate, MAX_VERSION, NodeId, Settings, ValueStatus};
 
 use crate::corpus::Inputs;
-use crate::{cluster, crowd, datagrams, endpoint, key_file, link, recordings, scenario, sealed_datagrams};
+use crate::{cluster, crowd, datagrams, endpoint, key_file, link, recordings, scenario, sealed_datagrams, shared_map};
 
 /// The seeds of a target.
 #[must_use]
@@ -35,8 +35,10 @@ fn all() -> Vec<(&'static str, &'static str, Vec<u8>)> {
     let keys = key_file::seeds().into_iter().map(|(name, input)| ("key_file", name, input));
     let links = link::seeds().into_iter().map(|(name, input)| ("link", name, input));
     let endpoints = endpoint::seeds().into_iter().map(|(name, input)| ("endpoint", name, input));
+    let maps = shared_map::seeds().into_iter().map(|(name, input)| ("shared_map", name, input));
     let texts = texts().into_iter().map(|(target, name, input)| (target, name, input.to_vec()));
-    let all = packets.chain(messages).chain(frames).chain(recordings).chain(dear).chain(links).chain(endpoints);
+    let all =
+        packets.chain(messages).chain(frames).chain(recordings).chain(dear).chain(links).chain(endpoints).chain(maps);
     all.chain(both).chain(clusters).chain(scenarios).chain(datagrams).chain(sealed).chain(keys).chain(texts).collect()
 }
 

@@ -146,3 +146,21 @@ fn type_of(message: &DescriptorProto, field: &FieldDescriptorProto) -> String {
     let suffix = oneof.map_or_else(String::new, |oneof| format!(" in {}", oneof.name()));
     format!("{label}{name}{suffix}")
 }
+
+/// A test of the driver encodes the same message by hand.
+#[test]
+fn shared_map_schema_describes_its_sample() {
+    let folder = tidings_harness::repository().join("proto");
+    let mut compiler = protox::Compiler::new([&folder]).unwrap();
+    compiler.open_file(folder.join("shared_map.proto")).unwrap();
+    let descriptor = compiler.descriptor_pool().get_message_by_name("tidings.shared_map.MessagePb").unwrap();
+    let sample = std::fs::read(folder.join("shared_map.bin")).unwrap();
+
+    let mut message = protox::prost_reflect::DynamicMessage::decode(descriptor, &sample[..]).unwrap();
+    assert_eq!(message.unknown_fields().count(), 0);
+    assert_eq!(message.take_field_by_name("buckets").unwrap().as_bytes().unwrap().len(), 2_048);
+    assert_eq!(
+        message.to_string(),
+        r#"kind:LAST_PAGE,hash:72623859790382856,is_open:true,after:"a",entries:[{key:"empty",value:"",stamp:7},{key:"old",stamp:9}],ticket:3"#
+    );
+}

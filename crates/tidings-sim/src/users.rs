@@ -13,6 +13,7 @@ mod members_files;
 mod operator;
 mod readers;
 mod settings;
+mod shared_map;
 mod writes;
 
 use std::collections::BTreeMap;
@@ -47,6 +48,7 @@ pub enum Guarantee {
     Broadcasts,
     Groups,
     Holding,
+    SharedKeys,
 }
 
 impl fmt::Display for Guarantee {
@@ -70,6 +72,7 @@ impl fmt::Display for Guarantee {
             Guarantee::Broadcasts => "Broadcasts",
             Guarantee::Groups => "Groups",
             Guarantee::Holding => "Holding",
+            Guarantee::SharedKeys => "Shared keys",
         };
         write!(f, "guarantee {} ({title})", *self as u8)
     }
@@ -92,7 +95,7 @@ pub struct Outcome {
 #[must_use]
 pub fn run(seed: u64, is_traced: bool) -> Outcome {
     let mut random = Random::from_seed(seed);
-    let history = Shared::new(Settings::draw(&mut random), is_traced);
+    let history = Shared::new(Settings::draw(seed, &mut random), is_traced);
     // After a panic, only the outcome is read.
     let result = catch_unwind(AssertUnwindSafe(|| Operator::new(seed, random, history.clone()).run()));
     let mut outcome = history.lock().take_outcome();

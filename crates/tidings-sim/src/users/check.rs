@@ -10,6 +10,7 @@ mod last_writes;
 mod membership;
 mod messages;
 mod placement;
+mod shared_keys;
 mod waits;
 
 use std::collections::BTreeMap;
@@ -25,6 +26,7 @@ pub(super) use self::key_values::Batched;
 use self::key_values::EVICTION;
 pub(super) use self::messages::Mail;
 pub(super) use self::placement::Rankings;
+pub(super) use self::shared_keys::Sharing;
 pub(super) use self::waits::Goal;
 use super::history::{History, Listed};
 use super::settings::Shortage;
@@ -41,6 +43,7 @@ pub(super) const DETECTION: Duration = secs(20);
 impl History {
     /// Checks all running processes, including the time bounds. Call it when no task is ready to run.
     pub(super) fn check_all(&mut self) {
+        self.observe_tables();
         for me in 0..self.processes.len() {
             if !self.processes[me].is_running() || self.processes[me].is_paused {
                 continue;
@@ -58,6 +61,7 @@ impl History {
             self.check_inbox(me);
             self.check_broadcasts(me);
             self.check_groups(me, &snapshot);
+            self.check_shared_keys(me);
         }
     }
 

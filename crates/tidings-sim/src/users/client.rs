@@ -11,7 +11,7 @@ use super::check::{Groups, PATIENCE};
 use super::handle::Handle;
 use super::history::{Shared, Stop};
 use super::settings::{Habits, LONG, ended_window};
-use super::{Guarantee, endpoint, millis, one_of, readers, secs};
+use super::{Guarantee, endpoint, millis, one_of, readers, secs, shared_map};
 use crate::random::Random;
 use crate::runtime::{Cluster, Runtime, Simulated, elapsed};
 
@@ -34,7 +34,7 @@ pub(super) async fn main(history: Shared, host: usize, random: Random) -> Result
         let history = history.lock();
         let me = history.processes.iter().rposition(|process| process.host == host).expect("the operator added it");
         let process = &history.processes[me];
-        let mut builder = history.settings.builder(&process.name);
+        let mut builder = history.settings.builder(&process.name).shared_map(history.settings.has_map && me % 5 != 4);
         if let Some(files) = &history.members_files {
             builder = builder.remember_members(files.path(host));
         }
@@ -56,6 +56,7 @@ pub(super) async fn main(history: Shared, host: usize, random: Random) -> Result
         client.set(&format!("initial/{number}"), length, Lifetime::Forever);
     }
     readers::spawn(&mut client);
+    shared_map::spawn(&mut client);
     Simulated::spawn(client.fork().await_sync());
     Simulated::spawn(client.fork().keep_writing());
     Simulated::spawn(client.fork().keep_sending());

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tidings_core::{Lifetime, Member, NodeId};
 
-use super::check::{Batched, Broadcasts, Goal, Groups, Mail, Rankings};
+use super::check::{Batched, Broadcasts, Goal, Groups, Mail, Rankings, Sharing};
 use super::handle::Handle;
 use super::members_files::MembersFiles;
 use super::readers::Readings;
@@ -34,6 +34,7 @@ impl Shared {
             mail: Mail::default(),
             broadcasts: Broadcasts::default(),
             rankings: Rankings::default(),
+            sharing: Sharing::default(),
             is_traced,
             outcome: RefCell::default(),
         })))
@@ -57,6 +58,7 @@ pub(super) struct History {
     pub(super) mail: Mail,
     pub(super) broadcasts: Broadcasts,
     pub(super) rankings: Rankings,
+    pub(super) sharing: Sharing,
     is_traced: bool,
     outcome: RefCell<Outcome>,
 }

@@ -87,7 +87,7 @@ pub(super) fn spawn(client: &mut Client) {
 
 impl Client {
     /// Spends the time that this program needs before it reads the next item.
-    async fn work(&mut self) {
+    pub(super) async fn work(&mut self) {
         match self.habits.reader {
             Reader::Prompt => {}
             Reader::Slow => self.sleep_up_to(secs(1)).await,

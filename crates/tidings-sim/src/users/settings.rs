@@ -28,6 +28,8 @@ pub(super) struct Settings {
     pub(super) tombstone_grace: Duration,
     pub(super) dead_grace: Duration,
     pub(super) remembers_members: bool,
+    /// Whether most members take part in the shared map.
+    pub(super) has_map: bool,
     has_key: bool,
     transport: Transport,
     latency: Duration,
@@ -54,7 +56,7 @@ pub(super) enum Shortage {
 }
 
 impl Settings {
-    pub(super) fn draw(random: &mut Random) -> Settings {
+    pub(super) fn draw(seed: u64, random: &mut Random) -> Settings {
         let shortage = match random.below(16) {
             0 | 1 => Shortage::RoomForEnded,
             2 => Shortage::RoomForLive,
@@ -73,6 +75,7 @@ impl Settings {
             tombstone_grace: secs(one_of(random, [20, 60, 7_200])),
             dead_grace: secs(one_of(random, [30, 90, 3_600, 3_600])),
             remembers_members: random.chance(0.25),
+            has_map: seed % 3 == 2 && shortage == Shortage::None,
             has_key: random.chance(0.25),
             transport: one_of(random, [Transport::Auto, Transport::Auto, Transport::Tcp]),
             latency: millis(one_of(random, [1, 5, 20])),

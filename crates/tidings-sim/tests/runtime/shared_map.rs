@@ -169,12 +169,9 @@ fn rolling_restarts_of_two_and_three_lose_nothing() {
 }
 
 #[test]
+#[ignore = "takes a minute; the step `swarm` runs it"]
 fn rolling_restarts_of_24_lose_nothing() {
     roll(24, 1, 0.0);
-}
-
-#[test]
-fn rolling_restarts_of_24_with_packet_loss_lose_nothing() {
     roll(24, 1, 0.2);
 }
 
@@ -219,7 +216,18 @@ fn clock_that_is_two_days_off_loses_no_write() {
 }
 
 #[test]
-fn tables_agree_soon_after_each_fault() {
+fn two_or_three_tables_agree_soon_after_each_fault() {
+    assert_agreement_after_faults(2);
+    assert_agreement_after_faults(3);
+}
+
+#[test]
+#[ignore = "takes a minute; the step `swarm` runs it"]
+fn many_tables_agree_soon_after_each_fault() {
+    assert_agreement_after_faults(24);
+}
+
+fn assert_agreement_after_faults(size: usize) {
     type Fault = fn(&mut Sim, &[&str], &[&str]);
     let faults: [Fault; 5] = [
         |sim, one, other| sim.partition(one.iter().copied(), other.iter().copied()),
@@ -232,7 +240,7 @@ fn tables_agree_soon_after_each_fault() {
         |sim, _, other| other.iter().skip(1).for_each(|name| sim.pause(name)),
         |sim, _, _| sim.set_loss(0.6),
     ];
-    for (size, fault) in [2, 3, 24].into_iter().flat_map(|size| faults.map(|fault| (size, fault))) {
+    for fault in faults {
         let mut fleet = Fleet::new(1, size);
         fleet.write("node-0", "doomed", Some("value"));
         fleet.await_agreement(AGREEMENT);
@@ -405,7 +413,7 @@ fn costs_among_24_participants() {
 }
 
 #[test]
-#[ignore = "takes a minute; the step `swarm` runs it"]
+#[ignore = "takes two minutes; the step `swarm` runs it"]
 fn costs_among_300_participants() {
     assert_costs(300);
 }

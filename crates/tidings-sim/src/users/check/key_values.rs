@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::{ENTRY_OVERHEAD, Lifetime, NodeState, Snapshot, ValueStatus};
+use tidings_driver::SharedMap;
 
 use crate::runtime::elapsed;
 use crate::users::history::{History, Listed, Stop};
@@ -36,8 +37,8 @@ impl History {
         for (key, held) in state.iter() {
             let version = held.version;
             let newest = listed.newest.get(key).copied().unwrap_or(0);
-            // A node with a key publishes that key's id itself.
-            if version == newest || key == "cluster.key" {
+            // A node with a key publishes that key's id itself, and a participant the shared map's keys.
+            if version == newest || key == "cluster.key" || SharedMap::is_internal_key(key) {
                 continue;
             }
             if version < newest {
@@ -71,7 +72,7 @@ impl History {
     /// Checks that the keys which were in the copy `old`, and are not in `new`, were deleted by their owner or have expired.
     pub(super) fn check_deletions(&self, me: usize, owner: usize, old: &NodeState, new: &NodeState) {
         let owner = &self.processes[owner];
-        for (key, shown) in old.iter().filter(|(key, _)| new.get(key).is_none()) {
+        for (key, shown) in old.iter().filter(|(key, _)| new.get(key).is_none() && !SharedMap::is_internal_key(key)) {
             // "such a copy can also drop an overwritten key for a moment, if it is at a limit"
             let needs_room = shown.version <= new.last_gc_version() && self.settings.is_short_of_room();
             if !needs_room && !owner.writes.has_ended_since(key, shown.version, self.settings.tombstone_grace) {
@@ -221,7 +222,9 @@ impl History {
             let shows_latest =
                 process.writes.latest(&keys[0]).is_some_and(|write| write.version <= state.max_version());
             let is_leaving = matches!(process.stop, Some((_, Stop::Leave)));
-            if owner == me || (shows_latest && !is_leaving && behind <= WHOLE) {
+            // The shared map's own keys are among those changes, and the history does not have them.
+            let is_short = behind <= WHOLE && state.get(SharedMap::MARKER_KEY).is_none();
+            if owner == me || (shows_latest && !is_leaving && is_short) {
                 self.violate(Guarantee::Batches, me, format_args!("shows half of the batch {keys:?} of {process}"));
             }
         }

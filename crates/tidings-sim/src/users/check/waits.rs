@@ -63,7 +63,7 @@ impl History {
     }
 
     /// Returns whether the newcomer `me` had to wait for the key-values of `owner`.
-    fn must_await(&self, me: usize, owner: usize) -> bool {
+    pub(super) fn must_await(&self, me: usize, owner: usize) -> bool {
         let newcomer = &self.processes[me];
         let start = newcomer.started_at;
         let was_synced = |process: &Process| process.synced_at.is_some_and(|at| at < start);

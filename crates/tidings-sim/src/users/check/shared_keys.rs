@@ -1,0 +1,193 @@
+//! Guarantee 19: shared keys.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tidings_driver::{SharedEntry, SharedError, SharedMap};
+
+use super::DETECTION;
+use crate::runtime::elapsed;
+use crate::users::history::History;
+use crate::users::{Guarantee, secs};
+
+/// How long an entry may take from one open participant to another.
+const AGREEMENT: Duration = secs(15);
+
+type Values = BTreeMap<Arc<str>, Arc<str>>;
+
+/// What was written to the shared map, and what each participant has held.
+#[derive(Default)]
+pub(in crate::users) struct Sharing {
+    participants: BTreeMap<usize, Participant>,
+    written: Vec<SharedEntry>,
+    /// The writes that have their copies, and since when.
+    confirmed: Vec<(SharedEntry, Duration)>,
+}
+
+struct Participant {
+    map: SharedMap,
+    opened_at: Option<Duration>,
+    /// Its entries at the last look, and when each was first seen.
+    held: BTreeMap<Arc<str>, (SharedEntry, Duration)>,
+    /// What the reader of its changes has, while that waits for the next.
+    reading: Option<Values>,
+}
+
+impl Participant {
+    /// Returns whether it held `entry` or a later one at the last look.
+    fn covers(&self, entry: &SharedEntry) -> bool {
+        self.held.get(&entry.key).is_some_and(|(held, _)| rank(held) >= rank(entry))
+    }
+}
+
+fn rank(entry: &SharedEntry) -> (u64, bool, Option<&str>) {
+    (entry.stamp, entry.value.is_none(), entry.value.as_deref())
+}
+
+fn describe(entry: &SharedEntry) -> String {
+    format!("shared key {:?} with stamp {}", entry.key, entry.stamp)
+}
+
+impl History {
+    pub(in crate::users) fn note_participant(&mut self, me: usize, map: SharedMap) {
+        self.sharing
+            .participants
+            .insert(me, Participant { map, opened_at: None, held: BTreeMap::new(), reading: None });
+    }
+
+    pub(in crate::users) fn note_shared_write(&mut self, me: usize, entry: &SharedEntry) {
+        self.trace(format_args!("{} writes {}", self.processes[me], describe(entry)));
+        self.sharing.written.push(entry.clone());
+    }
+
+    pub(in crate::users) fn note_shared_reading(&mut self, me: usize, reading: Option<Values>) {
+        if let Some(participant) = self.sharing.participants.get_mut(&me) {
+            participant.reading = reading;
+        }
+    }
+
+    /// Checks that each table has only written entries, and that no key has gone back.
+    pub(super) fn observe_tables(&mut self) {
+        let mut participants = std::mem::take(&mut self.sharing.participants);
+        for (me, participant) in &mut participants {
+            let entries = participant.map.entries();
+            if participant.held.keys().any(|key| entries.iter().all(|entry| entry.key != *key)) {
+                self.violate(Guarantee::SharedKeys, *me, "has lost a shared key");
+            }
+            for entry in entries {
+                if participant.held.get(&entry.key).is_some_and(|(held, _)| *held == entry) {
+                    continue;
+                }
+                if participant.covers(&entry) || !self.sharing.written.contains(&entry) {
+                    let text = format!("shows {}, which is outdated or was never written", describe(&entry));
+                    self.violate(Guarantee::SharedKeys, *me, text);
+                }
+                participant.held.insert(entry.key.clone(), (entry, elapsed()));
+            }
+        }
+        self.sharing.participants = participants;
+    }
+
+    /// Checks that the map of `me` opens in time, that its reader is up to date, and that no entry is overdue.
+    pub(super) fn check_shared_keys(&self, me: usize) {
+        let Some(ours) = self.sharing.participants.get(&me) else { return };
+        let values = ours.held.iter().filter_map(|(key, (entry, _))| Some((key, entry.value.as_ref()?)));
+        if ours.reading.as_ref().is_some_and(|reading| !reading.iter().eq(values)) {
+            self.violate(Guarantee::SharedKeys, me, "has read all shared changes, and is out of date");
+        }
+
+        let Some(opened_at) = ours.opened_at else { return self.check_opening_time(me) };
+        // "Between faults"
+        let Some(healed_at) = self.healed_at else { return };
+        for (other, theirs) in &self.sharing.participants {
+            let [observer, holder] = [me, *other].map(|index| &self.processes[index]);
+            // "counted from when both are open and list each other as live"
+            let Some(other_opened_at) = theirs.opened_at else { continue };
+            if !holder.is_running() || !observer.lists_as_live(*other) || !holder.lists_as_live(me) {
+                continue;
+            }
+
+            let met_at = observer.listed[other].since.max(holder.listed[&me].since);
+            let start = healed_at.max(opened_at).max(other_opened_at).max(met_at);
+            for (entry, since) in theirs.held.values() {
+                if !ours.covers(entry) && elapsed() > start.max(*since) + AGREEMENT {
+                    self.violate(Guarantee::SharedKeys, me, format_args!("lacks {} of {holder}", describe(entry)));
+                }
+            }
+        }
+    }
+
+    /// "In a healthy cluster, a map opens within 20 s of its node being synced, or of the last stop of a member."
+    fn check_opening_time(&self, me: usize) {
+        let Some(synced_at) = self.processes[me].synced_at else { return };
+        let start = elapsed().saturating_sub(DETECTION);
+        let has_stopped = self.processes.iter().any(|process| process.stopped_at().is_some_and(|at| at > start));
+        if synced_at < start && !has_stopped && self.is_healthy_since(start) {
+            self.violate(Guarantee::SharedKeys, me, "has still not opened the shared map");
+        }
+    }
+
+    /// Checks what a table has at the moment when `wait_until_open` returns.
+    pub(in crate::users) fn check_opened(&mut self, me: usize) {
+        self.observe_tables();
+        self.trace(format_args!("{} opens the shared map", self.processes[me]));
+        if let Some(participant) = self.sharing.participants.get_mut(&me) {
+            participant.opened_at = Some(elapsed());
+        }
+
+        // "A node with no seed but itself opens at once"
+        if self.is_sole_seed(me) {
+            return;
+        }
+        let started_at = self.processes[me].started_at;
+        for (entry, confirmed_at) in &self.sharing.confirmed {
+            // "each write that was confirmed before its start, if the cluster has been healthy since"
+            if *confirmed_at >= started_at || !self.is_healthy_since(*confirmed_at) {
+                continue;
+            }
+            // "and an open participant that holds it is still running"
+            let is_kept = self.sharing.participants.iter().any(|(holder, theirs)| {
+                let was_open = theirs.opened_at.is_some_and(|at| at < started_at);
+                was_open && theirs.covers(entry) && self.processes[*holder].is_running() && self.must_await(me, *holder)
+            });
+            if is_kept && !self.sharing.participants[&me].covers(entry) {
+                self.violate(
+                    Guarantee::SharedKeys,
+                    me,
+                    format_args!("opens without the confirmed {}", describe(entry)),
+                );
+            }
+        }
+    }
+
+    /// Checks the result of a wait for `count` copies of `entry`.
+    pub(in crate::users) fn check_shared_copies(
+        &mut self,
+        me: usize,
+        began: Duration,
+        entry: SharedEntry,
+        count: usize,
+        result: Result<(), SharedError>,
+    ) {
+        self.observe_tables();
+        let others = self.sharing.participants.iter().filter(|(other, _)| **other != me);
+        if let Err(error) = result {
+            // "In a healthy cluster with enough open participants, where no member has just stopped"
+            let open = others.filter(|(other, theirs)| {
+                self.processes[**other].is_running() && theirs.opened_at.is_some_and(|at| at < began)
+            });
+            if open.count() >= count && self.is_settled_since(began) && self.stops_around(began) == 0 {
+                self.violate(Guarantee::SharedKeys, me, format_args!("is in a healthy cluster, but {error}"));
+            }
+            return;
+        }
+
+        let copies = others.filter(|(_, theirs)| theirs.covers(&entry)).count();
+        if copies < count {
+            let text = format!("was told of {count} copies of {}, but there are {copies}", describe(&entry));
+            self.violate(Guarantee::SharedKeys, me, text);
+        }
+        self.sharing.confirmed.push((entry, elapsed()));
+    }
+}

@@ -4,6 +4,8 @@ mod checks;
 mod config;
 #[cfg_attr(not(feature = "data-dir"), path = "agent/data_dir/disabled.rs")]
 mod data_dir;
+#[cfg_attr(not(feature = "dns"), path = "agent/dns/disabled.rs")]
+mod dns;
 mod error;
 mod log;
 mod monitor;
@@ -34,6 +36,7 @@ use tracing::{error, info, warn};
 pub(crate) use self::config::AgentArgs;
 use self::config::{Environment, Loaded, environment};
 pub(crate) use self::config::{Settings, socket};
+use self::dns::Dns;
 pub(crate) use self::error::AgentError;
 use self::log::Log;
 use self::monitor::{Monitor, Prepared};
@@ -90,11 +93,12 @@ async fn run_node(
     let on_hangup = reload::on_hangup(&loaded.settings).map_err(AgentError::Signals)?;
     let checks = Prepared::all(&loaded)?;
 
-    // Bind the API port before joining, so that peers never learn of a node that fails to start.
+    // Bind the ports before joining, so that peers never learn of a node that fails to start.
     let listener = match loaded.settings.http.listen {
         Some(address) => Some(listen_http(address).await?),
         None => None,
     };
+    let dns = Dns::bind(&loaded.settings.dns).await?;
     open_files::share_out(&mut loaded.settings);
     let settings = &loaded.settings;
     let data_dir = start::prepare(&loaded)?;
@@ -117,7 +121,7 @@ async fn run_node(
         log_filter: log.filter.clone(),
     });
     let leave = Arc::new(Notify::new());
-    let api = api(&cluster, token, settings, reconfigurer, Arc::clone(&leave));
+    let api = api(&cluster, token, settings, reconfigurer, dns.clone(), Arc::clone(&leave));
     let http = listener.map(|listener| Server::start(listener, api.standalone(), settings.http.patience()));
     let http = http.transpose().map_err(AgentError::Output)?;
     if let Some(http) = http.as_ref().filter(|_| settings.http.announce) {
@@ -127,6 +131,9 @@ async fn run_node(
     beside.spawn(service::keep_alive(cluster.clone(), api.clone()));
     beside.spawn(slow_links::log(cluster.clone()));
     beside.spawn(Arc::clone(&writer).keep_stored());
+    if let Some((dns, catalogue)) = dns.clone().zip(api.catalogue()) {
+        beside.spawn(dns.serve(catalogue));
+    }
     if let Some(on_hangup) = on_hangup {
         beside.spawn(on_hangup(cluster.clone()));
     }
@@ -134,7 +141,7 @@ async fn run_node(
         warn!("{}; {}", warning.text, warning.advice);
     }
     writer.settle().await;
-    announce(&cluster, http.as_ref().map(|http| http.address));
+    announce(&cluster, http.as_ref().map(|http| http.address), dns.map(|dns| dns.address()));
     service::ready();
 
     let mut live = cluster.watch_live_nodes();
@@ -170,7 +177,7 @@ async fn run_node(
 }
 
 /// Prints the `ready` line with the actual addresses, for scripts. Does not wait for the write to finish.
-fn announce(cluster: &Cluster, http: Option<SocketAddr>) {
+fn announce(cluster: &Cluster, http: Option<SocketAddr>, dns: Option<SocketAddr>) {
     let id = cluster.id();
     let mut line = Line::new("ready")
         .field("name", id.name())
@@ -179,6 +186,9 @@ fn announce(cluster: &Cluster, http: Option<SocketAddr>) {
         .field("listen", cluster.local_addr());
     if let Some(address) = http {
         line = line.field("http", address);
+    }
+    if let Some(address) = dns {
+        line = line.field("dns", address);
     }
     tokio::task::spawn_blocking(move || {
         if let Err(error) = write_out(&format!("{line}\n")) {
@@ -217,9 +227,10 @@ fn api(
     token: Option<Tokens>,
     settings: &Settings,
     reconfigurer: Arc<Reconfigurer>,
+    dns: Option<Arc<Dns>>,
     leave: Arc<Notify>,
 ) -> Api {
-    let builder = Api::builder(cluster)
+    let mut builder = Api::builder(cluster)
         .writable()
         .receive_messages()
         .services(settings.service_hold)
@@ -230,6 +241,9 @@ fn api(
         .diagnostics(reconfigurer.writer.clone())
         .key_writer(reconfigurer.writer.clone())
         .on_reload_request(move |request| Arc::clone(&reconfigurer).reload(request));
+    if let Some(dns) = dns {
+        builder = builder.diagnostics(dns);
+    }
     match token {
         Some(token) => token.protect(builder).build(),
         None => builder.loopback_only().build(),

@@ -4,6 +4,7 @@
 mod args;
 mod checks;
 mod directory;
+mod dns;
 pub(crate) mod environment;
 mod error;
 mod field;
@@ -25,6 +26,7 @@ use std::time::Duration;
 use tidings_tokio::text::{holds_secret, is_secret_path, shown_path};
 
 pub(crate) use self::args::AgentArgs;
+pub(crate) use self::dns::DnsSettings;
 pub(crate) use self::environment::Environment;
 pub(crate) use self::error::ConfigError;
 pub(crate) use self::field::socket;
@@ -121,6 +123,7 @@ impl Loaded {
         loaded.doubt_unexpanded_paths();
         loaded.doubt_hidden_files();
         loaded.doubt_literal_placeholders();
+        loaded.doubt_public_dns();
         Ok(loaded)
     }
 
@@ -324,7 +327,7 @@ impl Loaded {
                 return Err(self.wrong(name, format!("{timeout:?}"), advice));
             }
         }
-        Ok(())
+        self.check_dns()
     }
 
     /// Builds the error for an invalid value of the setting `name`.

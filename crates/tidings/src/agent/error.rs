@@ -16,8 +16,19 @@ pub(crate) enum AgentError {
     LogFilter(String),
     Log(io::Error),
     Signals(io::Error),
-    Http { address: SocketAddr, source: io::Error },
-    DataDir { path: PathBuf, source: DataError },
+    Http {
+        address: SocketAddr,
+        source: io::Error,
+    },
+    #[cfg(feature = "dns")]
+    Dns {
+        address: SocketAddr,
+        source: io::Error,
+    },
+    DataDir {
+        path: PathBuf,
+        source: DataError,
+    },
     Start(Box<StartError>),
     Output(io::Error),
 }
@@ -64,6 +75,10 @@ impl fmt::Display for AgentError {
                     f,
                     "--http: cannot listen on {address} ({source}); use a free port, or port 0 to get any free port"
                 )
+            }
+            #[cfg(feature = "dns")]
+            AgentError::Dns { address, source } => {
+                write!(f, "--dns: cannot listen on {address} ({source}); use a free port above 1023, such as 8600")
             }
             AgentError::DataDir { path, source } => write!(f, "data_dir {}: {source}", path.display()),
             AgentError::Start(source) => write!(f, "the node did not start: {source}"),

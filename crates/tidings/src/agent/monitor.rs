@@ -28,6 +28,8 @@ use self::host_ip::HostIp;
 use self::impairment::{Cause, Impairment};
 use self::probe::{Prober, Report};
 use self::resolver::Resolver;
+#[cfg(feature = "dns")]
+pub(super) use self::resolver::look_up;
 use self::schedule::Schedule;
 use self::tls::Connector;
 use super::checks::Check;

@@ -2,8 +2,8 @@
 
 use tracing::warn;
 
-use super::Settings;
 use super::server::WAITING_ROOM;
+use super::{Settings, dns};
 
 /// File descriptors reserved for the log, the runtime, certificates and DNS lookups.
 const OTHERS: usize = 64;
@@ -12,7 +12,9 @@ const OTHERS: usize = 64;
 /// use up the descriptors that the node and its checks need to dial.
 pub(super) fn share_out(settings: &mut Settings) {
     let Some(limit) = raised_limit() else { return };
-    let reserve = settings.protocol.max_concurrent_gossip.saturating_add(OTHERS + WAITING_ROOM + settings.checks.len());
+    let dns = if settings.dns.listen.is_some() { dns::MAX_DESCRIPTORS } else { 0 };
+    let others = OTHERS + WAITING_ROOM + dns + settings.checks.len();
+    let reserve = settings.protocol.max_concurrent_gossip.saturating_add(others);
     let http = if settings.http.listen.is_some() { settings.http.max_connections } else { 0 };
     let gossip = settings.protocol.limits.max_accepted_exchanges;
     let Some([http, gossip]) = shares(limit.saturating_sub(reserve), [http, gossip]) else { return };

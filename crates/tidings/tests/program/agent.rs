@@ -2,6 +2,8 @@
 
 mod checks;
 mod data_dir;
+#[cfg(feature = "dns")]
+mod dns;
 mod errors;
 mod events;
 mod finding;

@@ -48,6 +48,8 @@ struct Shared {
     services: RwLock<BTreeMap<String, Arc<Service>>>,
     /// The members' names that have capitals, by their lower case.
     spellings: RwLock<BTreeMap<String, String>>,
+    /// What follows each dot in a member's name, in lower case.
+    domains: RwLock<BTreeSet<String>>,
     /// A group that is always empty, and so tells whether an empty list is an answer.
     nobody: Group,
     /// The node has been synced, and `services` has what it knew then.
@@ -70,6 +72,7 @@ impl Catalogue {
             hold,
             services: RwLock::default(),
             spellings: RwLock::default(),
+            domains: RwLock::default(),
             nobody: cluster.group(|_| false).ignore_other_keys().hold(hold),
             is_ready: AtomicBool::new(false),
             is_full: AtomicBool::new(false),
@@ -109,6 +112,19 @@ impl Catalogue {
             None if self.is_conclusive() => Lookup::Unknown,
             _ => Lookup::NoAnswer,
         }
+    }
+
+    /// Returns whether a service's name ends with a dot and `name`.
+    #[must_use]
+    pub fn has_service_below(&self, name: &str) -> bool {
+        let suffix = format!(".{}", name.to_ascii_lowercase());
+        read(&self.shared.services).keys().any(|service| service.ends_with(&suffix))
+    }
+
+    /// Returns whether a member's name ends with a dot and `name`. The cost does not depend on the members.
+    #[must_use]
+    pub fn has_member_below(&self, name: &str) -> bool {
+        read(&self.shared.domains).contains(&name.to_ascii_lowercase())
     }
 
     /// Returns whether what this node lacks can be taken not to exist.
@@ -158,7 +174,8 @@ async fn follow(shared: Arc<Shared>) {
         return;
     }
     let [published, failing] = offer_prefixes();
-    let changes = shared.cluster.changes(|member| has_capitals(member) || service_keys(member).next().is_some());
+    let is_indexed = |member: &Member| has_capitals(member) || domains(member).next().is_some();
+    let changes = shared.cluster.changes(move |member| is_indexed(member) || service_keys(member).next().is_some());
     let mut changes = changes.key_prefix(published).key_prefix(failing).ignore_other_keys();
 
     loop {
@@ -173,6 +190,7 @@ async fn follow(shared: Arc<Shared>) {
                 Ok(None) => return,
             };
 
+            write(&shared.domains).extend(domains(&member));
             if has_capitals(&member) {
                 write(&shared.spellings).extend([spelling(&member)]);
             }
@@ -203,6 +221,8 @@ impl Shared {
 
         let spellings = members.iter().filter(|member| has_capitals(member)).map(spelling).collect();
         *write(&self.spellings) = spellings;
+        let domains = members.iter().flat_map(domains).collect();
+        *write(&self.domains) = domains;
 
         // While an instance restarts, the group may hold its former process, whose keys the node has dropped.
         let is_wanted = |service: &Service| {
@@ -244,6 +264,10 @@ fn service_keys(member: &Member) -> impl Iterator<Item = &str> {
 
 fn has_capitals(member: &Member) -> bool {
     member.name().bytes().any(|byte| byte.is_ascii_uppercase())
+}
+
+fn domains(member: &Member) -> impl Iterator<Item = String> {
+    member.name().match_indices('.').map(|(dot, _)| member.name()[dot + 1..].to_ascii_lowercase())
 }
 
 fn spelling(member: &Member) -> (String, String) {

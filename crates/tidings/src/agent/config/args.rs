@@ -24,8 +24,18 @@ pub(crate) struct AgentArgs {
 }
 
 /// The settings that `-h` lists. The others appear only in `--help`.
-const COMMON: [&str; 9] =
-    ["name", "listen", "advertise", "seeds", "cluster_id", "gossip_interval", "key_values", "data_dir", "http.listen"];
+const COMMON: [&str; 10] = [
+    "name",
+    "listen",
+    "advertise",
+    "seeds",
+    "cluster_id",
+    "gossip_interval",
+    "key_values",
+    "data_dir",
+    "http.listen",
+    "dns.listen",
+];
 
 impl Args for AgentArgs {
     fn augment_args(command: Command) -> Command {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tidings_tokio::{Address, Advertise, Config, NodeId, Transport};
 
+use super::dns::DnsSettings;
 use super::preset::Preset;
 use crate::agent::checks::Check;
 use crate::agent::server::Patience;
@@ -45,6 +46,7 @@ pub(crate) struct Settings {
     pub(crate) reuses_connections: bool,
     pub(crate) tls: TlsSettings,
     pub(crate) http: HttpSettings,
+    pub(crate) dns: DnsSettings,
     pub(crate) log: LogSettings,
 }
 
@@ -153,6 +155,7 @@ impl Default for Settings {
                 read_timeout: 30 * second,
                 write_timeout: 30 * second,
             },
+            dns: DnsSettings::default(),
             log: LogSettings { format: LogFormat::Text, filter: "info".to_string() },
         }
     }

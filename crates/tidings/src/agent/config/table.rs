@@ -21,7 +21,8 @@ pub(crate) struct Setting {
 }
 
 /// Settings whose flag is not derived from their name, each with its flag.
-const FLAGS: [(&str, &str); 3] = [("seeds", "seed"), ("key_values", "set"), ("http.listen", "http")];
+const FLAGS: [(&str, &str); 4] =
+    [("seeds", "seed"), ("key_values", "set"), ("http.listen", "http"), ("dns.listen", "dns")];
 
 /// Deprecated names, each with its replacement. If two aliases of one timeout are both given, the longer duration wins.
 const FORMER: [(&str, &str); 4] = [
@@ -260,6 +261,11 @@ pub(crate) const SETTINGS: &[Setting] = &[
     row("http.max_streams", "Maximum number of event streams, 1 to 65536. Further ones are refused.", Bounded(|s| &mut s.http.max_streams, 1, 65_536)),
     row("http.read_timeout", "Time limit for receiving a request, and for idle connections.", Time(|s| &mut s.http.read_timeout)),
     row("http.write_timeout", "Time limit for a caller that stops reading an answer.", Time(|s| &mut s.http.write_timeout)),
+
+    without_default("dns.listen", "Address at which to answer DNS queries for NAME.service.tidings and MEMBER.node.tidings, over UDP and TCP. DNS has no token.",
+        r#""127.0.0.1:8600""#, Socket(|s| &mut s.dns.listen)),
+    row("dns.domain", "The domain of those names.", Text(|s| &mut s.dns.domain)),
+    row("dns.ttl", "How long resolvers may cache an answer, also a negative one: whole seconds, up to 1day.", Time(|s| &mut s.dns.ttl)),
 
     row("log.format", "Format of the log on stderr: text or json.", Field::LogFormat(|s| &mut s.log.format)),
     row("log.filter", "What to log: a level, or targets with levels, such as tidings_driver=debug,info.", Text(|s| &mut s.log.filter)),

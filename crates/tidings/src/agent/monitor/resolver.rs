@@ -78,7 +78,7 @@ impl Resolver {
 }
 
 /// The standard library cannot tell a name that does not exist from a name server that fails.
-fn look_up(host: &str) -> Result<Vec<IpAddr>, Impairment> {
+pub(crate) fn look_up(host: &str) -> Result<Vec<IpAddr>, Impairment> {
     let hints = AddrInfoHints { socktype: SockType::Stream.into(), ..AddrInfoHints::default() };
     let error = match getaddrinfo(Some(host), None, Some(hints)) {
         Ok(found) => return Ok(found.flatten().map(|info| info.sockaddr.ip()).collect()),

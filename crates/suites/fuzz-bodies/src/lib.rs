@@ -20,6 +20,8 @@ mod conversation;
 pub mod corpus;
 pub mod crowd;
 mod datagrams;
+#[cfg(not(test))]
+mod dns;
 mod endpoint;
 #[allow(missing_docs, unreachable_pub, reason = "it is generated")]
 #[path = "../../../tidings-core/src/wire/aiocluster/generated.rs"]
@@ -49,6 +51,8 @@ pub use agent::{agent_events, agent_http, agent_settings};
 pub use cluster::cluster;
 pub use crowd::dearest_packet;
 pub use datagrams::datagrams;
+#[cfg(not(test))]
+pub use dns::agent_dns;
 pub use endpoint::endpoint;
 pub use key_file::key_file;
 pub use link::link;
@@ -64,6 +68,7 @@ pub type Body = fn(&[u8]);
 #[cfg(not(test))]
 pub const TARGETS: [(&str, Body); 17] = [
     ("against_prost", against_prost),
+    ("agent_dns", agent_dns),
     ("agent_events", agent_events),
     ("agent_http", agent_http),
     ("agent_settings", agent_settings),

@@ -103,6 +103,15 @@ fn texts() -> Vec<(&'static str, &'static str, &'static [u8])> {
               PATCH /v1/openapi.json HTTP/1.1\r\nhost: localhost\r\n\r\n\
               GET /v1/events?after=1-0 HTTP/1.1\r\nhost: localhost\r\n\r\n",
         ),
+        (
+            "agent_dns",
+            "srv",
+            b"id\x01\0\0\x01\0\0\0\0\0\x01\x14_orders-0123-of-shop\x04_tcp\x07service\x01t\0\0\x21\0\x01\
+              \0\0\x29\x02\x20\0\0\0\0\0\x0c\0\x0a\0\x08a cookie",
+        ),
+        ("agent_dns", "unsure", b"id\0\0\0\x01\0\0\0\0\0\0\x06unsure\x07service\x01t\0\0\x01\0\x01"),
+        ("agent_dns", "node", b"id\0\0\0\x01\0\0\0\0\0\0\x03web\x04NODE\x01t\0\0\x1c\0\x01"),
+        ("agent_dns", "addr", b"id\0\0\0\x01\0\0\0\0\0\0\x080a000001\x04addr\x01t\0\0\xff\0\x01"),
         ("agent_http", "foreign", b"GET /%ff HTTP/1.0\r\nhost: evil.example\r\norigin: null\r\n\r\n"),
         (
             "agent_events",

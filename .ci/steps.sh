@@ -230,6 +230,21 @@ step_nginx() {
     program tidings-operations nginx --program "$target/debug/tidings"
 }
 
+# The manual's recipes for DNS: dig, three resolvers and HAProxy, with 3 and 200 instances.
+step_dns() {
+    need_dns_clients
+    need_network_tools
+    program tidings-operations dns --program "$target/debug/tidings"
+}
+
+# The processor time of a DNS query, beside Consul.
+step_dns-cost() {
+    need_consul
+    need_network_tools
+    run cargo build --locked --release -p tidings -p tidings-operations
+    run "$target/release/tidings-operations" dns-cost
+}
+
 # An agent with a data directory is killed 200 times while it writes.
 step_kills() {
     run cargo test --locked "${workspace[@]}" --test program -- --ignored two_hundred_kills
@@ -432,7 +447,7 @@ step_features() {
         manifest=crates/$crate/Cargo.toml
         run cargo check --locked --quiet -p "$crate"
         run cargo check --locked --quiet -p "$crate" --no-default-features
-        for feature in data-dir dnssrv json key record runtime serde tls tls-no-provider; do
+        for feature in data-dir dns dnssrv json key record runtime serde tls tls-no-provider; do
             # A feature that only passes another one on needs no check, but for this one: it is what most people use.
             if grep -q "^$feature = \[" "$manifest" &&
                 { [ "$feature" = tls ] || grep -rq "feature = \"$feature\"" "crates/$crate/src"; }; then

@@ -44,6 +44,32 @@ need_nginx() {
     fi
 }
 
+need_dns_clients() {
+    local server
+    PATH=$PATH:/usr/sbin:/lib/systemd
+    if ! { command -v dig && command -v dnsmasq; } >/dev/null; then
+        can_install || fail "the dns step needs dig and dnsmasq; install them"
+        install --no-install-recommends bind9-dnsutils dnsmasq-base
+    fi
+    for server in haproxy unbound systemd-resolved; do
+        PATH=$PATH:$target/tools/$server/usr/sbin:$target/tools/$server/lib/systemd:$target/tools/$server/usr/lib/systemd
+        if ! command -v "$server" >/dev/null; then
+            can_install || fail "the dns step needs $server; install it"
+            unpack_server "$server"
+            run flock "$target/install.lock" apt-get satisfy -y -qq --no-install-recommends \
+                "$(dpkg-deb --field "$target/tools/$server"/*.deb Depends)" >/dev/null
+        fi
+    done
+}
+
+need_consul() {
+    if ! command -v consul >/dev/null; then
+        local folder
+        folder=$(from_conda consul consul) || fail "the dns-cost step needs Consul; install it, or micromamba, which gets it"
+        PATH=$PATH:$folder
+    fi
+}
+
 need_serf() {
     PATH=$PATH:$target/tools/serf/usr/bin
     if ! command -v serf >/dev/null; then

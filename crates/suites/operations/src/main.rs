@@ -1,4 +1,4 @@
-//! Checks of `docs/operations` that need external programs: OpenSSL, systemd, Prometheus and nginx.
+//! Checks of `docs/operations` that need external programs: OpenSSL, systemd, Prometheus, proxies and resolvers.
 //!
 //! `tidings-operations run` creates certificates with the manual's commands, verifies the unit with systemd, runs the
 //! alert tests with promtool, and has a real Prometheus scrape real agents and answer every query of the dashboard. See
@@ -6,12 +6,18 @@
 
 mod agent;
 mod certificates;
+#[cfg(unix)]
+mod dns;
+#[cfg(unix)]
+mod host;
 mod manual;
 #[cfg(unix)]
 mod nginx;
 mod prometheus;
 mod systemd;
 mod tool;
+#[cfg(unix)]
+mod traffic;
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -20,7 +26,7 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, ensure};
 use clap::{Parser, Subcommand};
 
-/// Checks the files in docs/operations with systemd, Prometheus and nginx.
+/// Checks the files in docs/operations with systemd, Prometheus, proxies and resolvers.
 #[derive(Debug, Parser)]
 #[command(version, about)]
 struct Cli {
@@ -29,6 +35,9 @@ struct Cli {
     /// The tidings binary [default: the one beside this program].
     #[arg(long, value_name = "FILE", global = true)]
     program: Option<PathBuf>,
+    /// Set by the first process for the one that it starts in new namespaces.
+    #[arg(long, hide = true, global = true)]
+    isolated: bool,
 }
 
 #[derive(Debug, Subcommand)]
@@ -38,6 +47,12 @@ enum Command {
     /// Run the recipe for nginx, with faults of agents, hosts and a service. Needs Linux and root.
     #[cfg(unix)]
     Nginx(nginx::NginxArgs),
+    /// Run the recipes for DNS: dig, the system's resolvers, and HAProxy through faults. Needs Linux and root.
+    #[cfg(unix)]
+    Dns(dns::DnsArgs),
+    /// Measure the processor time of a DNS query, beside Consul. Needs Linux and root.
+    #[cfg(unix)]
+    DnsCost(dns::cost::CostArgs),
 }
 
 fn main() -> ExitCode {
@@ -50,7 +65,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(Cli { command, program }: Cli) -> Result<()> {
+fn run(Cli { command, program, isolated }: Cli) -> Result<()> {
     let program = match program {
         Some(program) => program,
         None => std::env::current_exe()?.with_file_name("tidings"),
@@ -61,13 +76,19 @@ fn run(Cli { command, program }: Cli) -> Result<()> {
         program.display()
     );
     let program = program.canonicalize()?;
+    ensure!(!isolated || std::process::id() == 1, "--isolated is for internal use; leave it out");
+
     let folder = tempfile::tempdir()?;
     let checked = match command {
         Command::Run => check_files(&program, folder.path()),
         #[cfg(unix)]
-        Command::Nginx(args) if !args.isolated => return nginx::isolate(),
+        _ if !isolated => return host::isolate(),
         #[cfg(unix)]
         Command::Nginx(args) => nginx::check(&args, &program, folder.path()),
+        #[cfg(unix)]
+        Command::Dns(args) => dns::check(&args, &program, folder.path()),
+        #[cfg(unix)]
+        Command::DnsCost(args) => dns::cost::compare(&args, &program, folder.path()),
     };
     checked.with_context(|| format!("with the files and logs in {}", folder.keep().display()))
 }

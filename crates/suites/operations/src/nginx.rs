@@ -1,23 +1,21 @@
 //! The manual's recipe for nginx: a proxy and three backends, each on its own host with the shipped files.
 
-mod host;
 mod requests;
 mod site;
 
 use std::path::Path;
-use std::process::{self, Command};
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{env, thread};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
-use rustix::process::{Signal, geteuid};
+use rustix::process::Signal;
 use tidings_operations::read;
 
-use self::host::{DISK, at_switch};
 use self::requests::{all_stay_listed, none_fails, served_by};
 use self::site::{BACKENDS, CHECK_FILE, CHECKED, NAME_SERVERS, NAMED, PROXY, RENEWED, Site};
 use crate::agent::WAIT;
+use crate::host::{DISK, END_DROPPING, at_switch, dropping};
 use crate::manual::adapted;
 use crate::passed;
 
@@ -30,9 +28,6 @@ pub(crate) struct NginxArgs {
     /// Play only this scenario. Can be repeated.
     #[arg(long)]
     scenario: Vec<Scenario>,
-    /// Set by the first process for the one that it starts in new namespaces.
-    #[arg(long, hide = true)]
-    pub(crate) isolated: bool,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -49,19 +44,7 @@ enum Scenario {
     InvalidValues,
 }
 
-/// Runs this program again, in a network without a way out. All processes and mounts end with it.
-pub(crate) fn isolate() -> Result<()> {
-    ensure!(geteuid().is_root(), "the hosts of this check are namespaces, so run it as root");
-    let mut command = Command::new("setpriv");
-    command.args(["--pdeathsig=KILL", "unshare", "--net", "--pid", "--mount-proc", "--kill-child"]);
-    command.arg(env::current_exe()?).args(env::args_os().skip(1)).arg("--isolated");
-    let status = command.status().context("cannot run setpriv; install util-linux")?;
-    ensure!(status.success(), "the recipe failed ({status})");
-    Ok(())
-}
-
 pub(crate) fn check(args: &NginxArgs, program: &Path, folder: &Path) -> Result<()> {
-    ensure!(process::id() == 1, "--isolated is for internal use; leave it out");
     let site = &mut Site::start(program, folder)?;
 
     let scenarios = if args.scenario.is_empty() { Scenario::value_variants() } else { &args.scenario };
@@ -238,11 +221,3 @@ fn invalid_values(site: &Site) -> Result<()> {
     proxy.run("tidings delete service.orders")?;
     passed("invalid values stay out of the configuration")
 }
-
-/// Returns the command that drops matching packets when they arrive, until [`END_DROPPING`].
-fn dropping(packets: &str) -> String {
-    let chain = "add table ip fault; add chain ip fault in { type filter hook input priority 0; }";
-    format!("nft '{chain}; add rule ip fault in meta l4proto {{ tcp, udp }} {packets} drop'")
-}
-
-const END_DROPPING: &str = "nft delete table ip fault";

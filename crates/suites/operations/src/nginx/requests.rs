@@ -5,13 +5,12 @@ use std::net::Ipv4Addr;
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, ensure};
 
 use super::site::{BACKENDS, PROXY, Site};
-use crate::agent::{DEADLINE, WAIT};
-use crate::passed;
+use crate::agent::WAIT;
+use crate::{passed, traffic};
 
-const BETWEEN_REQUESTS: Duration = Duration::from_millis(20);
 /// For how long requests go on after the last change.
 const AFTERWARDS: Duration = Duration::from_secs(3);
 
@@ -31,11 +30,15 @@ pub(super) fn none_fails(
     serving: &[usize],
     act: impl FnOnce(&mut Site) -> Result<()> + Send,
 ) -> Result<Vec<usize>> {
-    let answers = requests_during(site.hosts[PROXY].ip, || {
-        act(site)?;
-        thread::sleep(AFTERWARDS);
-        served_by(site, serving)
-    });
+    let proxy = site.hosts[PROXY].ip;
+    let answers = traffic::during(
+        || get(proxy),
+        || {
+            act(site)?;
+            thread::sleep(AFTERWARDS);
+            served_by(site, serving)
+        },
+    );
 
     let answers = answers.context(what.to_owned())?;
     ensure!(answers.iter().all(|backend| serving.contains(backend)), "{what}: a drained backend got a request");
@@ -55,26 +58,9 @@ pub(super) fn all_stay_listed(site: &mut Site, what: &str, act: impl FnOnce(&Sit
     none_fails(site, &format!("{what}, with no change of the list"), &BACKENDS, act).map(drop)
 }
 
-/// Sends requests at a steady rate while `act` runs. A request that hangs does not delay the next one.
-fn requests_during(proxy: Ipv4Addr, act: impl FnOnce() -> Result<()> + Send) -> Result<Vec<usize>> {
-    thread::scope(|scope| {
-        let acting = scope.spawn(act);
-        let mut requests = Vec::new();
-        while !acting.is_finished() {
-            requests.push(scope.spawn(|| get(proxy).context("a request failed")));
-            thread::sleep(BETWEEN_REQUESTS);
-        }
-
-        acting.join().map_err(|_| anyhow!("the scenario panicked"))??;
-        requests.into_iter().map(|request| request.join().map_err(|_| anyhow!("a request panicked"))?).collect()
-    })
-}
-
 /// Sends a request on a new connection, and returns the backend that answered.
 fn get(proxy: Ipv4Addr) -> Result<usize> {
-    let config = ureq::Agent::config_builder().proxy(None).timeout_global(Some(DEADLINE));
-    let client = ureq::Agent::from(config.input_buffer_size(4_096).output_buffer_size(4_096).build());
-    let answer = client.get(format!("http://{proxy}/")).call()?.body_mut().read_to_string()?;
+    let answer = traffic::get(&format!("http://{proxy}/"))?;
     let backend = answer.strip_suffix(&format!(" {proxy}")).with_context(|| format!("a wrong Host in {answer:?}"))?;
     Ok(backend.parse()?)
 }

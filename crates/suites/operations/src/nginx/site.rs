@@ -12,8 +12,8 @@ use serde_json::Value;
 use tidings_harness::{NameServer, Running, Zone};
 use tidings_operations::read;
 
-use super::host::{Host, at_switch};
 use crate::agent::{DEADLINE, WAIT};
+use crate::host::{CREATE_SWITCH, Host, at_switch};
 use crate::manual::{adapted, block};
 use crate::tool;
 
@@ -45,7 +45,7 @@ pub(super) struct Site {
 
 impl Site {
     pub(super) fn start(program: &Path, folder: &Path) -> Result<Site> {
-        at_switch("ip link set lo up; ip link add switch up address 02:00:00:00:00:01 type bridge")?;
+        at_switch(CREATE_SWITCH)?;
         let hosts = (1..=4).map(|number| Host::boot(number, program, folder)).collect::<Result<Vec<_>>>()?;
         let mut site = Site {
             _name_servers: NAME_SERVERS.into_iter().map(|ip| name_server(ip, &hosts)).collect::<Result<_>>()?,
@@ -75,12 +75,8 @@ impl Site {
     fn install(&self) -> Result<()> {
         let key = self.hosts[PROXY].run("tidings keygen 2>/dev/null")?;
         for host in &self.hosts {
-            host.write("/etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files dns\n")?;
+            host.install_agent(&key)?;
             host.write("/etc/resolv.conf", &NAME_SERVERS.map(|ip| format!("nameserver {ip}\n")).concat())?;
-            host.write("/etc/tidings/agent.toml", &read("agent.toml")?)?;
-            host.write("/etc/tidings/key", &key)?;
-            host.write("/etc/tidings/http-token", "the-token-that-can-write")?;
-            host.write("/etc/tidings/read-token", "the-token-that-can-read")?;
         }
 
         let check = read("orders.toml")?;

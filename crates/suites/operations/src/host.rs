@@ -1,17 +1,21 @@
 //! A host made of namespaces, with its own address, /etc and disk. So the shipped files work on it as they are.
 
+use std::env;
 use std::fs::File;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+use rustix::process::geteuid;
 use tidings_harness::Running;
 
 use crate::tool;
 
 /// A small file system, which stands for the `%S` of units.
-pub(super) const DISK: &str = "/run/disk";
+pub(crate) const DISK: &str = "/run/disk";
+
+pub(crate) const CREATE_SWITCH: &str = "ip link set lo up; ip link add switch up address 02:00:00:00:00:01 type bridge";
 
 /// Takes the host's name, the program, and [`DISK`].
 const BOOT: &str = r#"
@@ -29,9 +33,9 @@ const BOOT: &str = r#"
     exec sleep infinity
 "#;
 
-pub(super) struct Host {
-    pub(super) name: String,
-    pub(super) ip: Ipv4Addr,
+pub(crate) struct Host {
+    pub(crate) name: String,
+    pub(crate) ip: Ipv4Addr,
     logs: PathBuf,
     /// Keeps the namespaces alive.
     holder: Running,
@@ -39,7 +43,7 @@ pub(super) struct Host {
 
 impl Host {
     /// Boots `nodeN.example` at 10.0.0.N, on the bridge `switch`.
-    pub(super) fn boot(number: u8, program: &Path, logs: &Path) -> Result<Host> {
+    pub(crate) fn boot(number: u8, program: &Path, logs: &Path) -> Result<Host> {
         let (name, ip) = (format!("node{number}.example"), Ipv4Addr::new(10, 0, 0, number));
         let mut boot = Command::new("unshare");
         boot.args(["--net", "--mount", "--uts", "sh", "-euc", BOOT, "sh", &name]).arg(program).arg(DISK);
@@ -52,24 +56,33 @@ impl Host {
     }
 
     /// Runs shell commands, which must succeed, and returns their output. They have the agent's token.
-    pub(super) fn run(&self, script: &str) -> Result<String> {
+    pub(crate) fn run(&self, script: &str) -> Result<String> {
         let mut shell = self.shell(script);
         shell.env("TIDINGS_HTTP_TOKEN_FILE", "/etc/tidings/http-token");
         tool::run(&mut shell, "util-linux").with_context(|| format!("at {}: {script}", self.name))
     }
 
     /// Starts shell commands, with their output in a log of this name.
-    pub(super) fn spawn(&self, log: &str, script: &str) -> Result<Running> {
+    pub(crate) fn spawn(&self, log: &str, script: &str) -> Result<Running> {
         let log = File::options().create(true).append(true).open(self.logs.join(format!("{}-{log}.log", self.name)))?;
         Running::spawn(self.shell(script).stdout(log.try_clone()?).stderr(log))
     }
 
-    pub(super) fn write(&self, path: &str, text: &str) -> Result<()> {
+    pub(crate) fn write(&self, path: &str, text: &str) -> Result<()> {
         tool::run(self.shell(r#"umask 077; printf %s "$2" >"$1""#).args(["sh", path, text]), "util-linux").map(drop)
     }
 
+    /// Installs the shipped settings of the agent, with the cluster's `key` and two tokens.
+    pub(crate) fn install_agent(&self, key: &str) -> Result<()> {
+        self.write("/etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files dns\n")?;
+        self.write("/etc/tidings/agent.toml", &tidings_operations::read("agent.toml")?)?;
+        self.write("/etc/tidings/key", key)?;
+        self.write("/etc/tidings/http-token", "the-token-that-can-write")?;
+        self.write("/etc/tidings/read-token", "the-token-that-can-read")
+    }
+
     /// Returns the command that a shipped unit has in this field.
-    pub(super) fn unit_command(&self, unit: &str, field: &str) -> Result<String> {
+    pub(crate) fn unit_command(&self, unit: &str, field: &str) -> Result<String> {
         let text = tidings_operations::read(unit)?.replace("\\\n", " ");
         let command = text.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix('='));
         let command = command.with_context(|| format!("{unit} has no {field}"))?;
@@ -80,12 +93,31 @@ impl Host {
         let mut command = Command::new("nsenter");
         command.arg(format!("--target={}", self.holder.child().id()));
         command.args(["--net", "--mount", "--uts", "sh", "-euc", script]).stdin(Stdio::null());
-        command.env_clear().env("PATH", format!("/usr/local/bin:{}", std::env::var("PATH").unwrap_or_default()));
+        command.env_clear().env("PATH", format!("/usr/local/bin:{}", env::var("PATH").unwrap_or_default()));
         command
     }
 }
 
 /// Runs shell commands in this process's own network, which connects the hosts.
-pub(super) fn at_switch(script: &str) -> Result<()> {
+pub(crate) fn at_switch(script: &str) -> Result<()> {
     tool::run(Command::new("sh").args(["-euc", script]), "dash").map(drop)
 }
+
+/// Runs this program again, in a network without a way out. All processes and mounts end with it.
+pub(crate) fn isolate() -> Result<()> {
+    ensure!(geteuid().is_root(), "the hosts of this check are namespaces, so run it as root");
+    let mut command = Command::new("setpriv");
+    command.args(["--pdeathsig=KILL", "unshare", "--net", "--pid", "--mount-proc", "--kill-child"]);
+    command.arg(env::current_exe()?).args(env::args_os().skip(1)).arg("--isolated");
+    let status = command.status().context("cannot run setpriv; install util-linux")?;
+    ensure!(status.success(), "the check failed ({status})");
+    Ok(())
+}
+
+/// Returns the command that drops matching packets when they arrive, until [`END_DROPPING`].
+pub(crate) fn dropping(packets: &str) -> String {
+    let chain = "add table ip fault; add chain ip fault in { type filter hook input priority 0; }";
+    format!("nft '{chain}; add rule ip fault in meta l4proto {{ tcp, udp }} {packets} drop'")
+}
+
+pub(crate) const END_DROPPING: &str = "nft delete table ip fault";

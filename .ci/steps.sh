@@ -234,15 +234,14 @@ step_nginx() {
 step_dns() {
     need_dns_clients
     need_network_tools
-    program tidings-operations dns --program "$target/debug/tidings"
+    operations_in_release dns
 }
 
 # The processor time of a DNS query, beside Consul.
 step_dns-cost() {
     need_consul
     need_network_tools
-    run cargo build --locked --release -p tidings -p tidings-operations
-    run "$target/release/tidings-operations" dns-cost
+    operations_in_release dns-cost
 }
 
 # An agent with a data directory is killed 200 times while it writes.
@@ -553,6 +552,12 @@ build() {
 program() {
     build
     run "$target/debug/$1" "${@:2}"
+}
+
+# Runs a command of tidings-operations that has hundreds of nodes in one process, or measures the agent.
+operations_in_release() {
+    run cargo build --locked --release -p tidings -p tidings-operations
+    run "$target/release/tidings-operations" "$@"
 }
 
 # Runs one of the optimised programs.

@@ -13,6 +13,8 @@ use crate::host::at_switch;
 /// The members' addresses. All of them are local, so no host needs hundreds of neighbours.
 pub(super) const NETWORK: &str = "10.1.0.0/16";
 const FIRST_IP: Ipv4Addr = Ipv4Addr::new(10, 1, 0, 1);
+/// How many members join at a time. They share one thread.
+const BATCH: usize = 20;
 
 pub(super) struct Crowd {
     seed: String,
@@ -42,11 +44,16 @@ impl Crowd {
                 .key_file(&self.key_file)
                 .key_values([(format!("service.{service}"), format!("{ip}:8080"))]);
 
-            let node = self.runtime.block_on(builder.start())?;
-            self.runtime.block_on(node.wait_until_synced(DEADLINE))?;
-            self.nodes.push(node);
+            self.nodes.push(self.runtime.block_on(builder.start())?);
+            if self.nodes.len().is_multiple_of(BATCH) {
+                self.wait_until_synced()?;
+            }
         }
-        Ok(())
+        self.wait_until_synced()
+    }
+
+    fn wait_until_synced(&self) -> Result<()> {
+        self.nodes.iter().try_for_each(|node| Ok(self.runtime.block_on(node.wait_until_synced(DEADLINE))?))
     }
 
     pub(super) fn ips(&self) -> impl Iterator<Item = Ipv4Addr> {

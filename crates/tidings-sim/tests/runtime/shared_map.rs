@@ -249,10 +249,10 @@ fn assert_agreement_after_faults(size: usize) {
         let (one, other) = all.split_at(size / 2);
 
         fault(&mut fleet.sim, one, other);
-        fleet.map(one[0]).delete("doomed").unwrap();
+        fleet.map(one[0]).delete("doomed").expect("a valid write");
         for (writer, value) in [(one[0], "earlier"), (other[0], "later")] {
-            fleet.map(writer).set("contested", value).unwrap();
-            fleet.map(writer).set(writer, &"v".repeat(5_000)).unwrap();
+            fleet.map(writer).set("contested", value).expect("a valid write");
+            fleet.map(writer).set(writer, &"v".repeat(5_000)).expect("a valid write");
             fleet.sim.run_for(SECOND);
         }
         // Outlast the writers' own keys, so that only the repair can help.

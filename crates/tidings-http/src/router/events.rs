@@ -35,6 +35,8 @@ struct Ring {
     bytes: usize,
     /// Events up to this sequence number are no longer available.
     floor: u64,
+    /// When the newest of those events happened. `None` if none was dropped.
+    dropped_until: Option<Instant>,
     /// The sequence number of the newest event, including kinds that the API does not expose.
     last: u64,
     /// Whether the node has stopped, so that no more events will arrive.
@@ -49,6 +51,7 @@ struct Ring {
 
 struct Entry {
     sequence: u64,
+    at: Instant,
     node: NodeId,
     key: Option<Arc<str>>,
     frame: Bytes,
@@ -91,7 +94,7 @@ pub(crate) enum Read {
 pub(crate) enum Start {
     /// Start after this sequence number.
     After(u64),
-    /// The requested event is not from this run. Send `lagged`, then start after this sequence number.
+    /// The requested event is not from this run, or the requested time is no longer covered. Send `lagged`, then start after this sequence number.
     Lost(u64),
 }
 
@@ -110,6 +113,7 @@ impl EventLog {
             entries: VecDeque::new(),
             bytes: 0,
             floor: sequence,
+            dropped_until: None,
             last: sequence,
             ended: false,
             isolated_since: None,
@@ -138,6 +142,18 @@ impl EventLog {
         };
         let is_ours = generation_id == self.own.generation_id() && sequence <= newest;
         Some(if is_ours { Start::After(sequence) } else { Start::Lost(newest) })
+    }
+
+    /// Chooses the start of a stream that begins with the events of the last `time`.
+    pub(crate) fn start_within(&self, time: Duration) -> Start {
+        let ring = self.lock();
+        let is_within = |at: Instant| at.elapsed() <= time;
+        if ring.dropped_until.is_some_and(is_within) {
+            return Start::Lost(ring.floor);
+        }
+
+        let first = ring.entries.partition_point(|entry| !is_within(entry.at));
+        Start::After(ring.entries.get(first).map_or(ring.last, |entry| entry.sequence - 1))
     }
 
     pub(crate) fn read(&self, after: u64, filter: &Filter) -> Read {
@@ -186,7 +202,8 @@ impl EventLog {
     fn push(&self, event: &Event, at_ms: u64) {
         let entry = describe(&event.kind, &self.own, at_ms).map(|(name, node, key, data)| {
             let (node, key) = (node.clone(), key.cloned());
-            Entry { sequence: event.sequence, node, key, frame: self.frame(name, event.sequence, &data) }
+            let frame = self.frame(name, event.sequence, &data);
+            Entry { sequence: event.sequence, at: Instant::now(), node, key, frame }
         });
         let mut ring = self.lock();
         ring.last = event.sequence;
@@ -206,6 +223,7 @@ impl EventLog {
         ring.entries.clear();
         ring.bytes = 0;
         ring.floor = next.saturating_sub(1).max(ring.last);
+        ring.dropped_until = Some(Instant::now());
         ring.last = ring.floor;
         ring.wake_all();
     }
@@ -241,6 +259,7 @@ impl Ring {
             let Some(oldest) = self.entries.pop_front() else { return };
             self.bytes -= oldest.frame.len();
             self.floor = oldest.sequence;
+            self.dropped_until = Some(oldest.at);
         }
     }
 }

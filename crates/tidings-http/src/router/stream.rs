@@ -30,6 +30,7 @@ const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 #[serde(deny_unknown_fields)]
 pub(crate) struct Parameters {
     after: Option<String>,
+    since_s: Option<String>,
     member: Option<String>,
     key_prefix: Option<String>,
 }
@@ -44,10 +45,14 @@ pub(crate) async fn events(
         return group::events(&api, &query);
     }
 
-    let Query(Parameters { after, member, key_prefix }) = parameters?;
+    let Query(Parameters { after, since_s, member, key_prefix }) = parameters?;
     let seen = last_seen(&headers, after.as_deref());
     let newest = api.cluster.stats().core.events;
-    let start = api.events.start(seen, newest).ok_or_else(|| bad_id(seen.unwrap_or_default()))?;
+    let start = match (seen, since_s.as_deref().map(parse_since).transpose()?) {
+        // A client that reconnects repeats its URL, and has had the past events.
+        (None, Some(time)) => api.events.start_within(time),
+        _ => api.events.start(seen, newest).ok_or_else(|| bad_id(seen.unwrap_or_default()))?,
+    };
     let open = OpenStream::take(&api)?;
 
     let (sequence, greeting) = match start {
@@ -82,6 +87,13 @@ pub(super) fn event_stream(events: impl Stream<Item = Bytes> + Send + 'static) -
         (HeaderName::from_static("x-accel-buffering"), "no"),
     ];
     (headers, Body::from_stream(events.map(Ok::<_, Infallible>))).into_response()
+}
+
+fn parse_since(seconds: &str) -> Result<Duration, Problem> {
+    seconds.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).ok_or_else(|| {
+        let detail = format!("since_s is {seconds:?}; write a number of seconds, as in ?since_s=900");
+        Problem::new(StatusCode::BAD_REQUEST, "bad-query", detail).field("since_s")
+    })
 }
 
 fn bad_id(id: &str) -> Problem {

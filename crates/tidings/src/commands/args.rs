@@ -259,6 +259,10 @@ pub(crate) struct WatchArgs {
     #[arg(long, value_name = "PREFIX")]
     pub(crate) key_prefix: Option<String>,
 
+    /// Begin with the events of this past time, such as 15m. The agent keeps its last 4,096, until it stops.
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub(crate) since: Option<Duration>,
+
     #[command(flatten)]
     pub(crate) api: ApiArgs,
 }

@@ -31,9 +31,10 @@ pub(crate) async fn watch(args: &WatchArgs) -> Result<(), CommandError> {
 }
 
 fn path(args: &WatchArgs) -> String {
-    let filters = [("member", &args.member), ("key_prefix", &args.key_prefix)];
-    let filters = filters.iter().filter_map(|(name, value)| Some(format!("{name}={}", segment(value.as_deref()?))));
-    let query = filters.collect::<Vec<_>>().join("&");
+    let since = args.since.map(|since| since.as_secs_f64().to_string());
+    let parameters = [("member", &args.member), ("key_prefix", &args.key_prefix), ("since_s", &since)];
+    let pairs = parameters.iter().filter_map(|(name, value)| Some(format!("{name}={}", segment(value.as_deref()?))));
+    let query = pairs.collect::<Vec<_>>().join("&");
     if query.is_empty() { "/v1/events".to_string() } else { format!("/v1/events?{query}") }
 }
 

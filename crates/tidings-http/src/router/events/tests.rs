@@ -142,3 +142,18 @@ fn filtered_stream_sleeps_through_other_keys_without_lagging() {
     log.push(&key_changed(5_001, "web", "1"), 0);
     assert!(news.has_changed().unwrap());
 }
+
+#[test]
+fn stream_of_past_events_starts_at_its_time_or_reports_a_gap() {
+    let seconds = Duration::from_secs;
+    let log = log(3, "v");
+    for (entry, age) in log.lock().entries.iter_mut().zip([300, 200, 100]) {
+        entry.at -= seconds(age);
+    }
+    let starts = [50, 150, 250, u64::MAX].map(|time| log.start_within(seconds(time)));
+    assert_eq!(starts, [6, 5, 4, 3].map(Start::After));
+
+    // The oldest event falls out of the ring.
+    (7..5 + MAX_EVENTS as u64).for_each(|sequence| log.push(&key_changed(sequence, "k", "v"), 0));
+    assert_eq!([250, 350].map(|time| log.start_within(seconds(time))), [Start::After(4), Start::Lost(4)]);
+}

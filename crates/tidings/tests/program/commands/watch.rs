@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::fake::{Fake, Then, answer, events};
 use super::tidings::tidings;
+use crate::agent::Agent;
 use crate::support::Running;
 
 /// Starts `tidings watch --json` with the extra arguments `more`.
@@ -73,4 +74,21 @@ fn watch_exits_on_errors_that_retrying_cannot_fix() {
     }
     let fake = Fake::start(vec![(answer("200 OK", "text/html", ""), Then::Close)]);
     tidings(&["watch", "--api", &fake.url()]).failed(4, &["did not send an event stream"]);
+}
+
+#[test]
+fn watch_since_prints_past_events_and_then_new_ones() {
+    let one = Agent::start("one", &[]);
+    one.run(&["set", "earlier", "1"]).done();
+
+    let mut watch = start_watch(&one.api(), &["--since", "15m"]);
+    assert_eq!(next_event(&mut watch)["key"], "earlier");
+    one.run(&["set", "later", "2"]).done();
+    assert_eq!(next_event(&mut watch)["key"], "later");
+
+    tidings(&["watch", "--api", &one.api(), "--since", "15"]).failed(2, &["--since", "unit"]);
+    for seconds in ["-1", "NaN", "1e999", "15m"] {
+        let refused = one.call("GET", &format!("/v1/events?since_s={seconds}"), b"");
+        refused.is_problem(400, "bad-query", "write a number of seconds");
+    }
 }

@@ -22,6 +22,7 @@ mod owners;
 mod page;
 mod path;
 mod problem;
+mod report;
 mod runtime;
 mod scrape;
 mod services;
@@ -30,6 +31,7 @@ mod stats;
 mod stream;
 mod targets;
 mod token;
+mod troubles;
 mod view;
 mod views;
 mod warnings;
@@ -51,6 +53,11 @@ pub mod internal {
     pub use super::{ReloadRequest, unknown_path, wrong_method};
     pub use crate::checks::FAILING_PREFIX;
     pub use crate::metrics::output::Output as MetricsOutput;
+
+    /// An agent's report on itself.
+    pub mod report {
+        pub use crate::router::report::{Incident, MAX_NAMED, Peer, Peers, Report};
+    }
 }
 
 use std::time::Duration;

@@ -13,6 +13,7 @@ mod open_files;
 mod print_config;
 mod reconfigure;
 mod reload;
+mod report;
 pub(crate) mod server;
 mod service;
 mod slow_links;
@@ -129,6 +130,7 @@ async fn run_node(
     }
     let mut beside = JoinSet::new();
     beside.spawn(service::keep_alive(cluster.clone(), api.clone()));
+    beside.spawn(report::publish(cluster.clone()));
     beside.spawn(slow_links::log(cluster.clone()));
     beside.spawn(Arc::clone(&writer).keep_stored());
     if let Some((dns, catalogue)) = dns.clone().zip(api.catalogue()) {

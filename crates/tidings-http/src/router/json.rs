@@ -77,6 +77,8 @@ struct MemberJson<'a, K> {
     busy_for: Option<f64>,
     /// The id of the member's process, as seven hexadecimal digits. Null if unknown.
     run: Option<String>,
+    /// The version of tidings that the member runs. Null if unknown.
+    software: Option<String>,
     /// The failure detector's suspicion level. Null if unknown, and for this node.
     phi: Option<f64>,
     heartbeat: u64,
@@ -190,6 +192,7 @@ fn describe<'a, K>(
         silent_for: member.silent_for.map(seconds),
         busy_for: member.busy_for.map(seconds),
         run: member.run.map(|run| run.to_string()),
+        software: view.software(member),
         phi: member.phi,
         heartbeat: member.heartbeat,
         max_version: member.state.max_version(),

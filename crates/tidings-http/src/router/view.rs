@@ -5,6 +5,9 @@ use std::time::Instant;
 use tidings_tokio::{Liveness, Member, Outcome, Seed, Snapshot};
 
 use super::api::ClusterApi;
+use super::events::now_ms;
+use super::report::Report;
+use super::troubles;
 use super::warnings::{Warning, notices, warnings};
 use crate::checks;
 
@@ -28,7 +31,16 @@ impl View {
         let is_synced = api.cluster.is_synced();
         let (snapshot, seeds) = (api.cluster.snapshot(), api.cluster.seeds());
         let warnings = warnings(api, &snapshot, &seeds);
-        View { snapshot, is_synced, at: (api.runtime.now)(), seeds, warnings, notices: notices(api) }
+        let notices = [notices(api), troubles::reported(&snapshot, now_ms() / 1_000)].concat();
+        View { snapshot, is_synced, at: (api.runtime.now)(), seeds, warnings, notices }
+    }
+
+    /// Returns the version of tidings that a member runs. Of the other members, only agents tell theirs.
+    pub(crate) fn software(&self, member: &Member) -> Option<String> {
+        if member.id == self.snapshot.self_id {
+            return Some(env!("CARGO_PKG_VERSION").to_owned());
+        }
+        Report::of(member).software
     }
 
     /// Briefly explains a member's state, or a problem of a live member. Returns `None` for a healthy member.

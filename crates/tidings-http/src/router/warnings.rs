@@ -1,14 +1,16 @@
 //! Problems with a node's view as a whole: what is wrong, for how long, and what to do.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use tidings_tokio::{Cluster, Liveness, Seed, SeedState, SettingsRange, Snapshot};
+use tidings_tokio::{Cluster, Liveness, Member, Seed, SeedState, Settings, Snapshot};
 
 use super::api::ClusterApi;
 use super::json::seconds;
 use super::slow_links::slow_links;
+use super::troubles::names;
 
 /// Consecutive failed dials after which a seed is reported. Fewer are normal while a cluster starts up.
 const SILENT_AFTER: u32 = 3;
@@ -43,7 +45,7 @@ pub(crate) fn warnings(api: &ClusterApi, snapshot: &Snapshot, seeds: &[Seed]) ->
         .iter()
         .all(|member| member.id == snapshot.self_id || !matches!(member.liveness, Liveness::Live | Liveness::Suspect));
     found.extend(silent_seeds(seeds, is_alone, (api.runtime.now)()));
-    found.extend(snapshot.settings_range().and_then(differing_settings));
+    found.extend(differing_settings(snapshot));
     found
 }
 
@@ -214,21 +216,46 @@ pub fn open_to_all(cluster: &Cluster) -> Option<Warning> {
     })
 }
 
-fn differing_settings(range: SettingsRange) -> Option<Warning> {
-    let ranges = [
-        ("gossip_interval", range.gossip_interval),
-        ("time to detect a death", range.suspicion_time),
-        ("dead_node_grace_period", range.dead_node_grace_period),
+fn differing_settings(snapshot: &Snapshot) -> Option<Warning> {
+    type Setting = fn(&Settings) -> Duration;
+
+    let range = snapshot.settings_range().filter(|range| range.differs())?;
+    let settings: [(_, _, Setting); 3] = [
+        ("gossip_interval", range.gossip_interval, Settings::gossip_interval),
+        ("time to detect a death", range.suspicion_time, Settings::suspicion_time),
+        ("dead_node_grace_period", range.dead_node_grace_period, Settings::dead_node_grace_period),
     ];
-    let differ = ranges.iter().filter(|(_, (least, most))| most > least);
-    let texts: Vec<_> =
-        differ.map(|(name, (least, most))| format!("{name} {} to {}", time(*least), time(*most))).collect();
-    range.differs().then(|| Warning {
+
+    let differ = settings.into_iter().filter(|(_, (least, most), _)| most > least);
+    let texts: Vec<_> = differ
+        .map(|(name, (least, most), setting)| {
+            format!("{name} {} to {} ({})", time(least), time(most), exceptions(snapshot, setting))
+        })
+        .collect();
+    Some(Warning {
         code: "settings-differ",
         text: format!("the members' settings differ: {}", texts.join(", ")),
         since: None,
         advice: "give all agents the same settings; 'tidings agent --print-config' shows them",
     })
+}
+
+/// Names the members whose value of a setting is not the most common one, as in `5s at a and b`.
+fn exceptions(snapshot: &Snapshot, setting: fn(&Settings) -> Duration) -> String {
+    const MAX_VALUES: usize = 3;
+
+    let mut by_value: BTreeMap<Duration, Vec<&Member>> = BTreeMap::new();
+    for member in snapshot.live() {
+        if let Some(settings) = &member.settings {
+            by_value.entry(setting(settings)).or_default().push(member);
+        }
+    }
+
+    // Of two values that are equally common, this node's is the usual one.
+    let mut values = Vec::from_iter(by_value);
+    values.sort_by_key(|(_, members)| Reverse((members.len(), members.iter().any(|it| it.id == snapshot.self_id))));
+    let rare = values.iter().skip(1).take(MAX_VALUES);
+    rare.map(|(value, members)| format!("{} at {}", time(*value), names(members, false))).collect::<Vec<_>>().join("; ")
 }
 
 /// Formats a duration, truncated to milliseconds so that it looks like the configured value.

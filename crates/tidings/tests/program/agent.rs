@@ -96,6 +96,7 @@ fn members_and_state_have_their_documented_shape() {
         "run",
         "silent_for",
         "since",
+        "software",
         "state",
         "why",
     ];
@@ -109,7 +110,7 @@ fn members_and_state_have_their_documented_shape() {
     assert_eq!(members.len(), 2);
     let [seen, own] = ["one", "two"].map(|name| members.iter().find(|member| member["name"] == name).unwrap());
     assert_eq!(seen["keys"], json!({"k": {"value": "v", "version": 1, "status": "set"}}));
-    assert_eq!(own["keys"], json!({}));
+    assert_eq!((&own["keys"], &own["software"]), (&json!({}), &json!(env!("CARGO_PKG_VERSION"))));
     assert!(seen["phi"].is_number() && own["phi"].is_null(), "{state}");
     assert!(seen["silent_for"].is_number() && own["silent_for"].is_null(), "{state}");
     assert!(seen["run"].is_string() && own["run"].is_string() && seen["run"] != own["run"], "{state}");

@@ -150,4 +150,5 @@ fn agent_reports_isolation_and_differing_settings() {
     let other = Agent::start("other", &[&["--seed", field(&one.ready, "address")], &brief[..]].concat());
     other.waits_until_listed("one", "live");
     shows(&other, &["! ", "10m to 1h"], &["the members' settings differ"]);
+    shows(&one, &["! ", "(10m at other)"], &["the members' settings differ"]);
 }

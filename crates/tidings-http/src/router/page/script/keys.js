@@ -58,6 +58,7 @@ class Keys {
       ["last heard", lastHeard(member)], ["phi", phiText(member.phi)],
       ["address", brief(member.address)], ["run", member.run ?? "unknown"], ["heartbeat", count(member.heartbeat)],
       ["version", count(member.max_version)], ["generation", String(member.generation_id)],
+      ["software", brief(member.software ?? "unknown")],
     ];
     const list = byId("facts");
     if (!list.children.length) list.append(...facts.map(([term]) => make("div", term === "phi" ? "of-phi" : "", make("dt", "", term), make("dd"))));

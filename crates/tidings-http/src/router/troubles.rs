@@ -1,0 +1,151 @@
+//! Turns the members' reports into sentences that name the host and the cause.
+
+mod links;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tidings_tokio::core::AGENT_KEY;
+use tidings_tokio::{Member, Snapshot};
+
+use super::report::{Incident, Report};
+use super::warnings::Warning;
+
+/// The most sentences for one kind of trouble.
+const MAX_SENTENCES: usize = 3;
+
+/// The most names in a list.
+const MAX_NAMES: usize = 3;
+
+/// A live member and its report.
+type Reporter<'a> = (&'a Member, Report);
+
+/// Returns the trouble that live members report. `now` is in Unix seconds.
+pub(super) fn reported(snapshot: &Snapshot, now: u64) -> Vec<Warning> {
+    let reporters: Vec<Reporter<'_>> = snapshot.live().map(|member| (member, Report::of(member))).collect();
+
+    let kinds = [
+        wrong_keys(snapshot, &reporters, now),
+        links::unreachable(&reporters, now),
+        links::without_udp(&reporters, now),
+        incidents(snapshot, &reporters, now, &ISOLATED),
+        incidents(snapshot, &reporters, now, &PAUSED),
+    ];
+    kinds.into_iter().flat_map(shortened).collect()
+}
+
+/// Keeps the first warnings of one kind, and says in the last of them how many are left out.
+fn shortened(mut warnings: Vec<Warning>) -> Vec<Warning> {
+    let left_out = warnings.len().saturating_sub(MAX_SENTENCES);
+    warnings.truncate(MAX_SENTENCES);
+
+    if let Some(last) = warnings.last_mut().filter(|_| left_out > 0) {
+        last.text.push_str(&format!("; and {left_out} more like this"));
+    }
+    warnings
+}
+
+/// Returns a warning for each host whose key is refused.
+fn wrong_keys(snapshot: &Snapshot, reporters: &[Reporter<'_>], now: u64) -> Vec<Warning> {
+    let mut hosts: BTreeMap<&str, (u64, Vec<&Member>)> = BTreeMap::new();
+    for (member, report) in reporters {
+        let Some(peers) = &report.wrong_key else { continue };
+        for peer in &peers.named {
+            let (since, witnesses) = hosts.entry(&peer.id).or_insert((peers.since, Vec::new()));
+            *since = peers.since.min(*since);
+            witnesses.push(member);
+        }
+    }
+
+    let mut ended: BTreeMap<&str, Vec<&Member>> = BTreeMap::new();
+    for member in snapshot.members.iter().filter(|member| !member.is_live()) {
+        ended.entry(member.address().host()).or_default().push(member);
+    }
+
+    let warnings = hosts.into_iter().map(|(host, (since, witnesses))| {
+        // A peer with a wrong key cannot say its name, but it may be a member that has restarted.
+        let culprit = match ended.get(host).map(Vec::as_slice) {
+            Some([member]) => format!("{host}, the address of {},", name(member)),
+            _ => host.to_owned(),
+        };
+        Warning::new(
+            "wrong-key",
+            format!("{culprit} has another cluster key or cluster_id than {}", names(&witnesses, false)),
+            elapsed(since, now),
+            "give that host the key_file and cluster_id of the others, or stop its agent",
+        )
+    });
+    warnings.collect()
+}
+
+/// A kind of incident, and the words for it.
+struct Kind {
+    of: fn(&Report) -> Option<Incident>,
+    code: &'static str,
+    what: &'static str,
+    advice: &'static str,
+}
+
+const ISOLATED: Kind = Kind {
+    of: |report| report.isolated,
+    code: "was-isolated",
+    what: "was cut off from the cluster",
+    advice: "check that host's link and the network around it; 'tidings watch --since 1h' shows the effects",
+};
+
+const PAUSED: Kind = Kind {
+    of: |report| report.paused,
+    code: "was-paused",
+    what: "was paused",
+    advice: "check that host for a CPU limit, swapping, or a frozen virtual machine",
+};
+
+/// Returns a warning for each recent incident of this kind, the latest first.
+fn incidents(snapshot: &Snapshot, reporters: &[Reporter<'_>], now: u64, kind: &Kind) -> Vec<Warning> {
+    let mut recent = Vec::new();
+    for (member, report) in reporters {
+        let (Some(incident), Some(held)) = ((kind.of)(report), member.state.get_versioned(AGENT_KEY)) else { continue };
+
+        // The incident ended before its report arrived, even if the member's clock is ahead.
+        let ago = elapsed(incident.ended, now).max(snapshot.at.saturating_duration_since(held.changed_at)).as_secs();
+        if ago < Incident::SHOWN_FOR {
+            recent.push((ago, member, incident));
+        }
+    }
+    recent.sort_by_key(|(ago, ..)| *ago);
+
+    let warnings = recent.into_iter().map(|(ago, member, Incident { seconds, times, .. })| {
+        let lasted = humantime::format_duration(Duration::from_secs(seconds));
+        let when = if ago < 60 { "less than a minute".to_owned() } else { format!("{}m", ago / 60) };
+        let again = if times > 1 { format!(", the last of {times} times") } else { String::new() };
+        let text = format!("{} {} for about {lasted}, {when} ago{again}", name(member), kind.what);
+        Warning { code: kind.code, text, since: None, advice: kind.advice }
+    });
+    warnings.collect()
+}
+
+/// Returns the time between two Unix seconds, or zero if the clocks disagree on their order.
+fn elapsed(since: u64, now: u64) -> Duration {
+    Duration::from_secs(now.saturating_sub(since))
+}
+
+/// Returns a member's name, cut to a length that leaves room for the sentence.
+fn name(member: &Member) -> String {
+    format!("{:.100}", member.name())
+}
+
+/// Lists members as in `a, b and c`. The list ends in `and others` if it is long, or if `has_more` is set.
+pub(super) fn names(members: &[&Member], has_more: bool) -> String {
+    let mut names: Vec<String> = members.iter().take(MAX_NAMES).map(|member| name(member)).collect();
+    if has_more || members.len() > MAX_NAMES {
+        names.push("others".to_owned());
+    }
+
+    match names.split_last() {
+        Some((last, first @ [_, ..])) => format!("{} and {last}", first.join(", ")),
+        _ => names.concat(),
+    }
+}
+
+#[cfg(test)]
+mod tests;

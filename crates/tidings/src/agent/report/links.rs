@@ -1,0 +1,221 @@
+//! Notices the peers with which the agent has lasting trouble.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tidings_http::internal::report::{MAX_NAMED, Peer, Peers, Report};
+use tidings_tokio::core::Instant;
+use tidings_tokio::{Cluster, ClusterStats, Direction, ExchangeOutcome, Member, NodeId, RecentExchange, Snapshot};
+
+use super::Now;
+use super::witnesses::{PeersOf, Witnesses};
+
+/// Trouble counts once it has been seen over this time. A restart, a crash or a lost packet does not last that long.
+const LASTING: Duration = Duration::from_secs(10);
+
+/// For how long each kind of trouble counts after it was last seen. An answer ends the first at once, but in a large
+/// cluster the next dial may be far off. The second lapses whenever the node gives UDP another try.
+const UNREACHABLE_MEMORY: Duration = Duration::from_secs(600);
+const NO_UDP_MEMORY: Duration = Duration::from_secs(30);
+const WRONG_KEY_MEMORY: Duration = Duration::from_secs(60);
+
+/// The most peers that are followed for one kind of trouble.
+const MAX_CASES: usize = 64;
+
+#[derive(Default)]
+pub(super) struct Links {
+    unreachable: Cases,
+    no_udp: Cases,
+    wrong_key: Cases,
+    /// The counters of failures, at the last tick and at the last scan.
+    failures: u64,
+    scanned_failures: u64,
+    keys_refused: u64,
+    /// The sequence number of the last exchange that was looked at.
+    last_exchange: u64,
+    /// The members that have dialled this node since the last scan, while any member is unreachable.
+    callers: Vec<NodeId>,
+}
+
+impl Links {
+    /// Looks at the latest exchanges, if they may show something.
+    pub(super) fn tick(&mut self, now: Now, cluster: &Cluster, stats: &ClusterStats) {
+        self.failures = stats.core.exchanges_failed + stats.core.datagrams_unanswered;
+        if stats.driver.key_refused == self.keys_refused && self.unreachable.0.is_empty() {
+            return;
+        }
+        self.keys_refused = stats.driver.key_refused;
+
+        for exchange in cluster.recent_exchanges() {
+            if exchange.sequence > self.last_exchange {
+                self.last_exchange = exchange.sequence;
+                self.note_exchange(now, exchange);
+            }
+        }
+    }
+
+    fn note_exchange(&mut self, now: Now, exchange: RecentExchange) {
+        if exchange.outcome == ExchangeOutcome::KeyRefused {
+            self.wrong_key.see(now, exchange.address.host(), now.instant);
+        } else if exchange.direction == Direction::Accepted && !self.unreachable.0.is_empty() {
+            self.callers.extend(exchange.peer);
+        }
+    }
+
+    /// Returns whether a scan could find anything new.
+    pub(super) fn needs_scan(&self) -> bool {
+        let has_cases = [&self.unreachable, &self.no_udp, &self.wrong_key].iter().any(|cases| !cases.0.is_empty());
+        has_cases || self.failures != self.scanned_failures
+    }
+
+    /// Looks at how this node reaches each member.
+    pub(super) fn scan(&mut self, now: Now, snapshot: &Snapshot) {
+        self.scanned_failures = self.failures;
+        let callers = std::mem::take(&mut self.callers);
+
+        let mut out_of_reach = Vec::new();
+        for member in snapshot.live().filter(|member| member.is_out_of_reach() || member.contact.datagrams_fail) {
+            let Some(run) = member.run.map(|run| run.to_string()) else { continue };
+            if member.is_out_of_reach() {
+                self.note_unreachable(now, member, &run, callers.contains(&member.id));
+                out_of_reach.push(run);
+            } else if member.busy_for.is_none() && !Report::of(member).is_tcp_only {
+                self.no_udp.see(now, &run, now.instant);
+            }
+        }
+
+        self.unreachable.0.retain(|run, _| out_of_reach.contains(run));
+        self.unreachable.expire(now, UNREACHABLE_MEMORY);
+        self.no_udp.expire(now, NO_UDP_MEMORY);
+        self.wrong_key.expire(now, WRONG_KEY_MEMORY);
+    }
+
+    fn note_unreachable(&mut self, now: Now, member: &Member, run: &str, has_called: bool) {
+        // A member that is short of processor time answers late over the best of links.
+        let Some(failure) = member.contact.failure.filter(|_| member.busy_for.is_none()) else { return };
+
+        // It takes both a failure and a sign of life. The far side of a partition gives only failures, and a member that
+        // was not dialled since the link came back only signs of life.
+        let ago = failure.ago.max(member.silent_for.unwrap_or_default());
+        let Some(case) = self.unreachable.see(now, run, now.instant - ago) else { return };
+
+        // Each later change would cost a write.
+        if !case.is_lasting() || case.peer.failure.is_none() {
+            case.peer.failure = Some(failure.outcome);
+        }
+        // Calls in the first seconds may be older than the cut.
+        case.peer.is_heard |= has_called && now.since(case.began.instant) >= LASTING / 2;
+    }
+
+    /// Adds the lasting trouble that needs another witness.
+    pub(super) fn add_to(&self, report: &mut Report, witnesses: &Witnesses<'_>) {
+        report.unreachable = self.unreachable.peers(witnesses, |report| report.unreachable.as_ref());
+        report.no_udp = self.no_udp.peers(witnesses, |report| report.no_udp.as_ref());
+        report.wrong_key = self.wrong_key.peers(witnesses, |report| report.wrong_key.as_ref());
+    }
+}
+
+/// The peers with one kind of trouble, by id.
+#[derive(Default)]
+struct Cases(BTreeMap<String, Case>);
+
+struct Case {
+    peer: Peer,
+    began: Now,
+    seen_at: Instant,
+}
+
+impl Case {
+    fn is_lasting(&self) -> bool {
+        self.seen_at >= self.began.instant + LASTING
+    }
+}
+
+impl Cases {
+    /// Notes that the trouble was seen at `seen_at`, and returns its case, unless there are too many.
+    fn see(&mut self, now: Now, id: &str, seen_at: Instant) -> Option<&mut Case> {
+        if self.0.len() < MAX_CASES && !self.0.contains_key(id) {
+            let peer = Peer { id: id.to_owned(), ..Peer::default() };
+            self.0.insert(id.to_owned(), Case { peer, began: now, seen_at });
+        }
+
+        let case = self.0.get_mut(id)?;
+        case.seen_at = seen_at;
+        Some(case)
+    }
+
+    fn expire(&mut self, now: Now, memory: Duration) {
+        self.0.retain(|_, case| now.since(case.seen_at) <= memory);
+    }
+
+    /// Returns the peers to report. It names the oldest cases, so that new ones do not change the text.
+    fn peers(&self, witnesses: &Witnesses<'_>, kind: PeersOf) -> Option<Peers> {
+        let lasting = self.0.values().filter(|case| case.is_lasting());
+        let mut cases: Vec<_> = lasting.filter(|case| witnesses.lack_peer(kind, &case.peer.id)).collect();
+        cases.sort_by_key(|case| case.began.instant);
+
+        Some(Peers {
+            since: cases.first()?.began.unix,
+            named: cases.iter().take(MAX_NAMED).map(|case| case.peer.clone()).collect(),
+            has_more: cases.len() > MAX_NAMED,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidings_tokio::core::Node;
+    use tidings_tokio::{Address, Config, DialFailure, Outcome};
+
+    use super::*;
+
+    fn now(second: u64) -> Now {
+        Now { instant: Instant::from_secs(second), unix: second }
+    }
+
+    fn report(links: &Links) -> Report {
+        let mut report = Report::default();
+        links.add_to(&mut report, &Witnesses::new(None, std::iter::empty()));
+        report
+    }
+
+    /// Returns the seconds in which a member is reported as unreachable. `ages` gives, for each second, the ages of its last
+    /// failure and of its last sign of life.
+    fn reported(ages: impl Fn(u64) -> (u64, u64)) -> Vec<u64> {
+        let config = Config::new(NodeId::new("a", 1, Address::new("10.0.0.1", 7000)));
+        let mut snapshot = Node::new(config, Instant::ZERO, [7; 32]).unwrap().snapshot(Instant::ZERO);
+        let mut links = Links::default();
+
+        let is_reported = |second: &u64| {
+            let (failed, heard) = ages(*second);
+            let member = &mut snapshot.members[0];
+            member.contact.failure = Some(DialFailure::new(Outcome::TimedOut, Duration::from_secs(failed), 3));
+            member.silent_for = Some(Duration::from_secs(heard));
+            links.scan(now(*second), &snapshot);
+            report(&links).unreachable.is_some()
+        };
+        (0..1_000).filter(is_reported).collect()
+    }
+
+    #[test]
+    fn member_is_unreachable_only_while_it_both_fails_and_lives() {
+        assert_eq!(reported(|_| (0, 0)), Vec::from_iter(10..1_000));
+        assert_eq!(reported(|second| (0, second)), [0; 0], "it is beyond a partition");
+        assert_eq!(reported(|second| (second, 0)), [0; 0], "it was not dialled again");
+        assert_eq!(reported(|second| (second.saturating_sub(20), 0)), Vec::from_iter(10..=620));
+    }
+
+    #[test]
+    fn one_refused_key_is_no_trouble_and_a_flood_is_bounded() {
+        let mut links = Links::default();
+        links.wrong_key.see(now(0), "scanner", now(0).instant);
+        assert_eq!(report(&links).wrong_key, None);
+
+        for second in [1, 11] {
+            (0..1_000).for_each(|host| _ = links.wrong_key.see(now(second), &host.to_string(), now(second).instant));
+        }
+        let peers = report(&links).wrong_key.unwrap();
+        assert_eq!((links.wrong_key.0.len(), peers.named.len(), peers.has_more), (MAX_CASES, MAX_NAMED, true));
+        assert!(!peers.names("scanner"));
+    }
+}

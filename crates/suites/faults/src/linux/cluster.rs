@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write as _};
 use std::io::Write as _;
 use std::net::Ipv4Addr;
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -12,10 +13,12 @@ use rustix::process::Signal;
 use tidings_harness::{Attempt, Program, Running, Wait, interrupt};
 
 use crate::linux::agent;
+use crate::linux::cpu::Share;
 use crate::linux::detector::longest_silence;
 use crate::linux::encryption::{Encryption, Secrets};
 use crate::linux::fault::{Drops, Rule};
 use crate::linux::network::{ALL_HOSTS, Addressing, Host, Network};
+use crate::linux::tool;
 use crate::linux::view::{Liveness, View};
 
 /// The agents' gossip interval, unless a scenario overrides it.
@@ -43,6 +46,8 @@ pub(crate) struct Setup {
     pub(crate) seed_is_up: bool,
     pub(crate) gossip_interval: Duration,
     pub(crate) encryption: Encryption,
+    /// Whether the agents get processor time before the machine's other work.
+    pub(crate) has_priority: bool,
 }
 
 impl Default for Setup {
@@ -54,6 +59,7 @@ impl Default for Setup {
             seed_is_up: true,
             gossip_interval: GOSSIP_INTERVAL,
             encryption: Encryption::None,
+            has_priority: false,
         }
     }
 }
@@ -69,16 +75,18 @@ pub(crate) struct Cluster<'a> {
     gossip_interval: Duration,
     secrets: Secrets,
     formed: Option<Instant>,
+    _priority: Option<Share>,
 }
 
 impl<'a> Cluster<'a> {
     /// Creates the hosts and starts an agent on each.
     pub(crate) fn start(program: &'a Program, setup: Setup) -> Result<Cluster<'a>> {
+        let _priority = setup.has_priority.then(Share::first).transpose()?;
         let network = Network::create(setup.hosts, setup.addressing)?;
         let seed = setup.seed.to_owned();
         let (gossip_interval, secrets) = (setup.gossip_interval, Secrets::new(setup.encryption, program)?);
         let agents = BTreeMap::new();
-        let mut cluster = Cluster { agents, network, program, seed, gossip_interval, secrets, formed: None };
+        let mut cluster = Cluster { agents, network, program, seed, gossip_interval, secrets, formed: None, _priority };
         for name in cluster.all_hosts() {
             if setup.seed_is_up || name != setup.seed {
                 cluster.start_agent(&name)?;
@@ -102,6 +110,14 @@ impl<'a> Cluster<'a> {
         let agent = agent::start(self.program, host, &seeds, self.gossip_interval, &flags)?;
         self.agents.insert(name.to_owned(), agent);
         Ok(())
+    }
+
+    /// Starts the agent of host `name` with a cluster key that no other agent has.
+    pub(crate) fn start_agent_with_another_key(&mut self, name: &str) -> Result<()> {
+        let usual = std::mem::replace(&mut self.secrets, Secrets::new(Encryption::Key, self.program)?);
+        let started = self.start_agent(name);
+        self.secrets = usual;
+        started
     }
 
     /// Starts the agents of these hosts at the same time. Their seed is the name that stands for all hosts.
@@ -158,6 +174,19 @@ impl<'a> Cluster<'a> {
 
     pub(crate) fn host(&self, name: &str) -> Result<&Host> {
         self.network.host(name)
+    }
+
+    /// Returns a `tidings` command that runs on this host, and talks to its agent.
+    pub(crate) fn command(&self, name: &str, arguments: &[&str]) -> Result<Command> {
+        let host = self.network.host(name)?;
+        let mut command = host.namespace().command(self.program.path());
+        command.args(arguments).args(["--api", &host.http_address()]).env_remove("COLUMNS");
+        Ok(command)
+    }
+
+    /// Returns what `tidings members` prints on this host.
+    pub(crate) fn members(&self, name: &str) -> Result<String> {
+        tool::run(&mut self.command(name, &["members"])?, "")
     }
 
     /// Sets a key of this host's agent.

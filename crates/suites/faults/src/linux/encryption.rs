@@ -1,6 +1,7 @@
 //! The encryption between agents, and the key or certificate files that it needs.
 
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use anyhow::{Context as _, Result, ensure};
 use rcgen::KeyPair;
@@ -86,7 +87,10 @@ fn new_rsa_key() -> Result<KeyPair> {
 
 impl KeyFile {
     fn new(program: &Program) -> Result<KeyFile> {
-        let file = KeyFile(std::env::temp_dir().join(format!("tidings-faults-{}.key", std::process::id())));
+        static CREATED: AtomicU32 = AtomicU32::new(0);
+
+        let name = format!("tidings-faults-{}-{}.key", std::process::id(), CREATED.fetch_add(1, Ordering::Relaxed));
+        let file = KeyFile(std::env::temp_dir().join(name));
         let _ = std::fs::remove_file(&file.0);
         let status = std::process::Command::new(program.path()).arg("keygen").arg(&file.0).status();
         ensure!(status.context("tidings keygen")?.success(), "tidings keygen made no key");

@@ -16,6 +16,8 @@ const TABLE: &str = "bridge tidings-faults";
 pub(crate) enum Rule<'a> {
     /// Frames from a host in `from` to a host in `to`, but not the reverse.
     OneWay { from: &'a [&'a str], to: &'a [&'a str] },
+    /// IP packets from one host to another, as with a firewall. ARP passes, so the reverse direction keeps working.
+    OneWayIp { from: &'a str, to: &'a str },
     /// Every frame that the host sends.
     Mute(&'a str),
     /// All IP packets from and to the host. Its hardware address still resolves, so senders get no error.
@@ -81,6 +83,9 @@ impl Rule<'_> {
     fn matches(&self) -> Vec<String> {
         match self {
             Rule::OneWay { from, to } => vec![format!("iifname {} oifname {}", set(from), set(to))],
+            Rule::OneWayIp { from, to } => {
+                vec![format!("ether type {{ ip, ip6 }} iifname {} oifname {}", set(&[from]), set(&[to]))]
+            }
             Rule::Mute(host) => vec![format!("iifname {}", set(&[host]))],
             Rule::Blackhole(host) => {
                 ["iifname", "oifname"].map(|side| format!("ether type {{ ip, ip6 }} {side} {}", set(&[host]))).to_vec()

@@ -5,6 +5,7 @@ mod arrival;
 mod certificates;
 mod checks;
 mod cuts;
+mod diagnosis;
 mod forming;
 mod leaving;
 mod lost_openings;
@@ -12,6 +13,7 @@ mod moving;
 mod name_servers;
 mod narrow_links;
 mod poor_links;
+mod reports;
 mod simulated;
 mod slow;
 mod small_mtu;
@@ -275,6 +277,72 @@ pub(crate) const ALL: &[Scenario] = &[
         about: "an agent has 5 % of a core for 60 s while its API is read all the time: the others do not suffer",
         setup: slow::usual_interval,
         play: slow::starved,
+    },
+    Scenario {
+        name: "trace-one-way",
+        about: "`tidings members` on a third host names the two ends and the direction of a one-way cut",
+        setup: diagnosis::shipped,
+        play: diagnosis::one_way,
+    },
+    Scenario {
+        name: "trace-udp",
+        about: "it names the host whose UDP is blocked",
+        setup: diagnosis::shipped,
+        play: diagnosis::blocked_udp,
+    },
+    Scenario {
+        name: "trace-key",
+        about: "it names the member that has restarted with a wrong key",
+        setup: diagnosis::shipped,
+        play: diagnosis::wrong_key,
+    },
+    Scenario {
+        name: "trace-settings",
+        about: "it names the member whose settings differ",
+        setup: diagnosis::shipped,
+        play: diagnosis::settings,
+    },
+    Scenario {
+        name: "trace-starved",
+        about: "it names the member that is short of processor time",
+        setup: diagnosis::shipped,
+        play: diagnosis::starved,
+    },
+    Scenario {
+        name: "trace-flap",
+        about: "it names the host whose link has flapped, even on an agent that has started since",
+        setup: diagnosis::shipped,
+        play: diagnosis::flap,
+    },
+    Scenario {
+        name: "trace-pause",
+        about: "it names the member that was paused, and does not blame its link",
+        setup: diagnosis::shipped,
+        play: diagnosis::pause,
+    },
+    Scenario {
+        name: "reports-deploy",
+        about: "agents leave or are killed, and restart: there is no warning, and each writes its report once",
+        setup: diagnosis::shipped,
+        play: reports::deploy,
+    },
+    Scenario {
+        name: "reports-join",
+        about: "short key-values travel with a join; the agent's report follows, without an event",
+        setup: diagnosis::shipped,
+        play: reports::join,
+    },
+    Scenario {
+        name: "reports-two-hosts",
+        about: "a report yields to the user's keys at a limit; a crash of the only peer is not blamed on the network",
+        setup: || Setup { hosts: 2, ..diagnosis::shipped() },
+        play: reports::two_hosts,
+    },
+    Scenario {
+        name: "reports-partition",
+        about: "4 hosts are cut off from 5: nobody writes meanwhile, and each of the 4 at most once afterwards",
+        setup: || Setup { hosts: 9, ..diagnosis::shipped() },
+        play: reports::partition,
     },
     Scenario {
         name: "as-simulated",

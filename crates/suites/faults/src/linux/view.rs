@@ -10,6 +10,8 @@ pub(crate) struct View {
     /// The agent's own name.
     #[serde(rename = "self")]
     pub(crate) name: String,
+    /// The number of its last event.
+    pub(crate) sequence: u64,
     pub(crate) members: Vec<Member>,
 }
 
@@ -20,6 +22,7 @@ pub(crate) struct Member {
     pub(crate) generation_id: u64,
     pub(crate) address: String,
     pub(crate) state: Liveness,
+    pub(crate) software: Option<String>,
     pub(crate) max_version: u64,
     pub(crate) last_gc_version: u64,
     pub(crate) keys: BTreeMap<String, Held>,
@@ -73,7 +76,7 @@ mod tests {
     #[test]
     fn view_parses_and_prefers_the_live_generation() {
         let view: View = serde_json::from_str(
-            r#"{"cluster_id": "c", "self": "a", "members": [
+            r#"{"cluster_id": "c", "self": "a", "sequence": 7, "members": [
                 {"name": "a", "generation_id": 1, "address": "h:1", "state": "live", "phi": null, "heartbeat": 3,
                  "max_version": 1, "last_gc_version": 0, "keys": {"k": {"value": "v", "version": 1, "status": "set"}}},
                 {"name": "b", "generation_id": 1, "address": "h:2", "state": "dead", "phi": 9.5, "heartbeat": 3,

@@ -126,7 +126,7 @@ fn everyone_stays_live(cluster: &Cluster<'_>, time: Duration) -> Result<()> {
 }
 
 /// Runs `work` while `READERS` threads query the host's API in a tight loop.
-fn while_read(host: &Host, work: impl FnOnce() -> Result<()>) -> Result<()> {
+pub(super) fn while_read(host: &Host, work: impl FnOnce() -> Result<()>) -> Result<()> {
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {
         // Stop the readers even after a panic, because the scope waits for them.

@@ -16,6 +16,9 @@ const MIN_PAUSE: Duration = Duration::from_secs(3);
 /// it declares anybody dead, so a short loss of the link is noticed too.
 const SILENT_ROUNDS: u32 = 3;
 
+/// A node that is short of processor time dials less and waits longer, so its silence must be this much longer.
+const BUSY_FACTOR: u32 = 5;
+
 pub(super) struct Incidents {
     pub(super) isolated: Option<Incident>,
     pub(super) paused: Option<Incident>,
@@ -64,7 +67,9 @@ impl Incidents {
     }
 
     fn follow_outage(&mut self, now: Now, cluster: &Cluster) {
-        let is_silent = now.since(self.heard_at) >= self.max_silence;
+        let is_excused = self.outage.is_none() && cluster.busy_for().is_some();
+        let max_silence = if is_excused { self.max_silence * BUSY_FACTOR } else { self.max_silence };
+        let is_silent = now.since(self.heard_at) >= max_silence;
         if is_silent || cluster.reachable_ratio() < 0.5 {
             self.outage.get_or_insert_with(|| Outage {
                 began: self.heard_at,

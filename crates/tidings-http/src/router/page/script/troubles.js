@@ -68,8 +68,11 @@ class Troubles {
 
 const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
-const warningSaid = ({ text, since, advice }) => ({
-  mark: "warning", said: [sentence(brief(text, 600))], since, more: `. ${sentence(brief(advice, 300))}.`,
+/** The notices that may begin with a name, which must keep its case. */
+const NAME_FIRST = new Set(["unreachable", "was-isolated", "was-paused", "wrong-key"]);
+
+const warningSaid = ({ code, text, since, advice }) => ({
+  mark: "warning", said: [brief(NAME_FIRST.has(code) ? text : sentence(text), 600)], since, more: `. ${sentence(brief(advice, 300))}.`,
 });
 
 /** Formats a duration in its largest unit, adding the next smaller unit for values below ten. */

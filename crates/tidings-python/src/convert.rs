@@ -29,7 +29,7 @@ impl Zero {
 }
 
 /// Looks up a class in `tidings._types`.
-fn class<'py>(py: Python<'py>, name: &str) -> PyResult<Bound<'py, PyAny>> {
+pub(crate) fn class<'py>(py: Python<'py>, name: &str) -> PyResult<Bound<'py, PyAny>> {
     static TYPES: PyOnceLock<Py<PyModule>> = PyOnceLock::new();
     TYPES.get_or_try_init(py, || py.import("tidings._types").map(Bound::unbind))?.bind(py).getattr(name)
 }

@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use pyo3::prelude::*;
 use tidings_tokio::{
-    ConfigError, ForgetError, JoinError, KeyError, Lagged, MessageError, SetError, StartError, TlsError, WaitError,
+    ConfigError, ForgetError, JoinError, KeyError, Lagged, MessageError, SetError, SharedError, StartError, TlsError, WaitError,
     WriteError,
 };
 
@@ -98,6 +98,17 @@ impl From<WaitError> for Error {
         match error {
             WaitError::Stopped { .. } => Error::new("StoppedError", error),
             _ => Error::new("WaitError", error),
+        }
+    }
+}
+
+impl From<SharedError> for Error {
+    fn from(error: SharedError) -> Error {
+        match error {
+            SharedError::Wait(error) => error.into(),
+            SharedError::Stopped => Error::new("StoppedError", error),
+            SharedError::Disabled | SharedError::OtherDialect => Error::setting(error),
+            _ => Error::new("WriteError", error),
         }
     }
 }

@@ -12,6 +12,7 @@ mod feed;
 mod fork;
 mod group;
 mod log;
+mod map;
 mod owned;
 mod running;
 mod selection;
@@ -40,6 +41,8 @@ mod _native {
     use super::feed::Feed;
     #[pymodule_export]
     use super::group::{Group, MemberList};
+    #[pymodule_export]
+    use super::map::SharedMap;
     #[pymodule_export]
     use super::running::Running;
     #[pymodule_export]

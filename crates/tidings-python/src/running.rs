@@ -18,6 +18,7 @@ use crate::convert::{self, GivenId, Zero};
 use crate::error::Error;
 use crate::feed::{Feed, Item};
 use crate::group::Group;
+use crate::map::SharedMap;
 use crate::owned::Owned;
 use crate::selection::Selection;
 use crate::settings::{self, duration};
@@ -419,6 +420,10 @@ impl Running {
         Ok(Group::new(group, condition, *zero, background))
     }
 
+    fn shared_map(&self, py: Python<'_>) -> PyResult<SharedMap> {
+        Ok(SharedMap::new(self.attempt(py, Cluster::shared_map)?, &self.0.get()?.background))
+    }
+
     fn held_members<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyAny>>> {
         convert::node_ids(py, &self.with(py, Cluster::held_members)?)
     }
@@ -543,6 +548,6 @@ impl Running {
     }
 }
 
-fn none(py: Python<'_>, (): ()) -> PyResult<Bound<'_, PyAny>> {
+pub(crate) fn none(py: Python<'_>, (): ()) -> PyResult<Bound<'_, PyAny>> {
     Ok(py.None().into_bound(py))
 }

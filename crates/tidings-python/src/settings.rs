@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use tidings_tokio::{Address, Config, Tls, Transport};
 
 use crate::error::Error;
+use crate::map::{GivenEntry, given_entry};
 use crate::{Builder, Cluster};
 
 /// A node's startup settings, named after the methods of the library's builder.
@@ -45,6 +46,8 @@ struct Settings {
     leave_timeout: Option<f64>,
     shutdown_timeout: Option<f64>,
     event_buffer: Option<usize>,
+    shared_map: Option<bool>,
+    restore_shared_map: Option<Vec<GivenEntry>>,
 }
 
 #[derive(Deserialize)]
@@ -124,6 +127,9 @@ impl Settings {
             *config = Config { seeds, ..protocol };
         });
         let builder = set(builder, self.generation, Builder::generation);
+        let builder = set(builder, self.shared_map, Builder::shared_map);
+        let restored = self.restore_shared_map.map(|entries| entries.into_iter().map(given_entry).collect());
+        let builder = set(builder, restored, Builder::restore_shared_map);
         let builder = set(builder, self.listen, Builder::listen);
         let builder = set(builder, self.advertise, Builder::advertise);
         let builder = set(builder, self.tls_name, Builder::tls_name);

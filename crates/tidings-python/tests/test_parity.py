@@ -8,7 +8,7 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
-from tidings import Cluster, Group, Liveness, Member, MemberList, NodeId, NodeState, Snapshot, blocking
+from tidings import Cluster, Group, Liveness, Member, MemberList, NodeId, NodeState, SharedMap, Snapshot, blocking
 
 REPOSITORY = Path(__file__).parents[3]
 
@@ -72,6 +72,8 @@ LIST_LACKS = {
     "owners_weighted": "owners(weight=..)",
 }
 
+MAP_LACKS = {"is_internal_key": "serves the agent's data directory", "set_stamped": "set(stamp=..)"}
+
 MEMBER_LACKS = {"failing_connections": "the node logs it when key-values do not arrive for that reason"}
 
 
@@ -105,6 +107,11 @@ def test_groups_and_changes_match_the_rust_api() -> None:
     assert in_rust("tidings-driver", "Group") <= public(Group) | set(inspect.signature(Cluster.group).parameters)
     assert in_rust("tidings-driver", "Changes") <= {"next", "poll_next", *inspect.signature(Cluster.changes).parameters}
     assert in_rust("tidings-driver", "MemberList") - public(MemberList) == set(LIST_LACKS)
+
+
+def test_shared_map_matches_the_rust_api() -> None:
+    assert public(blocking.SharedMap) == public(SharedMap)
+    assert in_rust("tidings-driver", "SharedMap") - public(SharedMap) == set(MAP_LACKS)
 
 
 def test_protocol_argument_reaches_the_node_config() -> None:

@@ -22,6 +22,7 @@ from tidings._errors import (
 )
 from tidings._feeds import Events
 from tidings._group import Group, MemberList
+from tidings._map import SharedMap
 from tidings._native import VERSION as _VERSION
 from tidings._settings import Tls
 from tidings._types import (
@@ -40,6 +41,8 @@ from tidings._types import (
     NodeId,
     NodeState,
     Seed,
+    SharedChange,
+    SharedEntry,
     Snapshot,
     ValueStatus,
     VersionedValue,
@@ -73,6 +76,9 @@ __all__ = [
     "NodeState",
     "Seed",
     "SettingError",
+    "SharedChange",
+    "SharedEntry",
+    "SharedMap",
     "Snapshot",
     "StartError",
     "StoppedError",

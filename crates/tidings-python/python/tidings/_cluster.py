@@ -14,6 +14,7 @@ from tidings._feeds import Events, Items, awaited
 from tidings._group import Group
 from tidings._handle import AnyNode, Handle
 from tidings._lifetime import Lease, end
+from tidings._map import SharedMap
 from tidings._native import Running
 from tidings._settings import AnyAddress, Seconds, Selection, address, seconds
 from tidings._types import Answer, Change, LeaveReport, Member, Message, NodeId, Snapshot
@@ -104,6 +105,13 @@ class Cluster(Handle):
         next change. The first exception is logged.
         """
         return Group(self._running, condition, Selection(keys, key_prefix, ignore_other_keys), hold)
+
+    def shared_map(self) -> SharedMap:
+        """Returns the keys that any member may write. Call it after each start.
+
+        Raises `SettingError` unless the node has the argument `shared_map=True`.
+        """
+        return SharedMap(self._running)
 
     # Iterators. They end when the node stops.
 

@@ -12,7 +12,8 @@ from typing import Any, Literal, TypeAlias, TypeVar
 from tidings._callbacks import Callback, Calls
 from tidings._errors import ForgetError, MessageError, SettingError, StoppedError, TidingsError
 from tidings._lifetime import Lease
-from tidings._native import MAX_COPIES, Feed, Running, check
+from tidings._map import plain_entry
+from tidings._native import Feed, Running, check
 from tidings._settings import (
     AnyAddress,
     AnyKeys,
@@ -23,6 +24,7 @@ from tidings._settings import (
     Value,
     address,
     addresses,
+    checked_copies,
     key_text,
     log_level,
     pairs,
@@ -44,6 +46,7 @@ from tidings._types import (
     Message,
     NodeId,
     Seed,
+    SharedEntry,
     Snapshot,
     VersionedValue,
     decoded,
@@ -105,6 +108,8 @@ class Handle(ABC):
         shutdown_timeout: Seconds | None = None,
         resolve_interval: Seconds | None = None,
         event_buffer: int | None = None,
+        shared_map: bool | None = None,
+        restore_shared_map: Iterable[SharedEntry] | None = None,
         protocol: Mapping[str, Any] | None = None,
     ) -> None:
         """Configures a node. Only `name` is required, and it must be unique in the cluster.
@@ -116,6 +121,10 @@ class Handle(ABC):
         """
         if keys is not None and key_file is not None:
             raise SettingError("keys and key_file are both set; leave out one of them")
+        restored = None
+        if restore_shared_map is not None:
+            restored = [plain_entry("restore_shared_map", entry) for entry in restore_shared_map]
+
         self._name = name
         self.name = self._next_name()
         """The node's name. If `name` is a function, this is its result at the latest start."""
@@ -144,6 +153,8 @@ class Handle(ABC):
                 "shutdown_timeout": shutdown_timeout,
                 "resolve_interval": resolve_interval,
                 "event_buffer": event_buffer,
+                "shared_map": shared_map,
+                "restore_shared_map": restored,
             }
         )
         named = {"cluster_id": cluster_id, "gossip_interval": gossip_interval, "dialect": dialect}
@@ -287,9 +298,7 @@ class Handle(ABC):
         return self._running.wait_until_replicated(_checked_version(version), seconds(timeout))
 
     def _wait_for_copies(self, version: int, count: int, timeout: Seconds) -> Future[None]:
-        if not isinstance(count, int) or not 1 <= count <= MAX_COPIES:
-            raise SettingError(f"count is {count!r}; allowed: 1 to {MAX_COPIES} other members")
-        return self._running.wait_for_copies(_checked_version(version), count, seconds(timeout))
+        return self._running.wait_for_copies(_checked_version(version), checked_copies(count), seconds(timeout))
 
     # The members.
 

@@ -10,6 +10,7 @@ from numbers import Number
 from typing import Any, TypeAlias, TypeVar
 
 from tidings._errors import SettingError
+from tidings._native import MAX_COPIES
 
 T = TypeVar("T")
 
@@ -111,6 +112,12 @@ def text(key: str, value: object) -> str:
 
 def pairs(key_values: Mapping[str, Value] | None) -> list[tuple[str, str]]:
     return [(key, text(key, value)) for key, value in (key_values or {}).items()]
+
+
+def checked_copies(count: int) -> int:
+    if not isinstance(count, int) or not 1 <= count <= MAX_COPIES:
+        raise SettingError(f"count is {count!r}; allowed: 1 to {MAX_COPIES} other members")
+    return count
 
 
 def seconds(time: Seconds) -> float:

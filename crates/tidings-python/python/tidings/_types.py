@@ -287,6 +287,28 @@ class Change:
 
 
 @dataclass(frozen=True, slots=True)
+class SharedEntry:
+    """A value of the shared map, or a deletion."""
+
+    key: str
+    value: str | None
+    """`None` for a deletion."""
+    stamp: int
+    """The entry with the highest stamp wins."""
+
+
+@dataclass(frozen=True, slots=True)
+class SharedChange:
+    """The latest state of a key in the shared map."""
+
+    key: str
+    value: str | None
+    """`None` if the key was deleted."""
+    stamp: int | None
+    """`None` if the map no longer keeps the deletion."""
+
+
+@dataclass(frozen=True, slots=True)
 class Death:
     """A member that was declared dead or restarted. `str()` gives the reason."""
 

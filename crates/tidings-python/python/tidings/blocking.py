@@ -17,12 +17,13 @@ from tidings._errors import StoppedError, WaitError
 from tidings._group import BaseGroup, MemberList
 from tidings._handle import AnyNode, Handle
 from tidings._lifetime import Lease
+from tidings._map import BaseSharedMap
 from tidings._native import Running
 from tidings._settings import AnyAddress, Seconds, Selection, address, seconds
 from tidings._sources import Source
-from tidings._types import Answer, Change, Event, LeaveReport, Member, Message, NodeId, Snapshot
+from tidings._types import Answer, Change, Event, LeaveReport, Member, Message, NodeId, SharedChange, SharedEntry, Snapshot
 
-__all__ = ["Cluster", "Events", "Group", "Items"]
+__all__ = ["Cluster", "Events", "Group", "Items", "SharedMap"]
 
 T = TypeVar("T")
 
@@ -88,6 +89,28 @@ class Group(BaseGroup):
             return self._wrap(Items(self._after(seen)).next(timeout))
         except StopIteration:
             return None
+
+
+class SharedMap(BaseSharedMap):
+    """The cluster's shared keys; see `Cluster.shared_map`.
+
+    The last writer wins: of two concurrent writes to a key, one is lost. The map is no lock.
+    """
+
+    def wait_until_open(self, timeout: Seconds = float("inf")) -> None:
+        """Waits until the node has fetched the map. Raises `WaitError` after `timeout`."""
+        _result(self._map.wait_until_open(seconds(timeout)))
+
+    def wait_for_copies(self, entry: SharedEntry, count: int, timeout: Seconds = float("inf")) -> None:
+        """Waits until `count` other participants, 1 to 6, have merged an entry that `set` or `delete` has returned.
+
+        Raises `WaitError` after `timeout`. The write stands.
+        """
+        _result(self._wait_for_copies(entry, count, timeout))
+
+    def changes(self, prefix: str = "") -> Items[SharedChange]:
+        """Yields the present values below `prefix`, and then their changes. A slow reader skips to the latest value."""
+        return Items(self._map.changes(prefix))
 
 
 class Cluster(Handle):
@@ -178,6 +201,13 @@ class Cluster(Handle):
         next change. The first exception is logged.
         """
         return Group(self._running, condition, Selection(keys, key_prefix, ignore_other_keys), hold)
+
+    def shared_map(self) -> SharedMap:
+        """Returns the keys that any member may write. Call it after each start.
+
+        Raises `SettingError` unless the node has the argument `shared_map=True`.
+        """
+        return SharedMap(self._running)
 
     # Iterators. They end when the node stops.
 

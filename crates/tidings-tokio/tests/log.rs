@@ -95,12 +95,15 @@ async fn each_rejection_is_logged_once_with_peer_and_reason() {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn warnings_name_their_node_at_the_level_warn() {
+#[test]
+fn warnings_name_their_node_at_the_level_warn() {
     let (log, _guard) = collect_from(tracing::Level::WARN);
     let network = tidings_tokio::network::MemoryNetwork::new();
-    let _node = Cluster::builder("noted").network(network.host("a")).seed("10.0.0.9:7000").start().await.unwrap();
-    tokio::time::sleep(Duration::from_secs(60)).await;
+    let builder = runtime::Cluster::builder("noted").network(network.host("a")).seed("10.0.0.9:7000");
+
+    let mut sim = Sim::new(1);
+    let _node = sim.block_on(Duration::from_secs(1), builder.start()).unwrap();
+    sim.run_for(Duration::from_secs(60));
 
     let lines = log.lines();
     assert!(!lines.is_empty() && lines.iter().all(|line| line.contains("node{id=noted-")), "{lines:#?}");

@@ -2,48 +2,57 @@
 
 use std::time::Duration;
 
-use tidings_tokio::Cluster;
+use futures_lite::future::poll_once;
+use tidings_sim::runtime::{Builder, Cluster, Sim};
 use tidings_tokio::network::MemoryNetwork;
-use tokio::time::{sleep, timeout};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-#[tokio::test(start_paused = true)]
-async fn automatic_addresses_are_those_of_the_network() {
+fn start(sim: &mut Sim, builder: Builder) -> Cluster {
+    sim.block_on(MINUTE, builder.start()).expect("the node starts")
+}
+
+#[test]
+fn automatic_addresses_are_those_of_the_network() {
+    let mut sim = Sim::new(1);
     let network = MemoryNetwork::new();
-    let seed = Cluster::builder("seed").network(network.host("seed")).start().await.unwrap();
+    let seed = start(&mut sim, Cluster::builder("seed").network(network.host("seed")));
 
     for (number, setting) in (2..).zip(["auto", "interface:eth0", "network:10.0.0.0/8"]) {
         let builder = Cluster::builder(format!("node-{number}")).network(network.host(setting)).seed(seed.local_addr());
-        let node = builder.listen("0.0.0.0:7000").advertise(setting).start().await.unwrap();
-        sleep(MINUTE).await;
+        let node = start(&mut sim, builder.listen("0.0.0.0:7000").advertise(setting));
+        sim.run_for(MINUTE);
 
         assert_eq!(node.id().gossip_advertise_addr().to_string(), format!("10.0.0.{number}:7000"));
         assert!(seed.is_live(&node.id()), "{setting}");
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn loopback_seed_on_another_host_gets_a_hint() {
+#[test]
+fn loopback_seed_on_another_host_gets_a_hint() {
+    let mut sim = Sim::new(1);
     let network = MemoryNetwork::new();
-    let _seed = Cluster::builder("a").network(network.host("a")).listen("127.0.0.1:7001").start().await.unwrap();
+    let _seed = start(&mut sim, Cluster::builder("a").network(network.host("a")).listen("127.0.0.1:7001"));
     let builder = Cluster::builder("b").network(network.host("b")).listen("127.0.0.1:7002");
-    let node = builder.seed("127.0.0.1:7001").start().await.unwrap();
+    let node = start(&mut sim, builder.seed("127.0.0.1:7001"));
 
-    let error = node.wait_until_synced(MINUTE).await.unwrap_err().to_string();
+    let error = sim.block_on(2 * MINUTE, async move { node.wait_until_synced(MINUTE).await }).unwrap_err().to_string();
     assert!(error.contains("each host of a MemoryNetwork has its own loopback addresses"), "{error}");
 }
 
-#[tokio::test(start_paused = true)]
-async fn wait_until_stopped_ends_with_the_node_and_does_not_stop_it() {
+#[test]
+fn wait_until_stopped_ends_with_the_node_and_does_not_stop_it() {
+    let mut sim = Sim::new(1);
     let network = MemoryNetwork::new();
     let builder = || Cluster::builder("a").network(network.host("a"));
-    let node = builder().start().await.unwrap();
-    assert!(timeout(MINUTE, node.wait_until_stopped()).await.is_err());
-    assert!(node.is_running());
+    let node = start(&mut sim, builder());
 
-    let leaving = node.clone();
-    tokio::spawn(async move { leaving.leave().await });
-    timeout(MINUTE, node.wait_until_stopped()).await.unwrap();
-    builder().start().await.expect("the port is free");
+    sim.block_on(MINUTE, async move {
+        let mut stopped = Box::pin(node.wait_until_stopped());
+        assert!(poll_once(&mut stopped).await.is_none() && node.is_running());
+
+        futures_lite::future::zip(stopped, node.leave()).await;
+    });
+    // The port is free.
+    start(&mut sim, builder());
 }

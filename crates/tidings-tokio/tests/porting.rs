@@ -1,8 +1,9 @@
 //! What tests need when they move from real sockets, or from another library, to a network in memory.
 
+use std::pin::pin;
+use std::task::{Context, Waker};
 use std::time::Duration;
 
-use futures_lite::future::poll_once;
 use tidings_sim::runtime::{Builder, Cluster, Sim};
 use tidings_tokio::network::MemoryNetwork;
 
@@ -48,10 +49,10 @@ fn wait_until_stopped_ends_with_the_node_and_does_not_stop_it() {
     let node = start(&mut sim, builder());
 
     sim.block_on(MINUTE, async move {
-        let mut stopped = Box::pin(node.wait_until_stopped());
-        assert!(poll_once(&mut stopped).await.is_none() && node.is_running());
+        let mut stopped = pin!(node.wait_until_stopped());
+        assert!(stopped.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() && node.is_running());
 
-        futures_lite::future::zip(stopped, node.leave()).await;
+        tokio::join!(stopped, node.leave());
     });
     // The port is free.
     start(&mut sim, builder());

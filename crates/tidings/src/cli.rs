@@ -41,6 +41,7 @@ pub(crate) enum Command {
     ///
     /// For bash: tidings completions bash > ~/.local/share/bash-completion/completions/tidings
     Completions {
+        /// The shell.
         #[arg(value_enum)]
         shell: Shell,
     },

@@ -54,6 +54,7 @@ pub(crate) enum AgentCommand {
     ///
     /// This is about key-values. To generate a key that encrypts a cluster, use 'tidings keygen'.
     Key {
+        /// The key to look for.
         #[arg(value_name = "KEY")]
         key: String,
         #[command(flatten)]
@@ -85,6 +86,7 @@ pub(crate) enum AgentCommand {
     },
     /// Delete a key on the agent's own node.
     Delete {
+        /// The key to delete.
         #[arg(value_name = "KEY")]
         key: String,
         #[command(flatten)]
@@ -101,6 +103,8 @@ pub(crate) enum AgentCommand {
     /// The command reads a line for each member on its standard input: the name, the gossip address and the values of
     /// the listed keys, separated by tabs. Unusual characters are percent-encoded, and a missing or empty value is
     /// "-". With --json, it reads one document. A command that fails is run again.
+    ///
+    /// For example: tidings follow service.orders 'mode!=maintenance' --hold 1h -- nginx-upstream
     Follow(FollowArgs),
     /// Send a message to all live members, and to this agent's listeners.
     Broadcast {
@@ -112,6 +116,7 @@ pub(crate) enum AgentCommand {
     },
     /// Send a message to one live member, and wait until it has arrived.
     Send {
+        /// The name of the recipient.
         #[arg(value_name = "NODE")]
         node: String,
         /// The message, up to about 65,000 bytes. `-` reads standard input.
@@ -144,6 +149,7 @@ pub(crate) enum AgentCommand {
     ///
     /// Each agent forgets for itself, so run this for every agent. Live nodes are not forgotten; stop the node first.
     Forget {
+        /// The name of a member that is dead or has left.
         #[arg(value_name = "NODE")]
         node: String,
         #[command(flatten)]

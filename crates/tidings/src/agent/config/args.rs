@@ -24,12 +24,13 @@ pub(crate) struct AgentArgs {
 }
 
 /// The settings that `-h` lists. The others appear only in `--help`.
-const COMMON: [&str; 10] = [
+const COMMON: [&str; 11] = [
     "name",
     "listen",
     "advertise",
     "seeds",
     "cluster_id",
+    "key_file",
     "gossip_interval",
     "key_values",
     "data_dir",

@@ -3,6 +3,7 @@
 //! A changed value is on the disk before it is published. Renewals, expiries and edited settings change only the
 //! [`Table`] in memory, and the [`Store`] catches up in the background, so a full or slow disk withdraws no key.
 
+mod database;
 mod error;
 mod health;
 mod journal;

@@ -4,7 +4,8 @@ use std::{fmt, io};
 
 use rusqlite::ErrorCode;
 
-use super::store::{FORMAT, KEYS, Owner};
+use super::database::FORMAT;
+use super::store::{KEYS, Owner};
 
 /// A failure to open or change the data directory. What it held is unchanged.
 #[derive(Debug)]

@@ -1,34 +1,22 @@
-//! The files of a data directory. Every later version has to open what this one writes.
-//!
-//! The keys are in SQLite, whose file format does not change. It uses a rollback journal and no write-ahead log, so
-//! that every acknowledged write is in the one file: SQLite would silently drop the damaged part of a log.
-//!
-//! To change the tables or the checksum, raise [`FORMAT`], convert older stores in one transaction, and add a sample to
-//! `tests/data-dirs`.
+//! The lock of a data directory, and the file with the node's own keys. See [`database`] before changing its format.
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, OpenOptions};
+use std::fs::{self, DirBuilder};
 use std::io;
-use std::io::ErrorKind::{NotFound, QuotaExceeded, ReadOnlyFilesystem, StorageFull};
+use std::io::ErrorKind::{QuotaExceeded, ReadOnlyFilesystem, StorageFull};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use rusqlite::{Connection, MAIN_DB, OpenFlags, TransactionBehavior};
-use tracing::warn;
-use xxhash_rust::xxh3::Xxh3Default;
+use rusqlite::{Connection, OpenFlags, TransactionBehavior};
 
-use super::{DataError, journal};
+use super::DataError;
+use super::database::{self, connect, create_empty, exists, sync_directory};
 
 pub(super) const KEYS: &str = "keys.sqlite";
-const JOURNAL: &str = "keys.sqlite-journal";
 /// The driver's file of remembered members, which has a version of its own.
 pub(super) const MEMBERS: &str = "members";
 /// An empty file, which the agent locks. A lock on the keys would keep backups out.
 const LOCK: &str = "lock";
 
-/// The version of the directory, stored as SQLite's `user_version`.
-pub(super) const FORMAT: i32 = 1;
-const APPLICATION_ID: i32 = i32::from_be_bytes(*b"tdgs");
 /// Only earlier versions use the index, and they fail without it.
 const TABLES: &str = "
 CREATE TABLE owner (name TEXT NOT NULL, cluster_id TEXT NOT NULL) STRICT;
@@ -43,9 +31,6 @@ CREATE TABLE keys (
 CREATE INDEX expiring ON keys (expires_ms) WHERE expires_ms IS NOT NULL AND setting IS NULL;
 ";
 const COLUMNS: &str = "key, value, setting, written_ms, expires_ms, checksum";
-
-/// How long to wait for a lock: for a killed agent to exit, or for a backup to finish.
-const LOCK_WAIT: Duration = Duration::from_secs(2);
 
 /// The node that a directory belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,7 +89,7 @@ impl Store {
         }
 
         let keys = if store.lock.is_some() {
-            set_foreign_journal_aside(&store.directory)?;
+            database::set_foreign_journal_aside(&path)?;
             connect(&path)?
         } else {
             Connection::open_with_flags(&path, OpenFlags::SQLITE_OPEN_READ_ONLY)?
@@ -158,7 +143,10 @@ impl Store {
         }
         let path = self.directory.join(KEYS);
         if !exists(&path)? {
-            create(&self.directory, &self.owner)?;
+            database::create(&path, |keys| {
+                keys.execute_batch(TABLES)?;
+                set_owner(keys, &self.owner)
+            })?;
             self.directory.ancestors().take(1 + self.new_levels).try_for_each(sync_directory)?;
         }
 
@@ -168,7 +156,7 @@ impl Store {
         if found != self.owner && Some(&found) != self.other_owner() {
             return Err(DataError::OtherNode(found));
         }
-        keys.execute_batch("PRAGMA journal_mode = TRUNCATE; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON")?;
+        database::make_durable(&keys)?;
         Ok(keys)
     }
 }
@@ -180,22 +168,11 @@ impl Row {
         Ok((Row { key, value, setting, written_ms, expires_ms }, checksum))
     }
 
-    /// SQLite verifies its structures, but not the content. This is XXH3-64 of the columns as text, each preceded by
-    /// its length in bytes as a little-endian `u64`. NULL has the length `u64::MAX`.
     fn checksum(&self) -> i64 {
         let written = self.written_ms.to_string();
         let expires = self.expires_ms.map(|time| time.to_string());
-        let mut hash = Xxh3Default::new();
-        for column in [Some(&self.key), self.value.as_ref(), self.setting.as_ref(), Some(&written), expires.as_ref()] {
-            match column {
-                Some(text) => {
-                    hash.update(&(text.len() as u64).to_le_bytes());
-                    hash.update(text.as_bytes());
-                }
-                None => hash.update(&u64::MAX.to_le_bytes()),
-            }
-        }
-        hash.digest().cast_signed()
+        let (value, setting) = (self.value.as_deref(), self.setting.as_deref());
+        database::checksum(&[Some(&self.key), value, setting, Some(&written), expires.as_deref()])
     }
 }
 
@@ -218,16 +195,6 @@ fn set_owner(keys: &Connection, owner: &Owner) -> rusqlite::Result<()> {
     keys.execute("INSERT INTO owner VALUES (?1, ?2)", [&owner.name, &owner.cluster_id]).map(drop)
 }
 
-fn set_foreign_journal_aside(directory: &Path) -> io::Result<()> {
-    let journal = directory.join(JOURNAL);
-    // SQLite deals with files that are missing or unreadable.
-    if journal::is_foreign(&journal, &directory.join(KEYS)).unwrap_or(false) {
-        fs::rename(journal, directory.join(format!("{JOURNAL}.old")))?;
-        warn!("{KEYS} was replaced after a crash; the journal of the former file is kept as {JOURNAL}.old");
-    }
-    Ok(())
-}
-
 /// Locks the directory until the connection or the process ends. SQLite knows how to do that on every system.
 fn lock(directory: &Path) -> Result<Connection, DataError> {
     let path = directory.join(LOCK);
@@ -238,57 +205,11 @@ fn lock(directory: &Path) -> Result<Connection, DataError> {
     Ok(lock)
 }
 
-fn connect(path: &Path) -> Result<Connection, DataError> {
-    let connection = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
-    if connection.is_readonly(MAIN_DB)? {
-        return Err(io::Error::other(format!("{} is read-only", path.display())).into());
-    }
-    connection.busy_timeout(LOCK_WAIT)?;
-    Ok(connection)
-}
-
-/// Builds the store under another name first. So an empty or incomplete one is always damage, and never a first start
-/// that was interrupted.
-fn create(directory: &Path, owner: &Owner) -> Result<(), DataError> {
-    let new = directory.join(format!("{KEYS}.new"));
-    create_empty(&new)?;
-    let keys = connect(&new)?;
-    keys.execute_batch("PRAGMA journal_mode = MEMORY; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; BEGIN")?;
-    keys.pragma_update(None, "application_id", APPLICATION_ID)?;
-    keys.pragma_update(None, "user_version", FORMAT)?;
-    keys.execute_batch(TABLES)?;
-    set_owner(&keys, owner)?;
-    keys.execute_batch("COMMIT")?;
-    drop(keys);
-    // SQLite would apply the journal of a store that was moved away to the new one.
-    create_empty(&directory.join(JOURNAL))?;
-    Ok(fs::rename(new, directory.join(KEYS))?)
-}
-
 /// Checks the format and the structure, and returns the owner.
 fn verify(keys: &Connection) -> Result<Owner, DataError> {
-    let application: i32 = keys.pragma_query_value(None, "application_id", |row| row.get(0))?;
-    let format: i32 = keys.pragma_query_value(None, "user_version", |row| row.get(0))?;
-    if application != APPLICATION_ID || format < 1 {
-        return Err(DataError::Damaged("it is empty, or was not written by tidings".to_owned()));
-    }
-    if format > FORMAT {
-        return Err(DataError::LaterFormat(format));
-    }
-    let verdict: String = keys.query_row("PRAGMA integrity_check(1)", [], |row| row.get(0))?;
-    if verdict != "ok" {
-        return Err(DataError::Damaged(verdict.replace('\n', " ")));
-    }
+    database::verify(keys)?;
     let (name, cluster_id) = keys.query_row("SELECT name, cluster_id FROM owner", [], |row| row.try_into())?;
     Ok(Owner { name, cluster_id })
-}
-
-/// A broken link exists too, so that no new store replaces it.
-fn exists(path: &Path) -> io::Result<bool> {
-    match path.symlink_metadata() {
-        Err(error) if error.kind() == NotFound => Ok(false),
-        found => found.map(|_| true),
-    }
 }
 
 fn create_directory(path: &Path) -> io::Result<()> {
@@ -296,19 +217,6 @@ fn create_directory(path: &Path) -> io::Result<()> {
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
     builder.recursive(true).create(path)
-}
-
-/// Creates or empties a file. Only its owner can read a new one.
-fn create_empty(path: &Path) -> io::Result<()> {
-    let mut options = OpenOptions::new();
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options.write(true).create(true).truncate(true).open(path).map(drop)
-}
-
-/// Makes new names in a directory survive a loss of power. Windows has no such call.
-fn sync_directory(path: &Path) -> io::Result<()> {
-    if cfg!(unix) { fs::File::open(path)?.sync_all() } else { Ok(()) }
 }
 
 #[cfg(test)]

@@ -140,6 +140,14 @@ impl SharedMap {
         self.participation.write(&self.node, key, None, None)
     }
 
+    /// Merges saved entries after the start, for an agent whose disk could not be read then. Skips invalid ones.
+    #[doc(hidden)]
+    pub fn restore(&self, saved: &[SharedEntry]) {
+        let mut state = self.participation.lock();
+        state.replica.restore(saved);
+        self.participation.flush(&self.node, &mut state);
+    }
+
     /// The map's size and counters.
     #[must_use]
     pub fn stats(&self) -> SharedStats {

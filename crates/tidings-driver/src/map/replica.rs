@@ -93,7 +93,7 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// Creates the replica of the node `name` from saved entries, which must be valid.
+    /// Creates the replica of the node `name` from saved entries.
     #[must_use]
     pub fn new(name: &str, seed: u64, saved: &[SharedEntry]) -> Replica {
         let mut replica = Replica {
@@ -110,10 +110,15 @@ impl Replica {
             outputs: Vec::new(),
             counters: SharedStats::default(),
         };
-        for entry in saved {
-            replica.merge(entry);
-        }
+        replica.restore(saved);
         replica
+    }
+
+    /// Merges the valid ones of these saved entries.
+    pub fn restore(&mut self, saved: &[SharedEntry]) {
+        for entry in saved.iter().filter(|entry| entry.check().is_ok()) {
+            self.merge(entry);
+        }
     }
 
     /// Writes a value or a deletion. Returns the entry that the table then has: the former one if `stamp` loses.

@@ -192,6 +192,7 @@ step_interface-all() {
 step_upgrade-all() {
     optimised tidings-released upgrade --program "$target/simulation/tidings"
     optimised tidings-released broadcasts --program "$target/simulation/tidings"
+    optimised tidings-released shared-keys --program "$target/simulation/tidings"
 }
 
 # Some cycles of load and faults, after each of which the agents give back what they took. The cluster is small, to leave the

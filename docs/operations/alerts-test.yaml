@@ -662,6 +662,42 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: []
+  - name: "TidingsSharedKeysNotOpen: for ten minutes"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_shared_open{job="tidings", instance="a"}', values: '0x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsSharedKeysNotOpen"}', value: 1}]
+  - name: "TidingsSharedKeysNotOpen: a restart"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_shared_open{job="tidings", instance="a"}', values: '1x9 0'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+  - name: "TidingsSharedKeysNearLimit: nearly full"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_shared_usage_ratio{job="tidings", instance="a", limit="max_values"}', values: '0.95x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsSharedKeysNearLimit"}', value: 1}]
+  - name: "TidingsSharedKeysNearLimit: half full"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_shared_usage_ratio{job="tidings", instance="a", limit="max_values"}', values: '0.5x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
   - name: "TidingsCheckFailing: a service that flaps"
     interval: 1m
     input_series:

@@ -288,6 +288,24 @@ groups:
           why: "Published keys stay and can be renewed, but each change waits for seconds."
           action: "Find what keeps the disk busy, or move data_dir to another."
 
+      - alert: TidingsSharedKeysNotOpen
+        expr: tidings_shared_open{job="tidings"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not opened its shared keys"
+          why: "It is not ready, and answers requests for shared keys with 503."
+          action: "`tidings members` on that host has the cause. It and the other participants must be able to dial each other."
+
+      - alert: TidingsSharedKeysNearLimit
+        expr: max by (limit) (tidings_shared_usage_ratio{job="tidings"}) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The shared keys are close to {{ $labels.limit }}"
+          why: "At the limit, new keys and longer values are refused."
+          action: "Find unused keys with `tidings shared list`, and delete them."
+
       - alert: TidingsCheckFailing
         # The average also catches a check that flaps.
         expr: avg_over_time(tidings_checks_failing{job="tidings"}[2m]) > 0

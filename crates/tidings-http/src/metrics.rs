@@ -3,6 +3,7 @@
 #[cfg_attr(not(feature = "router"), allow(unreachable_pub, reason = "only the router exports `Output`"))]
 mod key_counts;
 pub(crate) mod output;
+mod shared;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -50,7 +51,7 @@ const ROUNDS_BEFORE_PHI: u32 = 30;
 pub struct Metrics {
     scrape: Arc<dyn Fn() -> Scrape + Send + Sync>,
     pub(crate) api: Arc<ApiCounts>,
-    /// The metrics that only the agent has.
+    /// The metrics of optional parts: the shared keys, and those of the agent.
     pub(crate) extra: Vec<Collect>,
 }
 
@@ -79,9 +80,14 @@ impl Metrics {
     #[must_use]
     pub fn new<R: Runtime>(cluster: &Cluster<R>) -> Metrics {
         let (cluster, started) = (cluster.clone(), R::now());
+        let mut extra: Vec<Collect> = Vec::new();
+        if let Ok(map) = cluster.shared_map() {
+            extra.push(Arc::new(move |out| shared::encode(&map, out)));
+        }
+
         let keys = KeyCounter::default();
         let scrape = move || Scrape::of(&cluster, &keys, R::now().saturating_duration_since(started).as_secs_f64());
-        Metrics { scrape: Arc::new(scrape), api: Arc::default(), extra: Vec::new() }
+        Metrics { scrape: Arc::new(scrape), api: Arc::default(), extra }
     }
 
     /// Adds the metrics to `registry`, with the prefix `tidings`. The alerts and the dashboard expect no other prefix.

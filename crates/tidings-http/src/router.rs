@@ -26,6 +26,7 @@ mod report;
 mod runtime;
 mod scrape;
 mod services;
+mod shared;
 mod slow_links;
 mod stats;
 mod stream;
@@ -124,6 +125,7 @@ fn routes(api: ClusterApi) -> Router {
         .route("/healthz", get(health))
         .route("/readyz", get(ready))
         .route("/metrics", get(scrape::metrics))
+        .merge(shared::routes(&api))
         .route_layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .with_state(api)
 }
@@ -218,7 +220,7 @@ async fn health(State(api): State<ClusterApi>) -> Response {
 
 /// `GET /readyz`: succeeds if the node is not leaving and has joined a cluster. The number of reachable members is
 /// ignored, so that a large outage does not take the remaining nodes out of service. With `?synced`, the node must also
-/// hold the key-values that the cluster had when it joined.
+/// hold the key-values that the cluster had when it joined. An API with shared keys waits until they are open.
 async fn ready(State(api): State<ClusterApi>, RawQuery(query): RawQuery) -> Response {
     if api.is_leaving() {
         return Problem::leaving().into_response();
@@ -238,6 +240,9 @@ async fn ready(State(api): State<ClusterApi>, RawQuery(query): RawQuery) -> Resp
     }
     if lacks_values_since_its_start(&api) {
         return Problem::incomplete().into_response();
+    }
+    if let Err(problem) = shared::require_open(&api) {
+        return problem.into_response();
     }
     "ok".into_response()
 }

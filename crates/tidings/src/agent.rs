@@ -16,6 +16,7 @@ mod reload;
 mod report;
 pub(crate) mod server;
 mod service;
+mod shared_keys;
 mod slow_links;
 mod start;
 mod tokens;
@@ -43,6 +44,7 @@ use self::log::Log;
 use self::monitor::{Monitor, Prepared};
 use self::reconfigure::{Configuration, Reconfigurer};
 use self::server::Server;
+use self::shared_keys::SharedKeys;
 use self::tokens::Tokens;
 use self::writer::Writer;
 use crate::logfmt::Line;
@@ -113,6 +115,7 @@ async fn run_node(
     let cluster = start::start(&loaded, data_dir.as_ref(), check_results).await?;
     monitor.attach(&cluster);
 
+    let shared_keys = SharedKeys::new(&cluster, data_dir.as_ref());
     let writer = Writer::new(cluster.clone(), settings, data_dir);
     let reconfigurer = Arc::new(Reconfigurer {
         configuration: Arc::new(Mutex::new(configuration)),
@@ -122,7 +125,7 @@ async fn run_node(
         log_filter: log.filter.clone(),
     });
     let leave = Arc::new(Notify::new());
-    let api = api(&cluster, token, settings, reconfigurer, dns.clone(), Arc::clone(&leave));
+    let api = api(&cluster, token, settings, &shared_keys, reconfigurer, dns.clone(), Arc::clone(&leave));
     let http = listener.map(|listener| Server::start(listener, api.standalone(), settings.http.patience()));
     let http = http.transpose().map_err(AgentError::Output)?;
     if let Some(http) = http.as_ref().filter(|_| settings.http.announce) {
@@ -136,6 +139,7 @@ async fn run_node(
     if let Some((dns, catalogue)) = dns.clone().zip(api.catalogue()) {
         beside.spawn(dns.serve(catalogue));
     }
+    beside.spawn(shared_keys.clone().keep_stored());
     if let Some(on_hangup) = on_hangup {
         beside.spawn(on_hangup(cluster.clone()));
     }
@@ -160,7 +164,7 @@ async fn run_node(
     api.set_leaving();
     info!("leaving the cluster; another signal after one second stops the agent at once");
     let all_know = tokio::select! {
-        (report, ()) = async { tokio::join!(cluster.leave(), writer.flush()) } => {
+        (report, (), ()) = async { tokio::join!(cluster.leave(), writer.flush(), shared_keys.flush()) } => {
             if report.timed_out {
                 warn!("could not notify enough peers; they will report this node as dead");
             }
@@ -228,6 +232,7 @@ fn api(
     cluster: &Cluster,
     token: Option<Tokens>,
     settings: &Settings,
+    shared_keys: &SharedKeys,
     reconfigurer: Arc<Reconfigurer>,
     dns: Option<Arc<Dns>>,
     leave: Arc<Notify>,
@@ -246,6 +251,7 @@ fn api(
     if let Some(dns) = dns {
         builder = builder.diagnostics(dns);
     }
+    let builder = shared_keys.serve(builder);
     match token {
         Some(token) => token.protect(builder).build(),
         None => builder.loopback_only().build(),

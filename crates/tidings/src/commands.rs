@@ -17,6 +17,7 @@ mod owners;
 mod reload;
 mod runner;
 mod services;
+mod shared;
 mod sse;
 mod table;
 mod text;
@@ -61,6 +62,7 @@ async fn carry_out(command: AgentCommand) -> Result<(), CommandError> {
         AgentCommand::Get { words, api } => keys::get(&words, &api).await,
         AgentCommand::Set { key, value, ttl, api } => keys::set(key, value, ttl, &api).await,
         AgentCommand::Delete { key, api } => keys::delete(&key, &api).await,
+        AgentCommand::Shared(command) => shared::run(command).await,
         AgentCommand::Owners(args) => owners::owners(&args).await,
         AgentCommand::Watch(args) => watch::watch(&args).await,
         AgentCommand::Follow(args) => follow::follow(&args).await,

@@ -24,6 +24,7 @@ pub(crate) struct Launch {
     pub(crate) role: Option<String>,
     /// The agent's checks, as inline TOML.
     pub(crate) checks: Option<String>,
+    pub(crate) has_shared_keys: bool,
 }
 
 impl Launch {
@@ -38,6 +39,7 @@ impl Launch {
             token: None,
             role: None,
             checks: None,
+            has_shared_keys: false,
         }
     }
 
@@ -53,6 +55,7 @@ impl Launch {
         command.args(self.seed.iter().flat_map(|seed| ["--seed", seed]));
         command.args(self.role.iter().flat_map(|role| ["--set".to_owned(), format!("role={role}")]));
         command.args(self.checks.iter().flat_map(|checks| ["--checks", checks]));
+        command.args(self.has_shared_keys.then_some("--shared"));
         command.env_remove("RUST_LOG").env_remove("TIDINGS_HTTP_TOKEN");
         if let Some(token) = &self.token {
             command.env("TIDINGS_HTTP_TOKEN", token);

@@ -6,6 +6,7 @@ mod hostile;
 mod looks;
 mod many;
 mod services;
+mod shared;
 mod table;
 mod token;
 
@@ -41,6 +42,11 @@ pub(crate) const ALL: &[Scenario] = &[
         name: "keys",
         about: "a key set at another agent shows; one is set and deleted in the page, and others read it",
         play: cluster::keys,
+    },
+    Scenario {
+        name: "shared",
+        about: "shared keys are shown, set and deleted; a deletion that the page has missed shows too",
+        play: shared::shared,
     },
     Scenario {
         name: "values",

@@ -19,6 +19,7 @@ use std::future::ready;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::task::Poll;
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
@@ -100,9 +101,13 @@ impl Agent {
     fn start() -> Agent {
         let runtime = runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let (app, cluster) = runtime.block_on(async {
-            let cluster = Cluster::builder("fuzz").listen("127.0.0.1:0").start().await.expect("a free port");
+            let builder = Cluster::builder("fuzz").listen("127.0.0.1:0").shared_map(true);
+            let cluster = builder.start().await.expect("a free port");
+            let map = cluster.shared_map().expect("a map");
+            map.wait_until_open(Duration::from_secs(60)).await.expect("a node without seeds opens at once");
+
             let node = cluster.clone();
-            let api = Api::builder(&cluster).writable().loopback_only().max_streams(2);
+            let api = Api::builder(&cluster).writable().loopback_only().shared_map(map).max_streams(2);
             let api = api.on_reload(move |is_forced| ready(reload::credentials(&node, is_forced).map(drop))).build();
             let app = api.standalone().layer(middleware::from_fn(without_joining));
             (app.layer(middleware::map_response(without_waiting)), cluster)

@@ -112,6 +112,15 @@ fn texts() -> Vec<(&'static str, &'static str, &'static [u8])> {
         ("agent_dns", "unsure", b"id\0\0\0\x01\0\0\0\0\0\0\x06unsure\x07service\x01t\0\0\x01\0\x01"),
         ("agent_dns", "node", b"id\0\0\0\x01\0\0\0\0\0\0\x03web\x04NODE\x01t\0\0\x1c\0\x01"),
         ("agent_dns", "addr", b"id\0\0\0\x01\0\0\0\0\0\0\x080a000001\x04addr\x01t\0\0\xff\0\x01"),
+        (
+            "agent_http",
+            "shared",
+            b"PUT /v1/shared/a/b?stamp=7 HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1\r\n\r\nx\
+              GET /v1/shared/a/b HTTP/1.1\r\nhost: localhost\r\n\r\n\
+              GET /v1/shared?prefix=a HTTP/1.1\r\nhost: localhost\r\n\r\n\
+              GET /v1/shared-events HTTP/1.1\r\nhost: localhost\r\n\r\n\
+              DELETE /v1/shared/a/b HTTP/1.1\r\nhost: localhost\r\n\r\n",
+        ),
         ("agent_http", "foreign", b"GET /%ff HTTP/1.0\r\nhost: evil.example\r\norigin: null\r\n\r\n"),
         (
             "agent_events",

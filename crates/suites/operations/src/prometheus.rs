@@ -40,7 +40,7 @@ pub(crate) fn scrape(program: &Path, folder: &Path) -> Result<()> {
         &format!("--http-read-token-file={}", token.display()),
     ];
     let data_dir = format!("--data-dir={}", folder.join("one").display());
-    let one = agent(program, "one", &[&token_file[..], &[&data_dir]].concat())?;
+    let one = agent(program, "one", &[&token_file[..], &[&data_dir, "--shared"]].concat())?;
     let two = agent(program, "two", &[&token_file[..], &["--seed", one.address()?]].concat())?;
     two.api.set("service.orders", "10.0.0.5:8080")?;
     two.api.set("mode", "maintenance")?;

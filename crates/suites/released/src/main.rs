@@ -4,6 +4,7 @@
 mod agent;
 mod broadcasts;
 mod interface;
+mod shared_keys;
 mod upgrade;
 
 use std::io::Write as _;
@@ -47,6 +48,8 @@ enum Command {
     },
     /// Restart agents right after a broadcast, and check that they do not get it again
     Broadcasts,
+    /// Start each release on a data directory with shared keys, beside a participant, and come back to this version
+    SharedKeys,
     /// Measure the lag of key-values at 100 writes a second while nearly all, half and a few agents are of a release
     Freshness,
 }
@@ -78,6 +81,7 @@ fn run(Arguments { program, command }: Arguments) -> Result<ExitCode> {
         }
         Command::Upgrade { clusters } => upgrade::run(&clusters, &agent)?,
         Command::Broadcasts => broadcasts::run(&agent),
+        Command::SharedKeys => shared_keys::run(&agent),
         Command::Freshness => upgrade::freshness(&agent),
     };
     let mut code = ExitCode::SUCCESS;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_lite::future::Boxed;
-use tidings_tokio::Cluster;
+use tidings_tokio::{Cluster, SharedMap};
 use tokio::time::Instant;
 
 use super::ReloadRequest;
@@ -18,6 +18,7 @@ use super::messages::Inbox;
 use super::mount::ApiBuilder;
 use super::runtime::NodeRuntime;
 use super::services::Catalogue;
+use super::shared::StoreShared;
 use super::views::Views;
 use super::writer::SharedWriter;
 use crate::Metrics;
@@ -48,6 +49,8 @@ pub(crate) struct Inner {
     /// `None` if the service reads its messages itself.
     pub(super) inbox: Option<Inbox>,
     pub(super) writer: Option<SharedWriter>,
+    pub(super) shared_map: Option<SharedMap>,
+    pub(super) store_shared: Option<StoreShared>,
     pub(super) access: Access,
     pub(super) is_writable: bool,
     pub(super) on_reload: Option<OnReload>,
@@ -76,6 +79,8 @@ impl ClusterApi {
             on_reload,
             receives_messages,
             writer,
+            shared_map,
+            store_shared,
         } = builder;
         let inbox = if receives_messages { Some(Inbox::start(&cluster)) } else { None };
         ClusterApi(Arc::new(Inner {
@@ -90,6 +95,8 @@ impl ClusterApi {
             catalogue,
             inbox,
             writer,
+            shared_map,
+            store_shared,
             access,
             is_writable,
             on_reload,

@@ -1,9 +1,10 @@
 //! `?copies=N`: a write that is answered only once other members hold it.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use tidings_tokio::{Cluster, MAX_COPIES};
+use tidings_tokio::{Cluster, MAX_COPIES, SharedEntry, SharedMap};
 
 use super::problem::Problem;
 
@@ -41,14 +42,19 @@ impl Copies {
 
     /// Waits until enough members have confirmed `version` of this node's keys.
     pub(super) async fn wait(self, cluster: &Cluster, version: u64) -> Result<(), Problem> {
-        cluster.wait_for_copies(version, self.count, self.timeout).await.map_err(|error| {
-            let detail = format!(
-                "the write stands on this node and may still spread, but its copies were not confirmed: {error}"
-            );
-            Problem::new(StatusCode::GATEWAY_TIMEOUT, "copies-unconfirmed", detail)
-                .hint("repeat the request to wait again")
-        })
+        cluster.wait_for_copies(version, self.count, self.timeout).await.map_err(unconfirmed)
     }
+
+    /// Waits until enough participants have merged a write of a shared key.
+    pub(super) async fn wait_for_shared(self, map: &SharedMap, entry: &SharedEntry) -> Result<(), Problem> {
+        map.wait_for_copies(entry, self.count, self.timeout).await.map_err(unconfirmed)
+    }
+}
+
+fn unconfirmed(error: impl Display) -> Problem {
+    let detail =
+        format!("the write stands on this node and may still spread, but its copies were not confirmed: {error}");
+    Problem::new(StatusCode::GATEWAY_TIMEOUT, "copies-unconfirmed", detail).hint("repeat the request to wait again")
 }
 
 fn timeout(seconds: &str) -> Result<Duration, Problem> {

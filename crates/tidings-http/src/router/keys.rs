@@ -17,6 +17,7 @@ use super::copies::Copies;
 use super::json::{self, ValueJson};
 use super::path::OwnPath;
 use super::problem::Problem;
+use super::shared::refuse_internal_key;
 
 /// The longest lifetime of a key, in seconds: a year.
 const MAX_TTL_S: f64 = 365.0 * 86_400.0;
@@ -43,10 +44,8 @@ pub(crate) async fn set(
     let copies = Copies::parse(copies.as_deref(), timeout_s.as_deref())?;
     let lifetime = ttl_s.map_or(Ok(Lifetime::Forever), |seconds| lifetime(&seconds))?;
     let body = body?;
-    let Ok(value) = str::from_utf8(&body) else {
-        let detail = "the body is not UTF-8; encode binary values, for example as base64";
-        return Err(Problem::new(StatusCode::BAD_REQUEST, "bad-value", detail).field("value"));
-    };
+    let value = text(&body)?;
+    refuse_internal_key(&api, &key)?;
     not_leaving(&api)?;
     let version = api.set_key(&key, value, lifetime).await?;
     // The key may change or expire during the wait.
@@ -74,6 +73,7 @@ pub(crate) async fn get(State(api): State<ClusterApi>, OwnPath([key]): OwnPath<1
 }
 
 pub(crate) async fn delete(State(api): State<ClusterApi>, OwnPath([key]): OwnPath<1>) -> Result<Response, Problem> {
+    refuse_internal_key(&api, &key)?;
     not_leaving(&api)?;
     match api.delete_key(&key).await? {
         Some(_) => held(&api, &key),
@@ -83,7 +83,15 @@ pub(crate) async fn delete(State(api): State<ClusterApi>, OwnPath([key]): OwnPat
     }
 }
 
-fn not_leaving(api: &ClusterApi) -> Result<(), Problem> {
+/// Reads a request's body as a value.
+pub(super) fn text(body: &[u8]) -> Result<&str, Problem> {
+    str::from_utf8(body).map_err(|_| {
+        let detail = "the body is not UTF-8; encode binary values, for example as base64";
+        Problem::new(StatusCode::BAD_REQUEST, "bad-value", detail).field("value")
+    })
+}
+
+pub(super) fn not_leaving(api: &ClusterApi) -> Result<(), Problem> {
     if api.is_leaving() { Err(Problem::leaving()) } else { Ok(()) }
 }
 

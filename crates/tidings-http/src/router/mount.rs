@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::middleware::from_fn_with_state;
 use tidings_driver::Runtime;
-use tidings_tokio::{Cluster, WriteError};
+use tidings_tokio::{Cluster, SharedMap, WriteError};
 
 use super::access::{self, Access};
 use super::api::{ClusterApi, OnLeave, OnReload};
@@ -15,6 +15,7 @@ use super::diagnostics::Diagnostics;
 use super::page::{self, PageNode};
 use super::runtime::NodeRuntime;
 use super::services::{self, Catalogue};
+use super::shared::StoreShared;
 use super::token::Token;
 use super::views::PORT_KEY;
 use super::writer::{KeyWriter, SharedWriter};
@@ -58,6 +59,8 @@ impl Api {
             on_reload: None,
             receives_messages: false,
             writer: None,
+            shared_map: None,
+            store_shared: None,
         }
     }
 
@@ -85,8 +88,13 @@ impl Api {
 
     fn routes(&self) -> Router {
         let name = self.0.cluster.id().name().to_owned();
-        let services = self.0.catalogue.is_some();
-        let page = page::router(vec![PageNode { name, api: String::new(), read_only: !self.0.is_writable, services }]);
+        let page = page::router(vec![PageNode {
+            name,
+            api: String::new(),
+            read_only: !self.0.is_writable,
+            services: self.0.catalogue.is_some(),
+            shared: self.0.shared_map.is_some(),
+        }]);
         routes(self.0.clone()).merge(services::routes(&self.0)).merge(page).method_not_allowed_fallback(wrong_method)
     }
 
@@ -141,6 +149,8 @@ pub struct ApiBuilder {
     pub(super) on_reload: Option<OnReload>,
     pub(super) receives_messages: bool,
     pub(super) writer: Option<SharedWriter>,
+    pub(super) shared_map: Option<SharedMap>,
+    pub(super) store_shared: Option<StoreShared>,
 }
 
 impl ApiBuilder {
@@ -195,7 +205,15 @@ impl ApiBuilder {
         self
     }
 
-    /// Limits the simultaneous readers of `/v1/events` and `/v1/messages`. Further ones get the status 503.
+    /// Adds `/v1/shared`, `/v1/shared-events` and the page's panel for the node's
+    /// [`shared_map`](Cluster::shared_map). Those routes and `/readyz` get the status 503 until the map is open. Only a
+    /// [`writable`](ApiBuilder::writable) API can change it. Default: the API does not have these routes.
+    pub fn shared_map(mut self, map: SharedMap) -> ApiBuilder {
+        self.shared_map = Some(map);
+        self
+    }
+
+    /// Limits the simultaneous readers of all event streams, such as `/v1/events`. Further ones get the status 503.
     pub fn max_streams(mut self, streams: usize) -> ApiBuilder {
         self.max_streams = streams;
         self
@@ -239,6 +257,16 @@ impl ApiBuilder {
     #[doc(hidden)]
     pub fn key_writer(mut self, keys: Arc<dyn KeyWriter>) -> ApiBuilder {
         self.writer = Some(SharedWriter { keys, turn: Arc::default() });
+        self
+    }
+
+    /// Makes writes of shared keys wait for the agent's disk.
+    #[doc(hidden)]
+    pub fn store_shared<F>(mut self, store: impl Fn() -> F + Send + Sync + 'static) -> ApiBuilder
+    where
+        F: Future<Output = Result<(), String>> + Send + 'static,
+    {
+        self.store_shared = Some(Box::new(move || Box::pin(store())));
         self
     }
 

@@ -25,7 +25,9 @@ const SCRIPTS: &[&str] = &[
     include_str!("page/script/views.js"),
     include_str!("page/script/services.js"),
     include_str!("page/script/members.js"),
+    include_str!("page/script/key-table.js"),
     include_str!("page/script/keys.js"),
+    include_str!("page/script/shared.js"),
     include_str!("page/script/log.js"),
     include_str!("page/script/charts.js"),
     include_str!("page/script/about.js"),
@@ -51,6 +53,9 @@ pub struct PageNode {
     /// Whether the node has `/v1/services`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub services: bool,
+    /// Whether the node has `/v1/shared`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub shared: bool,
 }
 
 /// Returns the routes of the page: `/`, `/guide`, and `/page.json`, which lists `nodes`.

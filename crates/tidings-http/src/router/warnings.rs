@@ -9,6 +9,7 @@ use tidings_tokio::{Cluster, Liveness, Member, Seed, SeedState, Settings, Snapsh
 
 use super::api::ClusterApi;
 use super::json::seconds;
+use super::shared;
 use super::slow_links::slow_links;
 use super::troubles::names;
 
@@ -57,6 +58,7 @@ pub(crate) fn notices(api: &ClusterApi) -> Vec<Warning> {
         .chain(busy(&api.cluster))
         .chain(kept_out(&api.cluster))
         .chain(missing_values(api))
+        .chain(shared::notice(api))
         .chain(of_the_host(api))
         .chain(api.diagnostics.iter().flat_map(|part| part.notices()))
         .chain(slow_links(&api.cluster))

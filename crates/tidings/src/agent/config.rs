@@ -103,7 +103,9 @@ impl Loaded {
                 };
                 match loaded.put(name, Given::Words(&words), Origin::Environment(variable)) {
                     // Deployments that are older than this setting may use its variable for something else.
-                    Err(error) if name.name == "preset" => loaded.doubts.push(format!("{error}; it has no effect")),
+                    Err(error) if matches!(name.name, "preset" | "shared") => {
+                        loaded.doubts.push(format!("{error}; it has no effect"))
+                    }
                     result => result?,
                 }
             }

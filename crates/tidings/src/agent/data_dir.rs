@@ -1,4 +1,5 @@
-//! The data directory: the members, and the keys that were set or deleted through the API.
+//! The data directory: the members, the keys that were set or deleted through the API, and the shared keys, which
+//! [`MapStore`] takes care of.
 //!
 //! A changed value is on the disk before it is published. Renewals, expiries and edited settings change only the
 //! [`Table`] in memory, and the [`Store`] catches up in the background, so a full or slow disk withdraws no key.
@@ -7,14 +8,17 @@ mod database;
 mod error;
 mod health;
 mod journal;
+mod map_file;
+mod map_store;
 mod store;
 mod table;
 
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use tidings_http::internal::Diagnostics;
+use tidings_http::internal::{Diagnostics, MetricsOutput, Warning};
 use tidings_tokio::{Cluster, Lifetime};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -22,6 +26,7 @@ use tracing::{info, warn};
 
 pub(crate) use self::error::DataError;
 use self::health::Health;
+pub(super) use self::map_store::MapStore;
 use self::store::{Changes, Owner, Store};
 use self::table::{Now, Table};
 use super::Settings;
@@ -36,9 +41,13 @@ const MAX_PAUSE: Duration = Duration::from_secs(10);
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An open data directory. No other process can write to it meanwhile.
-pub(super) struct DataDir(Arc<Shared>);
+pub(super) struct DataDir {
+    directory: Arc<Directory>,
+    /// `None` if the agent has no shared keys. Their file is then left alone.
+    map_store: Option<Arc<MapStore>>,
+}
 
-struct Shared {
+struct Directory {
     path: PathBuf,
     /// Locked before `table`, and from the choice of changes until the table knows of their commit. So an earlier
     /// state never overwrites a later one.
@@ -65,28 +74,40 @@ impl DataDir {
         }
 
         table.configure(settings);
-        let shared =
-            Shared { path: path.to_owned(), store: store.into(), table: table.into(), health: Health::default() };
-        Ok(DataDir(Arc::new(shared)))
+        let health = Health::of_own_keys();
+        let directory = Arc::new(Directory { path: path.to_owned(), store: store.into(), table: table.into(), health });
+
+        let open_map = || MapStore::open(Arc::clone(&directory), &settings.protocol.cluster_id);
+        Ok(DataDir { map_store: settings.has_shared_keys.then(open_map), directory })
     }
 
     /// Returns the file in which the node remembers its members.
     pub(super) fn members_file(&self) -> PathBuf {
-        self.0.path.join(store::MEMBERS)
+        self.directory.path.join(store::MEMBERS)
+    }
+
+    pub(super) fn map_store(&self) -> Option<Arc<MapStore>> {
+        self.map_store.clone()
     }
 
     pub(super) fn diagnostics(&self) -> &dyn Diagnostics {
-        &self.0.health
+        self
+    }
+
+    /// Returns the health of each file that the agent writes.
+    fn health(&self) -> Vec<&Health> {
+        let of_shared_keys = self.map_store.iter().map(|store| &store.health);
+        [&self.directory.health].into_iter().chain(of_shared_keys).collect()
     }
 
     /// Applies the stored writes to the key-values with which the node will start.
     pub(super) fn restore(&self, key_values: &mut Vec<(String, String)>) {
-        lock(&self.0.table).restore(key_values, Now::read());
+        lock(&self.directory.table).restore(key_values, Now::read());
     }
 
     /// Gives the restored keys what is left of their lifetimes.
     pub(super) fn resume(&self, cluster: &Cluster) {
-        for (key, deadline) in lock(&self.0.table).deadlines() {
+        for (key, deadline) in lock(&self.directory.table).deadlines() {
             let Some(value) = cluster.get(key) else { continue };
             // The key may have expired since `restore`, and a lifetime cannot be zero.
             let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
@@ -104,7 +125,7 @@ impl DataDir {
         lifetime: Lifetime,
         publish: impl FnOnce() -> Result<T, E>,
     ) -> Option<Result<T, E>> {
-        let mut table = lock(&self.0.table);
+        let mut table = lock(&self.directory.table);
         let entry = table.matching(key, value, lifetime)?;
         let now = Now::read();
         Some(publish().inspect(|_| entry.renew(now)))
@@ -119,8 +140,8 @@ impl DataDir {
         lifetime: Lifetime,
         publish: impl FnOnce() -> Result<T, E>,
     ) -> Result<Result<T, E>, DataError> {
-        let mut store = lock(&self.0.store);
-        let mut table = lock(&self.0.table);
+        let mut store = lock(&self.directory.store);
+        let mut table = lock(&self.directory.table);
         let previous = table.stored(key).cloned();
         let written = Now::read();
 
@@ -136,10 +157,10 @@ impl DataDir {
             let mut changes = table.pending(Now::read());
             changes.insert(key.to_owned(), row.clone());
             drop(table);
-            self.0.health.observe(|| store.commit(&changes))?;
+            self.directory.health.observe(|| store.commit(&changes))?;
 
             changes.remove(key);
-            table = lock(&self.0.table);
+            table = lock(&self.directory.table);
             table.committed(changes, Now::read());
             stored = row;
         }
@@ -150,14 +171,14 @@ impl DataDir {
             table.replace(key, stored, now);
         } else if stored != previous {
             drop(table);
-            self.0.health.observe(|| store.commit(&Changes::from([(key.to_owned(), previous)])))?;
+            self.directory.health.observe(|| store.commit(&Changes::from([(key.to_owned(), previous)])))?;
         }
         Ok(published)
     }
 
     /// Calls `publish`, and adopts the settings if it succeeds. Never waits for the disk.
     pub(super) fn reconfigure<E>(&self, settings: &Settings, publish: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
-        let mut table = lock(&self.0.table);
+        let mut table = lock(&self.directory.table);
         publish()?;
         table.configure(settings);
         Ok(())
@@ -171,7 +192,7 @@ impl DataDir {
 
             // Leave a slow disk to the writes for half of the time.
             let pause = began.elapsed().clamp(MIN_PAUSE, MAX_PAUSE);
-            let next_expiry = lock(&self.0.table).deadlines().map(|(_, at)| at).filter(|at| *at > began).min();
+            let next_expiry = lock(&self.directory.table).deadlines().map(|(_, at)| at).filter(|at| *at > began).min();
             let until_expiry = next_expiry.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()));
             sleep(until_expiry.min(SYNC_INTERVAL).max(pause)).await;
         }
@@ -179,27 +200,37 @@ impl DataDir {
 
     /// Flushes if edited settings have overridden a stored write, which would otherwise return with the old settings.
     pub(super) async fn settle(&self) {
-        if lock(&self.0.table).has_overridden() {
+        if lock(&self.directory.table).has_overridden() {
             self.flush().await;
         }
     }
 
     /// Stores the pending changes now, unless the disk is too slow.
     pub(super) async fn flush(&self) {
-        let is_current = lock(&self.0.table).pending(Now::read()).is_empty();
+        let is_current = lock(&self.directory.table).pending(Now::read()).is_empty();
         if !is_current && timeout(FLUSH_TIMEOUT, self.sync()).await.is_err() {
             warn!("data_dir has not caught up within {FLUSH_TIMEOUT:?}; the agent does not wait for it");
         }
     }
 
     async fn sync(&self) {
-        let shared = Arc::clone(&self.0);
+        let directory = Arc::clone(&self.directory);
         // A panic has been reported already.
-        let _ = spawn_blocking(move || shared.sync()).await;
+        let _ = spawn_blocking(move || directory.sync()).await;
     }
 }
 
-impl Shared {
+impl Diagnostics for DataDir {
+    fn notices(&self) -> Vec<Warning> {
+        self.health().into_iter().filter_map(Health::warning).collect()
+    }
+
+    fn metrics(&self, out: &mut MetricsOutput<'_>) -> fmt::Result {
+        health::metrics(&self.health(), out)
+    }
+}
+
+impl Directory {
     fn sync(&self) {
         let mut store = lock(&self.store);
         let changes = lock(&self.table).pending(Now::read());

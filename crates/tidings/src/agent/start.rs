@@ -33,6 +33,10 @@ pub(super) async fn start(
         data_dir.restore(&mut key_values);
         builder = builder.remember_members(data_dir.members_file());
     }
+    if let Some(store) = data_dir.and_then(DataDir::map_store) {
+        builder = builder.restore_shared_map(store.entries().await);
+    }
+
     // Members receive keys in the order of their writes, and must never see the services of a drained host alone.
     key_values.sort_by_key(|(key, _)| key != MODE_KEY);
 
@@ -78,6 +82,7 @@ fn builder(settings: &Settings) -> Builder {
         .replication_interval(settings.replication_interval)
         .transfer_rate(settings.transfer_rate as u64)
         .fetch_ended_within(settings.fetch_ended_within)
+        .shared_map(settings.has_shared_keys)
         .config(move |config| {
             let seeds = std::mem::take(&mut config.seeds);
             *config = protocol;
@@ -158,7 +163,7 @@ fn refusal(loaded: &Loaded, error: StartError) -> AgentError {
     let wrong = |name, value, allowed| loaded.wrong(name, value, format!("allowed: {allowed}")).into();
     match error {
         StartError::Config(error) => wrong(setting(error.field), error.value, error.allowed),
-        StartError::Setting { field, value, allowed } => wrong(field, value, allowed.to_string()),
+        StartError::Setting { field, value, allowed } => wrong(setting(field), value, allowed.to_string()),
         StartError::Address { field: "seed", source } => {
             let advice = "write host:port; a seed without a port has this node's, and listen leaves that to the system";
             loaded.wrong("seeds", format!("{:?}", source.text()), advice.to_string()).into()
@@ -175,7 +180,7 @@ fn refusal(loaded: &Loaded, error: StartError) -> AgentError {
     }
 }
 
-/// Maps a field of the core's `Config` to the name of the agent's setting.
+/// Maps a field of the core's `Config`, or an option of the builder, to the name of the agent's setting.
 fn setting(field: &'static str) -> &'static str {
     match field {
         "node_id.name" => "name",
@@ -185,6 +190,7 @@ fn setting(field: &'static str) -> &'static str {
         "exchange_timeouts.connect" => "connect_timeout",
         "exchange_timeouts.packet" => "packet_timeout",
         "exchange_timeouts.total" => "exchange_timeout",
+        "shared_map" => "shared",
         field => field,
     }
 }

@@ -12,6 +12,7 @@ use tidings_tokio::Address;
 use tidings_tokio::core::ParseAddressError;
 
 use super::address::ApiAddress;
+use super::shared::SharedCommand;
 use crate::words::{duration, key_value, plain};
 
 const API_VARIABLE: &str = "TIDINGS_API";
@@ -92,6 +93,9 @@ pub(crate) enum AgentCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
+    /// Read and change the keys that belong to the whole cluster. The agent needs --shared.
+    #[command(subcommand)]
+    Shared(SharedCommand),
     /// List the live members on which a key is placed, with the primary owner first.
     ///
     /// The result is the same as that of 'owners' in the library.
@@ -400,7 +404,7 @@ fn hold(text: &str) -> Result<Duration, String> {
     }
 }
 
-fn some_time(text: &str) -> Result<Duration, String> {
+pub(super) fn some_time(text: &str) -> Result<Duration, String> {
     match duration(text) {
         Ok(Duration::ZERO) => Err("write a time above zero, such as 10s".into()),
         Ok(time) => Ok(time),

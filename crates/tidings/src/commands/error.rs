@@ -35,6 +35,8 @@ pub(crate) enum CommandError {
     CannotHold,
     /// The agent does not have `/v1/services`.
     NoServices,
+    /// The agent has no routes for shared keys.
+    NoSharedKeys,
     /// Connecting to the agent failed.
     NotReached { api: ApiAddress, problem: String },
     /// The connection broke or timed out before the response was complete. A write may have been applied.
@@ -61,6 +63,7 @@ impl CommandError {
             | CommandError::OldAgent
             | CommandError::SettingsIgnored
             | CommandError::NoServices
+            | CommandError::NoSharedKeys
             | CommandError::CannotHold => 1.into(),
             CommandError::TokenFile { .. }
             | CommandError::TokenVariable
@@ -95,8 +98,12 @@ impl CommandError {
 impl fmt::Display for CommandError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            // The agent accepted the request but the peer did not answer, so do not call this a refusal.
-            CommandError::Refused(Refusal { code, detail, .. }) if code == "no-answer" => f.write_str(detail),
+            // The agent has carried out the request, with too little success, so do not call this a refusal.
+            CommandError::Refused(Refusal { code, detail, .. })
+                if matches!(&**code, "no-answer" | "copies-unconfirmed" | "not-durable") =>
+            {
+                f.write_str(detail)
+            }
             CommandError::Refused(Refusal { status, code, detail }) => {
                 write!(f, "the agent refused the request ({status} {code}): {detail}")?;
                 f.write_str(match (status, &**code) {
@@ -105,6 +112,7 @@ impl fmt::Display for CommandError {
                     (_, "unknown-node") => "; 'tidings members' lists all nodes",
                     (_, "unknown-key") => "; 'tidings keys NODE' lists a node's keys",
                     (_, "unknown-service") => "; 'tidings services' lists all services",
+                    (_, "unknown-shared-key") => "; 'tidings shared list' lists the shared keys",
                     _ => "",
                 })
             }
@@ -124,6 +132,7 @@ impl fmt::Display for CommandError {
             CommandError::SettingsIgnored => f.write_str("the running agent is too old to reload its settings; restart it"),
             CommandError::CannotHold => f.write_str("the agent is too old for --hold; upgrade it, or leave the flag out"),
             CommandError::NoServices => f.write_str("the agent is too old to list services; upgrade it"),
+            CommandError::NoSharedKeys => f.write_str("the agent has no shared keys; start it with --shared"),
             CommandError::NoValue(advice) => write!(f, "set: {advice}, or KEY VALUE"),
             CommandError::Input(error) => {
                 write!(f, "cannot read the value from standard input: {error}; it must be UTF-8")

@@ -84,11 +84,7 @@ pub(crate) async fn get(words: &[String], api: &ApiArgs) -> Result<(), CommandEr
         warn_unless_live(&client, node).await;
     }
     let mut output = Output::new();
-    match output.columns() {
-        _ if api.json => output.document(&document),
-        Some(_) => output.line(&visible(&held.value)),
-        None => output.line(&held.value),
-    }
+    if api.json { output.document(&document) } else { output.value(&held.value) }
 }
 
 /// Says on standard error if a value's owner is not live. The value is printed even if this request fails.
@@ -111,12 +107,8 @@ pub(crate) async fn set(
     ttl: Option<Duration>,
     api: &ApiArgs,
 ) -> Result<(), CommandError> {
-    let (key, value) = match value {
-        Some(value) => (key, value),
-        None => key_value(&key).map_err(CommandError::NoValue)?,
-    };
     let client = Client::new(api)?;
-    let value = if value == STDIN { from_stdin()? } else { value };
+    let (key, value) = key_and_value(key, value)?;
     let query = ttl.map(|ttl| format!("?ttl_s={}", ttl.as_secs_f64())).unwrap_or_default();
     let path = format!("/v1/keys/{}{query}", segment(&key));
     wrote(&client, Method::PUT, &path, Bytes::from(value), "set", api).await
@@ -150,6 +142,15 @@ async fn wrote(
         return output.document(&document);
     }
     keys.iter().try_for_each(|(key, held)| output.line(&format!("{done} {}, version {}", visible(key), held.version)))
+}
+
+/// Reads the arguments of a `set`: `KEY VALUE` or `KEY=VALUE`, where `-` stands for standard input.
+pub(super) fn key_and_value(key: String, value: Option<String>) -> Result<(String, String), CommandError> {
+    let (key, value) = match value {
+        Some(value) => (key, value),
+        None => key_value(&key).map_err(CommandError::NoValue)?,
+    };
+    Ok((key, if value == STDIN { from_stdin()? } else { value }))
 }
 
 fn from_stdin() -> Result<String, CommandError> {

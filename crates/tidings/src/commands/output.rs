@@ -7,6 +7,7 @@ use crossterm::terminal;
 
 use super::error::CommandError;
 use super::table::Table;
+use super::text::visible;
 
 pub(crate) const NOT_SYNCED: &str = "the agent is not synced yet, so members and keys may be missing";
 
@@ -43,6 +44,11 @@ impl Output {
     /// Prints an agent's response verbatim, followed by one newline.
     pub(crate) fn document(&mut self, text: &str) -> Result<(), CommandError> {
         self.line(text.trim_end())
+    }
+
+    /// Prints a value: escaped for a terminal, and as it is for a program.
+    pub(crate) fn value(&mut self, value: &str) -> Result<(), CommandError> {
+        if self.columns.is_some() { self.line(&visible(value)) } else { self.line(value) }
     }
 
     pub(crate) fn line(&mut self, line: &str) -> Result<(), CommandError> {

@@ -35,7 +35,13 @@ impl Web {
         let doors: Vec<Door> = nodes.iter().map(|cluster| Door::open_to(cluster)).collect();
         let pages = doors
             .iter()
-            .map(|door| PageNode { name: door.name.to_string(), api: door.path(), read_only: false, services: true })
+            .map(|door| PageNode {
+                name: door.name.to_string(),
+                api: door.path(),
+                read_only: false,
+                services: true,
+                shared: false,
+            })
             .collect();
         let mut router = page(pages).fallback(unknown_path).method_not_allowed_fallback(wrong_method);
         for door in &doors {

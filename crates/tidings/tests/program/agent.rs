@@ -22,6 +22,7 @@ mod replication;
 mod service;
 mod services;
 mod settings;
+mod shared;
 mod slow_links;
 pub(crate) mod specification;
 mod stream;

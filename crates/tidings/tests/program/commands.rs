@@ -4,6 +4,7 @@ mod fake;
 mod follow;
 mod owners;
 mod runner;
+mod shared;
 mod shell;
 mod tidings;
 mod trouble;

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tidings_http::prometheus_client::encoding::text::encode;
 use tidings_http::prometheus_client::registry::Registry;
 use tidings_http::{Api, ApiBuilder, Metrics, Token};
-use tidings_tokio::Cluster;
+use tidings_tokio::{Builder, Cluster};
 use tokio::net::TcpListener;
 use tokio::runtime::{self, Runtime};
 use tower_service::Service as _;
@@ -34,10 +34,14 @@ impl Service {
     }
 
     fn mounting(configure: impl FnOnce(ApiBuilder) -> ApiBuilder, mount: fn(Router, &Api) -> Router) -> Service {
+        Service::of(Cluster::builder("shop"), |cluster| configure(Api::builder(cluster)), mount)
+    }
+
+    fn of(node: Builder, api: impl FnOnce(&Cluster) -> ApiBuilder, mount: fn(Router, &Api) -> Router) -> Service {
         let runtime = runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let (cluster, api, http) = runtime.block_on(async {
-            let cluster = Cluster::builder("shop").key_value("role", "web").start().await.unwrap();
-            let api = configure(Api::builder(&cluster)).build();
+            let cluster = node.key_value("role", "web").start().await.unwrap();
+            let api = api(&cluster).build();
             let own = Router::new().route("/orders", get(async || "orders"));
             let app = mount(own.fallback(async || (StatusCode::NOT_FOUND, "no such page")), &api);
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -102,7 +106,9 @@ fn embedded_api_is_read_only_by_default() {
     let service = Service::start(|api| api.on_leave(|| panic!("asked to leave")));
     let document: Value = serde_json::from_str(&service.call("GET", "/cluster/v1/openapi.json").1).unwrap();
     let mut refused = 0;
-    for (path, operations) in document["paths"].as_object().unwrap() {
+    let paths = document["paths"].as_object().unwrap().iter();
+    // Those routes need an option, and have a test of their own.
+    for (path, operations) in paths.filter(|(path, _)| !path.starts_with("/v1/shared")) {
         for (method, operation) in operations.as_object().unwrap().iter().filter(|(method, _)| *method != "get") {
             let path = format!("/cluster{}", path.replace("{name}", "shop").replace("{key}", "role"));
             let (status, body) = service.call(&method.to_uppercase(), &path);
@@ -117,6 +123,24 @@ fn embedded_api_is_read_only_by_default() {
     assert_eq!(service.cluster.get("role").as_deref(), Some("web"));
     let page: Value = serde_json::from_str(&service.call("GET", "/cluster/page.json").1).unwrap();
     assert_eq!(page, json!({"nodes": [{"name": "shop", "api": "", "read_only": true}]}));
+}
+
+#[test]
+fn mounted_router_serves_shared_keys_only_if_asked() {
+    let participant = || Cluster::builder("shop").shared_map(true);
+    let mount = |own: Router, api: &Api| own.nest("/cluster", api.router());
+    let plain = Service::of(participant(), Api::builder, mount);
+    assert_eq!(plain.call("GET", "/cluster/v1/shared"), (404, "no such page".to_owned()));
+    assert!(Metrics::new(&plain.cluster).to_string().contains("tidings_shared_values 0"));
+
+    let asked = Service::of(participant(), |node| Api::builder(node).shared_map(node.shared_map().unwrap()), mount);
+    let map = asked.cluster.shared_map().unwrap();
+    asked.runtime.block_on(map.wait_until_open(DEADLINE)).unwrap();
+    map.set("a/b", "v").unwrap();
+    for method in ["PUT", "DELETE"] {
+        assert_eq!(asked.call(method, "/cluster/v1/shared/a/b").0, 403, "the API is read-only");
+    }
+    assert_eq!(asked.command(&["shared", "get", "a/b"]).1, "v");
 }
 
 #[test]

@@ -55,8 +55,8 @@ fn operations_files_reference_only_existing_metrics_and_labels() {
         (process, ready)
     };
     let directory = tempfile::tempdir().unwrap();
-    let data_dir = ["--data-dir", directory.path().to_str().unwrap()];
-    let (_one, ready) = start("one", if cfg!(feature = "data-dir") { &data_dir } else { &[] });
+    let flags = ["--shared", "--data-dir", directory.path().to_str().unwrap()];
+    let (_one, ready) = start("one", if cfg!(feature = "data-dir") { &flags } else { &flags[..1] });
     let (_two, _) = start("two", &["--seed", field(&ready, "address"), "--set", "service.orders=two:80"]);
     let is_complete = |text: &String| text.contains("tidings_member_phi{") && text.contains("_instances{");
     let served = eventually("series for the member and its service", || Some(metrics_of(&ready)).filter(is_complete));
@@ -68,6 +68,7 @@ fn operations_files_reference_only_existing_metrics_and_labels() {
         "grafana-dashboard.json",
         "../operations.md",
         "../troubleshooting.md",
+        "../shared-keys.md",
         "../../crates/tidings/README.md",
     ] {
         for (name, labels) in named(&read(file)) {

@@ -89,7 +89,7 @@ pub(crate) fn delete(host: &Host, key: &str) -> Result<()> {
 }
 
 /// Calls the agent's API from inside the host, since it serves only on loopback.
-fn with_api<T: Send>(host: &Host, call: impl FnOnce(&Api) -> Result<T> + Send) -> Result<T> {
+pub(crate) fn with_api<T: Send>(host: &Host, call: impl FnOnce(&Api) -> Result<T> + Send) -> Result<T> {
     let api = Api::new(format!("http://{}", host.http_address()), HTTP_TIMEOUT);
     host.namespace().enter(|| call(&api)).with_context(|| format!("on {}", host.name()))
 }

@@ -14,6 +14,7 @@ mod name_servers;
 mod narrow_links;
 mod poor_links;
 mod reports;
+mod shared_keys;
 mod simulated;
 mod slow;
 mod small_mtu;
@@ -183,6 +184,18 @@ pub(crate) const ALL: &[Scenario] = &[
         about: "2 hosts are cut off from 3: each side keeps working; once healed, all have both sides' writes",
         setup: Setup::default,
         play: cuts::partition,
+    },
+    Scenario {
+        name: "shared-partition",
+        about: "both sides of a partition write and delete shared keys: all tables agree within 15 s of its end",
+        setup: || Setup { gossip_interval: Duration::from_secs(1), ..Setup::default() },
+        play: shared_keys::partition,
+    },
+    Scenario {
+        name: "shared-kill-all",
+        about: "all agents are killed after writes of shared keys, and again in a partition: no acknowledged one is lost",
+        setup: || Setup { gossip_interval: Duration::from_secs(1), ..Setup::default() },
+        play: shared_keys::kill_all,
     },
     Scenario {
         name: "one-way",

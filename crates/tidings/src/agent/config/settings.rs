@@ -34,6 +34,7 @@ pub(crate) struct Settings {
     pub(crate) checks: Vec<Check>,
     pub(crate) service_hold: Duration,
     pub(crate) data_dir: Option<PathBuf>,
+    pub(crate) has_shared_keys: bool,
     /// The protocol configuration. Its `node_id` and `seeds` are ignored.
     pub(crate) protocol: Config,
     pub(crate) resolve_interval: Duration,
@@ -134,6 +135,7 @@ impl Default for Settings {
             checks: Vec::new(),
             service_hold: 3_600 * second,
             data_dir: None,
+            has_shared_keys: false,
             protocol: Config::new(NodeId::new("", 0, listen.clone())),
             listen,
             resolve_interval: 30 * second,

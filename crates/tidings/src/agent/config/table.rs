@@ -157,6 +157,8 @@ pub(crate) const SETTINGS: &[Setting] = &[
         Time(|s| &mut s.service_hold)),
     without_default("data_dir", "Directory in which the agent keeps its members, and the keys that are set or deleted through the API, for its next start.",
         r#""/var/lib/tidings""#, Field::Directory(|s| &mut s.data_dir)),
+    row("shared", "Take part in the cluster's shared keys, which any participant can write and which outlive their writer. With data_dir, they survive a restart of all.",
+        Switch(|s| &mut s.has_shared_keys)),
     row("gossip_interval", "Time between two gossip rounds, 1ms to 1h.", Time(|s| &mut s.protocol.gossip_interval)),
     row("gossip_count", "Number of live nodes to contact in each round, 1 to 64.", Count(|s| &mut s.protocol.gossip_count)),
     row("replication_interval", "Time between offers of changed key-values under steady writes, 10ms to 10s. A shorter one gives fresher values for more bytes.",

@@ -52,7 +52,8 @@ pub(super) fn create(path: &Path, fill: impl FnOnce(&Connection) -> rusqlite::Re
     create_empty(&new)?;
 
     let connection = connect(&new)?;
-    connection.execute_batch("PRAGMA journal_mode = MEMORY; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; BEGIN")?;
+    connection
+        .execute_batch("PRAGMA journal_mode = MEMORY; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; BEGIN")?;
     write_header(&connection)?;
     fill(&connection)?;
     connection.execute_batch("COMMIT")?;

@@ -1,9 +1,10 @@
 //! Replaces the data directory in a build without the feature `data-dir`.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use tidings_http::internal::Diagnostics;
-use tidings_tokio::{Cluster, Lifetime};
+use tidings_tokio::{Cluster, Lifetime, SharedEntry, SharedMap};
 
 use super::Settings;
 
@@ -17,6 +18,10 @@ impl DataDir {
     }
 
     pub(super) fn members_file(&self) -> PathBuf {
+        match *self {}
+    }
+
+    pub(super) fn map_store(&self) -> Option<Arc<MapStore>> {
         match *self {}
     }
 
@@ -59,6 +64,26 @@ impl DataDir {
         _: Lifetime,
         _: impl FnOnce() -> T,
     ) -> Result<T, DataError> {
+        match *self {}
+    }
+}
+
+pub(super) enum MapStore {}
+
+impl MapStore {
+    pub(super) async fn entries(&self) -> Vec<SharedEntry> {
+        match *self {}
+    }
+
+    pub(super) async fn keep_stored(self: Arc<Self>, _: SharedMap) {
+        match *self {}
+    }
+
+    pub(super) async fn store(self: Arc<Self>, _: SharedMap) -> Result<(), String> {
+        match *self {}
+    }
+
+    pub(super) async fn flush(self: Arc<Self>, _: SharedMap) {
         match *self {}
     }
 }

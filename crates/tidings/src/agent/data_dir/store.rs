@@ -113,10 +113,7 @@ impl Store {
 
     /// Returns once all changes are on the disk. Writes even if there are none, which shows whether the disk works.
     pub(super) fn commit(&mut self, changes: &Changes) -> Result<(), DataError> {
-        let keys = match self.keys.take() {
-            Some(keys) => keys,
-            None => self.open_for_writing()?,
-        };
+        let keys = self.take_connection()?;
         let transaction = self.keys.insert(keys).transaction_with_behavior(TransactionBehavior::Immediate)?;
 
         if changes.is_empty() || self.other_owner.is_some() {
@@ -135,6 +132,16 @@ impl Store {
         transaction.commit()?;
         self.other_owner = None;
         Ok(())
+    }
+
+    /// Creates and locks the directory, if that failed at the start, so that other files can be written in it.
+    pub(super) fn claim(&mut self) -> Result<(), DataError> {
+        self.keys = Some(self.take_connection()?);
+        Ok(())
+    }
+
+    fn take_connection(&mut self) -> Result<Connection, DataError> {
+        self.keys.take().map_or_else(|| self.open_for_writing(), Ok)
     }
 
     fn open_for_writing(&mut self) -> Result<Connection, DataError> {

@@ -15,32 +15,42 @@ use tempfile::TempDir;
 use super::Agent;
 use crate::support::{DEADLINE, Running, eventually, field, http_client, run};
 
-const FULL: &str = "trap '' XFSZ; ulimit -f 0";
+pub(super) const FULL: &str = "trap '' XFSZ; ulimit -f 0";
 const LEASE: &str = "/v1/keys/lease?ttl_s=600";
 
-struct Directory(TempDir);
+pub(super) struct Directory(TempDir);
 
 impl Directory {
-    fn new() -> Directory {
+    pub(super) fn new() -> Directory {
         Directory(tempfile::tempdir().unwrap())
     }
 
-    fn path(&self) -> &str {
+    /// Copies a folder of `tests/data-dirs`.
+    pub(super) fn from_sample(name: &str) -> Directory {
+        let directory = Directory::new();
+        for file in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data-dirs").join(name)).unwrap() {
+            let file = file.unwrap();
+            fs::copy(file.path(), directory.0.path().join(file.file_name())).unwrap();
+        }
+        directory
+    }
+
+    pub(super) fn path(&self) -> &str {
         self.0.path().to_str().unwrap()
     }
 
-    fn store(&self) -> PathBuf {
+    pub(super) fn store(&self) -> PathBuf {
         self.0.path().join("keys.sqlite")
     }
 
     /// Starts the agent. Dropping it sends SIGKILL.
-    fn agent(&self, more: &[&str]) -> Agent {
+    pub(super) fn agent(&self, more: &[&str]) -> Agent {
         Agent::start("one", &[&["--data-dir", self.path()], more].concat())
     }
 
     /// Starts the agent after these shell commands. A limit on the size of files stands in for a full disk, which needs
     /// root.
-    fn limited_agent(&self, limits: &str, more: &[&str]) -> Agent {
+    pub(super) fn limited_agent(&self, limits: &str, more: &[&str]) -> Agent {
         Agent::start_by("one", &[&["--data-dir", self.path()], more].concat(), |args| {
             let mut shell = Command::new("sh");
             shell.args(["-c", &format!("{limits}; exec \"$@\""), "sh", env!("CARGO_BIN_EXE_tidings")]);
@@ -289,11 +299,7 @@ fn journal_of_a_crash_repairs_its_own_store_but_not_a_restored_backup() {
 /// `tests/data-dirs/README.md` says how the sample was made.
 #[test]
 fn format_1_sample_store_loads_completely() {
-    let directory = Directory::new();
-    for file in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data-dirs/1")).unwrap() {
-        let file = file.unwrap();
-        fs::copy(file.path(), directory.0.path().join(file.file_name())).unwrap();
-    }
+    let directory = Directory::from_sample("1");
     // The agent must not dial the sample's member.
     let flags = "--dial-allowed 127.0.0.1/32:1 --set mode=serving --set canary=yes --set lease=none --set zone=b";
     let flags: Vec<_> = flags.split(' ').collect();

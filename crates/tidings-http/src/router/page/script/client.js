@@ -10,6 +10,7 @@ class Refused extends Error {
   constructor(status, problem) {
     super(problem.detail || `status ${status} ${problem.title || ""}`.trim());
     this.status = status;
+    this.code = problem.code;
   }
 }
 

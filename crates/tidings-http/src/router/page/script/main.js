@@ -8,6 +8,7 @@ const services = new Services(choose);
 const troubles = new Troubles(choose);
 const views = new Views();
 const keys = new Keys();
+const sharedKeys = new SharedKeys();
 const log = new Log((text) => tell(byId("said"), text));
 const traffic = new Chart(byId("traffic"), byId("traffic-legend"), {
   series: [{ name: "sent", label: "sent" }, { name: "received", label: "received" }], unit: rate, least: 100,
@@ -214,6 +215,7 @@ function observe(node) {
   page.session = new Session(node, page.nodes.filter((other) => other !== node), hears, () => members.query);
   keys.observe(page.session);
   keys.select(page.chosen);
+  sharedKeys.observe(page.session);
   views.observe(page.session);
   page.session.start();
   if (page.nodes.length > 1) history.replaceState(null, "", `#${segment(node.name)}`);

@@ -44,6 +44,11 @@ class Session {
     return request(`${this.node.api}${path}`, { ...options, signal: this.#end.signal });
   }
 
+  /** Reads an event stream that has no ids to its end. */
+  stream(path, hear) {
+    return stream(`${this.node.api}${path}`, null, this.#end.signal, () => {}, hear);
+  }
+
   /** Polls as soon as possible instead of waiting for the interval. */
   hurry() {
     this.#wake();

@@ -1,0 +1,256 @@
+//! `/v1/shared`: reads and changes the cluster's shared keys.
+
+mod stream;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use axum::body::Bytes;
+use axum::extract::rejection::{BytesRejection, QueryRejection};
+use axum::extract::{Query, State};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use axum::{Json, Router};
+use futures_lite::future::{self, Boxed};
+use serde::{Deserialize, Serialize};
+use tidings_tokio::{Dialect, SharedEntry, SharedError, SharedLimit, SharedMap};
+
+use super::api::ClusterApi;
+use super::copies::Copies;
+use super::keys::{not_leaving, text};
+use super::path::OwnPath;
+use super::problem::Problem;
+use super::warnings::Warning;
+
+/// Opening takes up to 16 s beside a silent participant. A longer time raises a notice.
+const OPENING_TIME: Duration = Duration::from_secs(20);
+
+/// The agent's callback that returns once its disk has all writes so far, or with the reason why it has not.
+pub(super) type StoreShared = Box<dyn Fn() -> Boxed<Result<(), String>> + Send + Sync>;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Prefix {
+    #[serde(default)]
+    prefix: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct WriteParameters {
+    stamp: Option<String>,
+    copies: Option<String>,
+    timeout_s: Option<String>,
+}
+
+#[derive(Serialize)]
+struct EntryJson<'a> {
+    value: Option<&'a str>,
+    stamp: u64,
+}
+
+impl EntryJson<'_> {
+    fn of(entry: &SharedEntry) -> EntryJson<'_> {
+        EntryJson { value: entry.value.as_deref(), stamp: entry.stamp }
+    }
+}
+
+/// The state of these routes.
+#[derive(Clone)]
+struct SharedApi {
+    api: ClusterApi,
+    map: SharedMap,
+}
+
+/// Returns the routes, or none if the builder was given no map.
+pub(super) fn routes(api: &ClusterApi) -> Router<ClusterApi> {
+    let Some(map) = api.shared_map.clone() else { return Router::new() };
+
+    let key = get(read).put(set).delete(delete);
+    Router::new()
+        .route("/v1/shared", get(list))
+        .route("/v1/shared/", key.clone())
+        .route("/v1/shared/{*key}", key)
+        .route("/v1/shared-events", get(stream::events))
+        .with_state(SharedApi { api: api.clone(), map })
+}
+
+async fn list(
+    State(shared): State<SharedApi>,
+    parameters: Result<Query<Prefix>, QueryRejection>,
+) -> Result<Response, Problem> {
+    let Query(Prefix { prefix }) = parameters?;
+    require_open(&shared.api)?;
+
+    let entries = shared.map.list(&prefix);
+    let values: BTreeMap<_, _> = entries.iter().map(|entry| (&*entry.key, EntryJson::of(entry))).collect();
+    Ok(Json(values).into_response())
+}
+
+async fn read(State(shared): State<SharedApi>, OwnPath([key]): OwnPath<1>) -> Result<Response, Problem> {
+    if key.is_empty() {
+        return Err(SharedError::EmptyKey.into());
+    }
+    require_open(&shared.api)?;
+
+    let Some(entry) = shared.map.entry(&key).filter(|entry| entry.value.is_some()) else {
+        let problem =
+            Problem::new(StatusCode::NOT_FOUND, "unknown-shared-key", format!("no shared key {key:?} is set"));
+        return Err(problem.hint("GET /v1/shared lists the shared keys"));
+    };
+    Ok(Json(EntryJson::of(&entry)).into_response())
+}
+
+async fn set(
+    State(shared): State<SharedApi>,
+    OwnPath([key]): OwnPath<1>,
+    parameters: Result<Query<WriteParameters>, QueryRejection>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Response, Problem> {
+    let Query(WriteParameters { stamp, copies, timeout_s }) = parameters?;
+    let copies = Copies::parse(copies.as_deref(), timeout_s.as_deref())?;
+    let stamp = stamp.as_deref().map(parse_stamp).transpose()?;
+    let body = body.map_err(unread_body)?;
+    let value = text(&body)?;
+
+    shared.require_writable()?;
+    let entry = match stamp {
+        Some(stamp) => set_stamped(&shared.map, &key, value, stamp)?,
+        None => shared.map.set(&key, value)?,
+    };
+    shared.acknowledge(&entry, copies).await
+}
+
+/// Succeeds for a key that this node does not hold, because the deletion also beats an earlier write that is under way.
+async fn delete(
+    State(shared): State<SharedApi>,
+    OwnPath([key]): OwnPath<1>,
+    parameters: Result<Query<WriteParameters>, QueryRejection>,
+) -> Result<Response, Problem> {
+    let Query(WriteParameters { stamp, copies, timeout_s }) = parameters?;
+    let copies = Copies::parse(copies.as_deref(), timeout_s.as_deref())?;
+    if stamp.is_some() {
+        return Err(bad_stamp("a deletion gets its stamp from the node; leave stamp out".to_owned()));
+    }
+
+    shared.require_writable()?;
+    let entry = shared.map.delete(&key)?;
+    shared.acknowledge(&entry, copies).await
+}
+
+impl SharedApi {
+    fn require_writable(&self) -> Result<(), Problem> {
+        not_leaving(&self.api)?;
+        require_open(&self.api)
+    }
+
+    /// Answers a write once it is on the disk, if there is one, and has its copies.
+    async fn acknowledge(&self, entry: &SharedEntry, copies: Option<Copies>) -> Result<Response, Problem> {
+        let stored = async {
+            let Some(store) = &self.api.store_shared else { return Ok(()) };
+            store().await.map_err(|cause| {
+                let detail = format!("the write stands and spreads, but it is not on this node's disk: {cause}");
+                Problem::new(StatusCode::INSUFFICIENT_STORAGE, "not-durable", detail)
+            })
+        };
+        let copied = async {
+            let Some(copies) = copies else { return Ok(()) };
+            copies.wait_for_shared(&self.map, entry).await
+        };
+
+        // A failing disk must not cut the copies short. Their error comes first, so that a 507 implies them.
+        let (stored, copied) = future::zip(stored, copied).await;
+        copied.and(stored)?;
+        Ok(Json(EntryJson::of(entry)).into_response())
+    }
+}
+
+/// Fails while the API has a map that is still opening. That may lack keys, which a caller would take for deleted.
+pub(super) fn require_open(api: &ClusterApi) -> Result<(), Problem> {
+    match why_not_open(api) {
+        Some(text) => Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", text).header("retry-after", "1")),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn notice(api: &ClusterApi) -> Option<Warning> {
+    let text = why_not_open(api)?;
+    let since = api.started.elapsed();
+    let advice = "check that this node reaches its seeds, and that it and the other participants can dial each other";
+    (since >= OPENING_TIME).then(|| Warning::new("shared-not-open", text.to_owned(), since, advice))
+}
+
+fn why_not_open(api: &ClusterApi) -> Option<&'static str> {
+    api.shared_map.as_ref().filter(|map| !map.is_open())?;
+
+    Some(if api.cluster.dialect() == Dialect::Aiocluster {
+        "the shared keys cannot open while the cluster speaks aiocluster's dialect"
+    } else if api.cluster.is_synced() {
+        "the shared keys are not open yet: this node is still fetching them from other participants"
+    } else {
+        "the shared keys are not open yet: this node is still joining its cluster"
+    })
+}
+
+/// Refuses changes of the own keys through which the node's map gossips.
+pub(super) fn refuse_internal_key(api: &ClusterApi, key: &str) -> Result<(), Problem> {
+    if !SharedMap::is_internal_key(key) || api.cluster.shared_map().is_err() {
+        return Ok(());
+    }
+
+    let detail = format!("the node itself uses the key {key:?} for the shared keys; change those under /v1/shared");
+    Err(Problem::new(StatusCode::BAD_REQUEST, "reserved-key", detail).field("key"))
+}
+
+fn set_stamped(map: &SharedMap, key: &str, value: &str, stamp: u64) -> Result<SharedEntry, Problem> {
+    let held = map.set_stamped(key, value, stamp)?;
+    if held.stamp == stamp && held.value.as_deref() == Some(value) {
+        return Ok(held);
+    }
+
+    let what = if held.value.is_some() { "value" } else { "deletion" };
+    let detail = format!(
+        "the stamp {stamp} loses against the {what} of {key:?} with the stamp {}; use a higher stamp, or none",
+        held.stamp
+    );
+    Err(Problem::new(StatusCode::CONFLICT, "stale-stamp", detail).field("stamp"))
+}
+
+fn parse_stamp(text: &str) -> Result<u64, Problem> {
+    let max = SharedLimit::Stamp.max();
+    text.parse().map_err(|_| bad_stamp(format!("stamp is {text:?}; write a whole number up to {max}")))
+}
+
+fn bad_stamp(detail: String) -> Problem {
+    Problem::new(StatusCode::BAD_REQUEST, "bad-stamp", detail).field("stamp")
+}
+
+fn unread_body(rejection: BytesRejection) -> Problem {
+    if rejection.status() != StatusCode::PAYLOAD_TOO_LARGE {
+        return rejection.into();
+    }
+
+    let limit = SharedLimit::ValueBytes;
+    let detail = format!("the value exceeds {} of {}; store a reference to it instead", limit.name(), limit.max());
+    Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "value-too-large", detail).field("value")
+}
+
+/// Maps each reason for rejecting a write to a status, a code and a field.
+impl From<SharedError> for Problem {
+    fn from(error: SharedError) -> Problem {
+        let (status, code, field) = match error {
+            SharedError::EmptyKey => (StatusCode::BAD_REQUEST, "bad-key", "key"),
+            SharedError::Limit { limit, .. } => match limit {
+                SharedLimit::KeyBytes => (StatusCode::BAD_REQUEST, "key-too-long", "key"),
+                SharedLimit::ValueBytes => (StatusCode::PAYLOAD_TOO_LARGE, "value-too-large", "value"),
+                SharedLimit::Stamp => (StatusCode::BAD_REQUEST, "bad-stamp", "stamp"),
+                SharedLimit::Values => (StatusCode::CONFLICT, "too-many-keys", "key"),
+                _ => (StatusCode::CONFLICT, "state-too-large", "value"),
+            },
+            SharedError::Stopped => return Problem::leaving(),
+            _ => return Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", error.to_string()),
+        };
+        Problem::new(status, code, error.to_string()).field(field)
+    }
+}

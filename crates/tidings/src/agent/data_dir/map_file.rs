@@ -1,0 +1,216 @@
+//! The file with the shared keys. See [`database`] before changing its format.
+//!
+//! It is a file of its own, so that earlier versions ignore it, and so that its trouble leaves the node's own keys
+//! alone. Each row names its cluster: a host that moves to another brings no keys along, and loses none.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use rusqlite::{Connection, TransactionBehavior};
+use tidings_tokio::SharedEntry;
+
+use super::{DataError, database};
+
+pub(super) const SHARED: &str = "shared.sqlite";
+/// Appended to the name of a damaged file's copy.
+pub(super) const DAMAGED: &str = ".damaged";
+
+const TABLES: &str = "
+CREATE TABLE entries (
+    cluster_id TEXT NOT NULL,
+    key TEXT NOT NULL,
+    value TEXT,
+    stamp INTEGER NOT NULL,
+    checksum INTEGER NOT NULL,
+    PRIMARY KEY (cluster_id, key)
+) STRICT;
+";
+
+type Entries = BTreeMap<Arc<str>, SharedEntry>;
+
+pub(super) struct MapFile {
+    path: PathBuf,
+    cluster_id: String,
+    /// What the file holds for this cluster.
+    stored: Entries,
+    /// Whether the next commit has to replace the file.
+    is_damaged: bool,
+    /// Dropped after an error, so that the next commit notices a file that was moved away.
+    connection: Option<Connection>,
+}
+
+impl MapFile {
+    /// Reads the file, if there is one. Needs neither free space nor a flush of the disk.
+    ///
+    /// Of a damaged file, it keeps the intact rows, and also returns what is wrong.
+    pub(super) fn read(directory: &Path, cluster_id: &str) -> Result<(MapFile, Option<String>), DataError> {
+        let path = std::path::absolute(directory)?.join(SHARED);
+        let cluster_id = cluster_id.to_owned();
+        let mut file = MapFile { path, cluster_id, stored: Entries::new(), is_damaged: false, connection: None };
+        if !database::exists(&file.path)? {
+            return Ok((file, None));
+        }
+
+        database::set_foreign_journal_aside(&file.path)?;
+        let connection = database::connect_to_read(&file.path)?;
+        let verdict = match database::verify(&connection) {
+            Ok(()) => file.read_rows(&connection),
+            // The rows that are still within reach have checksums of their own.
+            damage @ Err(DataError::Damaged(_)) => file.read_rows(&connection).or(Ok(())).and(damage),
+            Err(error) => Err(error),
+        };
+
+        match verdict {
+            Ok(()) => Ok((file, None)),
+            Err(DataError::Damaged(what)) => Ok((MapFile { is_damaged: true, ..file }, Some(what))),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn read_rows(&mut self, connection: &Connection) -> Result<(), DataError> {
+        let mut select = connection.prepare("SELECT cluster_id, key, value, stamp, checksum FROM entries")?;
+        let mut rows = select.query([])?;
+
+        let mut verdict = Ok(());
+        while let Some(row) = rows.next()? {
+            match intact(row) {
+                Some((cluster_id, entry)) if cluster_id == self.cluster_id => {
+                    self.stored.insert(Arc::clone(&entry.key), entry);
+                }
+                Some(_) => {}
+                None => verdict = Err(DataError::Damaged("a row has a wrong checksum".to_owned())),
+            }
+        }
+        verdict
+    }
+
+    pub(super) fn entries(&self) -> Vec<SharedEntry> {
+        self.stored.values().cloned().collect()
+    }
+
+    /// Returns whether the file is intact and holds exactly these entries, which are in the order of their keys.
+    pub(super) fn holds(&self, entries: &[SharedEntry]) -> bool {
+        !self.is_damaged && self.stored.values().eq(entries)
+    }
+
+    pub(super) fn is_connected(&self) -> bool {
+        self.connection.is_some()
+    }
+
+    /// Returns once the disk holds exactly these entries. Writes even if none has changed, which shows whether the disk
+    /// works. The directory must be locked.
+    pub(super) fn commit(&mut self, entries: Vec<SharedEntry>) -> Result<(), DataError> {
+        let entries = entries.into_iter().map(|entry| (Arc::clone(&entry.key), entry)).collect();
+        let committed = self.write(&entries);
+
+        match &committed {
+            Ok(()) => self.stored = entries,
+            Err(error) => self.is_damaged |= matches!(error, DataError::Damaged(_)),
+        }
+        committed
+    }
+
+    fn write(&mut self, entries: &Entries) -> Result<(), DataError> {
+        let mut connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => self.open_for_writing()?,
+        };
+        let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+        database::write_header(&transaction)?;
+
+        for key in self.stored.keys().filter(|key| !entries.contains_key(*key)) {
+            transaction.execute("DELETE FROM entries WHERE cluster_id = ?1 AND key = ?2", [&*self.cluster_id, key])?;
+        }
+        self.insert(&transaction, entries.values().filter(|entry| self.stored.get(&entry.key) != Some(entry)))?;
+
+        transaction.commit()?;
+        self.connection = Some(connection);
+        Ok(())
+    }
+
+    fn open_for_writing(&mut self) -> Result<Connection, DataError> {
+        let exists = database::exists(&self.path)?;
+        if exists && self.is_damaged {
+            // A copy, so that the intact rows are in place until the new file has them.
+            fs::copy(&self.path, database::with_suffix(&self.path, DAMAGED))?;
+        }
+        if !exists || self.is_damaged {
+            database::create(&self.path, |connection| {
+                connection.execute_batch(TABLES)?;
+                self.insert(connection, self.stored.values())
+            })?;
+            self.is_damaged = false;
+        }
+        self.path.parent().map_or(Ok(()), database::sync_directory)?;
+
+        let connection = database::connect(&self.path)?;
+        database::make_durable(&connection)?;
+        Ok(connection)
+    }
+
+    fn insert<'a>(&self, into: &Connection, entries: impl Iterator<Item = &'a SharedEntry>) -> rusqlite::Result<()> {
+        let mut insert = into.prepare("INSERT OR REPLACE INTO entries VALUES (?1, ?2, ?3, ?4, ?5)")?;
+        for entry in entries {
+            let checksum = checksum(&self.cluster_id, entry);
+            insert.execute((&self.cluster_id, &entry.key, &entry.value, entry.stamp.cast_signed(), checksum))?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns a row's cluster and entry, unless it is damaged.
+fn intact(row: &rusqlite::Row<'_>) -> Option<(String, SharedEntry)> {
+    let (cluster_id, key, value, stamp, stored_checksum): (String, _, _, i64, i64) = row.try_into().ok()?;
+    let entry = SharedEntry { key, value, stamp: stamp.cast_unsigned() };
+    (checksum(&cluster_id, &entry) == stored_checksum).then_some((cluster_id, entry))
+}
+
+fn checksum(cluster_id: &str, entry: &SharedEntry) -> i64 {
+    let stamp = entry.stamp.to_string();
+    database::checksum(&[Some(cluster_id), Some(&entry.key), entry.value.as_deref(), Some(&stamp)])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn entry(key: &str, value: Option<&str>, stamp: u64) -> SharedEntry {
+        SharedEntry { key: key.into(), value: value.map(Arc::from), stamp }
+    }
+
+    fn read(directory: &Path) -> (MapFile, Option<String>) {
+        MapFile::read(directory, "test").unwrap()
+    }
+
+    #[test]
+    fn commit_removes_the_deletions_that_the_map_has_dropped() {
+        let directory = tempfile::tempdir().unwrap();
+        let (mut file, _) = read(directory.path());
+        file.commit(vec![entry("a", None, 1), entry("b", Some("x"), 2)]).unwrap();
+
+        let later = vec![entry("b", None, 3), entry("c", Some(""), 4)];
+        file.commit(later.clone()).unwrap();
+        assert_eq!(read(directory.path()).0.entries(), later);
+    }
+
+    #[test]
+    fn corrupt_byte_never_yields_a_wrong_entry_and_no_loss_goes_unreported() {
+        let directory = tempfile::tempdir().unwrap();
+        let entries = vec![entry("gone", None, 7), entry("mode", Some("serving"), 9)];
+        read(directory.path()).0.commit(entries.clone()).unwrap();
+
+        let path = directory.path().join(SHARED);
+        let intact = fs::read(&path).unwrap();
+        for at in (0..intact.len()).filter(|at| intact[*at] != 0) {
+            let mut damaged = intact.clone();
+            damaged[at] ^= 3;
+            fs::write(&path, &damaged).unwrap();
+
+            let Ok((file, damage)) = MapFile::read(directory.path(), "test") else { continue };
+            assert!(file.entries().iter().all(|entry| entries.contains(entry)), "byte {at}");
+            assert!(damage.is_some() || file.holds(&entries), "byte {at}");
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! Keeps the [`MapFile`] up to date with the shared keys.
+//!
+//! The map never waits for the disk, and no trouble with the file stops the agent: other participants have the keys
+//! too. Only the answer to a write waits. Writes that arrive during a commit share the next one.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tidings_tokio::{SharedEntry, SharedMap};
+use tokio::sync::Mutex;
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+use tracing::{error, info, warn};
+
+use super::health::Health;
+use super::map_file::{DAMAGED, MapFile, SHARED};
+use super::{DataError, Directory, FLUSH_TIMEOUT, MAX_PAUSE, SYNC_INTERVAL};
+use crate::agent::writer::lock;
+
+/// The shortest pause between two commits in the background. Each participant stores each write, so they go in batches.
+const MIN_PAUSE: Duration = Duration::from_millis(200);
+
+pub(in crate::agent) struct MapStore {
+    directory: Arc<Directory>,
+    cluster_id: String,
+    state: Arc<Mutex<State>>,
+    pub(super) health: Health,
+}
+
+struct State {
+    /// `None` as long as the file cannot be read. It is left alone until then.
+    file: Option<MapFile>,
+    /// When the last attempt to store the map began, and its result.
+    last: Option<(Instant, Result<(), String>)>,
+}
+
+impl MapStore {
+    pub(super) fn open(directory: Arc<Directory>, cluster_id: &str) -> Arc<MapStore> {
+        let health = Health::of_shared_keys();
+        let file = read(&directory, cluster_id, &health).ok();
+
+        let state = Arc::new(Mutex::new(State { file, last: None }));
+        Arc::new(MapStore { directory, cluster_id: cluster_id.to_owned(), state, health })
+    }
+
+    /// Returns the stored entries, or none if the file cannot be read.
+    pub(in crate::agent) async fn entries(&self) -> Vec<SharedEntry> {
+        self.state.lock().await.file.as_ref().map(MapFile::entries).unwrap_or_default()
+    }
+
+    /// Stores each change of the map, and tries again after a failure.
+    pub(in crate::agent) async fn keep_stored(self: Arc<Self>, map: SharedMap) {
+        let mut changes = map.changes("").all_entries();
+        loop {
+            while changes.try_next().is_some() {}
+            let began = Instant::now();
+            let stored = Arc::clone(&self).store(map.clone()).await;
+
+            // Leave a slow disk to others for half of the time.
+            let min_pause = if stored.is_ok() { MIN_PAUSE } else { SYNC_INTERVAL };
+            sleep(began.elapsed().clamp(min_pause, MAX_PAUSE)).await;
+
+            while stored.is_ok() && !self.health.needs_probe() {
+                match timeout(SYNC_INTERVAL, changes.next()).await {
+                    Ok(Some(_)) => break,
+                    Ok(None) => return,
+                    Err(_) => {}
+                }
+            }
+        }
+    }
+
+    /// Returns once the disk has what the map held at the call, or something later.
+    pub(in crate::agent) async fn store(self: Arc<Self>, map: SharedMap) -> Result<(), String> {
+        let called = Instant::now();
+        let mut state = Arc::clone(&self.state).lock_owned().await;
+        if let Some((_, result)) = state.last.as_ref().filter(|(began, _)| *began > called) {
+            return result.clone();
+        }
+
+        let stored = spawn_blocking(move || {
+            let began = Instant::now();
+            let result = self.catch_up(&mut state.file, &map);
+            state.last = Some((began, result.clone()));
+            result
+        });
+        stored.await.map_err(|error| format!("the commit did not complete: {error}"))?
+    }
+
+    /// Stores the latest changes, unless the disk is too slow. A failure has been logged.
+    pub(in crate::agent) async fn flush(self: Arc<Self>, map: SharedMap) {
+        if timeout(FLUSH_TIMEOUT, self.store(map)).await.is_err() {
+            warn!("{SHARED} has not caught up within {FLUSH_TIMEOUT:?}; the agent does not wait for it");
+        }
+    }
+
+    fn catch_up(&self, slot: &mut Option<MapFile>, map: &SharedMap) -> Result<(), String> {
+        let file = match slot {
+            Some(file) => file,
+            None => {
+                let file = read(&self.directory, &self.cluster_id, &self.health)?;
+                map.restore(&file.entries());
+                info!("{SHARED} can be read again, and its keys were merged");
+                slot.insert(file)
+            }
+        };
+
+        let entries = map.entries();
+        if file.holds(&entries) && !self.health.needs_probe() {
+            return Ok(());
+        }
+
+        self.health.observe(|| {
+            if !file.is_connected() {
+                lock(&self.directory.store).claim().map_err(|error| error.to_string())?;
+            }
+            file.commit(entries).map_err(describe)
+        })
+    }
+}
+
+/// Reads the file. A failure or damage counts against `health`, so that the alert fires.
+fn read(directory: &Directory, cluster_id: &str, health: &Health) -> Result<MapFile, String> {
+    let (file, damage) = match MapFile::read(&directory.path, cluster_id) {
+        Ok(read) => read,
+        Err(error) => return health.observe(|| Err(describe(error))),
+    };
+
+    if let Some(what) = damage {
+        health.count_failure();
+        error!(
+            intact_entries = file.entries().len(),
+            "{SHARED} is damaged ({what}). The agent keeps a copy as {SHARED}{DAMAGED}, and fetches what is missing from \
+             other participants. If there are none, restore the file from a backup"
+        );
+    }
+    Ok(file)
+}
+
+fn describe(error: DataError) -> String {
+    match error {
+        DataError::Damaged(what) => format!("{SHARED} is damaged ({what}); the agent is going to replace it"),
+        error => format!("{SHARED}: {error}"),
+    }
+}

@@ -1,0 +1,46 @@
+//! The agent's shared keys: the node's map, and its place in the data directory.
+
+use std::sync::Arc;
+
+use tidings_http::ApiBuilder;
+use tidings_tokio::{Cluster, SharedMap};
+
+use super::data_dir::{DataDir, MapStore};
+
+/// Does nothing in an agent without `shared`.
+#[derive(Clone)]
+pub(super) struct SharedKeys {
+    map: Option<SharedMap>,
+    store: Option<Arc<MapStore>>,
+}
+
+impl SharedKeys {
+    pub(super) fn new(cluster: &Cluster, data_dir: Option<&DataDir>) -> SharedKeys {
+        SharedKeys { map: cluster.shared_map().ok(), store: data_dir.and_then(DataDir::map_store) }
+    }
+
+    /// Adds the routes. With a data directory, they answer a write only once it is on the disk.
+    pub(super) fn serve(&self, api: ApiBuilder) -> ApiBuilder {
+        let Some(map) = self.map.clone() else { return api };
+
+        let api = api.shared_map(map.clone());
+        match self.store.clone() {
+            Some(store) => api.store_shared(move || Arc::clone(&store).store(map.clone())),
+            None => api,
+        }
+    }
+
+    /// Stores the writes of other participants in the background.
+    pub(super) async fn keep_stored(self) {
+        if let Some((store, map)) = self.store.zip(self.map) {
+            store.keep_stored(map).await;
+        }
+    }
+
+    /// Stores the latest changes. Waits a few seconds at most.
+    pub(super) async fn flush(self) {
+        if let Some((store, map)) = self.store.zip(self.map) {
+            store.flush(map).await;
+        }
+    }
+}

@@ -21,9 +21,10 @@ mod rpc {
     include!(concat!(env!("OUT_DIR"), "/balanced.Greeter.rs"));
 }
 
-/// Returns a function that calls one of the members that publish `grpc`, and returns that server's name.
+/// Returns a function that calls one of the undrained members that publish `grpc`, and returns its name.
 pub fn client<R: Runtime>(cluster: &Cluster<R>, connect: Connect) -> impl AsyncFn() -> Result<String, Status> + use<R> {
-    let servers = cluster.changes(|member| member.get("grpc").is_some()).keys(["grpc"]).hold(Duration::from_secs(3600));
+    let serves = |member: &Member| member.get("grpc").is_some() && member.get("mode") != Some("maintenance");
+    let servers = cluster.changes(serves).keys(["grpc"]).hold(Duration::from_secs(3600));
     let discover = tidings_tower::discover(servers, move |member: &Member| {
         let url = format!("http://{}", member.get("grpc").unwrap_or_default());
         let limit = Duration::from_secs(2);

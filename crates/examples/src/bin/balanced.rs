@@ -84,16 +84,16 @@ async fn server(name: &str, seed: &str) -> Result<(), BoxError> {
     let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into())?.with_nodelay(Some(true));
     let builder = Cluster::builder(name).cluster_id("balanced").seed(seed);
     let cluster = builder.key_value("grpc", incoming.local_addr()?).start().await?;
-    let withdrawn = async {
+    let drained = async {
         if let Ok(1) = stdin().read(&mut [0]).await {
             freeze();
         }
-        if cluster.delete("grpc").is_ok() {
+        if cluster.set("mode", "maintenance").is_ok() {
             sleep(Duration::from_secs(2)).await;
         }
     };
     let service = balanced::service(name);
-    Server::builder().serve_with_incoming_shutdown(service, incoming, withdrawn).await?;
+    Server::builder().serve_with_incoming_shutdown(service, incoming, drained).await?;
     cluster.leave().await;
     Ok(())
 }

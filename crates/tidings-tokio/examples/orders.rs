@@ -1,0 +1,88 @@
+//! The program of docs/for-programmers.md: servers that publish their address, and a client that calls them in turn.
+#![allow(clippy::print_stdout, reason = "the example prints its results")]
+
+use std::error::Error;
+use std::time::Duration;
+
+use tidings_tokio::{Cluster, Member};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::signal::ctrl_c;
+use tokio::time::{sleep, timeout};
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn Error>> {
+    let arguments: Vec<String> = std::env::args().collect();
+    let [_, role, name, ip, seeds] = &arguments[..] else {
+        return Err("usage: orders server|client NAME IP SEED,SEED".into());
+    };
+
+    let node = Cluster::builder(name)
+        .cluster_id("production")
+        .key_file("cluster.key")
+        .listen(format!("{ip}:7000"))
+        .seeds(seeds.split(','))
+        .start()
+        .await?;
+
+    if role == "server" {
+        serve(&node, ip).await?;
+    } else {
+        tokio::select! {
+            result = call_servers(&node) => result?,
+            result = ctrl_c() => result?,
+        }
+    }
+
+    node.leave().await;
+    Ok(())
+}
+
+async fn serve(node: &Cluster, ip: &str) -> Result<(), Box<dyn Error>> {
+    let listener = TcpListener::bind(format!("{ip}:8080")).await?;
+    node.set("service.orders", listener.local_addr()?)?;
+
+    let name = node.name().to_owned();
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let _ = stream.write_all(name.as_bytes()).await;
+        }
+    });
+
+    // Drain: keep serving until the clients have stopped calling.
+    ctrl_c().await?;
+    node.set("mode", "maintenance")?;
+    sleep(Duration::from_secs(2)).await;
+    Ok(())
+}
+
+async fn call_servers(node: &Cluster) -> Result<(), Box<dyn Error>> {
+    let serves = |member: &Member| member.get("service.orders").is_some() && member.get("mode") != Some("maintenance");
+    let servers = node.group(serves).hold(Duration::from_secs(3600));
+    node.wait_until_synced(Duration::from_secs(30)).await?;
+
+    let mut turn: usize = 0;
+    loop {
+        sleep(Duration::from_millis(500)).await;
+        let members = servers.load();
+        if members.is_empty() {
+            println!("no server");
+            continue;
+        }
+
+        turn = (turn + 1) % members.len();
+        let address = members[turn].get("service.orders").unwrap_or_default();
+        match timeout(Duration::from_secs(1), call(address)).await {
+            Ok(Ok(name)) => println!("{name} answered"),
+            Ok(Err(error)) => println!("{address}: {error}"),
+            Err(_) => println!("{address}: timed out"),
+        }
+    }
+}
+
+async fn call(address: &str) -> std::io::Result<String> {
+    let mut stream = TcpStream::connect(address).await?;
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).await?;
+    Ok(answer)
+}

@@ -1,6 +1,6 @@
 //! The processor time that a real agent takes for each kind of work, in the kernel and in its own code.
 //!
-//! `docs/simulation.md` says how the figures were measured.
+//! This crate's README.md says how the figures were measured.
 
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 //! there.
 //!
 //! `--nocapture` shows the figures.
-#![expect(clippy::print_stdout, reason = "the figures of docs/reliability.md")]
+#![expect(clippy::print_stdout, reason = "the figures of README.md")]
 
 mod inputs;
 mod leaks;

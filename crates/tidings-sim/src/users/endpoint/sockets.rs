@@ -1,4 +1,4 @@
-//! Drives an endpoint on the simulated sockets, as `docs/embedding.md` tells users to.
+//! Drives an endpoint on the simulated sockets, as the README of tidings-core tells users to.
 
 use std::collections::BTreeMap;
 use std::io;

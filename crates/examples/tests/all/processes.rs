@@ -91,7 +91,7 @@ fn balancer_tracks_joining_leaving_and_killed_servers() {
 fn tower_recipe_matches_the_tested_program() {
     let page = include_str!("../../../tidings-tower/README.md");
     let recipe = page.split("```").nth(1).unwrap().strip_prefix("rust").unwrap();
-    let program = include_str!("../../src/balanced.rs").replace("connect(&endpoint)", "endpoint.connect_lazy()");
+    let program = include_str!("../../src/balanced.rs");
     let program: String = program.split_whitespace().collect();
     assert!(program.contains(&recipe.split_whitespace().collect::<String>()), "{recipe}");
 }

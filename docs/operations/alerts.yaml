@@ -104,14 +104,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sees members die and come back, {{ printf \"%.0f\" $value }} times in 30 minutes"
           why: "Every change moves work between services. If one agent alone sees it, it is the agent's own host or network."
-          action: "See docs/troubleshooting.md, 'A flapping cluster'. Look at tidings_pauses_total and tidings_exchanges_total first, and at phi_threshold last."
+          action: "See docs/troubleshooting.md, 'A flapping cluster'. Look at tidings_pauses_total and tidings_exchanges_total  first."
 
       - alert: TidingsRestarts
         expr: quantile(0.5, increase(tidings_events_total{job="tidings", kind="member-restarted"}[30m])) > 2
         labels: {severity: warning}
         annotations:
           summary: "Half of the agents saw {{ printf \"%.0f\" $value }} immediate restarts of members in 30 minutes"
-          why: "A member that crashes soon after each start is back before anybody declares it dead, so no other alert fires. Keys that were set at run time are lost each time."
+          why: "A member that crashes soon after each start is back before anybody declares it dead, so no other alert fires. Without a data directory, it loses the keys that were set at run time."
           action: "`tidings watch` names it. Look at the end of its log, and at `systemctl status tidings` on its host. A rollout that restarts many agents within half a second raises this alert too."
 
       - alert: TidingsPhiHigh
@@ -122,8 +122,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} suspects some member with phi {{ printf \"%.1f\" $value }} most of the time"
-          why: "The agent is close to declaring the member dead, so false alarms are likely."
-          action: "tidings_member_phi names the member. Look at the load of its host and at loss on the way before you raise phi_threshold."
+          why: "The member often fails to answer, so false alarms are likely."
+          action: "tidings_member_phi names the member. Look at the load of its host and at packet loss on the way to it."
 
       - alert: TidingsSuspicions
         expr: increase(tidings_events_total{job="tidings", kind="member-recovered"}[30m]) > 5
@@ -166,8 +166,8 @@ groups:
         expr: sum_over_time((tidings_busy_seconds{job="tidings"} > bool 0)[10m:30s]) > 10
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} was short of processor time for more than 5 of the last 10 minutes"
-          why: "It gossips less, so its key-values are older, and both it and its peers take up to 16 s to see a death."
+          summary: "{{ $labels.instance }} was CPU-starved for more than 5 of the last 10 minutes"
+          why: "It gossips less, so its key-values are older, and both it and its peers take longer to see a death."
           action: "See docs/operations.md, 'CPU limits'. Raise its limit if it is throttled; otherwise look at what else runs on its host."
 
       - alert: TidingsExchangesFailing
@@ -189,8 +189,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Exchanges of {{ $labels.instance }} fail in the TLS handshake"
-          why: "A certificate has expired, comes from an untrusted authority, or lacks the name; or a peer speaks no TLS."
-          action: "The log at warn names the peer and the reason. Renew the files, then reload the agent that has them."
+          why: "A certificate has expired, comes from an untrusted CA, or lacks the name; or a peer speaks no TLS."
+          action: "The log at warn names the peer and the reason. Renew the files; the agent loads them by itself unless tls.watch is off."
 
       - alert: TidingsKeyRefused
         expr: >
@@ -198,7 +198,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Exchanges of {{ $labels.instance }} fail because of the cluster key"
+          summary: "Exchanges of {{ $labels.instance }} fail because of the encryption key"
           why: "A peer has another key or another cluster_id, or a change of keys has skipped a step."
           action: "The log at warn names the peer. Compare the key files and cluster_id, then reload the agent that is wrong."
 
@@ -211,7 +211,7 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within a week, or has expired"
           why: "After the expiry, all peers refuse this node and declare it dead."
-          action: "Replace the certificate and its key, then reload the agent."
+          action: "Replace the certificate and its key. The agent loads them by itself unless tls.watch is off."
 
       - alert: TidingsPacketsRejected
         expr: >
@@ -247,7 +247,7 @@ groups:
         annotations:
           summary: "The cluster does not fit a packet of {{ $labels.instance }}"
           why: "Its digests are partial: gossip continues, but news and deaths take longer, and aiocluster peers are sent too much."
-          action: "Raise max_payload_size on every agent, and limits.decode.max_packet_bytes to twice that."
+          action: "First raise limits.decode.max_packet_bytes to twice the new size on every agent, then max_payload_size. See docs/operations.md, 'Rolling restart and upgrade'."
 
       - alert: TidingsDeltasTruncated
         expr: >
@@ -256,9 +256,9 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has more news than it can hand on"
+          summary: "{{ $labels.instance }} has more changes than it can pass on"
           why: "Key-values change faster than packets carry them, for half an hour: replicas stay behind."
-          action: "Write less or smaller values, raise max_payload_size, or shorten gossip_interval. After a mass restart it passes by itself."
+          action: "Write fewer or smaller values, or see docs/settings.md for replication_interval and max_payload_size. After a mass restart it passes by itself."
 
       - alert: TidingsConnectionsRefused
         expr: >

@@ -18,7 +18,7 @@ volumes:
   key:
 
 services:
-  # Creates the cluster's key at the first start. The image's user owns this folder, and so owns a new volume there.
+  # Creates the encryption key at the first start. The image's user owns this folder, and so owns a new volume there.
   # Only this service builds the shared image, because two concurrent builds of one tag would fail.
   key:
     image: tidings

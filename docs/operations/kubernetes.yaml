@@ -119,7 +119,7 @@ spec:
             - {name: http, containerPort: 8000}
           # Neither path needs a token. /healthz returns 200 while the agent gossips, and 503 once it is leaving.
           # /readyz returns 200 once the agent has reached its cluster, so a rollout with a wrong cluster_id or
-          # authority stops at its first pod.
+          # CA stops at its first pod.
           startupProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 1

@@ -66,7 +66,7 @@ pub type Body = fn(&[u8]);
 
 /// The name and body of each fuzz target.
 #[cfg(not(test))]
-pub const TARGETS: [(&str, Body); 17] = [
+pub const TARGETS: [(&str, Body); 18] = [
     ("against_prost", against_prost),
     ("agent_dns", agent_dns),
     ("agent_events", agent_events),

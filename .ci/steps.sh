@@ -14,6 +14,13 @@ corpus_test=every_target_holds_for_its_corpus
 systems=(x86_64-pc-windows-msvc aarch64-apple-darwin)
 rust_for_systems=1.94.0
 
+# What a contributor runs before each change. It is a part of the gate, and needs only Rust with rustfmt and clippy.
+step_check() {
+    step_format
+    step_tests
+    lint_workspace
+}
+
 ### The gate
 
 # What is resolved is what is checked in.
@@ -144,9 +151,7 @@ step_api() {
 
 # Of the oldest Rust that we promise this sees only that nothing of std is younger; the step oldest has the rest.
 step_lints() {
-    lint "${workspace[@]}" --all-targets
-    # Tests that run only by name are none of "all targets".
-    lint "${workspace[@]}" --test '*'
+    lint_workspace
     PYO3_NO_PYTHON=1 CARGO_TARGET_DIR=$target lint --manifest-path "$python"
 }
 
@@ -421,6 +426,16 @@ step_systems() {
     done
 }
 
+# The README's line that installs the agent, from the last commit of this repository. It is not optimised here.
+step_install() {
+    local line repository=$PWD prefix=$target/installed
+    line=$(grep -oE '^ +cargo install [^#]*' README.md) || fail "README.md does not say how to install the agent"
+    read -ra line <<<"$(sed -E "s|https://[^ ]*|file://$repository|" <<<"$line")"
+    rm -rf "$prefix"
+    (cd / && CARGO_TARGET_DIR=$target run "${line[@]}" --debug --root "$prefix")
+    run "$prefix/bin/tidings" demo --plain --for 5s
+}
+
 # What is published, all crates of the workspace that are in crates/ itself: packed, unpacked, and built in a workspace of its own.
 step_packages() {
     unpack_packages "$target/packages"
@@ -574,6 +589,12 @@ xtask() {
 
 lint() {
     run cargo clippy --locked "$@" -- -D warnings -D clippy::incompatible_msrv
+}
+
+lint_workspace() {
+    lint "${workspace[@]}" --all-targets
+    # Tests that run only by name are none of "all targets".
+    lint "${workspace[@]}" --test '*'
 }
 
 simulate() {

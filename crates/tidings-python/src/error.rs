@@ -4,8 +4,8 @@ use std::fmt::Display;
 
 use pyo3::prelude::*;
 use tidings_tokio::{
-    ConfigError, ForgetError, JoinError, KeyError, Lagged, MessageError, SetError, SharedError, StartError, TlsError, WaitError,
-    WriteError,
+    ConfigError, ForgetError, JoinError, KeyError, Lagged, MessageError, SetError, SharedError, StartError, TlsError,
+    WaitError, WriteError,
 };
 
 /// A description of a Python exception, which can be built without holding the GIL.

@@ -10,10 +10,11 @@ use super::book::Book;
 use super::markdown::{Found, Page};
 
 /// A line of code counts as a command if it starts with one of these programs.
-const PROGRAMS: [&str; 19] = [
+const PROGRAMS: [&str; 20] = [
     "cargo",
     "celery",
     "curl",
+    "dig",
     "docker",
     "flask",
     "for",

@@ -172,6 +172,21 @@ impl Names {
         }
     }
 
+    /// Returns the cached addresses of `name`, however old.
+    pub(crate) fn cached(&self, name: &Address) -> Vec<SocketAddr> {
+        self.known().names.get(name).map(|name| name.addresses.clone()).unwrap_or_default()
+    }
+
+    /// Caches the addresses that `name` had in an earlier run. They are expired, so they serve only until a lookup succeeds.
+    pub(crate) fn restore(&self, name: &Address, mut addresses: Vec<SocketAddr>) {
+        addresses.retain(|address| (self.is_allowed)(*address));
+
+        let mut known = self.known();
+        if !addresses.is_empty() && !known.names.contains_key(name) {
+            known.learn(name, addresses, self.clock.system_now());
+        }
+    }
+
     /// Expires the cached addresses of `to` after a failed dial, so that the next dial resolves the name again.
     pub(crate) fn distrust(&self, to: &Address) {
         self.known().trust(to, self.clock.system_now());

@@ -100,6 +100,8 @@ impl<R: Runtime> Builder<R> {
     /// - **New seeds** may be another cluster's, if none of them was a seed or a stored member before. A node that has
     ///   [left](crate::Cluster::leave) then ignores the file, and any other gives the seeds 60 rounds first. The former
     ///   seeds are in a second file, with the suffix `.seeds`.
+    /// - A third file, with the suffix `.hosts`, has the last IP addresses of members that advertise host names. So the node
+    ///   also rejoins while DNS fails.
     ///
     /// The file is text and holds up to 128 addresses, of which up to 32 are those of dead members.
     /// It is replaced atomically when members have changed, by

@@ -1,6 +1,7 @@
 //! Stores members' addresses in a file, so that a node whose seeds are all gone can find its cluster again.
 
 mod file;
+mod hosts;
 mod origin;
 
 use std::collections::BTreeSet;
@@ -12,6 +13,7 @@ use futures_lite::future::or;
 use tidings_core::{Address, Liveness, Member, Node, Outcome, Snapshot};
 use tracing::{info, warn};
 
+use self::hosts::Hosts;
 use self::origin::Origin;
 use crate::cluster::join::dial_all;
 use crate::cluster::live;
@@ -48,17 +50,18 @@ pub(crate) struct Memory {
     path: PathBuf,
     addresses: Vec<Address>,
     origin: Option<Origin>,
+    hosts: Hosts,
 }
 
 impl Memory {
     pub(crate) async fn read<R: Runtime>(path: PathBuf) -> Memory {
         let from = path.clone();
-        let read = blocking::<R, _>(move || Ok((file::read(&from)?, Origin::read(&from)))).await;
-        let (addresses, origin) = read.unwrap_or_else(|error| {
+        let read = blocking::<R, _>(move || Ok((file::read(&from)?, Origin::read(&from), Hosts::read(&from)))).await;
+        let (addresses, origin, hosts) = read.unwrap_or_else(|error| {
             warn!(path = %shown_path(&path), %error, "cannot load remembered members; the node uses only its seeds");
-            (Vec::new(), None)
+            (Vec::new(), None, Hosts::default())
         });
-        Memory { path, addresses, origin }
+        Memory { path, addresses, origin, hosts }
     }
 
     /// Writes the files in which `new` differs.
@@ -71,6 +74,9 @@ impl Memory {
             }
             if let Some(origin) = new.origin.as_ref().filter(|_| new.origin != old.origin) {
                 origin.write(&new.path)?;
+            }
+            if new.hosts != old.hosts {
+                new.hosts.write(&new.path)?;
             }
             Ok(new)
         };
@@ -101,6 +107,7 @@ pub(crate) struct Remembered {
 pub(crate) async fn remember<R: Runtime>(shared: Arc<Shared>, mut remembered: Remembered) {
     let round = shared.read(|node, _| node.config().gossip_interval).max(SHORTEST_ROUND);
     if remembered.has_members() {
+        remembered.memory.hosts.restore(&shared.names, &remembered.memory.addresses);
         or(shared.stopping.wait(), remembered.rejoin::<R>(&shared, round)).await;
     }
 
@@ -207,6 +214,7 @@ impl Remembered {
         let has_left = shared.leaving.is_raised();
         if !is_alone {
             new.addresses = worth_remembering(&snapshot, &self.missing);
+            new.hosts = Hosts::cached(&shared.names, &new.addresses);
             new.origin = Some(Origin { seeds: self.seeds.clone(), has_left });
         } else if let Some(origin) = &mut new.origin {
             // The addresses stay, because they are needed to find the cluster again.

@@ -183,3 +183,31 @@ fn partition_that_outlasts_two_restarts_still_heals() {
     site.sim.run_for(MINUTE);
     assert_eq!(FOUR.map(|name| site.live(name)), ["a b c d"; 4]);
 }
+
+#[test]
+fn members_with_host_names_find_each_other_after_a_restart_without_dns() {
+    const HOSTS: [&str; 3] = ["a", "b", "c"];
+    let mut site = Site::new();
+    for host in HOSTS {
+        let file = site.folder.path().join(host);
+        let name = format!("{host}.example");
+        let address = format!("{name}:7000");
+        site.pods.start(&mut site.sim, host, move |builder| {
+            builder.advertise(address.as_str()).seed("a.example:7000").remember_members(&file)
+        });
+        site.sim.set_name(&name, [host]);
+    }
+    site.sim.run_for(MINUTE);
+
+    for host in HOSTS {
+        site.sim.set_name(&format!("{host}.example"), []);
+        site.pods.crash(&mut site.sim, host);
+    }
+    HOSTS.into_iter().for_each(|host| site.sim.restart(host));
+    site.sim.run_for(10 * SECOND);
+
+    for host in HOSTS {
+        assert_eq!(site.live(host), "a b c");
+        assert!(site.pods.is_synced(host));
+    }
+}

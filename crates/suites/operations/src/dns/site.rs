@@ -9,7 +9,7 @@ use std::{fs, thread};
 
 use anyhow::Result;
 use rustix::process::Signal;
-use tidings_harness::Running;
+use tidings_harness::{Running, Wait};
 use tidings_operations::read;
 
 use super::crowd::{self, Crowd};
@@ -106,7 +106,9 @@ impl Site {
 
     /// Waits until the client's agent has so many live members with the service. Held ones do not count.
     pub(super) fn wait_until_live(&self, count: usize) -> Result<()> {
-        WAIT.until(&format!("{count} live instances"), || {
+        // An agent that is cut off probes only a few members at a time, so it takes minutes to find 200 of them dead.
+        let wait = if count == 0 { Wait { timeout: 10 * DEADLINE, ..WAIT } } else { WAIT };
+        wait.until(&format!("{count} live instances"), || {
             let Ok(list) = self.client().run("tidings members service.orders --state live,suspect --json") else {
                 return Ok(false);
             };

@@ -21,7 +21,18 @@ from tidings._map import BaseSharedMap
 from tidings._native import Running
 from tidings._settings import AnyAddress, Seconds, Selection, address, seconds
 from tidings._sources import Source
-from tidings._types import Answer, Change, Event, LeaveReport, Member, Message, NodeId, SharedChange, SharedEntry, Snapshot
+from tidings._types import (
+    Answer,
+    Change,
+    Event,
+    LeaveReport,
+    Member,
+    Message,
+    NodeId,
+    SharedChange,
+    SharedEntry,
+    Snapshot,
+)
 
 __all__ = ["Cluster", "Events", "Group", "Items", "SharedMap"]
 

@@ -10,6 +10,7 @@ from types import TracebackType
 from typing import Self, TypeVar
 
 from tidings._callbacks import Calls, logged
+from tidings._errors import StoppedError
 from tidings._feeds import Events, Items, awaited
 from tidings._group import Group
 from tidings._handle import AnyNode, Handle

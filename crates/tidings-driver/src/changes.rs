@@ -181,6 +181,7 @@ impl Changes {
             self.reported.insert(name.to_owned(), new.clone());
             return Some(Change::Added(new));
         };
+
         match current {
             Some(new) if is_same_process(reported, &new) => {
                 let old = std::mem::replace(reported, new.clone());
@@ -222,6 +223,7 @@ impl Stream for Changes {
         if let Some(change) = self.next_of_batch() {
             return Poll::Ready(Some(change));
         }
+
         self.batch = match self.source.take(context) {
             Stale::Members(ids) => ids,
             Stale::Everyone => self.everyone(),

@@ -466,6 +466,7 @@ impl<R: Runtime> Cluster<R> {
             let told = or(shared.left.wait(), shared.stopping.wait());
             shared.by(shared.clock.after(shared.timeouts.leave), told).await;
         }
+
         let notified = shared.notified.get().copied();
         let shutdown = self.shutdown().await;
         let timed_out = notified.is_none_or(|(_, missing)| missing > 0);

@@ -119,9 +119,11 @@ impl EventBus {
             EventKind::KeyChanged { .. } => Some(&self.counters.keys_changed),
             _ => None,
         };
+
         if let Some(counter) = counter {
             counter.increment();
         }
+
         // With overflow enabled, this fails only if there is no subscriber or the bus is closed, so no reader misses
         // the event.
         if self.sender.try_broadcast(Arc::clone(event)).is_ok() {
@@ -300,6 +302,7 @@ impl Subscription {
             self.shared.bus.counters.lost.add(missed);
             return Some(Err(Lagged(missed)));
         }
+
         self.cursor.advance_to(event.sequence);
         if self.cursor.is_lagging() && event.sequence >= self.shared.bus.waiting().pace.published {
             self.cursor.set_lagging(false);

@@ -55,10 +55,12 @@ pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, control }:
     let open = Open::new(shared, transmit.exchange, control, Direction::Dialled, transmit.to.clone());
     let span = debug_span!(parent: &shared.span, "exchange", direction = "outbound", peer = %transmit.to);
     let counted = shared.connections.add();
+
     let task = async move {
         let _counted = counted;
         let mut left = Left::Nothing;
         let end = unless_aborted(&open, dialled::<R>(&open, &transmit, &mut left)).await;
+
         if matches!(&end, Some(Err(failure)) if failure.concerns_peer()) {
             open.shared.names.distrust(&transmit.to);
         }
@@ -68,6 +70,7 @@ pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, control }:
             // The core supersedes a transfer's dial as soon as it is late, so that dial never times out.
             open.shared.unconnected.insert(&transmit.to);
         }
+
         go_on::<R>(open, end, left).await;
     };
     R::spawn(task.instrument(span));
@@ -83,6 +86,7 @@ pub(crate) fn accept<R: Runtime>(shared: &Arc<Shared>, stream: NetworkStream, pe
         warn!(parent: &span, %peer, "connection refused: the limit on accepted exchanges is reached");
         return;
     };
+
     let open = Open::new(shared, exchange, control, Direction::Accepted, Address::new(from.to_string(), peer.port()));
     let counted = shared.connections.add();
     let task = async move {
@@ -101,6 +105,7 @@ async fn go_on<R: Runtime>(mut open: Open, mut end: Option<Result<Option<Rejecte
     let exchange = open.exchange;
     let direction = open.direction;
     let address = open.address.clone();
+
     let last = loop {
         let mut secured = match std::mem::take(&mut left) {
             Left::Kept(secured) => secured,
@@ -121,12 +126,14 @@ async fn go_on<R: Runtime>(mut open: Open, mut end: Option<Result<Option<Rejecte
             Left::Nothing => return open.close(end),
         };
         open.close(end);
+
         let cancelled = async {
             shared.cancelled.wait().await;
             Turn::End(Outcome::Cancelled)
         };
         let turn = future::or(cancelled, next_turn::<R>(&shared, &mut secured, &control)).await;
         let next = || Open::new(&shared, exchange, Arc::clone(&control), direction, address.clone());
+
         match turn {
             Turn::Ask(transmit) => {
                 open = next();
@@ -163,9 +170,11 @@ async fn dialled<R: Runtime>(open: &Open, transmit: &Transmit, left: &mut Left) 
     if shared.protection.handshake() != Handshake::None {
         shared.with_node(|node, now| node.handle_established(now, transmit.exchange));
     }
+
     let secured =
         secure::<R>(shared, shared.protection.connect(stream, transmit), Link::dialled(shared.max_frame), left).await?;
     let rejected = ask(open, secured, transmit, left).await?;
+
     match rejected {
         Some(Rejected::OwnPacket) => shared.names.reached_itself(address),
         Some(_) => shared.names.distrust(&transmit.to),
@@ -208,6 +217,7 @@ async fn accepted<R: Runtime>(
         }
         stream.0.stream = Box::new(ahead);
     }
+
     let secured = secure::<R>(shared, shared.protection.accept(stream), Link::accepted(shared.max_frame), left).await?;
     converse(open, secured, None, left).await
 }
@@ -229,6 +239,7 @@ async fn secure<R: Runtime>(
             return Err(failure);
         }
     };
+
     shared.protection.protect(&mut link).map_err(Failure::Broken)?;
     let mut connection = Connection::new(stream, link);
     if let Err(failure) = connection.handshake().await {
@@ -237,6 +248,7 @@ async fn secure<R: Runtime>(
         }
         return Err(failure);
     }
+
     Ok(Secured { connection, identity, lease: lease.within::<R>(valid_for) })
 }
 
@@ -264,11 +276,13 @@ async fn converse(
     let peer = &open.address;
     let exchange = open.exchange;
     let via = if open.direction == Direction::Dialled { Via::Dialled(exchange) } else { Via::Accepted(exchange) };
+
     loop {
         let packet = match opening.take() {
             Some(packet) => packet,
             None => secured.connection.receive(shared, &open.traffic).await?,
         };
+
         let (reply, keeping) = shared.with_node(|node, now| {
             // The core may have aborted the exchange since this task last looked, and would then reject a valid packet.
             if let Some(abort) = open.control.abort() {
@@ -277,6 +291,7 @@ async fn converse(
             let reply = node.handle_packet(now, via, &packet, &secured.identity);
             Ok((reply, node.keeping(exchange)))
         })?;
+
         if let Some(reason) = &reply.rejected {
             shared.counters.packets_rejected.increment();
             match reason {
@@ -286,7 +301,9 @@ async fn converse(
                 _ => debug!(%peer, %reason, "packet rejected"),
             }
         }
+
         secured.connection.reply(shared, &open.traffic, &reply, keeping).await?;
+
         let phase = secured.connection.link().phase();
         if phase == LinkPhase::Finished {
             *left = secured.connection.finish(shared).await.map_or(Left::Nothing, Left::Closing);
@@ -309,6 +326,7 @@ async fn connect<R: Runtime>(shared: &Shared, transmit: &Transmit) -> Result<(Ne
     let addresses = shared.names.addresses::<R>(&transmit.to, R::now() + transmit.connect_timeout).await?;
     let share = transmit.connect_timeout / u32::try_from(addresses.len()).unwrap_or(u32::MAX).max(1);
     let share = share.min(NEXT_ADDRESS);
+
     let mut waiting = addresses.into_iter();
     let mut open = Vec::new();
     let mut failure = Failure::ConnectTimedOut;
@@ -316,6 +334,7 @@ async fn connect<R: Runtime>(shared: &Shared, transmit: &Transmit) -> Result<(Ne
         if let Some(address) = waiting.next() {
             open.push(Box::pin(connect_to(shared, transmit, address)));
         }
+
         let ended = match waiting.len() {
             0 => next(&mut open).await,
             _ => match within::<R, _>(share, next(&mut open)).await {
@@ -323,6 +342,7 @@ async fn connect<R: Runtime>(shared: &Shared, transmit: &Transmit) -> Result<(Ne
                 None => continue,
             },
         };
+
         match ended {
             Some(Ok(connected)) => return Ok(connected),
             Some(Err(last)) => failure = last,
@@ -444,6 +464,7 @@ impl Open {
             Some(Err(failure)) => (failure.outcome(), failure.reason()),
             None => (ExchangeOutcome::Cancelled, Outcome::Cancelled),
         };
+
         if self.direction == Direction::Dialled
             && let Some(end) = &end
         {
@@ -454,6 +475,7 @@ impl Open {
             };
             self.note_seed(end);
         }
+
         let peer = &self.address;
         match end {
             Some(Ok(_)) => debug!("exchange done"),
@@ -563,23 +585,27 @@ impl Drop for Open {
         } else {
             self.shared.close(self.exchange, reason)
         };
+
         if self.direction == Direction::Dialled && !matches!(reason, Outcome::Done | Outcome::Cancelled) {
             self.note_member();
         }
         if self.direction == Direction::Dialled && reason == Outcome::Done {
             self.note_failing_datagrams();
         }
+
         let has_connected = self.is_connected.load(Ordering::Relaxed);
         let was_cut_while_connecting = reason == Outcome::Cancelled && !has_connected;
         if was_cut_while_connecting || matches!(reason, Outcome::TimedOut | Outcome::Refused | Outcome::Unreachable) {
             self.note_missing_values();
         }
+
         let peer = peer.or_else(|| self.control.abort()?.peer.clone());
         let end = match &peer {
             Some(peer) if outcome == ExchangeOutcome::Completed => Ok(peer.clone()),
             _ => Err((reason, std::mem::take(&mut self.reason))),
         };
         self.control.end(end);
+
         let ended = self.shared.clock.system_now();
         self.shared.history.push(RecentExchange {
             sequence: 0,

@@ -87,10 +87,12 @@ impl Names {
         if let Some(address) = to.to_socket_addr() {
             return Ok(self.on_own_link(address));
         }
+
         let fresh_until = self.known().fresh_until(to);
         if fresh_until.is_none_or(|fresh_until| fresh_until <= R::now()) {
             self.resolve::<R>(to, deadline, fresh_until.is_some()).await?;
         }
+
         match self.known().next(R::now(), to) {
             addresses if addresses.is_empty() => Err(Failure::OnlyItself),
             addresses => Ok(addresses),
@@ -103,6 +105,7 @@ impl Names {
         if let Some(address) = to.to_socket_addr() {
             return self.on_own_link(address).first().copied();
         }
+
         let mut known = self.known();
         let now = R::now();
         if known.fresh_until(to)? <= now {
@@ -116,6 +119,7 @@ impl Names {
                 }
             });
         }
+
         known.others(now, to).first().copied()
     }
 
@@ -139,6 +143,7 @@ impl Names {
             Some(Err(failure)) => failure,
             None => Failure::ConnectTimedOut,
         };
+
         if !are_known || matches!(failure, Failure::NotAllowed) {
             return Err(failure);
         }
@@ -298,12 +303,14 @@ impl Known {
         // Resolvers shuffle their answers. Sort them, so that the rotation visits every address.
         addresses.sort_unstable();
         addresses.dedup();
+
         if addresses.len() > MOST_ADDRESSES {
             // Each node keeps other ones, or nobody would dial the last.
             let first = self.first_turn % addresses.len();
             addresses.rotate_left(first);
             addresses.truncate(MOST_ADDRESSES);
         }
+
         let turn = self.names.get(name).map_or(self.first_turn, |known| known.turn);
         if self.names.len() >= MOST_NAMES && !self.names.contains_key(name) {
             let oldest = self.names.iter().min_by_key(|(_, name)| name.fresh_until).map(|(name, _)| name.clone());

@@ -344,6 +344,7 @@ impl Shared {
             self.tell_event_room(&mut core, now);
             core.node.handle_timeout(now);
         }
+
         let news = self.drain(&mut core, now);
         core.armed = core.node.poll_timeout();
         let turn = Turn {
@@ -353,6 +354,7 @@ impl Shared {
             has_held_timers,
             is_busy: core.node.busy_since(now).is_some(),
         };
+
         drop(core);
         self.log(&news);
         turn
@@ -394,22 +396,26 @@ impl Shared {
                 core.outbox.push(Dial { transmit, control });
             }
         }
+
         while let Some(datagram) = core.node.poll_datagram() {
             if !self.stopping.is_raised() {
                 core.datagrams.push(datagram);
             }
         }
+
         while let Some(abort) = core.node.poll_abort() {
             core.outbox.retain(|dial| dial.transmit.exchange != abort.exchange);
             if let Some(control) = core.controls.remove(&abort.exchange) {
                 control.raise(abort);
             }
         }
+
         let mut news = News::default();
         while let Some(carried) = core.node.poll_carried() {
             let is_seed = matches!(&carried.address, Recipient::Node(address) if core.node.seeds().contains(address));
             news.carried.push((carried, is_seed));
         }
+
         while let Some(event) = core.node.poll_event() {
             let event = Arc::new(event);
             self.follow(core, &event, now);
@@ -420,12 +426,14 @@ impl Shared {
             self.bus.changes.notify(usize::MAX);
         }
         self.milestones.notify(&core.node);
+
         while let Some(response) = core.node.poll_response() {
             core.respond(response);
         }
         if core.node.unread_messages() > 0 {
             self.arrival.notify(usize::MAX);
         }
+
         if let Some(recording) = &self.recording {
             recording.notice(&core.node);
         }
@@ -455,6 +463,7 @@ impl Shared {
         for (carried, is_seed) in &news.carried {
             datagrams::note(self, carried, *is_seed);
         }
+
         for event in &news.events {
             let kind = &event.kind;
             match kind {
@@ -485,6 +494,7 @@ impl Shared {
         if is_this_node && self.names.has_other_addresses(seed) {
             return;
         }
+
         match self.seeds.dialled(self.clock.system_now(), seed, dialled) {
             Some(seeds::News::Unreachable { reason, consecutive_failures }) => {
                 warn!(parent: &self.span, "seed {seed} does not answer ({consecutive_failures} tries): {reason}");

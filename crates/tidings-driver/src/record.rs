@@ -128,10 +128,12 @@ impl RecordFile {
     fn begin(target: Target, checkpoint: &Checkpoint) -> io::Result<RecordFile> {
         let state_too_large = || io::Error::other("the node's state exceeds 4 GiB");
         let checkpoint = checkpoint.encode().ok_or_else(state_too_large)?;
+
         match fs::rename(&target.path, former(&target.path)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
+
         let mut file = create(&target.path)?;
         if let Err(error) = file.write_all(&checkpoint) {
             // Remove the partial file, for example on a full disk. Otherwise the next start would rename it over the
@@ -196,12 +198,15 @@ impl RecordFile {
             let checkpoint = if is_full || taken.has_gap { Some(node.begin(MAX_BUFFERED)) } else { None };
             (taken, checkpoint)
         });
+
         self.append(&bytes)?;
         shared.counters.recorded_bytes.add(bytes.len() as u64);
+
         if has_gap {
             shared.counters.record_gaps.increment();
             warn!(path = %self.target.path.display(), "the disk is too slow; the recording starts again with a gap");
         }
+
         if let Some(checkpoint) = checkpoint {
             let target = self.target.clone();
             *self = RecordFile::begin(target, &checkpoint)?;

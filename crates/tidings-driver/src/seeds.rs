@@ -144,9 +144,11 @@ impl Record {
             SeedState::Unreachable { since, consecutive_failures, .. } => (since, consecutive_failures),
             _ => (now, 0),
         };
+
         let reason = reason.to_owned();
         let consecutive_failures = before.saturating_add(1);
         self.state = SeedState::Unreachable { reason: reason.clone(), since, consecutive_failures };
+
         let is_told = consecutive_failures >= WARNED_AFTER
             && consecutive_failures.is_power_of_two()
             && consecutive_failures.ilog2() % 2 == 0;

@@ -64,6 +64,7 @@ impl Advertise {
                 name => Ok(Advertise::Interface(name.to_owned())),
             });
         }
+
         if let Some(network) = after_keyword(text, "network:") {
             let has_ports = network.split_once(['/', ']', '.']).is_some_and(|(_, rest)| rest.contains(':'));
             return Some(match network.parse::<DialRule>() {
@@ -74,6 +75,7 @@ impl Advertise {
                 )),
             });
         }
+
         if text.eq_ignore_ascii_case("auto") { Some(Ok(Advertise::Auto)) } else { None }
     }
 }

@@ -65,6 +65,7 @@ impl<R: Runtime> Builder<R> {
     pub(super) async fn launch(mut self) -> Result<Cluster<R>, StartError> {
         let Prepared { listen, advertise, seeds, tls } = self.prepare()?;
         R::available().map_err(StartError::Runtime)?;
+
         let transport = if tls.is_some() || self.network.has_certificates() { Transport::Tcp } else { self.transport };
         let Bound { listener, local_addr, datagrams } = Bound::new::<R>(&self.network, &listen, transport).await?;
         let (advertised, follower) = match &advertise {
@@ -75,10 +76,12 @@ impl<R: Runtime> Builder<R> {
             None => (listen.clone(), None),
         };
         let advertised = advertised_address(&advertised, local_addr.port())?;
+
         let memory = match self.remembered.take() {
             Some(path) => Some(Memory::read::<R>(path).await),
             None => None,
         };
+
         let clock = Clock::start(R::now, R::suspended);
         let (node, protection, seed) = self.node(advertised, seeds, tls, clock)?;
         let remembered = memory.map(|memory| Remembered::new::<R>(memory, &node));
@@ -116,11 +119,13 @@ impl<R: Runtime> Builder<R> {
             recording: record.as_ref().map(RecordFile::recording),
         };
         let shared = Arc::new(Shared::new(node, clock, settings));
+
         // Subscribe before any connection is accepted.
         let map_task = SharedMap::of(&shared).map(|map| map::task::run(map, remembered.is_some()));
         // If a later step fails, dropping `run` stops the tasks that the earlier steps have started.
         let port = Arc::new(Port::new(accept::<R>(Arc::clone(&shared), listener), datagrams));
         let run = run::<R>(Arc::clone(&shared), Arc::clone(&port));
+
         if let Some(record) = record {
             record.write_in_background::<R>(&shared)?;
         }
@@ -135,12 +140,15 @@ impl<R: Runtime> Builder<R> {
         if let Some(map_task) = map_task {
             R::spawn(map_task.instrument(shared.span.clone()));
         }
+
         #[cfg(feature = "tls-no-provider")]
         crate::encryption::tls::renewal::start::<R>(&shared);
         if let Some(follower) = follower {
             while_running::<R>(&shared, follower.run::<R>(Arc::clone(&shared)));
         }
+
         R::spawn(run.instrument(shared.span.clone()));
+
         shared.read(|node, _| loopback::warn(node.id().gossip_advertise_addr(), node.seeds()));
         if let Some(Advertise::Address(address)) = advertise
             && address.to_socket_addr().is_none()
@@ -148,6 +156,7 @@ impl<R: Runtime> Builder<R> {
         {
             R::spawn(advertise::look_up::<R>(address).instrument(shared.span.clone()));
         }
+
         Ok(Cluster::new(shared, port))
     }
 
@@ -157,6 +166,7 @@ impl<R: Runtime> Builder<R> {
         let listen =
             self.listen.clone().transpose().map_err(|source| StartError::Address { field: "listen", source })?;
         let listen = listen.unwrap_or_else(|| self.network.local_addr().into());
+
         let prepared = Prepared {
             advertise: self.advertise.take().map(Advertise::given).transpose()?,
             seeds: convert::seeds(mem::take(&mut self.seeds), seed_port(&listen))
@@ -167,6 +177,7 @@ impl<R: Runtime> Builder<R> {
             #[cfg(not(feature = "tls-no-provider"))]
             tls: None,
         };
+
         let has_certificates = self.network.has_certificates();
         if has_certificates && prepared.tls.is_some() {
             let allowed = "possible on a network that has certificates itself; leave tls unset";
@@ -180,6 +191,7 @@ impl<R: Runtime> Builder<R> {
             let source = io::Error::new(io::ErrorKind::Unsupported, "TLS encrypts connections only");
             return Err(StartError::Datagrams { address: prepared.listen, source });
         }
+
         Ok(prepared)
     }
 
@@ -262,6 +274,7 @@ impl<R: Runtime> Builder<R> {
                 return Err(StartError::Setting { field, value, allowed: "more than 0 s and at most one day" });
             }
         }
+
         if !(1..=LARGEST_EVENT_BUFFER).contains(&self.event_buffer) {
             let value = self.event_buffer.to_string();
             return Err(StartError::Setting { field: "event_buffer", value, allowed: "from 1 to 16777216 events" });
@@ -270,6 +283,7 @@ impl<R: Runtime> Builder<R> {
             let value = self.max_datagram_bytes.to_string();
             return Err(StartError::Setting { field: "max_datagram_bytes", value, allowed: "from 256 to 65507 bytes" });
         }
+
         self.record.as_ref().map_or(Ok(()), record::Target::check)
     }
 }

@@ -106,8 +106,10 @@ pub(crate) async fn dial_all(shared: &Shared, addresses: Vec<Address>) -> Result
     // Leave half of the concurrent exchanges to this node's regular gossip.
     let (timeout, most) =
         shared.read(|node, _| (node.config().exchange_timeouts.total, node.config().max_concurrent_gossip.div_ceil(2)));
+
     let mut tried = Vec::new();
     let mut open = Vec::new();
+
     loop {
         while open.len() < most
             && let Some(address) = waiting.pop_front()
@@ -125,6 +127,7 @@ pub(crate) async fn dial_all(shared: &Shared, addresses: Vec<Address>) -> Result
                 }
             }
         }
+
         match next(&mut open).await {
             Some(Ok(peer)) => return Ok(peer),
             Some(Err(failed)) => tried.push(failed),

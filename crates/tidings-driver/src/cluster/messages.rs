@@ -123,6 +123,7 @@ impl<R: Runtime> Cluster<R> {
                 None if shared.read(|node, _| node.unread_messages() == 0) => None,
                 None => shared.with_node(|node, now| node.receive(now)),
             };
+
             if message.is_some() || is_stopped {
                 return message;
             }

@@ -241,6 +241,7 @@ impl<R: Runtime> Cluster<R> {
             return Err(WaitError::InvalidCount { count });
         }
         let shared = self.shared();
+
         let explain = |snapshot: &Snapshot| self.explain_copies(snapshot, version, count);
         let keep_asking = async {
             while !shared.stopped.is_raised() {
@@ -367,6 +368,7 @@ impl<R: Runtime> Cluster<R> {
                 break;
             }
         }
+
         let (awaited, found) = explain(&self.snapshot());
         let found = found + &crate::seeds::failures(&self.seeds());
         if shared.stopped.is_raised() {
@@ -409,6 +411,7 @@ fn describe(members: &[Member]) -> String {
         };
         format!("{} ({liveness})", member.id.name())
     });
+
     let named = named.collect::<Vec<_>>().join(", ");
     match members.len().saturating_sub(MOST_NAMED) {
         0 => format!("members: {named}"),

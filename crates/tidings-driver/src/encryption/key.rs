@@ -94,15 +94,18 @@ impl Keyring {
             Some(keys) => keys.0,
             None => self.file.as_ref().ok_or(KeyError::NotConfigured)?.read()?,
         };
+
         let members = shared.read(|node, _| node.members_cut_off_by(&keys));
         if check == Check::Members && !members.is_empty() {
             return Err(KeyError::CutsOff { members });
         }
+
         let published = keys.ids();
         shared
             .with_node(|node, now| node.set(now, Keys::PUBLISHED_AS, &published, Lifetime::Forever))
             .map_err(KeyError::Publish)?;
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = keys;
+
         let handshake = shared.protection.handshake();
         shared.with_node(|node, now| node.set_handshake(now, handshake));
         shared.leases.revoke();

@@ -134,6 +134,7 @@ impl Hooks {
         if feed.position() <= self.members_until {
             return;
         }
+
         warn!(
             lost,
             "hooks are too slow, and events were lost; make them return faster, or raise event_buffer and \
@@ -141,8 +142,10 @@ impl Hooks {
         );
         let snapshot = &shared.between_events(|node, now| node.snapshot(now));
         self.members_until = snapshot.sequence;
+
         let others = live(snapshot).filter(|member| member.id != snapshot.self_id);
         let now: BTreeSet<NodeId> = others.map(|member| member.id.clone()).collect();
+
         for node in self.live.difference(&now).cloned().collect::<Vec<_>>() {
             let member = snapshot.get(&node);
             if member.is_some_and(|member| member.liveness == Liveness::Left) {
@@ -153,6 +156,7 @@ impl Hooks {
                 self.died(&Death::of(node, None, member), counters);
             }
         }
+
         for node in &now {
             self.joined(node, counters);
         }

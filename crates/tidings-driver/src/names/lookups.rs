@@ -39,6 +39,7 @@ impl Lookups {
         let answer = Arc::new(Answer { learned: Mutex::new(None), is_there: Signal::default() });
         let to = to.clone();
         let answered = Arc::clone(&answer);
+
         R::spawn(async move {
             let _place = place;
             let whole = async { answered.give(learn(look_up::<R>(&to).await)) };
@@ -51,6 +52,7 @@ impl Lookups {
             };
             zip(whole, ahead).await;
         });
+
         answer.is_there.wait().await;
         let learned = answer.learned.lock().unwrap_or_else(PoisonError::into_inner).take();
         learned.unwrap_or_else(|| Err(Failure::Unresolved(io::ErrorKind::Interrupted.into())))

@@ -44,11 +44,13 @@ async fn addresses(config: &ResolverConfig, options: &ResolverOpts, name: &str) 
         Err(error) => return Err(io::Error::other(error)),
     };
     servers.rotate_left(answered);
+
     let targets = lookup.answers().iter().filter_map(|record| match &record.data {
         // The target "." says that there is no such service.
         RData::SRV(srv) if !srv.target.is_root() && srv.port != 0 => Some(srv),
         _ => None,
     });
+
     let mut lookups = JoinSet::new();
     for srv in targets.take(MOST_TARGETS) {
         // Neither waits for the other, since some networks drop the queries of one kind.
@@ -56,6 +58,7 @@ async fn addresses(config: &ResolverConfig, options: &ResolverOpts, name: &str) 
             lookups.spawn(addresses_of_target(servers.clone(), srv.target.clone(), srv.port, kind));
         }
     }
+
     let mut found = Vec::new();
     let mut failure = no_records;
     loop {
@@ -107,6 +110,7 @@ async fn ask_in_order(servers: &[TokioResolver], name: &Name, kind: RecordType) 
             let name = name.clone();
             asked.spawn(async move { (index, server.lookup(name, kind).await) });
         }
+
         match timeout(NEXT_SERVER, asked.join_next()).await {
             Ok(Some(Ok((index, Ok(lookup))))) => return Ok((index, lookup)),
             // The server knows this host, which has no address of that IP version.

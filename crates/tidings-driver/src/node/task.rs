@@ -114,14 +114,17 @@ async fn turns<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
         let holds_overdue = held_turns == 0 || (!has_slept && held_turns < MOST_HELD_TURNS);
         let Turn { dials, datagrams, deadline, has_held_timers, is_busy } = shared.turn(holds_overdue);
         held_turns = if has_held_timers { held_turns + 1 } else { 0 };
+
         for datagram in datagrams {
             carrier.send::<R>(datagram);
         }
         for dial in dials {
             exchange::dial::<R>(shared, dial);
         }
+
         busy_log.note(R::now(), is_busy);
         limit_log.check(R::now(), shared);
+
         has_slept = false;
         let due = async {
             match deadline {
@@ -134,6 +137,7 @@ async fn turns<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
             or(woken, due).await;
             None
         };
+
         let received = or(async { Some(carrier.receive::<R>().await) }, other).await;
         if let Some((length, from)) = received {
             carrier.take(length, from);
@@ -149,6 +153,7 @@ pub(crate) async fn accept<R: Runtime>(shared: Arc<Shared>, mut listener: Box<dy
         shared.stopping.wait().await;
         None
     };
+
     while let Some(accepted) = or(stopping(), async { Some(listener.accept().await) }).await {
         match accepted {
             Ok((stream, peer)) => {

@@ -34,6 +34,7 @@ pub(crate) fn of_this_host() -> BTreeMap<(String, IpAddr), AddressFlaw> {
         let ipv4 = addresses.partition_point(|address| address.ip().is_ipv4());
         addresses[ipv4..].reverse();
     }
+
     // An address without a subnet is compared with all that have one.
     addresses.sort_by_key(|address| subnet(address).is_none());
     let mut subnets = BTreeMap::<_, BTreeSet<IpAddr>>::new();
@@ -52,6 +53,7 @@ pub(crate) fn of_this_host() -> BTreeMap<(String, IpAddr), AddressFlaw> {
             }
         }
     }
+
     flaws
 }
 

@@ -36,10 +36,12 @@ impl Bound {
             if transport == Transport::Tcp {
                 return Ok(Bound { listener, local_addr, datagrams: None });
             }
+
             let error = match network.bind_datagrams(local_addr).await {
                 Ok(socket) => return Ok(Bound { listener, local_addr, datagrams: Some(socket) }),
                 Err(error) => error,
             };
+
             // Windows denies access to the ports in its excluded ranges, which differ between TCP and UDP.
             let is_taken = matches!(error.kind(), io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied);
             if is_taken && address.port() == 0 && taken.len() < MOST_TRIED {
@@ -47,6 +49,7 @@ impl Bound {
                 taken.push(listener);
                 continue;
             }
+
             if transport == Transport::Udp {
                 return Err(StartError::Datagrams { address: local_addr.into(), source: error });
             }

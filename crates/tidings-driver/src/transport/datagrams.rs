@@ -99,10 +99,12 @@ impl<'a> Carrier<'a> {
                 self.slice_ends = R::now() + SLICE;
                 self.received = 0;
             }
+
             // During a flood the socket is always ready, so yield to let other tasks run.
             if std::mem::take(&mut self.must_yield) {
                 yield_now().await;
             }
+
             let mut polls = 0_u64;
             let next = poll_fn(|context| {
                 polls += 1;
@@ -111,6 +113,7 @@ impl<'a> Carrier<'a> {
             let next = next.await;
             self.received += 1;
             self.must_yield = polls == 1;
+
             match next {
                 Ok(received) => return received,
                 Err(error) if concerns_one_datagram(&error, cfg!(windows)) => {}
@@ -154,6 +157,7 @@ pub(crate) fn note(shared: &Shared, carried: &Carried, is_seed: bool) {
         Via::Accepted(_) => (Direction::Accepted, &shared.counters.accepted),
     };
     opened.increment();
+
     let address = match &carried.address {
         Recipient::Node(address) => address.clone(),
         Recipient::Source(from) => Address::new(from.ip().to_string(), from.port()),
@@ -161,6 +165,7 @@ pub(crate) fn note(shared: &Shared, carried: &Carried, is_seed: bool) {
     if is_seed && carried.outcome == Outcome::Done {
         shared.note_seed(&address, Dialled::Answered);
     }
+
     shared.history.push(RecentExchange {
         sequence: 0,
         direction,

@@ -59,6 +59,7 @@ async fn connect_from<R: Runtime>(source: SocketAddr, to: SocketAddr, patience: 
         debug!(%to, "not reached from {}; dialled from the address that the system chose", source.ip());
         Ok(stream)
     };
+
     let mut bound = pin!(R::connect_from(source, to));
     match within::<R, _>(patience, &mut bound).await {
         Some(Ok(stream)) => Ok(stream),

@@ -77,6 +77,7 @@ impl Host<'_> {
         let others = seeds.iter().filter(|seed| !seed.ip().is_loopback() || seed.port() != self.listening.port());
         let sources = self.sources::<R>(others.copied());
         let preferred: Vec<IpAddr> = current.into_iter().chain(sources.iter().map(SocketAddr::ip)).collect();
+
         let (mut address, basis) = match self.setting {
             Advertise::Interface(name) => (self.best(&preferred, |interface, _| interface == name)?, Basis::Setting),
             Advertise::Network(network) => {
@@ -84,6 +85,7 @@ impl Host<'_> {
             }
             Advertise::Auto | Advertise::Address(_) => self.auto::<R>(sources, &preferred)?,
         };
+
         address.set_port(self.listening.port());
         Ok(Choice { address, interface: self.entry(address.ip()).map(|(name, _)| name.clone()), basis })
     }
@@ -111,6 +113,7 @@ impl Host<'_> {
         if !ip.is_unspecified() && !ip.is_loopback() {
             return Ok((self.listening, Basis::Listening));
         }
+
         let (loopback, outward): (Vec<_>, Vec<_>) = sources.into_iter().partition(|source| source.ip().is_loopback());
         if !outward.is_empty() {
             return Ok((self.one_of(outward, "this host reaches its seeds from several addresses")?, Basis::Seeds));
@@ -121,11 +124,13 @@ impl Host<'_> {
         if let Some(source) = loopback.into_iter().find(|source| self.listens_at(source.ip())) {
             return Ok((source, Basis::Seeds));
         }
+
         let mut defaults = self.sources::<R>(ELSEWHERE.into_iter().map(|ip| (ip, self.listening.port()).into()));
         defaults.retain(|source| self.listens_at(source.ip()));
         if !defaults.is_empty() {
             return Ok((self.one_of(defaults, "this host has several default routes")?, Basis::DefaultRoute));
         }
+
         Ok((self.best(preferred, |_, ip| !ip.is_loopback())?, Basis::Guess))
     }
 
@@ -155,10 +160,12 @@ impl Host<'_> {
         let mut best: Vec<_> = self.interfaces.iter().filter(|(name, ip)| fits(name, *ip)).collect();
         let lowest = best.iter().map(|entry| self.rank(entry)).min();
         best.retain(|entry| Some(self.rank(entry)) == lowest);
+
         if best.windows(2).all(|pair| pair[0].0 == pair[1].0) {
             best.sort_by_key(|(_, ip)| preferred.iter().position(|other| other == ip).unwrap_or(usize::MAX));
             best.truncate(1);
         }
+
         let several = match self.setting {
             Advertise::Auto => "this host has several addresses, no route to a seed and no default route",
             _ => "addresses of several interfaces fit",
@@ -189,9 +196,11 @@ impl Host<'_> {
             .iter()
             .filter(|address| self.listens_at(address.ip()))
             .partition(|address| address.is_ipv4() == self.listening.is_ipv4());
+
         let setting = self.setting;
         let listening = self.listening;
         let usable = if same.is_empty() { other } else { same };
+
         let (reason, candidates) = match (usable.as_slice(), fitting.first()) {
             ([one], _) => return Ok(*one),
             ([], None) => (format!("no address of this host fits {setting}; {WAY_OUT}"), self.interfaces.clone()),

@@ -60,12 +60,15 @@ impl Advertise {
         for (seed, reason) in seeds.resolve::<R>().await {
             warn!("advertise: auto chooses without the seed {seed}, which is not resolved: {reason}");
         }
+
         let current = Host::read::<R>(self, listening)?.choose::<R>(&seeds.addresses, None)?;
         let chosen = current.address;
         info!("advertise: {self} chose {chosen}, {}", current.basis.in_words());
+
         if *self == Advertise::Auto && chosen.ip().is_loopback() {
             warn!("advertise: other hosts cannot dial {chosen}; if they should, {}", way_off_loopback(listening));
         }
+
         Ok((chosen.into(), Some(Follower { setting: self.clone(), listening, seeds, current, pause: BETWEEN_LOOKS })))
     }
 }
@@ -99,10 +102,12 @@ impl Follower {
                     continue;
                 }
             }
+
             let advertised = Address::from(self.current.address);
             if shared.read(|node, _| *node.id().gossip_advertise_addr() != advertised) {
                 break;
             }
+
             let problem = match verdict {
                 Verdict::Stay => None,
                 Verdict::Stranded(reason) => Some(reason.to_owned()),
@@ -123,6 +128,7 @@ impl Follower {
     pub(super) fn look<R: Runtime>(&mut self) -> Verdict {
         let Ok(host) = Host::read::<R>(&self.setting, self.listening) else { return Verdict::Stay };
         self.pause = BETWEEN_LOOKS + LONGER_PER_ADDRESS * u32::try_from(host.address_count()).unwrap_or(u32::MAX);
+
         match host.choose::<R>(&self.seeds.addresses, Some(self.current.address.ip())) {
             Ok(choice) if choice.address == self.current.address => {
                 self.current.basis = self.current.basis.max(choice.basis);
@@ -130,6 +136,7 @@ impl Follower {
             Ok(choice) if is_better(&host, &self.current, &choice) => return Verdict::Move(choice),
             _ => {}
         }
+
         if host.has_lost(&self.current) {
             Verdict::Stranded("this host no longer has that address")
         } else if host.is_down(&self.current) {
@@ -216,6 +223,7 @@ impl Seeds {
                 (seed, answer)
             }));
         }
+
         let mut failed = Vec::new();
         while let Some((seed, answer)) = next(&mut open).await {
             match answer {
@@ -225,6 +233,7 @@ impl Seeds {
                 None => failed.push((seed, format!("no answer within {LOOKUP_TIMEOUT:?}"))),
             }
         }
+
         self.unresolved = failed.iter().map(|(seed, _)| seed.clone()).collect();
         failed
     }

@@ -31,12 +31,14 @@ impl KeyFile {
         if self.is_public(&metadata) {
             return Err(KeyError::Public { path: path() });
         }
+
         // Allocate once, because a growing buffer would leave copies of the keys in freed memory.
         let mut bytes = Zeroizing::new(Vec::with_capacity(MOST_BYTES + 2));
         let read = File::open(&self.path).and_then(|file| file.take(MOST_BYTES as u64 + 1).read_to_end(&mut bytes));
         if read.map_err(unreadable)? > MOST_BYTES {
             return Err(KeyError::TooMuch { path: path() });
         }
+
         parse(&bytes).map_err(unreadable)?.map_err(|fault| match fault {
             KeysError::Invalid { line, .. } if bytes.len() == 32 && str::from_utf8(&bytes).is_err() => {
                 KeyError::Line { path: path(), line, fault: "is not text; write the key's 32 bytes in base64" }

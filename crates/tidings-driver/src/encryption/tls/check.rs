@@ -32,6 +32,7 @@ pub(super) fn fault_of(
         (KeyUsage::server_auth(), "is not valid for a server according to its extended key usage"),
         (KeyUsage::client_auth(), "is not valid for a client according to its extended key usage, but nodes also dial"),
     ];
+
     let at = UnixTime::since_unix_epoch(at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
     let algorithms = provider.signature_verification_algorithms.all;
     let (own, others) = certificates.split_first()?;
@@ -39,6 +40,7 @@ pub(super) fn fault_of(
         Ok(own) => own,
         Err(error) => return Some(Fault::Other(error)),
     };
+
     let faults = ways.into_iter().take(1 + usize::from(as_client)).filter_map(|(usage, unfit)| {
         let verified = own.verify_for_usage(algorithms, &roots.roots, others, at, usage, None, None);
         Some(fault_from(verified.err()?, unfit))

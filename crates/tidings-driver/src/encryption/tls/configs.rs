@@ -68,6 +68,7 @@ impl PemFiles {
         let key = private_key_in(&self.key)?;
         let provider = provider()?;
         self.check_order(&chain, key.clone_key(), &provider)?;
+
         let own = &chain[0];
         let unreadable = |error: Error| self.unusable(rustls::Error::General(error.to_string()));
         if let Some(fault) = unfit(own).map_err(unreadable)? {
@@ -75,6 +76,7 @@ impl PemFiles {
         }
         let names = names_of(own).map_err(unreadable)?;
         let validities = chain.iter().map(validity_of).collect::<Result<Vec<_>, _>>().map_err(unreadable)?;
+
         let roots = Arc::new(self.roots()?);
         let begin = validities[0][0];
         let own = Own {
@@ -85,6 +87,7 @@ impl PemFiles {
             doubt: self.doubt(fault_of(&chain, &roots, !server_auth_only, &provider, now.max(begin)))?,
             trust: Trust::new(&issuers_of(&chain, &roots, &provider, now.max(begin)), &roots.roots),
         };
+
         let configs = configs(chain, key, roots, server_auth_only, provider, peer_authorities);
         Ok(Loaded {
             configs: configs.map_err(|error| self.unusable(error))?,

@@ -81,8 +81,10 @@ impl Endpoint {
         if let Some(name) = &tls_name {
             server_name("tls_name", name)?;
         }
+
         let default = tls.default_server_name.as_ref();
         let default_server_name = default.map(|name| server_name("default_server_name", name)).transpose()?;
+
         let peer_authorities = Arc::default();
         let current = match &tls.source {
             Source::Files(files) => {
@@ -101,6 +103,7 @@ impl Endpoint {
                 Current { configs: configs.clone(), validity: None, stamp: None, own: None, sessions: None }
             }
         };
+
         Ok(Endpoint {
             tls,
             tls_name,
@@ -119,6 +122,7 @@ impl Endpoint {
         let Source::Files(files) = &self.tls.source else { return Err(TlsError::NotReloadable) };
         let new =
             checked(files.load(self.tls.server_auth_only, now(), &self.peer_authorities)?, self.tls_name.as_deref())?;
+
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         let (Some(old), Some(own)) = (&current.own, &new.own) else { return Err(TlsError::NotReloadable) };
         let lost = peers.iter().filter(|(_, peer)| old.trust.would_lose(&own.trust, peer));
@@ -126,6 +130,7 @@ impl Endpoint {
         if occasion != Occasion::Forced && !members.is_empty() {
             return Err(TlsError::CutsOff { members });
         }
+
         self.compare(old, own, files, occasion)?;
         *current = new;
         Ok(members)
@@ -158,6 +163,7 @@ impl Endpoint {
         if new.begin > soon && old.begin <= soon {
             return Err(TlsError::CertificateNotYetValid { path: files.certificates.clone(), begin: new.begin });
         }
+
         let Some(error) = doubtful(new, files) else { return Ok(()) };
         // If no peer has named its authorities, accept the new certificate only if the old one was untrusted here too.
         let is_taken = || self.peer_authorities.accepts(&new.issuers).unwrap_or(old.doubt.is_some());
@@ -268,12 +274,14 @@ impl Endpoint {
         let certificates = session.peer_certificates().unwrap_or_default();
         let unreadable = |error: Error| Refusal::UnreadableCertificate(error.to_string());
         let validities = certificates.iter().map(validity_of).collect::<Result<Vec<_>, _>>().map_err(unreadable)?;
+
         if session.handshake_kind() == Some(HandshakeKind::Resumed) {
             self.resumed_handshakes.increment();
         } else {
             self.full_handshakes.increment();
             self.limit_sessions(&validities);
         }
+
         let Some(certificate) = certificates.first() else {
             return if self.tls.server_auth_only {
                 Ok((PeerIdentity::Anonymous, None))
@@ -281,6 +289,7 @@ impl Endpoint {
                 Err(Refusal::NoCertificate)
             };
         };
+
         let names = Arc::new(names_of(certificate).map_err(unreadable)?);
         let identity = if self.tls.server_auth_only {
             PeerIdentity::OptionalCertificate(names)
@@ -339,12 +348,14 @@ fn warning(begin: SystemTime, end: SystemTime, now: SystemTime) -> Option<String
     if now < begin {
         return Some("this node's certificate is not valid yet, so peers reject it".to_string());
     }
+
     let Ok(left) = end.duration_since(now) else {
         return Some("this node's certificate has expired, so peers reject it".to_string());
     };
     if left >= MOST.min(end.duration_since(begin).unwrap_or_default() / 10) {
         return None;
     }
+
     Some(match left.as_secs() / 3_600 {
         0 => "this node's certificate expires in less than an hour".to_string(),
         hours => format!("this node's certificate expires in {} days and {} hours", hours / 24, hours % 24),

@@ -84,6 +84,7 @@ async fn look_after<R: Runtime>(shared: Arc<Shared>) {
         if !tls.is_watched() {
             continue;
         }
+
         match load_changes::<R>(&shared).await {
             Ok(()) => {
                 failures = 0;

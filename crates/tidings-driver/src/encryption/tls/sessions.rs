@@ -52,6 +52,7 @@ impl Configs {
         if sessions.len() >= PEERS && !sessions.contains_key(to) {
             sessions.clear();
         }
+
         let begin = || Resumption::in_memory_sessions(TICKETS);
         let mut client = (*self.client).clone();
         client.resumption = sessions.entry(to.clone()).or_insert_with(begin).clone();

@@ -155,6 +155,7 @@ impl State {
                 format!("the host has the address {}", process.ip()),
             ));
         }
+
         if address.port() == 0 {
             for _ in FIRST_EPHEMERAL_PORT..=u16::MAX {
                 address.set_port(self.next_port());
@@ -166,6 +167,7 @@ impl State {
         if self.port_at(process.host, protocol, address).is_some() {
             return Err(ErrorKind::AddrInUse.into());
         }
+
         let id = self.next_id();
         self.ports
             .insert(id, Port { host: process.host, protocol, address, arrivals: VecDeque::new(), receiver: None });
@@ -246,6 +248,7 @@ impl State {
         if self.cuts.contains(&(host, far_host)) {
             return Ok(None);
         }
+
         let near_end = self.next_id();
         let far_end = self.next_id();
         let from = SocketAddr::new(source, self.next_port());
@@ -268,12 +271,14 @@ impl State {
         let Some(&End { host, far_host, far_end, .. }) = self.ends.get(&id) else {
             return Poll::Ready(Err(ErrorKind::ConnectionAborted.into()));
         };
+
         let far_end = match self.ends.get_mut(&far_end) {
             Some(far_end) if !far_end.is_finished => far_end,
             // A partition hides that the far end is gone.
             None if self.cuts.contains(&(host, far_host)) => return Poll::Ready(Ok(bytes.len())),
             _ => return Poll::Ready(Err(ErrorKind::BrokenPipe.into())),
         };
+
         let room = WINDOW - far_end.incoming.len();
         if room == 0 {
             return wait(&mut far_end.writer, waker);
@@ -305,6 +310,7 @@ impl State {
                 }
             }
         }
+
         self.finish(id);
         let Some(end) = self.ends.remove(&id) else { return };
         self.woken.extend(end.reader);

@@ -45,11 +45,13 @@ fn parse(bytes: &[u8]) -> Result<Vec<Address>, String> {
     if bytes.len() as u64 > MOST_BYTES {
         return Err(format!("the file has more than {MOST_BYTES} bytes"));
     }
+
     let text = str::from_utf8(bytes).map_err(|error| format!("the file is not text: {error}"))?;
     let mut lines = text.lines();
     if lines.next() != Some(FIRST_LINE) {
         return Err(format!("the first line is not {FIRST_LINE:?}"));
     }
+
     let end = lines.next_back().unwrap_or_default();
     let lines: Vec<&str> = lines.collect();
     if end != format!("end of {}", lines.len()) {

@@ -37,7 +37,7 @@ use crate::transport::read_ahead::ReadAhead;
 const LINGER: Duration = Duration::from_secs(1);
 /// How long a busy node delays a handshake, so that datagrams are answered first. A connection often repeats the
 /// request of an unanswered datagram, and the dialler closes it as soon as the answer arrives.
-const DATAGRAMS_FIRST: Duration = Duration::from_millis(5);
+const STARVED_HANDSHAKE_DELAY: Duration = Duration::from_millis(5);
 
 /// The state of the connection after an exchange.
 #[derive(Default)]
@@ -209,7 +209,7 @@ async fn accepted<R: Runtime>(
     let shared = &*open.shared;
     if shared.protection.handshake() != Handshake::None && shared.read(Node::busy_since).is_some() {
         if shared.protection.datagram_overhead().is_some() {
-            R::sleep(DATAGRAMS_FIRST).await;
+            R::sleep(STARVED_HANDSHAKE_DELAY).await;
         }
         let mut ahead = ReadAhead::new(stream.0.stream);
         if ahead.is_abandoned().await {
@@ -318,14 +318,14 @@ async fn converse(
 }
 
 /// The maximum wait for one address of a host before the next one is dialled in parallel.
-const NEXT_ADDRESS: Duration = Duration::from_millis(150);
+const MAX_NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(150);
 
 /// Connects to one of the host's addresses, and returns the stream and that address. The next address is dialled when
 /// an attempt fails or exceeds its share of the timeout; slow attempts continue in parallel.
 async fn connect<R: Runtime>(shared: &Shared, transmit: &Transmit) -> Result<(NetworkStream, SocketAddr), Failure> {
     let addresses = shared.names.addresses::<R>(&transmit.to, R::now() + transmit.connect_timeout).await?;
     let share = transmit.connect_timeout / u32::try_from(addresses.len()).unwrap_or(u32::MAX).max(1);
-    let share = share.min(NEXT_ADDRESS);
+    let share = share.min(MAX_NEXT_ADDRESS_DELAY);
 
     let mut waiting = addresses.into_iter();
     let mut open = Vec::new();

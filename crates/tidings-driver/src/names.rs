@@ -20,18 +20,18 @@ use crate::runtime::deadline::by;
 use crate::transport::connection::Failure;
 
 /// How long a dial waits for a new lookup if it has cached addresses. Many dials have to connect within 500 ms.
-const REFRESH_PATIENCE: Duration = Duration::from_millis(100);
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(100);
 /// How many addresses of a name one dial tries, so that each gets enough time. The next dial starts with another one.
-const MOST_TRIED: usize = 8;
+const MAX_ADDRESSES_PER_DIAL: usize = 8;
 /// The maximum number of remembered names, and of addresses for each. Each member that advertises a name needs one.
-const MOST_NAMES: usize = 4_096;
-const MOST_ADDRESSES: usize = 256;
+const MAX_NAMES: usize = 4_096;
+const MAX_ADDRESSES: usize = 256;
 /// The maximum number of addresses at which this node was found to reach itself.
-const MOST_OWN: usize = 256;
+const MAX_OWN_ADDRESSES: usize = 256;
 /// After this node has reached itself at an address, it skips the address for this long, and twice as long each
 /// further time, up to a maximum. The address may be a virtual one that also leads to other nodes.
-const FIRST_WAIT: Duration = Duration::from_secs(8);
-const LONGEST_WAIT: Duration = Duration::from_secs(64);
+const MIN_OWN_BACKOFF: Duration = Duration::from_secs(8);
+const MAX_OWN_BACKOFF: Duration = Duration::from_secs(64);
 
 /// The cache of resolved host names, and the set of this node's own addresses.
 ///
@@ -137,7 +137,7 @@ impl Names {
 
     /// Resolves `to`. A failure is not an error if addresses `are_known` from before.
     async fn resolve<R: Runtime>(&self, to: &Address, deadline: Instant, are_known: bool) -> Result<(), Failure> {
-        let patience = if are_known { deadline.min(R::now() + REFRESH_PATIENCE) } else { deadline };
+        let patience = if are_known { deadline.min(R::now() + REFRESH_TIMEOUT) } else { deadline };
         let failure = match by::<R, _>(patience, self.lookups.resolve::<R, _>(to, self.learn::<R>(to))).await {
             Some(Ok(())) => return Ok(()),
             Some(Err(failure)) => failure,
@@ -286,7 +286,7 @@ impl Known {
         if !addresses.is_empty() {
             let first = name.turn % addresses.len();
             addresses.rotate_left(first);
-            addresses.truncate(MOST_TRIED);
+            addresses.truncate(MAX_ADDRESSES_PER_DIAL);
         }
         addresses
     }
@@ -304,15 +304,15 @@ impl Known {
         addresses.sort_unstable();
         addresses.dedup();
 
-        if addresses.len() > MOST_ADDRESSES {
+        if addresses.len() > MAX_ADDRESSES {
             // Each node keeps other ones, or nobody would dial the last.
             let first = self.first_turn % addresses.len();
             addresses.rotate_left(first);
-            addresses.truncate(MOST_ADDRESSES);
+            addresses.truncate(MAX_ADDRESSES);
         }
 
         let turn = self.names.get(name).map_or(self.first_turn, |known| known.turn);
-        if self.names.len() >= MOST_NAMES && !self.names.contains_key(name) {
+        if self.names.len() >= MAX_NAMES && !self.names.contains_key(name) {
             let oldest = self.names.iter().min_by_key(|(_, name)| name.fresh_until).map(|(name, _)| name.clone());
             if let Some(oldest) = oldest {
                 self.names.remove(&oldest);
@@ -328,7 +328,7 @@ impl Known {
     }
 
     fn add_own(&mut self, address: SocketAddr) {
-        if self.own.len() < MOST_OWN {
+        if self.own.len() < MAX_OWN_ADDRESSES {
             self.own.insert(canonical(address), Own::Always);
         }
     }
@@ -337,9 +337,9 @@ impl Known {
         let address = canonical(address);
         let wait = match self.own.get(&address) {
             Some(Own::Always) => return,
-            Some(Own::Until { wait, .. }) => (*wait * 2).min(LONGEST_WAIT),
-            None if self.own.len() >= MOST_OWN => return,
-            None => FIRST_WAIT,
+            Some(Own::Until { wait, .. }) => (*wait * 2).min(MAX_OWN_BACKOFF),
+            None if self.own.len() >= MAX_OWN_ADDRESSES => return,
+            None => MIN_OWN_BACKOFF,
         };
         self.own.insert(address, Own::Until { again: now + wait, wait });
     }
@@ -451,25 +451,25 @@ mod tests {
         known.reached_another(node(1));
         assert_eq!(known.next(now, &service()), [node(1)]);
         known.reached_itself(now, node(1));
-        assert_eq!(known.next(now + FIRST_WAIT, &service()), [node(1)], "the back-off starts over");
+        assert_eq!(known.next(now + MIN_OWN_BACKOFF, &service()), [node(1)], "the back-off starts over");
     }
 
     #[test]
     fn stored_resolver_results_are_bounded() {
         let mut known = known(0);
         let start = Instant::now();
-        for number in 0..=MOST_NAMES {
+        for number in 0..=MAX_NAMES {
             let name = Address::new(format!("node{number}.example"), 7000);
             known.learn(&name, vec![node(1)], start + HOUR + Duration::from_nanos(number as u64));
         }
-        assert_eq!(known.names.len(), MOST_NAMES);
+        assert_eq!(known.names.len(), MAX_NAMES);
         assert!(known.fresh_until(&Address::new("node0.example", 7000)).is_none(), "the oldest name is evicted");
         assert!(known.fresh_until(&Address::new("node1.example", 7000)).is_some());
 
-        let many = (0..=u16::try_from(MOST_ADDRESSES).unwrap()).map(|port| SocketAddr::from(([10, 0, 0, 1], port)));
+        let many = (0..=u16::try_from(MAX_ADDRESSES).unwrap()).map(|port| SocketAddr::from(([10, 0, 0, 1], port)));
         known.learn(&service(), many.clone().collect(), start + HOUR);
-        assert_eq!(known.names[&service()].addresses.len(), MOST_ADDRESSES);
+        assert_eq!(known.names[&service()].addresses.len(), MAX_ADDRESSES);
         many.for_each(|address| known.add_own(address));
-        assert_eq!(known.own.len(), MOST_OWN);
+        assert_eq!(known.own.len(), MAX_OWN_ADDRESSES);
     }
 }

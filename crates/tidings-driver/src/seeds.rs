@@ -52,12 +52,12 @@ pub enum SeedState {
 
 /// Formats up to ten unreachable seeds with their reasons, as a suffix for an error text.
 pub(crate) fn failures(seeds: &[Seed]) -> String {
-    const MOST_NAMED: usize = 10;
+    const MAX_LISTED: usize = 10;
     let failed = seeds.iter().filter_map(|seed| match &seed.state {
         SeedState::Unreachable { reason, .. } => Some(format!("; seed {} failed: {reason}", seed.address)),
         _ => None,
     });
-    failed.take(MOST_NAMED).collect()
+    failed.take(MAX_LISTED).collect()
 }
 
 /// How a dial of a seed ended.

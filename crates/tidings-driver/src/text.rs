@@ -16,9 +16,9 @@ pub(crate) const WAIT_OR_FORCE: &str = "If these members have just taken the pre
 /// Lists the first few names, and counts the others.
 #[cfg(any(feature = "key", feature = "tls-no-provider"))]
 pub(crate) fn some_names(names: &[String]) -> String {
-    const SHOWN: usize = 8;
-    let shown = names.iter().take(SHOWN).map(|name| format!("{name:?}")).collect::<Vec<_>>().join(", ");
-    match names.len().saturating_sub(SHOWN) {
+    const MAX_LISTED: usize = 8;
+    let shown = names.iter().take(MAX_LISTED).map(|name| format!("{name:?}")).collect::<Vec<_>>().join(", ");
+    match names.len().saturating_sub(MAX_LISTED) {
         0 => shown,
         more => format!("{shown} and {more} more"),
     }

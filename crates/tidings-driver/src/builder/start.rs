@@ -32,8 +32,8 @@ use crate::transport::bind::Bound;
 use crate::transport::port::Port;
 use crate::transport::source::Source;
 
-const LONGEST_TIMEOUT: Duration = Duration::from_secs(86_400);
-const LARGEST_EVENT_BUFFER: usize = 1 << 24;
+const MAX_TIMEOUT_SETTING: Duration = Duration::from_secs(86_400);
+const MAX_EVENT_BUFFER: usize = 1 << 24;
 
 /// The validated settings that are needed before the core's node exists.
 struct Prepared {
@@ -269,13 +269,13 @@ impl<R: Runtime> Builder<R> {
             ("resolve_interval", self.resolve_interval),
         ];
         for (field, timeout) in timeouts {
-            if timeout.is_zero() || timeout > LONGEST_TIMEOUT {
+            if timeout.is_zero() || timeout > MAX_TIMEOUT_SETTING {
                 let value = format!("{timeout:?}");
                 return Err(StartError::Setting { field, value, allowed: "more than 0 s and at most one day" });
             }
         }
 
-        if !(1..=LARGEST_EVENT_BUFFER).contains(&self.event_buffer) {
+        if !(1..=MAX_EVENT_BUFFER).contains(&self.event_buffer) {
             let value = self.event_buffer.to_string();
             return Err(StartError::Setting { field: "event_buffer", value, allowed: "from 1 to 16777216 events" });
         }

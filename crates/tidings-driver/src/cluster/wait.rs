@@ -16,7 +16,7 @@ use super::Cluster;
 use crate::events::stale::{Interest, Stale};
 use crate::node::milestones::Milestone;
 use crate::runtime::Runtime;
-use crate::runtime::deadline::LONGEST_TIMEOUT;
+use crate::runtime::deadline::MAX_TIMEOUT;
 
 /// How often a wait for copies repeats its request, which the core drops after 2 s.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
@@ -364,7 +364,7 @@ impl<R: Runtime> Cluster<R> {
                 return Ok(found);
             }
             // Keep waiting if the timeout is longer than one timer supports.
-            if timeout <= LONGEST_TIMEOUT || shared.stopped.is_raised() {
+            if timeout <= MAX_TIMEOUT || shared.stopped.is_raised() {
                 break;
             }
         }
@@ -401,8 +401,8 @@ fn live_value(member: &Member, key: &str) -> Option<(NodeId, Arc<str>)> {
 
 /// Lists up to ten members with their liveness, for an error text.
 fn describe(members: &[Member]) -> String {
-    const MOST_NAMED: usize = 10;
-    let named = members.iter().take(MOST_NAMED).map(|member| {
+    const MAX_LISTED: usize = 10;
+    let named = members.iter().take(MAX_LISTED).map(|member| {
         let liveness = match member.liveness {
             Liveness::Live => "live",
             Liveness::Suspect => "suspected",
@@ -413,7 +413,7 @@ fn describe(members: &[Member]) -> String {
     });
 
     let named = named.collect::<Vec<_>>().join(", ");
-    match members.len().saturating_sub(MOST_NAMED) {
+    match members.len().saturating_sub(MAX_LISTED) {
         0 => format!("members: {named}"),
         more => format!("members: {named}, and {more} more"),
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 /// The time after which a warning about a lasting problem is repeated.
 const REMIND_AFTER: Duration = Duration::from_secs(600);
 /// The maximum number of entries. A full table is cleared.
-const MOST: usize = 256;
+const MAX_ENTRIES: usize = 256;
 
 /// When each pair of peer and reason was last logged. An entry with an empty reason holds the start of a peer's
 /// failures.
@@ -22,7 +22,7 @@ impl LogLimiter {
         if told.get(&refusal).is_some_and(|at| now.saturating_duration_since(*at) < REMIND_AFTER) {
             return false;
         }
-        if told.len() >= MOST {
+        if told.len() >= MAX_ENTRIES {
             told.clear();
         }
         told.insert(refusal, now);
@@ -32,7 +32,7 @@ impl LogLimiter {
     /// Returns whether `peer` has been failing for `time`. The first call starts the timer.
     pub(crate) fn is_lasting(&self, now: Instant, peer: String, time: Duration) -> bool {
         let mut told = self.told();
-        if told.len() >= MOST {
+        if told.len() >= MAX_ENTRIES {
             told.clear();
         }
         let since = *told.entry((peer, String::new())).or_insert(now);
@@ -70,7 +70,7 @@ mod tests {
     #[test]
     fn log_limiter_memory_is_bounded_for_distinct_reasons() {
         let (log_limiter, now) = (LogLimiter::default(), Instant::now());
-        assert!((0..10 * MOST).all(|number| log_limiter.is_news(now, "a".into(), number.to_string())));
-        assert!(log_limiter.told().len() <= MOST);
+        assert!((0..10 * MAX_ENTRIES).all(|number| log_limiter.is_news(now, "a".into(), number.to_string())));
+        assert!(log_limiter.told().len() <= MAX_ENTRIES);
     }
 }

@@ -7,7 +7,7 @@ use tidings_core::{Address, Outcome};
 
 use crate::node::Shared;
 
-const MOST_ADDRESSES: usize = 256;
+const MAX_ADDRESSES: usize = 256;
 
 /// The addresses whose last dial was given up before TCP had connected, which takes only short packets.
 #[derive(Debug, Default)]
@@ -17,7 +17,7 @@ impl Unconnected {
     pub(crate) fn insert(&self, address: &Address) {
         let mut addresses = self.lock();
         if !addresses.contains(address) {
-            addresses.truncate(MOST_ADDRESSES - 1);
+            addresses.truncate(MAX_ADDRESSES - 1);
             addresses.push_front(address.clone());
         }
     }

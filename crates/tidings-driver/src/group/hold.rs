@@ -9,11 +9,11 @@ use tidings_core::Instant;
 use super::attendance::{Presence, Return};
 
 /// Backends that end within this time of each other may have a common cause.
-const TOGETHER: Duration = Duration::from_secs(60);
+const COMMON_CAUSE_WINDOW: Duration = Duration::from_secs(60);
 /// How long the others stay held after a backend has restarted. Operators start agents one by one.
-const AFTER_RESTART: Duration = Duration::from_secs(60);
+const HOLD_AFTER_RESTART: Duration = Duration::from_secs(60);
 /// How long they stay held after a backend has answered again. With gossip back, all that run answer within seconds.
-const AFTER_RECONNECT: Duration = Duration::from_secs(15);
+const HOLD_AFTER_RECONNECT: Duration = Duration::from_secs(15);
 
 /// The past of one present or former backend.
 #[derive(Clone, Debug, PartialEq)]
@@ -82,7 +82,8 @@ impl Doubts {
     /// Returns whether a death at this time waits for an answer from another backend. Without one, this node may be
     /// cut off and still finding out.
     pub(super) fn awaits_answer(&self, died: Instant) -> bool {
-        self.isolation.is_some_and(|isolation| died > isolation.last_answer && died >= isolation.since - TOGETHER)
+        self.isolation
+            .is_some_and(|isolation| died > isolation.last_answer && died >= isolation.since - COMMON_CAUSE_WINDOW)
     }
 }
 
@@ -113,14 +114,14 @@ fn last_outage(backends: &[&Past]) -> Option<Outage> {
                 live -= 1;
                 if live == 0 {
                     // A link that flaps continues the outage, or only the backends that got through would be held.
-                    let first = outage.map_or(latest_join.max(onset - TOGETHER), |old| old.first);
+                    let first = outage.map_or(latest_join.max(onset - COMMON_CAUSE_WINDOW), |old| old.first);
                     outage = Some(Outage { first, last: at, over: Instant::FAR_FUTURE });
                 }
             }
             Step::Returned(Return { is_restart, .. }) => {
                 live += 1;
                 if let Some(outage) = &mut outage {
-                    outage.over = at + if is_restart { AFTER_RESTART } else { AFTER_RECONNECT };
+                    outage.over = at + if is_restart { HOLD_AFTER_RESTART } else { HOLD_AFTER_RECONNECT };
                 }
             }
         }

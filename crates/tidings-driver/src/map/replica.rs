@@ -45,7 +45,7 @@ const SPREAD_DELAY: Duration = Duration::from_millis(500);
 const MAX_AWAITED: usize = 256;
 
 /// About this many participants make an offer to one that returns. If all did, healing would cost the square of the cluster.
-const GREETERS: usize = 4;
+const OFFERS_ON_RETURN: usize = 4;
 
 /// How often the timeouts of the opening, pulls and confirmations are checked.
 const TICK: Duration = Duration::from_millis(250);
@@ -187,7 +187,7 @@ impl Replica {
     /// Notes that another live member has the map.
     pub fn insert_participant(&mut self, id: &NodeId, is_open: bool) {
         let is_new = self.participants.insert(id, is_open);
-        if is_new && is_open && self.is_open() && self.participants.is_one_of(GREETERS) {
+        if is_new && is_open && self.is_open() && self.participants.is_one_of(OFFERS_ON_RETURN) {
             self.send(id, Message::new(Kind::Offer));
         }
     }

@@ -9,7 +9,7 @@ use tidings_core::{MAX_COPIES, NodeId};
 
 use super::{SharedEntry, SharedError, SharedMap, check_dialect};
 use crate::cluster::WaitError;
-use crate::runtime::deadline::LONGEST_TIMEOUT;
+use crate::runtime::deadline::MAX_TIMEOUT;
 
 impl SharedMap {
     /// Waits until this node has fetched the map. A service should not report itself ready before.
@@ -102,7 +102,7 @@ impl SharedMap {
                 return outcome;
             }
             // Keep waiting if the timeout is longer than one timer supports.
-            if timeout <= LONGEST_TIMEOUT || node.stopped.is_raised() {
+            if timeout <= MAX_TIMEOUT || node.stopped.is_raised() {
                 return Ok(false);
             }
         }

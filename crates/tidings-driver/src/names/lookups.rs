@@ -15,7 +15,7 @@ use crate::transport::connection::Failure;
 
 /// The maximum number of simultaneous lookups. The system's resolver uses a thread for each, and continues even if
 /// the caller gives up.
-const MOST_AT_ONCE: usize = 8;
+const MAX_CONCURRENT_LOOKUPS: usize = 8;
 /// How long a lookup may take before the IPv4 addresses are asked for separately.
 const IPV4_ALONE_AFTER: Duration = Duration::from_secs(1);
 
@@ -63,7 +63,7 @@ impl Lookups {
             let ended = self.ended.listen();
             {
                 let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
-                if *running < MOST_AT_ONCE {
+                if *running < MAX_CONCURRENT_LOOKUPS {
                     *running += 1;
                     return Place(Arc::clone(self));
                 }
@@ -130,11 +130,11 @@ mod tests {
     #[test]
     fn at_most_eight_lookups_run_concurrently() {
         let lookups = Arc::new(Lookups::default());
-        let mut places: Vec<_> = (0..MOST_AT_ONCE).map(|_| block_on(lookups.place())).collect();
+        let mut places: Vec<_> = (0..MAX_CONCURRENT_LOOKUPS).map(|_| block_on(lookups.place())).collect();
         let mut waiting = [(); 3].map(|()| Box::pin(lookups.place()));
         assert!(waiting.iter_mut().all(|place| block_on(poll_once(place)).is_none()));
         // Two lookups end before any waiter is polled.
-        places.truncate(MOST_AT_ONCE - 2);
+        places.truncate(MAX_CONCURRENT_LOOKUPS - 2);
         let got = waiting.each_mut().map(|place| block_on(poll_once(place)));
         assert_eq!(got.map(|place| place.is_some()), [true, true, false]);
     }

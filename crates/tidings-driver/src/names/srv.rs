@@ -19,11 +19,11 @@ use tokio::time::timeout;
 use tracing::debug;
 
 /// The maximum number of targets that are resolved. A node needs only one that answers.
-const MOST_TARGETS: usize = 32;
+const MAX_TARGETS: usize = 32;
 /// Once one address is known, the maximum wait for each further answer.
-const PATIENCE: Duration = Duration::from_millis(250);
+const FURTHER_ANSWER_TIMEOUT: Duration = Duration::from_millis(250);
 /// How long a name server may be silent before the next one is asked too.
-const NEXT_SERVER: Duration = Duration::from_secs(1);
+const NEXT_SERVER_DELAY: Duration = Duration::from_secs(1);
 
 /// Resolves the SRV records of `name` with the system's name servers, blocking the thread. The resolver configuration
 /// is read again for each lookup.
@@ -52,7 +52,7 @@ async fn addresses(config: &ResolverConfig, options: &ResolverOpts, name: &str) 
     });
 
     let mut lookups = JoinSet::new();
-    for srv in targets.take(MOST_TARGETS) {
+    for srv in targets.take(MAX_TARGETS) {
         // Neither waits for the other, since some networks drop the queries of one kind.
         for kind in [RecordType::A, RecordType::AAAA] {
             lookups.spawn(addresses_of_target(servers.clone(), srv.target.clone(), srv.port, kind));
@@ -62,7 +62,7 @@ async fn addresses(config: &ResolverConfig, options: &ResolverOpts, name: &str) 
     let mut found = Vec::new();
     let mut failure = no_records;
     loop {
-        let patience = if found.is_empty() { Duration::MAX } else { PATIENCE };
+        let patience = if found.is_empty() { Duration::MAX } else { FURTHER_ANSWER_TIMEOUT };
         let Ok(Some(resolved)) = timeout(patience, lookups.join_next()).await else { break };
         match resolved? {
             Ok(addresses) => found.extend(addresses),
@@ -111,7 +111,7 @@ async fn ask_in_order(servers: &[TokioResolver], name: &Name, kind: RecordType) 
             asked.spawn(async move { (index, server.lookup(name, kind).await) });
         }
 
-        match timeout(NEXT_SERVER, asked.join_next()).await {
+        match timeout(NEXT_SERVER_DELAY, asked.join_next()).await {
             Ok(Some(Ok((index, Ok(lookup))))) => return Ok((index, lookup)),
             // The server knows this host, which has no address of that IP version.
             Ok(Some(Ok((0, Err(error))))) if kind != RecordType::SRV && is_empty_answer(&error) => return Err(error),

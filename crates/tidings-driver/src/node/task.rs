@@ -21,15 +21,15 @@ use crate::transport::datagrams::Carrier;
 use crate::transport::port::Port;
 
 /// The minimum sleep of the gossip loop. Timers are no more precise, and rounds are far apart.
-const SHORTEST_SLEEP: Duration = Duration::from_millis(1);
+const MIN_SLEEP: Duration = Duration::from_millis(1);
 /// The maximum number of loop iterations for which overdue timers are held while the node reads pending input. A
 /// process under a CPU quota may get only a few dozen iterations per time slice, and must run its timers in each slice
 /// to stay live.
-const MOST_HELD_TURNS: u32 = 8;
+const MAX_HELD_ITERATIONS: u32 = 8;
 /// The first pause after the system fails to accept a connection. It doubles with each further failure, up to a
 /// maximum.
-const FIRST_PAUSE: Duration = Duration::from_millis(10);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const MIN_ACCEPT_BACKOFF: Duration = Duration::from_millis(10);
+const MAX_ACCEPT_BACKOFF: Duration = Duration::from_secs(1);
 /// The most errors in a row that are blamed on single connections. The next is blamed on the listener.
 const MAX_IMMEDIATE_RETRIES: u32 = 32;
 
@@ -111,7 +111,7 @@ async fn turns<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     loop {
         // Register the listener before polling the core, so that no wake-up is missed.
         let woken = shared.wake.listen();
-        let holds_overdue = held_turns == 0 || (!has_slept && held_turns < MOST_HELD_TURNS);
+        let holds_overdue = held_turns == 0 || (!has_slept && held_turns < MAX_HELD_ITERATIONS);
         let Turn { dials, datagrams, deadline, has_held_timers, is_busy } = shared.turn(holds_overdue);
         held_turns = if has_held_timers { held_turns + 1 } else { 0 };
 
@@ -128,7 +128,7 @@ async fn turns<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
         has_slept = false;
         let due = async {
             match deadline {
-                Some(deadline) => R::sleep_until(deadline.max(R::now() + SHORTEST_SLEEP)).await,
+                Some(deadline) => R::sleep_until(deadline.max(R::now() + MIN_SLEEP)).await,
                 None => future::pending().await,
             }
             has_slept = true;
@@ -147,7 +147,7 @@ async fn turns<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
 
 /// Accepts connections until the node is stopping.
 pub(crate) async fn accept<R: Runtime>(shared: Arc<Shared>, mut listener: Box<dyn AnyListener>) {
-    let mut pause = FIRST_PAUSE;
+    let mut pause = MIN_ACCEPT_BACKOFF;
     let mut retries = 0;
     let stopping = || async {
         shared.stopping.wait().await;
@@ -157,7 +157,7 @@ pub(crate) async fn accept<R: Runtime>(shared: Arc<Shared>, mut listener: Box<dy
     while let Some(accepted) = or(stopping(), async { Some(listener.accept().await) }).await {
         match accepted {
             Ok((stream, peer)) => {
-                pause = FIRST_PAUSE;
+                pause = MIN_ACCEPT_BACKOFF;
                 retries = 0;
                 exchange::accept::<R>(&shared, stream, peer);
                 // During a flood the listener is always ready, so yield to let the gossip loop run.
@@ -174,7 +174,7 @@ pub(crate) async fn accept<R: Runtime>(shared: Arc<Shared>, mut listener: Box<dy
                 shared.counters.accept_errors.increment();
                 error!(%error, ?pause, "cannot accept connections; trying again after a pause");
                 or(shared.stopping.wait(), R::sleep_until(R::now() + pause)).await;
-                pause = (pause * 2).min(LONGEST_PAUSE);
+                pause = (pause * 2).min(MAX_ACCEPT_BACKOFF);
                 retries = 0;
             }
         }

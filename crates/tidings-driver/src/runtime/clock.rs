@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::runtime::deadline::LONGEST_TIMEOUT;
+use crate::runtime::deadline::MAX_TIMEOUT;
 
 /// Maps the runtime's monotonic clock to the core's [`Instant`](tidings_core::Instant): nanoseconds since the node started.
 ///
@@ -34,7 +34,7 @@ impl Clock {
 
     /// Returns the runtime's instant that lies `timeout` in the future.
     pub(crate) fn after(&self, timeout: Duration) -> Instant {
-        self.system_now() + timeout.min(LONGEST_TIMEOUT)
+        self.system_now() + timeout.min(MAX_TIMEOUT)
     }
 
     /// Converts the core's instant `at` to the runtime's clock, at most one day ahead.

@@ -10,7 +10,7 @@ use futures_lite::future;
 use crate::runtime::Runtime;
 
 /// The cap on all timeouts, because timers do not support much longer ones.
-pub(crate) const LONGEST_TIMEOUT: Duration = Duration::from_secs(365 * 86_400);
+pub(crate) const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 86_400);
 
 /// Returns the result of `work`, or `None` if `deadline` passes first. If both are ready, `work` wins.
 pub(crate) async fn by<R: Runtime, T>(deadline: Instant, work: impl Future<Output = T>) -> Option<T> {
@@ -23,7 +23,7 @@ pub(crate) async fn by<R: Runtime, T>(deadline: Instant, work: impl Future<Outpu
 
 /// Returns the instant that lies `timeout` in the future.
 pub(crate) fn after<R: Runtime>(timeout: Duration) -> Instant {
-    R::now() + timeout.min(LONGEST_TIMEOUT)
+    R::now() + timeout.min(MAX_TIMEOUT)
 }
 
 /// Like [`by`], with a deadline `timeout` from now.

@@ -28,13 +28,13 @@ const MAX_REMEMBERED: usize = 128;
 /// How many of these may belong to members that are not live, and may be behind a partition.
 const MAX_UNREACHABLE: usize = 32;
 /// How long a starting node waits for silent members: as long as the core waits for a dead owner of key-values.
-const PATIENCE: Duration = Duration::from_secs(60);
+const REJOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of gossip rounds for which only the seeds are dialled, if they may be those of another cluster.
 const ROUNDS_FOR_NEW_SEEDS: u32 = 60;
 /// The number of gossip rounds between two checks of the members.
 const ROUNDS_PER_CHECK: u32 = 3;
 /// The lower bound on the gossip interval from which the time between checks is computed.
-const SHORTEST_ROUND: Duration = Duration::from_millis(10);
+const MIN_ROUND: Duration = Duration::from_millis(10);
 /// The minimum number of checks between two writes of the file: half a minute by default.
 const CHECKS_PER_WRITE: u32 = 10;
 /// The number of checks before a search dials remembered members, so that seeds go first.
@@ -42,7 +42,7 @@ const CHECKS_FOR_SEEDS: u32 = 2;
 /// The number of remembered members to dial in one check.
 const DIALS_PER_CHECK: usize = 3;
 /// The maximum pause between dials, in checks. The pause doubles each time all remembered members have been dialled.
-const LONGEST_PAUSE: u32 = 64;
+const MAX_PAUSE_CHECKS: u32 = 64;
 
 /// What is on the disk.
 #[derive(Clone, PartialEq)]
@@ -105,7 +105,7 @@ pub(crate) struct Remembered {
 
 /// Keeps the file up to date, and dials the remembered members that the seeds do not lead to. Runs until the node stops.
 pub(crate) async fn remember<R: Runtime>(shared: Arc<Shared>, mut remembered: Remembered) {
-    let round = shared.read(|node, _| node.config().gossip_interval).max(SHORTEST_ROUND);
+    let round = shared.read(|node, _| node.config().gossip_interval).max(MIN_ROUND);
     if remembered.has_members() {
         remembered.memory.hosts.restore(&shared.names, &remembered.memory.addresses);
         or(shared.stopping.wait(), remembered.rejoin::<R>(&shared, round)).await;
@@ -172,7 +172,7 @@ impl Remembered {
             }
         }
 
-        if within::<R, _>(PATIENCE, self.reach_cluster::<R>(shared, round)).await != Some(true) {
+        if within::<R, _>(REJOIN_TIMEOUT, self.reach_cluster::<R>(shared, round)).await != Some(true) {
             shared.expect_members(false);
         }
     }
@@ -206,7 +206,7 @@ impl Remembered {
         if !is_last {
             self.search.step(shared, &self.sought(shared, is_alone));
         }
-        if is_alone && uptime >= PATIENCE {
+        if is_alone && uptime >= REJOIN_TIMEOUT {
             shared.expect_members(false);
         }
 
@@ -300,7 +300,7 @@ impl Search {
             let _ = shared.dial(&addresses[self.next % addresses.len()]);
             self.next = (self.next + 1) % addresses.len();
             if self.next == 0 {
-                self.pause = (self.pause * 2).min(LONGEST_PAUSE);
+                self.pause = (self.pause * 2).min(MAX_PAUSE_CHECKS);
             }
         }
     }

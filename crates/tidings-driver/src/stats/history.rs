@@ -10,7 +10,7 @@ use tidings_core::{Address, NodeId, Outcome};
 use crate::stats::{Counter, OutcomeCounts};
 
 /// The number of finished exchanges to remember.
-const REMEMBERED: usize = 256;
+const MAX_RECENT_EXCHANGES: usize = 256;
 
 /// An exchange that has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -120,7 +120,7 @@ impl History {
         let mut recent = self.lock();
         recent.last_sequence += 1;
         exchange.sequence = recent.last_sequence;
-        if recent.exchanges.len() >= REMEMBERED {
+        if recent.exchanges.len() >= MAX_RECENT_EXCHANGES {
             recent.exchanges.pop_front();
         }
         recent.exchanges.push_back(exchange);
@@ -180,17 +180,20 @@ mod tests {
     #[test]
     fn history_keeps_recent_exchanges_and_counts_all() {
         let history = History::default();
-        for _ in 0..REMEMBERED {
+        for _ in 0..MAX_RECENT_EXCHANGES {
             history.push(exchange(Direction::Dialled, ExchangeOutcome::Completed));
         }
-        assert_eq!(history.recent().len(), REMEMBERED);
+        assert_eq!(history.recent().len(), MAX_RECENT_EXCHANGES);
         history.push(exchange(Direction::Accepted, ExchangeOutcome::Cancelled));
 
         let recent = history.recent();
-        let last = REMEMBERED as u64 + 1;
-        assert_eq!((recent.len(), recent[0].sequence, recent[REMEMBERED - 1].sequence), (REMEMBERED, 2, last));
-        assert_eq!(recent[REMEMBERED - 1].direction, Direction::Accepted);
-        assert_eq!(history.counts(Direction::Dialled).completed, REMEMBERED as u64);
+        let last = MAX_RECENT_EXCHANGES as u64 + 1;
+        assert_eq!(
+            (recent.len(), recent[0].sequence, recent[MAX_RECENT_EXCHANGES - 1].sequence),
+            (MAX_RECENT_EXCHANGES, 2, last)
+        );
+        assert_eq!(recent[MAX_RECENT_EXCHANGES - 1].direction, Direction::Accepted);
+        assert_eq!(history.counts(Direction::Dialled).completed, MAX_RECENT_EXCHANGES as u64);
         assert_eq!(history.counts(Direction::Accepted), OutcomeCounts { cancelled: 1, ..OutcomeCounts::default() });
     }
 }

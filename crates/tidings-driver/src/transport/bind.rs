@@ -13,7 +13,7 @@ use crate::runtime::{DatagramSocket, Runtime};
 use crate::transport::Transport;
 
 /// The maximum number of retries for finding a system-assigned port that is also free for UDP.
-const MOST_TRIED: usize = 16;
+const MAX_PORT_RETRIES: usize = 16;
 
 /// The sockets of a node's port.
 pub(crate) struct Bound {
@@ -44,7 +44,7 @@ impl Bound {
 
             // Windows denies access to the ports in its excluded ranges, which differ between TCP and UDP.
             let is_taken = matches!(error.kind(), io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied);
-            if is_taken && address.port() == 0 && taken.len() < MOST_TRIED {
+            if is_taken && address.port() == 0 && taken.len() < MAX_PORT_RETRIES {
                 // Keep this listener open, so that the system assigns a different port next time.
                 taken.push(listener);
                 continue;

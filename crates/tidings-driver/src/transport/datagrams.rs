@@ -17,13 +17,13 @@ use crate::stats::history::{Direction, ExchangeOutcome, RecentExchange};
 use crate::transport::port::Port;
 
 /// The size of the receive buffer, which fits any UDP datagram, whatever size the peers have configured.
-const BUFFER: usize = 1 << 16;
+const RECEIVE_BUFFER_BYTES: usize = 1 << 16;
 /// The maximum number of datagrams received per [`SLICE`]. Further ones wait in the system's buffer or are lost, so
 /// that a flood takes only part of the processor time.
-const MOST: u32 = 100;
+const MAX_DATAGRAMS_PER_SLICE: u32 = 100;
 const SLICE: Duration = Duration::from_millis(10);
 /// The pause after a receive error that affects the whole socket.
-const PAUSE: Duration = Duration::from_millis(100);
+const ERROR_PAUSE: Duration = Duration::from_millis(100);
 
 /// Windows reports these for an earlier datagram that has outlived its TTL, and for one that is longer than the buffer.
 const WSAENETRESET: i32 = 10_052;
@@ -53,7 +53,7 @@ pub(crate) struct Carrier<'a> {
 
 impl<'a> Carrier<'a> {
     pub(crate) fn new<R: Runtime>(shared: &'a Shared, port: &'a Port) -> Carrier<'a> {
-        let incoming = port.with_udp(|_| vec![0; BUFFER]).unwrap_or_default();
+        let incoming = port.with_udp(|_| vec![0; RECEIVE_BUFFER_BYTES]).unwrap_or_default();
         Carrier {
             shared,
             port,
@@ -94,7 +94,7 @@ impl<'a> Carrier<'a> {
     /// Waits for a datagram, and returns its length and source. Without a UDP socket, waits forever. Cancel-safe.
     pub(crate) async fn receive<R: Runtime>(&mut self) -> (usize, SocketAddr) {
         loop {
-            if self.received >= MOST {
+            if self.received >= MAX_DATAGRAMS_PER_SLICE {
                 R::sleep_until(self.slice_ends).await;
                 self.slice_ends = R::now() + SLICE;
                 self.received = 0;
@@ -119,8 +119,8 @@ impl<'a> Carrier<'a> {
                 Err(error) if concerns_one_datagram(&error, cfg!(windows)) => {}
                 Err(error) => {
                     warn!(%error, "cannot receive datagrams; trying again after a pause");
-                    self.slice_ends = R::now() + PAUSE;
-                    self.received = MOST;
+                    self.slice_ends = R::now() + ERROR_PAUSE;
+                    self.received = MAX_DATAGRAMS_PER_SLICE;
                 }
             }
         }

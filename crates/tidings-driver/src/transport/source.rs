@@ -13,7 +13,7 @@ use crate::runtime::deadline::within;
 
 /// The maximum wait for a dial from the listening address, before a second dial from the system's default source starts
 /// in parallel.
-const LONGEST_PATIENCE: Duration = Duration::from_millis(250);
+const MAX_FALLBACK_DELAY: Duration = Duration::from_millis(250);
 
 /// The source address of a node's dials; `None`: the system chooses.
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,7 +31,7 @@ impl Source {
     /// `timeout`.
     pub(crate) async fn connect<R: Runtime>(self, to: SocketAddr, timeout: Duration) -> io::Result<R::Stream> {
         match self.address_to_bind::<R>(to) {
-            Some(source) => Box::pin(connect_from::<R>(source, to, LONGEST_PATIENCE.min(timeout / 3))).await,
+            Some(source) => Box::pin(connect_from::<R>(source, to, MAX_FALLBACK_DELAY.min(timeout / 3))).await,
             None => R::connect(to).await,
         }
     }

@@ -9,9 +9,9 @@ use crate::runtime::flaws::AddressFlaw;
 
 /// Addresses that only a default route leads to: the former anycast address of 6to4 relays, and an IPv6 documentation
 /// address. They serve to look up that route; nothing is sent to them.
-const ELSEWHERE: [IpAddr; 2] =
+const DEFAULT_ROUTE_PROBES: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(192, 88, 99, 1)), IpAddr::V6(Ipv6Addr::new(0x3fff, 0, 0, 0, 0, 0, 0, 1))];
-pub(super) const WAY_OUT: &str = "choose one with interface:NAME, network:NETWORK or host:port";
+pub(super) const CHOICE_HINT: &str = "choose one with interface:NAME, network:NETWORK or host:port";
 
 /// An address of this host, and why it was chosen.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,7 +125,8 @@ impl Host<'_> {
             return Ok((source, Basis::Seeds));
         }
 
-        let mut defaults = self.sources::<R>(ELSEWHERE.into_iter().map(|ip| (ip, self.listening.port()).into()));
+        let mut defaults =
+            self.sources::<R>(DEFAULT_ROUTE_PROBES.into_iter().map(|ip| (ip, self.listening.port()).into()));
         defaults.retain(|source| self.listens_at(source.ip()));
         if !defaults.is_empty() {
             return Ok((self.one_of(defaults, "this host has several default routes")?, Basis::DefaultRoute));
@@ -203,7 +204,7 @@ impl Host<'_> {
 
         let (reason, candidates) = match (usable.as_slice(), fitting.first()) {
             ([one], _) => return Ok(*one),
-            ([], None) => (format!("no address of this host fits {setting}; {WAY_OUT}"), self.interfaces.clone()),
+            ([], None) => (format!("no address of this host fits {setting}; {CHOICE_HINT}"), self.interfaces.clone()),
             ([], Some(first)) => {
                 let any = if first.is_ipv4() { "0.0.0.0" } else { "[::]" };
                 let port = listening.port();
@@ -212,7 +213,7 @@ impl Host<'_> {
                 );
                 (reason, self.named(&fitting))
             }
-            (many, _) => (format!("{setting} is ambiguous, because {several}; {WAY_OUT}"), self.named(many)),
+            (many, _) => (format!("{setting} is ambiguous, because {several}; {CHOICE_HINT}"), self.named(many)),
         };
         Err(AdvertiseError { reason, candidates })
     }

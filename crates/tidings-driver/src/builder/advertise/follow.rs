@@ -8,7 +8,7 @@ use futures_lite::future::zip;
 use tidings_core::{Address, ConfigError, NodeId};
 use tracing::{info, warn};
 
-use super::choose::{Basis, Choice, Host, WAY_OUT, is_for_guests, is_link_local};
+use super::choose::{Basis, CHOICE_HINT, Choice, Host, is_for_guests, is_link_local};
 use super::{Advertise, AdvertiseError};
 use crate::names::lookups::Lookups;
 use crate::node::Shared;
@@ -19,15 +19,15 @@ use crate::transport::connection::Failure;
 
 /// How long a choice waits for the addresses of the seeds.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
-const BETWEEN_LOOKS: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Listing addresses takes time, so a host with thousands, such as a node of Kubernetes, is looked at less often.
-const LONGER_PER_ADDRESS: Duration = Duration::from_millis(10);
+const POLL_DELAY_PER_ADDRESS: Duration = Duration::from_millis(10);
 /// How long a new choice must hold before the node moves. Addresses and routes are configured in several steps.
-const SETTLING: Duration = Duration::from_millis(500);
+const SETTLE_TIME: Duration = Duration::from_millis(500);
 /// Seeds that do not resolve are looked up ever less often, and at last once in this many looks.
-const LOOKS_PER_LOOKUP: u64 = 16;
+const MAX_POLLS_PER_LOOKUP: u64 = 16;
 /// The maximum number of addresses of one seed whose routes count.
-const MOST_ROUTES: usize = 32;
+const MAX_ROUTES_PER_SEED: usize = 32;
 
 const UNUSABLE: Topic = Topic {
     code: "address-unusable",
@@ -69,7 +69,7 @@ impl Advertise {
             warn!("advertise: other hosts cannot dial {chosen}; if they should, {}", way_off_loopback(listening));
         }
 
-        Ok((chosen.into(), Some(Follower { setting: self.clone(), listening, seeds, current, pause: BETWEEN_LOOKS })))
+        Ok((chosen.into(), Some(Follower { setting: self.clone(), listening, seeds, current, pause: POLL_INTERVAL })))
     }
 }
 
@@ -97,7 +97,7 @@ impl Follower {
         for looks in 1_u64.. {
             let verdict = self.look::<R>();
             if matches!(verdict, Verdict::Move(_)) {
-                R::sleep(SETTLING).await;
+                R::sleep(SETTLE_TIME).await;
                 if self.look::<R>() != verdict {
                     continue;
                 }
@@ -116,7 +116,7 @@ impl Follower {
             let problem = problem.map(|reason| format!("other hosts cannot dial this node at {advertised}: {reason}"));
             shared.notices.set(R::now(), UNUSABLE, problem);
 
-            if self.seeds.lead_nowhere() && (looks.is_power_of_two() || looks.is_multiple_of(LOOKS_PER_LOOKUP)) {
+            if self.seeds.lead_nowhere() && (looks.is_power_of_two() || looks.is_multiple_of(MAX_POLLS_PER_LOOKUP)) {
                 zip(self.seeds.resolve::<R>(), R::sleep(self.pause)).await;
             } else {
                 R::sleep(self.pause).await;
@@ -127,7 +127,7 @@ impl Follower {
 
     pub(super) fn look<R: Runtime>(&mut self) -> Verdict {
         let Ok(host) = Host::read::<R>(&self.setting, self.listening) else { return Verdict::Stay };
-        self.pause = BETWEEN_LOOKS + LONGER_PER_ADDRESS * u32::try_from(host.address_count()).unwrap_or(u32::MAX);
+        self.pause = POLL_INTERVAL + POLL_DELAY_PER_ADDRESS * u32::try_from(host.address_count()).unwrap_or(u32::MAX);
 
         match host.choose::<R>(&self.seeds.addresses, Some(self.current.address.ip())) {
             Ok(choice) if choice.address == self.current.address => {
@@ -201,7 +201,7 @@ impl Seeds {
     }
 
     fn add(&mut self, addresses: Vec<SocketAddr>) {
-        for mut address in addresses.into_iter().take(MOST_ROUTES) {
+        for mut address in addresses.into_iter().take(MAX_ROUTES_PER_SEED) {
             address.set_ip(address.ip().to_canonical());
             self.addresses.push(address);
         }
@@ -243,7 +243,7 @@ impl Seeds {
 /// caused that choice.
 fn way_off_loopback(listening: SocketAddr) -> String {
     if listening.ip().to_canonical().is_unspecified() {
-        format!("name a seed by an address other than loopback, or {WAY_OUT}")
+        format!("name a seed by an address other than loopback, or {CHOICE_HINT}")
     } else {
         format!("set listen to 0.0.0.0:{}", listening.port())
     }

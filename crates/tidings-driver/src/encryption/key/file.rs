@@ -12,7 +12,7 @@ use super::error::KeyError;
 use crate::text::{decode, is_secret_path};
 
 /// The maximum size of a key file, far more than eight keys with comments need.
-const MOST_BYTES: usize = 64 * 1024;
+const MAX_FILE_BYTES: usize = 64 * 1024;
 
 pub(super) struct KeyFile {
     pub(super) path: PathBuf,
@@ -33,9 +33,9 @@ impl KeyFile {
         }
 
         // Allocate once, because a growing buffer would leave copies of the keys in freed memory.
-        let mut bytes = Zeroizing::new(Vec::with_capacity(MOST_BYTES + 2));
-        let read = File::open(&self.path).and_then(|file| file.take(MOST_BYTES as u64 + 1).read_to_end(&mut bytes));
-        if read.map_err(unreadable)? > MOST_BYTES {
+        let mut bytes = Zeroizing::new(Vec::with_capacity(MAX_FILE_BYTES + 2));
+        let read = File::open(&self.path).and_then(|file| file.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut bytes));
+        if read.map_err(unreadable)? > MAX_FILE_BYTES {
             return Err(KeyError::TooMuch { path: path() });
         }
 

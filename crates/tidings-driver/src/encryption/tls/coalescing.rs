@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 use futures_io::{AsyncRead, AsyncWrite};
 
 /// The number of buffered bytes from which a write first flushes the buffer.
-const MOST: usize = 16_384;
+const MAX_BUFFERED_BYTES: usize = 16_384;
 
 /// A stream that buffers writes until the next read or close. The last handshake message then goes out with the first
 /// packet, and the last packet with the close notification. This relies on the two sides alternating.
@@ -68,7 +68,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        if self.waiting.len() >= MOST {
+        if self.waiting.len() >= MAX_BUFFERED_BYTES {
             ready!(self.poll_send(cx))?;
         }
         self.has_time = false;

@@ -16,7 +16,7 @@ use super::coalescing::Coalescing;
 use super::configs::{Loaded, Own, PemFiles};
 use super::peer_authorities::PeerAuthorities;
 use super::renewal::{EXPIRY, Occasion};
-use super::sessions::{RECENT, Span};
+use super::sessions::{EXPIRY_MARGIN, Span};
 use super::trust::Trust;
 use super::{Configs, Refusal, Source, Tls, TlsError};
 use crate::encryption::Greeted;
@@ -337,14 +337,14 @@ pub(super) fn now() -> SystemTime {
 /// `now`, because the handshake cannot have needed it. One that has only just expired counts, because verification uses
 /// whole seconds.
 pub(super) fn time_left(validities: &[[SystemTime; 2]], now: SystemTime) -> Option<Duration> {
-    let ends = validities.iter().map(|[_, end]| *end).filter(|end| *end + RECENT > now);
+    let ends = validities.iter().map(|[_, end]| *end).filter(|end| *end + EXPIRY_MARGIN > now);
     ends.min().map(|end| end.duration_since(now).unwrap_or_default())
 }
 
 /// Returns a warning if a certificate that is valid from `begin` to `end` is not valid yet, has expired, or expires
 /// soon.
 fn warning(begin: SystemTime, end: SystemTime, now: SystemTime) -> Option<String> {
-    const MOST: Duration = Duration::from_secs(30 * 86_400);
+    const MAX_NOTICE: Duration = Duration::from_secs(30 * 86_400);
     if now < begin {
         return Some("this node's certificate is not valid yet, so peers reject it".to_string());
     }
@@ -352,7 +352,7 @@ fn warning(begin: SystemTime, end: SystemTime, now: SystemTime) -> Option<String
     let Ok(left) = end.duration_since(now) else {
         return Some("this node's certificate has expired, so peers reject it".to_string());
     };
-    if left >= MOST.min(end.duration_since(begin).unwrap_or_default() / 10) {
+    if left >= MAX_NOTICE.min(end.duration_since(begin).unwrap_or_default() / 10) {
         return None;
     }
 

@@ -8,7 +8,7 @@ use rustls::client::ResolvesClientCert;
 use rustls::sign::CertifiedKey;
 
 /// The number of recent handshakes to remember. Peers may differ in their authorities, and authorities change.
-const DIALS: usize = 16;
+const MAX_HANDSHAKES: usize = 16;
 
 /// The encoded names of the authorities that peers named in recent handshakes.
 #[derive(Debug, Default)]
@@ -25,7 +25,7 @@ impl PeerAuthorities {
 
     fn note(&self, authorities: &[&[u8]]) {
         let mut dials = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        dials.truncate(DIALS - 1);
+        dials.truncate(MAX_HANDSHAKES - 1);
         dials.push_front(authorities.iter().map(|name| name.to_vec()).collect());
     }
 }
@@ -62,7 +62,7 @@ mod tests {
         peer_authorities.note(&[b"old"]);
         peer_authorities.note(&[b"new", b"newer"]);
         assert_eq!([b"old", b"new", b"odd"].map(|name| accepts(name)), [Some(true), Some(true), Some(false)]);
-        (0..DIALS - 1).for_each(|_| peer_authorities.note(&[b"new"]));
+        (0..MAX_HANDSHAKES - 1).for_each(|_| peer_authorities.note(&[b"new"]));
         assert_eq!([b"old", b"new"].map(|name| accepts(name)), [Some(false), Some(true)]);
     }
 }

@@ -17,11 +17,11 @@ use crate::runtime::Runtime;
 use crate::runtime::blocking::blocking;
 
 /// The files are polled, which also works through swapped links, and on file systems that report no changes.
-const BETWEEN_LOOKS: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How long changed files must stay the same before they are loaded. Half a chain or bundle is still valid PEM.
-const SETTLING: Duration = Duration::from_millis(500);
+const SETTLE_TIME: Duration = Duration::from_millis(500);
 /// How often loading may fail without a warning, since a certificate and its key are seldom replaced at one instant.
-const QUIET_FAILURES: u32 = 2;
+const MAX_QUIET_FAILURES: u32 = 2;
 
 pub(super) const EXPIRY: Topic =
     Topic { code: "certificate-expiry", advice: "renew it, or set this machine's clock if that is wrong" };
@@ -79,7 +79,7 @@ async fn look_after<R: Runtime>(shared: Arc<Shared>) {
     let Some(tls) = shared.protection.tls() else { return };
     let mut failures = 0;
     loop {
-        R::sleep(BETWEEN_LOOKS).await;
+        R::sleep(POLL_INTERVAL).await;
         shared.notices.set(R::now(), EXPIRY, tls.expiry_warning());
         if !tls.is_watched() {
             continue;
@@ -90,7 +90,7 @@ async fn look_after<R: Runtime>(shared: Arc<Shared>) {
                 failures = 0;
                 shared.notices.set(R::now(), NOT_LOADED, None);
             }
-            Err(_) if failures < QUIET_FAILURES => failures += 1,
+            Err(_) if failures < MAX_QUIET_FAILURES => failures += 1,
             Err(error) => {
                 let text = format!("the changed TLS files are not in use: {error}");
                 shared.notices.set(R::now(), NOT_LOADED, Some(text));
@@ -101,7 +101,7 @@ async fn look_after<R: Runtime>(shared: Arc<Shared>) {
 
 async fn load_changes<R: Runtime>(shared: &Arc<Shared>) -> Result<(), String> {
     let Some(stamp) = on_disk::<R, _>(shared, changed_stamp).await? else { return Ok(()) };
-    R::sleep(SETTLING).await;
+    R::sleep(SETTLE_TIME).await;
     if on_disk::<R, _>(shared, changed_stamp).await? != Some(stamp) {
         return Err("they keep changing".to_owned());
     }

@@ -16,14 +16,14 @@ use tidings_core::Address;
 use super::Configs;
 
 /// The maximum number of peers in each direction for which sessions are kept. Each session takes about a kilobyte.
-const PEERS: usize = 1_024;
+const MAX_PEERS: usize = 1_024;
 /// The size of one peer's cache. rustls counts eight tickets for each server, and older versions keep one server fewer
 /// than there is room for: with eight, it would evict each session as soon as it is stored.
-const TICKETS: usize = 16;
+const TICKETS_PER_PEER: usize = 16;
 
 /// A certificate that has expired within this time may have been valid when a handshake checked it. That check counts
 /// whole seconds, and the process may have stalled since.
-pub(super) const RECENT: Duration = Duration::from_secs(60);
+pub(super) const EXPIRY_MARGIN: Duration = Duration::from_secs(60);
 
 /// The session caches for outgoing connections, by dialled address. A single rustls cache would key them by server
 /// name, which several peers may share.
@@ -33,7 +33,7 @@ pub(super) struct Dialled(Mutex<BTreeMap<Address, Resumption>>);
 impl Configs {
     /// Wraps the configurations and gives them empty session caches.
     pub(super) fn with_sessions(mut server: ServerConfig, mut client: ClientConfig) -> Configs {
-        server.session_storage = ServerSessionMemoryCache::new(PEERS);
+        server.session_storage = ServerSessionMemoryCache::new(MAX_PEERS);
         // One ticket suffices: it resumes one connection, which delivers the next ticket.
         server.send_tls13_tickets = 1;
         client.resumption = Resumption::disabled();
@@ -49,11 +49,11 @@ impl Configs {
     pub(super) fn to_dial(&self, to: &Address) -> Arc<ClientConfig> {
         let Some(Dialled(sessions)) = self.dialled.as_deref() else { return Arc::clone(&self.client) };
         let mut sessions = sessions.lock().unwrap_or_else(PoisonError::into_inner);
-        if sessions.len() >= PEERS && !sessions.contains_key(to) {
+        if sessions.len() >= MAX_PEERS && !sessions.contains_key(to) {
             sessions.clear();
         }
 
-        let begin = || Resumption::in_memory_sessions(TICKETS);
+        let begin = || Resumption::in_memory_sessions(TICKETS_PER_PEER);
         let mut client = (*self.client).clone();
         client.resumption = sessions.entry(to.clone()).or_insert_with(begin).clone();
         Arc::new(client)
@@ -75,7 +75,7 @@ impl Span {
     /// Narrows the period so that it crosses neither the start nor the end of a certificate's validity.
     pub(super) fn within(self, [begin, end]: [SystemTime; 2], now: SystemTime) -> Span {
         let mut span = self;
-        for (limit, is_past) in [(begin, begin <= now), (end, end + RECENT <= now)] {
+        for (limit, is_past) in [(begin, begin <= now), (end, end + EXPIRY_MARGIN <= now)] {
             if is_past {
                 span.begin = span.begin.max(Some(limit));
             } else if span.end.is_none_or(|end| limit < end) {

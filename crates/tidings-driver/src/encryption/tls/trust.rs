@@ -8,7 +8,7 @@ use std::fmt;
 use rustls::pki_types::TrustAnchor;
 
 /// A node that trusts more authorities, such as a system's whole bundle, lists none of them.
-const MOST_LISTED: usize = 32;
+const MAX_LISTED: usize = 32;
 
 /// The ids of a node's authorities. An empty set means that they are unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl fmt::Display for Trust {
 }
 
 fn ids_of(authorities: &[TrustAnchor<'_>]) -> BTreeSet<u32> {
-    if authorities.len() > MOST_LISTED {
+    if authorities.len() > MAX_LISTED {
         return BTreeSet::new();
     }
     authorities.iter().map(id_of).collect()
@@ -71,7 +71,7 @@ fn listed(ids: &BTreeSet<u32>) -> String {
 
 fn ids_in(text: &str, field: &str) -> BTreeSet<u32> {
     let list = text.split(' ').find_map(|part| part.strip_prefix(field)).unwrap_or_default();
-    list.split(',').take(MOST_LISTED).filter_map(|id| u32::from_str_radix(id, 16).ok()).collect()
+    list.split(',').take(MAX_LISTED).filter_map(|id| u32::from_str_radix(id, 16).ok()).collect()
 }
 
 #[cfg(test)]

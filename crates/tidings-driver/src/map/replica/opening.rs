@@ -11,7 +11,7 @@ use super::{Output, Replica};
 
 /// How long a node waits for silent keepers. Giving up at once loses confirmed writes, and never giving up lets one
 /// broken link block a start.
-const PATIENCE: Duration = Duration::from_secs(15);
+const KEEPER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long a random participant has to answer before another is asked.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -78,7 +78,7 @@ impl Replica {
         // If all open participants have died without an answer, this node may be the one that is cut off.
         let may_be_cut_off = !opening.has_open_answer && opening.source_asked_at.is_some();
         let is_complete = silent.is_empty() && !may_be_cut_off;
-        if !lacks_source && (is_complete || synced_at + PATIENCE <= now) {
+        if !lacks_source && (is_complete || synced_at + KEEPER_TIMEOUT <= now) {
             return self.open();
         }
 

@@ -14,10 +14,10 @@ pub(super) const PAGE_BYTES: usize = 20_000;
 const MAX_PULLS: usize = 32;
 
 /// Fetches take turns, so that a newcomer gets the map only once. One that is silent for this long loses its turn.
-const TURN: Duration = Duration::from_secs(2);
+const FETCH_STALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A pull ends after this much silence. By default, the node retries a message for as long.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const PULL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One pass over a peer's table.
 #[derive(Debug)]
@@ -115,7 +115,7 @@ impl Replica {
             match self.pulls[position].step {
                 Step::Queued(summary) if summary.hash == self.table.hash => self.finish(position, summary),
                 Step::Queued(_) => {}
-                _ if self.pulls[position].since + TIMEOUT <= now => drop(self.pulls.remove(position)),
+                _ if self.pulls[position].since + PULL_TIMEOUT <= now => drop(self.pulls.remove(position)),
                 _ => {}
             }
         }
@@ -128,7 +128,9 @@ impl Replica {
     }
 
     pub(super) fn is_fetching(&self, now: Instant) -> bool {
-        self.pulls.iter().any(|pull| matches!(pull.step, Step::Fetching { .. }) && now < pull.since + TURN)
+        self.pulls
+            .iter()
+            .any(|pull| matches!(pull.step, Step::Fetching { .. }) && now < pull.since + FETCH_STALL_TIMEOUT)
     }
 
     pub(super) fn end_pulls_from(&mut self, name: &str) {

@@ -10,7 +10,7 @@ use tidings_core::Address;
 
 const FIRST_LINE: &str = "tidings members 1";
 /// The maximum size of a file to read, which exceeds any file that [`text_of`] produces.
-pub(super) const MOST_BYTES: u64 = 256 << 10;
+pub(super) const MAX_FILE_BYTES: u64 = 256 << 10;
 
 pub(super) fn text_of(addresses: &[Address]) -> String {
     // Skip addresses that would not parse back, such as a host with a space, so that a peer cannot corrupt the file.
@@ -24,7 +24,7 @@ pub(super) fn text_of(addresses: &[Address]) -> String {
 pub(super) fn read(path: &Path) -> io::Result<Vec<Address>> {
     let mut bytes = Vec::new();
     match File::open(path) {
-        Ok(file) => file.take(MOST_BYTES + 1).read_to_end(&mut bytes)?,
+        Ok(file) => file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(error),
     };
@@ -42,8 +42,8 @@ fn set_aside(path: &Path, what: &str) -> io::Error {
 }
 
 fn parse(bytes: &[u8]) -> Result<Vec<Address>, String> {
-    if bytes.len() as u64 > MOST_BYTES {
-        return Err(format!("the file has more than {MOST_BYTES} bytes"));
+    if bytes.len() as u64 > MAX_FILE_BYTES {
+        return Err(format!("the file has more than {MAX_FILE_BYTES} bytes"));
     }
 
     let text = str::from_utf8(bytes).map_err(|error| format!("the file is not text: {error}"))?;

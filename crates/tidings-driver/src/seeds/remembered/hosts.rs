@@ -43,7 +43,7 @@ impl Hosts {
     /// Reads the file that belongs to the file `members`. It is only a cache, so what is unreadable is left out.
     pub(super) fn read(members: &Path) -> Hosts {
         let file = File::open(file::beside(members, SUFFIX));
-        let text = file.and_then(|file| io::read_to_string(file.take(file::MOST_BYTES))).unwrap_or_default();
+        let text = file.and_then(|file| io::read_to_string(file.take(file::MAX_FILE_BYTES))).unwrap_or_default();
 
         let mut lines = text.lines();
         if lines.next() != Some(FIRST_LINE) {

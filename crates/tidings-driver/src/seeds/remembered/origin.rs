@@ -22,7 +22,7 @@ impl Origin {
     /// Reads the origin of the file `members`. Returns `None` if that is missing or damaged.
     pub(super) fn read(members: &Path) -> Option<Origin> {
         let file = File::open(file::beside(members, SUFFIX)).ok()?;
-        let text = io::read_to_string(file.take(file::MOST_BYTES)).ok()?;
+        let text = io::read_to_string(file.take(file::MAX_FILE_BYTES)).ok()?;
 
         let mut lines = text.lines();
         let has_left = match (lines.next()?, lines.next_back()?) {

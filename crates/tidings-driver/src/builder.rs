@@ -49,7 +49,7 @@ const DEFAULT_EVENT_BUFFER: usize = 10_000;
 type ChangeConfig = Box<dyn FnOnce(&mut Config) + Send>;
 
 /// An address as the user gave it. `start` reports the error if it is invalid.
-type Given = Result<Address, ParseAddressError>;
+type ParsedAddress = Result<Address, ParseAddressError>;
 
 /// Configures a node and starts it. [`Cluster::builder`] returns one.
 ///
@@ -59,9 +59,9 @@ pub struct Builder<R> {
     name: String,
     network: Arc<dyn AnyNetwork>,
     /// `None`: the network's address.
-    listen: Option<Given>,
-    advertise: Option<Given>,
-    seeds: Vec<Given>,
+    listen: Option<ParsedAddress>,
+    advertise: Option<ParsedAddress>,
+    seeds: Vec<ParsedAddress>,
     dials_from_listen: bool,
     remembered: Option<PathBuf>,
     hooks: Hooks,

@@ -14,7 +14,7 @@ use futures_core::Stream;
 use futures_lite::stream;
 use tidings_core::{Member, NodeId};
 
-use crate::events::stale::{Reader, Stale};
+use crate::events::stale::{Observer, Stale};
 use crate::group::selector::{Selector, is_same_process};
 use crate::group::{Group, MemberList};
 use crate::node::Shared;
@@ -62,7 +62,7 @@ pub struct Changes {
 
 /// Where a stream reads the members.
 enum Source {
-    Node(Reader),
+    Node(Observer),
     /// A stream that holds follows a group, which sees the order of endings and withdrawals even while nobody reads.
     Group {
         group: Group,
@@ -77,7 +77,7 @@ type NextList = Pin<Box<dyn Future<Output = Option<MemberList>> + Send + Sync>>;
 impl Source {
     fn new(shared: &Arc<Shared>, selector: &Selector) -> Source {
         if selector.hold.is_zero() {
-            Source::Node(shared.bus.readers.add(selector.interest()))
+            Source::Node(shared.bus.observers.add(selector.interest()))
         } else {
             Source::Group { group: Group::new(shared, selector.clone()), list: None, next: None }
         }
@@ -86,7 +86,7 @@ impl Source {
     /// Takes the stale members. The next change wakes the task.
     fn take(&mut self, context: &mut Context<'_>) -> Stale {
         let (group, list, next) = match self {
-            Source::Node(reader) => return reader.take(context.waker()),
+            Source::Node(observer) => return observer.take(context.waker()),
             Source::Group { group, list, next } => (group, list, next),
         };
 

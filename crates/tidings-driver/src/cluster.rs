@@ -461,10 +461,10 @@ impl<R: Runtime> Cluster<R> {
                 shared.leaving.raise();
                 node.leave(now);
                 // No event says that this node is no longer live.
-                shared.bus.readers.mark_everyone();
+                shared.bus.observers.mark_everyone();
             });
-            let told = or(shared.left.wait(), shared.stopping.wait());
-            shared.by(shared.clock.after(shared.timeouts.leave), told).await;
+            let finished = or(shared.left.wait(), shared.stopping.wait());
+            shared.by(shared.clock.after(shared.timeouts.leave), finished).await;
         }
 
         let notified = shared.notified.get().copied();

@@ -40,7 +40,7 @@ impl fmt::Display for Encryption {
 }
 
 /// The result of a handshake.
-pub(crate) struct Greeted {
+pub(crate) struct Established {
     pub(crate) stream: Stream,
     pub(crate) identity: PeerIdentity,
     /// The time until the first of the peer's certificates expires, if it has any.
@@ -64,36 +64,36 @@ impl Protection {
         &self,
         stream: NetworkStream,
         transmit: &Transmit,
-    ) -> Result<Greeted, (Failure, Option<Stream>)> {
-        let greeted = self.check_identity(stream).map_err(|failure| (failure, None))?;
+    ) -> Result<Established, (Failure, Option<Stream>)> {
+        let established = self.check_identity(stream).map_err(|failure| (failure, None))?;
         match self.tls() {
-            Some(tls) => tls.connect(greeted.stream, &transmit.to, transmit.tls_name.as_deref()).await,
-            None => Ok(greeted),
+            Some(tls) => tls.connect(established.stream, &transmit.to, transmit.tls_name.as_deref()).await,
+            None => Ok(established),
         }
     }
 
     /// Like [`connect`](Protection::connect), for an accepted connection.
-    pub(crate) async fn accept(&self, stream: NetworkStream) -> Result<Greeted, (Failure, Option<Stream>)> {
-        let greeted = self.check_identity(stream).map_err(|failure| (failure, None))?;
+    pub(crate) async fn accept(&self, stream: NetworkStream) -> Result<Established, (Failure, Option<Stream>)> {
+        let established = self.check_identity(stream).map_err(|failure| (failure, None))?;
         match self.tls() {
-            Some(tls) => tls.accept(greeted.stream).await,
-            None => Ok(greeted),
+            Some(tls) => tls.accept(established.stream).await,
+            None => Ok(established),
         }
     }
 
     /// Checks that a stream names its peer exactly if the network has declared certificates. A network that has not
     /// declared them may have datagrams, which would bypass them unnoticed.
-    fn check_identity(&self, NetworkStream(greeted): NetworkStream) -> Result<Greeted, Failure> {
-        let is_named = greeted.identity != PeerIdentity::Plaintext;
+    fn check_identity(&self, NetworkStream(established): NetworkStream) -> Result<Established, Failure> {
+        let is_named = established.identity != PeerIdentity::Plaintext;
         let needs_name = matches!(self, Protection::Network(_));
         let problem = if needs_name && !is_named {
             "the network has certificates, but this stream names no peer"
         } else if is_named && !needs_name {
             "the stream names its peer, but Network::has_certificates returns false; make it return true"
-        } else if greeted.valid_for == Some(Duration::ZERO) {
+        } else if established.valid_for == Some(Duration::ZERO) {
             "the peer's certificate has expired"
         } else {
-            return Ok(greeted);
+            return Ok(established);
         };
         Err(Failure::Identity(problem.to_owned()))
     }
@@ -136,7 +136,7 @@ impl Protection {
 
     /// Returns whether both sides send a close notification, as TLS does. The socket must then stay open until the
     /// peer's arrives, or the system answers it with a reset.
-    pub(crate) fn has_goodbyes(&self) -> bool {
+    pub(crate) fn has_close_notify(&self) -> bool {
         matches!(self, Protection::Tls(_) | Protection::Network(_))
     }
 

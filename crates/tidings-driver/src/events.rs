@@ -20,7 +20,7 @@ use tidings_core::{Event, EventKind, EventRoom, Instant, Snapshot};
 
 use crate::events::feed::Feed;
 use crate::events::pace::{Cursor, Pace};
-use crate::events::stale::Readers;
+use crate::events::stale::Observers;
 use crate::node::Shared;
 use crate::stats::{Counter, EventStats};
 
@@ -31,15 +31,15 @@ pub(crate) struct EventBus {
     _inactive: InactiveReceiver<Arc<Event>>,
     /// Notified after each event, and when the bus is closed.
     pub(crate) changes: event_listener::Event,
-    pub(crate) readers: Readers,
+    pub(crate) observers: Observers,
     feed: OnceLock<Weak<Feed>>,
     counters: EventCounters,
-    waiting: Mutex<Waiting>,
+    backlog: Mutex<Backlog>,
 }
 
 /// The buffered events that the slowest subscriber has not read.
 #[derive(Default)]
-struct Waiting {
+struct Backlog {
     /// For each event, oldest first, the value of `total_bytes` before it.
     offsets: VecDeque<usize>,
     /// The size of all events so far. It wraps.
@@ -48,7 +48,7 @@ struct Waiting {
     pace: Pace,
 }
 
-impl Waiting {
+impl Backlog {
     /// Records a new event; the channel now holds `len` events. Returns how many of them fit the byte limit, which is at
     /// least one.
     fn add(&mut self, event: &Event, len: usize) -> usize {
@@ -94,10 +94,10 @@ impl EventBus {
             sender,
             _inactive: receiver.deactivate(),
             changes: event_listener::Event::new(),
-            readers: Readers::default(),
+            observers: Observers::default(),
             feed: OnceLock::new(),
             counters: EventCounters::default(),
-            waiting: Mutex::new(Waiting { max_bytes, ..Waiting::default() }),
+            backlog: Mutex::new(Backlog { max_bytes, ..Backlog::default() }),
         }
     }
 
@@ -141,7 +141,7 @@ impl EventBus {
     /// Accounts for a new event, and drops the oldest events if the buffer exceeds its byte limit.
     fn drop_oldest(&self, event: &Event) {
         let len = self.sender.len();
-        let kept = self.waiting().add(event, len);
+        let kept = self.backlog().add(event, len);
         if kept < len {
             // A channel drops its oldest messages when its capacity is lowered.
             let mut sender = self.sender.clone();
@@ -151,8 +151,8 @@ impl EventBus {
         }
     }
 
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    fn backlog(&self) -> MutexGuard<'_, Backlog> {
+        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the events and bytes that fit before a subscriber is half the buffer behind, or `None` if no subscriber is
@@ -161,9 +161,9 @@ impl EventBus {
     pub(crate) fn room(&self, now: Instant) -> Option<EventRoom> {
         /// An upper bound on the size of an event, excluding its key and values.
         const OVERHEAD: usize = 512;
-        let mut waiting = self.waiting();
-        let len = usize::try_from(waiting.pace.longest_backlog(now)?).unwrap_or(usize::MAX).min(waiting.offsets.len());
-        let bytes = free_of_half(waiting.max_bytes, waiting.bytes_of_last(len));
+        let mut backlog = self.backlog();
+        let len = usize::try_from(backlog.pace.longest_backlog(now)?).unwrap_or(usize::MAX).min(backlog.offsets.len());
+        let bytes = free_of_half(backlog.max_bytes, backlog.bytes_of_last(len));
         Some(EventRoom { events: free_of_half(self.sender.capacity(), len).min(bytes / OVERHEAD), bytes })
     }
 
@@ -171,7 +171,7 @@ impl EventBus {
     pub(crate) fn close(&self) {
         self.sender.close();
         self.notify_hooks();
-        self.readers.close();
+        self.observers.close();
         self.changes.notify(usize::MAX);
     }
 
@@ -196,9 +196,9 @@ impl EventBus {
     }
 }
 
-/// Returns the largest power of two that can be added to `taken` without reaching half of `most`, or 0.
-fn free_of_half(most: usize, taken: usize) -> usize {
-    let free = (most / 2).saturating_sub(taken + 1);
+/// Returns the largest power of two that can be added to `taken` without reaching half of `limit`, or 0.
+fn free_of_half(limit: usize, taken: usize) -> usize {
+    let free = (limit / 2).saturating_sub(taken + 1);
     if free == 0 { 0 } else { 1 << free.ilog2() }
 }
 
@@ -304,7 +304,7 @@ impl Subscription {
         }
 
         self.cursor.advance_to(event.sequence);
-        if self.cursor.is_lagging() && event.sequence >= self.shared.bus.waiting().pace.published {
+        if self.cursor.is_lagging() && event.sequence >= self.shared.bus.backlog().pace.published {
             self.cursor.set_lagging(false);
         }
         if self.wants(&event) { Some(Ok(Arc::unwrap_or_clone(event))) } else { None }
@@ -321,7 +321,7 @@ impl Subscription {
 fn start(shared: &Shared) -> (Snapshot, Receiver<Arc<Event>>, Arc<Cursor>) {
     shared.between_events(|node, now| {
         let snapshot = node.snapshot(now);
-        let cursor = shared.bus.waiting().pace.add(now, snapshot.sequence);
+        let cursor = shared.bus.backlog().pace.add(now, snapshot.sequence);
         (snapshot, shared.bus.sender.new_receiver(), cursor)
     })
 }
@@ -366,8 +366,8 @@ mod tests {
     fn unread_subscription_retains_at_most_the_limit() {
         let node = NodeId::new("n".repeat(1_000), 1, Address::new("host", 1));
         let event = |sequence| Arc::new(Event { sequence, kind: EventKind::NodeRecovered { node: node.clone() } });
-        let most = 10 * event(1).bytes();
-        let bus = EventBus::new(100, most);
+        let limit = 10 * event(1).bytes();
+        let bus = EventBus::new(100, limit);
         bus.publish(&event(1));
         let (mut slow, mut quick) = (bus.sender.new_receiver(), bus.sender.new_receiver());
         for sequence in 2..=30 {
@@ -380,6 +380,6 @@ mod tests {
         assert_eq!(read, (21..=30).collect::<Vec<_>>());
         // Events that every subscriber has read are released.
         bus.publish(&event(31));
-        assert_eq!((bus.sender.len(), bus.waiting().bytes_of_last(usize::MAX)), (1, event(31).bytes()));
+        assert_eq!((bus.sender.len(), bus.backlog().bytes_of_last(usize::MAX)), (1, event(31).bytes()));
     }
 }

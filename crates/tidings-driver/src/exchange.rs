@@ -20,17 +20,17 @@ use tidings_core::{
 };
 use tracing::{Instrument, debug, debug_span, warn};
 
-use crate::encryption::Greeted;
+use crate::encryption::Established;
 use crate::exchange::control::Control;
-use crate::exchange::kept::{Secured, Turn, next_turn};
+use crate::exchange::kept::{IdleEvent, Secured, next_idle_event};
 use crate::network::{Destination, NetworkStream};
 use crate::node::{Dial, Shared};
 use crate::runtime::Runtime;
 use crate::runtime::deadline::{by, next, within};
 use crate::runtime::tally::Counted;
-use crate::seeds::Dialled;
+use crate::seeds::DialResult;
 use crate::stats::history::{Direction, ExchangeOutcome, RecentExchange};
-use crate::transport::connection::{Connection, Failure, Stream, Traffic, in_words};
+use crate::transport::connection::{Connection, Failure, Stream, Traffic, describe_failure};
 use crate::transport::read_ahead::ReadAhead;
 
 /// The time that a closing connection stays open for the peer to read a refusal and close its side.
@@ -41,7 +41,7 @@ const STARVED_HANDSHAKE_DELAY: Duration = Duration::from_millis(5);
 
 /// The state of the connection after an exchange.
 #[derive(Default)]
-enum Left {
+enum Leftover {
     #[default]
     Nothing,
     /// The stream must linger, because the peer still has to read a refusal or send its close notification.
@@ -52,14 +52,14 @@ enum Left {
 
 /// Opens an exchange for the node, in its own task.
 pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, control }: Dial) {
-    let open = Open::new(shared, transmit.exchange, control, Direction::Dialled, transmit.to.clone());
+    let open = OpenExchange::new(shared, transmit.exchange, control, Direction::Dialled, transmit.to.clone());
     let span = debug_span!(parent: &shared.span, "exchange", direction = "outbound", peer = %transmit.to);
     let counted = shared.connections.add();
 
     let task = async move {
         let _counted = counted;
-        let mut left = Left::Nothing;
-        let end = unless_aborted(&open, dialled::<R>(&open, &transmit, &mut left)).await;
+        let mut leftover = Leftover::Nothing;
+        let end = unless_aborted(&open, run_dialled::<R>(&open, &transmit, &mut leftover)).await;
 
         if matches!(&end, Some(Err(failure)) if failure.concerns_peer()) {
             open.shared.names.distrust(&transmit.to);
@@ -71,7 +71,7 @@ pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, control }:
             open.shared.unconnected.insert(&transmit.to);
         }
 
-        go_on::<R>(open, end, left).await;
+        run_connection::<R>(open, end, leftover).await;
     };
     R::spawn(task.instrument(span));
 }
@@ -87,19 +87,24 @@ pub(crate) fn accept<R: Runtime>(shared: &Arc<Shared>, stream: NetworkStream, pe
         return;
     };
 
-    let open = Open::new(shared, exchange, control, Direction::Accepted, Address::new(from.to_string(), peer.port()));
+    let open =
+        OpenExchange::new(shared, exchange, control, Direction::Accepted, Address::new(from.to_string(), peer.port()));
     let counted = shared.connections.add();
     let task = async move {
         let _counted = counted;
-        let mut left = Left::Nothing;
-        let end = unless_aborted(&open, accepted::<R>(&open, stream, &mut left)).await;
-        go_on::<R>(open, end, left).await;
+        let mut leftover = Leftover::Nothing;
+        let end = unless_aborted(&open, run_accepted::<R>(&open, stream, &mut leftover)).await;
+        run_connection::<R>(open, end, leftover).await;
     };
     R::spawn(task.instrument(span));
 }
 
 /// Records the end of an exchange, then runs further exchanges on a kept connection until the connection closes.
-async fn go_on<R: Runtime>(mut open: Open, mut end: Option<Result<Option<Rejected>, Failure>>, mut left: Left) {
+async fn run_connection<R: Runtime>(
+    mut open: OpenExchange,
+    mut end: Option<Result<Option<Rejected>, Failure>>,
+    mut leftover: Leftover,
+) {
     let shared = Arc::clone(&open.shared);
     let control = Arc::clone(&open.control);
     let exchange = open.exchange;
@@ -107,9 +112,9 @@ async fn go_on<R: Runtime>(mut open: Open, mut end: Option<Result<Option<Rejecte
     let address = open.address.clone();
 
     let last = loop {
-        let mut secured = match std::mem::take(&mut left) {
-            Left::Kept(secured) => secured,
-            Left::Closing(stream) if direction == Direction::Accepted => {
+        let mut secured = match std::mem::take(&mut leftover) {
+            Leftover::Kept(secured) => secured,
+            Leftover::Closing(stream) if direction == Direction::Accepted => {
                 // Stop lingering when the core aborts the exchange, because the connection then no longer counts
                 // against the limit.
                 let ended = async {
@@ -118,41 +123,41 @@ async fn go_on<R: Runtime>(mut open: Open, mut end: Option<Result<Option<Rejecte
                 future::or(shared.cancelled.wait(), future::or(ended, linger::<R>(stream))).await;
                 return open.close(end);
             }
-            Left::Closing(stream) => {
+            Leftover::Closing(stream) => {
                 // Report the end before lingering, so that a slow close does not count against the peer's health.
                 open.close(end);
                 break stream;
             }
-            Left::Nothing => return open.close(end),
+            Leftover::Nothing => return open.close(end),
         };
         open.close(end);
 
         let cancelled = async {
             shared.cancelled.wait().await;
-            Turn::End(Outcome::Cancelled)
+            IdleEvent::Close(Outcome::Cancelled)
         };
-        let turn = future::or(cancelled, next_turn::<R>(&shared, &mut secured, &control)).await;
-        let next = || Open::new(&shared, exchange, Arc::clone(&control), direction, address.clone());
+        let event = future::or(cancelled, next_idle_event::<R>(&shared, &mut secured, &control)).await;
+        let next = || OpenExchange::new(&shared, exchange, Arc::clone(&control), direction, address.clone());
 
-        match turn {
-            Turn::Ask(transmit) => {
+        match event {
+            IdleEvent::Outbound(transmit) => {
                 open = next();
                 open.is_connected.store(true, Ordering::Relaxed);
-                end = unless_aborted(&open, ask(&open, *secured, &transmit, &mut left)).await;
+                end = unless_aborted(&open, send_request(&open, *secured, &transmit, &mut leftover)).await;
                 // The core repeats an unanswered request on a new connection, and only that attempt counts for the
                 // peer's health.
                 if matches!(end, Some(Err(_))) && open.traffic.received.get() == 0 {
                     end = Some(Err(Failure::Superseded));
                 }
             }
-            Turn::Answer(packet, traffic) => {
+            IdleEvent::Inbound(packet, traffic) => {
                 open = next();
                 open.traffic = traffic;
-                end = unless_aborted(&open, converse(&open, *secured, Some(packet), &mut left)).await;
+                end = unless_aborted(&open, run_exchange(&open, *secured, Some(packet), &mut leftover)).await;
             }
-            Turn::End(outcome) => {
+            IdleEvent::Close(outcome) => {
                 shared.close(exchange, outcome);
-                if !shared.protection.has_goodbyes() {
+                if !shared.protection.has_close_notify() {
                     return;
                 }
                 break secured.connection.into_stream();
@@ -163,7 +168,11 @@ async fn go_on<R: Runtime>(mut open: Open, mut end: Option<Result<Option<Rejecte
 }
 
 /// Connects to the peer, performs the handshake, and runs the exchange.
-async fn dialled<R: Runtime>(open: &Open, transmit: &Transmit, left: &mut Left) -> Result<Option<Rejected>, Failure> {
+async fn run_dialled<R: Runtime>(
+    open: &OpenExchange,
+    transmit: &Transmit,
+    leftover: &mut Leftover,
+) -> Result<Option<Rejected>, Failure> {
     let shared = &*open.shared;
     let (stream, address) = connect::<R>(shared, transmit).await?;
     open.is_connected.store(true, Ordering::Relaxed);
@@ -172,8 +181,9 @@ async fn dialled<R: Runtime>(open: &Open, transmit: &Transmit, left: &mut Left) 
     }
 
     let secured =
-        secure::<R>(shared, shared.protection.connect(stream, transmit), Link::dialled(shared.max_frame), left).await?;
-    let rejected = ask(open, secured, transmit, left).await?;
+        secure::<R>(shared, shared.protection.connect(stream, transmit), Link::dialled(shared.max_frame), leftover)
+            .await?;
+    let rejected = send_request(open, secured, transmit, leftover).await?;
 
     match rejected {
         Some(Rejected::OwnPacket) => shared.names.reached_itself(address),
@@ -187,24 +197,24 @@ async fn dialled<R: Runtime>(open: &Open, transmit: &Transmit, left: &mut Left) 
 }
 
 /// Sends the packet that opens an exchange, unless it is out of date, and runs the exchange.
-async fn ask(
-    open: &Open,
+async fn send_request(
+    open: &OpenExchange,
     mut secured: Secured,
     transmit: &Transmit,
-    left: &mut Left,
+    leftover: &mut Leftover,
 ) -> Result<Option<Rejected>, Failure> {
     if !open.shared.with_node(|node, now| node.handle_connected(now, transmit.exchange)) {
         return Err(open.control.abort().map_or(Failure::Stale, |abort| open.aborted(abort)));
     }
     secured.connection.open(&open.shared, &open.traffic, &transmit.packet).await?;
-    converse(open, secured, None, left).await
+    run_exchange(open, secured, None, leftover).await
 }
 
 /// Performs the handshake on an accepted connection, and runs the exchange.
-async fn accepted<R: Runtime>(
-    open: &Open,
+async fn run_accepted<R: Runtime>(
+    open: &OpenExchange,
     mut stream: NetworkStream,
-    left: &mut Left,
+    leftover: &mut Leftover,
 ) -> Result<Option<Rejected>, Failure> {
     let shared = &*open.shared;
     if shared.protection.handshake() != Handshake::None && shared.read(Node::busy_since).is_some() {
@@ -218,23 +228,24 @@ async fn accepted<R: Runtime>(
         stream.0.stream = Box::new(ahead);
     }
 
-    let secured = secure::<R>(shared, shared.protection.accept(stream), Link::accepted(shared.max_frame), left).await?;
-    converse(open, secured, None, left).await
+    let secured =
+        secure::<R>(shared, shared.protection.accept(stream), Link::accepted(shared.max_frame), leftover).await?;
+    run_exchange(open, secured, None, leftover).await
 }
 
-/// Runs `handshake`, then that of `link`. If TLS or the cluster's key refuses the peer, its stream is put in `left`.
+/// Runs `handshake`, then that of `link`. If TLS or the cluster's key refuses the peer, its stream is put in `leftover`.
 async fn secure<R: Runtime>(
     shared: &Shared,
-    handshake: impl Future<Output = Result<Greeted, (Failure, Option<Stream>)>>,
+    handshake: impl Future<Output = Result<Established, (Failure, Option<Stream>)>>,
     mut link: Link,
-    left: &mut Left,
+    leftover: &mut Leftover,
 ) -> Result<Secured, Failure> {
     let lease = shared.leases.grant();
-    let Greeted { stream, identity, valid_for } = match handshake.await {
-        Ok(greeted) => greeted,
+    let Established { stream, identity, valid_for } = match handshake.await {
+        Ok(established) => established,
         Err((failure, stream)) => {
             if let (Failure::Tls(_), Some(stream)) = (&failure, stream) {
-                *left = Left::Closing(stream);
+                *leftover = Leftover::Closing(stream);
             }
             return Err(failure);
         }
@@ -244,7 +255,7 @@ async fn secure<R: Runtime>(
     let mut connection = Connection::new(stream, link);
     if let Err(failure) = connection.handshake().await {
         if matches!(failure, Failure::Link(LinkError::KeyUnknown)) {
-            *left = Left::Closing(connection.into_stream());
+            *leftover = Leftover::Closing(connection.into_stream());
         }
         return Err(failure);
     }
@@ -255,22 +266,22 @@ async fn secure<R: Runtime>(
 /// Closes the sending side, and waits up to [`LINGER`] for the peer to close too. Dropping a connection with unread
 /// incoming data would make the system reset it, which discards data that the peer has not read yet.
 async fn linger<R: Runtime>(mut stream: Stream) {
-    let read_on = async {
+    let drain = async {
         let mut rest = [0; 512];
         // The sending side may be closed already, which some streams, such as QUIC's, report as an error.
         let _ = stream.close().await;
         while let Ok(1..) = stream.read(&mut rest).await {}
     };
-    by::<R, _>(R::now() + LINGER, read_on).await;
+    by::<R, _>(R::now() + LINGER, drain).await;
 }
 
 /// Passes each packet to the node and sends its replies, until the node ends the exchange. `opening` is the first packet,
 /// if it has been read. Returns the reason if the last packet was rejected.
-async fn converse(
-    open: &Open,
+async fn run_exchange(
+    open: &OpenExchange,
     mut secured: Secured,
     mut opening: Option<Bytes>,
-    left: &mut Left,
+    leftover: &mut Leftover,
 ) -> Result<Option<Rejected>, Failure> {
     let shared = &*open.shared;
     let peer = &open.address;
@@ -297,7 +308,7 @@ async fn converse(
             match reason {
                 // Reaching itself is normal for a node whose seed name resolves to all members.
                 Rejected::OwnPacket => debug!(%peer, %reason, "packet rejected"),
-                _ if open.is_news(reason) => warn!(%peer, %reason, "packet rejected"),
+                _ if open.should_log(reason) => warn!(%peer, %reason, "packet rejected"),
                 _ => debug!(%peer, %reason, "packet rejected"),
             }
         }
@@ -306,12 +317,12 @@ async fn converse(
 
         let phase = secured.connection.link().phase();
         if phase == LinkPhase::Finished {
-            *left = secured.connection.finish(shared).await.map_or(Left::Nothing, Left::Closing);
+            *leftover = secured.connection.finish(shared).await.map_or(Leftover::Nothing, Leftover::Closing);
             return Ok(reply.rejected);
         }
         if phase == LinkPhase::Idle {
             open.is_kept.store(true, Ordering::Relaxed);
-            *left = Left::Kept(Box::new(secured));
+            *leftover = Leftover::Kept(Box::new(secured));
             return Ok(None);
         }
     }
@@ -368,7 +379,7 @@ async fn connect_to(
 
 /// Runs `exchange` until it ends or the core aborts it. Returns `None` if all exchanges are cancelled.
 async fn unless_aborted<T>(
-    open: &Open,
+    open: &OpenExchange,
     exchange: impl Future<Output = Result<T, Failure>>,
 ) -> Option<Result<T, Failure>> {
     let cancelled = async {
@@ -384,7 +395,7 @@ async fn unless_aborted<T>(
 
 /// An exchange that the node counts as open. It reports its end to the node exactly once, even if its task is
 /// dropped.
-struct Open {
+struct OpenExchange {
     shared: Arc<Shared>,
     exchange: ExchangeId,
     control: Arc<Control>,
@@ -404,19 +415,19 @@ struct Open {
     _counted: Counted,
 }
 
-impl Open {
+impl OpenExchange {
     fn new(
         shared: &Arc<Shared>,
         exchange: ExchangeId,
         control: Arc<Control>,
         direction: Direction,
         address: Address,
-    ) -> Open {
+    ) -> OpenExchange {
         match direction {
             Direction::Dialled => shared.counters.dialled.increment(),
             Direction::Accepted => shared.counters.accepted.increment(),
         }
-        Open {
+        OpenExchange {
             shared: Arc::clone(shared),
             exchange,
             control,
@@ -443,8 +454,8 @@ impl Open {
     }
 
     /// Returns whether to log a warning, which is the case unless this peer and reason were logged recently.
-    fn is_news(&self, reason: &impl Display) -> bool {
-        self.shared.log_limiter.is_news(self.shared.clock.system_now(), self.peer(), reason.to_string())
+    fn should_log(&self, reason: &impl Display) -> bool {
+        self.shared.log_limiter.should_log(self.shared.clock.system_now(), self.peer(), reason.to_string())
     }
 
     /// Returns the key that identifies the peer in the log limiter. It omits the port of an accepted connection, which
@@ -470,8 +481,8 @@ impl Open {
         {
             self.reason = match end {
                 Ok(None) => "the peer did not identify itself".to_owned(),
-                Ok(Some(rejected)) => in_words(Outcome::Rejected, rejected),
-                Err(failure) => in_words(failure.reason(), failure),
+                Ok(Some(rejected)) => describe_failure(Outcome::Rejected, rejected),
+                Err(failure) => describe_failure(failure.reason(), failure),
             };
             self.note_seed(end);
         }
@@ -481,16 +492,18 @@ impl Open {
             Some(Ok(_)) => debug!("exchange done"),
             Some(Err(reason)) if reason.reason() == Outcome::Rejected => {
                 self.shared.counters.frames_rejected.increment();
-                if self.is_news(&reason) {
+                if self.should_log(&reason) {
                     warn!(%peer, %reason, "packet rejected");
                 } else {
                     debug!(%peer, %reason, "packet rejected");
                 }
             }
-            Some(Err(reason @ (Failure::Tls(_) | Failure::Identity(_)))) if self.is_news(&reason) => {
+            Some(Err(reason @ (Failure::Tls(_) | Failure::Identity(_)))) if self.should_log(&reason) => {
                 warn!(%peer, %reason, "TLS refused")
             }
-            Some(Err(reason)) if reason.concerns_key() && self.is_news(&reason) => warn!(%peer, %reason, "key refused"),
+            Some(Err(reason)) if reason.concerns_key() && self.should_log(&reason) => {
+                warn!(%peer, %reason, "key refused")
+            }
             Some(Err(reason @ (Failure::Superseded | Failure::Abandoned))) => {
                 debug!(%peer, %reason, "exchange cancelled");
             }
@@ -506,9 +519,9 @@ impl Open {
             self.shared.read(|node, now| (node.member_at(now, &self.address), node.config().detection.suspicion_time));
         let now = self.shared.clock.system_now();
         if let Some(member) = member.filter(Member::is_out_of_reach)
-            && self.shared.log_limiter.is_lasting(now, self.peer(), suspicion * 3)
+            && self.shared.log_limiter.has_failed_for(now, self.peer(), suspicion * 3)
             && let Some(failure) = member.contact.failure
-            && self.is_news(&failure.outcome)
+            && self.should_log(&failure.outcome)
         {
             let name = member.name();
             let address = &self.address;
@@ -524,7 +537,7 @@ impl Open {
         let member =
             self.shared.read(|node, now| if node.uses_datagrams() { node.member_at(now, &self.address) } else { None });
         if let Some(member) = member.filter(|member| member.contact.datagrams_fail)
-            && self.shared.log_limiter.is_news(
+            && self.shared.log_limiter.should_log(
                 self.shared.clock.system_now(),
                 member.name().to_owned(),
                 "no UDP".to_owned(),
@@ -546,7 +559,7 @@ impl Open {
             self.shared.read(|node, now| (node.missing_key_values(now), node.config().detection.suspicion_time));
         if let Some((owner, missing_for)) = missing
             && missing_for >= suspicion * 3
-            && self.shared.log_limiter.is_news(
+            && self.shared.log_limiter.should_log(
                 self.shared.clock.system_now(),
                 owner.name().to_owned(),
                 "its key-values are missing".to_owned(),
@@ -564,10 +577,10 @@ impl Open {
     /// Records whether a seed answered, and logs it if it did not.
     fn note_seed(&self, end: &Result<Option<Rejected>, Failure>) {
         let dialled = match end {
-            Ok(None) => Dialled::Answered,
-            Ok(Some(Rejected::OwnPacket)) | Err(Failure::OnlyItself) => Dialled::ThisNode,
+            Ok(None) => DialResult::Answered,
+            Ok(Some(Rejected::OwnPacket)) | Err(Failure::OnlyItself) => DialResult::ThisNode,
             Err(Failure::Superseded) => return,
-            _ => Dialled::Failed { outcome: self.outcome.1, reason: &self.reason },
+            _ => DialResult::Failed { outcome: self.outcome.1, reason: &self.reason },
         };
         let seed = &self.address;
         if !self.shared.read(|node, _| node.seeds().contains(seed)) {
@@ -577,7 +590,7 @@ impl Open {
     }
 }
 
-impl Drop for Open {
+impl Drop for OpenExchange {
     fn drop(&mut self) {
         let (outcome, reason) = self.outcome;
         let peer = if self.is_kept.load(Ordering::Relaxed) {

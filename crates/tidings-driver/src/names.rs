@@ -43,24 +43,24 @@ pub(crate) struct Names {
     /// Whether an address that a host name resolved to may be dialled. The core checks IP addresses itself.
     is_allowed: Arc<dyn Fn(SocketAddr) -> bool + Send + Sync>,
     lookups: Arc<Lookups>,
-    known: Arc<Mutex<Known>>,
+    cache: Arc<Mutex<Cache>>,
     /// The interface of this node's own link-local address.
     interface: Option<u32>,
 }
 
 impl Names {
-    /// Creates an empty cache. `own` holds the known addresses of this node. `first_turn` selects the first address of
+    /// Creates an empty cache. `own` holds the known addresses of this node. `first_rotation` selects the first address of
     /// a name to dial; it should differ between nodes, so that they do not all start with the same one.
     pub(crate) fn new(
         clock: Clock,
         resolve_interval: Duration,
         own: impl IntoIterator<Item = SocketAddr>,
-        first_turn: usize,
+        first_rotation: usize,
     ) -> Names {
-        let mut known = Known { names: BTreeMap::new(), own: BTreeMap::new(), first_turn };
+        let mut cache = Cache { names: BTreeMap::new(), own: BTreeMap::new(), first_rotation };
         let own: Vec<SocketAddr> = own.into_iter().collect();
         for address in &own {
-            known.add_own(*address);
+            cache.add_own(*address);
         }
         Names {
             interface: own.iter().find_map(|address| interface_of(*address)),
@@ -68,7 +68,7 @@ impl Names {
             resolve_interval,
             is_allowed: Arc::new(|_| true),
             lookups: Arc::default(),
-            known: Arc::new(Mutex::new(known)),
+            cache: Arc::new(Mutex::new(cache)),
         }
     }
 
@@ -88,12 +88,12 @@ impl Names {
             return Ok(self.on_own_link(address));
         }
 
-        let fresh_until = self.known().fresh_until(to);
+        let fresh_until = self.cache().fresh_until(to);
         if fresh_until.is_none_or(|fresh_until| fresh_until <= R::now()) {
             self.resolve::<R>(to, deadline, fresh_until.is_some()).await?;
         }
 
-        match self.known().next(R::now(), to) {
+        match self.cache().next(R::now(), to) {
             addresses if addresses.is_empty() => Err(Failure::OnlyItself),
             addresses => Ok(addresses),
         }
@@ -106,10 +106,10 @@ impl Names {
             return self.on_own_link(address).first().copied();
         }
 
-        let mut known = self.known();
+        let mut cache = self.cache();
         let now = R::now();
-        if known.fresh_until(to)? <= now {
-            known.trust(to, now + self.resolve_interval);
+        if cache.fresh_until(to)? <= now {
+            cache.trust(to, now + self.resolve_interval);
             let lookups = Arc::clone(&self.lookups);
             let learn = self.learn::<R>(to);
             let to = to.clone();
@@ -120,7 +120,7 @@ impl Names {
             });
         }
 
-        known.others(now, to).first().copied()
+        cache.others(now, to).first().copied()
     }
 
     /// Returns the variants of `address` to try. The scope id of a link-local address is only valid on the host that
@@ -148,7 +148,7 @@ impl Names {
             return Err(failure);
         }
         debug!(host = %to, reason = %failure, "host name not resolved; using its previous addresses");
-        self.known().trust(to, R::now() + self.resolve_interval);
+        self.cache().trust(to, R::now() + self.resolve_interval);
         Ok(())
     }
 
@@ -158,7 +158,7 @@ impl Names {
         &self,
         to: &Address,
     ) -> impl Fn(io::Result<Vec<SocketAddr>>) -> Result<(), Failure> + Send + Sync + 'static {
-        let known = Arc::clone(&self.known);
+        let cache = Arc::clone(&self.cache);
         let is_allowed = Arc::clone(&self.is_allowed);
         let to = to.clone();
         let resolve_interval = self.resolve_interval;
@@ -172,82 +172,82 @@ impl Names {
             if addresses.is_empty() {
                 return Err(Failure::NotAllowed);
             }
-            lock(&known).learn(&to, addresses, R::now() + resolve_interval);
+            lock(&cache).learn(&to, addresses, R::now() + resolve_interval);
             Ok(())
         }
     }
 
     /// Returns the cached addresses of `name`, however old.
     pub(crate) fn cached(&self, name: &Address) -> Vec<SocketAddr> {
-        self.known().names.get(name).map(|name| name.addresses.clone()).unwrap_or_default()
+        self.cache().names.get(name).map(|name| name.addresses.clone()).unwrap_or_default()
     }
 
     /// Caches the addresses that `name` had in an earlier run. They are expired, so they serve only until a lookup succeeds.
     pub(crate) fn restore(&self, name: &Address, mut addresses: Vec<SocketAddr>) {
         addresses.retain(|address| (self.is_allowed)(*address));
 
-        let mut known = self.known();
-        if !addresses.is_empty() && !known.names.contains_key(name) {
-            known.learn(name, addresses, self.clock.system_now());
+        let mut cache = self.cache();
+        if !addresses.is_empty() && !cache.names.contains_key(name) {
+            cache.learn(name, addresses, self.clock.system_now());
         }
     }
 
     /// Expires the cached addresses of `to` after a failed dial, so that the next dial resolves the name again.
     pub(crate) fn distrust(&self, to: &Address) {
-        self.known().trust(to, self.clock.system_now());
+        self.cache().trust(to, self.clock.system_now());
     }
 
     /// Records that this node now advertises `new`. `old` stops counting as its own address, unless it equals
     /// `listens`, because another node may take it over.
     pub(crate) fn advertises(&self, old: &Address, new: &Address, listens: SocketAddr) {
-        let mut known = self.known();
+        let mut cache = self.cache();
         if let Some(old) = old.to_socket_addr().filter(|old| canonical(*old) != canonical(listens)) {
-            known.own.remove(&canonical(old));
+            cache.own.remove(&canonical(old));
         }
         if let Some(new) = new.to_socket_addr() {
-            known.add_own(new);
+            cache.add_own(new);
         }
     }
 
     /// Returns whether `address` is one where this node listens, or that it advertises.
     pub(crate) fn is_own(&self, address: &Address) -> bool {
         let Some(address) = address.to_socket_addr() else { return false };
-        matches!(self.known().own.get(&canonical(address)), Some(Own::Always))
+        matches!(self.cache().own.get(&canonical(address)), Some(OwnAddress::Always))
     }
 
     /// Returns whether `name` has an address that is not known to lead to this node.
     pub(crate) fn has_other_addresses(&self, name: &Address) -> bool {
-        !self.known().others(self.clock.system_now(), name).is_empty()
+        !self.cache().others(self.clock.system_now(), name).is_empty()
     }
 
     /// Records that a dial to `address` reached this node, so that the address is skipped for a while.
     pub(crate) fn reached_itself(&self, address: SocketAddr) {
-        self.known().reached_itself(self.clock.system_now(), address);
+        self.cache().reached_itself(self.clock.system_now(), address);
     }
 
     /// Records that another node answered at `address`, so that the address is no longer skipped.
     pub(crate) fn reached_another(&self, address: SocketAddr) {
-        self.known().reached_another(address);
+        self.cache().reached_another(address);
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        lock(&self.known)
+    fn cache(&self) -> MutexGuard<'_, Cache> {
+        lock(&self.cache)
     }
 }
 
-fn lock(known: &Mutex<Known>) -> MutexGuard<'_, Known> {
-    known.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(cache: &Mutex<Cache>) -> MutexGuard<'_, Cache> {
+    cache.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-struct Known {
+struct Cache {
     names: BTreeMap<Address, Name>,
-    own: BTreeMap<SocketAddr, Own>,
-    first_turn: usize,
+    own: BTreeMap<SocketAddr, OwnAddress>,
+    first_rotation: usize,
 }
 
 /// One of this node's own addresses.
 #[derive(Clone, Copy)]
-enum Own {
+enum OwnAddress {
     /// The node listens there, or advertises the address.
     Always,
     /// A dial to the address reached this node, so the address is skipped until `again`. `wait` is the current
@@ -258,10 +258,10 @@ enum Own {
 struct Name {
     addresses: Vec<SocketAddr>,
     fresh_until: Instant,
-    turn: usize,
+    rotation: usize,
 }
 
-impl Known {
+impl Cache {
     fn fresh_until(&self, name: &Address) -> Option<Instant> {
         self.names.get(name).map(|name| name.fresh_until)
     }
@@ -273,18 +273,18 @@ impl Known {
         if !addresses.is_empty()
             && let Some(name) = self.names.get_mut(name)
         {
-            name.turn = name.turn.wrapping_add(1);
+            name.rotation = name.rotation.wrapping_add(1);
         }
         addresses
     }
 
-    /// Like [`next`](Known::next), without advancing the rotation.
+    /// Like [`next`](Cache::next), without advancing the rotation.
     fn others(&self, now: Instant, name: &Address) -> Vec<SocketAddr> {
         let Some(name) = self.names.get(name) else { return Vec::new() };
         let mut addresses = name.addresses.clone();
         addresses.retain(|address| !self.counts_as_own(now, *address));
         if !addresses.is_empty() {
-            let first = name.turn % addresses.len();
+            let first = name.rotation % addresses.len();
             addresses.rotate_left(first);
             addresses.truncate(MAX_ADDRESSES_PER_DIAL);
         }
@@ -293,8 +293,8 @@ impl Known {
 
     fn counts_as_own(&self, now: Instant, address: SocketAddr) -> bool {
         match self.own.get(&canonical(address)) {
-            Some(Own::Always) => true,
-            Some(Own::Until { again, .. }) => now < *again,
+            Some(OwnAddress::Always) => true,
+            Some(OwnAddress::Until { again, .. }) => now < *again,
             None => false,
         }
     }
@@ -306,19 +306,19 @@ impl Known {
 
         if addresses.len() > MAX_ADDRESSES {
             // Each node keeps other ones, or nobody would dial the last.
-            let first = self.first_turn % addresses.len();
+            let first = self.first_rotation % addresses.len();
             addresses.rotate_left(first);
             addresses.truncate(MAX_ADDRESSES);
         }
 
-        let turn = self.names.get(name).map_or(self.first_turn, |known| known.turn);
+        let rotation = self.names.get(name).map_or(self.first_rotation, |cached| cached.rotation);
         if self.names.len() >= MAX_NAMES && !self.names.contains_key(name) {
             let oldest = self.names.iter().min_by_key(|(_, name)| name.fresh_until).map(|(name, _)| name.clone());
             if let Some(oldest) = oldest {
                 self.names.remove(&oldest);
             }
         }
-        self.names.insert(name.clone(), Name { addresses, fresh_until, turn });
+        self.names.insert(name.clone(), Name { addresses, fresh_until, rotation });
     }
 
     fn trust(&mut self, name: &Address, fresh_until: Instant) {
@@ -329,24 +329,24 @@ impl Known {
 
     fn add_own(&mut self, address: SocketAddr) {
         if self.own.len() < MAX_OWN_ADDRESSES {
-            self.own.insert(canonical(address), Own::Always);
+            self.own.insert(canonical(address), OwnAddress::Always);
         }
     }
 
     fn reached_itself(&mut self, now: Instant, address: SocketAddr) {
         let address = canonical(address);
         let wait = match self.own.get(&address) {
-            Some(Own::Always) => return,
-            Some(Own::Until { wait, .. }) => (*wait * 2).min(MAX_OWN_BACKOFF),
+            Some(OwnAddress::Always) => return,
+            Some(OwnAddress::Until { wait, .. }) => (*wait * 2).min(MAX_OWN_BACKOFF),
             None if self.own.len() >= MAX_OWN_ADDRESSES => return,
             None => MIN_OWN_BACKOFF,
         };
-        self.own.insert(address, Own::Until { again: now + wait, wait });
+        self.own.insert(address, OwnAddress::Until { again: now + wait, wait });
     }
 
     fn reached_another(&mut self, address: SocketAddr) {
         let address = canonical(address);
-        if matches!(self.own.get(&address), Some(Own::Until { .. })) {
+        if matches!(self.own.get(&address), Some(OwnAddress::Until { .. })) {
             self.own.remove(&address);
         }
     }
@@ -371,8 +371,8 @@ mod tests {
 
     const HOUR: Duration = Duration::from_secs(3_600);
 
-    fn known(first_turn: usize) -> Known {
-        Known { names: BTreeMap::new(), own: BTreeMap::new(), first_turn }
+    fn cache(first_rotation: usize) -> Cache {
+        Cache { names: BTreeMap::new(), own: BTreeMap::new(), first_rotation }
     }
 
     fn service() -> Address {
@@ -383,41 +383,41 @@ mod tests {
         SocketAddr::from(([10, 0, 0, number], 7000))
     }
 
-    fn firsts(known: &mut Known, count: usize) -> Vec<Option<SocketAddr>> {
-        (0..count).map(|_| known.next(Instant::now(), &service()).first().copied()).collect()
+    fn firsts(cache: &mut Cache, count: usize) -> Vec<Option<SocketAddr>> {
+        (0..count).map(|_| cache.next(Instant::now(), &service()).first().copied()).collect()
     }
 
     #[test]
     fn addresses_rotate_even_when_the_resolver_shuffles_them() {
-        let mut known = known(4);
+        let mut cache = cache(4);
         let mut firsts = Vec::new();
         for shuffled in [[1, 2, 3], [3, 1, 2], [2, 3, 1]] {
-            known.learn(&service(), shuffled.map(node).to_vec(), Instant::now());
-            firsts.push(known.next(Instant::now(), &service())[0]);
+            cache.learn(&service(), shuffled.map(node).to_vec(), Instant::now());
+            firsts.push(cache.next(Instant::now(), &service())[0]);
         }
-        assert_eq!(firsts, [node(2), node(3), node(1)], "the rotation starts at first_turn");
+        assert_eq!(firsts, [node(2), node(3), node(1)], "the rotation starts at first_rotation");
     }
 
     #[test]
     fn successive_dials_cover_all_addresses_a_few_each() {
-        let mut known = known(0);
-        known.learn(&service(), (1..=9).map(node).collect(), Instant::now());
-        assert_eq!(known.next(Instant::now(), &service()), [1, 2, 3, 4, 5, 6, 7, 8].map(node));
-        assert_eq!(known.next(Instant::now(), &service()), [2, 3, 4, 5, 6, 7, 8, 9].map(node));
-        assert_eq!(firsts(&mut known, 7), [3, 4, 5, 6, 7, 8, 9].map(|number| Some(node(number))));
+        let mut cache = cache(0);
+        cache.learn(&service(), (1..=9).map(node).collect(), Instant::now());
+        assert_eq!(cache.next(Instant::now(), &service()), [1, 2, 3, 4, 5, 6, 7, 8].map(node));
+        assert_eq!(cache.next(Instant::now(), &service()), [2, 3, 4, 5, 6, 7, 8, 9].map(node));
+        assert_eq!(firsts(&mut cache, 7), [3, 4, 5, 6, 7, 8, 9].map(|number| Some(node(number))));
     }
 
     #[test]
     fn own_addresses_are_skipped_in_any_notation() {
-        let mut known = known(0);
-        known.learn(&service(), vec![node(1), "[::ffff:10.0.0.2]:7000".parse().unwrap(), node(3)], Instant::now());
-        known.add_own(node(2));
-        assert_eq!(firsts(&mut known, 4), [1, 3, 1, 3].map(|number| Some(node(number))));
-        known.add_own("[::ffff:10.0.0.1]:7000".parse().unwrap());
-        known.add_own(SocketAddr::from(([10, 0, 0, 3], 7001)));
-        assert_eq!(firsts(&mut known, 2), [Some(node(3)), Some(node(3))], "another port is another node");
-        known.add_own(node(3));
-        assert_eq!(firsts(&mut known, 1), [None]);
+        let mut cache = cache(0);
+        cache.learn(&service(), vec![node(1), "[::ffff:10.0.0.2]:7000".parse().unwrap(), node(3)], Instant::now());
+        cache.add_own(node(2));
+        assert_eq!(firsts(&mut cache, 4), [1, 3, 1, 3].map(|number| Some(node(number))));
+        cache.add_own("[::ffff:10.0.0.1]:7000".parse().unwrap());
+        cache.add_own(SocketAddr::from(([10, 0, 0, 3], 7001)));
+        assert_eq!(firsts(&mut cache, 2), [Some(node(3)), Some(node(3))], "another port is another node");
+        cache.add_own(node(3));
+        assert_eq!(firsts(&mut cache, 1), [None]);
     }
 
     #[test]
@@ -436,40 +436,40 @@ mod tests {
 
     #[test]
     fn address_leading_to_self_is_retried_with_backoff() {
-        let mut known = known(0);
+        let mut cache = cache(0);
         let mut now = Instant::now();
-        known.add_own(node(2));
-        known.learn(&service(), vec![node(1), node(2)], now + HOUR);
+        cache.add_own(node(2));
+        cache.learn(&service(), vec![node(1), node(2)], now + HOUR);
         for secs in [8, 16, 32, 64, 64] {
-            known.reached_itself(now, node(1));
-            known.reached_itself(now, node(2));
-            assert_eq!(known.next(now + Duration::from_secs(secs - 1), &service()), []);
+            cache.reached_itself(now, node(1));
+            cache.reached_itself(now, node(2));
+            assert_eq!(cache.next(now + Duration::from_secs(secs - 1), &service()), []);
             now += Duration::from_secs(secs);
-            assert_eq!(known.next(now, &service()), [node(1)], "the listening address stays excluded");
+            assert_eq!(cache.next(now, &service()), [node(1)], "the listening address stays excluded");
         }
-        known.reached_itself(now, node(1));
-        known.reached_another(node(1));
-        assert_eq!(known.next(now, &service()), [node(1)]);
-        known.reached_itself(now, node(1));
-        assert_eq!(known.next(now + MIN_OWN_BACKOFF, &service()), [node(1)], "the back-off starts over");
+        cache.reached_itself(now, node(1));
+        cache.reached_another(node(1));
+        assert_eq!(cache.next(now, &service()), [node(1)]);
+        cache.reached_itself(now, node(1));
+        assert_eq!(cache.next(now + MIN_OWN_BACKOFF, &service()), [node(1)], "the back-off starts over");
     }
 
     #[test]
     fn stored_resolver_results_are_bounded() {
-        let mut known = known(0);
+        let mut cache = cache(0);
         let start = Instant::now();
         for number in 0..=MAX_NAMES {
             let name = Address::new(format!("node{number}.example"), 7000);
-            known.learn(&name, vec![node(1)], start + HOUR + Duration::from_nanos(number as u64));
+            cache.learn(&name, vec![node(1)], start + HOUR + Duration::from_nanos(number as u64));
         }
-        assert_eq!(known.names.len(), MAX_NAMES);
-        assert!(known.fresh_until(&Address::new("node0.example", 7000)).is_none(), "the oldest name is evicted");
-        assert!(known.fresh_until(&Address::new("node1.example", 7000)).is_some());
+        assert_eq!(cache.names.len(), MAX_NAMES);
+        assert!(cache.fresh_until(&Address::new("node0.example", 7000)).is_none(), "the oldest name is evicted");
+        assert!(cache.fresh_until(&Address::new("node1.example", 7000)).is_some());
 
         let many = (0..=u16::try_from(MAX_ADDRESSES).unwrap()).map(|port| SocketAddr::from(([10, 0, 0, 1], port)));
-        known.learn(&service(), many.clone().collect(), start + HOUR);
-        assert_eq!(known.names[&service()].addresses.len(), MAX_ADDRESSES);
-        many.for_each(|address| known.add_own(address));
-        assert_eq!(known.own.len(), MAX_OWN_ADDRESSES);
+        cache.learn(&service(), many.clone().collect(), start + HOUR);
+        assert_eq!(cache.names[&service()].addresses.len(), MAX_ADDRESSES);
+        many.for_each(|address| cache.add_own(address));
+        assert_eq!(cache.own.len(), MAX_OWN_ADDRESSES);
     }
 }

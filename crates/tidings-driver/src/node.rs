@@ -40,7 +40,7 @@ use crate::runtime::Sleep;
 use crate::runtime::clock::Clock;
 use crate::runtime::signal::Signal;
 use crate::runtime::tally::Tally;
-use crate::seeds::{self, Dialled, Seeds};
+use crate::seeds::{self, DialResult, Seeds};
 use crate::stats::history::{Direction, History};
 use crate::stats::{Counters, DriverStats};
 use crate::transport::datagrams;
@@ -172,7 +172,7 @@ pub(crate) struct Dial {
 }
 
 /// The work for one iteration of the gossip loop, and the deadline of its next sleep.
-pub(crate) struct Turn {
+pub(crate) struct LoopWork {
     pub(crate) dials: Vec<Dial>,
     pub(crate) datagrams: Vec<Datagram>,
     pub(crate) deadline: Option<Instant>,
@@ -306,9 +306,9 @@ impl Shared {
     fn with_core<T>(&self, act: impl FnOnce(&mut Core, tidings_core::Instant) -> T) -> T {
         let mut core = self.lock();
         let now = self.clock.now();
-        self.tell_event_room(&mut core, now);
+        self.report_event_room(&mut core, now);
         let result = act(&mut core, now);
-        let news = self.drain(&mut core, now);
+        let to_log = self.drain(&mut core, now);
         let due = core.node.poll_timeout();
         let has_output = !core.outbox.is_empty() || !core.datagrams.is_empty();
         let wake = has_output || due.is_some_and(|due| core.armed.is_none_or(|armed| due < armed));
@@ -317,7 +317,7 @@ impl Shared {
         if wake {
             self.wake.notify(1);
         }
-        self.log(&news);
+        self.log(&to_log);
         result
     }
 
@@ -326,28 +326,28 @@ impl Shared {
     pub(crate) fn between_events<T>(&self, look: impl FnOnce(&Node, tidings_core::Instant) -> T) -> T {
         let mut core = self.lock();
         let now = self.clock.now();
-        let news = self.drain(&mut core, now);
+        let to_log = self.drain(&mut core, now);
         let result = look(&core.node, now);
         drop(core);
-        self.log(&news);
+        self.log(&to_log);
         result
     }
 
     /// Runs the core's due timers, and returns the packets to send and the next deadline. With `holds_overdue`, overdue
     /// timers do not run, so that the caller can first read the input that arrived during a stall.
-    pub(crate) fn turn(&self, holds_overdue: bool) -> Turn {
+    pub(crate) fn poll_work(&self, holds_overdue: bool) -> LoopWork {
         let mut core = self.lock();
         let now = self.clock.now();
         let due = core.node.poll_timeout().filter(|due| *due <= now);
         let has_held_timers = holds_overdue && due.is_some_and(|due| due + OVERDUE <= now);
         if due.is_some() && !has_held_timers {
-            self.tell_event_room(&mut core, now);
+            self.report_event_room(&mut core, now);
             core.node.handle_timeout(now);
         }
 
-        let news = self.drain(&mut core, now);
+        let to_log = self.drain(&mut core, now);
         core.armed = core.node.poll_timeout();
-        let turn = Turn {
+        let work = LoopWork {
             dials: std::mem::take(&mut core.outbox),
             datagrams: std::mem::take(&mut core.datagrams),
             deadline: core.armed.map(|armed| self.clock.system(armed)),
@@ -356,8 +356,8 @@ impl Shared {
         };
 
         drop(core);
-        self.log(&news);
-        turn
+        self.log(&to_log);
+        work
     }
 
     /// Stops opening exchanges. Those in the outbox, and any that the core requests later, are reported as cancelled.
@@ -368,14 +368,14 @@ impl Shared {
         for Dial { transmit, .. } in std::mem::take(&mut core.outbox) {
             core.close(now, transmit.exchange, Outcome::Cancelled);
         }
-        let news = self.drain(&mut core, now);
+        let to_log = self.drain(&mut core, now);
         drop(core);
-        self.log(&news);
+        self.log(&to_log);
     }
 
     /// Reports the free space in the event buffer to the core, which then pulls key-values no faster than subscribers
     /// read.
-    fn tell_event_room(&self, core: &mut Core, now: tidings_core::Instant) {
+    fn report_event_room(&self, core: &mut Core, now: tidings_core::Instant) {
         let room = self.bus.room(now);
         if core.event_room != room {
             core.event_room = room;
@@ -385,7 +385,7 @@ impl Shared {
 
     /// Dispatches the core's outputs: packets to the outbox, aborts to their exchanges, events to the subscribers, and
     /// responses to their callers. Returns the items to log after unlocking.
-    fn drain(&self, core: &mut Core, now: tidings_core::Instant) -> News {
+    fn drain(&self, core: &mut Core, now: tidings_core::Instant) -> DeferredLog {
         while let Some(transmit) = core.node.poll_transmit() {
             let control = core.register(transmit.exchange);
             if !core.sending {
@@ -410,19 +410,19 @@ impl Shared {
             }
         }
 
-        let mut news = News::default();
+        let mut to_log = DeferredLog::default();
         while let Some(carried) = core.node.poll_carried() {
             let is_seed = matches!(&carried.address, Recipient::Node(address) if core.node.seeds().contains(address));
-            news.carried.push((carried, is_seed));
+            to_log.carried.push((carried, is_seed));
         }
 
         while let Some(event) = core.node.poll_event() {
             let event = Arc::new(event);
             self.follow(core, &event, now);
             self.bus.publish(&event);
-            news.events.push(event);
+            to_log.events.push(event);
         }
-        if !news.events.is_empty() {
+        if !to_log.events.is_empty() {
             self.bus.changes.notify(usize::MAX);
         }
         self.milestones.notify(&core.node);
@@ -437,18 +437,18 @@ impl Shared {
         if let Some(recording) = &self.recording {
             recording.notice(&core.node);
         }
-        news
+        to_log
     }
 
     /// Updates the attendance and marks stale members after an event.
     fn follow(&self, core: &mut Core, event: &tidings_core::Event, now: tidings_core::Instant) {
         if event.sequence == core.last_event + 1 {
             core.attendance.note(&event.kind, &core.node, now);
-            self.bus.readers.note(&event.kind, core.node.id());
+            self.bus.observers.note(&event.kind, core.node.id());
         } else {
             // The core drops events if one input causes more than it queues.
             core.attendance.catch_up(&core.node, now);
-            self.bus.readers.mark_everyone();
+            self.bus.observers.mark_everyone();
         }
         core.last_event = event.sequence;
     }
@@ -459,12 +459,12 @@ impl Shared {
         act(&mut self.lock().node)
     }
 
-    fn log(&self, news: &News) {
-        for (carried, is_seed) in &news.carried {
+    fn log(&self, to_log: &DeferredLog) {
+        for (carried, is_seed) in &to_log.carried {
             datagrams::note(self, carried, *is_seed);
         }
 
-        for event in &news.events {
+        for event in &to_log.events {
             let kind = &event.kind;
             match kind {
                 EventKind::KeyChanged { .. } => debug!(parent: &self.span, "{kind:#}"),
@@ -488,18 +488,18 @@ impl Shared {
     }
 
     /// Records how a dial of a seed ended, and logs repeated failures and recoveries.
-    pub(crate) fn note_seed(&self, seed: &Address, dialled: Dialled<'_>) {
-        let is_this_node = matches!(dialled, Dialled::ThisNode);
+    pub(crate) fn note_seed(&self, seed: &Address, dialled: DialResult<'_>) {
+        let is_this_node = matches!(dialled, DialResult::ThisNode);
         // A name that stands for all members leads to this node too.
         if is_this_node && self.names.has_other_addresses(seed) {
             return;
         }
 
         match self.seeds.dialled(self.clock.system_now(), seed, dialled) {
-            Some(seeds::News::Unreachable { reason, consecutive_failures }) => {
+            Some(seeds::Transition::Unreachable { reason, consecutive_failures }) => {
                 warn!(parent: &self.span, "seed {seed} does not answer ({consecutive_failures} tries): {reason}");
             }
-            Some(seeds::News::ReachableAgain) => info!(parent: &self.span, "seed {seed} answers again"),
+            Some(seeds::Transition::ReachableAgain) => info!(parent: &self.span, "seed {seed} answers again"),
             None => {}
         }
         if is_this_node {
@@ -532,7 +532,7 @@ impl Shared {
 
 /// The outputs of the core that are logged and counted after the lock is released.
 #[derive(Default)]
-struct News {
+struct DeferredLog {
     events: Vec<Arc<tidings_core::Event>>,
     /// Finished exchanges over UDP, each with a flag for whether the peer is a seed.
     carried: Vec<(Carried, bool)>,

@@ -62,7 +62,7 @@ pub(crate) fn failures(seeds: &[Seed]) -> String {
 
 /// How a dial of a seed ended.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Dialled<'a> {
+pub(crate) enum DialResult<'a> {
     Answered,
     ThisNode,
     Failed { outcome: Outcome, reason: &'a str },
@@ -70,7 +70,7 @@ pub(crate) enum Dialled<'a> {
 
 /// A change in a seed's state that should be logged.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum News {
+pub(crate) enum Transition {
     Unreachable { reason: String, consecutive_failures: u32 },
     ReachableAgain,
 }
@@ -93,24 +93,26 @@ struct Record {
 
 impl Seeds {
     /// Records how a dial of a seed ended.
-    pub(crate) fn dialled(&self, now: Instant, seed: &Address, dialled: Dialled<'_>) -> Option<News> {
+    pub(crate) fn dialled(&self, now: Instant, seed: &Address, dialled: DialResult<'_>) -> Option<Transition> {
         let mut records = self.lock();
         let record = records.entry(seed.clone()).or_default();
         record.failed = None;
         match dialled {
-            Dialled::Answered => {
+            DialResult::Answered => {
                 record.answered = Some(now);
                 let before = std::mem::replace(&mut record.state, SeedState::Reachable);
                 match before {
-                    SeedState::Unreachable { consecutive_failures: WARNED_AFTER.., .. } => Some(News::ReachableAgain),
+                    SeedState::Unreachable { consecutive_failures: WARNED_AFTER.., .. } => {
+                        Some(Transition::ReachableAgain)
+                    }
                     _ => None,
                 }
             }
-            Dialled::ThisNode => {
+            DialResult::ThisNode => {
                 record.state = SeedState::ThisNode;
                 None
             }
-            Dialled::Failed { outcome, reason } => {
+            DialResult::Failed { outcome, reason } => {
                 record.failed = Some((outcome, now));
                 record.fail(now, reason)
             }
@@ -139,7 +141,7 @@ impl Seeds {
 }
 
 impl Record {
-    fn fail(&mut self, now: Instant, reason: &str) -> Option<News> {
+    fn fail(&mut self, now: Instant, reason: &str) -> Option<Transition> {
         let (since, before) = match self.state {
             SeedState::Unreachable { since, consecutive_failures, .. } => (since, consecutive_failures),
             _ => (now, 0),
@@ -149,10 +151,10 @@ impl Record {
         let consecutive_failures = before.saturating_add(1);
         self.state = SeedState::Unreachable { reason: reason.clone(), since, consecutive_failures };
 
-        let is_told = consecutive_failures >= WARNED_AFTER
+        let should_log = consecutive_failures >= WARNED_AFTER
             && consecutive_failures.is_power_of_two()
             && consecutive_failures.ilog2() % 2 == 0;
-        if is_told { Some(News::Unreachable { reason, consecutive_failures }) } else { None }
+        if should_log { Some(Transition::Unreachable { reason, consecutive_failures }) } else { None }
     }
 
     fn into_seed(self, now: Instant, address: &Address) -> Seed {
@@ -173,7 +175,7 @@ mod tests {
 
     use super::*;
 
-    const REFUSED: Dialled<'static> = Dialled::Failed { outcome: Outcome::Refused, reason: "connection refused" };
+    const REFUSED: DialResult<'static> = DialResult::Failed { outcome: Outcome::Refused, reason: "connection refused" };
 
     fn seed() -> Address {
         Address::new("seed.example", 7000)
@@ -183,7 +185,7 @@ mod tests {
     fn failing_seed_is_logged_with_backoff_until_it_answers() {
         let (seeds, start) = (Seeds::default(), Instant::now());
         let told: Vec<u32> = (1..=300)
-            .filter(|_| matches!(seeds.dialled(start, &seed(), REFUSED), Some(News::Unreachable { .. })))
+            .filter(|_| matches!(seeds.dialled(start, &seed(), REFUSED), Some(Transition::Unreachable { .. })))
             .collect();
         assert_eq!(told, [4, 16, 64, 256]);
         let minute = Duration::from_secs(60);
@@ -199,18 +201,22 @@ mod tests {
         assert_eq!((reason.as_str(), *since, *consecutive_failures), ("connection refused", start, 300));
         assert_eq!(*failure, Some(DialFailure::new(Outcome::Refused, minute, 300)));
 
-        assert_eq!(seeds.dialled(start, &seed(), Dialled::Answered), Some(News::ReachableAgain));
-        assert_eq!(seeds.dialled(start, &seed(), Dialled::Answered), None);
+        assert_eq!(seeds.dialled(start, &seed(), DialResult::Answered), Some(Transition::ReachableAgain));
+        assert_eq!(seeds.dialled(start, &seed(), DialResult::Answered), None);
         let answers = Seed { address: seed(), state: SeedState::Reachable, answered: Some(start), failure: None };
         assert_eq!(seeds.read(start, &[seed()]), [answers]);
         assert_eq!(seeds.dialled(start, &seed(), REFUSED), None);
-        assert_eq!(seeds.dialled(start, &seed(), Dialled::Answered), None, "no recovery is logged without a warning");
+        assert_eq!(
+            seeds.dialled(start, &seed(), DialResult::Answered),
+            None,
+            "no recovery is logged without a warning"
+        );
     }
 
     #[test]
     fn seed_failures_exclude_own_address_and_removed_seeds() {
         let (seeds, now) = (Seeds::default(), Instant::now());
-        seeds.dialled(now, &seed(), Dialled::ThisNode);
+        seeds.dialled(now, &seed(), DialResult::ThisNode);
         assert_eq!(seeds.read(now, &[seed()])[0].state, SeedState::ThisNode);
         seeds.keep(&[]);
         assert_eq!(seeds.read(now, &[seed()])[0].state, SeedState::Untried);

@@ -26,7 +26,7 @@ use crate::node::{Shared, SharedSettings};
 use crate::record::{self, RecordFile};
 use crate::runtime::Runtime;
 use crate::runtime::clock::Clock;
-use crate::seeds::remembered::{Memory, Remembered, remember};
+use crate::seeds::remembered::{Remembered, StoredMembers, remember};
 use crate::transport::Transport;
 use crate::transport::bind::Bound;
 use crate::transport::port::Port;
@@ -77,14 +77,14 @@ impl<R: Runtime> Builder<R> {
         };
         let advertised = advertised_address(&advertised, local_addr.port())?;
 
-        let memory = match self.remembered.take() {
-            Some(path) => Some(Memory::read::<R>(path).await),
+        let stored = match self.remembered.take() {
+            Some(path) => Some(StoredMembers::read::<R>(path).await),
             None => None,
         };
 
         let clock = Clock::start(R::now, R::suspended);
         let (node, protection, seed) = self.node(advertised, seeds, tls, clock)?;
-        let remembered = memory.map(|memory| Remembered::new::<R>(memory, &node));
+        let remembered = stored.map(|stored| Remembered::new::<R>(stored, &node));
         let map = self.participation(&node)?;
 
         let mut node = record::machine(node);

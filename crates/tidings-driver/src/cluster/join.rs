@@ -104,14 +104,14 @@ pub(crate) struct FailedDial {
 pub(crate) async fn dial_all(shared: &Shared, addresses: Vec<Address>) -> Result<NodeId, Vec<FailedDial>> {
     let mut waiting = VecDeque::from(addresses);
     // Leave half of the concurrent exchanges to this node's regular gossip.
-    let (timeout, most) =
+    let (timeout, max_open) =
         shared.read(|node, _| (node.config().exchange_timeouts.total, node.config().max_concurrent_gossip.div_ceil(2)));
 
     let mut tried = Vec::new();
     let mut open = Vec::new();
 
     loop {
-        while open.len() < most
+        while open.len() < max_open
             && let Some(address) = waiting.pop_front()
         {
             match shared.dial(&address) {
@@ -143,7 +143,7 @@ async fn answer(
     exchange: Arc<Control>,
     deadline: Instant,
 ) -> Result<NodeId, FailedDial> {
-    let (outcome, reason) = match shared.by(deadline, exchange.over()).await {
+    let (outcome, reason) = match shared.by(deadline, exchange.wait_for_end()).await {
         Some(Ok(peer)) => return Ok(peer.clone()),
         Some(Err(failure)) => failure.clone(),
         None if shared.stopped.is_raised() => (Outcome::Cancelled, "this node was shut down".to_owned()),

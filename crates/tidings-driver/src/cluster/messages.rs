@@ -141,24 +141,24 @@ impl<R: Runtime> Cluster<R> {
     fn awaited(
         &self,
         act: impl FnOnce(&mut crate::record::Machine, tidings_core::Instant) -> Result<MessageId, MessageError>,
-    ) -> Result<Waiting, MessageError> {
+    ) -> Result<PendingResponses, MessageError> {
         let shared = self.shared();
         if shared.stopping.is_raised() {
             return Err(MessageError::Stopped);
         }
         let (message, awaited) = shared.await_responses(act)?;
-        Ok(Waiting { message, awaited, shared: Arc::clone(shared) })
+        Ok(PendingResponses { message, awaited, shared: Arc::clone(shared) })
     }
 }
 
 /// A sent message or query whose responses are awaited.
-struct Waiting {
+struct PendingResponses {
     message: MessageId,
     awaited: Arc<Responses>,
     shared: Arc<Shared>,
 }
 
-impl Waiting {
+impl PendingResponses {
     /// Waits for the next response. Returns `None` once the node has stopped.
     async fn next(&self) -> Option<Response> {
         let stopped = async {
@@ -181,7 +181,7 @@ pub struct Answer {
 
 /// The answers to a [`query`](Cluster::query), in the order of their arrival. Dropping it ends the query.
 #[must_use = "dropping the answers ends the query"]
-pub struct Answers(Waiting);
+pub struct Answers(PendingResponses);
 
 impl Answers {
     /// Waits for the next answer. Returns `None` when the deadline has passed or the node has stopped. Dropping the

@@ -2,7 +2,7 @@
 
 use super::Cluster;
 use crate::encryption::tls::TlsError;
-use crate::encryption::tls::renewal::{Occasion, reload};
+use crate::encryption::tls::renewal::{ReloadCause, reload};
 use crate::runtime::Runtime;
 
 impl<R: Runtime> Cluster<R> {
@@ -18,7 +18,7 @@ impl<R: Runtime> Cluster<R> {
     /// Returns an error if a file is invalid, if the settings do not come from files, or if the new files would [cut
     /// this node off](TlsError::CutsOff) from a live member. The node then keeps its current certificates.
     pub fn reload_tls(&self) -> Result<(), TlsError> {
-        reload(self.shared(), Occasion::Asked).map(drop)
+        reload(self.shared(), ReloadCause::Asked).map(drop)
     }
 
     /// Like [`reload_tls`](Cluster::reload_tls), but applies the files even if that cuts this node off from live
@@ -31,6 +31,6 @@ impl<R: Runtime> Cluster<R> {
     /// Returns an error if a file is invalid, or if the settings do not come from files. The node then keeps its
     /// current certificates.
     pub fn force_reload_tls(&self) -> Result<Vec<String>, TlsError> {
-        reload(self.shared(), Occasion::Forced)
+        reload(self.shared(), ReloadCause::Forced)
     }
 }

@@ -311,9 +311,9 @@ impl<R: Runtime> Cluster<R> {
     /// Calls `look` with the locked node whenever members of `interest` are stale, until there is a result.
     async fn find<T>(&self, interest: Interest, look: impl Fn(&Node, Instant, &Stale) -> Option<T>) -> T {
         let shared = self.shared();
-        let reader = shared.bus.readers.add(interest);
+        let observer = shared.bus.observers.add(interest);
         poll_fn(|context| {
-            let stale = reader.take(context.waker());
+            let stale = observer.take(context.waker());
             if stale.is_empty() {
                 return Poll::Pending;
             }

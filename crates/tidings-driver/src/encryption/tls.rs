@@ -28,7 +28,7 @@ pub(crate) use endpoint::Endpoint;
 pub(crate) use refusal::Refusal;
 
 use configs::PemFiles;
-use sessions::Dialled;
+use sessions::ClientSessions;
 
 /// A node's certificate, and how it verifies its peers; see [`Builder::tls`](crate::Builder::tls).
 ///
@@ -63,7 +63,7 @@ struct Configs {
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
     /// The client's session caches. `None` if the user supplied the configurations, which then control resumption.
-    dialled: Option<Arc<Dialled>>,
+    client_sessions: Option<Arc<ClientSessions>>,
 }
 
 impl Tls {
@@ -93,7 +93,7 @@ impl Tls {
     /// The client configuration needs a client certificate. If you enable session resumption, resumed sessions do not
     /// verify certificates again. To renew certificates, use a rustls certificate resolver.
     pub fn from_configs(server: Arc<ServerConfig>, client: Arc<ClientConfig>) -> Tls {
-        Tls::new(Source::Configs(Configs { server, client, dialled: None }))
+        Tls::new(Source::Configs(Configs { server, client, client_sessions: None }))
     }
 
     fn new(source: Source) -> Tls {

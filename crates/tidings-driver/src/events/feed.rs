@@ -15,9 +15,9 @@ type Item = Result<Event, Lagged>;
 type Filter = Box<dyn Fn(&EventKind) -> bool + Send>;
 
 /// The subscription of a node's hooks. Never lock the node while holding this lock: the publisher does the reverse.
-pub(super) struct Feed(Mutex<Reader>);
+pub(super) struct Feed(Mutex<FeedState>);
 
-struct Reader {
+struct FeedState {
     events: Subscription,
     is_wanted: Filter,
     /// The item that the publisher has read for the hooks.
@@ -30,7 +30,7 @@ impl Feed {
     /// Subscribes to the wanted events from now on. A node has at most one feed.
     pub(super) fn new(shared: &Arc<Shared>, is_wanted: Filter) -> Arc<Feed> {
         let events = Subscription::new(shared, None);
-        let feed = Arc::new(Feed(Mutex::new(Reader { events, is_wanted, ready: None, waker: None })));
+        let feed = Arc::new(Feed(Mutex::new(FeedState { events, is_wanted, ready: None, waker: None })));
         let is_first = shared.bus.feed.set(Arc::downgrade(&feed)).is_ok();
         debug_assert!(is_first, "the node has a feed already");
         feed
@@ -38,22 +38,22 @@ impl Feed {
 
     /// Returns the next wanted event or gap, or `None` once the node has stopped and all events are read.
     pub(super) fn poll_next(&self, context: &Context<'_>) -> Poll<Option<Item>> {
-        let mut reader = self.reader();
-        let next = reader.read();
-        reader.waker = if next.is_pending() { Some(context.waker().clone()) } else { None };
+        let mut state = self.lock();
+        let next = state.read();
+        state.waker = if next.is_pending() { Some(context.waker().clone()) } else { None };
         next
     }
 
     /// Wakes the hooks if they wait and have something to do. Call it after each event, and after closing the bus.
     pub(super) fn notify(&self) {
-        let mut reader = self.reader();
-        if reader.waker.is_none() {
+        let mut state = self.lock();
+        if state.waker.is_none() {
             return;
         }
-        let Poll::Ready(item) = reader.read() else { return };
-        reader.ready = item;
-        let waker = reader.waker.take();
-        drop(reader);
+        let Poll::Ready(item) = state.read() else { return };
+        state.ready = item;
+        let waker = state.waker.take();
+        drop(state);
         if let Some(waker) = waker {
             waker.wake();
         }
@@ -61,15 +61,15 @@ impl Feed {
 
     /// Returns the sequence number of the last event that was read or lost.
     pub(super) fn position(&self) -> u64 {
-        self.reader().events.position()
+        self.lock().events.position()
     }
 
-    fn reader(&self) -> MutexGuard<'_, Reader> {
+    fn lock(&self) -> MutexGuard<'_, FeedState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Reader {
+impl FeedState {
     fn read(&mut self) -> Poll<Option<Item>> {
         // Look first, because a last event may arrive between an empty read and the close.
         let is_closed = self.events.receiver.is_closed();

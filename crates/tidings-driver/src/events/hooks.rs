@@ -66,7 +66,7 @@ impl Hooks {
             match item {
                 Ok(event) => {
                     if event.sequence > self.members_until || matches!(event.kind, EventKind::KeyChanged { .. }) {
-                        self.tell(&event.kind, |node| member(&shared, node), &shared.counters.hooks);
+                        self.dispatch(&event.kind, |node| member(&shared, node), &shared.counters.hooks);
                     }
                 }
                 Err(lagged) => self.catch_up(&shared, &feed, lagged),
@@ -77,7 +77,7 @@ impl Hooks {
     }
 
     /// Calls the hooks for one event. `look` returns a member's current state.
-    fn tell(&mut self, event: &EventKind, look: impl Fn(&NodeId) -> Option<Member>, counters: &HookCounters) {
+    fn dispatch(&mut self, event: &EventKind, look: impl Fn(&NodeId) -> Option<Member>, counters: &HookCounters) {
         match event {
             EventKind::NodeJoined { node } => self.joined(node, counters),
             EventKind::NodeLeft { node } => self.left(node, counters),
@@ -201,11 +201,11 @@ mod tests {
 
     #[test]
     fn hooks_pair_joins_with_departures_and_survive_panics() {
-        let told = Arc::new(Mutex::new(Vec::new()));
+        let calls = Arc::new(Mutex::new(Vec::new()));
         let hook = |what: &'static str| -> OnNode {
-            let told = Arc::clone(&told);
+            let calls = Arc::clone(&calls);
             Box::new(move |node| {
-                told.lock().unwrap().push(format!("{what} {}", node.generation_id()));
+                calls.lock().unwrap().push(format!("{what} {}", node.generation_id()));
             })
         };
         let mut hooks = Hooks { join: vec![hook("join")], leave: vec![hook("leave")], ..Hooks::default() };
@@ -222,10 +222,10 @@ mod tests {
             EventKind::NodeJoined { node: id("a", 3) },
             EventKind::NodeLeft { node: id("a", 3) },
         ] {
-            hooks.tell(&event, |_| None, &counters);
+            hooks.dispatch(&event, |_| None, &counters);
         }
         let expected = ["join 1", "leave 1", "join 2", "death 2", "join 3", "leave 3"];
-        assert_eq!(*told.lock().unwrap(), expected);
+        assert_eq!(*calls.lock().unwrap(), expected);
         assert_eq!((counters.calls.get(), counters.panics.get()), (7, 1));
     }
 }

@@ -1,6 +1,6 @@
-//! Tracks, for each reader, which members may have changed since it last looked.
+//! Tracks, for each observer, which members may have changed since it last looked.
 //!
-//! Groups, streams of changes, watches and waits are all such readers. A write costs nothing for a reader that has
+//! Groups, streams of changes, watches and waits are all such observers. A write costs nothing for an observer that has
 //! named other keys.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,10 +11,10 @@ use std::task::Waker;
 
 use tidings_core::{EventKind, NodeId};
 
-/// The most ids that are kept for one reader. Beyond that, the reader looks at all members.
+/// The most ids that are kept for one observer. Beyond that, the observer looks at all members.
 const MAX_IDS: usize = 1024;
 
-/// The members that a reader has to look at again.
+/// The members that an observer has to look at again.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Stale {
     Members(BTreeSet<NodeId>),
@@ -38,7 +38,7 @@ impl Stale {
     }
 }
 
-/// What makes a member stale for a reader, besides a change of its liveness or identity. By default, no write does.
+/// What makes a member stale for an observer, besides a change of its liveness or identity. By default, no write does.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Interest {
     pub(crate) keys: Vec<String>,
@@ -57,17 +57,17 @@ impl Interest {
     }
 }
 
-/// A reader's registration. Dropping it ends the tracking.
-pub(crate) struct Reader {
-    readers: Readers,
+/// An observer's registration. Dropping it ends the tracking.
+pub(crate) struct Observer {
+    observers: Observers,
     number: u64,
     own_changes: Arc<AtomicU64>,
 }
 
-impl Reader {
+impl Observer {
     /// Takes the stale members. The next member that becomes stale wakes `waker`.
     pub(crate) fn take(&self, waker: &Waker) -> Stale {
-        let mut registry = self.readers.lock();
+        let mut registry = self.observers.lock();
         let is_closed = registry.is_closed;
         let Some(entry) = registry.entries.get_mut(&self.number) else { return Stale::Closed };
         let former_waker = entry.waker.replace(waker.clone());
@@ -85,9 +85,9 @@ impl Reader {
     }
 }
 
-impl Drop for Reader {
+impl Drop for Observer {
     fn drop(&mut self) {
-        let entry = self.readers.lock().remove(self.number);
+        let entry = self.observers.lock().remove(self.number);
         drop(entry);
     }
 }
@@ -122,9 +122,9 @@ impl Entry {
 #[derive(Default)]
 struct Registry {
     entries: BTreeMap<u64, Entry>,
-    /// The readers that have named each key.
+    /// The observers that have named each key.
     by_key: BTreeMap<String, BTreeSet<u64>>,
-    /// The readers that have named each prefix.
+    /// The observers that have named each prefix.
     by_prefix: BTreeMap<String, BTreeSet<u64>>,
     next_number: u64,
     is_closed: bool,
@@ -172,15 +172,15 @@ fn unindex(index: &mut BTreeMap<String, BTreeSet<u64>>, texts: &[String], number
     }
 }
 
-/// All readers of one node.
+/// All observers of one node.
 ///
-/// Wakers are called and dropped outside the lock, because either may drop a task that owns a [`Reader`].
+/// Wakers are called and dropped outside the lock, because either may drop a task that owns a [`Observer`].
 #[derive(Clone, Default)]
-pub(crate) struct Readers(Arc<Mutex<Registry>>);
+pub(crate) struct Observers(Arc<Mutex<Registry>>);
 
-impl Readers {
-    /// Registers a reader, for which all members are stale at first.
-    pub(crate) fn add(&self, interest: Interest) -> Reader {
+impl Observers {
+    /// Registers an observer, for which all members are stale at first.
+    pub(crate) fn add(&self, interest: Interest) -> Observer {
         let own_changes = Arc::<AtomicU64>::default();
         let entry = Entry { interest, stale: Stale::Everyone, waker: None, own_changes: Arc::clone(&own_changes) };
 
@@ -188,7 +188,7 @@ impl Readers {
         let number = registry.next_number;
         registry.next_number += 1;
         registry.insert(number, entry);
-        Reader { readers: self.clone(), number, own_changes }
+        Observer { observers: self.clone(), number, own_changes }
     }
 
     /// Marks the members that `event` concerns as stale. `own` is this node's id.
@@ -210,7 +210,7 @@ impl Readers {
         wakers.into_iter().for_each(Waker::wake);
     }
 
-    /// Ends all readers, including those created later.
+    /// Ends all observers, including those created later.
     pub(crate) fn close(&self) {
         self.lock().is_closed = true;
         self.mark_everyone();
@@ -227,30 +227,30 @@ mod tests {
 
     use super::*;
 
-    fn join(readers: &Readers, number: usize) {
+    fn join(observers: &Observers, number: usize) {
         let id = |name: &str| NodeId::new(name, 1, Address::new("host", 1));
-        readers.note(&EventKind::NodeJoined { node: id(&format!("node-{number}")) }, &id("own"));
+        observers.note(&EventKind::NodeJoined { node: id(&format!("node-{number}")) }, &id("own"));
     }
 
     #[test]
     fn unread_change_stream_keeps_a_bounded_id_set() {
-        let readers = Readers::default();
-        let [at_limit, past_limit] = [(); 2].map(|()| readers.add(Interest::all_keys()));
-        assert!([&at_limit, &past_limit].iter().all(|reader| reader.take(Waker::noop()) == Stale::Everyone));
+        let observers = Observers::default();
+        let [at_limit, past_limit] = [(); 2].map(|()| observers.add(Interest::all_keys()));
+        assert!([&at_limit, &past_limit].iter().all(|observer| observer.take(Waker::noop()) == Stale::Everyone));
 
-        (0..MAX_IDS).for_each(|number| join(&readers, number));
+        (0..MAX_IDS).for_each(|number| join(&observers, number));
         assert!(matches!(at_limit.take(Waker::noop()), Stale::Members(ids) if ids.len() == MAX_IDS));
 
-        join(&readers, MAX_IDS);
+        join(&observers, MAX_IDS);
         assert_eq!(past_limit.take(Waker::noop()), Stale::Everyone);
     }
 
     #[test]
-    fn dropped_readers_leave_nothing_behind() {
-        let readers = Readers::default();
-        drop([Interest::key("a"), Interest::key("a"), Interest::all_keys()].map(|interest| readers.add(interest)));
+    fn dropped_observers_leave_nothing_behind() {
+        let observers = Observers::default();
+        drop([Interest::key("a"), Interest::key("a"), Interest::all_keys()].map(|interest| observers.add(interest)));
 
-        let registry = readers.lock();
+        let registry = observers.lock();
         assert!(registry.entries.is_empty() && registry.by_key.is_empty() && registry.by_prefix.is_empty());
     }
 }

@@ -13,7 +13,7 @@ use futures_lite::stream;
 use tidings_core::{Member, NodeId};
 
 use crate::cluster::{live, live_values};
-use crate::events::stale::{Interest, Reader, Stale};
+use crate::events::stale::{Interest, Observer, Stale};
 use crate::node::Shared;
 
 /// A value derived from the cluster's state, with a stream of its changes. It starts with the current value.
@@ -80,9 +80,9 @@ impl Watch<Vec<NodeId>> {
             return Watch::new(shared, live_by_predicate, PartialEq::eq, Trigger::AnyEvent(None));
         }
 
-        let reader = shared.bus.readers.add(Interest::default());
+        let observer = shared.bus.observers.add(Interest::default());
         let update: Update<_> =
-            Box::new(move |shared, _, waker| (!reader.take(waker).is_empty()).then(|| live_by_predicate(shared)));
+            Box::new(move |shared, _, waker| (!observer.take(waker).is_empty()).then(|| live_by_predicate(shared)));
         Watch::new(shared, live_by_predicate, PartialEq::eq, Trigger::Stale(update))
     }
 }
@@ -119,10 +119,10 @@ impl Watch<Vec<Member>> {
 impl Watch<Values> {
     /// The values of `key` at the live members.
     pub(crate) fn key(shared: &Arc<Shared>, key: String) -> Watch<Values> {
-        let reader = shared.bus.readers.add(Interest::key(&key));
+        let observer = shared.bus.observers.add(Interest::key(&key));
         let watched = key.clone();
         let update: Update<_> =
-            Box::new(move |shared, last, waker| next_values(shared, &reader, &watched, last, waker));
+            Box::new(move |shared, last, waker| next_values(shared, &observer, &watched, last, waker));
 
         let look = move |shared: &Shared| shared.read(|node, now| live_values(node, now, &Stale::Everyone, &key));
         Watch::new(shared, look, PartialEq::eq, Trigger::Stale(update))
@@ -130,10 +130,16 @@ impl Watch<Values> {
 }
 
 /// Returns `last` with the current values of the stale members, or `None` if there are none.
-fn next_values(shared: &Shared, reader: &Reader, key: &str, last: Option<&Values>, waker: &Waker) -> Option<Values> {
+fn next_values(
+    shared: &Shared,
+    observer: &Observer,
+    key: &str,
+    last: Option<&Values>,
+    waker: &Waker,
+) -> Option<Values> {
     // Both under one lock, so that the result is the state of one moment.
     let (mut values, stale) = shared.read(|node, now| {
-        let stale = reader.take(waker);
+        let stale = observer.take(waker);
         (live_values(node, now, &stale, key), stale)
     });
     if stale.is_empty() {

@@ -67,7 +67,7 @@ impl Control {
     }
 
     /// Waits until the exchange has ended. If the node stopped before the exchange started, this never completes.
-    pub(crate) async fn over(&self) -> &End {
+    pub(crate) async fn wait_for_end(&self) -> &End {
         self.ended.wait().await;
         match self.end.get() {
             Some(end) => end,

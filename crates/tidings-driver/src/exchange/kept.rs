@@ -65,32 +65,36 @@ pub(crate) struct Secured {
 }
 
 /// The event that ends the wait on an idle connection.
-pub(crate) enum Turn {
+pub(crate) enum IdleEvent {
     /// This node opens another exchange.
-    Ask(Transmit),
+    Outbound(Transmit),
     /// The peer opens another exchange with this packet.
-    Answer(Bytes, Traffic),
+    Inbound(Bytes, Traffic),
     /// The connection must close, and the core gets this outcome.
-    End(Outcome),
+    Close(Outcome),
 }
 
 /// Waits for the next exchange on an idle connection, or for its end.
-pub(crate) async fn next_turn<R: Runtime>(shared: &Shared, secured: &mut Secured, control: &Control) -> Turn {
+pub(crate) async fn next_idle_event<R: Runtime>(
+    shared: &Shared,
+    secured: &mut Secured,
+    control: &Control,
+) -> IdleEvent {
     let Secured { connection, lease, .. } = secured;
     let given_up = async {
         or(lease.end::<R>(), async {
             control.wait().await;
         })
         .await;
-        Turn::End(Outcome::Cancelled)
+        IdleEvent::Close(Outcome::Cancelled)
     };
     let read = async {
         let traffic = Traffic::default();
         match connection.receive(shared, &traffic).await {
-            Ok(_) if shared.stopping.is_raised() => Turn::End(Outcome::Cancelled),
-            Ok(packet) => Turn::Answer(packet, traffic),
-            Err(failure) => Turn::End(connection.link().outcome(failure.reason())),
+            Ok(_) if shared.stopping.is_raised() => IdleEvent::Close(Outcome::Cancelled),
+            Ok(packet) => IdleEvent::Inbound(packet, traffic),
+            Err(failure) => IdleEvent::Close(connection.link().outcome(failure.reason())),
         }
     };
-    or(given_up, or(read, async { Turn::Ask(control.next_transmit().await) })).await
+    or(given_up, or(read, async { IdleEvent::Outbound(control.next_transmit().await) })).await
 }

@@ -16,35 +16,35 @@ pub(crate) struct LogLimiter(Mutex<BTreeMap<(String, String), Instant>>);
 
 impl LogLimiter {
     /// Returns whether to log `reason` for `peer`, which is the case at most once per [`REMIND_AFTER`].
-    pub(crate) fn is_news(&self, now: Instant, peer: String, reason: String) -> bool {
-        let mut told = self.told();
+    pub(crate) fn should_log(&self, now: Instant, peer: String, reason: String) -> bool {
+        let mut logged = self.logged();
         let refusal = (peer, reason);
-        if told.get(&refusal).is_some_and(|at| now.saturating_duration_since(*at) < REMIND_AFTER) {
+        if logged.get(&refusal).is_some_and(|at| now.saturating_duration_since(*at) < REMIND_AFTER) {
             return false;
         }
-        if told.len() >= MAX_ENTRIES {
-            told.clear();
+        if logged.len() >= MAX_ENTRIES {
+            logged.clear();
         }
-        told.insert(refusal, now);
+        logged.insert(refusal, now);
         true
     }
 
     /// Returns whether `peer` has been failing for `time`. The first call starts the timer.
-    pub(crate) fn is_lasting(&self, now: Instant, peer: String, time: Duration) -> bool {
-        let mut told = self.told();
-        if told.len() >= MAX_ENTRIES {
-            told.clear();
+    pub(crate) fn has_failed_for(&self, now: Instant, peer: String, time: Duration) -> bool {
+        let mut logged = self.logged();
+        if logged.len() >= MAX_ENTRIES {
+            logged.clear();
         }
-        let since = *told.entry((peer, String::new())).or_insert(now);
+        let since = *logged.entry((peer, String::new())).or_insert(now);
         now.saturating_duration_since(since) >= time
     }
 
     /// Clears the entries of `peer` after a successful exchange, so that its next failure is logged again.
     pub(crate) fn forget(&self, peer: &str) {
-        self.told().retain(|(refused, _), _| refused != peer);
+        self.logged().retain(|(refused, _), _| refused != peer);
     }
 
-    fn told(&self) -> MutexGuard<'_, BTreeMap<(String, String), Instant>> {
+    fn logged(&self) -> MutexGuard<'_, BTreeMap<(String, String), Instant>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -57,20 +57,20 @@ mod tests {
     #[test]
     fn repeated_refusal_is_logged_periodically() {
         let (log_limiter, start) = (LogLimiter::default(), Instant::now());
-        let is_news = |seconds, peer: &str, reason: &str| {
-            log_limiter.is_news(start + Duration::from_secs(seconds), peer.into(), reason.into())
+        let should_log = |seconds, peer: &str, reason: &str| {
+            log_limiter.should_log(start + Duration::from_secs(seconds), peer.into(), reason.into())
         };
-        let told = (0..3_600).filter(|second| is_news(*second, "a", "another cluster")).count();
-        assert_eq!(told, 6, "once in ten minutes");
-        assert!(is_news(3_600, "b", "another cluster") && is_news(3_600, "a", "no TLS"));
+        let logged = (0..3_600).filter(|second| should_log(*second, "a", "another cluster")).count();
+        assert_eq!(logged, 6, "once in ten minutes");
+        assert!(should_log(3_600, "b", "another cluster") && should_log(3_600, "a", "no TLS"));
         log_limiter.forget("a");
-        assert!(is_news(3_601, "a", "another cluster") && !is_news(3_601, "b", "another cluster"));
+        assert!(should_log(3_601, "a", "another cluster") && !should_log(3_601, "b", "another cluster"));
     }
 
     #[test]
     fn log_limiter_memory_is_bounded_for_distinct_reasons() {
         let (log_limiter, now) = (LogLimiter::default(), Instant::now());
-        assert!((0..10 * MAX_ENTRIES).all(|number| log_limiter.is_news(now, "a".into(), number.to_string())));
-        assert!(log_limiter.told().len() <= MAX_ENTRIES);
+        assert!((0..10 * MAX_ENTRIES).all(|number| log_limiter.should_log(now, "a".into(), number.to_string())));
+        assert!(log_limiter.logged().len() <= MAX_ENTRIES);
     }
 }

@@ -21,7 +21,7 @@ use super::list::{List, MemberList};
 use super::selector::Selector;
 use super::survey::{Sighting, Survey};
 use super::task::Alarm;
-use crate::events::stale::Reader;
+use crate::events::stale::Observer;
 use crate::node::Shared;
 
 thread_local! {
@@ -36,8 +36,8 @@ pub(super) struct Tracker {
     /// Notified after each new list.
     pub(super) published: Event,
     list: ArcSwap<List>,
-    reader: Reader,
-    /// How many of the reader's own changes the list includes.
+    observer: Observer,
+    /// How many of the observer's own changes the list includes.
     own_changes: AtomicU64,
     alarm: Arc<Alarm>,
     /// Held during a refresh, so that surveys are applied in order.
@@ -80,7 +80,7 @@ impl Tracker {
             shared: Arc::clone(shared),
             published: Event::new(),
             list: ArcSwap::default(),
-            reader: shared.bus.readers.add(selector.interest()),
+            observer: shared.bus.observers.add(selector.interest()),
             own_changes: AtomicU64::new(0),
             alarm: shared.groups.alarm(),
             refreshing: Mutex::default(),
@@ -111,7 +111,7 @@ impl Tracker {
 
     #[inline]
     fn lacks_own_change(&self) -> bool {
-        self.own_changes.load(Ordering::Acquire) < self.reader.own_changes()
+        self.own_changes.load(Ordering::Acquire) < self.observer.own_changes()
     }
 
     /// Returns when the group needs its next refresh, unless a member changes first.
@@ -124,7 +124,7 @@ impl Tracker {
     fn refresh_own(&self) {
         let name = self.shared.id.name();
         let (member, changes, now) =
-            self.shared.read(|node, now| (node.member(now, name), self.reader.own_changes(), now));
+            self.shared.read(|node, now| (node.member(now, name), self.observer.own_changes(), now));
         let mut sighting = Sighting::new(name.into(), member);
         self.evaluate(&mut sighting);
 
@@ -146,7 +146,7 @@ impl Tracker {
         let waker = Waker::from(Arc::clone(&self.alarm));
         let mut survey = self
             .shared
-            .read_attendance(|node, attendance, now| Survey::new(node, attendance, now, &self.reader.take(&waker)));
+            .read_attendance(|node, attendance, now| Survey::new(node, attendance, now, &self.observer.take(&waker)));
 
         if self.lacks_own_change() {
             self.refresh_own();

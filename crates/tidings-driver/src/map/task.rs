@@ -34,7 +34,7 @@ impl Task {
             let woken = or(participation.wake.listen(), node.arrival.listen());
             let syncing = node.milestones.listen(Milestone::Synced);
             let (is_synced, can_send) = node.read(|node, _| (node.is_synced(), check_dialect(node).is_ok()));
-            let deadline = self.turn(event.take(), is_synced && can_send);
+            let deadline = self.step(event.take(), is_synced && can_send);
 
             let synced = async { if is_synced { pending().await } else { syncing.reached.wait().await } };
             let next_event = async {
@@ -50,7 +50,7 @@ impl Task {
 
     /// Hands the replica all that has happened, and returns its next deadline. The markers of all members precede
     /// `is_synced`, so that must have been read before the events.
-    fn turn(&mut self, mut first: Option<Result<Event, Lagged>>, is_synced: bool) -> tidings_core::Instant {
+    fn step(&mut self, mut first: Option<Result<Event, Lagged>>, is_synced: bool) -> tidings_core::Instant {
         let participation = Arc::clone(&self.map.participation);
         let mut state = participation.lock();
         while let Some(item) = first.take().or_else(|| self.events.try_next()) {

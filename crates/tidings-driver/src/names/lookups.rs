@@ -35,13 +35,13 @@ impl Lookups {
         to: &Address,
         learn: impl Fn(io::Result<Vec<SocketAddr>>) -> Result<T, Failure> + Send + Sync + 'static,
     ) -> Result<T, Failure> {
-        let place = self.place().await;
-        let answer = Arc::new(Answer { learned: Mutex::new(None), is_there: Signal::default() });
+        let permit = self.acquire().await;
+        let answer = Arc::new(PendingAnswer { learned: Mutex::new(None), is_there: Signal::default() });
         let to = to.clone();
         let answered = Arc::clone(&answer);
 
         R::spawn(async move {
-            let _place = place;
+            let _permit = permit;
             let whole = async { answered.give(learn(look_up::<R>(&to).await)) };
             let ahead = async {
                 if let Some(addresses) = ipv4_ahead::<R>(&to, &answered.is_there).await
@@ -58,14 +58,14 @@ impl Lookups {
         learned.unwrap_or_else(|| Err(Failure::Unresolved(io::ErrorKind::Interrupted.into())))
     }
 
-    async fn place(self: &Arc<Self>) -> Place {
+    async fn acquire(self: &Arc<Self>) -> Permit {
         loop {
             let ended = self.ended.listen();
             {
                 let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
                 if *running < MAX_CONCURRENT_LOOKUPS {
                     *running += 1;
-                    return Place(Arc::clone(self));
+                    return Permit(Arc::clone(self));
                 }
             }
             ended.await;
@@ -99,12 +99,12 @@ async fn ipv4_ahead<R: Runtime>(to: &Address, answered: &Signal) -> Option<Vec<S
     if answered.is_raised() { None } else { Some(addresses) }
 }
 
-struct Answer<T> {
+struct PendingAnswer<T> {
     learned: Mutex<Option<Result<T, Failure>>>,
     is_there: Signal,
 }
 
-impl<T> Answer<T> {
+impl<T> PendingAnswer<T> {
     fn give(&self, learned: Result<T, Failure>) {
         self.learned.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(learned);
         self.is_there.raise();
@@ -112,9 +112,9 @@ impl<T> Answer<T> {
 }
 
 /// The slot of one running lookup. Dropping it frees the slot.
-struct Place(Arc<Lookups>);
+struct Permit(Arc<Lookups>);
 
-impl Drop for Place {
+impl Drop for Permit {
     fn drop(&mut self) {
         *self.0.running.lock().unwrap_or_else(PoisonError::into_inner) -= 1;
         // Wake an additional waiter, even if an earlier notification is still pending.
@@ -130,12 +130,12 @@ mod tests {
     #[test]
     fn at_most_eight_lookups_run_concurrently() {
         let lookups = Arc::new(Lookups::default());
-        let mut places: Vec<_> = (0..MAX_CONCURRENT_LOOKUPS).map(|_| block_on(lookups.place())).collect();
-        let mut waiting = [(); 3].map(|()| Box::pin(lookups.place()));
-        assert!(waiting.iter_mut().all(|place| block_on(poll_once(place)).is_none()));
+        let mut permits: Vec<_> = (0..MAX_CONCURRENT_LOOKUPS).map(|_| block_on(lookups.acquire())).collect();
+        let mut waiting = [(); 3].map(|()| Box::pin(lookups.acquire()));
+        assert!(waiting.iter_mut().all(|permit| block_on(poll_once(permit)).is_none()));
         // Two lookups end before any waiter is polled.
-        places.truncate(MAX_CONCURRENT_LOOKUPS - 2);
-        let got = waiting.each_mut().map(|place| block_on(poll_once(place)));
-        assert_eq!(got.map(|place| place.is_some()), [true, true, false]);
+        permits.truncate(MAX_CONCURRENT_LOOKUPS - 2);
+        let got = waiting.each_mut().map(|permit| block_on(poll_once(permit)));
+        assert_eq!(got.map(|permit| permit.is_some()), [true, true, false]);
     }
 }

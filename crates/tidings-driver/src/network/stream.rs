@@ -9,10 +9,10 @@ use std::{fmt, io};
 use futures_io::{AsyncRead, AsyncWrite};
 use tidings_core::{CertificateNames, PeerIdentity};
 
-use crate::encryption::Greeted;
+use crate::encryption::Established;
 
 /// A reliable, ordered stream of bytes in both directions, with the identity of its peer.
-pub struct NetworkStream(pub(crate) Greeted);
+pub struct NetworkStream(pub(crate) Established);
 
 impl NetworkStream {
     /// Wraps a stream whose peer may be anybody. `tokio_util::compat` converts tokio's streams.
@@ -20,7 +20,7 @@ impl NetworkStream {
     /// Closing the stream must end only its sending side. On a network with certificates, the node then waits up to a
     /// second for the peer's end. On others it drops the stream at once, and what it has written must still arrive.
     pub fn new(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> NetworkStream {
-        NetworkStream(Greeted { stream: Box::new(stream), identity: PeerIdentity::Plaintext, valid_for: None })
+        NetworkStream(Established { stream: Box::new(stream), identity: PeerIdentity::Plaintext, valid_for: None })
     }
 
     /// Declares the names in the peer's certificate, which you have verified. The peer may then speak only as a node
@@ -30,7 +30,7 @@ impl NetworkStream {
     /// With the feature `tls`, `with_certificates` reads both from the certificate.
     #[must_use]
     pub fn with_names(self, names: CertificateNames, valid_for: Option<Duration>) -> NetworkStream {
-        NetworkStream(Greeted { identity: PeerIdentity::RequiredCertificate(Arc::new(names)), valid_for, ..self.0 })
+        NetworkStream(Established { identity: PeerIdentity::RequiredCertificate(Arc::new(names)), valid_for, ..self.0 })
     }
 }
 

@@ -14,7 +14,7 @@ use crate::group::task::refresh_groups;
 use crate::network::erased::AnyListener;
 use crate::node::busy::BusyLog;
 use crate::node::limits::LimitLog;
-use crate::node::{Shared, Turn};
+use crate::node::{LoopWork, Shared};
 use crate::runtime::Runtime;
 use crate::runtime::deadline::by;
 use crate::transport::datagrams::Carrier;
@@ -39,18 +39,18 @@ pub(crate) fn run<R: Runtime>(shared: Arc<Shared>, port: Arc<Port>) -> impl Futu
     let stopped = StoppedOnDrop(Arc::clone(&shared), Arc::clone(&port));
     async move {
         let _stopped = stopped;
-        or(run_to_the_end::<R>(&shared, &port), or(flushes::<R>(&shared), refresh_groups::<R>(&shared))).await;
+        or(run_to_the_end::<R>(&shared, &port), or(flush_recording::<R>(&shared), refresh_groups::<R>(&shared))).await;
     }
 }
 
 async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     info!(listening = %shared.local_addr, "node started");
-    zip(or(shared.stopping.wait(), turns::<R>(shared, port)), port.accepting()).await;
+    zip(or(shared.stopping.wait(), gossip_loop::<R>(shared, port)), port.accepting()).await;
     shared.stop_sending();
 
     let deadline = R::now() + shared.timeouts.shutdown;
     let over = or(shared.exchanges.ended(), shared.cancelled.wait());
-    let finished = by::<R, _>(R::now() + time_for_exchanges(shared), or(over, turns::<R>(shared, port))).await;
+    let finished = by::<R, _>(R::now() + time_for_exchanges(shared), or(over, gossip_loop::<R>(shared, port))).await;
     let exchanges_cancelled = shared.exchanges.count();
     if finished.is_none() {
         debug!(exchanges_cancelled, "exchanges did not finish in time");
@@ -90,7 +90,7 @@ fn time_for_recording(shared: &Shared) -> Duration {
 }
 
 /// Regularly writes the recording to its file, forever.
-async fn flushes<R: Runtime>(shared: &Shared) {
+async fn flush_recording<R: Runtime>(shared: &Shared) {
     match &shared.recording {
         Some(recording) => recording.flush_regularly::<R>().await,
         None => future::pending().await,
@@ -102,18 +102,18 @@ async fn flushes<R: Runtime>(shared: &Shared) {
 ///
 /// After a stall, overdue timers are held until the loop has slept once without being woken. By then the runtime has
 /// polled its sockets, queued datagrams are answered, and exchanges have read their replies.
-async fn turns<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
+async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     let mut carrier = Carrier::new::<R>(shared, port);
     let mut busy_log = BusyLog::default();
     let mut limit_log = LimitLog::default();
-    let mut held_turns = 0;
+    let mut held_iterations = 0;
     let mut has_slept = false;
     loop {
         // Register the listener before polling the core, so that no wake-up is missed.
         let woken = shared.wake.listen();
-        let holds_overdue = held_turns == 0 || (!has_slept && held_turns < MAX_HELD_ITERATIONS);
-        let Turn { dials, datagrams, deadline, has_held_timers, is_busy } = shared.turn(holds_overdue);
-        held_turns = if has_held_timers { held_turns + 1 } else { 0 };
+        let holds_overdue = held_iterations == 0 || (!has_slept && held_iterations < MAX_HELD_ITERATIONS);
+        let LoopWork { dials, datagrams, deadline, has_held_timers, is_busy } = shared.poll_work(holds_overdue);
+        held_iterations = if has_held_timers { held_iterations + 1 } else { 0 };
 
         for datagram in datagrams {
             carrier.send::<R>(datagram);
@@ -203,6 +203,6 @@ impl Drop for StoppedOnDrop {
         shared.stopped.raise();
         // Wake the watches, so that they see `stopped` and end.
         shared.bus.changes.notify(usize::MAX);
-        shared.bus.readers.mark_everyone();
+        shared.bus.observers.mark_everyone();
     }
 }

@@ -46,26 +46,26 @@ const MAX_PAUSE_CHECKS: u32 = 64;
 
 /// What is on the disk.
 #[derive(Clone, PartialEq)]
-pub(crate) struct Memory {
+pub(crate) struct StoredMembers {
     path: PathBuf,
     addresses: Vec<Address>,
     origin: Option<Origin>,
     hosts: Hosts,
 }
 
-impl Memory {
-    pub(crate) async fn read<R: Runtime>(path: PathBuf) -> Memory {
+impl StoredMembers {
+    pub(crate) async fn read<R: Runtime>(path: PathBuf) -> StoredMembers {
         let from = path.clone();
         let read = blocking::<R, _>(move || Ok((file::read(&from)?, Origin::read(&from), Hosts::read(&from)))).await;
         let (addresses, origin, hosts) = read.unwrap_or_else(|error| {
             warn!(path = %shown_path(&path), %error, "cannot load remembered members; the node uses only its seeds");
             (Vec::new(), None, Hosts::default())
         });
-        Memory { path, addresses, origin, hosts }
+        StoredMembers { path, addresses, origin, hosts }
     }
 
     /// Writes the files in which `new` differs.
-    async fn replace<R: Runtime>(&mut self, new: Memory) {
+    async fn replace<R: Runtime>(&mut self, new: StoredMembers) {
         let old = self.clone();
         let write = move || {
             // The members come first, so that a crash never attributes the old ones to new seeds.
@@ -88,9 +88,9 @@ impl Memory {
     }
 }
 
-/// A running node's memory, and its search for the members in it.
+/// A running node's stored members, and its search for them.
 pub(crate) struct Remembered {
-    memory: Memory,
+    stored: StoredMembers,
     /// The seeds that this run started with, except its own address.
     seeds: Vec<String>,
     /// The addresses from the previous run at which this one has listed no member yet.
@@ -107,7 +107,7 @@ pub(crate) struct Remembered {
 pub(crate) async fn remember<R: Runtime>(shared: Arc<Shared>, mut remembered: Remembered) {
     let round = shared.read(|node, _| node.config().gossip_interval).max(MIN_ROUND);
     if remembered.has_members() {
-        remembered.memory.hosts.restore(&shared.names, &remembered.memory.addresses);
+        remembered.stored.hosts.restore(&shared.names, &remembered.stored.addresses);
         or(shared.stopping.wait(), remembered.rejoin::<R>(&shared, round)).await;
     }
 
@@ -121,11 +121,11 @@ pub(crate) async fn remember<R: Runtime>(shared: Arc<Shared>, mut remembered: Re
 }
 
 impl Remembered {
-    pub(crate) fn new<R: Runtime>(memory: Memory, node: &Node) -> Remembered {
+    pub(crate) fn new<R: Runtime>(stored: StoredMembers, node: &Node) -> Remembered {
         let own = node.id().gossip_advertise_addr();
         let seeds = node.seeds().iter().filter(|it| *it != own).map(Address::to_string).collect();
         let mut remembered = Remembered {
-            memory,
+            stored,
             seeds,
             missing: Vec::new(),
             departed: BTreeSet::new(),
@@ -136,26 +136,26 @@ impl Remembered {
         };
 
         if !remembered.has_new_seeds() {
-            remembered.missing = remembered.memory.addresses.clone();
-        } else if remembered.memory.origin.as_ref().is_some_and(|origin| origin.has_left) {
+            remembered.missing = remembered.stored.addresses.clone();
+        } else if remembered.stored.origin.as_ref().is_some_and(|origin| origin.has_left) {
             info!("the node has left and now has other seeds, so it ignores its remembered members");
-            remembered.memory.addresses.clear();
+            remembered.stored.addresses.clear();
         }
         remembered
     }
 
     pub(crate) fn count(&self) -> usize {
-        self.memory.addresses.len()
+        self.stored.addresses.len()
     }
 
     pub(crate) fn has_members(&self) -> bool {
-        !self.memory.addresses.is_empty()
+        !self.stored.addresses.is_empty()
     }
 
     /// Returns whether the seeds may be those of another cluster: none of them was a seed or a member before.
     fn has_new_seeds(&self) -> bool {
-        let Some(origin) = &self.memory.origin else { return false };
-        let mut known = origin.seeds.iter().cloned().chain(self.memory.addresses.iter().map(Address::to_string));
+        let Some(origin) = &self.stored.origin else { return false };
+        let mut known = origin.seeds.iter().cloned().chain(self.stored.addresses.iter().map(Address::to_string));
         !self.seeds.is_empty() && !known.any(|address| self.seeds.contains(&address))
     }
 
@@ -183,7 +183,7 @@ impl Remembered {
         use Outcome::{KeyRefused, Refused, Rejected, Skipped, TlsRefused};
 
         while !shared.read(|node, _| node.is_synced()) {
-            let Err(failed) = dial_all(shared, self.memory.addresses.clone()).await else { break };
+            let Err(failed) = dial_all(shared, self.stored.addresses.clone()).await else { break };
             if failed.iter().all(|dial| matches!(dial.outcome, Refused | KeyRefused | TlsRefused | Rejected | Skipped))
             {
                 return false;
@@ -210,7 +210,7 @@ impl Remembered {
             shared.expect_members(false);
         }
 
-        let mut new = self.memory.clone();
+        let mut new = self.stored.clone();
         let has_left = shared.leaving.is_raised();
         if !is_alone {
             new.addresses = worth_remembering(&snapshot, &self.missing);
@@ -222,16 +222,16 @@ impl Remembered {
         }
 
         self.checks_since_write = self.checks_since_write.saturating_add(1);
-        if new != self.memory && (is_last || self.checks_since_write >= CHECKS_PER_WRITE) {
+        if new != self.stored && (is_last || self.checks_since_write >= CHECKS_PER_WRITE) {
             self.checks_since_write = 0;
-            self.memory.replace::<R>(new).await;
+            self.stored.replace::<R>(new).await;
         }
     }
 
     /// Returns the addresses that are worth dialling.
     fn sought(&self, shared: &Shared, is_alone: bool) -> Vec<Address> {
         if is_alone {
-            self.memory.addresses.iter().filter(|address| !self.departed.contains(address)).cloned().collect()
+            self.stored.addresses.iter().filter(|address| !self.departed.contains(address)).cloned().collect()
         } else if self.missing.is_empty() || has_met_seed(shared) {
             Vec::new()
         } else {
@@ -250,7 +250,7 @@ impl Remembered {
         self.missing.retain(|address| !listed.contains(address));
 
         // Without an origin, the file may be from another cluster.
-        let is_outnumbered = self.memory.origin.is_some() && self.missing.len() >= listed.len();
+        let is_outnumbered = self.stored.origin.is_some() && self.missing.len() >= listed.len();
         let grace = shared.read(|node, _| node.config().failure_detector.dead_node_grace_period);
         if uptime >= grace || (has_met_seed(shared) && !is_outnumbered) {
             self.missing.clear();
@@ -263,7 +263,7 @@ impl Remembered {
         for member in snapshot.members.iter().filter(|member| member.liveness != Liveness::Left) {
             self.departed.remove(address_of(member));
         }
-        self.departed.retain(|address| self.memory.addresses.contains(address));
+        self.departed.retain(|address| self.stored.addresses.contains(address));
     }
 }
 

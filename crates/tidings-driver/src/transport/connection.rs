@@ -126,7 +126,7 @@ fn lacks_descriptors(error: &io::Error) -> bool {
 }
 
 /// Formats the reason for a failed dial as one line that begins with the standard text of `outcome`.
-pub(crate) fn in_words(outcome: Outcome, detail: &impl fmt::Display) -> String {
+pub(crate) fn describe_failure(outcome: Outcome, detail: &impl fmt::Display) -> String {
     let outcome = outcome.to_string();
     let detail = detail.to_string();
     let (kind, _) = outcome.split_once(':').unwrap_or((&outcome, ""));
@@ -251,7 +251,7 @@ impl Connection {
     /// has been sent. Returns the stream if the peer's TLS close notification still has to be read.
     pub(crate) async fn finish(mut self, shared: &Shared) -> Option<Stream> {
         let _ = self.stream.close().await;
-        if shared.protection.has_goodbyes() { Some(self.stream) } else { None }
+        if shared.protection.has_close_notify() { Some(self.stream) } else { None }
     }
 
     /// Returns the stream, which carries no more packets.
@@ -327,7 +327,7 @@ mod tests {
     /// Programs and operators match the beginning of a reason.
     #[test]
     fn failure_reason_starts_with_its_outcome_text() {
-        let told = |failure: Failure| in_words(failure.reason(), &failure);
+        let told = |failure: Failure| describe_failure(failure.reason(), &failure);
         let refused = io::Error::from_raw_os_error(111);
         assert_eq!(told(Failure::Unreached(refused)), "connection refused");
         assert_eq!(told(Failure::ConnectTimedOut), "timed out while connecting");

@@ -12,7 +12,7 @@ use tracing::{debug, warn};
 
 use crate::node::Shared;
 use crate::runtime::Runtime;
-use crate::seeds::Dialled;
+use crate::seeds::DialResult;
 use crate::stats::history::{Direction, ExchangeOutcome, RecentExchange};
 use crate::transport::port::Port;
 
@@ -163,7 +163,7 @@ pub(crate) fn note(shared: &Shared, carried: &Carried, is_seed: bool) {
         Recipient::Source(from) => Address::new(from.ip().to_string(), from.port()),
     };
     if is_seed && carried.outcome == Outcome::Done {
-        shared.note_seed(&address, Dialled::Answered);
+        shared.note_seed(&address, DialResult::Answered);
     }
 
     shared.history.push(RecentExchange {

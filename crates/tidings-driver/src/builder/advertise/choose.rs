@@ -32,7 +32,7 @@ pub(super) enum Basis {
 }
 
 impl Basis {
-    pub(super) fn in_words(self) -> &'static str {
+    pub(super) fn description(self) -> &'static str {
         match self {
             Basis::Guess => "the likeliest address of this host, which has no route to a seed and no default route",
             Basis::DefaultRoute => "the source address of the default route",
@@ -180,7 +180,7 @@ impl Host<'_> {
         let flaw = self.flaws.get(entry).copied();
         let is_down = flaw == Some(AddressFlaw::Down);
         let is_other_version = ip.is_ipv4() != self.listening.is_ipv4();
-        ([is_link_local(*ip), !self.listens_at(*ip), is_for_guests(name), is_down, is_other_version], flaw)
+        ([is_link_local(*ip), !self.listens_at(*ip), is_virtual_bridge(name), is_down, is_other_version], flaw)
     }
 
     /// Returns the address with its interface: the best one, if several have it.
@@ -240,7 +240,7 @@ pub(super) fn is_link_local(ip: IpAddr) -> bool {
 }
 
 /// Returns whether the name is one that container engines and hypervisors give to a bridge within the host.
-pub(super) fn is_for_guests(interface: &str) -> bool {
+pub(super) fn is_virtual_bridge(interface: &str) -> bool {
     let is_docker_network =
         interface.strip_prefix("br-").is_some_and(|id| id.len() == 12 && id.bytes().all(|it| it.is_ascii_hexdigit()));
     is_docker_network

@@ -8,7 +8,7 @@ use futures_lite::future::zip;
 use tidings_core::{Address, ConfigError, NodeId};
 use tracing::{info, warn};
 
-use super::choose::{Basis, CHOICE_HINT, Choice, Host, is_for_guests, is_link_local};
+use super::choose::{Basis, CHOICE_HINT, Choice, Host, is_link_local, is_virtual_bridge};
 use super::{Advertise, AdvertiseError};
 use crate::names::lookups::Lookups;
 use crate::node::Shared;
@@ -20,11 +20,11 @@ use crate::transport::connection::Failure;
 /// How long a choice waits for the addresses of the seeds.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// Listing addresses takes time, so a host with thousands, such as a node of Kubernetes, is looked at less often.
+/// Listing addresses takes time, so a host with thousands, such as a node of Kubernetes, is polled less often.
 const POLL_DELAY_PER_ADDRESS: Duration = Duration::from_millis(10);
 /// How long a new choice must hold before the node moves. Addresses and routes are configured in several steps.
 const SETTLE_TIME: Duration = Duration::from_millis(500);
-/// Seeds that do not resolve are looked up ever less often, and at last once in this many looks.
+/// Seeds that do not resolve are looked up ever less often, and at last once in this many polls.
 const MAX_POLLS_PER_LOOKUP: u64 = 16;
 /// The maximum number of addresses of one seed whose routes count.
 const MAX_ROUTES_PER_SEED: usize = 32;
@@ -52,7 +52,7 @@ impl Advertise {
             return Ok((SocketAddr::new(chosen, listening.port()).into(), None));
         }
 
-        let mut seeds = Seeds::new(seeds);
+        let mut seeds = SeedAddresses::new(seeds);
         if *self != Advertise::Auto || !(ip.is_unspecified() || ip.is_loopback()) {
             // Routes decide at most a tie, which is not worth waiting for a name server.
             seeds.unresolved.clear();
@@ -63,7 +63,7 @@ impl Advertise {
 
         let current = Host::read::<R>(self, listening)?.choose::<R>(&seeds.addresses, None)?;
         let chosen = current.address;
-        info!("advertise: {self} chose {chosen}, {}", current.basis.in_words());
+        info!("advertise: {self} chose {chosen}, {}", current.basis.description());
 
         if *self == Advertise::Auto && chosen.ip().is_loopback() {
             warn!("advertise: other hosts cannot dial {chosen}; if they should, {}", way_off_loopback(listening));
@@ -77,12 +77,12 @@ impl Advertise {
 pub(crate) struct Follower {
     setting: Advertise,
     listening: SocketAddr,
-    seeds: Seeds,
+    seeds: SeedAddresses,
     current: Choice,
     pause: Duration,
 }
 
-/// The result of a look at the host.
+/// The result of polling the host.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Stay,
@@ -94,11 +94,11 @@ pub(super) enum Verdict {
 impl Follower {
     /// Runs until the user gives the node another address.
     pub(crate) async fn run<R: Runtime>(mut self, shared: Arc<Shared>) {
-        for looks in 1_u64.. {
-            let verdict = self.look::<R>();
+        for polls in 1_u64.. {
+            let verdict = self.poll::<R>();
             if matches!(verdict, Verdict::Move(_)) {
                 R::sleep(SETTLE_TIME).await;
-                if self.look::<R>() != verdict {
+                if self.poll::<R>() != verdict {
                     continue;
                 }
             }
@@ -116,7 +116,7 @@ impl Follower {
             let problem = problem.map(|reason| format!("other hosts cannot dial this node at {advertised}: {reason}"));
             shared.notices.set(R::now(), UNUSABLE, problem);
 
-            if self.seeds.lead_nowhere() && (looks.is_power_of_two() || looks.is_multiple_of(MAX_POLLS_PER_LOOKUP)) {
+            if self.seeds.lead_nowhere() && (polls.is_power_of_two() || polls.is_multiple_of(MAX_POLLS_PER_LOOKUP)) {
                 zip(self.seeds.resolve::<R>(), R::sleep(self.pause)).await;
             } else {
                 R::sleep(self.pause).await;
@@ -125,7 +125,7 @@ impl Follower {
         shared.notices.set(R::now(), UNUSABLE, None);
     }
 
-    pub(super) fn look<R: Runtime>(&mut self) -> Verdict {
+    pub(super) fn poll<R: Runtime>(&mut self) -> Verdict {
         let Ok(host) = Host::read::<R>(&self.setting, self.listening) else { return Verdict::Stay };
         self.pause = POLL_INTERVAL + POLL_DELAY_PER_ADDRESS * u32::try_from(host.address_count()).unwrap_or(u32::MAX);
 
@@ -141,7 +141,8 @@ impl Follower {
             Verdict::Stranded("this host no longer has that address")
         } else if host.is_down(&self.current) {
             Verdict::Stranded("its interface is down, or another host has the same address")
-        } else if self.current.basis == Basis::Guess && self.current.interface.as_deref().is_some_and(is_for_guests) {
+        } else if self.current.basis == Basis::Guess && self.current.interface.as_deref().is_some_and(is_virtual_bridge)
+        {
             Verdict::Stranded("it belongs to a bridge for containers, and this host has no other network yet")
         } else {
             Verdict::Stay
@@ -150,7 +151,7 @@ impl Follower {
 
     fn take(&mut self, shared: &Shared, choice: Choice) -> Result<(), ConfigError> {
         shared.move_to(choice.address.into())?;
-        info!("advertise: {} chose {}, {}", self.setting, choice.address, choice.basis.in_words());
+        info!("advertise: {} chose {}, {}", self.setting, choice.address, choice.basis.description());
         self.current = choice;
         Ok(())
     }
@@ -165,7 +166,7 @@ fn is_better(host: &Host<'_>, current: &Choice, new: &Choice) -> bool {
     if host.has_lost(current) && new.interface == current.interface {
         return true;
     }
-    if new.basis == Basis::Guess && new.interface.as_deref().is_some_and(is_for_guests) {
+    if new.basis == Basis::Guess && new.interface.as_deref().is_some_and(is_virtual_bridge) {
         return false;
     }
     new.basis >= current.basis
@@ -184,16 +185,16 @@ impl Shared {
 }
 
 /// The seeds of the node's start. Their addresses are kept, so that a failing name server moves no node.
-struct Seeds {
+struct SeedAddresses {
     addresses: Vec<SocketAddr>,
     unresolved: Vec<Address>,
     lookups: Arc<Lookups>,
 }
 
-impl Seeds {
-    fn new(given: &[Address]) -> Seeds {
+impl SeedAddresses {
+    fn new(given: &[Address]) -> SeedAddresses {
         let unresolved = given.iter().filter(|seed| seed.to_socket_addr().is_none()).cloned().collect();
-        let mut seeds = Seeds { addresses: Vec::new(), unresolved, lookups: Arc::default() };
+        let mut seeds = SeedAddresses { addresses: Vec::new(), unresolved, lookups: Arc::default() };
         for address in given.iter().filter_map(Address::to_socket_addr) {
             seeds.add(vec![address]);
         }

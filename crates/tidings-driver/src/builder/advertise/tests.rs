@@ -115,7 +115,7 @@ fn follower(setting: &str, listening: &str, seeds: &str) -> Follower {
 
 /// Returns the address that the node would move to, its problem, or "stays".
 fn verdict(follower: &mut Follower) -> String {
-    match follower.look::<MockRuntime>() {
+    match follower.poll::<MockRuntime>() {
         Verdict::Stay => "stays".to_owned(),
         Verdict::Move(choice) => choice.address.ip().to_string(),
         Verdict::Stranded(reason) => reason.to_owned(),

@@ -13,28 +13,28 @@ const MAX_BUFFERED_BYTES: usize = 16_384;
 /// packet, and the last packet with the close notification. This relies on the two sides alternating.
 pub(super) struct Coalescing<S> {
     stream: S,
-    waiting: Vec<u8>,
+    buffered: Vec<u8>,
     /// Reads do not flush the buffer, because the peer does not need its contents before the next write.
-    has_time: bool,
+    is_corked: bool,
 }
 
 impl<S> Coalescing<S> {
     pub(super) fn new(stream: S) -> Coalescing<S> {
-        Coalescing { stream, waiting: Vec::new(), has_time: false }
+        Coalescing { stream, buffered: Vec::new(), is_corked: false }
     }
 
     /// Holds back the buffered bytes until more is written.
     pub(super) fn wait_for_more(&mut self) {
-        self.has_time = true;
+        self.is_corked = true;
     }
 }
 
 impl<S: AsyncWrite + Unpin> Coalescing<S> {
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while !self.waiting.is_empty() {
-            match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.waiting))? {
+        while !self.buffered.is_empty() {
+            match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.buffered))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-                count => drop(self.waiting.drain(..count)),
+                count => drop(self.buffered.drain(..count)),
             }
         }
         Poll::Ready(Ok(()))
@@ -43,13 +43,13 @@ impl<S: AsyncWrite + Unpin> Coalescing<S> {
 
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Coalescing<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
-        let sent = if self.has_time { Poll::Pending } else { self.poll_send(cx) };
+        let sent = if self.is_corked { Poll::Pending } else { self.poll_send(cx) };
         let read = Pin::new(&mut self.stream).poll_read(cx, buffer);
         match (sent, read) {
             // Report a write error only if there is nothing to read, because the peer may have sent an alert with the
             // cause.
             (Poll::Ready(Err(error)), Poll::Pending | Poll::Ready(Ok(0) | Err(_))) => {
-                self.waiting.clear();
+                self.buffered.clear();
                 Poll::Ready(Err(error))
             }
             (_, read) => read,
@@ -68,12 +68,12 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        if self.waiting.len() >= MAX_BUFFERED_BYTES {
+        if self.buffered.len() >= MAX_BUFFERED_BYTES {
             ready!(self.poll_send(cx))?;
         }
-        self.has_time = false;
+        self.is_corked = false;
         for slice in slices {
-            self.waiting.extend_from_slice(slice);
+            self.buffered.extend_from_slice(slice);
         }
         Poll::Ready(Ok(slices.iter().map(|slice| slice.len()).sum()))
     }

@@ -18,7 +18,7 @@ use super::Configs;
 use super::certificate::{issuer_of, names_of, unfit, validity_of};
 use super::check::{Fault, fault_of, issuers_of};
 use super::error::TlsError;
-use super::peer_authorities::{PeerAuthorities, Shown};
+use super::peer_authorities::{ClientCertResolver, PeerAuthorities};
 use super::pem::{certificates_in, private_key_in};
 use super::trust::Trust;
 
@@ -38,13 +38,13 @@ pub(super) struct Loaded {
     pub(super) names: CertificateNames,
     /// The validity of the certificate that expires first: its start and end.
     pub(super) validity: Option<[SystemTime; 2]>,
-    pub(super) own: Own,
+    pub(super) own: OwnCertificate,
     pub(super) stamp: Option<u64>,
 }
 
 /// The properties of the node's own certificate that decide whether peers accept it.
 #[derive(Clone)]
-pub(super) struct Own {
+pub(super) struct OwnCertificate {
     pub(super) certificate: CertificateDer<'static>,
     pub(super) begin: SystemTime,
     /// The encoded issuer name of each certificate in the chain.
@@ -79,7 +79,7 @@ impl PemFiles {
 
         let roots = Arc::new(self.roots()?);
         let begin = validities[0][0];
-        let own = Own {
+        let own = OwnCertificate {
             certificate: own.clone(),
             begin,
             issuers: chain.iter().map(issuer_of).collect::<Result<_, _>>().map_err(unreadable)?,
@@ -178,9 +178,12 @@ fn configs(
 
     let client = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
     let client = client.with_root_certificates(roots);
-    let shown = Shown { certificate, peer_authorities: Arc::clone(peer_authorities) };
-    let client =
-        if server_auth_only { client.with_no_client_auth() } else { client.with_client_cert_resolver(Arc::new(shown)) };
+    let resolver = ClientCertResolver { certificate, peer_authorities: Arc::clone(peer_authorities) };
+    let client = if server_auth_only {
+        client.with_no_client_auth()
+    } else {
+        client.with_client_cert_resolver(Arc::new(resolver))
+    };
 
     Ok(Configs::with_sessions(server, client))
 }

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use tidings_core::Address;
 
-use crate::encryption::Greeted;
+use crate::encryption::Established;
 use crate::transport::connection::{Failure, Stream};
 
 pub(crate) enum Endpoint {}
@@ -29,11 +29,11 @@ impl Endpoint {
         _: S,
         _: &Address,
         _: Option<&str>,
-    ) -> Result<Greeted, (Failure, Option<Stream>)> {
+    ) -> Result<Established, (Failure, Option<Stream>)> {
         match *self {}
     }
 
-    pub(crate) async fn accept<S>(&self, _: S) -> Result<Greeted, (Failure, Option<Stream>)> {
+    pub(crate) async fn accept<S>(&self, _: S) -> Result<Established, (Failure, Option<Stream>)> {
         match *self {}
     }
 }

@@ -13,13 +13,13 @@ use x509_cert::der::Error;
 
 use super::certificate::{names_of, validity_of};
 use super::coalescing::Coalescing;
-use super::configs::{Loaded, Own, PemFiles};
+use super::configs::{Loaded, OwnCertificate, PemFiles};
 use super::peer_authorities::PeerAuthorities;
-use super::renewal::{EXPIRY, Occasion};
-use super::sessions::{EXPIRY_MARGIN, Span};
+use super::renewal::{EXPIRY, ReloadCause};
+use super::sessions::{EXPIRY_MARGIN, ResumptionWindow};
 use super::trust::Trust;
 use super::{Configs, Refusal, Source, Tls, TlsError};
-use crate::encryption::Greeted;
+use crate::encryption::Established;
 use crate::stats::Counter;
 use crate::transport::connection::{Failure, Stream};
 
@@ -48,9 +48,9 @@ struct Current {
     /// The [stamp](PemFiles::stamp) of the files when they were loaded.
     stamp: Option<u64>,
     /// The node's own certificate, if known.
-    own: Option<Own>,
+    own: Option<OwnCertificate>,
     /// The period in which the sessions of `configs` may be resumed. `None` if the user supplied the configurations.
-    sessions: Option<Span>,
+    sessions: Option<ResumptionWindow>,
 }
 
 impl Current {
@@ -118,7 +118,7 @@ impl Endpoint {
 
     /// Reads the files again, for new connections. After an error, the old settings stay in use: a new certificate must not
     /// take a node out of its cluster. Returns the names of the `peers` that a forced reload cuts off.
-    pub(super) fn reload(&self, occasion: Occasion, peers: &[(String, Trust)]) -> Result<Vec<String>, TlsError> {
+    pub(super) fn reload(&self, cause: ReloadCause, peers: &[(String, Trust)]) -> Result<Vec<String>, TlsError> {
         let Source::Files(files) = &self.tls.source else { return Err(TlsError::NotReloadable) };
         let new =
             checked(files.load(self.tls.server_auth_only, now(), &self.peer_authorities)?, self.tls_name.as_deref())?;
@@ -127,11 +127,11 @@ impl Endpoint {
         let (Some(old), Some(own)) = (&current.own, &new.own) else { return Err(TlsError::NotReloadable) };
         let lost = peers.iter().filter(|(_, peer)| old.trust.would_lose(&own.trust, peer));
         let members: Vec<String> = lost.map(|(name, _)| name.clone()).collect();
-        if occasion != Occasion::Forced && !members.is_empty() {
+        if cause != ReloadCause::Forced && !members.is_empty() {
             return Err(TlsError::CutsOff { members });
         }
 
-        self.compare(old, own, files, occasion)?;
+        self.compare(old, own, files, cause)?;
         *current = new;
         Ok(members)
     }
@@ -157,9 +157,15 @@ impl Endpoint {
     }
 
     /// Rejects a new certificate that peers would probably refuse although they accept the old one.
-    fn compare(&self, old: &Own, new: &Own, files: &PemFiles, occasion: Occasion) -> Result<(), TlsError> {
+    fn compare(
+        &self,
+        old: &OwnCertificate,
+        new: &OwnCertificate,
+        files: &PemFiles,
+        cause: ReloadCause,
+    ) -> Result<(), TlsError> {
         // A node that tries again by itself can wait until the certificate is valid.
-        let soon = if occasion == Occasion::Changed { now() } else { now() + CLOCK_SKEW };
+        let soon = if cause == ReloadCause::Changed { now() } else { now() + CLOCK_SKEW };
         if new.begin > soon && old.begin <= soon {
             return Err(TlsError::CertificateNotYetValid { path: files.certificates.clone(), begin: new.begin });
         }
@@ -196,7 +202,7 @@ impl Endpoint {
         stream: S,
         to: &Address,
         tls_name: Option<&str>,
-    ) -> Result<Greeted, (Failure, Option<Stream>)>
+    ) -> Result<Established, (Failure, Option<Stream>)>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
@@ -214,7 +220,7 @@ impl Endpoint {
 
     /// Performs the TLS handshake on an accepted connection. The error includes the stream, which must stay open for
     /// the peer to read the alert.
-    pub(crate) async fn accept<S>(&self, stream: S) -> Result<Greeted, (Failure, Option<Stream>)>
+    pub(crate) async fn accept<S>(&self, stream: S) -> Result<Established, (Failure, Option<Stream>)>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
@@ -235,13 +241,13 @@ impl Endpoint {
     /// Returns the configurations for a new connection. Discards all sessions first if they may no longer be resumed.
     pub(super) fn configs(&self, now: SystemTime) -> Configs {
         let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
-        if current.sessions.is_none_or(|span| span.contains(now)) {
+        if current.sessions.is_none_or(|window| window.contains(now)) {
             return current.configs.clone();
         }
         drop(current);
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         current.configs = current.configs.without_sessions();
-        current.sessions = Some(Span::default());
+        current.sessions = Some(ResumptionWindow::default());
         current.configs.clone()
     }
 
@@ -258,12 +264,12 @@ impl Endpoint {
         ServerName::try_from(name.to_owned()).map_err(|_| Refusal::BadName(name.to_owned()))
     }
 
-    fn proved<S>(&self, stream: TlsStream<S>) -> Result<Greeted, (Failure, Option<Stream>)>
+    fn proved<S>(&self, stream: TlsStream<S>) -> Result<Established, (Failure, Option<Stream>)>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
         match self.identity(stream.get_ref().1) {
-            Ok((identity, valid_for)) => Ok(Greeted { stream: Box::new(stream), identity, valid_for }),
+            Ok((identity, valid_for)) => Ok(Established { stream: Box::new(stream), identity, valid_for }),
             Err(refusal) => Err((Failure::Tls(refusal), Some(Box::new(stream)))),
         }
     }
@@ -303,9 +309,9 @@ impl Endpoint {
     fn limit_sessions(&self, validities: &[[SystemTime; 2]]) {
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         let now = now();
-        if let Some(span) = &mut current.sessions {
+        if let Some(window) = &mut current.sessions {
             for validity in validities {
-                *span = span.within(*validity, now);
+                *window = window.within(*validity, now);
             }
         }
     }
@@ -317,11 +323,11 @@ fn checked(loaded: Loaded, tls_name: Option<&str>) -> Result<Current, TlsError> 
     if let Some(tls_name) = tls_name.filter(|tls_name| !names.is_valid_for(tls_name)) {
         return Err(TlsError::TlsNameMismatch { tls_name: tls_name.into(), held: names });
     }
-    Ok(Current { configs, validity, stamp, own: Some(own), sessions: Some(Span::default()) })
+    Ok(Current { configs, validity, stamp, own: Some(own), sessions: Some(ResumptionWindow::default()) })
 }
 
 /// Returns the error for a certificate that peers would reject if they trust the same authorities as this node.
-fn doubtful(own: &Own, files: &PemFiles) -> Option<TlsError> {
+fn doubtful(own: &OwnCertificate, files: &PemFiles) -> Option<TlsError> {
     let certificates = files.certificates.clone();
     let authorities = files.authorities.clone();
     let reason = own.doubt.clone()?;

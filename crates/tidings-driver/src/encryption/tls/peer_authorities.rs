@@ -32,12 +32,12 @@ impl PeerAuthorities {
 
 /// Presents the node's client certificate to a dialled peer, and records the authorities that the peer names.
 #[derive(Debug)]
-pub(super) struct Shown {
+pub(super) struct ClientCertResolver {
     pub(super) certificate: Arc<CertifiedKey>,
     pub(super) peer_authorities: Arc<PeerAuthorities>,
 }
 
-impl ResolvesClientCert for Shown {
+impl ResolvesClientCert for ClientCertResolver {
     fn resolve(&self, authorities: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
         self.peer_authorities.note(authorities);
         Some(Arc::clone(&self.certificate))

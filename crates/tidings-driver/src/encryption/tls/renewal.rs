@@ -32,7 +32,7 @@ const NOT_LOADED: Topic = Topic {
 
 /// Why the files are read again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Occasion {
+pub(crate) enum ReloadCause {
     Asked,
     /// The user accepts that members are cut off.
     Forced,
@@ -44,14 +44,14 @@ pub(crate) enum Occasion {
 pub(crate) fn start<R: Runtime>(shared: &Arc<Shared>) {
     let Some(tls) = shared.protection.tls().filter(|tls| tls.trust().is_some()) else { return };
     publish(shared, tls);
-    while_running::<R>(shared, look_after::<R>(Arc::clone(shared)));
+    while_running::<R>(shared, poll_files::<R>(Arc::clone(shared)));
 }
 
 /// Reads the files again, and returns the names of the live members that this cuts off.
-pub(crate) fn reload(shared: &Shared, occasion: Occasion) -> Result<Vec<String>, TlsError> {
+pub(crate) fn reload(shared: &Shared, cause: ReloadCause) -> Result<Vec<String>, TlsError> {
     let tls = shared.protection.tls().ok_or(TlsError::NotConfigured)?;
     let _alone = tls.reloading.lock().unwrap_or_else(PoisonError::into_inner);
-    let cut_off = tls.reload(occasion, &shared.read(|node, _| authorities_of_peers(node)))?;
+    let cut_off = tls.reload(cause, &shared.read(|node, _| authorities_of_peers(node)))?;
     shared.leases.revoke();
     publish(shared, tls);
     shared.notices.set(shared.clock.system_now(), NOT_LOADED, None);
@@ -75,7 +75,7 @@ fn publish(shared: &Shared, tls: &Endpoint) {
     }
 }
 
-async fn look_after<R: Runtime>(shared: Arc<Shared>) {
+async fn poll_files<R: Runtime>(shared: Arc<Shared>) {
     let Some(tls) = shared.protection.tls() else { return };
     let mut failures = 0;
     loop {
@@ -105,7 +105,7 @@ async fn load_changes<R: Runtime>(shared: &Arc<Shared>) -> Result<(), String> {
     if on_disk::<R, _>(shared, changed_stamp).await? != Some(stamp) {
         return Err("they keep changing".to_owned());
     }
-    on_disk::<R, _>(shared, |shared| reload(shared, Occasion::Changed)).await?.map_err(|error| error.to_string())?;
+    on_disk::<R, _>(shared, |shared| reload(shared, ReloadCause::Changed)).await?.map_err(|error| error.to_string())?;
     info!("the TLS files have changed; new connections use them");
     Ok(())
 }

@@ -28,7 +28,7 @@ pub(super) const EXPIRY_MARGIN: Duration = Duration::from_secs(60);
 /// The session caches for outgoing connections, by dialled address. A single rustls cache would key them by server
 /// name, which several peers may share.
 #[derive(Debug, Default)]
-pub(super) struct Dialled(Mutex<BTreeMap<Address, Resumption>>);
+pub(super) struct ClientSessions(Mutex<BTreeMap<Address, Resumption>>);
 
 impl Configs {
     /// Wraps the configurations and gives them empty session caches.
@@ -37,7 +37,7 @@ impl Configs {
         // One ticket suffices: it resumes one connection, which delivers the next ticket.
         server.send_tls13_tickets = 1;
         client.resumption = Resumption::disabled();
-        Configs { server: server.into(), client: client.into(), dialled: Some(Arc::default()) }
+        Configs { server: server.into(), client: client.into(), client_sessions: Some(Arc::default()) }
     }
 
     /// Returns a copy of the configurations with empty session caches.
@@ -47,7 +47,7 @@ impl Configs {
 
     /// The configuration for dialling the peer at this address.
     pub(super) fn to_dial(&self, to: &Address) -> Arc<ClientConfig> {
-        let Some(Dialled(sessions)) = self.dialled.as_deref() else { return Arc::clone(&self.client) };
+        let Some(ClientSessions(sessions)) = self.client_sessions.as_deref() else { return Arc::clone(&self.client) };
         let mut sessions = sessions.lock().unwrap_or_else(PoisonError::into_inner);
         if sessions.len() >= MAX_PEERS && !sessions.contains_key(to) {
             sessions.clear();
@@ -62,27 +62,27 @@ impl Configs {
 
 /// The period in which no verified certificate becomes valid or expires, so that sessions may be resumed.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Span {
+pub(super) struct ResumptionWindow {
     begin: Option<SystemTime>,
     end: Option<SystemTime>,
 }
 
-impl Span {
+impl ResumptionWindow {
     pub(super) fn contains(&self, now: SystemTime) -> bool {
         self.begin.is_none_or(|begin| begin <= now) && self.end.is_none_or(|end| now < end)
     }
 
     /// Narrows the period so that it crosses neither the start nor the end of a certificate's validity.
-    pub(super) fn within(self, [begin, end]: [SystemTime; 2], now: SystemTime) -> Span {
-        let mut span = self;
+    pub(super) fn within(self, [begin, end]: [SystemTime; 2], now: SystemTime) -> ResumptionWindow {
+        let mut window = self;
         for (limit, is_past) in [(begin, begin <= now), (end, end + EXPIRY_MARGIN <= now)] {
             if is_past {
-                span.begin = span.begin.max(Some(limit));
-            } else if span.end.is_none_or(|end| limit < end) {
-                span.end = Some(limit);
+                window.begin = window.begin.max(Some(limit));
+            } else if window.end.is_none_or(|end| limit < end) {
+                window.end = Some(limit);
             }
         }
-        span
+        window
     }
 }
 
@@ -95,9 +95,10 @@ mod tests {
         let at = |tens: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(10 * tens);
         let within = |validities: &[[u64; 2]]| {
             let validities = validities.iter().map(|[begin, end]| [at(*begin), at(*end)]);
-            let span = validities.fold(Span::default(), |span, validity| span.within(validity, at(50)));
+            let window =
+                validities.fold(ResumptionWindow::default(), |window, validity| window.within(validity, at(50)));
             (0..100)
-                .filter(|second| span.contains(at(*second)))
+                .filter(|second| window.contains(at(*second)))
                 .map(|second| (second, second))
                 .reduce(|a, b| (a.0, b.1))
         };

@@ -18,9 +18,9 @@ use smol::net::{TcpListener, TcpStream};
 use tidings_core::{Address, PeerIdentity};
 
 use super::certificate::issuer_of;
-use super::renewal::Occasion::Asked;
+use super::renewal::ReloadCause::Asked;
 use super::{Endpoint, Tls, TlsError};
-use crate::encryption::Greeted;
+use crate::encryption::Established;
 
 type Authority = Issuer<'static, KeyPair>;
 
@@ -278,7 +278,7 @@ impl Node {
             let dial = async {
                 let stream = TcpStream::connect(address).await.unwrap();
                 let connected = self.endpoint.connect(stream, &dialled.address, Some("n1.example")).await;
-                let Greeted { mut stream, identity, .. } = connected.ok()?;
+                let Established { mut stream, identity, .. } = connected.ok()?;
                 stream.write_all(b"question").await.ok()?;
                 let mut answer = Vec::new();
                 stream.read_to_end(&mut answer).await.ok()?;
@@ -287,7 +287,7 @@ impl Node {
             };
             let accept = async {
                 let (stream, _) = listener.accept().await.unwrap();
-                let Greeted { mut stream, identity, .. } = dialled.endpoint.accept(stream).await.ok()?;
+                let Established { mut stream, identity, .. } = dialled.endpoint.accept(stream).await.ok()?;
                 stream.read_exact(&mut [0; 8]).await.ok()?;
                 stream.write_all(b"answer").await.ok()?;
                 stream.close().await.ok()?;

@@ -263,7 +263,7 @@ impl<R: Runtime> Builder<R> {
     /// Carries the node's gossip over `network`, in place of sockets that the node binds itself; see the module
     /// [`network`](crate::network). By default, the node then listens on the network's address.
     ///
-    /// A cluster key applies on every network. So does `tls`, unless the network
+    /// An encryption key applies on every network. So does `tls`, unless the network
     /// [has certificates](Network::has_certificates) itself; the node then does not start.
     pub fn network(mut self, network: impl Network) -> Self {
         self.network = Arc::new(network);

@@ -238,11 +238,11 @@ impl<R: Runtime> Cluster<R> {
         self.shared().read(|node, now| node.unconfirmed_for(now))
     }
 
-    /// Returns how long this node has been short of processor time, or `None` if it is not.
+    /// Returns how long this node has been CPU-starved, or `None` if it is not.
     ///
-    /// A node is *busy* when its timers run late, because of a CPU limit, a full host or a blocked executor. It then
-    /// gossips less and waits longer before it declares a member dead, and its peers wait longer for it. See
-    /// [`Node::busy_since`](tidings_core::Node::busy_since) for the thresholds, and
+    /// A node is CPU-starved (*busy* in the API) when its timers run late, because of a CPU limit, a full host or a
+    /// blocked executor. It then gossips less and waits longer before it declares a member dead, and its peers wait
+    /// longer for it. See [`Node::busy_since`](tidings_core::Node::busy_since) for the thresholds, and
     /// [`Member::busy_for`](tidings_core::Member::busy_for) for other members.
     #[must_use]
     pub fn busy_for(&self) -> Option<Duration> {
@@ -252,7 +252,7 @@ impl<R: Runtime> Cluster<R> {
     /// Returns the live member whose newer key-values this node has lacked for longest, and the time since any of them
     /// arrived. Returns `None` if nothing is missing, or while the cluster speaks aiocluster's dialect.
     ///
-    /// A short delay is normal. A long one suggests that packets with long values are lost, for example because of the
+    /// A short delay is normal. A long one suggests that packets with large values are lost, for example because of the
     /// path's MTU.
     #[must_use]
     pub fn missing_key_values(&self) -> Option<(NodeId, Duration)> {
@@ -260,13 +260,13 @@ impl<R: Runtime> Cluster<R> {
     }
 
     /// Returns the live members whose key-values are incomplete here because they exceed one of this node's limits, in
-    /// order of name. The rest arrives as soon as there is room.
+    /// order of name. The rest arrives as soon as there is capacity.
     #[must_use]
     pub fn kept_out(&self) -> Vec<KeptOut> {
         self.shared().read(|node, now| node.kept_out(now))
     }
 
-    /// Returns whether the connections that this node opens are encrypted, with TLS or with the cluster's key.
+    /// Returns whether the connections that this node opens are encrypted, with TLS or with the encryption key.
     #[must_use]
     pub fn is_encrypted(&self) -> bool {
         self.encryption() != Encryption::None

@@ -1,4 +1,4 @@
-//! Encrypts and authenticates a node's traffic, with a cluster key or with TLS.
+//! Encrypts and authenticates a node's traffic, with an encryption key or with TLS.
 
 #[cfg_attr(not(feature = "key"), path = "encryption/key/disabled.rs")]
 pub(crate) mod key;
@@ -23,7 +23,7 @@ use crate::transport::connection::{Failure, Stream};
 pub enum Encryption {
     /// No encryption: anyone who can read the traffic sees all key-values, and anyone who can dial a member can join.
     None,
-    /// The cluster's key.
+    /// The encryption key.
     Key,
     /// TLS, or a [network with certificates](crate::network::Network::has_certificates).
     Tls,
@@ -98,8 +98,8 @@ impl Protection {
         Err(Failure::Identity(problem.to_owned()))
     }
 
-    /// Makes a new link use the cluster's key, if there is one. The key proves membership, not identity: its holder may
-    /// claim to be any member.
+    /// Makes a new link use the encryption key, if there is one. The key proves membership, not identity: its holder
+    /// may claim to be any member.
     pub(crate) fn protect(&self, link: &mut Link) -> io::Result<()> {
         self.key().map_or(Ok(()), |keys| keys.protect(link))
     }
@@ -175,7 +175,7 @@ impl Protection {
         }
     }
 
-    /// Returns the key-value that publishes the node's key ids, if it has a cluster key.
+    /// Returns the key-value that publishes the node's key ids, if it has an encryption key.
     pub(crate) fn published(&self) -> Option<(String, String)> {
         self.key().map(Keyring::published)
     }

@@ -35,11 +35,11 @@ use crate::transport::read_ahead::ReadAhead;
 
 /// The time that a closing connection stays open for the peer to read a refusal and close its side.
 const LINGER: Duration = Duration::from_secs(1);
-/// How long a busy node delays a handshake, so that datagrams are answered first. A connection often repeats the
+/// How long a CPU-starved node delays a handshake, so that datagrams are answered first. A connection often repeats the
 /// request of an unanswered datagram, and the dialler closes it as soon as the answer arrives.
 const STARVED_HANDSHAKE_DELAY: Duration = Duration::from_millis(5);
 
-/// The state of the connection after an exchange.
+/// What remains of the connection after an exchange.
 #[derive(Default)]
 enum Leftover {
     #[default]
@@ -233,7 +233,8 @@ async fn run_accepted<R: Runtime>(
     run_exchange(open, secured, None, leftover).await
 }
 
-/// Runs `handshake`, then that of `link`. If TLS or the cluster's key refuses the peer, its stream is put in `leftover`.
+/// Runs `handshake`, then that of `link`. If TLS or the encryption key refuses the peer, its stream is put in
+/// `leftover`.
 async fn secure<R: Runtime>(
     shared: &Shared,
     handshake: impl Future<Output = Result<Established, (Failure, Option<Stream>)>>,
@@ -568,7 +569,7 @@ impl OpenExchange {
             let name = owner.name();
             let cause = match self.shared.tcp_failure(name) {
                 Some(outcome) => format!("TCP to it fails ({outcome}); check its firewall and this host's"),
-                None => "long messages may not get through; check the MTU of the path".to_owned(),
+                None => "large messages may not get through; check the MTU of the path".to_owned(),
             };
             warn!(parent: &self.shared.span, "key-values of {name} do not arrive: {cause}");
         }

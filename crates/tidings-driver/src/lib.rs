@@ -9,11 +9,11 @@
 //! state sits behind a mutex that is held only briefly and never across an `await`, so keys can be read and set from
 //! any thread without waiting. For a lookup at each request, use a [`Group`], which takes no lock.
 //!
-//! The feature `key` encrypts connections with a key that all members share: see `Builder::key_file`. The feature `tls`
-//! does it with certificates, which also prove names: see `Builder::tls`. The feature `record`
-//! writes a node's inputs to a file for replay: see `Builder::record`. The feature `serde` serialises snapshots,
-//! events, counters and settings, and `json` stores values of your own types: see `Cluster::set_json`. The feature
-//! `dnssrv` finds seeds by SRV records: see [`Builder::seed`].
+//! The feature `key` protects connections with an encryption key that all members share: see `Builder::key_file`. The
+//! feature `tls` does it with certificates, which also prove names: see `Builder::tls`. The feature `record` writes a
+//! node's inputs to a file for replay: see `Builder::record`. The feature `serde` serialises snapshots, events,
+//! counters and settings, and `json` stores values of your own types: see `Cluster::set_json`. The feature `dnssrv`
+//! finds seeds by SRV records: see [`Builder::seed`].
 
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests run in real time"))]
 

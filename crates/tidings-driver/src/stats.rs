@@ -50,7 +50,7 @@ pub struct DriverStats {
     /// If a valid certificate does not match the node that the peer claims to be, `packets_rejected` and the core's
     /// counters count it instead.
     pub tls_refused: u64,
-    /// Exchanges in either direction that ended because one side rejected the other's cluster key.
+    /// Exchanges in either direction that ended because one side rejected the other's encryption key.
     pub key_refused: u64,
     /// TLS handshakes in either direction in which certificates were exchanged and checked.
     pub tls_full_handshakes: u64,
@@ -64,7 +64,7 @@ pub struct DriverStats {
     /// Datagrams that were not sent, because the host name was not resolved yet, or the system refused them. Connections
     /// took their place.
     pub datagrams_unsent: u64,
-    /// Datagrams ignored because their sender does not have the cluster's key, or has another cluster id.
+    /// Datagrams ignored because their sender does not have the encryption key, or has another cluster id.
     pub datagrams_refused: u64,
     /// Bytes received, including length prefixes.
     pub bytes_received: u64,
@@ -103,7 +103,7 @@ pub struct OutcomeCounts {
     pub failed: u64,
     /// TLS failed, or one side rejected the other's certificate.
     pub tls_refused: u64,
-    /// One side rejected the other's cluster key.
+    /// One side rejected the other's encryption key.
     pub key_refused: u64,
     /// Ended by a shutdown, by dropping the last handle, or because one side no longer needed the connection.
     pub cancelled: u64,

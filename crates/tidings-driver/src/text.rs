@@ -8,10 +8,10 @@ use std::path::Path;
 
 pub use tidings_core::pasted::{QUOTES, is_blank, plain};
 
-/// The end of the refusal of a step in a change of keys or authorities.
+/// The end of the refusal of a step in a change of keys or CAs.
 #[cfg(any(feature = "key", feature = "tls-no-provider"))]
 pub(crate) const WAIT_OR_FORCE: &str = "If these members have just taken the previous step, wait a few seconds and try \
-                                        again. To shut them out, force the change";
+                                        again. To evict them, force the change";
 
 /// Lists the first few names, and counts the others.
 #[cfg(any(feature = "key", feature = "tls-no-provider"))]

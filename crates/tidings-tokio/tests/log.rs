@@ -154,7 +154,7 @@ async fn unknown_certificate_authority_is_logged_once() {
     let (authority, other) = (Authority::new("authority"), Authority::new("other"));
     let files = Files::new(&other.certify(&["stranger.example"]), &[&authority]);
     let stranger = Cluster::builder("stranger").tls_name("stranger.example").tls(files.tls());
-    refused(&authority, stranger, "the peer's certificate is refused: unknown authority").await;
+    refused(&authority, stranger, "the peer's certificate is refused: unknown CA").await;
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -162,7 +162,7 @@ async fn peer_rejecting_our_certificate_is_logged_once() {
     let (authority, other) = (Authority::new("authority"), Authority::new("other"));
     let files = Files::new(&authority.certify(&["stranger.example"]), &[&other]);
     let stranger = Cluster::builder("stranger").tls_name("stranger.example").tls(files.tls());
-    refused(&authority, stranger, "this node's certificate is refused: unknown authority").await;
+    refused(&authority, stranger, "this node's certificate is refused: unknown CA").await;
 }
 
 async fn until(what: &str, log: &Log, holds: impl Fn() -> bool) {
@@ -306,9 +306,9 @@ fn cpu_starvation_and_recovery_are_each_logged_once() {
     assert_eq!(*is_busy.lock().unwrap(), [false; 2]);
 
     let lines = log.lines();
-    let line = warning_about(&lines, "short of processor time");
+    let line = warning_about(&lines, "is CPU-starved");
     assert!(line.contains("node{id=slow-") && line.contains("CPU limit"), "{line}");
-    let ends = lines.iter().filter(|line| line.contains("INFO") && line.contains("has enough processor time again"));
+    let ends = lines.iter().filter(|line| line.contains("INFO") && line.contains("is no longer CPU-starved"));
     assert_eq!(ends.count(), 1, "{lines:#?}");
 }
 

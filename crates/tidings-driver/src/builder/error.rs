@@ -55,7 +55,7 @@ pub enum StartError {
     /// The TLS settings are invalid.
     #[cfg(feature = "tls-no-provider")]
     Tls(crate::TlsError),
-    /// The cluster's keys or their file are invalid.
+    /// The encryption keys or their file are invalid.
     #[cfg(feature = "key")]
     Key(crate::KeyError),
     /// A protocol setting is out of range.

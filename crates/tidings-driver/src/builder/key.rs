@@ -1,4 +1,4 @@
-//! The builder's settings for the cluster key.
+//! The builder's settings for the encryption key.
 
 use std::path::PathBuf;
 
@@ -7,17 +7,17 @@ use crate::encryption::key::{ClusterKeys, KeySource};
 use crate::runtime::Runtime;
 
 impl<R: Runtime> Builder<R> {
-    /// Encrypts all connections with the cluster key in the file at `path`, and rejects peers that lack it. Default: no
-    /// key.
+    /// Encrypts all connections with the encryption key in the file at `path`, and rejects peers that lack it. Default:
+    /// no key.
     ///
     /// The file has the text format of [`ClusterKeys`]: one key per line, as `openssl rand -hex 32` or
     /// `openssl rand -base64 32` prints it. On Unix, the file must not be world-readable, unless
     /// [`allow_world_readable_key`](Builder::allow_world_readable_key) is set.
     ///
-    /// To change the key of a running cluster, change the file on all nodes in three steps, and have each node read it with
-    /// [`Cluster::reload_key`](crate::Cluster::reload_key): add the new key as the last line, move it to the first, then
-    /// remove the old key. To give a cluster its first key, use the line `plaintext` in place of the old key; it stands for
-    /// connections without encryption. `reload_key` refuses a step that comes too early.
+    /// To change the encryption key of a running cluster, change the file on all nodes in three steps, and have each
+    /// node read it with [`Cluster::reload_key`](crate::Cluster::reload_key): add the new key as the last line, move it
+    /// to the first, then remove the old key. To give a cluster its first key, use the line `plaintext` in place of the
+    /// old key; it stands for connections without encryption. `reload_key` refuses a step that comes too early.
     ///
     /// Each node publishes short ids of its keys under `cluster.key`. aiocluster nodes cannot join a cluster with a
     /// key, and a key cannot be combined with TLS. Any peer that has the key is trusted as a member.

@@ -1,12 +1,12 @@
-//! Changing the cluster's key while the node runs.
+//! Changing the encryption key while the node runs.
 
 use super::Cluster;
 use crate::encryption::key::{Check, ClusterKeys, KeyError};
 use crate::runtime::Runtime;
 
 impl<R: Runtime> Cluster<R> {
-    /// Reads the key file again, to change the cluster's key without a restart. New connections use the new keys. The call
-    /// blocks while it reads the file.
+    /// Reads the key file again, to change the encryption key without a restart. New connections use the new keys. The
+    /// call blocks while it reads the file.
     ///
     /// See [`Builder::key_file`](crate::Builder::key_file) for the steps of a key rotation.
     ///
@@ -21,7 +21,7 @@ impl<R: Runtime> Cluster<R> {
     /// Like [`reload_key`](Cluster::reload_key), but applies the keys even if that cuts this node off from live
     /// members. Returns the names of those members.
     ///
-    /// To shut a member out, change the key in the usual three steps on all other nodes, and force the last two.
+    /// To evict a member, change the key in the usual three steps on all other nodes, and force the last two.
     ///
     /// # Errors
     ///

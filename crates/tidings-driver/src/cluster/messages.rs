@@ -28,7 +28,7 @@ use crate::runtime::Runtime;
 /// [`receive`](Cluster::receive). If a program does not read its messages, its inbox fills up and senders get an
 /// error. While an aiocluster node is live in the cluster, all of these methods return [`MessageError::OtherDialect`].
 ///
-/// The receiver recognises a copy for 30 s or, while it has room, for three times its own exchange timeout. So a
+/// The receiver recognises a copy for 30 s or, while it has capacity, for three times its own exchange timeout. So a
 /// sender whose timeout is far above the default can deliver a message twice.
 ///
 /// ```

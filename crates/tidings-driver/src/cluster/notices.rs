@@ -14,7 +14,7 @@ impl<R: Runtime> Cluster<R> {
         self.shared().notices.all()
     }
 
-    /// Why TCP to a member fails whatever the length of the packets, if it does.
+    /// Why TCP to a member fails whatever the size of the packets, if it does.
     #[doc(hidden)]
     #[must_use]
     pub fn tcp_failure(&self, name: &str) -> Option<Outcome> {

@@ -1,4 +1,4 @@
-//! Changing certificates and authorities while the node runs.
+//! Changing certificates and CAs while the node runs.
 
 use super::Cluster;
 use crate::encryption::tls::TlsError;
@@ -6,12 +6,11 @@ use crate::encryption::tls::renewal::{ReloadCause, reload};
 use crate::runtime::Runtime;
 
 impl<R: Runtime> Cluster<R> {
-    /// Reads the TLS files again, to renew certificates or change authorities without a restart. New connections use
+    /// Reads the TLS files again, to renew certificates or change CAs without a restart. New connections use
     /// the new files, and open ones end after their current exchange. The call blocks while it reads the files. With
     /// [`Tls::watch`](crate::Tls::watch), the node does this by itself.
     ///
-    /// To replace an authority, first make every node trust both, then renew the certificates, then remove the old
-    /// authority.
+    /// To replace a CA, first make every node trust both, then renew the certificates, then remove the old CA.
     ///
     /// # Errors
     ///
@@ -24,7 +23,7 @@ impl<R: Runtime> Cluster<R> {
     /// Like [`reload_tls`](Cluster::reload_tls), but applies the files even if that cuts this node off from live
     /// members. Returns the names of those members.
     ///
-    /// To shut a member out, change the authority in the usual three steps on all other nodes, and force the last two.
+    /// To evict a member, change the CA in the usual three steps on all other nodes, and force the last two.
     ///
     /// # Errors
     ///

@@ -157,7 +157,7 @@ impl<R: Runtime> Cluster<R> {
     /// version that a synced member held when this node joined. Call it before serving requests that depend on other
     /// members' keys.
     ///
-    /// - Nodes that start together and find no synced member found a cluster after two rounds.
+    /// - Nodes that start together and find no synced member form a cluster after two rounds.
     /// - A node without seeds, or whose seeds all lead to itself, is synced at once. If it
     ///   [remembers members](crate::Builder::remember_members), it asks them first, for up to a minute.
     /// - A node that no seed answers is not synced, because it may be cut off. So the first node of a cluster with several

@@ -57,7 +57,7 @@ impl std::error::Error for WriteError {
 /// Encode binary data first, for example as base64, because the wire format shared with aiocluster nodes carries only
 /// strings.
 ///
-/// A node with a cluster key reserves `cluster.key`: setting it fails, and deleting it does nothing.
+/// A node with an encryption key reserves `cluster.key`: setting it fails, and deleting it does nothing.
 ///
 /// ```
 /// # use tidings_driver::{Cluster, Runtime, WriteError, core::Batch};
@@ -75,8 +75,8 @@ impl std::error::Error for WriteError {
 /// # }
 /// ```
 impl<R: Runtime> Cluster<R> {
-    /// Sets one of the node's own keys without a lifetime and returns its version. An unchanged value keeps its version,
-    /// but loses any earlier lifetime.
+    /// Sets one of the node's own keys without a TTL and returns its version. An unchanged value keeps its version,
+    /// but loses any earlier TTL.
     ///
     /// # Errors
     ///
@@ -160,7 +160,7 @@ impl<R: Runtime> Cluster<R> {
     }
 
     /// Schedules one of the node's own keys for deletion after `marked_for_deletion_grace_period`, 2 h by default.
-    /// Until then it can still be read. Returns `None` if the key does not exist. To choose the lifetime yourself, use
+    /// Until then it can still be read. Returns `None` if the key does not exist. To choose the TTL yourself, use
     /// [`set_with`](Cluster::set_with) and [`Lifetime::For`].
     ///
     /// # Errors
@@ -172,7 +172,7 @@ impl<R: Runtime> Cluster<R> {
     }
 
     /// Gives each of the node's own live keys a new version, with its value unchanged, so that every peer receives it
-    /// again. Returns the number of keys. This emits no events and does not extend lifetimes.
+    /// again. Returns the number of keys. This emits no events and does not extend TTLs.
     ///
     /// Use it after an aiocluster node has joined late and lacks some of these keys because another aiocluster node truncated
     /// them. Nodes that run tidings never need it. Each call sends all of the node's keys through the whole cluster

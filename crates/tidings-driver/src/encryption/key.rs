@@ -1,4 +1,4 @@
-//! The cluster keys of a running node: where they come from, and how they change. The core has the cryptography.
+//! The encryption keys of a running node: where they come from, and how they change. The core has the cryptography.
 
 mod error;
 mod file;

@@ -36,7 +36,7 @@ use sessions::ClientSessions;
 /// a [`tls_name`](crate::Builder::tls_name), a DNS name or an IP address among the subject alternative names of its
 /// certificate. A peer can only send packets as a node whose `tls_name` its certificate contains. Nodes both dial and
 /// accept connections, so an extended key usage must permit server and client authentication. The certificate must not
-/// be that of an authority (`CA:TRUE`).
+/// be that of a certificate authority (`CA:TRUE`).
 ///
 /// When it dials a node, this node expects a certificate for the other's `tls_name`. If that is unknown, it expects
 /// the [`default_server_name`](Tls::default_server_name), or else the host that it dials.
@@ -68,7 +68,7 @@ struct Configs {
 
 impl Tls {
     /// Uses PEM files: this node's certificate followed by any intermediate certificates, its private key, and the
-    /// certificates of the trusted authorities. The files are read when the node starts, and again by
+    /// certificates of the trusted CAs. The files are read when the node starts, and again by
     /// [`Cluster::reload_tls`](crate::Cluster::reload_tls). A certificate that peers would reject is an error, after
     /// which a running node keeps its current certificates.
     ///

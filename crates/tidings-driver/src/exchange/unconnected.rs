@@ -1,4 +1,4 @@
-//! Tells a firewall that drops all TCP from a path that drops long packets. To the core, both are timeouts.
+//! Tells a firewall that drops all TCP from a path that drops large packets. To the core, both are timeouts.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,7 +9,7 @@ use crate::node::Shared;
 
 const MAX_ADDRESSES: usize = 256;
 
-/// The addresses whose last dial was given up before TCP had connected, which takes only short packets.
+/// The addresses whose last dial was given up before TCP had connected, which takes only small packets.
 #[derive(Debug, Default)]
 pub(crate) struct Unconnected(Mutex<VecDeque<Address>>);
 
@@ -32,7 +32,7 @@ impl Unconnected {
 }
 
 impl Shared {
-    /// Returns why TCP to a member fails whatever the length of the packets, if it does.
+    /// Returns why TCP to a member fails whatever the size of the packets, if it does.
     pub(crate) fn tcp_failure(&self, name: &str) -> Option<Outcome> {
         let member = self.read(|node, now| node.member(now, name))?;
         match member.failing_connections() {

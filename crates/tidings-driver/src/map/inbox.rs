@@ -29,7 +29,7 @@ impl Inbox {
         self.has_reader && self.bytes > self.max_bytes
     }
 
-    /// Queues a message. Without room, it is dropped, unless its sender was told that it has arrived and the
+    /// Queues a message. If the inbox is full, it is dropped, unless its sender was told that it has arrived and the
     /// application may want it.
     pub(super) fn push(&mut self, message: Message) {
         let bytes = self.bytes + message.body.len() + OVERHEAD;

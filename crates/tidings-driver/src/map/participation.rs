@@ -143,7 +143,7 @@ impl Participation {
 }
 
 impl State {
-    /// Empties the core's inbox, as far as there is room. Returns whether the replica got a message.
+    /// Empties the core's inbox, until the application's is full. Returns whether the replica got a message.
     pub(super) fn route(&mut self, shared: &Shared) -> bool {
         let mut has_input = false;
         // Messages that arrive meanwhile wait for the next call, so that a flood cannot keep the map locked.

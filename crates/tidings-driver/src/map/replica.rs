@@ -298,7 +298,7 @@ impl Replica {
         merged
     }
 
-    /// Merges entries that came by message. Returns whether there was room for all.
+    /// Merges entries that came by message. Returns whether all were within the hard cap.
     fn repair(&mut self, now: Instant, entries: &[SharedEntry]) -> bool {
         let mut has_room = true;
         for entry in entries {

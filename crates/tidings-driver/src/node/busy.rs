@@ -1,4 +1,4 @@
-//! Logs when the node is short of processor time.
+//! Logs when the node is CPU-starved.
 
 use std::time::{Duration, Instant};
 
@@ -7,19 +7,19 @@ use tracing::{info, warn};
 /// The minimum time between two warnings.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Logs when the node becomes busy, and when that ends. A node that flaps logs two lines a minute at most.
+/// Logs when the node becomes CPU-starved, and when that ends. A node that flaps logs two lines a minute at most.
 #[derive(Debug, Default)]
 pub(crate) struct BusyLog {
     warned_at: Option<Instant>,
-    /// Whether the last logged line was the warning that the node is busy.
+    /// Whether the last logged line was the warning that the node is CPU-starved.
     is_warning: bool,
 }
 
 impl BusyLog {
     pub(crate) fn note(&mut self, now: Instant, is_busy: bool) {
         match self.change(now, is_busy) {
-            Some(true) => warn!("this node is short of processor time; check its CPU limit, and its host"),
-            Some(false) => info!("this node has enough processor time again"),
+            Some(true) => warn!("this node is CPU-starved; check its CPU limit, and its host"),
+            Some(false) => info!("this node is no longer CPU-starved"),
             None => {}
         }
     }

@@ -1,4 +1,4 @@
-//! Logs when a limit keeps key-values out.
+//! Logs when members' key-values are over one of this node's limits.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -68,7 +68,7 @@ pub enum ExchangeOutcome {
     TlsRefused,
     /// The node was shut down, its last handle was dropped, or one side no longer needed the connection.
     Cancelled,
-    /// One side rejected the other's cluster key, or the handshake failed.
+    /// One side rejected the other's encryption key, or the handshake failed.
     KeyRefused,
 }
 

@@ -36,7 +36,7 @@ pub(crate) enum Failure {
     TimedOut { deadline: Deadline, after: Duration },
     /// The node no longer needs the connection.
     Superseded,
-    /// The dialler closed the connection before this busy node began the handshake.
+    /// The dialler closed the connection before this CPU-starved node began the handshake.
     Abandoned,
     /// This process was paused, so its packet is out of date.
     Stale,
@@ -78,7 +78,7 @@ impl Failure {
         !matches!(self.reason(), Outcome::Cancelled | Outcome::NotOpened)
     }
 
-    /// Returns whether the handshake with the cluster's key has failed.
+    /// Returns whether the handshake with the encryption key has failed.
     pub(crate) fn concerns_key(&self) -> bool {
         self.reason() == Outcome::KeyRefused || matches!(self, Failure::Link(LinkError::HandshakeEnded))
     }
@@ -212,7 +212,7 @@ impl Connection {
         &self.link
     }
 
-    /// Runs the handshake with the cluster's key, if the link has one.
+    /// Runs the handshake with the encryption key, if the link has one.
     pub(crate) async fn handshake(&mut self) -> Result<(), Failure> {
         loop {
             let progress = self.link.handshake();

@@ -1,4 +1,4 @@
-//! Detects that a dialler has given up, before a busy node spends processor time on the handshake.
+//! Detects that a dialler has given up, before a CPU-starved node spends time on the handshake.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice, Read};

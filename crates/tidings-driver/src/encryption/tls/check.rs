@@ -14,7 +14,7 @@ pub(super) enum Fault {
     Unfit(&'static str),
     /// The certificate, or one in its chain, expired at this time.
     Expired(SystemTime),
-    /// None of this node's trusted authorities issued the certificate. Peers may trust other authorities.
+    /// None of this node's trusted CAs issued the certificate. Peers may trust other CAs.
     UnknownIssuer,
     Other(Error),
 }
@@ -54,18 +54,18 @@ fn fault_from(error: Error, unfit: &'static str) -> Fault {
     match error {
         Error::RequiredEkuNotFoundContext(_) => Fault::Unfit(unfit),
         Error::CaUsedAsEndEntity => {
-            Fault::Unfit("is for an authority (CA:TRUE, as 'openssl req -x509' makes it) and not for a node")
+            Fault::Unfit("is for a CA (CA:TRUE, as 'openssl req -x509' makes it) and not for a node")
         }
         Error::CertExpired { not_after, .. } => {
             Fault::Expired(SystemTime::UNIX_EPOCH + Duration::from_secs(not_after.as_secs()))
         }
-        // A recreated authority often keeps its name, so the mismatch shows up as a bad signature.
+        // A recreated CA often keeps its name, so the mismatch shows up as a bad signature.
         Error::UnknownIssuer | Error::InvalidSignatureForPublicKey => Fault::UnknownIssuer,
         error => Fault::Other(error),
     }
 }
 
-/// Returns the authorities of which a peer must trust one to accept the chain `certificates`: each of `roots` that
+/// Returns the CAs of which a peer must trust one to accept the chain `certificates`: each of `roots` that
 /// verifies it, and the intermediate ones. Returns none if no root does, since the real issuer is then unknown.
 pub(super) fn issuers_of<'a>(
     certificates: &'a [CertificateDer<'a>],

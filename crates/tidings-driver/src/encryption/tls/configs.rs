@@ -49,7 +49,7 @@ pub(super) struct OwnCertificate {
     pub(super) begin: SystemTime,
     /// The encoded issuer name of each certificate in the chain.
     pub(super) issuers: Vec<Vec<u8>>,
-    /// Why a peer that trusts the same authorities as this node would reject the certificate, if it would.
+    /// Why a peer that trusts the same CAs as this node would reject the certificate, if it would.
     pub(super) doubt: Option<String>,
     pub(super) trust: Trust,
 }
@@ -130,7 +130,7 @@ impl PemFiles {
     }
 
     /// Returns an error for a fault that every peer rejects, and a description for one that depends on the peer's
-    /// trusted authorities.
+    /// trusted CAs.
     fn doubt(&self, fault: Option<Fault>) -> Result<Option<String>, TlsError> {
         let path = self.certificates.clone();
         match fault {

@@ -90,7 +90,7 @@ impl Endpoint {
             Source::Files(files) => {
                 let loaded = files.load(tls.server_auth_only, now(), &peer_authorities)?;
                 let current = checked(loaded, tls_name.as_deref())?;
-                // Only warn, because peers may trust other authorities than this node does.
+                // Only warn, because peers may trust other CAs than this node does.
                 if let Some(error) = current.own.as_ref().and_then(|own| doubtful(own, files)) {
                     warn!("{error}");
                 }
@@ -147,7 +147,7 @@ impl Endpoint {
         files.stamp().filter(|stamp| *stamp != in_use)
     }
 
-    /// The ids of the authorities in use. `None` if the user supplied the configurations.
+    /// The ids of the CAs in use. `None` if the user supplied the configurations.
     pub(super) fn trust(&self) -> Option<Trust> {
         Some(self.current.read().unwrap_or_else(PoisonError::into_inner).own.as_ref()?.trust.clone())
     }
@@ -171,7 +171,7 @@ impl Endpoint {
         }
 
         let Some(error) = doubtful(new, files) else { return Ok(()) };
-        // If no peer has named its authorities, accept the new certificate only if the old one was untrusted here too.
+        // If no peer has named its CAs, accept the new certificate only if the old one was untrusted here too.
         let is_taken = || self.peer_authorities.accepts(&new.issuers).unwrap_or(old.doubt.is_some());
         if old.certificate == new.certificate || is_taken() {
             warn!("{error}");
@@ -326,7 +326,7 @@ fn checked(loaded: Loaded, tls_name: Option<&str>) -> Result<Current, TlsError> 
     Ok(Current { configs, validity, stamp, own: Some(own), sessions: Some(ResumptionWindow::default()) })
 }
 
-/// Returns the error for a certificate that peers would reject if they trust the same authorities as this node.
+/// Returns the error for a certificate that peers would reject if they trust the same CAs as this node.
 fn doubtful(own: &OwnCertificate, files: &PemFiles) -> Option<TlsError> {
     let certificates = files.certificates.clone();
     let authorities = files.authorities.clone();

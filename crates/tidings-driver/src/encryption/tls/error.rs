@@ -32,7 +32,7 @@ pub enum TlsError {
         /// The file.
         path: PathBuf,
     },
-    /// An authority's certificate is invalid.
+    /// A CA certificate is invalid.
     Authority {
         /// The file.
         path: PathBuf,
@@ -81,11 +81,11 @@ pub enum TlsError {
         /// The start of the certificate's validity.
         begin: SystemTime,
     },
-    /// Peers that trust the same authorities as this node would reject its certificate.
+    /// Peers that trust the same CAs as this node would reject its certificate.
     UntrustedCertificate {
         /// The file with the certificate.
         certificates: PathBuf,
-        /// The file with the authorities.
+        /// The file with the CAs.
         authorities: PathBuf,
         /// The reason.
         reason: String,
@@ -114,7 +114,7 @@ pub enum TlsError {
     /// rustls has no cryptography provider, which the feature `tls-no-provider` leaves to the program.
     NoProvider,
     /// With the new files, this node and these live members would refuse each other: they have not taken the previous
-    /// step of a change of authority, or the news of it is still under way.
+    /// step of a change of CA, or this node has not heard of it yet.
     CutsOff {
         /// The names of the members.
         members: Vec<String>,
@@ -141,7 +141,7 @@ impl fmt::Display for TlsError {
                 path.display()
             ),
             TlsError::Authority { path, source } => {
-                write!(f, "tls: an authority's certificate in {} cannot be used: {source}; replace it", path.display())
+                write!(f, "tls: a CA certificate in {} cannot be used: {source}; replace it", path.display())
             }
             TlsError::Certificate { certificates, key, source } => write!(
                 f,
@@ -184,14 +184,14 @@ impl fmt::Display for TlsError {
             ),
             TlsError::UntrustedCertificate { certificates, authorities, reason } => write!(
                 f,
-                "tls: peers that trust the authorities in {} would reject the certificate in {}: {reason}; append the \
-                 intermediate certificates to the node's own, or make all nodes trust its authority first",
+                "tls: peers that trust the CAs in {} would reject the certificate in {}: {reason}; append the \
+                 intermediate certificates to the node's own, or make all nodes trust its CA first",
                 authorities.display(),
                 certificates.display()
             ),
             TlsError::CutsOff { members } => write!(
                 f,
-                "tls: the new files would cut this node off from {}; let every member trust an authority before any has \
+                "tls: the new files would cut this node off from {}; let every member trust a CA before any has \
                  a certificate from it, and renew all certificates before you remove the old one. {WAIT_OR_FORCE}",
                 some_names(members)
             ),

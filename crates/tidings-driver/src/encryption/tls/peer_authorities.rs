@@ -1,4 +1,4 @@
-//! Tracks which authorities peers trust. A dialled peer names them when it requests the client certificate.
+//! Tracks which CAs peers trust. A dialled peer names them when it requests the client certificate.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -7,15 +7,15 @@ use rustls::SignatureScheme;
 use rustls::client::ResolvesClientCert;
 use rustls::sign::CertifiedKey;
 
-/// The number of recent handshakes to remember. Peers may differ in their authorities, and authorities change.
+/// The number of recent handshakes to remember. Peers may differ in their CAs, and CAs change.
 const MAX_HANDSHAKES: usize = 16;
 
-/// The encoded names of the authorities that peers named in recent handshakes.
+/// The encoded names of the CAs that peers named in recent handshakes.
 #[derive(Debug, Default)]
 pub(super) struct PeerAuthorities(Mutex<VecDeque<Vec<Vec<u8>>>>);
 
 impl PeerAuthorities {
-    /// Returns whether a recently dialled peer trusts one of `issuers`, or `None` if no peer has named any authority.
+    /// Returns whether a recently dialled peer trusts one of `issuers`, or `None` if no peer has named any CA.
     pub(super) fn accepts(&self, issuers: &[Vec<u8>]) -> Option<bool> {
         let dials = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut authorities = dials.iter().flatten().peekable();
@@ -30,7 +30,7 @@ impl PeerAuthorities {
     }
 }
 
-/// Presents the node's client certificate to a dialled peer, and records the authorities that the peer names.
+/// Presents the node's client certificate to a dialled peer, and records the CAs that the peer names.
 #[derive(Debug)]
 pub(super) struct ClientCertResolver {
     pub(super) certificate: Arc<CertifiedKey>,

@@ -58,7 +58,7 @@ impl fmt::Display for Refusal {
                     f.write_str("the peer's certificate is not valid yet; check clocks")
                 }
                 fault => match fault_of(AlertDescription::from(fault.clone())) {
-                    Some(fault @ (EXPIRED | UNKNOWN_AUTHORITY)) => {
+                    Some(fault @ (EXPIRED | UNKNOWN_CA)) => {
                         write!(f, "the peer's certificate is refused: {fault}")
                     }
                     _ => write!(f, "the peer's certificate is refused: {fault}"),
@@ -80,13 +80,13 @@ impl fmt::Display for Refusal {
 }
 
 const EXPIRED: &str = "expired";
-const UNKNOWN_AUTHORITY: &str = "unknown authority";
+const UNKNOWN_CA: &str = "unknown CA";
 
 /// Describes the certificate fault that `alert` reports. Returns `None` if the alert is not about a certificate.
 fn fault_of(alert: AlertDescription) -> Option<&'static str> {
     Some(match alert {
         AlertDescription::CertificateExpired => EXPIRED,
-        AlertDescription::UnknownCA => UNKNOWN_AUTHORITY,
+        AlertDescription::UnknownCA => UNKNOWN_CA,
         AlertDescription::CertificateRevoked => "revoked",
         AlertDescription::CertificateRequired => "none was sent",
         // The version, the names or the key usage are wrong. docs/operations.md shows how to issue a valid certificate.
@@ -110,10 +110,7 @@ mod tests {
         let for_another =
             CertificateError::NotValidForNameContext { expected: name("node2.example"), presented: vec![] };
         let cases = [
-            (
-                Error::AlertReceived(AlertDescription::UnknownCA),
-                "this node's certificate is refused: unknown authority",
-            ),
+            (Error::AlertReceived(AlertDescription::UnknownCA), "this node's certificate is refused: unknown CA"),
             (
                 Error::AlertReceived(AlertDescription::HandshakeFailure),
                 "the peer ended the handshake: HandshakeFailure",
@@ -125,7 +122,7 @@ mod tests {
             ),
             (
                 Error::InvalidCertificate(CertificateError::UnknownIssuer),
-                "the peer's certificate is refused: unknown authority",
+                "the peer's certificate is refused: unknown CA",
             ),
             (Error::InvalidCertificate(for_another), "the peer's certificate is not for node2.example"),
             (

@@ -40,7 +40,7 @@ pub(crate) enum ReloadCause {
     Changed,
 }
 
-/// Publishes the authorities of a node with TLS files, and starts to look after these.
+/// Publishes the CAs of a node with TLS files, and starts to poll the files.
 pub(crate) fn start<R: Runtime>(shared: &Arc<Shared>) {
     let Some(tls) = shared.protection.tls().filter(|tls| tls.trust().is_some()) else { return };
     publish(shared, tls);
@@ -71,7 +71,7 @@ fn publish(shared: &Shared, tls: &Endpoint) {
     let text = trust.to_string();
     if let Err(error) = shared.with_node(|node, now| node.publish_authorities(now, &text)) {
         // Tight limits must not prevent a renewal. Without the key, peers only lack their check.
-        debug!(%error, "the ids of the authorities are not published");
+        debug!(%error, "the ids of the CAs are not published");
     }
 }
 

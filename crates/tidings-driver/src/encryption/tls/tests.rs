@@ -47,14 +47,14 @@ fn authority_params(name: &str) -> CertificateParams {
     params
 }
 
-/// Creates a root authority, and returns it with its certificate.
+/// Creates a root CA, and returns it with its certificate.
 fn root(name: &str) -> (Authority, String) {
     let (params, key) = (authority_params(name), KeyPair::generate().unwrap());
     let pem = params.self_signed(&key).unwrap().pem();
     (Issuer::new(params, key), pem)
 }
 
-/// An intermediate authority.
+/// An intermediate CA.
 fn intermediate(by: &Authority, params: CertificateParams) -> (Authority, String) {
     let key = KeyPair::generate().unwrap();
     let pem = params.signed_by(&key, by).unwrap().pem();
@@ -171,7 +171,7 @@ fn certificate_that_no_peer_would_accept_is_refused() {
     }
 }
 
-/// A peer may accept these certificates if it trusts another authority or its clock differs.
+/// A peer may accept these certificates if it trusts another CA or its clock differs.
 #[test]
 fn doubtful_certificate_starts_but_cannot_replace_a_good_one() {
     let (authority, pem) = root("authority");
@@ -200,7 +200,7 @@ fn doubtful_certificate_starts_but_cannot_replace_a_good_one() {
     }
 }
 
-/// An operator may rotate authorities in any order that the peers accept.
+/// An operator may rotate CAs in any order that the peers accept.
 #[test]
 fn reload_accepts_an_issuer_that_peers_trust() {
     let (old, old_pem) = root("old");
@@ -208,7 +208,7 @@ fn reload_accepts_an_issuer_that_peers_trust() {
     let files = Files::new(&issue(&old, node_params()), &old_pem);
     let endpoint = files.start().unwrap();
 
-    // The peers switch to the new authority first, while this node still trusts only the old one.
+    // The peers switch to the new CA first, while this node still trusts only the old one.
     let renewed = issue(&new, node_params());
     files.identify(&renewed);
     assert!(matches!(endpoint.reload(Asked, &[]), Err(TlsError::UntrustedCertificate { .. })));
@@ -335,7 +335,7 @@ fn tls_reload_discards_resumable_sessions() {
         assert!(!one.resumes(&two) && one.resumes(&two));
     }
 
-    // The first node switches to the new authority, and then rejects peers with a certificate from the old one.
+    // The first node switches to the new CA, and then rejects peers with a certificate from the old one.
     assert!(!two.resumes(&one) && two.resumes(&one));
     files[0].identify(&issue(&new, node_params()));
     files[0].trust(&new_pem);
@@ -382,7 +382,7 @@ fn peer_with_older_tls_version_can_connect() {
     assert!(Node { endpoint, address: other.address }.meet(&dialled).is_some());
 }
 
-/// Renewals often come from a new intermediate authority, and an authority's own certificate is renewed with its key.
+/// Renewals often come from a new intermediate CA, and a CA's own certificate is renewed with its key.
 #[test]
 fn new_intermediate_or_renewed_root_cuts_nobody_off() {
     let (authority, pem) = root("authority");

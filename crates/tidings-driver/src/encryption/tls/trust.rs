@@ -1,16 +1,16 @@
-//! What members tell each other about their authorities, so that none takes a step of a change too early.
+//! What members tell each other about their CAs, so that none takes a step of a change too early.
 //!
-//! A handshake does not reveal enough: it names authorities without their keys, and reaches only a few members.
+//! A handshake does not reveal enough: it names CAs without their keys, and reaches only a few members.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
 use rustls::pki_types::TrustAnchor;
 
-/// A node that trusts more authorities, such as a system's whole bundle, lists none of them.
+/// A node that trusts more CAs, such as a system's whole bundle, lists none of them.
 const MAX_LISTED: usize = 32;
 
-/// The ids of a node's authorities. An empty set means that they are unknown.
+/// The ids of a node's CAs. An empty set means that they are unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Trust {
     /// A peer that trusts any of these accepts the node's certificate.
@@ -30,7 +30,7 @@ impl Trust {
 
     /// Returns whether a change from `self` to `new` would end this node's acceptance of `peer`, or the reverse.
     ///
-    /// Only a direction that the ids explain today counts: a peer may accept this node through an authority that this
+    /// Only a direction that the ids explain today counts: a peer may accept this node through a CA that this
     /// node does not know.
     pub(super) fn would_lose(&self, new: &Trust, peer: &Trust) -> bool {
         let is_refused = peer.accepts(self) == Some(true) && peer.accepts(new) == Some(false);
@@ -59,7 +59,7 @@ fn ids_of(authorities: &[TrustAnchor<'_>]) -> BTreeSet<u32> {
     authorities.iter().map(id_of).collect()
 }
 
-/// The FNV-1a hash of an authority's name and key. It guards against mistakes, and admits nobody.
+/// The FNV-1a hash of a CA's name and key. It guards against mistakes, and admits nobody.
 fn id_of(authority: &TrustAnchor<'_>) -> u32 {
     let bytes = authority.subject.iter().chain(authority.subject_public_key_info.iter());
     bytes.fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193))

@@ -136,7 +136,7 @@ pub(super) fn only_udp(cluster: &mut Cluster<'_>) -> Result<()> {
 }
 
 pub(super) fn long_packets(cluster: &mut Cluster<'_>) -> Result<()> {
-    const PROBLEM: &str = "key-values of host-1 do not arrive: long messages may not get through";
+    const PROBLEM: &str = "key-values of host-1 do not arrive: large messages may not get through";
     cluster.everyone_is_live()?;
     cluster.live_together_for(JOINING)?;
     let vanish = |cluster: &mut Cluster<'_>| {

@@ -292,6 +292,7 @@ impl Pacer {
         if self.is_busy(now) {
             self.allowance.halve(now, self.cost(Carrier::Connection), config);
         }
+        self.allowance.postpone_trial(now);
         self.is_busy(now) && !was_busy
     }
 

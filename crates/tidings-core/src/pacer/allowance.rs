@@ -21,6 +21,12 @@ const MIN_ALLOWANCE: u32 = 2;
 /// The allowance doubles in each round once it has not been halved for this long. Until then it grows by a quarter.
 const FAST_GROWTH_AFTER: Duration = Duration::from_secs(5);
 
+/// The allowance during a [`Trial`], unless the limit is higher. It covers a dozen members that all join and write at once.
+const TRIAL_ALLOWANCE: u32 = 32;
+
+/// A trial begins once no timer has been late for this long.
+const TRIAL_AFTER: Duration = Duration::from_secs(1);
+
 /// The late answers of this many members halve the allowance, if most answers of a round are late.
 const MIN_LATE_MEMBERS: usize = 3;
 
@@ -30,12 +36,27 @@ const BURST: Duration = Duration::from_millis(500);
 /// The most time that a node can owe, however much it has spent.
 const MAX_DEBT: Duration = Duration::from_secs(5);
 
+/// A node cannot tell whether its own work made it late, or a pause that has ended. So once its timers are on time again,
+/// it tries a higher allowance. The next late timer brings back the limit, which has meanwhile grown only slowly.
+///
+/// Protocol: `allowance-trial`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+enum Trial {
+    /// No timer has been late, or late answers have lowered the limit since. Timers say nothing about those.
+    #[default]
+    None,
+    BeginsAt(Instant),
+    Running,
+}
+
 /// The cost that this node may spend in a *period*: a round, or a second if rounds are longer.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Allowance {
     /// The cost per period, and when it was last halved. `None` if there is no limit.
     limit: Option<(u32, Instant)>,
+    trial: Trial,
     bucket: Bucket,
     /// The cost spent in this round and in the one before.
     spent: [u32; 2],
@@ -47,17 +68,36 @@ pub(super) struct Allowance {
 impl Allowance {
     /// Returns when the next dial may be opened.
     pub(super) fn opens_at(&self) -> Instant {
-        self.bucket.opens_at(BURST)
+        let earned_at = self.bucket.opens_at(BURST);
+        if let Trial::BeginsAt(start) = self.trial { earned_at.min(start) } else { earned_at }
     }
 
     /// Returns how long this node needs to earn `cost`. Zero if there is no limit.
     pub(super) fn time_for(&self, cost: u32, config: &Config) -> Duration {
-        self.limit.map_or(Duration::ZERO, |(limit, _)| period(config).saturating_mul(cost) / limit.max(1))
+        let Some((limit, _)) = self.limit else { return Duration::ZERO };
+        let floor = if self.trial == Trial::Running { TRIAL_ALLOWANCE } else { 1 };
+        period(config).saturating_mul(cost) / limit.max(floor)
     }
 
     pub(super) fn spend(&mut self, now: Instant, cost: u32, config: &Config) {
+        self.begin_trial(now);
         self.spent[0] = self.spent[0].saturating_add(cost);
         self.bucket.add(now, self.time_for(cost, config), MAX_DEBT);
+    }
+
+    /// Ends or postpones the trial, because a timer has run late.
+    pub(super) fn postpone_trial(&mut self, now: Instant) {
+        if self.limit.is_some() {
+            self.trial = Trial::BeginsAt(now + TRIAL_AFTER);
+        }
+    }
+
+    /// Begins the trial if it is due. What the node owes was reckoned at the lower limit, and is dropped.
+    fn begin_trial(&mut self, now: Instant) {
+        if matches!(self.trial, Trial::BeginsAt(start) if start <= now) {
+            self.trial = Trial::Running;
+            self.bucket = Bucket::default();
+        }
     }
 
     /// Sets the allowance to half of itself, or of the recent spending if that is less, down to a floor. Does so at
@@ -87,10 +127,14 @@ impl Allowance {
     pub(super) fn begin_round(&mut self, now: Instant, connection: u32, config: &Config) {
         if self.late_members.len() >= MIN_LATE_MEMBERS && self.late_surplus > 0 {
             self.halve(now, connection, config);
+            self.trial = Trial::None;
         }
+        self.begin_trial(now);
+
         self.late_members.clear();
         self.late_surplus = 0;
         self.spent = [0, self.spent[0]];
+
         let Some((limit, halved_at)) = self.limit else { return };
         if now < halved_at + period(config) {
             return;

@@ -73,8 +73,27 @@ fn dial_allowance_shrinks_under_lateness_and_then_recovers() {
     let late = counts(&rounds(&mut pacer, 2..10, &[Priority::Data], runs_late));
     assert!(late[1] <= 11 && late[2] <= 6 && late[5..] == [2, 2, 2], "{late:?}");
     let calm = counts(&rounds(&mut pacer, 10..20, &[Priority::Data], |_, _| {}));
-    assert!(calm[..4].iter().all(|count| *count <= 10) && calm[9] == 40, "{calm:?}");
+    assert!(calm.iter().all(|count| *count >= 30) && calm[9] == 40, "{calm:?}");
     assert!(!pacer.is_busy(at(20_000)));
+}
+
+#[test]
+fn one_late_timer_ends_the_trial_of_a_higher_allowance() {
+    let mut pacer = Pacer::default();
+    rounds(&mut pacer, 0..10, &[Priority::Data], runs_late);
+    let on_trial = counts(&rounds(&mut pacer, 10..12, &[Priority::Data], |_, _| {}));
+    let late_again = counts(&rounds(&mut pacer, 12..13, &[Priority::Data], runs_late));
+    assert!(on_trial[1] >= 30 && late_again[0] <= 3, "{on_trial:?}, then {late_again:?}");
+}
+
+#[test]
+fn allowance_that_late_answers_have_lowered_grows_slowly() {
+    let mut pacer = Pacer::default();
+    runs_late(&mut pacer, at(0));
+    let late_answers = |pacer: &mut Pacer, _| (0..3).for_each(|member| pacer.answered(NodeHash(member), true));
+    rounds(&mut pacer, 1..10, &[Priority::Data], late_answers);
+    let calm = counts(&rounds(&mut pacer, 10..20, &[Priority::Data], |_, _| {}));
+    assert!(calm[..4].iter().all(|count| *count <= 10) && calm[9] == 40, "{calm:?}");
 }
 
 #[test]

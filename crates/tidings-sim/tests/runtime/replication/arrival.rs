@@ -55,6 +55,31 @@ fn long_value_arrives_within_5_s_after_its_owner_was_paused() {
     check_arrival_after(|sim| sim.pause("b"), |sim| sim.resume("b"));
 }
 
+/// The stalls leave every node with the lowest allowance, which joins and a broadcast from each would use up.
+#[test]
+fn large_values_arrive_within_5_s_after_repeated_stalls() {
+    const STALLED: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
+    for seed in 0..3 {
+        let mut sim = Sim::new(seed);
+        let nodes = quiet_cluster(&mut sim, STALLED);
+        for _ in 0..8 {
+            sim.run_for(SECOND / 2);
+            STALLED.iter().for_each(|name| sim.pause(name));
+            sim.run_for(SECOND);
+            STALLED.iter().for_each(|name| sim.resume(name));
+        }
+
+        for node in &nodes {
+            node.broadcast("back").expect("a running node");
+            fill(node, 1, 5_000);
+        }
+        let _newcomers = ["i", "j", "k", "l"].map(|name| start(&mut sim, name));
+
+        let took = sim.run_until(MINUTE, || nodes.iter().all(|node| nodes.iter().all(|owner| has_all(node, owner))));
+        assert!(took <= 5 * SECOND, "seed {seed}: {took:?}");
+    }
+}
+
 #[test]
 fn long_value_arrives_within_5_s_after_reader_pause() {
     let begin = |sim: &mut Sim| {

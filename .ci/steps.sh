@@ -598,7 +598,7 @@ lint_workspace() {
 }
 
 simulate() {
-    PROPTEST_CASES=64 run cargo test --locked --profile simulation -p tidings-core -p tidings-sim --no-fail-fast \
+    run cargo test --locked --profile simulation -p tidings-core -p tidings-sim --no-fail-fast \
         --test model --test work --test memory --test allocation --test clusters -- "$@"
 }
 

@@ -216,9 +216,8 @@ impl Run {
 }
 
 proptest! {
-    // PROPTEST_CASES asks for more, as CI does where the core is optimised.
     #![proptest_config(ProptestConfig {
-        cases: 1,
+        cases: 64,
         max_shrink_iters: 1_000,
         ..ProptestConfig::default()
     })]

@@ -4,48 +4,65 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 
 use crate::agent::{self, AgentArgs};
 use crate::commands::AgentCommand;
+use crate::help;
 use crate::words::duration;
 
 /// Cluster membership by gossip: shows which members are live and what each of them publishes about itself.
 #[derive(Debug, Parser)]
-#[command(name = "tidings", version, about)]
+#[command(name = "tidings", version, about, after_help = "Run 'tidings help COMMAND' for the options of a command.")]
 pub(crate) struct Cli {
     #[command(subcommand)]
     pub(crate) command: Command,
 }
 
+impl Cli {
+    /// Parses the arguments like [`Parser::parse`], but with the commands grouped in the help.
+    pub(crate) fn parse_or_exit() -> Cli {
+        let mut cli = help::grouped(Cli::command());
+        let matches = cli.get_matches_mut();
+        Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut cli).exit())
+    }
+}
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Show a live cluster in this process: it forms, loses a node and takes it back.
+    /// Run a demo cluster in this process, in which a node dies and rejoins.
     Demo(DemoArgs),
     /// Run a cluster member with an HTTP API.
+    #[command(after_help = "Examples:\n  \
+        tidings agent --name one --listen 127.0.0.1:7001 --http 127.0.0.1:8000 --set role=web\n  \
+        tidings agent --name two --listen 127.0.0.1:7002 --seed 127.0.0.1:7001\n  \
+        tidings agent --config /etc/tidings/agent.toml")]
     Agent(AgentArgs),
     #[command(flatten)]
     Talk(AgentCommand),
-    /// Make a key for a cluster: all members need it as their key_file, and nobody else gets in.
+    /// Generate an encryption key for a cluster.
+    ///
+    /// All members need it as their key_file. Nodes without it cannot join.
     #[cfg(feature = "key")]
+    #[command(after_help = "Example:\n  tidings keygen cluster.key")]
     Keygen {
-        /// A new file, which only its owner can read. By default, the key is printed.
+        /// The file to create, readable only by its owner. By default, the key is printed.
         #[arg(value_name = "FILE")]
         file: Option<PathBuf>,
-        /// Keep the file if it exists
+        /// Keep the file if it exists.
         #[arg(long, requires = "file")]
         if_missing: bool,
     },
     /// Print a completion script for a shell.
-    ///
-    /// For bash: tidings completions bash > ~/.local/share/bash-completion/completions/tidings
+    #[command(after_help = "Example:\n  \
+        tidings completions bash > ~/.local/share/bash-completion/completions/tidings")]
     Completions {
-        /// The shell.
+        /// The shell to generate the script for.
         #[arg(value_enum)]
         shell: Shell,
     },
-    /// Write a manual page for each command into a directory.
+    /// Write a man page for each command into a directory.
     Manual {
         /// The directory, for example /usr/local/share/man/man1.
         #[arg(value_name = "DIRECTORY")]
@@ -73,7 +90,7 @@ pub(crate) struct DemoArgs {
     #[arg(long, default_value = "200ms", value_name = "TIME", value_parser = duration)]
     pub(crate) gossip_interval: Duration,
 
-    /// Serve a web page that shows all nodes at this loopback address. Port 0 lets the system choose a port.
+    /// Serve the web UI for all nodes at this loopback address. Port 0 lets the system choose a port.
     #[arg(long, value_name = "IP:PORT", num_args = 0..=1, default_missing_value = "127.0.0.1:8080", value_parser = loopback)]
     pub(crate) http: Option<SocketAddr>,
 }
@@ -99,7 +116,7 @@ mod tests {
 
     #[test]
     fn cli_definition_is_valid() {
-        <Cli as clap::CommandFactory>::command().debug_assert();
+        Cli::command().debug_assert();
     }
 
     #[test]

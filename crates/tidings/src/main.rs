@@ -7,6 +7,7 @@ mod commands;
 mod demo;
 #[cfg(feature = "key")]
 mod keygen;
+mod help;
 mod logfmt;
 mod shell;
 mod stop;
@@ -20,8 +21,6 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use clap::Parser;
-
 use crate::cli::{Cli, Command};
 
 /// Maximum time that an uncancellable task, such as a DNS lookup, may delay the exit.
@@ -30,7 +29,7 @@ const EXIT_GRACE: Duration = Duration::from_millis(200);
 const LAST_WORDS: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
-    match run(Cli::parse().command) {
+    match run(Cli::parse_or_exit().command) {
         Ok(code) => code,
         Err(error) => {
             complain(&*error);

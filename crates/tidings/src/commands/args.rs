@@ -23,8 +23,11 @@ const KINDS: [&str; 3] = ["broadcast", "direct", "query"];
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum AgentCommand {
     /// List the members as the agent sees them, with problems first.
+    #[command(after_help = "Examples:\n  \
+        tidings members --state suspect,dead\n  \
+        tidings members role=web 'mode!=maintenance' --show zone")]
     Members(MembersArgs),
-    /// List the services and how many of their instances serve, or the instances of one.
+    /// List the services and their health, or the instances of one service.
     ///
     /// A member offers a service with the key service.NAME and the value HOST:PORT. 'tidings set mode maintenance'
     /// drains all services of a member.
@@ -46,6 +49,7 @@ pub(crate) enum AgentCommand {
     /// A former name of `keys`.
     #[command(hide = true)]
     State {
+        /// Show only this node's keys.
         #[arg(value_name = "NODE")]
         node: Option<String>,
         #[command(flatten)]
@@ -53,7 +57,7 @@ pub(crate) enum AgentCommand {
     },
     /// List the members that have a key, with their values.
     ///
-    /// This is about key-values. To generate a key that encrypts a cluster, use 'tidings keygen'.
+    /// To generate an encryption key, use 'tidings keygen'.
     Key {
         /// The key to look for.
         #[arg(value_name = "KEY")]
@@ -63,8 +67,11 @@ pub(crate) enum AgentCommand {
     },
     /// Print one value, from the agent's own node or from another.
     #[command(override_usage = "tidings get [OPTIONS] [NODE] <KEY>")]
+    #[command(after_help = "Examples:\n  \
+        tidings get role\n  \
+        tidings get web-1 role")]
     Get {
-        /// The key, and before it the node that has it. By default, that is the agent's own node.
+        /// The key, optionally preceded by the node to read it from. The default is the agent's own node.
         // With two arguments, clap takes what follows `--` for the last one.
         #[arg(value_name = "[NODE] KEY", required = true, num_args = 1..=2)]
         words: Vec<String>,
@@ -72,8 +79,11 @@ pub(crate) enum AgentCommand {
         api: ApiArgs,
     },
     /// Set a key on the agent's own node.
+    #[command(after_help = "Examples:\n  \
+        tidings set mode maintenance\n  \
+        tidings set load 0.7 --ttl 30s")]
     Set {
-        /// The key. KEY=VALUE without a second word sets both.
+        /// The key to set, or KEY=VALUE as one argument.
         #[arg(value_name = "KEY")]
         key: String,
         /// The value. `-` reads standard input, including any final newline.
@@ -93,22 +103,24 @@ pub(crate) enum AgentCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// Read and change the keys that belong to the whole cluster. The agent needs --shared.
+    /// Read and write the keys that the whole cluster shares. The agent needs --shared.
     #[command(subcommand)]
     Shared(SharedCommand),
-    /// List the live members on which a key is placed, with the primary owner first.
+    /// List the live members that own a shard key, with the primary owner first.
     ///
     /// The result is the same as that of 'owners' in the library.
+    #[command(after_help = "Example:\n  tidings owners user-42 --count 2 --having role=db --distinct zone")]
     Owners(OwnersArgs),
     /// Print a line for each event from now on.
+    #[command(after_help = "Example:\n  tidings watch --since 15m --member web-1")]
     Watch(WatchArgs),
-    /// Run a command with the list of chosen members, at the start and whenever that list changes.
+    /// Run a command with the list of matching members, now and whenever it changes.
     ///
     /// The command reads a line for each member on its standard input: the name, the gossip address and the values of
     /// the listed keys, separated by tabs. Unusual characters are percent-encoded, and a missing or empty value is
     /// "-". With --json, it reads one document. A command that fails is run again.
-    ///
-    /// For example: tidings follow service.orders 'mode!=maintenance' --hold 1h -- nginx-upstream
+    #[command(after_help = "Example:\n  \
+        tidings follow service.orders 'mode!=maintenance' --hold 1h -- nginx-upstream")]
     Follow(FollowArgs),
     /// Send a message to all live members, and to this agent's listeners.
     Broadcast {
@@ -119,6 +131,7 @@ pub(crate) enum AgentCommand {
         api: ApiArgs,
     },
     /// Send a message to one live member, and wait until it has arrived.
+    #[command(after_help = "Example:\n  tidings send web-1 flush-cache")]
     Send {
         /// The name of the recipient.
         #[arg(value_name = "NODE")]
@@ -129,13 +142,17 @@ pub(crate) enum AgentCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// Ask all live members, and list their answers and who gave none.
+    /// Send a query to all live members, and list their answers and who did not answer.
+    #[command(after_help = "Example:\n  tidings query uptime --wait 2s")]
     Query(QueryArgs),
     /// Print each message that the agent receives, or run a command for it.
     ///
     /// The command reads the message on its standard input. TIDINGS_MESSAGE_KIND holds its kind, and
     /// TIDINGS_MESSAGE_FROM its sender, which any member can forge in a broadcast or a query. If the command succeeds
     /// for a query, its output is the answer.
+    #[command(after_help = "Examples:\n  \
+        tidings listen\n  \
+        tidings listen --kind query -- uptime")]
     Listen(ListenArgs),
     /// Compare the views of several agents, to detect a split cluster.
     ///
@@ -159,13 +176,15 @@ pub(crate) enum AgentCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// Make the agent read its certificates or its key file again, and fail if it keeps the old ones.
+    /// Make the agent reload its encryption keys or certificates, and optionally its settings.
+    ///
+    /// The command fails if the agent keeps the old ones.
     Reload {
         /// Also read the settings again. Checks, key_values, seeds and log.filter apply at once; other changes are
         /// listed, and need a restart. Invalid settings change nothing.
         #[arg(long)]
         settings: bool,
-        /// Take the new keys or certificates even if that cuts off live members, to shut those members out.
+        /// Load the new encryption keys or certificates even if that cuts off live members. Use this to evict them.
         #[arg(long)]
         force: bool,
         #[command(flatten)]
@@ -227,7 +246,7 @@ pub(crate) enum Order {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct OwnersArgs {
-    /// Any text to place, such as a user's id.
+    /// The shard key: any text, such as a user id.
     #[arg(value_name = "KEY")]
     pub(crate) key: String,
 
@@ -269,7 +288,7 @@ pub(crate) struct WatchArgs {
     #[arg(long, value_name = "PREFIX")]
     pub(crate) key_prefix: Option<String>,
 
-    /// Begin with the events of this past time, such as 15m. The agent keeps its last 4,096, until it stops.
+    /// Start with past events, going back this far, such as 15m. The agent keeps the last 4,096 in memory.
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) since: Option<Duration>,
 
@@ -291,10 +310,10 @@ pub(crate) struct FollowArgs {
     #[arg(long, value_name = "KEYS", value_delimiter = ',', value_parser = key)]
     pub(crate) show: Vec<String>,
 
-    /// If all chosen members seem to have ended, keep listing them for at most this time, such as 1h.
+    /// If all matching members seem to have ended, keep listing them for at most this time, such as 1h.
     ///
     /// Their services may well be running: gossip to this agent may be blocked, or only their agents may have stopped. A
-    /// member that stops matching the filters is always out at once. With --json, each member has the field "held".
+    /// member that stops matching the filters is always removed at once. With --json, each member has the field "held".
     #[arg(long, value_name = "TIME", value_parser = hold, conflicts_with = "state")]
     pub(crate) hold: Option<Duration>,
 
@@ -302,7 +321,7 @@ pub(crate) struct FollowArgs {
     #[arg(long, default_value = "200ms", value_name = "TIME", value_parser = some_time)]
     pub(crate) settle: Duration,
 
-    /// Kill a command that runs for longer. By default, there is no limit.
+    /// Kill the command if it runs for longer than this. By default, there is no limit.
     #[arg(long, value_name = "TIME", value_parser = some_time)]
     pub(crate) kill_after: Option<Duration>,
 
@@ -330,11 +349,11 @@ pub(crate) struct QueryArgs {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ListenArgs {
-    /// Take only messages of these kinds, separated by commas.
+    /// Receive only messages of these kinds, separated by commas.
     #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = KINDS, default_values = KINDS)]
     pub(crate) kind: Vec<String>,
 
-    /// Kill a command that runs for longer. By default, there is no limit.
+    /// Kill the command if it runs for longer than this. By default, there is no limit.
     #[arg(long, value_name = "TIME", value_parser = some_time, requires = "command")]
     pub(crate) kill_after: Option<Duration>,
 

@@ -45,13 +45,26 @@ pub(super) fn lost_from_help(released: &Path, program: &Path) -> Result<Vec<Stri
 /// The help of a command, followed by that of its subcommands.
 fn whole_help(program: &Path, words: &[&str]) -> Result<String> {
     let own = run(program, &[words, &["--help"]].concat())?;
-    let listed = own.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
-    let names = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     let mut help = own.clone();
-    for name in names.filter(|name| !matches!(*name, "" | "help")) {
+    for name in subcommands(&own) {
         help += &whole_help(program, &[words, &[name]].concat())?;
     }
     Ok(help)
+}
+
+/// Returns the subcommands that `help` lists, under `Commands:` or under several headings such as `Agent commands:`.
+fn subcommands(help: &str) -> Vec<&str> {
+    let is_heading = |line: &str| line == "Commands:" || !line.starts_with(' ') && line.ends_with(" commands:");
+
+    let mut names = Vec::new();
+    let mut lines = help.lines();
+    while lines.any(is_heading) {
+        let listed = lines.by_ref().take_while(|line| !line.is_empty());
+        names.extend(listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next()));
+    }
+
+    names.retain(|name| !matches!(*name, "" | "help"));
+    names
 }
 
 /// Returns the long flags that the help of `command` lists.
@@ -163,4 +176,20 @@ fn run(program: &Path, arguments: &[&str]) -> Result<String> {
     let mut said = String::from_utf8_lossy(&output.stdout).into_owned();
     let _ = write!(said, "{}", String::from_utf8_lossy(&output.stderr));
     Ok(said)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn subcommands_are_found_in_flat_and_grouped_help() {
+        let flat = "Commands:\n  agent  Run\n  get    Print\n         a value\n  help   Help\n";
+        let grouped = "Agent commands:\n  agent  Run\n\nOther commands:\n  get    Print\n  help   Help\n";
+
+        for list in [flat, grouped] {
+            let help = format!("Usage: tidings <COMMAND>\n\n{list}\nOptions:\n  -h  Help\n\nExample:\n  tidings get a\n");
+            assert_eq!(subcommands(&help), ["agent", "get"], "{help}");
+        }
+    }
 }

@@ -49,7 +49,7 @@ impl Args for AgentArgs {
             .long("config-dir")
             .value_name("DIRECTORY")
             .value_parser(value_parser!(PathBuf))
-            .help("Also read the files *.toml here, by name, such as one for each service. Their checks and key_values add up");
+            .help("Also read the *.toml files in this directory, in order of name, such as one per service. Their checks and key_values are merged");
         let print = Arg::new("print_config")
             .long("print-config")
             .action(ArgAction::SetTrue)

@@ -10,21 +10,22 @@ use crate::commands::args::{ApiArgs, some_time};
 pub(crate) enum SharedCommand {
     /// Print the value of a shared key.
     Get {
-        /// The key.
+        /// The key to read.
         #[arg(value_name = "KEY")]
         key: String,
         #[command(flatten)]
         api: ApiArgs,
     },
     /// Set a shared key. Of two concurrent writes, one is lost.
+    #[command(after_help = "Example:\n  tidings shared set feature.search on --copies 2")]
     Set {
-        /// The key. KEY=VALUE without a second word sets both.
+        /// The key to set, or KEY=VALUE as one argument.
         #[arg(value_name = "KEY")]
         key: String,
         /// The value. `-` reads standard input, including any final newline.
         #[arg(value_name = "VALUE", allow_negative_numbers = true)]
         value: Option<String>,
-        /// Use this stamp instead of the time. The write is refused if the key has a later one.
+        /// Use this stamp instead of the current time. The write is refused if the key has a later one.
         #[arg(long, value_name = "NUMBER")]
         stamp: Option<u64>,
         #[command(flatten)]
@@ -32,7 +33,7 @@ pub(crate) enum SharedCommand {
     },
     /// Delete a shared key.
     Delete {
-        /// The key.
+        /// The key to delete.
         #[arg(value_name = "KEY")]
         key: String,
         #[command(flatten)]

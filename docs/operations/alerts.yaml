@@ -40,8 +40,8 @@ groups:
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: "Agents do not agree how many members are live: they are {{ $value }} apart"
-          why: "The cluster is split, or only some agents can reach a member. News from one part does not reach the other."
+          summary: "Agents disagree on the number of live members, by {{ $value }}"
+          why: "The cluster is split, or only some agents can reach a member. Updates from one part do not reach the other."
           action: "Compare `tidings members` of agents on both sides, then look at docs/troubleshooting.md, 'A split cluster'."
 
       - alert: TidingsMembersMissing
@@ -104,7 +104,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sees members die and come back, {{ printf \"%.0f\" $value }} times in 30 minutes"
           why: "Every change moves work between services. If one agent alone sees it, it is the agent's own host or network."
-          action: "See docs/troubleshooting.md, 'A flapping cluster'. Look at tidings_pauses_total and tidings_exchanges_total  first."
+          action: "See docs/troubleshooting.md, 'A flapping cluster'. Look at tidings_pauses_total and tidings_exchanges_total first."
 
       - alert: TidingsRestarts
         expr: quantile(0.5, increase(tidings_events_total{job="tidings", kind="member-restarted"}[30m])) > 2
@@ -138,7 +138,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} hears of {{ $value }} live members through others alone"
+          summary: "{{ $labels.instance }} hears of {{ $value }} live members only through others"
           why: "Its own connections to them fail: a firewall in one direction, or an advertised address that is wrong. Without those other members, the agent would declare these dead."
           action: "`tidings members` of that agent names them, with the reason. Correct their advertise, or open the firewall."
 
@@ -162,7 +162,7 @@ groups:
           action: "Look at what else runs on its host. Give it more memory or CPU, or move it."
 
       - alert: TidingsAgentBusy
-        # A share of the time, because an agent at the edge of its limit is busy on and off.
+        # A share of the time, because an agent at the edge of its limit is CPU-starved on and off.
         expr: sum_over_time((tidings_busy_seconds{job="tidings"} > bool 0)[10m:30s]) > 10
         labels: {severity: warning}
         annotations:
@@ -199,7 +199,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Exchanges of {{ $labels.instance }} fail because of the encryption key"
-          why: "A peer has another key or another cluster_id, or a change of keys has skipped a step."
+          why: "A peer has a different encryption key or cluster_id, or a key rotation has skipped a step."
           action: "The log at warn names the peer. Compare the key files and cluster_id, then reload the agent that is wrong."
 
       - alert: TidingsCertificateExpiresSoon
@@ -245,8 +245,8 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The cluster does not fit a packet of {{ $labels.instance }}"
-          why: "Its digests are partial: gossip continues, but news and deaths take longer, and aiocluster peers are sent too much."
+          summary: "The member list does not fit in a packet of {{ $labels.instance }}"
+          why: "Its digests are partial: gossip continues, but updates and deaths take longer to spread, and aiocluster peers are sent too much."
           action: "First raise limits.decode.max_packet_bytes to twice the new size on every agent, then max_payload_size. See docs/operations.md, 'Rolling restart and upgrade'."
 
       - alert: TidingsDeltasTruncated
@@ -269,7 +269,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} turns gossip connections away"
           why: "At limits.max_accepted_exchanges, or because the process has no file descriptors left."
-          action: "Look at tidings_exchanges_open: if it stays high, peers hang. Else raise the limit, and that on open files."
+          action: "Look at tidings_exchanges_open: if it stays high, peers hang. Otherwise raise that limit and the limit on open files."
 
       - alert: TidingsDataDirFailing
         expr: increase(tidings_data_dir_failures_total{job="tidings"}[5m]) > 0
@@ -303,7 +303,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The shared keys are close to {{ $labels.limit }}"
-          why: "At the limit, new keys and longer values are refused."
+          why: "At the limit, new keys and larger values are refused."
           action: "Find unused keys with `tidings shared list`, and delete them."
 
       - alert: TidingsCheckFailing

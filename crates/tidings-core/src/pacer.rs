@@ -43,7 +43,7 @@ pub enum Handshake {
     /// Only TCP's.
     #[default]
     None,
-    /// A key exchange under the cluster's key.
+    /// A key exchange under the encryption key.
     Key,
     /// TLS.
     Tls,

@@ -1,4 +1,4 @@
-//! The HTTP API, the web page and the metrics of a tidings node, for a service's own server.
+//! The HTTP API, the web UI and the metrics of a tidings node, for a service's own server.
 //!
 //! `Api` provides the routes of `tidings agent` as an axum router. The agent itself uses this crate, so its commands,
 //! alerts and dashboard also work for a service that mounts the router. [`Metrics`] adds the node's metrics to a

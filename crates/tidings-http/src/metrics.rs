@@ -157,7 +157,7 @@ struct Scrape {
     unreached: u64,
     held: u64,
     busy_members: u64,
-    /// Seconds for which this node has been short of processor time.
+    /// Seconds for which this node has been CPU-starved.
     busy_s: f64,
     name_conflicts: u64,
     /// The keys of this node's failing checks, each with the reason.
@@ -262,7 +262,11 @@ impl Scrape {
             "Exchanges skipped because of max_concurrent_gossip",
             core.exchanges_not_opened,
         )?;
-        out.counter("dials_unproven", "Exchanges opened to addresses known only by hearsay", core.dials_unproven)?;
+        out.counter(
+            "dials_unproven",
+            "Exchanges opened to addresses that only other members have reported",
+            core.dials_unproven,
+        )?;
         out.counter("dials_deferred", "Addresses skipped in rounds because they do not answer", core.dials_deferred)?;
         out.counter("dials_refused", "Addresses not dialled because dial_allowed excludes them", core.dials_refused)?;
         out.counter("connections_opened", "Connections that this node dialled", core.connections_opened)?;
@@ -285,7 +289,7 @@ impl Scrape {
             ("unanswered", core.datagrams_unanswered),
         ];
         let failed = failed.map(|(reason, count)| ([("reason", reason)], count));
-        let help = "Datagrams received without the cluster's key, not sent, or answered only over TCP";
+        let help = "Datagrams received without the encryption key, not sent, or answered only over TCP";
         out.counters("datagrams_failed", help, failed)?;
         let handshakes = [("full", driver.tls_full_handshakes), ("resumed", driver.tls_resumed_handshakes)];
         let handshakes = handshakes.map(|(kind, count)| ([("kind", kind)], count));
@@ -325,12 +329,12 @@ impl Scrape {
         )
     }
 
-    /// Encodes the metrics that show whether this node and its peers are short of processor time.
+    /// Encodes the metrics that show whether this node and its peers are CPU-starved.
     fn load(&self, out: &mut Output<'_>) -> fmt::Result {
         let core = &self.stats.core;
-        let help = "For how long this node has been short of processor time, or 0";
+        let help = "How long this node has been CPU-starved, or 0";
         out.gauge_f64("busy_seconds", help, self.busy_s)?;
-        out.gauge("members_busy", "Members that are short of processor time, including this one", self.busy_members)?;
+        out.gauge("members_busy", "Members that are CPU-starved, including this one", self.busy_members)?;
         out.counter("timers_late", "Timers that ran at least 50 ms late", core.timers_late)?;
         out.counter("dials_shed", "Dials that were dropped after waiting for seconds", core.dials_shed)?;
         out.counter("pauses", "Pauses of this process", core.pauses)

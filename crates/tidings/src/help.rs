@@ -65,7 +65,8 @@ mod tests {
         let mut cli = Cli::command();
         cli.build();
 
-        let mut commands: Vec<_> = cli.get_subcommands().filter(|it| !it.is_hide_set()).map(Command::get_name).collect();
+        let mut commands: Vec<_> =
+            cli.get_subcommands().filter(|it| !it.is_hide_set()).map(Command::get_name).collect();
         let mut listed = GROUPS.map(|(_, names)| names).concat();
         commands.sort_unstable();
         listed.sort_unstable();

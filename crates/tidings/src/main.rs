@@ -5,9 +5,9 @@ mod agent;
 mod cli;
 mod commands;
 mod demo;
+mod help;
 #[cfg(feature = "key")]
 mod keygen;
-mod help;
 mod logfmt;
 mod shell;
 mod stop;

@@ -10,7 +10,7 @@ use crate::basics::id::NodeId;
 
 /// What a connection proves about the identity of the peer.
 ///
-/// The caller verifies the certificate itself: its signature, validity period and authority and, for a dialled peer,
+/// The caller verifies the certificate itself: its signature, validity period and CA and, for a dialled peer,
 /// the expected name. The node then decides which ids the peer may use, based only on this plain data, so that
 /// recorded runs can be replayed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

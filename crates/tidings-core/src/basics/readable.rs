@@ -48,7 +48,7 @@ pub(crate) mod seconds {
         if deserializer.is_human_readable() {
             let seconds = f64::deserialize(deserializer)?;
             Duration::try_from_secs_f64(seconds)
-                .map_err(|error| D::Error::custom(format_args!("{seconds} is no number of seconds: {error}")))
+                .map_err(|error| D::Error::custom(format_args!("{seconds} is not a number of seconds: {error}")))
         } else {
             Duration::deserialize(deserializer)
         }

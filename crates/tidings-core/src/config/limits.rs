@@ -47,7 +47,7 @@ pub struct Limits {
     /// to 16 GiB. Default: 64 MiB.
     pub max_state_bytes_per_node: usize,
     /// The same for all other nodes together, up to 64 GiB. Members that are dead or have left are forgotten early
-    /// if a live one needs their room. Default: 1 GiB.
+    /// if a live one needs the capacity. Default: 1 GiB.
     pub max_state_bytes: usize,
     /// The number of exchanges that peers may have open to this node, 1 to 65,536. The last quarter is reserved for
     /// peers that have none open yet. Default: 512.

@@ -31,7 +31,7 @@ pub enum Outcome {
     /// This machine could not open a connection, for example because the process has no file descriptors left, or a
     /// firewall on it forbids the connection.
     NotOpened,
-    /// The handshake with the cluster's key failed, or one side rejected the other's key.
+    /// The handshake with the encryption key failed, or one side rejected the other's key.
     KeyRefused,
 }
 
@@ -102,7 +102,7 @@ impl fmt::Display for Outcome {
             Outcome::Unresolved => "host name not resolved",
             Outcome::Unreachable => "network unreachable",
             Outcome::TlsRefused => "refused over TLS",
-            Outcome::KeyRefused => "cluster key refused",
+            Outcome::KeyRefused => "encryption key refused",
             Outcome::Rejected => "answer rejected",
             Outcome::Skipped => "not dialled: own address or excluded by dial_allowed",
             Outcome::Cancelled => "cancelled",

@@ -36,7 +36,7 @@ pub struct KeptOut {
 
 impl fmt::Display for KeptOut {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "key-values of {} are kept out by this node's {}", self.owner.name(), self.limit)
+        write!(f, "key-values of {} exceed this node's {}", self.owner.name(), self.limit)
     }
 }
 

@@ -104,7 +104,7 @@ impl Endpoint {
     /// Runs the timers that are due. Call it at the time that [`Endpoint::poll_timeout`] returned; earlier calls do no
     /// harm. If sockets are ready too, read them first.
     ///
-    /// A call that comes late tells the node that it is short of processor time; see [`Node::detect_lateness`].
+    /// A call that comes late tells the node that it is CPU-starved; see [`Node::detect_lateness`].
     pub fn handle_timeout(&mut self, now: Instant) {
         if self.node.poll_timeout().is_some_and(|due| due <= now) {
             self.node.handle_timeout(now);
@@ -250,7 +250,8 @@ impl Endpoint {
     /// does all that their documentation asks for. It has also turned on `detect_refusals`, `detect_lateness` and
     /// `reuse_connections`.
     ///
-    /// With a cluster key, the key-value `cluster.key` belongs to the endpoint: setting or deleting it has no effect.
+    /// With an encryption key, the key-value `cluster.key` belongs to the endpoint: setting or deleting it has no
+    /// effect.
     pub fn node_mut(&mut self) -> &mut Node {
         &mut self.node
     }

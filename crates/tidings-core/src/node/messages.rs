@@ -23,7 +23,7 @@ use crate::pacer::Dial;
 ///
 /// By default, no message arrives twice. Messages wait in an inbox until [`receive`](Node::receive) takes them.
 ///
-/// The receiver recognises a copy for 30 s or, while it has room, for three times its own exchange timeout. So a
+/// The receiver recognises a copy for 30 s or, while it has capacity, for three times its own exchange timeout. So a
 /// sender whose timeout is far above the default can deliver a message twice.
 impl Node {
     /// Sends a message to one member, and retries until it is acknowledged or times out. The timeout is that of an
@@ -63,7 +63,7 @@ impl Node {
         self.with_messages(now, |messenger| messenger.broadcast(body, Some(timeout)))
     }
 
-    /// Ends a query before its timeout, and makes room for another one. Its later answers are dropped, and
+    /// Ends a query before its timeout, and frees capacity for another one. Its later answers are dropped, and
     /// [`Response::QueryEnded`] does not follow. Does nothing if the query has ended.
     pub fn end_query(&mut self, now: Instant, query: MessageId) {
         self.input(now, |node, _| node.knowledge.messages.queries.end(query));

@@ -15,20 +15,20 @@ use crate::exchange::{
 use crate::pacer::{Carrier, Dial, Handshake, LATE};
 
 impl Node {
-    /// Lets the node conclude from late timers that it is short of processor time. Off until this is called.
+    /// Lets the node conclude from late timers that it is CPU-starved. Off until this is called.
     /// An [`Endpoint`](crate::Endpoint) turns it on.
     ///
     /// Turn it on if you call [`Node::handle_timeout`] within a few milliseconds of [`Node::poll_timeout`] whenever the
     /// process can run, and leave it off if you poll the node at a fixed rate. When the process runs again after a
     /// stall, hand in a few of the packets that wait before you call `handle_timeout`.
     ///
-    /// A node whose timers run late is *busy*; see [`Node::busy_since`].
+    /// A node whose timers run late is CPU-starved, which the API calls *busy*; see [`Node::busy_since`].
     pub fn detect_lateness(&mut self, now: Instant, is_on: bool) {
         self.input(now, |node, _| node.knowledge.pacer.detects_lateness = is_on);
     }
 
-    /// Declares what the caller's connections need before their first packet. By default, nothing. A busy node uses
-    /// this to weigh connections against datagrams.
+    /// Declares what the caller's connections need before their first packet. By default, nothing. A CPU-starved node
+    /// uses this to weigh connections against datagrams.
     pub fn set_handshake(&mut self, now: Instant, handshake: Handshake) {
         self.input(now, |node, _| node.knowledge.pacer.handshake = handshake);
     }
@@ -40,12 +40,12 @@ impl Node {
         self.input(now, |node, _| node.exchanges.established(exchange));
     }
 
-    /// Since when this node has been short of processor time, or `None` if it is not. Requires
+    /// Since when this node has been CPU-starved, or `None` if it is not. Requires
     /// [`Node::detect_lateness`].
     ///
-    /// A node is busy once its timers have run late by 150 ms in all, until they have been on time for 5 s. It then
-    /// dials less, and waits longer before it declares a member dead. In [`Dialect::Tidings`](crate::Dialect) it also
-    /// tells its peers, which spare it and wait longer for it.
+    /// A node is CPU-starved once its timers have run late by 150 ms in all, until they have been on time for 5 s. It
+    /// then dials less, and waits longer before it declares a member dead. In [`Dialect::Tidings`](crate::Dialect) it
+    /// also tells its peers, which spare it and wait longer for it.
     #[must_use]
     pub fn busy_since(&self, now: Instant) -> Option<Instant> {
         self.knowledge.pacer.busy_since(now.max(self.now))

@@ -83,7 +83,7 @@ impl Node {
     /// Whether this node holds, of each live member, the version that a synced member held when this node joined. Once a
     /// node has joined and is synced, it stays so.
     ///
-    /// Nodes that find no synced member through their seeds within two rounds found a cluster, and sync with each other.
+    /// Nodes that find no synced member through their seeds within two rounds form a cluster, and sync with each other.
     /// A node that no peer answers is not synced, unless it is the [first](Node::set_first). An owner that falls silent
     /// is awaited for 60 s after its death. In [`Dialect::Aiocluster`](crate::Dialect), every peer counts as synced.
     #[must_use]

@@ -57,8 +57,8 @@ impl Node {
         })
     }
 
-    /// Publishes the ids of this node's TLS authorities under [`AUTHORITIES_KEY`], and returns the version. A driver with
-    /// TLS calls this; docs/protocol.md describes the text. The ids are withdrawn when another key needs their room.
+    /// Publishes the ids of this node's CAs under [`AUTHORITIES_KEY`], and returns the version. A driver with
+    /// TLS calls this; docs/protocol.md describes the text. The ids are withdrawn when another key needs the capacity.
     ///
     /// # Errors
     /// Returns an error if the text exceeds a limit. The ids that were published before are then withdrawn.
@@ -77,7 +77,7 @@ impl Node {
     }
 
     /// Publishes an agent's report on itself under [`AGENT_KEY`], and returns the version. docs/protocol.md describes the
-    /// text. The report is withdrawn when any other key needs its room. It causes no event, and
+    /// text. The report is withdrawn when any other key needs the capacity. It causes no event, and
     /// [`unconfirmed_for`](Node::unconfirmed_for) ignores it.
     ///
     /// # Errors

@@ -28,7 +28,7 @@ use super::own::{Lifetime, SetError};
 /// use tidings_core::Batch;
 ///
 /// let host = std::net::Ipv4Addr::new(10, 0, 0, 7);
-/// let batch = Batch::new().set("host", host).set("port", 8080).delete("draining");
+/// let batch = Batch::new().set("host", host).set("port", 8080).delete("mode");
 /// assert_eq!(batch.len(), 3);
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

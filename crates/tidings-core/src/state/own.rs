@@ -42,7 +42,8 @@ impl fmt::Display for Lifetime {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SetError {
-    /// The key begins with [`RESERVED_PREFIX`], or is `cluster.key` on a node with a cluster key. Choose another key.
+    /// The key begins with [`RESERVED_PREFIX`], or is `cluster.key` on a node with an encryption key. Choose another
+    /// key.
     ReservedKey {
         /// The key.
         key: String,

@@ -117,7 +117,7 @@ pub struct Member {
     /// The settings that the member reported in its last exchange with this node. `None` if it has not reported any,
     /// as for aiocluster nodes.
     pub settings: Option<Settings>,
-    /// For how long the member has been short of processor time; see [`Node::busy_since`](crate::Node::busy_since).
+    /// For how long the member has been CPU-starved; see [`Node::busy_since`](crate::Node::busy_since).
     /// `None` if it is not, or if this node has not heard that it said so within the last 10 s.
     #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::optional_seconds"))]
     pub busy_for: Option<Duration>,
@@ -156,7 +156,7 @@ impl Member {
     }
 
     /// Why TCP does not reach this live member, even if UDP does: its last connections, at least three, have failed, and
-    /// the last of them within two minutes. Long values need TCP.
+    /// the last of them within two minutes. Large values need TCP.
     #[must_use]
     pub fn failing_connections(&self) -> Option<Outcome> {
         const RECENT: Duration = Duration::from_secs(120);

@@ -15,8 +15,8 @@ pub struct Stats {
     pub exchanges_not_opened: u64,
     /// Exchanges that this node opened.
     pub exchanges_opened: u64,
-    /// Exchanges opened to addresses known only by hearsay: nobody has answered there yet, and the node has not
-    /// dialled from there. Seeds are not counted.
+    /// Exchanges opened to addresses that only other members have reported: nobody has answered there yet, and the node
+    /// has not dialled from there. Seeds are not counted.
     pub dials_unproven: u64,
     /// Addresses that rounds skipped because earlier attempts failed and the next is not due yet. This includes
     /// addresses known only by hearsay, which are skipped when too many of them have failed.
@@ -87,7 +87,7 @@ pub struct Stats {
     pub pauses: u64,
     /// Timers that ran at least 50 ms late. Only with [`Node::detect_lateness`](crate::Node::detect_lateness).
     pub timers_late: u64,
-    /// Dials that were dropped after waiting for seconds: because this node was short of processor time, because of
+    /// Dials that were dropped after waiting for seconds: because this node was CPU-starved, because of
     /// `detection.probe_budget`, or because the member had not answered an earlier connection.
     pub dials_shed: u64,
     /// Connections that this node asked its caller to open.

@@ -180,7 +180,7 @@ fn own_origin(request: &Request) -> Result<(), Problem> {
             StatusCode::FORBIDDEN,
             "foreign-origin",
             format!(
-                "pages from {origin:?} can change nothing here; use this agent's own page, or a program. Behind a proxy, give the API a token"
+                "pages from {origin:?} can change nothing here; use this agent's own web UI, or a program. Behind a proxy, give the API a token"
             ),
         )),
     }

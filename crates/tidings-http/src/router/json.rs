@@ -73,7 +73,7 @@ struct MemberJson<'a, K> {
     failure: Option<FailureJson<'a>>,
     /// Seconds since the member's last sign of life, direct or relayed. Null for this node.
     silent_for: Option<f64>,
-    /// Seconds for which the member has been short of processor time. Null if it is not.
+    /// Seconds for which the member has been CPU-starved. Null if it is not.
     busy_for: Option<f64>,
     /// The id of the member's process, as seven hexadecimal digits. Null if unknown.
     run: Option<String>,

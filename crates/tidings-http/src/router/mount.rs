@@ -64,11 +64,11 @@ impl Api {
         }
     }
 
-    /// Returns the routes, to nest in or merge with a service's router: the page at `/`, everything under `/v1`,
+    /// Returns the routes, to nest in or merge with a service's router: the web UI at `/`, everything under `/v1`,
     /// `/healthz`, `/readyz` and `/metrics`. The service handles all other paths. Its own handlers also take precedence
     /// over the routes for messages and `/v1/prometheus`. Later versions add routes only through new options.
     ///
-    /// With `nest_service("/cluster", ..)`, the page is at both `/cluster` and `/cluster/`. axum's `nest` passes on
+    /// With `nest_service("/cluster", ..)`, the web UI is at both `/cluster` and `/cluster/`. axum's `nest` passes on
     /// only the first.
     pub fn router<S>(&self) -> Router<S> {
         self.routes()
@@ -157,7 +157,7 @@ impl ApiBuilder {
     /// The default of [`max_streams`](ApiBuilder::max_streams).
     pub const DEFAULT_MAX_STREAMS: usize = 1_024;
 
-    /// Requires the header `Authorization: Bearer TOKEN`. The page's document, the health checks and the OpenAPI
+    /// Requires the header `Authorization: Bearer TOKEN`. The web UI's document, the health checks and the OpenAPI
     /// document stay public.
     pub fn token(mut self, token: Token) -> ApiBuilder {
         self.access.token = Some(token);
@@ -195,8 +195,8 @@ impl ApiBuilder {
         self
     }
 
-    /// Adds `/v1/services`, the services' metrics, and their part of the page. A service is the key `service.NAME` with
-    /// `HOST:PORT`. Its instances are the live members that have that key and lack `mode=maintenance`.
+    /// Adds `/v1/services`, the services' metrics, and their part of the web UI. A service is the key `service.NAME`
+    /// with `HOST:PORT`. Its instances are the live members that have that key and lack `mode=maintenance`.
     ///
     /// Each service [holds](tidings_driver::Group::hold) its instances for at most `hold`, which is an hour in the agent.
     /// Default: the API knows nothing of services.
@@ -205,7 +205,7 @@ impl ApiBuilder {
         self
     }
 
-    /// Adds `/v1/shared`, `/v1/shared-events` and the page's panel for the node's
+    /// Adds `/v1/shared`, `/v1/shared-events` and the web UI's panel for the node's
     /// [`shared_map`](Cluster::shared_map). Those routes and `/readyz` get the status 503 until the map is open. Only a
     /// [`writable`](ApiBuilder::writable) API can change it. Default: the API does not have these routes.
     pub fn shared_map(mut self, map: SharedMap) -> ApiBuilder {

@@ -94,8 +94,9 @@ fn serve(document: &str) -> Result<Response, Problem> {
 fn nonce() -> Result<String, Problem> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).map_err(|error| {
-        let detail =
-            format!("the system provides no random bytes ({error}), which the page needs; the API works without them");
+        let detail = format!(
+            "the system provides no random bytes ({error}), which the web UI needs; the API works without them"
+        );
         Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "no-random-bytes", detail)
     })?;
     Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())

@@ -70,7 +70,7 @@ fn wrong_keys(snapshot: &Snapshot, reporters: &[Reporter<'_>], now: u64) -> Vec<
         };
         Warning::new(
             "wrong-key",
-            format!("{culprit} has another cluster key or cluster_id than {}", names(&witnesses, false)),
+            format!("{culprit} has a different encryption key or cluster_id from {}", names(&witnesses, false)),
             elapsed(since, now),
             "give that host the key_file and cluster_id of the others, or stop its agent",
         )

@@ -64,7 +64,7 @@ impl View {
                 let failure = failure.filter(|_| member.is_out_of_reach());
                 let unreached = failure.map(|failure| format!("heard through others; dialled: {}", failure.outcome));
                 let unreached = unreached.or_else(|| Some(format!("over TCP: {}", member.failing_connections()?)));
-                let busy = member.busy_for.map(|_| "short of processor time".to_string());
+                let busy = member.busy_for.map(|_| "CPU-starved".to_string());
                 unreached.into_iter().chain(busy).reduce(|first, second| format!("{first}; {second}"))
             }
             Liveness::Left => Some("said goodbye".to_string()),

@@ -157,7 +157,7 @@ fn held(cluster: &Cluster) -> Option<Warning> {
 fn busy(cluster: &Cluster) -> Option<Warning> {
     Some(Warning {
         code: "busy",
-        text: "this node is short of processor time: it gossips less, and learns of deaths later".to_string(),
+        text: "this node is CPU-starved: it gossips less, and learns of deaths later".to_string(),
         since: Some(seconds(cluster.busy_for()?)),
         advice: "check whether its CPU limit throttles it, and what else runs on its host",
     })
@@ -172,7 +172,7 @@ fn kept_out(cluster: &Cluster) -> Vec<Warning> {
         let longest = &of_limit[0];
         let text = match of_limit.len() - 1 {
             0 => longest.to_string(),
-            others => format!("{longest}, as are those of {others} more"),
+            others => format!("{longest}, as do those of {others} more"),
         };
         warnings.push(Warning {
             code: "key-values-over-limit",
@@ -190,11 +190,11 @@ fn missing_values(api: &ClusterApi) -> Option<Warning> {
     let (owner, missing_for) = api.cluster.missing_key_values().filter(|(_, time)| *time >= UNDER_WAY)?;
     let (cause, advice) = match api.cluster.tcp_failure(owner.name()) {
         Some(outcome) => (
-            format!("long values need TCP, which fails with that member: {outcome}"),
+            format!("large values need TCP, which fails with that member: {outcome}"),
             "open that member's port for TCP as well as UDP, in its firewall and in this host's",
         ),
         None => (
-            "long messages may not get through to this node".to_string(),
+            "large messages may not get through to this node".to_string(),
             "compare the MTU of its interfaces with that of the path, and see /v1/exchanges for what fails",
         ),
     };

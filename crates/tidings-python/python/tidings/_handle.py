@@ -335,7 +335,7 @@ class Handle(ABC):
         return self._running.reachable_ratio()
 
     def busy_for(self) -> timedelta | None:
-        """Returns how long this node has been short of processor time, or `None` if it is not."""
+        """Returns how long this node has been CPU-starved, or `None` if it is not."""
         return self._running.busy_for()
 
     def is_live(self, node: AnyNode) -> bool:
@@ -464,7 +464,7 @@ class Handle(ABC):
         return self._running.is_open()
 
     def set_keys(self, keys: AnyKeys, *, force: bool = False) -> list[str]:
-        """Replaces this node's cluster keys. Rejects keys that would cut it off from live members.
+        """Replaces this node's encryption keys. Rejects keys that would cut it off from live members.
 
         With `force`, it accepts such keys and returns the names of the members that are cut off.
         """

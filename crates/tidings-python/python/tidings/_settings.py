@@ -33,7 +33,7 @@ class Tls:
     key: AnyPath
     """The private key of this node's certificate."""
     authorities: AnyPath
-    """The certificates of the trusted authorities."""
+    """The certificates of the trusted CAs."""
     default_server_name: str | None = None
     """The certificate name expected of a node whose `tls_name` is unknown, such as a seed. Default: its host."""
     server_auth_only: bool = False

@@ -35,7 +35,7 @@ class VersionedValue:
     status_change_ts: datetime
 
     def is_deleted(self) -> bool:
-        """Returns whether the key is deleted. A value with a lifetime is not deleted until it expires."""
+        """Returns whether the key is deleted. A value with a TTL is not deleted until it expires."""
         return self.status is ValueStatus.DELETED
 
 
@@ -157,7 +157,7 @@ class Member:
     failure: str | None
     """The reason why the local node's last dial of the member failed."""
     busy_for: timedelta | None = None
-    """How long the member has been short of processor time, as it reports. `None` if it is not."""
+    """How long the member has been CPU-starved, as it reports. `None` if it is not."""
     is_out_of_reach: bool = False
     """Whether the member is live although the local node's last three dials to it failed."""
 

@@ -112,7 +112,7 @@ impl DataDir {
             // The key may have expired since `restore`, and a lifetime cannot be zero.
             let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
             if let Err(error) = cluster.set_with(key, value, Lifetime::For(left)) {
-                warn!(key, %error, "cannot restore the lifetime of a key");
+                warn!(key, %error, "cannot restore the TTL of a key");
             }
         }
     }

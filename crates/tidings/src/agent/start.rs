@@ -43,7 +43,7 @@ pub(super) async fn start(
     let cluster = builder.key_values(key_values).start().await.map_err(|error| match error {
         // The key-values of the settings have passed in `prepare`.
         StartError::KeyValue { source, .. } if data_dir.is_some() => {
-            ConfigError::Part { subject: "the keys in data_dir exceed the present limits".to_owned(), source }.into()
+            ConfigError::Part { subject: "the keys in data_dir exceed the current limits".to_owned(), source }.into()
         }
         error => refusal(loaded, error),
     })?;
@@ -151,7 +151,7 @@ fn with_key(builder: Builder, loaded: &Loaded) -> Result<Builder, ConfigError> {
 fn with_key(builder: Builder, loaded: &Loaded) -> Result<Builder, ConfigError> {
     match &loaded.settings.key_file {
         Some(file) => {
-            let advice = "this program was built without cluster keys; build it with the feature key";
+            let advice = "this program was built without support for encryption keys; build it with the feature key";
             Err(loaded.wrong("key_file", shown_path(file), advice.to_string()))
         }
         None => Ok(builder),
@@ -165,7 +165,7 @@ fn refusal(loaded: &Loaded, error: StartError) -> AgentError {
         StartError::Config(error) => wrong(setting(error.field), error.value, error.allowed),
         StartError::Setting { field, value, allowed } => wrong(setting(field), value, allowed.to_string()),
         StartError::Address { field: "seed", source } => {
-            let advice = "write host:port; a seed without a port has this node's, and listen leaves that to the system";
+            let advice = "write host:port; a seed without a port uses this node's port, but that is 0 in listen";
             loaded.wrong("seeds", format!("{:?}", source.text()), advice.to_string()).into()
         }
         StartError::KeyValue { key, source } => {

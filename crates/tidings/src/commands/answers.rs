@@ -35,7 +35,7 @@ pub(crate) struct Member<K> {
     pub(crate) since: f64,
     /// The reason for the member's state, or a warning about a live member.
     pub(crate) why: Option<String>,
-    /// Seconds for which the member has been short of processor time. Older agents omit this field.
+    /// Seconds for which the member has been CPU-starved. Older agents omit this field.
     pub(crate) busy_for: Option<f64>,
     pub(crate) run: Option<String>,
     pub(crate) phi: Option<f64>,

@@ -317,7 +317,7 @@ pub(crate) const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "trace-starved",
-        about: "it names the member that is short of processor time",
+        about: "it names the member that is CPU-starved",
         setup: diagnosis::shipped,
         play: diagnosis::starved,
     },

@@ -188,7 +188,8 @@ mod tests {
         let grouped = "Agent commands:\n  agent  Run\n\nOther commands:\n  get    Print\n  help   Help\n";
 
         for list in [flat, grouped] {
-            let help = format!("Usage: tidings <COMMAND>\n\n{list}\nOptions:\n  -h  Help\n\nExample:\n  tidings get a\n");
+            let help =
+                format!("Usage: tidings <COMMAND>\n\n{list}\nOptions:\n  -h  Help\n\nExample:\n  tidings get a\n");
             assert_eq!(subcommands(&help), ["agent", "get"], "{help}");
         }
     }

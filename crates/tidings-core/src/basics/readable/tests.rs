@@ -61,7 +61,7 @@ fn config_file_defaults_missing_settings_and_refuses_unknown_ones() {
 
     let error = |text: Value| from_value::<Config>(text).unwrap_err().to_string();
     assert!(error(json!({"gosip_interval": 1})).contains("gosip_interval"));
-    assert!(error(json!({"gossip_interval": -1})).contains("-1 is no number of seconds"));
+    assert!(error(json!({"gossip_interval": -1})).contains("-1 is not a number of seconds"));
     assert!(error(json!({"seeds": ["b"]})).contains("host:port"));
     let nameless = from_value::<Config>(json!({})).unwrap().validate().unwrap_err().to_string();
     assert!(nameless.contains("node_id.name"), "{nameless}");

@@ -22,7 +22,7 @@ use crate::transport::link::LinkError;
 pub struct EndpointConfig {
     /// The settings of the protocol.
     pub node: Config,
-    /// The cluster's keys. They apply to all connections and datagrams. Default: none.
+    /// The encryption keys. They apply to all connections and datagrams. Default: none.
     #[cfg(feature = "key")]
     pub keys: Option<Keys>,
     /// What your network offers. Default: [`Channels::StreamsAndDatagrams`].

@@ -33,7 +33,7 @@ impl Endpoint {
         self.force_set_keys(now, keys)
     }
 
-    /// Like [`Endpoint::set_keys`], even if that shuts out the members that [`Node::members_cut_off_by`] names. Open
+    /// Like [`Endpoint::set_keys`], even if that evicts the members that [`Node::members_cut_off_by`] names. Open
     /// exchanges still finish with the old keys; each existing connection closes once it is idle.
     ///
     /// # Errors

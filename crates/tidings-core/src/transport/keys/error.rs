@@ -60,7 +60,7 @@ impl fmt::Display for RotationError {
                 }
                 f.write_str(
                     "; let every member accept a key before any uses it, and use a new one before you remove the old \
-                     one. To shut these members out, force the change",
+                     one. To evict these members, force the change",
                 )
             }
             RotationError::Publish(source) => write!(f, "the ids of the keys cannot be published: {source}"),

@@ -87,7 +87,7 @@ fn foreign(len: usize) -> Option<&'static str> {
     match &u32::try_from(len).ok()?.to_be_bytes() {
         // A TLS record header: the content type, version 3.x, and the high byte of the length.
         [0x14..=0x17, 3, 0..=4, _] => Some("the peer speaks TLS, and this node does not"),
-        &GREETING => Some("the peer uses a cluster key, and this node has none; set key_file"),
+        &GREETING => Some("the peer uses an encryption key, and this node has none; set key_file"),
         b"HTTP" | b"GET " | b"HEAD" | b"PUT " | b"POST" | b"DELE" | b"OPTI" => {
             Some("the peer speaks HTTP, and this is gossip; HTTP and gossip use different ports")
         }

@@ -70,11 +70,14 @@ fn reports_by_or_about_ended_runs_are_ignored() {
 #[test]
 fn wrong_key_names_the_member_that_had_the_address() {
     let mut snapshot = cluster(&["wrong-key=1799999940,10.0.0.3", "wrong-key=1799999990,10.0.0.3", ""]);
-    assert_eq!(texts(&snapshot), ["10.0.0.3 has another cluster key or cluster_id than h1 and h2"]);
+    assert_eq!(texts(&snapshot), ["10.0.0.3 has a different encryption key or cluster_id from h1 and h2"]);
 
     snapshot.members[2].liveness = Liveness::Left;
     let [warning] = &reported(&snapshot, NOW)[..] else { panic!("not one warning") };
-    assert_eq!(warning.text, "10.0.0.3, the address of h3, has another cluster key or cluster_id than h1 and h2");
+    assert_eq!(
+        warning.text,
+        "10.0.0.3, the address of h3, has a different encryption key or cluster_id from h1 and h2"
+    );
     assert_eq!(warning.since, Some(60.0));
 }
 

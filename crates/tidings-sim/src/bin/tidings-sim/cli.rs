@@ -26,6 +26,7 @@ pub(crate) struct Cli {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Run one scenario, from a file, from flags, or from both.
+    #[command(after_help = "Example:\n  tidings-sim run --nodes 100 --loss 0.3 --for 120s --crash 3 --plot run.svg")]
     Run(Box<RunArgs>),
     /// Run the scenarios of many seeds, and shrink the first one that fails.
     Swarm(SwarmArgs),
@@ -40,6 +41,7 @@ pub(crate) enum Command {
     /// Run all scenarios in a folder, and write a report with tables and plots.
     Report(ReportArgs),
     /// Replay the recording of a node, and compare its outputs with the recorded ones.
+    #[command(after_help = "Example:\n  tidings-sim replay node1.tidings --from 812")]
     Replay(ReplayArgs),
 }
 

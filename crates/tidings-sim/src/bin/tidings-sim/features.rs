@@ -21,7 +21,7 @@ fn features(setup: &Setup) -> BTreeSet<String> {
         (scenario.virtual_seed, "virtual seed"),
         (!scenario.boot_over.is_zero(), "slow start"),
         (scenario.tls, "certificates"),
-        (hosts.is_some_and(|hosts| hosts.key), "cluster key"),
+        (hosts.is_some_and(|hosts| hosts.key), "encryption key"),
         (hosts.is_some_and(|hosts| !hosts.quotas.is_empty()), "short processors"),
         (hosts.is_some_and(|hosts| hosts.tcp_only_links > 0.0), "links without datagrams"),
         (scenario.faults.is_empty(), "no fault"),

@@ -114,7 +114,7 @@ fn check_report_of(name: &str, limit: fn(&mut Limits)) {
     owner.set("a long key", "v".repeat(30_000)).expect("the owner's own limits allow it");
     sim.run_for(40 * SECOND);
     let [kept_out] = &reader.kept_out()[..] else { panic!("{name}: {:?}", reader.kept_out()) };
-    assert_eq!(kept_out.to_string(), format!("key-values of b are kept out by this node's {name}"));
+    assert_eq!(kept_out.to_string(), format!("key-values of b exceed this node's {name}"));
     assert!(kept_out.kept_out_for > 35 * SECOND, "{kept_out:?}");
     assert_eq!(reader.missing_key_values(), None, "{name}: the network is not to blame");
     assert!(reader.stats().core.entries_skipped <= 3, "{name}: {:?}", reader.stats().core);

@@ -48,7 +48,7 @@ pub(super) fn require_regular(path: &Path) -> Result<(), ConfigError> {
         Ok(metadata) if !metadata.is_file() => Err(ConfigError::Value {
             subject: shown_path(path),
             value: "not a regular file".to_owned(),
-            advice: "only those can be read again, so use one".to_owned(),
+            advice: "a pipe or a device cannot be read again, so use a regular file".to_owned(),
         }),
         // Reading the file reports other errors.
         _ => Ok(()),

@@ -65,10 +65,10 @@ impl Diagnostics for Dns {
 
         let by_code = CODES.iter().zip(responses).map(|((_, label), count)| ([("code", *label)], read(count)));
         out.counters("dns_responses", "DNS responses, by response code", by_code)?;
-        out.counter("dns_truncated", "DNS responses that had no room for all answers", read(truncated))?;
+        out.counter("dns_truncated", "DNS responses that were truncated", read(truncated))?;
         out.counter(
             "dns_ignored",
-            "Messages to the DNS server that were no queries, and got no response",
+            "Messages to the DNS server that were not queries, and got no response",
             read(ignored),
         )?;
 

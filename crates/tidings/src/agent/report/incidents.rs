@@ -16,7 +16,7 @@ const MIN_PAUSE: Duration = Duration::from_secs(3);
 /// it declares anybody dead, so a short loss of the link is noticed too.
 const SILENT_ROUNDS: u32 = 3;
 
-/// A node that is short of processor time dials less and waits longer, so its silence must be this much longer.
+/// A node that is CPU-starved dials less and waits longer, so its silence must be this much longer.
 const BUSY_FACTOR: u32 = 5;
 
 pub(super) struct Incidents {

@@ -91,7 +91,7 @@ impl Links {
     }
 
     fn note_unreachable(&mut self, now: Now, member: &Member, run: &str, has_called: bool) {
-        // A member that is short of processor time answers late over the best of links.
+        // A member that is CPU-starved answers late over the best of links.
         let Some(failure) = member.contact.failure.filter(|_| member.busy_for.is_none()) else { return };
 
         // It takes both a failure and a sign of life. The far side of a partition gives only failures, and a member that

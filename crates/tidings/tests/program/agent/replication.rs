@@ -38,7 +38,7 @@ fn bad_count_or_timeout_is_refused_before_anything_is_written() {
 
 #[test]
 fn exceeded_state_limit_is_shown_and_logged_once() {
-    const WARNING: &str = "are kept out by this node's limits.max_state_bytes";
+    const WARNING: &str = "exceed this node's limits.max_state_bytes";
     let mut small = Agent::start("small", &["--limits-max-state-bytes", "2000"]);
     let value = format!("long={}", "v".repeat(5_000));
     let owners = ["one", "two"].map(|name| Agent::joining(name, &small, &["--set", &value]));

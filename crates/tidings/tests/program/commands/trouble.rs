@@ -86,8 +86,8 @@ fn stalling_member_is_reported_as_short_of_cpu() {
     let slow = Agent::joining("slow", &one, &[]);
     one.waits_until_listed("slow", "live");
     slow.process.stall();
-    shows(&slow, &["! ", "(for "], &["this node is short of processor time"]);
-    shows(&one, &["slow", "(for "], &["live", "short of processor time"]);
+    shows(&slow, &["! ", "(for "], &["this node is CPU-starved"]);
+    shows(&one, &["slow", "(for "], &["live", "CPU-starved"]);
     let members = one.json(&["members", "--sort", "name"]);
     assert!(members["members"][1]["busy_for"].as_f64() > Some(0.0), "{members}");
 }

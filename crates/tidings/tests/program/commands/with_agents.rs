@@ -21,7 +21,7 @@ impl Agent {
     fn members(&self) -> String {
         let out = self.run(&["members"]).listed();
         let mut lines: Vec<&str> = out.split_inclusive('\n').collect();
-        if let Some(at) = lines.iter().position(|line| line.starts_with("! this node is short of processor time")) {
+        if let Some(at) = lines.iter().position(|line| line.starts_with("! this node is CPU-starved")) {
             lines.drain(at..at + 2);
         }
         lines.concat()

@@ -47,7 +47,7 @@ pub(super) fn wrong_key(cluster: &mut Cluster<'_>) -> Result<()> {
     all_have_reported(cluster)?;
     cluster.leave("host-4")?;
     cluster.start_agent_with_another_key("host-4")?;
-    warns_of(cluster, &["10.77.0.4, the address of host-4, has another cluster key"])?;
+    warns_of(cluster, &["10.77.0.4, the address of host-4, has a different encryption key"])?;
 
     cluster.kill("host-4")?;
     cluster.start_agent("host-4")?;
@@ -62,7 +62,7 @@ pub(super) fn settings(cluster: &mut Cluster<'_>) -> Result<()> {
 }
 
 pub(super) fn starved(cluster: &mut Cluster<'_>) -> Result<()> {
-    const BUSY: &str = "short of processor time";
+    const BUSY: &str = "CPU-starved";
 
     all_have_reported(cluster)?;
     shows(cluster, |output| !output.contains(BUSY))?;

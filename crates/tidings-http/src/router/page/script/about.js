@@ -1,6 +1,6 @@
 // The page footer: version, dialect, transport and seeds.
 
-const ENCRYPTION = { none: "not encrypted: anybody who reaches a member can join", key: "encrypted with the cluster's key", tls: "encrypted with TLS" };
+const ENCRYPTION = { none: "not encrypted: anybody who reaches a member can join", key: "encrypted with a pre-shared key", tls: "encrypted with TLS" };
 const SEED_SAID = { untried: "not dialled yet", reachable: "answers", self: "this node" };
 
 function showAbout({ stats, seeds }) {

@@ -79,7 +79,7 @@ const MARKS = {
 const SAID = {
   "member-live": "is live", "member-dead": "is dead", "member-left": "has left",
   "member-forgotten": "is forgotten", "member-restarted": "has restarted", "member-moved": "has a new address",
-  "member-suspected": "is suspected", "member-recovered": "is live after all",
+  "member-suspected": "is suspected", "member-recovered": "has recovered",
   "name-conflict": "has a name conflict: another process uses its name",
   "name-refused": "keeps its name: a node with another certificate tried to use it",
 };

@@ -5,8 +5,8 @@ const MOST_NAMED = 3;
 /** The sort rank of each state, most severe first. */
 const GRAVITY = { dead: 0, suspect: 1, live: 3, left: 4 };
 
-/** The agent's `why` text for a member whose only problem is lack of processor time. */
-const BUSY = "short of processor time";
+/** The agent's `why` text for a member whose only problem is that it is CPU-starved. */
+const BUSY = "CPU-starved";
 
 /** Returns a member's sort rank. A live member with a warning ranks between suspect and healthy. */
 const gravity = ({ state, why }) => (state === "live" && why ? 2 : GRAVITY[state] ?? 3);

@@ -66,7 +66,7 @@ impl std::error::Error for WriteError {
 /// cluster.set(String::from("zone"), String::from("b"))?;
 ///
 /// // Peers see a short batch whole, unless a member is far behind.
-/// cluster.write(Batch::new().set("host", "10.0.0.7").set("port", 8081).delete("draining"))?;
+/// cluster.write(Batch::new().set("host", "10.0.0.7").set("port", 8081).delete("socket"))?;
 ///
 /// // Fails if another task writes the key between the read and the write.
 /// let seen = cluster.get_versioned("port").map(|port| port.version);

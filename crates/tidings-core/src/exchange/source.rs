@@ -1,9 +1,8 @@
 //! Identifies the host that a report came from.
 
-use core::hash::{BuildHasher, Hasher};
 use core::net::{IpAddr, Ipv6Addr};
 
-use foldhash::fast::FixedState;
+use crate::basics::id::hash::Mixer;
 
 /// Returns the network that counts as one caller: an IPv4 address itself, or the first address of its IPv6 /64 network.
 ///
@@ -51,15 +50,22 @@ impl Source {
     }
 
     fn of(seed: u64, bytes: &[u8]) -> Source {
-        let mut hasher = FixedState::with_seed(seed).build_hasher();
-        hasher.write(bytes);
-        Source(hasher.finish())
+        let mut mixer = Mixer::with_seed(seed);
+        mixer.bytes(bytes);
+        Source(mixer.finish())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The order of sources breaks ties in eviction, and recordings contain them.
+    #[test]
+    fn source_is_the_same_on_every_machine() {
+        assert_eq!(Source::of_host(7, "10.0.0.1"), Source(0xd6b6_5713_5271_d3aa));
+        assert_eq!(Source::of_host(7, "a.example"), Source(0xccb8_86db_c268_ad7c));
+    }
 
     #[test]
     fn addresses_of_one_host_map_to_one_source() {

@@ -2,11 +2,9 @@
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use core::hash::BuildHasher;
-
-use foldhash::fast::FixedState;
 
 use crate::basics::id::Address;
+use crate::basics::id::hash::Mixer;
 use crate::members::positions::short;
 
 /// An index from addresses to member positions. Runs of one node share an address, and so may nodes behind one host
@@ -26,7 +24,10 @@ impl Addresses {
     }
 
     fn hash(&self, address: &Address) -> u64 {
-        FixedState::with_seed(self.hash_seed).hash_one(address)
+        let mut mixer = Mixer::with_seed(self.hash_seed);
+        mixer.bytes(address.host_bytes());
+        mixer.number(address.port().into());
+        mixer.finish()
     }
 
     /// Adds the peer at `position` under `address`.
@@ -55,12 +56,22 @@ impl Addresses {
                 positions.push(position);
             }
         }
-        // The order of hashes is not the same on every machine.
         positions.sort_unstable();
         positions.into_iter().map(|position| position as usize)
     }
 
     pub(super) fn len(&self) -> usize {
         self.positions.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A recording contains these hashes, and may be replayed on another machine.
+    #[test]
+    fn address_hash_is_the_same_on_every_machine() {
+        assert_eq!(Addresses::new(7).hash(&Address::new("10.0.0.1", 7000)), 0x3339_c4fa_bd50_8e4b);
     }
 }

@@ -92,7 +92,7 @@ impl Address {
     }
 
     /// Returns the host as bytes, which avoids the UTF-8 check.
-    pub(super) fn host_bytes(&self) -> &[u8] {
+    pub(crate) fn host_bytes(&self) -> &[u8] {
         self.host.as_bytes()
     }
 

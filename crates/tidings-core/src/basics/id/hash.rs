@@ -49,6 +49,16 @@ impl Default for Mixer {
 }
 
 impl Mixer {
+    /// Returns a hasher whose results peers cannot predict without `seed`.
+    ///
+    /// Use it for hashes that are stored or ordered. Those of foldhash differ between 32-bit and 64-bit machines, so they
+    /// may only find entries in a map.
+    pub(crate) fn with_seed(seed: u64) -> Mixer {
+        let mut mixer = Mixer::default();
+        mixer.number(seed);
+        mixer
+    }
+
     #[allow(clippy::cast_possible_truncation, reason = "both halves of the product are folded")]
     #[inline]
     pub(crate) fn number(&mut self, number: u64) {

@@ -426,6 +426,21 @@ step_systems() {
     done
 }
 
+# The core's tests, a simulation and an agent with 32 bits, under Wine, with musl and on Arm. SYSTEMS chooses among them.
+step_elsewhere() (
+    local system rustlib
+    build
+    need_other_systems
+
+    # The toolchain and one system's build take over 3 GB. So the step runs before most others, and leaves nothing behind.
+    trap 'rm -rf "$target/elsewhere" "$target/tools/rust-elsewhere"' EXIT
+    for system in ${SYSTEMS:-${other_systems[*]}}; do
+        TIMEFORMAT="$system: %0U s user, %0S s system"
+        time run_elsewhere "$system" "$target/debug"
+        rm -r "$target/elsewhere/$system"
+    done
+)
+
 # The README's line that installs the agent, from the last commit of this repository. It is not optimised here.
 step_install() {
     local line repository=$PWD prefix=$target/installed

@@ -158,7 +158,10 @@ class Host:
 
     def page(self) -> set[str]:
         with urlopen(f"http://127.0.0.1:{self.port}/", timeout=PATIENCE) as answer:
-            return set(json.load(answer))
+            body = answer.read()
+            if not body and "Content-Length" not in answer.headers:
+                raise ConnectionError("the server exited while it sent its headers")
+            return set(json.loads(body))
 
     def task(self) -> set[str]:
         return set(self.run("python", "-c", "import tasks; print(*tasks.members.delay().get())").split())

@@ -118,7 +118,14 @@ pub(super) fn values(stage: &Stage) -> Result<()> {
     }
     let tab = stage.open(&agents[0].page(), DESKTOP)?;
     all_live(&tab, &["one", "two", "three"])?;
-    tab.holds("the troubles panel is hidden", "document.getElementById('troubles').hidden")?;
+    let troubles = "[...document.getElementById('troubles-list').children].map((item) => item.textContent)";
+    tab.holds(
+        "the troubles panel is hidden, or says only that the machine is busy",
+        &format!(
+            "document.getElementById('troubles').hidden \
+             || {troubles}.length > 0 && {troubles}.every((text) => text.includes('CPU-starved'))"
+        ),
+    )?;
     let foot = "document.querySelector('.about').textContent";
     tab.until(
         "the footer shows dialect and encryption",

@@ -49,6 +49,12 @@ pub(super) fn frames(stage: &Stage) -> Result<()> {
     ensure!(cost.median < FRAME_MS, "a frame takes more than {FRAME_MS} ms: {cost:?}");
     ensure!(cost.busy < BUSY, "the page takes more than {BUSY} of a core: {cost:?}");
 
+    // Rows out of view are spared, but one that is scrolled into view is kept up to date again.
+    let phi = "document.querySelector('#rows tr:nth-child(300) [data-of=phi]')";
+    tab.ask(&format!("{phi}.scrollIntoView(); watched.phis = new Set()"))?;
+    tab.until("its phi keeps changing", &format!("watched.phis.add({phi}.textContent).size > 2"))?;
+    tab.ask("scrollTo(0, 0)")?;
+
     // Even with 500 members, a click must select the dot under the pointer.
     let spot = "const box = document.getElementById('picture').getBoundingClientRect(); \
                 return [Math.round(box.left + box.width / 2), Math.round(box.top + box.height / 2)]";

@@ -1,6 +1,6 @@
 // The event log, newest first.
 
-const MOST_ENTRIES = 300;
+const MAX_ENTRIES = 300;
 /** Delay for batching screen reader announcements. Key changes are not announced. */
 const GATHERED_FOR_MS = 1200;
 
@@ -36,7 +36,7 @@ class Log {
     if (id) element.title = `event ${id}`;
     this.#entries.unshift({ isKey, isAlways: kind === "lagged", element });
     this.#told += 1;
-    if (this.#entries.length > MOST_ENTRIES) this.#entries.pop();
+    if (this.#entries.length > MAX_ENTRIES) this.#entries.pop();
     if (!isKey && Date.now() - at < 10000) this.#announce(element.lastElementChild.textContent);
     this.#drawSoon();
   }
@@ -67,7 +67,7 @@ class Log {
     byId("log").replaceChildren(...shown.map(({ element }) => element));
     byId("log-empty").hidden = shown.length > 0;
     tell(byId("log-empty"), this.#entries.length ? "No events of the selected kinds." : "No events yet.");
-    tell(byId("events-count"), this.#told > MOST_ENTRIES ? `the last ${count(MOST_ENTRIES)} of ${count(this.#told)}` : "");
+    tell(byId("events-count"), this.#told > MAX_ENTRIES ? `the last ${count(MAX_ENTRIES)} of ${count(this.#told)}` : "");
   }
 }
 

@@ -1,20 +1,23 @@
 // The member table, with search, sorting, keyboard navigation and a column for each chosen key.
 
 /** Maximum number of rows to render. The search finds the other members. */
-const MOST_ROWS = 600;
+const MAX_ROWS = 600;
+/** So many rows are more than the card shows at once. */
+const LONG_TABLE = 20;
 const COLUMNS_SLOT = "tidings-columns";
 /** Unless the user names keys, this many of the most common ones get a column. */
 const COMMON_KEYS = 4;
 
-/** The fixed columns before and after the key columns. Narrow screens hide those of kind `less`. */
+/** The fixed columns before and after the key columns. Narrow screens hide those of kind `less`. Those that
+ * `tick` change with every poll. */
 const BEFORE_KEYS = [
   { by: "name", says: (member) => brief(member.name) },
   { by: "state", says: stateText },
   { by: "address", says: (member) => brief(member.address) },
 ];
 const AFTER_KEYS = [
-  { by: "since", head: "in this state for", kind: "number", says: (member) => age(member.since) },
-  { by: "phi", kind: "number of-phi", says: (member, { self }) => (member.name === self && member.phi === null ? "self" : phiText(member.phi)) },
+  { by: "since", head: "in this state for", kind: "number", ticks: true, says: (member) => age(member.since) },
+  { by: "phi", kind: "number of-phi", ticks: true, says: (member, { self }) => (member.name === self && member.phi === null ? "self" : phiText(member.phi)) },
   { by: "keys", kind: "number less", says: (member) => count(member.keys) },
 ];
 
@@ -36,6 +39,7 @@ class Members {
     this.ask = ask;
     this.body = byId("rows");
     this.search = byId("search");
+    this.scrolled = new IntersectionObserver((entries) => this.#scrolled(entries), { root: byId("members-scroll"), rootMargin: "50% 0%" });
     this.search.addEventListener("input", () => {
       this.#arrange();
       this.ask();
@@ -72,11 +76,32 @@ class Members {
     for (const member of members) {
       const { name } = member;
       gone.delete(name);
-      if (!this.#rows.has(name)) this.#rows.set(name, new MemberRow(this.columns));
+      if (!this.#rows.has(name)) {
+        const row = new MemberRow(this.columns);
+        this.#rows.set(name, row);
+        this.scrolled.observe(row.element);
+      }
       this.#rows.get(name).show(member, this);
     }
-    for (const name of gone) this.#rows.delete(name);
+    for (const name of gone) {
+      this.scrolled.unobserve(this.#rows.get(name).element);
+      this.#rows.delete(name);
+    }
     this.#arrange();
+  }
+
+  /** The column by which the rows are sorted. */
+  get sortedBy() {
+    return this.#sort.by;
+  }
+
+  #scrolled(entries) {
+    for (const { target, isIntersecting } of entries) {
+      const row = this.#rows.get(target.dataset.name);
+      if (row?.element !== target) continue;
+      row.isInView = isIntersecting;
+      if (isIntersecting) row.show(row.member, this);
+    }
   }
 
   /** Takes the most common keys, as the agent reports them. */
@@ -124,20 +149,21 @@ class Members {
     const words = this.#words();
     const found = [...this.#rows.values()].filter((row) => words.every((word) => row.text.includes(word)));
     found.sort((a, b) => this.#compare(a.member, b.member));
-    const rows = found.slice(0, MOST_ROWS);
+    const rows = found.slice(0, MAX_ROWS);
     for (const row of rows) row.tellWhy(words);
     if (rows.length !== this.#shown.length || rows.some((row, i) => row !== this.#shown[i])) {
       const focused = rows.find((row) => row.button === document.activeElement);
       this.body.replaceChildren(...rows.map((row) => row.element));
       focused?.button.focus({ preventScroll: true });
       this.#shown = rows;
+      this.body.closest(".members").classList.toggle("long", rows.length >= LONG_TABLE);
     }
     const all = this.#rows.size;
     tell(byId("members-count"), words.length ? `${count(found.length)} of ${count(all)}` : count(all));
     const empty = byId("members-empty");
-    empty.hidden = found.length > 0 && found.length <= MOST_ROWS;
+    empty.hidden = found.length > 0 && found.length <= MAX_ROWS;
     if (all > 0) {
-      tell(empty, found.length ? `and ${count(found.length - MOST_ROWS)} more; use the search to find them`
+      tell(empty, found.length ? `and ${count(found.length - MAX_ROWS)} more; use the search to find them`
         : "No member matches in its name, address, state, keys or values.");
     }
     this.#markChosen();
@@ -160,6 +186,7 @@ class Members {
     const numbers = ["phi", "keys"].includes(by);
     this.#sort = { by, down: same ? !this.#sort.down : numbers };
     this.#markHead();
+    for (const row of this.#rows.values()) row.show(row.member, this);
     this.#arrange();
   }
 
@@ -212,6 +239,8 @@ class Members {
 }
 
 class MemberRow {
+  isInView = true;
+
   constructor(columns) {
     this.button = make("button");
     this.button.type = "button";
@@ -252,8 +281,10 @@ class MemberRow {
     const heat = state !== "live" ? "" : phi >= shared.threshold ? " hot" : why || phi >= shared.threshold / 2 ? " warm" : "";
     const mark = `mark ${state === "live" && member.drained && !heat ? "drained" : state}${heat}`;
     if (this.mark_.className !== mark) this.mark_.className = mark;
-    this.columns.forEach(({ by, says }, i) => {
+    this.columns.forEach(({ by, says, ticks }, i) => {
       const cell = by === "name" ? this.button : by === "state" ? this.state : this.element.cells[i];
+      // Laying out hundreds of changed rows is most of what the page costs.
+      if (ticks && !this.isInView && by !== shared.sortedBy && cell.textContent) return;
       tell(cell, says(member, shared));
     });
   }

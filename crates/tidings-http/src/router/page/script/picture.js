@@ -4,13 +4,15 @@
 const LINE_LASTS_MS = 30000;
 const DOT_LASTS_MS = 750;
 const DOTS_APART_MS = 300;
-const MOST_DOTS = 60;
-const MOST_LINES = 300;
+/** The pause between two frames of a grid. Beside hundreds of rows, a frame takes milliseconds without a GPU. */
+const GRID_FRAMES_APART_MS = 40;
+const MAX_DOTS = 60;
+const MAX_LINES = 300;
 /** The grid shows only this many of the newest lines. */
-const MOST_LINES_IN_GRID = 24;
-const MOST_IN_RING = 24;
+const MAX_LINES_IN_GRID = 24;
+const MAX_IN_RING = 24;
 /** Maximum number of dead or suspect members that a dense grid labels. */
-const MOST_NAMED_IN_GRID = 12;
+const MAX_NAMED_IN_GRID = 12;
 
 class Picture {
   #members = [];
@@ -72,7 +74,7 @@ class Picture {
       if (went && ago < 2 * span && !this.#still.matches) this.#send({ from, to, start: now + Math.max(0, span - ago) });
     }
     for (const [name, line] of this.#lines) {
-      if (now - line.at > LINE_LASTS_MS || this.#lines.size > MOST_LINES) this.#lines.delete(name);
+      if (now - line.at > LINE_LASTS_MS || this.#lines.size > MAX_LINES) this.#lines.delete(name);
     }
     this.#draw();
     this.#animate();
@@ -81,7 +83,7 @@ class Picture {
   /** Queues a dot, unless there are too many or one on the same edge starts at nearly the same time. */
   #send(dot) {
     const isClose = ({ from, to, start }) => from === dot.from && to === dot.to && Math.abs(start - dot.start) < DOTS_APART_MS;
-    if (this.#dots.length < MOST_DOTS && !this.#dots.some(isClose)) this.#dots.push(dot);
+    if (this.#dots.length < MAX_DOTS && !this.#dots.some(isClose)) this.#dots.push(dot);
   }
 
   forget() {
@@ -123,7 +125,7 @@ class Picture {
     const across = Math.max(40, Math.min(width / 2 - this.#roomForNames(), height * 0.8));
     const down = Math.max(40, height / 2 - 46);
     this.#columns = 0;
-    if (many <= Math.min(MOST_IN_RING, Math.max(6, (across + down) / 16))) return this.#placeInRing(across, down);
+    if (many <= Math.min(MAX_IN_RING, Math.max(6, (across + down) / 16))) return this.#placeInRing(across, down);
     const [wide, high] = [width - 32, height - 20];
     let columns = Math.max(1, Math.ceil(Math.sqrt((many * wide) / high)));
     let rows = Math.ceil(many / columns);
@@ -157,7 +159,7 @@ class Picture {
   #roomForNames() {
     const { width } = this.size;
     this.context.font = this.font;
-    const few = this.#members.slice(0, MOST_IN_RING);
+    const few = this.#members.slice(0, MAX_IN_RING);
     const widest = Math.max(0, ...few.map(({ name }) => this.context.measureText(brief(name, 40)).width));
     return Math.max(60, Math.min(widest + 40, width * 0.3, 170));
   }
@@ -182,7 +184,7 @@ class Picture {
     const lasts = this.isGrid ? LINE_LASTS_MS / 3 : LINE_LASTS_MS;
     context.lineWidth = this.isGrid ? 1 : 1.5;
     const lines = [...this.#lines.values()].sort((a, b) => a.at - b.at);
-    for (const { from, to, went, at } of this.isGrid ? lines.slice(-MOST_LINES_IN_GRID) : lines) {
+    for (const { from, to, went, at } of this.isGrid ? lines.slice(-MAX_LINES_IN_GRID) : lines) {
       const [a, b] = [this.#places[this.index.get(from)], this.#places[this.index.get(to)]];
       const fresh = 1 - (now - at) / lasts;
       if (!a || !b || fresh <= 0) continue;
@@ -316,7 +318,7 @@ class Picture {
     context.textAlign = "left";
     context.textBaseline = "top";
     context.fillStyle = this.colours.ink;
-    for (const { member, place } of troubled.slice(0, MOST_NAMED_IN_GRID)) {
+    for (const { member, place } of troubled.slice(0, MAX_NAMED_IN_GRID)) {
       const text = brief(member.name, 20);
       const wide = context.measureText(text).width + 4;
       const x = Math.max(4, Math.min(place.x - wide / 2, this.size.width - wide - 4));
@@ -343,12 +345,15 @@ class Picture {
   #animate() {
     if (this.#frame || !this.#dots.length) return;
     const step = (now) => {
-      this.#frame = 0;
       this.#dots = this.#dots.filter((dot) => now < dot.start + DOT_LASTS_MS);
       this.#paint(now);
-      if (this.#dots.length) this.#frame = requestAnimationFrame(step);
+      if (this.isGrid) this.#frame = setTimeout(next, GRID_FRAMES_APART_MS);
+      else next();
     };
-    this.#frame = requestAnimationFrame(step);
+    const next = () => {
+      this.#frame = this.#dots.length ? requestAnimationFrame(step) : 0;
+    };
+    next();
   }
 
   #paint(now) {

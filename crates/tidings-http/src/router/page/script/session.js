@@ -4,7 +4,7 @@ const PACE_MS = 1000;
 /** Above this many members, responses are large, so the page polls half as often. */
 const MANY_MEMBERS = 150;
 /** Maximum number of the page's other nodes whose exchanges are also polled. */
-const MOST_WITNESSES = 11;
+const MAX_WITNESSES = 11;
 const LONGEST_PAUSE_MS = 10000;
 /** Number of past events to load when the page opens. */
 const EARLIER_EVENTS = 50;
@@ -22,7 +22,7 @@ class Session {
   /** `query` returns the query string for `/v1/members`. */
   constructor(node, witnesses, hears, query) {
     this.node = node;
-    this.witnesses = [node, ...witnesses.slice(0, MOST_WITNESSES)];
+    this.witnesses = [node, ...witnesses.slice(0, MAX_WITNESSES)];
     this.hears = hears;
     this.query = query;
     this.pace = PACE_MS;

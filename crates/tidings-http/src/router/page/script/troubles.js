@@ -1,7 +1,7 @@
 // The list of problems at the top of the page. It is hidden if there are none.
 
 /** Maximum number of members in the list. The table shows all of them in the same order. */
-const MOST_NAMED = 3;
+const MAX_NAMED = 3;
 /** The sort rank of each state, most severe first. */
 const GRAVITY = { dead: 0, suspect: 1, live: 3, left: 4 };
 
@@ -26,7 +26,7 @@ class Troubles {
   /** Lists severe warnings, then members with problems, then notices and minor warnings. */
   show(members, warnings, notices) {
     const inTrouble = members.filter((member) => gravity(member) < 3).sort(byTrouble);
-    const named = inTrouble.slice(0, MOST_NAMED);
+    const named = inTrouble.slice(0, MAX_NAMED);
     const isGrave = ({ code }) => code !== "settings-differ";
     const entries = [...warnings.filter(isGrave).map(warningSaid), ...named.map((member) => this.#memberSaid(member))];
     const more = inTrouble.length - named.length;

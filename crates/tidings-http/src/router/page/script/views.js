@@ -3,11 +3,11 @@
 /** Polling interval. It is long because each poll makes the agent query the other agents. */
 const VIEWS_EVERY_MS = 10000;
 /** A heading with more names than this is shortened to its first two. */
-const MOST_OF_A_SIDE = 3;
+const MAX_OF_A_SIDE = 3;
 
 /** Lists names as `one, two, three` or `one, two and 7 more`. */
 function some(names, total = names.length) {
-  const named = names.slice(0, total > MOST_OF_A_SIDE ? 2 : MOST_OF_A_SIDE).map((name) => brief(name, 40));
+  const named = names.slice(0, total > MAX_OF_A_SIDE ? 2 : MAX_OF_A_SIDE).map((name) => brief(name, 40));
   return named.join(", ") + (total > named.length ? ` and ${count(total - named.length)} more` : "");
 }
 
@@ -54,7 +54,7 @@ class Views {
     const silent = asked.filter(({ problem }) => problem);
     const notes = [
       ...(leftOut ? [`And ${plural(leftOut, "more member")}.`] : []),
-      ...(silent.length ? [`No answer from ${silent.slice(0, MOST_OF_A_SIDE).map(({ name, problem }) => `${brief(name, 40)} (${brief(problem, 120)})`).join(", ")}${silent.length > MOST_OF_A_SIDE ? " and others" : ""}.`] : []),
+      ...(silent.length ? [`No answer from ${silent.slice(0, MAX_OF_A_SIDE).map(({ name, problem }) => `${brief(name, 40)} (${brief(problem, 120)})`).join(", ")}${silent.length > MAX_OF_A_SIDE ? " and others" : ""}.`] : []),
     ];
     tell(byId("views-note"), notes.join(" "));
   }

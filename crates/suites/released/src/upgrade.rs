@@ -33,7 +33,10 @@ pub(crate) fn freshness(new: &Program) -> Vec<(String, Result<String>)> {
     Release::all().map(from).collect()
 }
 
-/// Runs the chosen clusters, or all if none is chosen, side by side. Returns each one's name and outcome.
+/// Clusters mostly wait, but the released agents are not optimised: twenty clusters starve them on two cores.
+const MAX_CLUSTERS_AT_ONCE: usize = 5;
+
+/// Runs the chosen clusters, or all if none is chosen. Returns each one's name and outcome.
 pub(crate) fn run(chosen: &[String], new: &Program) -> Result<Vec<(String, Result<String>)>> {
     let mut planned = Vec::new();
     for (name, variant) in
@@ -60,10 +63,15 @@ pub(crate) fn run(chosen: &[String], new: &Program) -> Result<Vec<(String, Resul
         };
         Ok(format!("none of {} writes was lost, and no member was declared dead", writes?))
     };
-    // Run the clusters in parallel, since they mostly wait.
-    Ok(thread::scope(|scope| {
-        let running: Vec<_> = planned.iter().map(|plan| (plan.0.clone(), scope.spawn(move || play(plan)))).collect();
-        let outcomes = running.into_iter().map(|(name, played)| (name, played.join()));
-        outcomes.map(|(name, outcome)| (name, outcome.unwrap_or_else(|_| Err(anyhow!("panicked"))))).collect()
-    }))
+
+    let mut outcomes = Vec::new();
+    for batch in planned.chunks(MAX_CLUSTERS_AT_ONCE) {
+        thread::scope(|scope| {
+            let running: Vec<_> = batch.iter().map(|plan| (&plan.0, scope.spawn(move || play(plan)))).collect();
+            for (name, played) in running {
+                outcomes.push((name.clone(), played.join().unwrap_or_else(|_| Err(anyhow!("panicked")))));
+            }
+        });
+    }
+    Ok(outcomes)
 }

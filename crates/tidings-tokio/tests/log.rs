@@ -109,28 +109,25 @@ fn warnings_name_their_node_at_the_level_warn() {
     assert!(!lines.is_empty() && lines.iter().all(|line| line.contains("node{id=noted-")), "{lines:#?}");
 }
 
-/// Lets `stranger` dial a node that requires certificates, and asserts that the node logs one warning with `reason`.
+/// Lets `stranger` keep dialling a node that requires certificates. Asserts that the node counts each refusal once, and
+/// logs one warning with `reason` for all of them.
 async fn refused(authority: &Authority, stranger: Builder, reason: &str) {
     let (log, _guard) = collect();
     let files = Files::new(&authority.certify(&["noted.example", "127.0.0.1"]), &[authority]);
     let builder = Cluster::builder("noted").tls_name("noted.example").tls(files.tls());
     let node = builder.gossip_interval(Duration::from_secs(3_600)).start().await.expect("a node starts");
-    let stranger = stranger.seed(node.local_addr().to_string()).gossip_interval(Duration::from_secs(2));
-    let stranger = stranger.start().await.expect("a node starts");
-    let count = |node: &Cluster| node.stats().driver.tls_refused + node.stats().driver.packets_rejected;
-    let begin = Instant::now();
-    while count(&node) == 0 {
-        assert!(begin.elapsed() < Duration::from_secs(60), "{:#?}", log.lines());
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    let stranger = stranger.seed(node.local_addr().to_string()).start().await.expect("a node starts");
+
+    let refusals = || node.stats().driver.tls_refused + node.stats().driver.packets_rejected;
+    until("three refusals", &log, || refusals() >= 3).await;
     stranger.shutdown().await;
     node.shutdown().await;
-    assert_eq!(count(&node), 1);
 
+    // Repeats are logged at the debug level.
     let lines: Vec<_> = log.lines().into_iter().filter(|line| line.contains("node{id=noted-")).collect();
-    let peer =
-        lines.iter().find_map(|line| line.split("peer=").nth(1)?.split('}').next()).expect("a line names the peer");
-    let line = warning_about(&lines, peer);
+    assert_eq!(lines.iter().filter(|line| line.contains(reason)).count() as u64, refusals(), "{lines:#?}");
+
+    let line = warning_about(&lines, "peer=127.0.0.1:");
     for word in ["exchange{direction=\"inbound\" peer=127.0.0.1:", "TLS refused peer=", reason] {
         assert!(line.contains(word), "{word:?} is not in: {line}");
     }

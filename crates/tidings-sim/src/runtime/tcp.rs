@@ -8,6 +8,7 @@ use std::task::Waker;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
+use tidings_core::Instant;
 
 use super::engine::{Carrier, Engine, SimEvent, Waiting};
 use super::udp::Bound;
@@ -424,6 +425,11 @@ impl Engine {
             (Delivery::Lost, Some(pause)) => (self.at + pause, SimEvent::Again(flight)),
             (Delivery::Lost, None) => return self.give_up(id, from),
         };
+        self.launch(id, at, event);
+    }
+
+    /// Schedules the arrival or retransmission of a packet.
+    fn launch(&mut self, id: u64, at: Instant, event: SimEvent) {
         if let Some(connection) = self.connections.get_mut(&id) {
             connection.flights += 1;
         }
@@ -457,9 +463,12 @@ impl Engine {
         self.tidy(id);
     }
 
-    pub(super) fn arrive(&mut self, Flight { connection: id, from, parcel, .. }: Flight) {
+    pub(super) fn arrive(&mut self, flight: Flight) {
+        let Flight { connection: id, from, ref parcel, .. } = flight;
         let Some(connection) = self.landed(id) else { return };
         let to = from.other();
+        let is_open = connection.end(to).is_open;
+
         let hosts = [from, to].map(|side| connection.end(side).host.unwrap_or(usize::MAX));
         let kind = match parcel {
             Parcel::Syn => b'S',
@@ -469,11 +478,15 @@ impl Engine {
             Parcel::Reset => b'R',
         };
         self.note(kind, hosts, parcel.bytes());
-        match parcel {
+
+        match flight.parcel {
             Parcel::Syn => self.take_in(id),
             Parcel::SynAck => self.confirm(id),
             Parcel::Refused => self.fail(id, to, ErrorKind::ConnectionRefused),
-            Parcel::Data { sequence, bytes } => self.receive(id, to, sequence, bytes),
+            Parcel::Data { sequence, bytes } if is_open => self.receive(id, to, sequence, bytes),
+            // A closed end ignores the end of the stream.
+            Parcel::Data { ref bytes, .. } if bytes.is_empty() => {}
+            Parcel::Data { .. } => self.reject(flight),
             Parcel::Reset => self.fail(id, to, ErrorKind::ConnectionReset),
         }
         self.tidy(id);
@@ -512,16 +525,20 @@ impl Engine {
         end.waiting.wake(&mut self.woken);
     }
 
+    /// Answers data for a closed end with a reset. That acknowledges nothing, so the sender retransmits the data until a
+    /// reset arrives.
+    fn reject(&mut self, flight: Flight) {
+        let Flight { connection: id, from, losses, .. } = flight;
+        self.send(id, from.other(), Parcel::Reset, 0);
+        match flight.parcel.pause(losses) {
+            Some(pause) => self.launch(id, self.at + pause, SimEvent::Again(flight)),
+            None => self.give_up(id, from),
+        }
+    }
+
     fn receive(&mut self, id: u64, side: Side, sequence: u64, bytes: Bytes) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let end = connection.end(side);
-        if !end.is_open {
-            // A closed end answers data with a reset, but ignores the end of the stream.
-            if !bytes.is_empty() {
-                self.send(id, side, Parcel::Reset, 0);
-            }
-            return;
-        }
         end.early.insert(sequence, bytes);
         while let Some(bytes) = end.early.remove(&(end.received + 1)) {
             end.received += 1;

@@ -134,6 +134,24 @@ fn a_crash_resets_connections_and_a_cut_stalls_them() {
 }
 
 #[test]
+fn writer_learns_of_a_crash_even_if_resets_are_lost() {
+    for seed in 0..20 {
+        let mut sim = with_echo(seed);
+        let mut stream = sim.block_on(SECOND, connect("echo")).unwrap();
+        sim.partition(["test"], ["echo"]);
+        sim.crash("echo");
+        sim.heal();
+        sim.set_loss(0.3);
+
+        let read = sim.block_on(10 * MINUTE, async move {
+            stream.write_all(b"hello").await.unwrap();
+            stream.read(&mut [0; 5]).await
+        });
+        assert_eq!(read.unwrap_err().kind(), ErrorKind::ConnectionReset, "seed {seed}");
+    }
+}
+
+#[test]
 fn port_is_exclusive_until_its_listener_is_dropped() {
     let mut sim = with_echo(1);
     sim.block_on(SECOND, async {

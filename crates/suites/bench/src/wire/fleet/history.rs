@@ -102,13 +102,44 @@ impl History {
             match (sighting.seen, ended) {
                 (Seen::Died | Seen::Left, None) => mistakes.false_deaths += 1,
                 (Seen::Died, Some((_, Ending::Leave))) => mistakes.leaves_as_deaths += 1,
-                (Seen::Joined { .. }, Some((end, _))) if sighting.at > end + GHOST_AFTER => mistakes.ghosts += 1,
+                _ if self.is_ghost(sighting) => mistakes.ghosts += 1,
                 _ => {}
             }
         }
         let listed = self.running().flat_map(|(_, life)| &life.listed);
         mistakes.still_listed = listed.filter(|member| self.0[**member].ended.is_some()).count();
         mistakes
+    }
+
+    fn is_ghost(&self, sighting: &Sighting) -> bool {
+        sighting.is_join() && self.0[sighting.subject].ended.is_some_and(|(end, _)| sighting.at > end + GHOST_AFTER)
+    }
+
+    /// Returns a line for each ghost, with all that its observer reported about it. Times count from the ghost's end.
+    pub(super) fn describe_ghosts(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (observer, life) in self.0.iter().enumerate() {
+            for (subject, sightings) in &life.sightings {
+                let Some((end, ending)) = self.0[*subject].ended else { continue };
+                if !sightings.iter().any(|sighting| self.is_ghost(sighting)) {
+                    continue;
+                }
+
+                let started = offset(life.started, end);
+                let reports: Vec<_> =
+                    sightings.iter().map(|it| format!("{} {}", it.seen, offset(it.at, end))).collect();
+                let reports = reports.join(", ");
+                lines.push(format!("ghost {subject} ({ending:?}) at node {observer} (started {started}): {reports}"));
+            }
+        }
+        lines
+    }
+}
+
+fn offset(at: SystemTime, origin: SystemTime) -> String {
+    match at.duration_since(origin) {
+        Ok(after) => format!("+{:.1} s", after.as_secs_f64()),
+        Err(before) => format!("-{:.1} s", before.duration().as_secs_f64()),
     }
 }
 
@@ -155,6 +186,16 @@ mod tests {
         let mut history = history(&[(0, 3, Seen::Died, 22), (1, 3, Seen::Died, 21), (1, 3, JOINED, 23)]);
         history.end(3, at(20), Ending::Kill);
         assert_eq!(history.detection(&[3]).median_and(100), "2.00 / 2.00 s, 2 never");
+    }
+
+    #[test]
+    fn ghost_is_described_with_its_observers_reports() {
+        let mut history = history(&[(0, 3, JOINED, 11), (1, 3, Seen::Died, 24), (1, 3, JOINED, 36)]);
+        history.end(3, at(20), Ending::Kill);
+        assert_eq!(
+            history.describe_ghosts(),
+            ["ghost 3 (Kill) at node 1 (started -10.0 s): died +4.0 s, joined +16.0 s"]
+        );
     }
 
     #[test]

@@ -58,6 +58,10 @@ pub(in crate::wire) fn run(plan: Plan) -> Result<Figures> {
     thread::sleep(plan.pause);
     let tenth = fleet.lose(plan.nodes.div_ceil(10))?;
     let refill = fleet.refill()?;
+
+    for line in fleet.history.describe_ghosts() {
+        eprintln!("{line}");
+    }
     Ok(Figures { plan, forming, quiet, deploy, joins, kill, tenth, refill, mistakes: fleet.history.mistakes() })
 }
 

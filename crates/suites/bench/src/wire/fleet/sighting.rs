@@ -1,5 +1,6 @@
 //! What a process of a fleet reports about a member.
 
+use std::fmt;
 use std::io::{self, Write as _};
 use std::time::SystemTime;
 
@@ -30,6 +31,16 @@ impl Seen {
     pub(in crate::wire) fn tell(self, subject: usize) -> Result<()> {
         let sighting = Sighting { subject, seen: self, at: SystemTime::now() };
         Ok(writeln!(io::stdout(), "{}", serde_json::to_string(&sighting)?)?)
+    }
+}
+
+impl fmt::Display for Seen {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Seen::Joined { .. } => "joined",
+            Seen::Died => "died",
+            Seen::Left => "left",
+        })
     }
 }
 

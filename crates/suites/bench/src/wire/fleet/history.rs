@@ -134,6 +134,27 @@ impl History {
         }
         lines
     }
+
+    /// Returns a line for each member that was reported as ended while it ran. Times count from the first such report.
+    pub(super) fn describe_false_deaths(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (subject, life) in self.0.iter().enumerate() {
+            let sightings = self.0.iter().filter_map(|observer| observer.sightings.get(&subject)).flatten();
+            let while_running = sightings.filter(|sighting| life.ended.is_none_or(|(end, _)| sighting.at < end));
+            let (joins, deaths): (Vec<&Sighting>, Vec<_>) = while_running.partition(|sighting| sighting.is_join());
+            let Some(first) = deaths.iter().map(|death| death.at).min() else { continue };
+
+            let started = offset(life.started, first);
+            let fleet = self.0.iter().filter(|other| other.started <= first).count();
+            let back = joins.iter().map(|join| join.at).filter(|at| *at > first).min();
+            let back = back.map_or("never".to_owned(), |at| offset(at, first));
+            let count = deaths.len();
+            lines.push(format!(
+                "false death of {subject} (started {started}) after {fleet} starts: {count} reports, next join {back}"
+            ));
+        }
+        lines
+    }
 }
 
 fn offset(at: SystemTime, origin: SystemTime) -> String {
@@ -196,6 +217,15 @@ mod tests {
             history.describe_ghosts(),
             ["ghost 3 (Kill) at node 1 (started -10.0 s): died +4.0 s, joined +16.0 s"]
         );
+    }
+
+    #[test]
+    fn false_deaths_are_described_once_for_each_member() {
+        let mut history =
+            history(&[(0, 3, Seen::Died, 15), (1, 3, Seen::Died, 16), (1, 3, JOINED, 17), (1, 3, Seen::Died, 24)]);
+        history.end(3, at(20), Ending::Kill);
+        let line = "false death of 3 (started -5.0 s) after 4 starts: 2 reports, next join +2.0 s";
+        assert_eq!(history.describe_false_deaths(), [line]);
     }
 
     #[test]

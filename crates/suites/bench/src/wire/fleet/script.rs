@@ -59,7 +59,7 @@ pub(in crate::wire) fn run(plan: Plan) -> Result<Figures> {
     let tenth = fleet.lose(plan.nodes.div_ceil(10))?;
     let refill = fleet.refill()?;
 
-    for line in fleet.history.describe_ghosts() {
+    for line in [fleet.history.describe_ghosts(), fleet.history.describe_false_deaths()].concat() {
         eprintln!("{line}");
     }
     Ok(Figures { plan, forming, quiet, deploy, joins, kill, tenth, refill, mistakes: fleet.history.mistakes() })

@@ -251,7 +251,8 @@ fn old_relayed_sign_of_life_does_not_revive_a_dead_member() {
             liveness_after_relayed_sign_of_life(port_refuses, incarnation, Status::Live { seen_ms })
         };
         assert_eq!(after(0, 9_000), Some(Liveness::Dead));
-        assert_eq!(after(0, 2_000), Some(Liveness::Live), "a recent one does");
+        assert_eq!(after(0, 2_500), Some(Liveness::Dead), "this one predates the accusation's arrival too");
+        assert_eq!(after(0, 500), Some(Liveness::Live), "a later one revives it");
         assert_eq!(after(1, 9_000), Some(Liveness::Live), "so does a refutation");
     }
 }

@@ -321,6 +321,7 @@ impl Tidings {
 
     /// Returns whether the sign of life in `entry` must not overturn a verdict: it is too old, or the member has left
     /// since. Each slow relay dates an accusation earlier, until the member's real last sign of life seems to refute it.
+    /// But the failure came before this node heard of it, and every verdict waits at least a round from then.
     ///
     /// Protocol: `stay-dead`.
     fn is_outdated_by_verdict(&self, knowledge: &Knowledge, from: Sender<'_>, hash: NodeHash, entry: &Entry) -> bool {
@@ -333,7 +334,7 @@ impl Tidings {
         match entry.status {
             Status::Live { seen_ms } => {
                 let silence = from.instant(seen_ms).silence(verdict_at);
-                entry.incarnation <= peer.incarnation && silence >= knowledge.config.detection.suspicion_time
+                entry.incarnation <= peer.incarnation && silence >= knowledge.config.gossip_interval
             }
             Status::Left { .. } => true,
             Status::Suspect { .. } | Status::Dead { .. } | Status::Replaced { .. } => false,

@@ -13,6 +13,9 @@ use super::witnesses::{PeersOf, Witnesses};
 /// Trouble counts once it has been seen over this time. A restart, a crash or a lost packet does not last that long.
 const LASTING: Duration = Duration::from_secs(10);
 
+/// The same for UDP. A few lost datagrams make a node use TCP for a minute, so only its next try shows a firewall.
+const NO_UDP_LASTING: Duration = Duration::from_secs(65);
+
 /// For how long each kind of trouble counts after it was last seen. An answer ends the first at once, but in a large
 /// cluster the next dial may be far off. The second lapses whenever the node gives UDP another try.
 const UNREACHABLE_MEMORY: Duration = Duration::from_secs(600);
@@ -100,7 +103,7 @@ impl Links {
         let Some(case) = self.unreachable.see(now, run, now.instant - ago) else { return };
 
         // Each later change would cost a write.
-        if !case.is_lasting() || case.peer.failure.is_none() {
+        if case.lasted() < LASTING || case.peer.failure.is_none() {
             case.peer.failure = Some(failure.outcome);
         }
         // Calls in the first seconds may be older than the cut.
@@ -109,9 +112,9 @@ impl Links {
 
     /// Adds the lasting trouble that needs another witness.
     pub(super) fn add_to(&self, report: &mut Report, witnesses: &Witnesses<'_>) {
-        report.unreachable = self.unreachable.peers(witnesses, |report| report.unreachable.as_ref());
-        report.no_udp = self.no_udp.peers(witnesses, |report| report.no_udp.as_ref());
-        report.wrong_key = self.wrong_key.peers(witnesses, |report| report.wrong_key.as_ref());
+        report.unreachable = self.unreachable.peers(LASTING, witnesses, |report| report.unreachable.as_ref());
+        report.no_udp = self.no_udp.peers(NO_UDP_LASTING, witnesses, |report| report.no_udp.as_ref());
+        report.wrong_key = self.wrong_key.peers(LASTING, witnesses, |report| report.wrong_key.as_ref());
     }
 }
 
@@ -126,8 +129,8 @@ struct Case {
 }
 
 impl Case {
-    fn is_lasting(&self) -> bool {
-        self.seen_at >= self.began.instant + LASTING
+    fn lasted(&self) -> Duration {
+        self.seen_at.saturating_duration_since(self.began.instant)
     }
 }
 
@@ -149,8 +152,8 @@ impl Cases {
     }
 
     /// Returns the peers to report. It names the oldest cases, so that new ones do not change the text.
-    fn peers(&self, witnesses: &Witnesses<'_>, kind: PeersOf) -> Option<Peers> {
-        let lasting = self.0.values().filter(|case| case.is_lasting());
+    fn peers(&self, min_time: Duration, witnesses: &Witnesses<'_>, kind: PeersOf) -> Option<Peers> {
+        let lasting = self.0.values().filter(|case| case.lasted() >= min_time);
         let mut cases: Vec<_> = lasting.filter(|case| witnesses.lack_peer(kind, &case.peer.id)).collect();
         cases.sort_by_key(|case| case.began.instant);
 
@@ -179,22 +182,41 @@ mod tests {
         report
     }
 
-    /// Returns the seconds in which a member is reported as unreachable. `ages` gives, for each second, the ages of its last
-    /// failure and of its last sign of life.
-    fn reported(ages: impl Fn(u64) -> (u64, u64)) -> Vec<u64> {
+    /// Returns the seconds in which a member is reported with this `kind` of trouble. `update` sets its state for each.
+    fn seconds_with(kind: PeersOf, update: impl Fn(u64, &mut Member)) -> Vec<u64> {
         let config = Config::new(NodeId::new("a", 1, Address::new("10.0.0.1", 7000)));
         let mut snapshot = Node::new(config, Instant::ZERO, [7; 32]).unwrap().snapshot(Instant::ZERO);
         let mut links = Links::default();
 
         let is_reported = |second: &u64| {
-            let (failed, heard) = ages(*second);
-            let member = &mut snapshot.members[0];
-            member.contact.failure = Some(DialFailure::new(Outcome::TimedOut, Duration::from_secs(failed), 3));
-            member.silent_for = Some(Duration::from_secs(heard));
+            update(*second, &mut snapshot.members[0]);
             links.scan(now(*second), &snapshot);
-            report(&links).unreachable.is_some()
+            kind(&report(&links)).is_some()
         };
         (0..1_000).filter(is_reported).collect()
+    }
+
+    /// Returns the seconds in which a member is reported as unreachable. `ages` gives, for each second, the ages of its last
+    /// failure and of its last sign of life.
+    fn reported(ages: impl Fn(u64) -> (u64, u64)) -> Vec<u64> {
+        let update = |second, member: &mut Member| {
+            let (failed, heard) = ages(second);
+            member.contact.failure = Some(DialFailure::new(Outcome::TimedOut, Duration::from_secs(failed), 3));
+            member.silent_for = Some(Duration::from_secs(heard));
+        };
+        seconds_with(|report| report.unreachable.as_ref(), update)
+    }
+
+    #[test]
+    fn udp_counts_as_blocked_only_after_a_second_try_has_failed() {
+        let reported = |fails: fn(u64) -> bool| {
+            seconds_with(
+                |report| report.no_udp.as_ref(),
+                |second, member| member.contact.datagrams_fail = fails(second),
+            )
+        };
+        assert_eq!(reported(|second| second <= 60), [0; 0], "some datagrams were lost");
+        assert_eq!(reported(|second| second != 61), Vec::from_iter(65..1_000));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! A node's metrics for Prometheus.
 
-#[cfg_attr(not(feature = "router"), allow(unreachable_pub, reason = "only the router exports `Output`"))]
 mod key_counts;
+#[cfg_attr(not(feature = "router"), allow(unreachable_pub, reason = "only the router exports `Output`"))]
 pub(crate) mod output;
 mod shared;
 

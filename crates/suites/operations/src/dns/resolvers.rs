@@ -21,6 +21,7 @@ server:
     interface: 127.0.0.1
     username: ""
     chroot: ""
+    directory: ""
     pidfile: ""
     use-syslog: no
     qname-minimisation-strict: yes

@@ -80,6 +80,12 @@ impl Purpose {
         }
     }
 
+    /// Returns whether the opening message always carries this node's full id. A peer that has to ask for it drops the
+    /// request, and asks every time while it lists a former process under this node's name.
+    pub(crate) fn needs_introduction(self) -> bool {
+        matches!(self, Purpose::Deliver(_) | Purpose::Transfer(_) | Purpose::ListEnded(_) | Purpose::PullBroadcasts(_))
+    }
+
     /// Returns whether both sides find out what the other lacks. A leaving node does so to pass on what it knows.
     pub(crate) fn reconciles(self) -> bool {
         matches!(self, Purpose::Round(_) | Purpose::Try | Purpose::Farewell { .. })

@@ -131,9 +131,7 @@ impl Node {
         let opened = Opened {
             purpose,
             // A peer that does not know this node after all asks for its full id.
-            is_known: is_live
-                && tidings.membership.is_known()
-                && !matches!(purpose, Purpose::Deliver(_) | Purpose::Transfer(_)),
+            is_known: is_live && tidings.membership.is_known() && !purpose.needs_introduction(),
             void_after: fresh_for + timeouts.packet,
             // Comparing tables often needs a connection, which a busy node cannot afford in every round.
             is_brief: waits.is_for_busy && carrier == Carrier::Datagrams && priority == Priority::Vital,

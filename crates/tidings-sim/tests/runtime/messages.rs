@@ -26,21 +26,27 @@ impl Hosts {
         let mut hosts = Hosts { sim: Sim::new(seed), names, nodes: Rc::default() };
         hosts.sim.set_latency(SECOND / 100..=SECOND / 50);
 
-        for (index, name) in hosts.names.iter().enumerate() {
-            let nodes = Rc::clone(&hosts.nodes);
-            hosts.sim.host(name, move || {
-                let builder = Cluster::builder(format!("n{index}")).listen(format!("n{index}:7000"));
-                let nodes = Rc::clone(&nodes);
-                async move {
-                    let node = builder.seeds(["n0:7000", "n1:7000"]).transport(transport).start().await;
-                    nodes.borrow_mut().insert(index, node.expect("the node starts"));
-                    pending::<()>().await;
-                }
-            });
+        for index in 0..count {
+            hosts.start(index, &format!("n{index}"), transport);
         }
 
         hosts.sim.run_for(25 * SECOND);
         hosts
+    }
+
+    /// Starts the member with this index on a new host.
+    fn start(&mut self, index: usize, host: &str, transport: Transport) {
+        let nodes = Rc::clone(&self.nodes);
+        let address = format!("{host}:7000");
+        self.sim.host(host, move || {
+            let builder = Cluster::builder(format!("n{index}")).listen(address.clone());
+            let nodes = Rc::clone(&nodes);
+            async move {
+                let node = builder.seeds(["n0:7000", "n1:7000"]).transport(transport).start().await;
+                nodes.borrow_mut().insert(index, node.expect("the node starts"));
+                pending::<()>().await;
+            }
+        });
     }
 
     /// Runs a test in a cluster with datagrams, and in one without.
@@ -249,4 +255,23 @@ fn all_members_can_send_to_a_newcomer_at_once() {
 
     let time = hosts.send_all((0..23).map(|other| (other, 23)));
     assert!(time < SECOND, "{time:?}");
+}
+
+#[test]
+fn replacement_gets_a_broadcast_while_its_predecessor_is_still_listed() {
+    let mut hosts = Hosts::quiet(1, 2, Transport::Auto);
+    let predecessor = hosts.node(1).id();
+    // Peers wait longer for a member that was busy just before it went silent.
+    for _ in 0..3 {
+        hosts.stall(1..2, SECOND / 2);
+        hosts.sim.run_for(SECOND / 2);
+    }
+    hosts.sim.pause("n1");
+    hosts.start(1, "spare", Transport::Auto);
+    hosts.sim.run_for(3 * SECOND);
+
+    hosts.broadcast(0, 1, 20);
+    hosts.sim.run_for(5 * SECOND);
+    assert!(hosts.node(0).live_nodes().contains(&predecessor));
+    hosts.assert_read(1..2, 1);
 }

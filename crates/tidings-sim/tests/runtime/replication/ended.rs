@@ -105,6 +105,28 @@ fn wait_for_ended_members_covers_what_only_some_members_know() {
 }
 
 #[test]
+fn replacement_fetches_ended_members_while_its_predecessor_is_still_listed() {
+    let mut sim = Sim::new(1);
+    let [a, predecessor, left] = quiet_cluster(&mut sim, ["a", "b", "left"]);
+    leave(&mut sim, &left);
+    sim.run_for(30 * SECOND);
+    // Peers wait longer for a member that was busy just before it went silent.
+    for _ in 0..3 {
+        sim.pause("b");
+        sim.run_for(SECOND);
+        sim.resume("b");
+        sim.run_for(SECOND / 2);
+    }
+    sim.pause("b");
+
+    let builder = |_| Cluster::builder("b").listen("spare:7000").seed("a:7000").fetch_ended_within(MINUTE);
+    let replacement = start_with(&mut sim, "spare", builder);
+    sim.run_for(5 * SECOND);
+    assert!(a.live_nodes().contains(&predecessor.id()));
+    assert_eq!(liveness(&replacement, "left"), Some(Liveness::Left));
+}
+
+#[test]
 fn wait_for_ended_members_ends_if_there_is_nothing_to_fetch() {
     let mut sim = Sim::new(1);
     let alone = start_fetching(&mut sim, "a");

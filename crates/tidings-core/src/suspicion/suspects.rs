@@ -93,8 +93,22 @@ impl Suspects {
     }
 
     /// Returns when `member` was declared dead, if that verdict stands.
-    pub(crate) fn verdict_at(&self, member: NodeHash) -> Option<Instant> {
+    fn verdict_at(&self, member: NodeHash) -> Option<Instant> {
         self.suspicions.get(&member)?.verdict_at
+    }
+
+    pub(crate) fn has_verdict(&self, member: NodeHash) -> bool {
+        self.verdict_at(member).is_some()
+    }
+
+    /// Returns whether a relayed sign of life is too old to overturn a verdict on `member`.
+    ///
+    /// Each slow relay dates an accusation earlier, until the member's real last sign of life seems to refute it. But the
+    /// failure came before this node heard of it, and every verdict waits at least a `round` from then.
+    ///
+    /// Protocol: `stay-dead`.
+    pub(crate) fn predates_verdict(&self, member: NodeHash, seen: LastSeen, round: Duration) -> bool {
+        self.verdict_at(member).is_some_and(|verdict_at| seen.silence(verdict_at) >= round)
     }
 
     fn awaits_verdict(&self, member: NodeHash) -> bool {

@@ -224,24 +224,33 @@ fn extra_time_from_false_verdict_survives_a_closed_port() {
 /// A member is declared dead on an accusation that slow relays have dated 10 s back. Then a peer says that it has this
 /// `status`. Returns its liveness after that.
 fn liveness_after_relayed_sign_of_life(port_refuses: bool, incarnation: u64, status: Status) -> Option<Liveness> {
+    let (mut world, member) = with_verdict_from_hearsay(port_refuses);
+    relay(&mut world, &[entry(&member.id, member.run, incarnation, status)]);
+    liveness_of(&world, &member)
+}
+
+/// Returns a world whose node has just declared this member dead, on an accusation that relays have dated too early.
+fn with_verdict_from_hearsay(port_refuses: bool) -> (World, Peer) {
     let mut world = ring(6);
     let member = Peer::new(id("killed", 1), 9);
     let accused = Status::Suspect { silent_ms: 11_000, failed_ms: 10_000 };
-    let relay = |world: &mut World, entries: &[Entry]| {
-        world.peers[0].says = entries.to_vec();
-        time_until(world, World::pass, |world| world.peers[0].says.is_empty());
-    };
-    let liveness = |world: &World| world.node.snapshot(world.now).get(&member.id).map(|member| member.liveness);
     world.pass(ROUND * 30);
     if port_refuses {
         world.peers[0].appendix = refusing(member.hash());
     }
     let known = entry(&member.id, member.run, 0, Status::Live { seen_ms: 20_000 });
     relay(&mut world, &[known, entry(&member.id, member.run, 0, accused)]);
-    time_until(&mut world, World::pass, |world| liveness(world) == Some(Liveness::Dead));
+    time_until(&mut world, World::pass, |world| liveness_of(world, &member) == Some(Liveness::Dead));
+    (world, member)
+}
 
-    relay(&mut world, &[entry(&member.id, member.run, incarnation, status)]);
-    liveness(&world)
+fn relay(world: &mut World, entries: &[Entry]) {
+    world.peers[0].says = entries.to_vec();
+    time_until(world, World::pass, |world| world.peers[0].says.is_empty());
+}
+
+fn liveness_of(world: &World, member: &Peer) -> Option<Liveness> {
+    world.node.snapshot(world.now).get(&member.id).map(|member| member.liveness)
 }
 
 #[test]
@@ -254,6 +263,19 @@ fn old_relayed_sign_of_life_does_not_revive_a_dead_member() {
         assert_eq!(after(0, 2_500), Some(Liveness::Dead), "this one predates the accusation's arrival too");
         assert_eq!(after(0, 500), Some(Liveness::Live), "a later one revives it");
         assert_eq!(after(1, 9_000), Some(Liveness::Live), "so does a refutation");
+    }
+}
+
+#[test]
+fn late_result_of_a_probe_does_not_revive_a_dead_member() {
+    for (age_ms, expected) in [(4_500, Liveness::Dead), (0, Liveness::Live)] {
+        let (mut world, member) = with_verdict_from_hearsay(true);
+        world.pass(ROUND * 2);
+
+        let report = Some(Report { target: member.hash(), outcome: ProbeOutcome::Alive { age_ms } });
+        let opening = world.peers[0].message(Kind::Open);
+        world.exchange(Message { report, ..opening });
+        assert_eq!(liveness_of(&world, &member), Some(expected), "{age_ms} ms old");
     }
 }
 

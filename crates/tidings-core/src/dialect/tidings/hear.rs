@@ -320,12 +320,14 @@ impl Tidings {
     }
 
     /// Returns whether the sign of life in `entry` must not overturn a verdict: it is too old, or the member has left
-    /// since. Each slow relay dates an accusation earlier, until the member's real last sign of life seems to refute it.
-    /// But the failure came before this node heard of it, and every verdict waits at least a round from then.
+    /// since.
     ///
     /// Protocol: `stay-dead`.
     fn is_outdated_by_verdict(&self, knowledge: &Knowledge, from: Sender<'_>, hash: NodeHash, entry: &Entry) -> bool {
-        let Some(verdict_at) = self.detection.suspects.verdict_at(hash) else { return false };
+        let suspects = &self.detection.suspects;
+        if !suspects.has_verdict(hash) {
+            return false;
+        }
         let Some(peer) = self.membership.peer(knowledge, hash) else { return false };
         if peer.run() != Some(entry.run) {
             return false;
@@ -333,8 +335,8 @@ impl Tidings {
 
         match entry.status {
             Status::Live { seen_ms } => {
-                let silence = from.instant(seen_ms).silence(verdict_at);
-                entry.incarnation <= peer.incarnation && silence >= knowledge.config.gossip_interval
+                entry.incarnation <= peer.incarnation
+                    && suspects.predates_verdict(hash, from.instant(seen_ms), knowledge.config.gossip_interval)
             }
             Status::Left { .. } => true,
             Status::Suspect { .. } | Status::Dead { .. } | Status::Replaced { .. } => false,

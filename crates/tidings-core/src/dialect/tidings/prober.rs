@@ -392,8 +392,10 @@ impl Prober<'_> {
 
         let sent = match outcome {
             ProbeOutcome::Alive { age_ms } => {
-                if !is_overtaken {
-                    self.hear_alive(from, MemberRef { hash: target, id: &id }, from.instant(age_ms));
+                let seen = from.instant(age_ms);
+                let round = self.knowledge.config.gossip_interval;
+                if !is_overtaken && !self.detection.suspects.predates_verdict(target, seen, round) {
+                    self.hear_alive(from, MemberRef { hash: target, id: &id }, seen);
                 }
                 // The age in an opening message may be too vague to close the case. The one in an answer is exact.
                 if has_dialled && self.detection.is_in_doubt(target) && !self.view().is_dead(self.knowledge, target) {

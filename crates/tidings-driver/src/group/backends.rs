@@ -128,7 +128,6 @@ impl Backends {
     pub(super) fn decide(&mut self, limit: Duration, survey: &Survey, isolation: Option<Isolation>) -> Decision {
         let now = survey.now;
         let mut decision = Decision::default();
-        let mut review_at = now + REVIEW_INTERVAL;
 
         // A former backend matters only as evidence about endings before it went.
         let first_ending = self.by_name.values().filter_map(|backend| backend.ended(now)).min();
@@ -136,6 +135,7 @@ impl Backends {
 
         let pasts: Vec<_> = self.by_name.values().map(|backend| &backend.past).collect();
         let doubts = Doubts::new(&pasts, Situation { now, served_until: self.served_until, isolation });
+        let mut review_at = doubts.outage_over_at().min(now + REVIEW_INTERVAL);
         let mut needs_answer = false;
         for backend in self.by_name.values() {
             let Some(ended) = backend.ended(now).filter(|ended| now < *ended + limit) else { continue };

@@ -79,6 +79,11 @@ impl Doubts {
         self.outage.is_some_and(|outage| outage.covers(ended))
     }
 
+    /// Returns when the outage will be over, unless further backends end or return.
+    pub(super) fn outage_over_at(&self) -> Instant {
+        self.outage.map_or(Instant::FAR_FUTURE, |outage| outage.over)
+    }
+
     /// Returns whether a death at this time waits for an answer from another backend. Without one, this node may be
     /// cut off and still finding out.
     pub(super) fn awaits_answer(&self, died: Instant) -> bool {

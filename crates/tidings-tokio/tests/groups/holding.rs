@@ -95,6 +95,23 @@ fn backends_stay_while_all_agents_end_and_return_one_by_one() {
 }
 
 #[test]
+fn hold_ends_a_minute_after_the_last_restart() {
+    let (mut world, group) = proxy_of(SIX);
+    end_all(&mut world, World::leave);
+
+    world.start("a");
+    let proxy = world.node("proxy");
+    world.sim.run_until(10 * SECOND, || proxy.live_nodes().len() == 2);
+    // Any change of a backend shifts the times at which the hold is reviewed.
+    world.sim.run_for(SECOND / 2);
+    world.set("a", "mode", "ready");
+
+    world.keeps(59, &group, SIX);
+    world.sim.run_for(SECOND / 2 + SECOND / 1_000);
+    assert_eq!(names(&group), "a");
+}
+
+#[test]
 fn returning_agent_stays_listed_until_its_keys_arrive() {
     let (mut world, group) = proxy_of(SIX);
     end_all(&mut world, World::leave);

@@ -16,6 +16,8 @@ pub(super) const SERVICE: &str = "members";
 pub(super) const THIN: u64 = 50_000;
 /// The length of the longest values.
 pub(super) const LONG: usize = 60_000;
+/// The size of an inbox while room is short, in bytes.
+pub(super) const SMALL_INBOX: usize = 16_000;
 const KEY: &str = "8d4f1c7a0b93e6d25f81a4c09e37b6d1f2a85c403b7e9d16c0f4a2e8b5d7139c";
 
 /// What all members of a cluster have in common.
@@ -99,7 +101,7 @@ impl Settings {
             max_state_bytes,
             max_state_bytes_per_node: PER_NODE,
             max_keys_per_node: 40,
-            max_queued_message_bytes: 16_000,
+            max_queued_message_bytes: SMALL_INBOX,
             ..Limits::default()
         }
     }

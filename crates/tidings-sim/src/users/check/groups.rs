@@ -82,7 +82,9 @@ impl Past {
         let has_past_changed = self.ended_with_role.symmetric_difference(&had_ended).any(|process| {
             others.get(process).is_some_and(|member| !member.is_live()) && !were_serving.contains(process)
         });
-        if !self.serving.is_empty() || has_past_changed {
+        // A held member may return without its role: "the others stay for at most a minute after the latest return"
+        let has_returned = !self.outage.is_disjoint(&self.live);
+        if !self.serving.is_empty() || has_past_changed || has_returned {
             self.outage.clear();
         } else if !were_serving.is_empty() && were_serving.is_subset(&self.ended_with_role) {
             // "unless a new name has joined since"

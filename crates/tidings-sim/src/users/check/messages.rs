@@ -7,7 +7,7 @@ use tidings_core::{Message, MessageError, NodeId};
 use crate::runtime::elapsed;
 use crate::users::Guarantee;
 use crate::users::history::History;
-use crate::users::settings::Reader;
+use crate::users::settings::{Reader, SMALL_INBOX};
 
 /// All messages in the order in which they were sent. A message's body begins with its index.
 #[derive(Default)]
@@ -23,6 +23,15 @@ struct Sent {
     /// Whether its receiver read a later message of the same sender first.
     was_overtaken: bool,
     readers: Vec<usize>,
+}
+
+impl Mail {
+    /// Returns whether a process has sent itself more at once than the half of a small inbox that one member may fill.
+    fn overfills_own_inbox(&self, index: usize) -> bool {
+        let Sent { from, to, at, .. } = self.0[index];
+        let burst = self.0[..=index].iter().filter(|sent| sent.from == from && sent.to == to && sent.at == at);
+        to == Some(from) && burst.map(|sent| sent.body.len()).sum::<usize>() > SMALL_INBOX / 2
+    }
 }
 
 impl History {
@@ -52,7 +61,7 @@ impl History {
         let are_running = sent.to.iter().chain([&sent.from]).all(|process| self.processes[*process].is_running());
         // "In a healthy cluster, `send` to a running member succeeds if the inbox has room."
         let is_unread = sent.to.is_some_and(|to| self.processes[to].habits.reader != Reader::Prompt);
-        let may_be_full = is_unread && self.settings.is_short_of_room();
+        let may_be_full = (is_unread || self.mail.overfills_own_inbox(index)) && self.settings.is_short_of_room();
         if are_running && !may_be_full && self.is_healthy_since(sent.at) {
             let text = format!("could not send message {index} in a healthy cluster: {error}");
             self.violate(Guarantee::Messages, sent.from, text);

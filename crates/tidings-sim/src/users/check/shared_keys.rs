@@ -32,6 +32,15 @@ struct Participant {
     held: BTreeMap<Arc<str>, (SharedEntry, Duration)>,
     /// What the reader of its changes has, while that waits for the next.
     reading: Option<Values>,
+    /// For each write that was confirmed when it started, the open participants that held it then.
+    holders_at_start: Vec<Vec<usize>>,
+}
+
+impl Sharing {
+    fn open_holders(&self, entry: &SharedEntry) -> Vec<usize> {
+        let holders = self.participants.iter().filter(|(_, theirs)| theirs.opened_at.is_some() && theirs.covers(entry));
+        holders.map(|(holder, _)| *holder).collect()
+    }
 }
 
 impl Participant {
@@ -51,9 +60,11 @@ fn describe(entry: &SharedEntry) -> String {
 
 impl History {
     pub(in crate::users) fn note_participant(&mut self, me: usize, map: SharedMap) {
-        self.sharing
-            .participants
-            .insert(me, Participant { map, opened_at: None, held: BTreeMap::new(), reading: None });
+        self.observe_tables();
+        let sharing = &mut self.sharing;
+        let holders_at_start = sharing.confirmed.iter().map(|(entry, _)| sharing.open_holders(entry)).collect();
+        let participant = Participant { map, opened_at: None, held: BTreeMap::new(), reading: None, holders_at_start };
+        sharing.participants.insert(me, participant);
     }
 
     pub(in crate::users) fn note_shared_write(&mut self, me: usize, entry: &SharedEntry) {
@@ -140,18 +151,16 @@ impl History {
         if self.is_sole_seed(me) {
             return;
         }
-        let started_at = self.processes[me].started_at;
-        for (entry, confirmed_at) in &self.sharing.confirmed {
+        let ours = &self.sharing.participants[&me];
+        for ((entry, confirmed_at), holders) in self.sharing.confirmed.iter().zip(&ours.holders_at_start) {
             // "each write that was confirmed before its start, if the cluster has been healthy since"
-            if *confirmed_at >= started_at || !self.is_healthy_since(*confirmed_at) {
+            if !self.is_healthy_since(*confirmed_at) {
                 continue;
             }
             // "and an open participant that holds it is still running"
-            let is_kept = self.sharing.participants.iter().any(|(holder, theirs)| {
-                let was_open = theirs.opened_at.is_some_and(|at| at < started_at);
-                was_open && theirs.covers(entry) && self.processes[*holder].is_running() && self.must_await(me, *holder)
-            });
-            if is_kept && !self.sharing.participants[&me].covers(entry) {
+            let is_kept =
+                holders.iter().any(|holder| self.processes[*holder].is_running() && self.must_await(me, *holder));
+            if is_kept && !ours.covers(entry) {
                 self.violate(
                     Guarantee::SharedKeys,
                     me,

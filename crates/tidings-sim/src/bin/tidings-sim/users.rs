@@ -1,6 +1,5 @@
 //! The command `users`: checks the guarantees on many seeds in parallel.
 
-use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -45,41 +44,43 @@ pub(crate) fn run(args: &UsersArgs) -> ExitCode {
     let began = Instant::now();
     let mut runs = 0;
     let mut simulated = Duration::ZERO;
-    let mut trace = Vec::new();
-    let mut failed = BTreeMap::new();
+    let mut failed = 0;
+
     pool.run(
         first..=first.saturating_add(count - 1),
         |seed| (seed, users::run(seed, args.replay.is_some())),
-        |(seed, mut outcome)| {
+        |(seed, outcome)| {
             runs += 1;
             simulated += outcome.elapsed;
-            trace.append(&mut outcome.trace);
+            for line in &outcome.trace {
+                pool.bar.suspend(|| say!("{line}"));
+            }
             if outcome.violations.is_empty() && outcome.panic.is_none() {
                 return ControlFlow::Continue(());
             }
-            failed.insert(seed, outcome);
-            pool.bar.set_message(format!("{} FAILED", failed.len()));
+
+            failed += 1;
+            pool.bar.suspend(|| print_failure(seed, &outcome));
+            pool.bar.set_message(format!("{failed} FAILED"));
             if args.keep_going { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         },
     );
-    for line in trace {
-        say!("{line}");
-    }
-    for (seed, outcome) in &failed {
-        for (guarantee, violation) in &outcome.violations {
-            say!("seed {seed} breaks {guarantee}: {violation}");
-        }
-        if let Some(message) = &outcome.panic {
-            say!("seed {seed} panics: {message}");
-        }
-        say!("  tidings-sim users --replay {seed}");
-    }
+
     say!(
-        "{runs} seeds from {first} on in {:.1} s on {} threads, {:.1} virtual hours: {} failed",
+        "{runs} seeds from {first} on in {:.1} s on {} threads, {:.1} virtual hours: {failed} failed",
         began.elapsed().as_secs_f64(),
         pool.jobs(),
         simulated.as_secs_f64() / 3600.0,
-        failed.len()
     );
-    if failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+fn print_failure(seed: u64, outcome: &users::Outcome) {
+    for (guarantee, violation) in &outcome.violations {
+        say!("seed {seed} breaks {guarantee}: {violation}");
+    }
+    if let Some(message) = &outcome.panic {
+        say!("seed {seed} panics: {message}");
+    }
+    say!("  tidings-sim users --replay {seed}");
 }

@@ -43,6 +43,8 @@ pub(super) struct Isolation {
 /// Which endings a group does not believe yet.
 #[derive(Debug)]
 pub(super) struct Doubts {
+    /// When the last new name joined. It has replaced the backends that had ended by then.
+    latest_join: Instant,
     outage: Option<Outage>,
     /// Set while this node is isolated, but still lists a backend as live.
     isolation: Option<Isolation>,
@@ -65,13 +67,15 @@ enum Step {
 
 impl Doubts {
     pub(super) fn new(backends: &[&Past], situation: Situation) -> Doubts {
+        let latest_join = backends.iter().map(|past| past.presence.joined).max().unwrap_or_default();
+
         // In a pair, a kill and a rejecting firewall look the same. A node that serves can do without one backend.
         let needed = |outage: &Outage| if situation.served_until >= outage.last { 2 } else { 1 };
-        let outage = last_outage(backends)
+        let outage = last_outage(backends, latest_join)
             .filter(|outage| situation.now < outage.over && outage.count_affected(backends) >= needed(outage));
 
         let has_live = backends.iter().any(|past| past.withdrew.is_none() && past.presence.ended().is_none());
-        Doubts { outage, isolation: if has_live { situation.isolation } else { None } }
+        Doubts { latest_join, outage, isolation: if has_live { situation.isolation } else { None } }
     }
 
     /// Returns whether an ending at this time belongs to an outage that is not over.
@@ -87,8 +91,8 @@ impl Doubts {
     /// Returns whether a death at this time waits for an answer from another backend. Without one, this node may be
     /// cut off and still finding out.
     pub(super) fn awaits_answer(&self, died: Instant) -> bool {
-        self.isolation
-            .is_some_and(|isolation| died > isolation.last_answer && died >= isolation.since - COMMON_CAUSE_WINDOW)
+        let Some(Isolation { since, last_answer }) = self.isolation else { return false };
+        died > last_answer && died >= self.latest_join.max(since - COMMON_CAUSE_WINDOW)
     }
 }
 
@@ -105,9 +109,7 @@ impl Outage {
 /// Replays the backends' past, and returns the latest outage.
 ///
 /// Each backend counts as live before it joined, so a new name cancels all earlier outages.
-fn last_outage(backends: &[&Past]) -> Option<Outage> {
-    // A backend that had ended when a new name joined was replaced by it.
-    let latest_join = backends.iter().map(|past| past.presence.joined).max()?;
+fn last_outage(backends: &[&Past], latest_join: Instant) -> Option<Outage> {
     let mut live = backends.len();
     let mut outage: Option<Outage> = None;
 
@@ -154,4 +156,24 @@ fn steps(backends: &[&Past]) -> Vec<(Instant, Step)> {
     // The sort is stable, so each backend's steps stay in order.
     steps.sort_by_key(|(at, _)| *at);
     steps
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::attendance::Absence;
+    use super::*;
+
+    #[test]
+    fn new_name_ends_the_wait_for_an_answer_even_if_its_sign_of_life_is_older() {
+        let at = |seconds| Instant::ZERO + Duration::from_secs(seconds);
+        let backend = |joined, absences| Past { presence: Presence { joined, absences }, withdrew: None };
+        let died = at(84);
+        let dead = backend(at(0), vec![Absence { since: died, onset: died, returned: None }]);
+        let isolation = Some(Isolation { since: at(85), last_answer: at(83) });
+        let situation = Situation { now: at(88), served_until: Instant::ZERO, isolation };
+
+        let awaits_beside = |live: Past| Doubts::new(&[&dead, &live], situation).awaits_answer(died);
+        assert!(awaits_beside(backend(at(0), Vec::new())));
+        assert!(!awaits_beside(backend(at(87), Vec::new())));
+    }
 }

@@ -151,7 +151,13 @@ impl History {
                 start = start.max(observer.lost_member_at + EVICTION);
             }
             // "Add the time that the link needs for large states."
-            Shortage::Bandwidth => rate = Some(THIN / 2),
+            Shortage::Bandwidth => {
+                rate = Some(THIN / 2);
+                // A newcomer's requests queue behind its own state, which its peers fetch at the same time.
+                let observer = &self.processes[me];
+                let own_bytes = observer.listed.get(&me).map_or(0, |own| own.member.state.bytes());
+                start = start.max(observer.started_at + Duration::from_millis(1_000 * own_bytes as u64 / THIN));
+            }
         }
         // The link also carries the state of a member that has stopped, if `me` did not know that at the start.
         let was_live = |other| {

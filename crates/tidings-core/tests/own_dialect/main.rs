@@ -11,6 +11,7 @@ mod lies;
 mod members;
 mod names;
 mod peers;
+mod synced;
 mod tables;
 mod unreachable;
 mod verdicts;

@@ -234,8 +234,14 @@ impl Tidings {
             self.news.note(at, hash, Change::Renumbered(origin));
         }
 
-        if from.is_proved() && knowledge.members.raise_heard_version(id, entry.max_version) {
-            let source = VersionSource { hash, is_sure: true };
+        // A seed that answers at another address than its own has no proof, but its table still sets a newcomer's goal.
+        let is_believed = if from.is_proved() {
+            members.raise_heard_version(id, entry.max_version)
+        } else {
+            !from.is_dialler && members.hear_relayed_version(&env, id, entry.max_version)
+        };
+        if is_believed {
+            let source = VersionSource { hash, is_sure: from.is_proved() };
             self.replication.note_lacking(&self.membership, knowledge, at, hash, source, seen_in(origin));
         }
     }

@@ -21,7 +21,7 @@ const MIN_ALLOWANCE: u32 = 2;
 /// The allowance doubles in each round once it has not been halved for this long. Until then it grows by a quarter.
 const FAST_GROWTH_AFTER: Duration = Duration::from_secs(5);
 
-/// The allowance during a [`Trial`], unless the limit is higher. It covers a dozen members that all join and write at once.
+/// The allowance with which a [`Trial`] begins, unless the limit is higher.
 const TRIAL_ALLOWANCE: u32 = 32;
 
 /// A trial begins once no timer has been late for this long.
@@ -47,7 +47,8 @@ enum Trial {
     #[default]
     None,
     BeginsAt(Instant),
-    Running,
+    /// This allowance applies, and doubles in each round.
+    Running(u32),
 }
 
 /// The cost that this node may spend in a *period*: a round, or a second if rounds are longer.
@@ -75,7 +76,7 @@ impl Allowance {
     /// Returns how long this node needs to earn `cost`. Zero if there is no limit.
     pub(super) fn time_for(&self, cost: u32, config: &Config) -> Duration {
         let Some((limit, _)) = self.limit else { return Duration::ZERO };
-        let floor = if self.trial == Trial::Running { TRIAL_ALLOWANCE } else { 1 };
+        let floor = if let Trial::Running(allowance) = self.trial { allowance.max(1) } else { 1 };
         period(config).saturating_mul(cost) / limit.max(floor)
     }
 
@@ -95,7 +96,7 @@ impl Allowance {
     /// Begins the trial if it is due. What the node owes was reckoned at the lower limit, and is dropped.
     fn begin_trial(&mut self, now: Instant) {
         if matches!(self.trial, Trial::BeginsAt(start) if start <= now) {
-            self.trial = Trial::Running;
+            self.trial = Trial::Running(TRIAL_ALLOWANCE);
             self.bucket = Bucket::default();
         }
     }
@@ -128,6 +129,9 @@ impl Allowance {
         if self.late_members.len() >= MIN_LATE_MEMBERS && self.late_surplus > 0 {
             self.halve(now, connection, config);
             self.trial = Trial::None;
+        }
+        if let Trial::Running(allowance) = &mut self.trial {
+            *allowance = allowance.saturating_mul(2).min(UNLIMITED);
         }
         self.begin_trial(now);
 

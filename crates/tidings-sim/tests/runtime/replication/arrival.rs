@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use tidings_conformance::key::OLD;
 use tidings_core::Outcome;
+use tidings_driver::Transport;
 use tidings_sim::LinkConfig;
 use tidings_sim::runtime::{Carrier, Sim};
 
@@ -75,6 +77,33 @@ fn large_values_arrive_within_5_s_after_repeated_stalls() {
         }
         let _newcomers = ["i", "j", "k", "l"].map(|name| start(&mut sim, name));
 
+        let took = sim.run_until(MINUTE, || nodes.iter().all(|node| nodes.iter().all(|owner| has_all(node, owner))));
+        assert!(took <= 5 * SECOND, "seed {seed}: {took:?}");
+    }
+}
+
+/// Without UDP, each probe takes a handshake, and probes go before transfers.
+#[test]
+fn large_values_arrive_within_5_s_after_a_pause_in_which_members_crashed() {
+    let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"];
+    let (paused, crashed) = (&names[4..8], &names[8..]);
+    let keys = || OLD.parse().expect("a valid key");
+    for seed in 0..5 {
+        let mut sim = Sim::new(seed);
+        sim.set_latency(SECOND / 100..=SECOND / 50);
+        let nodes = names.map(|name| start_with(&mut sim, name, move |it| it.transport(Transport::Tcp).keys(keys())));
+        sim.run_for(25 * SECOND);
+
+        paused.iter().for_each(|name| sim.pause(name));
+        sim.run_for(10 * SECOND);
+        crashed.iter().for_each(|name| sim.crash(name));
+        paused.iter().for_each(|name| sim.resume(name));
+
+        let nodes = &nodes[..8];
+        for node in nodes {
+            node.broadcast("back").expect("a running node");
+            fill(node, 1, 5_000);
+        }
         let took = sim.run_until(MINUTE, || nodes.iter().all(|node| nodes.iter().all(|owner| has_all(node, owner))));
         assert!(took <= 5 * SECOND, "seed {seed}: {took:?}");
     }

@@ -83,13 +83,7 @@ pub(crate) fn accept<R: Runtime>(shared: &Arc<Shared>, stream: NetworkStream, pe
     let from = peer.ip().to_canonical();
     let Some((exchange, control)) = shared.accept(from) else {
         shared.counters.accept_refused.increment();
-        // One warning stands for all peers, since a node at its limit may refuse thousands.
-        let text = "connection refused: the limit on accepted exchanges is reached";
-        if shared.log_limiter.should_log(shared.clock.system_now(), String::new(), text.to_owned()) {
-            warn!(parent: &span, %peer, "{text}");
-        } else {
-            debug!(parent: &span, %peer, "{text}");
-        }
+        warn!(parent: &span, %peer, "connection refused: the limit on accepted exchanges is reached");
         return;
     };
 

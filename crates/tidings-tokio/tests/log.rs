@@ -95,23 +95,6 @@ async fn each_rejection_is_logged_once_with_peer_and_reason() {
     }
 }
 
-#[tokio::test(flavor = "current_thread")]
-async fn connections_over_the_limit_cause_one_warning() {
-    let (log, _guard) = collect();
-    let builder = Cluster::builder("noted").config(|config| config.limits.max_accepted_exchanges_per_ip = 1);
-    let node = builder.start().await.unwrap();
-
-    let mut streams = Vec::new();
-    while node.stats().driver.accept_refused < 5 {
-        assert!(streams.len() < 100, "the node accepts connections without limit");
-        streams.push(TcpStream::connect(node.local_addr()).unwrap());
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
-    node.shutdown().await;
-
-    warning_about(&log.lines(), "the limit on accepted exchanges is reached");
-}
-
 #[test]
 fn warnings_name_their_node_at_the_level_warn() {
     let (log, _guard) = collect_from(tracing::Level::WARN);

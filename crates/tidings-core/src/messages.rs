@@ -33,7 +33,7 @@ use broadcasts::Broadcasts;
 use inbox::Inbox;
 use outbox::Outbox;
 use queries::Queries;
-use recent::{Bounds, Recent};
+use recent::{Bounds, LATE_COPY_SECONDS, Recent};
 
 pub(crate) use broadcasts::TTL as BROADCAST_TTL;
 pub(crate) use outbox::{Outgoing, WIRE_OVERHEAD};
@@ -47,11 +47,7 @@ const OVERHEAD: usize = 128;
 /// The limits on remembered ids of direct messages. A duplicate can arrive for as long as the sender retries, plus the
 /// duration of one exchange. Ids are kept for longer as far as there is room; see `LATE_COPY_SECONDS`. The counts
 /// allow about 2,000 messages per second from one member, and 8,000 from all. Each id takes about 60 bytes.
-const DIRECT: Bounds = Bounds { seconds: 30, of_one: 1 << 16, of_all: 1 << 18 };
-
-/// How long ids are kept while there is room, or for three times `exchange_timeouts.total` if that is longer. The
-/// sender's kernel goes on repeating lost segments for minutes after the exchange has failed.
-const LATE_COPY_SECONDS: u64 = 240;
+const DIRECT: Bounds = Bounds { seconds: 30, seconds_with_room: LATE_COPY_SECONDS, of_one: 1 << 16, of_all: 1 << 18 };
 
 /// The state of all incoming and outgoing messages that are still in progress.
 #[derive(Clone, Debug, Default)]
@@ -144,13 +140,8 @@ impl Messages {
             return Err(Refusal::Full);
         }
 
-        let seconds = LATE_COPY_SECONDS.max(3 * config.exchange_timeouts.total.as_secs());
-        let noted = match self.taken.note(at.active, &Bounds { seconds, ..DIRECT }, hash, message.id) {
-            // Make room: forget the ids that were kept only against late copies.
-            Noted::TooMany => self.taken.note(at.active, &DIRECT, hash, message.id),
-            noted => noted,
-        };
-        match noted {
+        let seconds_with_room = DIRECT.seconds_with_room.max(3 * config.exchange_timeouts.total.as_secs());
+        match self.taken.note(at.active, &Bounds { seconds_with_room, ..DIRECT }, hash, message.id) {
             Noted::New => self.inbox.push(incoming),
             Noted::Known => {}
             Noted::TooMany => return Err(Refusal::Full),

@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use super::recent::{Bounds, Noted, Recent};
+use super::recent::{Bounds, LATE_COPY_SECONDS, Noted, Recent};
 use crate::basics::time::{Instant, Moment};
 use crate::wire::tidings::{Broadcast, BroadcastPull, NodeHash};
 
@@ -21,7 +21,8 @@ const MAX_OWN: u32 = 100;
 
 /// The limits on broadcasts accepted from other members. An author's bursts of two minutes arrive within one if the
 /// first is late. Ids are remembered for longer than `TTL`.
-const ACCEPT_BOUNDS: Bounds = Bounds { seconds: 60, of_one: 2 * MAX_OWN, of_all: 16_384 };
+const ACCEPT_BOUNDS: Bounds =
+    Bounds { seconds: 60, seconds_with_room: LATE_COPY_SECONDS, of_one: 2 * MAX_OWN, of_all: 16_384 };
 
 /// The room for pushed broadcasts in one packet, in bytes. The first broadcast is included even if it is longer.
 const MAX_PUSH_BYTES: usize = 1_200;

@@ -8,10 +8,15 @@ use core::time::Duration;
 use crate::basics::time::Instant;
 use crate::wire::tidings::NodeHash;
 
+/// How late a copy can be. The sender's kernel may repeat lost segments for minutes after the exchange has failed.
+pub(super) const LATE_COPY_SECONDS: u64 = 240;
+
 /// How long message ids are remembered, and how many. At a limit, new messages are refused until the oldest ids expire.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bounds {
     pub(super) seconds: u64,
+    /// How long they are remembered while no limit is reached.
+    pub(super) seconds_with_room: u64,
     /// The limit per author.
     pub(super) of_one: u32,
     pub(super) of_all: usize,
@@ -42,22 +47,30 @@ impl Recent {
     /// Forgets all ids older than `bounds` allows, and then remembers this one, unless it is known or a limit is
     /// reached.
     pub(super) fn note(&mut self, active: Instant, bounds: &Bounds, author: NodeHash, id: u64) -> Noted {
-        self.forget_expired(active, bounds);
+        self.forget_older(active, bounds.seconds_with_room);
         if self.holds(author, id) {
             return Noted::Known;
         }
-        let count = self.counts.get(&author).copied().unwrap_or(0);
-        if count >= bounds.of_one || self.ids.len() >= bounds.of_all {
-            return Noted::TooMany;
+
+        if !self.has_room(bounds, author) {
+            self.forget_older(active, bounds.seconds);
+            if !self.has_room(bounds, author) {
+                return Noted::TooMany;
+            }
         }
-        self.counts.insert(author, count + 1);
+
+        *self.counts.entry(author).or_default() += 1;
         self.ids.insert((author, id));
         self.order.push_back((active, author, id));
         Noted::New
     }
 
-    fn forget_expired(&mut self, active: Instant, bounds: &Bounds) {
-        let memory = Duration::from_secs(bounds.seconds);
+    fn has_room(&self, bounds: &Bounds, author: NodeHash) -> bool {
+        self.counts.get(&author).copied().unwrap_or(0) < bounds.of_one && self.ids.len() < bounds.of_all
+    }
+
+    fn forget_older(&mut self, active: Instant, seconds: u64) {
+        let memory = Duration::from_secs(seconds);
         while let Some((_, author, id)) = self.order.front().copied().filter(|(at, ..)| *at + memory < active) {
             self.order.pop_front();
             self.ids.remove(&(author, id));

@@ -115,3 +115,21 @@ fn outdated_probe_report_does_not_revive_a_member() {
         assert_eq!(world.node.is_live(&gone), !is_overtaken);
     }
 }
+
+/// A kernel without a limit on retransmissions delivers a push on a kept connection when a partition ends.
+#[test]
+fn broadcast_that_arrives_again_minutes_later_is_read_once() {
+    let mut world = World::new(in_ring_order(1));
+    let push = |world: &mut World, id| {
+        let author = &mut world.peers[0];
+        let broadcast = Broadcast { author: author.hash(), id, age_ms: 0, wait_ms: None, body: Bytes::new() };
+        let opening = Message { broadcasts: vec![broadcast], ..author.message(Kind::Open) };
+        world.exchange(opening);
+        world.node.receive(world.now).is_some()
+    };
+
+    assert!(push(&mut world, 1));
+    world.pass(Duration::from_secs(200));
+    assert!(push(&mut world, 2));
+    assert!(!push(&mut world, 1));
+}

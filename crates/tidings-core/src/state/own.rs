@@ -237,7 +237,10 @@ impl OwnState {
     }
 
     /// Writes the reserved key that announces this node's leave, and returns its version.
+    ///
+    /// No `Lifetime::For` ends after it: members that hold the farewell look for no later write, and would miss the deletion.
     pub(crate) fn mark_left(&mut self, now: Instant) -> u64 {
+        self.lifetimes = Timers::default();
         let state = Arc::make_mut(&mut self.state);
         state.write(now, Arc::from(LEFT_KEY), Arc::from("1"), ValueStatus::Set, &mut Vec::new())
     }

@@ -254,3 +254,12 @@ fn keys_with_different_lifetimes_each_expire_on_time() {
         (1..=100).zip((0..100).rev()).map(|(number, left)| (secs(number), left)).collect();
     assert_eq!(ended, each);
 }
+
+#[test]
+fn farewell_stays_the_last_write_when_a_lifetime_ends() {
+    let mut own = Own::default();
+    own.set(0, "a", "1", for_secs(2));
+    let farewell = own.own.mark_left(secs(1));
+    own.pass_to(3);
+    assert_eq!(own.own.state().max_version(), farewell);
+}

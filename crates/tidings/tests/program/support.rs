@@ -1,12 +1,15 @@
 //! Runs the real binary, and waits with deadlines.
 
 use std::io::{BufRead, BufReader, Read};
+use std::net::SocketAddr;
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
+use tokio::net::TcpSocket;
 
 /// The timeout of all waits. It is generous for slow machines, and a passing test never reaches it.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
@@ -141,4 +144,25 @@ pub(crate) fn eventually<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T
 pub(crate) fn field<'a>(line: &'a str, key: &str) -> &'a str {
     let found = line.split(' ').find_map(|pair| pair.strip_prefix(key)?.strip_prefix('='));
     found.unwrap_or_else(|| panic!("no {key} in {line:?}"))
+}
+
+/// Returns a free address that stays free while its agent restarts. The port lies below the ephemeral range, so the
+/// kernel does not give it to another test meanwhile.
+pub(crate) fn restartable_address() -> String {
+    static TRIED: AtomicU32 = AtomicU32::new(0);
+    const PORTS: u32 = 10_000;
+
+    for _ in 0..PORTS {
+        // Test processes that run side by side begin at different ports.
+        let offset = (std::process::id() % PORTS * 20 + TRIED.fetch_add(1, Ordering::Relaxed)) % PORTS;
+        let address = SocketAddr::from(([127, 0, 0, 1], u16::try_from(20_000 + offset).expect("a port")));
+
+        // The socket never listens, so a copy in a child that is just being spawned does not block the agent.
+        let socket = TcpSocket::new_v4().expect("a socket");
+        socket.set_reuseaddr(true).expect("a common option");
+        if socket.bind(address).is_ok() {
+            return address.to_string();
+        }
+    }
+    panic!("no port from 20000 on is free");
 }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::Agent;
 use super::stream::{Frame, Stream};
-use crate::support::{eventually, field};
+use crate::support::{eventually, field, restartable_address};
 
 #[test]
 fn member_lifecycle_events_arrive_in_order() {
@@ -19,7 +19,7 @@ fn member_lifecycle_events_arrive_in_order() {
     let greeting = events.frame().unwrap();
     assert!(greeting.comment.is_some() && greeting.event.is_none() && greeting.id.is_some(), "{greeting:?}");
 
-    let mut two = Agent::joining("two", &one, &["--set", "k=1"]);
+    let mut two = Agent::joining("two", &one, &["--set", "k=1", "--listen", &restartable_address()]);
     let live = events.waits_for("member-live", |_| true);
     assert_eq!(live.data["address"], field(&two.ready, "address"));
     assert_eq!(live.data["generation_id"].to_string(), field(&two.ready, "generation_id"));
@@ -55,7 +55,7 @@ fn old_run_emits_no_events_after_a_restart() {
     let mut sets: Vec<String> = (0..120).map(|number| format!("k{number}={large}")).collect();
     sets.push("role=old".to_string());
     let sets: Vec<&str> = sets.iter().flat_map(|pair| ["--set", pair]).collect();
-    let mut former = Agent::joining("b", &one, &sets);
+    let mut former = Agent::joining("b", &one, &[&sets[..], &["--listen", &restartable_address()]].concat());
     one.waits_for_member("b", |b| b["state"] == "live" && b["keys"] == 121);
 
     former.process.signal(Signal::KILL);

@@ -6,7 +6,7 @@ use tokio::runtime::Runtime;
 
 use super::stream::{Frame, Stream};
 use super::{Agent, specification};
-use crate::support::{DEADLINE, Running, eventually, field, run};
+use crate::support::{DEADLINE, Running, eventually, field, restartable_address, run};
 
 /// Starts `tidings listen`, and waits until it is connected.
 fn listen(agent: &Agent, more: &[&str]) -> Running {
@@ -142,7 +142,7 @@ fn listener_that_fell_behind_learns_how_many_it_missed() {
 
 #[test]
 fn listen_outlives_a_restart_of_its_agent() {
-    let agent = Agent::start("a", &[]);
+    let agent = Agent::start("a", &["--http", &restartable_address()]);
     let http = agent.http();
     let mut listener = listen(&agent, &[]);
     command(&agent, &["broadcast", "one\ntwo"]);

@@ -10,7 +10,7 @@ use super::fake::{Fake, Then, answer};
 use super::tidings::tidings;
 use crate::agent::Agent;
 use crate::agent::holding::{backend, stop};
-use crate::support::{Running, eventually, field};
+use crate::support::{Running, eventually, field, restartable_address};
 
 /// Prints each list on one line, without the gossip addresses.
 const PRINT: &str = "echo \"[$(cut -f 1,3- | tr '\\t\\n' ' ;')]\"";
@@ -103,7 +103,7 @@ fn missing_program_is_reported_at_the_start() {
 #[test]
 fn restart_of_the_agent_shows_no_incomplete_list() {
     let seed = Agent::start("seed", &["--set", "web=1"]);
-    let mut agent = Agent::joining("a", &seed, &["--set", "web=0"]);
+    let mut agent = Agent::joining("a", &seed, &["--set", "web=0", "--http", &restartable_address()]);
     let mut follower = follow(&agent, &["web"], PRINT);
     assert_eq!(follower.next_line(), "[a 0;seed 1;]");
     agent.process.signal(Signal::TERM);
@@ -158,7 +158,7 @@ fn follow_notices_that_a_hold_has_run_out() {
 fn agent_that_restarts_without_its_members_gives_no_empty_list() {
     let folder = tempfile::tempdir().unwrap();
     let data_dir = folder.path().to_str().unwrap();
-    let mut consumer = Agent::start("consumer", &["--data-dir", data_dir]);
+    let mut consumer = Agent::start("consumer", &["--data-dir", data_dir, "--http", &restartable_address()]);
     let neighbour = Agent::joining("neighbour", &consumer, &[]);
     consumer.waits_for("neighbour", "live");
     let backends = ["a", "b"].map(|name| backend(name, &consumer));

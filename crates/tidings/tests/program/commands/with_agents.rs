@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::tidings::{Ended, command, tidings, with_input};
 use super::watch::{event_if_any, next_event, start_watch};
 use crate::agent::Agent;
-use crate::support::{Running, eventually, field};
+use crate::support::{Running, eventually, field, restartable_address};
 
 /// Runs client commands against the agent.
 impl Agent {
@@ -280,7 +280,7 @@ fn watch_prints_what_happens_and_nothing_else() {
 
 #[test]
 fn watch_survives_agent_restart_and_reports_the_gap() {
-    let one = Agent::start("one", &[]);
+    let one = Agent::start("one", &["--http", &restartable_address()]);
     let http = field(&one.ready, "http").to_string();
     let mut watch = start_watch(&one.api(), &[]);
     eventually("an event", || {

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
@@ -37,11 +38,12 @@ fn added_since(commit: &str) -> BTreeSet<Route> {
     &documented(&repository()) - &documented(&release.source().unwrap())
 }
 
-/// Returns the API's router, with all options of 4f8477e that allow requests.
-async fn mounted() -> Router {
-    let cluster = Cluster::builder("one").start().await.unwrap();
-    let api = Api::builder(&cluster).writable().receive_messages().on_leave(|| ()).on_reload(|_| async { Ok(()) });
-    api.build().router()
+/// Returns the API's router with all options that allow requests: those of 4f8477e, and those of bcde5e7.
+async fn mounted() -> [(&'static str, Router); 2] {
+    let cluster = Cluster::builder("one").shared_map(true).start().await.unwrap();
+    let api = || Api::builder(&cluster).writable().receive_messages().on_leave(|| ()).on_reload(|_| async { Ok(()) });
+    let later = api().services(Duration::ZERO).shared_map(cluster.shared_map().unwrap());
+    [("4f8477e", api().build().router()), ("bcde5e7", later.build().router())]
 }
 
 async fn status(mut service: Router, (method, path): &Route) -> StatusCode {
@@ -51,7 +53,7 @@ async fn status(mut service: Router, (method, path): &Route) -> StatusCode {
 
 #[tokio::test]
 async fn service_keeps_its_own_routes_at_paths_that_the_api_got_later() {
-    let api = mounted().await;
+    let [(_, api), _] = mounted().await;
     let added = added_since("853b2dc");
     assert!(added.len() >= 6, "{added:?}");
 
@@ -65,11 +67,17 @@ async fn service_keeps_its_own_routes_at_paths_that_the_api_got_later() {
 
 #[tokio::test]
 async fn new_routes_need_a_new_option_and_released_ones_do_not() {
-    let service = mounted().await.fallback(async || OWN);
-    let added = added_since("4f8477e");
+    for (commit, api) in mounted().await {
+        let service = api.fallback(async || OWN);
+        let added = added_since(commit);
 
-    for route in documented(&repository()) {
-        let reaches_service = status(service.clone(), &route).await == OWN;
-        assert_eq!(reaches_service, added.contains(&route), "{route:?}; see \"What keeps working\" in RELEASING.md");
+        for route in documented(&repository()) {
+            let reaches_service = status(service.clone(), &route).await == OWN;
+            assert_eq!(
+                reaches_service,
+                added.contains(&route),
+                "{route:?}; see \"What keeps working\" in RELEASING.md"
+            );
+        }
     }
 }

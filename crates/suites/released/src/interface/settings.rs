@@ -14,7 +14,7 @@ use super::help::flags;
 const RENAMED: [(&str, &str); 0] = [];
 
 /// Flags of the agent that are not settings.
-const NO_SETTINGS: [&str; 3] = ["--config", "--print-config", "--help"];
+const NO_SETTINGS: [&str; 4] = ["--config", "--config-dir", "--print-config", "--help"];
 
 /// Sample values, of which every setting accepts at least one.
 const SAMPLES: [&str; 12] = [

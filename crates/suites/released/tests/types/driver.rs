@@ -8,6 +8,7 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 
 fn fields_and_variants_are_no_more_than_they_were() {
     let _ = |tidings_driver::Lagged(_): tidings_driver::Lagged| ();
+    let _ = |tidings_driver::SharedEntry { key: _, stamp: _, value: _ }| ();
     let _ = |value: tidings_driver::Direction| match value {
         tidings_driver::Direction::Dialled | tidings_driver::Direction::Accepted => (),
     };
@@ -29,6 +30,9 @@ fn types_have_the_traits_that_they_had() {
         each::<tidings_driver::JoinError>();
         each::<tidings_driver::RecentExchange>();
         each::<tidings_driver::Seed>();
+        each::<tidings_driver::SharedChange>();
+        each::<tidings_driver::SharedEntry>();
+        each::<tidings_driver::SharedError>();
         each::<tidings_driver::WaitError>();
         each::<tidings_driver::WriteError>();
     }
@@ -36,6 +40,7 @@ fn types_have_the_traits_that_they_had() {
         fn each<T: Debug + Send + Sync + Unpin>() {}
         each::<tidings_driver::Answers>();
         each::<tidings_driver::KeyError>();
+        each::<tidings_driver::SharedChanges>();
         each::<tidings_driver::StartError>();
         each::<tidings_driver::Subscription>();
         each::<tidings_driver::TlsError>();
@@ -48,6 +53,9 @@ fn types_have_the_traits_that_they_had() {
     {
         fn each<T: Clone + Debug + Send + Sync + Unpin>() {}
         each::<tidings_driver::Cluster<tidings_tokio::Tokio>>();
+        each::<tidings_driver::Group>();
+        each::<tidings_driver::MemberList>();
+        each::<tidings_driver::SharedMap>();
         each::<tidings_driver::Tls>();
     }
     {
@@ -97,6 +105,7 @@ fn types_have_the_traits_that_they_had() {
     {
         fn each<T: Clone + Copy + Debug + PartialEq + Eq + Send + Sync + Unpin + UnwindSafe + RefUnwindSafe>() {}
         each::<tidings_driver::Lagged>();
+        each::<tidings_driver::SharedLimit>();
     }
     {
         fn each<
@@ -104,6 +113,7 @@ fn types_have_the_traits_that_they_had() {
         >() {
         }
         each::<tidings_driver::LeaveReport>();
+        each::<tidings_driver::SharedStats>();
         each::<tidings_driver::ShutdownReport>();
     }
     {

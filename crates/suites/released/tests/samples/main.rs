@@ -1,0 +1,15 @@
+//! Gives nodes in virtual time what released ones have sent or stored. Never change a sample.
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
+
+mod members;
+mod shared_map;
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+const LIMIT: Duration = Duration::from_secs(120);
+
+fn sample(name: &str) -> Vec<u8> {
+    fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/samples").join(name)).unwrap()
+}

@@ -31,7 +31,7 @@ impl Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run a demo cluster in this process, in which a node dies and rejoins.
+    /// Run a demo cluster in this process, in which a client follows its servers.
     Demo(DemoArgs),
     /// Run a cluster member with an HTTP API.
     #[command(after_help = "Examples:\n  \

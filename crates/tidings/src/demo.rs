@@ -1,4 +1,4 @@
-//! `tidings demo`: shows a cluster that forms, loses a node and takes it back.
+//! `tidings demo`: shows how a client's list of servers follows a kill and a return.
 
 mod detector;
 mod nodes;
@@ -75,6 +75,7 @@ async fn show(
     let mut script = Script::new(args.nodes.into(), args.run_for);
     let mut tally = Tally::new(args.nodes.into());
     let mut output = Output::open(args.plain, heading(args, nodes, web))?;
+    let mut servers = Vec::new();
     let mut ticks = tokio::time::interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -86,6 +87,11 @@ async fn show(
         for note in noticed(&mut events, view.elapsed) {
             output.note(note)?;
         }
+        for note in Note::of_list(view.elapsed, &servers, &view.servers) {
+            output.note(note)?;
+        }
+        servers.clone_from(&view.servers);
+
         if tally.observe(&view) {
             output.note(formed(args.nodes, view.elapsed))?;
         }
@@ -127,7 +133,7 @@ fn noticed(events: &mut Subscription, now: Duration) -> Vec<Note> {
 }
 
 fn formed(nodes: u16, now: Duration) -> Note {
-    Note::new(now, Line::new("formed").field("nodes", nodes), format!("all {nodes} nodes see each other live"))
+    Note::new(now, Line::new("formed").field("nodes", nodes), "all members have found each other")
 }
 
 /// Performs a scripted action. Returns a note for kills and restarts, which node 0 notices only later.
@@ -142,7 +148,11 @@ async fn act(nodes: &mut Nodes, web: Option<&Web>, action: Action, now: Duration
                 web.shut(node);
             }
             Ok(nodes.kill(node).map(|name| {
-                Note::new(now, Line::new("kill").field("node", name), format!("the demo kills {name} without notice"))
+                Note::new(
+                    now,
+                    Line::new("kill").field("node", name),
+                    format!("the demo kills {name}, and tells nobody"),
+                )
             }))
         }
         Action::Revive { node } => Ok(nodes.revive(node).await.map_err(DemoError::Start)?.map(|cluster| {
@@ -151,7 +161,7 @@ async fn act(nodes: &mut Nodes, web: Option<&Web>, action: Action, now: Duration
             }
             let id = cluster.id();
             let line = Line::new("revive").field("node", id.name()).field("generation_id", id.generation_id());
-            Note::new(now, line, format!("the demo restarts {} with a new generation", id.name()))
+            Note::new(now, line, format!("the demo starts {} again, with another address", id.name()))
         })),
     }
 }

@@ -3,22 +3,31 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tidings_tokio::{Address, Cluster, Liveness, NodeId, NodeState, Snapshot, StartError, Subscription, WriteError};
+use tidings_tokio::{
+    Address, Cluster, Group, Liveness, NodeId, NodeState, Snapshot, StartError, Subscription, WriteError,
+};
 use tokio::task::JoinSet;
 
 use super::detector;
-use super::view::{Row, State, Traffic, View};
+use super::view::{Row, Server, State, Traffic, View};
 
 pub(crate) const CLUSTER_ID: &str = "demo";
+const ROLE_KEY: &str = "role";
+/// Where a web server says that it serves. The demo's addresses are made up, and nothing dials them.
+const ADDRESS_KEY: &str = "address";
+const FIRST_PORT: u64 = 8080;
 /// The key that every node sets at startup, as in the three-node example of aiocluster's documentation.
 const EXAMPLE_KEY: &str = "cluster";
 const WRITTEN_KEY: &str = "written";
+/// The keys that the screen's notes leave out. Its table shows the first two, and the others are for scripts.
+pub(crate) const ROUTINE_KEYS: [&str; 4] = [ROLE_KEY, ADDRESS_KEY, EXAMPLE_KEY, WRITTEN_KEY];
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The demo's nodes, indexed from 0. Node 0 observes the others and is never killed.
+/// The demo's nodes, indexed from 0. Node 0 is the client, which is never killed. The others are web servers.
 pub(crate) struct Nodes {
     gossip_interval: Duration,
     watcher: Cluster,
+    servers: Group,
     slots: Vec<Slot>,
     /// The names that node 0 has seen live. Only these members are shown as dead, the others as new.
     been_live: BTreeSet<String>,
@@ -28,6 +37,7 @@ pub(crate) struct Nodes {
 struct Slot {
     name: String,
     address: Address,
+    restarts: u64,
     /// The running node, or `None` between a kill and the restart.
     cluster: Option<Cluster>,
     /// Total traffic of all the node's runs, as of the last sample.
@@ -40,16 +50,18 @@ impl Nodes {
     /// Starts `count` nodes (at least one) in a ring: each node's seed is its predecessor.
     pub(crate) async fn start(count: usize, gossip_interval: Duration) -> Result<Nodes, StartError> {
         let any_port = Address::new("127.0.0.1", 0);
-        let watcher = start_node(0, &any_port, None, gossip_interval).await?;
+        let watcher = start_node(0, 0, &any_port, None, gossip_interval).await?;
         let mut slots = vec![Slot::new(0, watcher.clone())];
         for index in 1..count {
             let seed = slots[index - 1].address.clone();
-            slots.push(Slot::new(index, start_node(index, &any_port, Some(&seed), gossip_interval).await?));
+            slots.push(Slot::new(index, start_node(index, 0, &any_port, Some(&seed), gossip_interval).await?));
         }
         if let [_, .., last] = &slots[..] {
             watcher.set_seeds([&last.address])?;
         }
-        Ok(Nodes { gossip_interval, watcher, slots, been_live: BTreeSet::new() })
+
+        let servers = watcher.group(|member| member.get(ROLE_KEY) == Some("web"));
+        Ok(Nodes { gossip_interval, watcher, servers, slots, been_live: BTreeSet::new() })
     }
 
     /// Returns the seed address through which an external node can join.
@@ -75,7 +87,7 @@ impl Nodes {
         slot.cluster.take().map(|_| slot.name.as_str())
     }
 
-    /// Restarts a killed node with the same name and a new generation, at its old address if that is still free.
+    /// Restarts a killed node with the same name and a new generation, at its old gossip port if that is still free.
     pub(crate) async fn revive(&mut self, index: usize) -> Result<Option<&Cluster>, StartError> {
         let Some(seed) =
             index.checked_sub(1).and_then(|before| self.slots.get(before)).map(|slot| slot.address.clone())
@@ -83,14 +95,15 @@ impl Nodes {
             return Ok(None);
         };
         let Some(slot) = self.slots.get_mut(index) else { return Ok(None) };
-        let cluster = match start_node(index, &slot.address, Some(&seed), self.gossip_interval).await {
+        let restarts = slot.restarts + 1;
+        let cluster = match start_node(index, restarts, &slot.address, Some(&seed), self.gossip_interval).await {
             // Another process may have taken the port meanwhile.
             Err(StartError::Listen { .. }) => {
-                start_node(index, &Address::new("127.0.0.1", 0), Some(&seed), self.gossip_interval).await?
+                start_node(index, restarts, &Address::new("127.0.0.1", 0), Some(&seed), self.gossip_interval).await?
             }
             started => started?,
         };
-        *slot = Slot { traffic: slot.traffic, earlier: slot.traffic, ..Slot::new(index, cluster) };
+        *slot = Slot { restarts, traffic: slot.traffic, earlier: slot.traffic, ..Slot::new(index, cluster) };
         Ok(slot.cluster.as_ref())
     }
 
@@ -120,11 +133,20 @@ impl Nodes {
                 rows.push(self.row(name, &watched, live_at(&|id| id.name() == name), None));
             }
         }
-        View { elapsed, rows, running: live.len() }
+        View { elapsed, rows, running: live.len(), servers: self.servers() }
+    }
+
+    fn servers(&self) -> Vec<Server> {
+        let members = self.servers.load();
+        let servers = members.iter().filter_map(|member| {
+            Some(Server { name: member.name().to_owned(), address: member.get(ADDRESS_KEY)?.to_owned() })
+        });
+        servers.collect()
     }
 
     fn row(&self, name: &str, watched: &Snapshot, live_at: usize, traffic: Option<Traffic>) -> Row {
         let member = watched.member(name);
+        let published = |key| member?.get(key).map(str::to_owned);
         Row {
             name: name.to_string(),
             state: match member.map(|member| member.liveness) {
@@ -133,11 +155,10 @@ impl Nodes {
                 Some(Liveness::Dead) | None if self.been_live.contains(name) => State::Dead,
                 Some(Liveness::Dead) | None => State::New,
             },
-            phi: member.and_then(|member| member.phi),
+            role: published(ROLE_KEY),
+            address: published(ADDRESS_KEY),
             live_at,
             keys: member.map_or(0, |member| member.state.len()),
-            max_version: member.map_or(0, |member| member.state.max_version()),
-            heartbeat: member.map_or(0, |member| member.heartbeat),
             traffic,
         }
     }
@@ -174,6 +195,7 @@ impl Slot {
         Slot {
             name: name(index),
             address,
+            restarts: 0,
             cluster: Some(cluster),
             traffic: Traffic::default(),
             earlier: Traffic::default(),
@@ -198,16 +220,24 @@ fn name(index: usize) -> String {
 
 async fn start_node(
     index: usize,
+    restarts: u64,
     listen: &Address,
     seed: Option<&Address>,
     gossip_interval: Duration,
 ) -> Result<Cluster, StartError> {
-    Cluster::builder(name(index))
+    let builder = Cluster::builder(name(index)).key_value(EXAMPLE_KEY, (index + 1).to_string());
+    let builder = if index == 0 {
+        builder.key_value(ROLE_KEY, "client")
+    } else {
+        let address = format!("10.0.0.{}:{}", index + 1, FIRST_PORT + restarts % 10);
+        builder.key_value(ROLE_KEY, "web").key_value(ADDRESS_KEY, address)
+    };
+
+    builder
         .cluster_id(CLUSTER_ID)
         .listen(listen)
         .seeds(seed)
         .gossip_interval(gossip_interval)
-        .key_value(EXAMPLE_KEY, (index + 1).to_string())
         .shutdown_timeout(SHUTDOWN_TIMEOUT)
         .config(move |config| detector::tune(&mut config.failure_detector, gossip_interval))
         .start()

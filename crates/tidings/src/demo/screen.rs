@@ -17,14 +17,14 @@ use super::view::View;
 /// Number of recent notes kept for the area below the table. It exceeds the height of a typical screen.
 const NOTES_KEPT: usize = 200;
 /// Number of lines, besides the member rows, that remain on the terminal after the demo.
-const NOTES_LEFT: usize = 12;
+const NOTES_LEFT: usize = 16;
 const USUAL_SIZE: (u16, u16) = (80, 24);
 
 /// Draws on the terminal's alternate screen. Dropping it restores the previous content and the cursor.
 pub(crate) struct Screen {
     out: Stdout,
     heading: Heading,
-    notes: Vec<Note>,
+    notes: Vec<String>,
 }
 
 impl Screen {
@@ -35,10 +35,11 @@ impl Screen {
     }
 
     pub(crate) fn note(&mut self, note: Note) {
+        let Some(sentence) = note.sentence else { return };
         if self.notes.len() >= NOTES_KEPT {
             self.notes.remove(0);
         }
-        self.notes.push(note);
+        self.notes.push(format!("{:>6.1}s  {sentence}", note.at.as_secs_f64()));
     }
 
     pub(crate) fn draw(&mut self, view: &View) -> io::Result<()> {
@@ -108,7 +109,7 @@ fn closing_word(summary: &Summary) -> String {
     };
     let converged = if *converged { "every node holds the same key-values" } else { "the key-values still differ" };
     format!(
-        "after {:.1}s: {live} of {nodes} members live; {formed}; deaths seen: {deaths}; rejoins seen: {rejoins}; {converged}",
+        "after {:.1}s: {live} of {nodes} members live; {formed}\ndeaths seen: {deaths}; rejoins seen: {rejoins}; {converged}",
         elapsed.as_secs_f64()
     )
 }

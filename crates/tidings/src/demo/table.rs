@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use super::note::Note;
-use super::view::{Row, State, Traffic, View};
+use super::view::{Row, State, View};
 
 /// The fixed information above the table.
 #[derive(Clone, Debug)]
@@ -35,29 +34,35 @@ pub(crate) enum Tint {
     Bad,
 }
 
-/// The optional lines: two heading lines, a blank line after them, and a blank line before the notes.
+/// The optional lines: two heading lines, and a blank line before and after the table.
 const EXTRAS: usize = 4;
 
-/// Renders at most `height` lines of at most `width` characters. If space is short, member rows take priority over the
-/// optional heading lines, and those over the notes.
-pub(crate) fn render(view: &View, heading: &Heading, notes: &[Note], width: usize, height: usize) -> Vec<Line> {
+/// Renders at most `height` lines of at most `width` characters. If space is short, the client's list and the member
+/// rows take priority over the optional lines, and those over the notes.
+pub(crate) fn render(view: &View, heading: &Heading, notes: &[String], width: usize, height: usize) -> Vec<Line> {
     let mut lines = vec![Line::new(title(view, heading), Tint::Title)];
     if let Some(page) = &heading.page {
         lines.push(Line::new(format!("in a browser: {page}"), Tint::Plain));
     }
-    if height >= view.rows.len() + 1 + lines.len() + EXTRAS {
-        lines.push(Line::new(format!("detector tuned for the demo: {}", heading.detector), Tint::Faint));
+
+    // The table's heads and the client's list take a line each.
+    let is_roomy = height >= lines.len() + view.rows.len() + 2 + EXTRAS;
+    if is_roomy {
+        lines.push(Line::new("Members publish a role and an address, and learn each other's by gossip.", Tint::Plain));
         let join = format!("to join: --seed {} --cluster-id {}", heading.seed, heading.cluster_id);
         lines.push(Line::new(join, Tint::Faint));
         lines.push(Line::new("", Tint::Plain));
     }
     lines.push(Line::new(columns(HEADS), Tint::Faint));
-    lines.extend(rows(view, height.saturating_sub(lines.len())));
+    lines.extend(rows(view, height.saturating_sub(lines.len() + 1)));
+    lines.extend(is_roomy.then(|| Line::new("", Tint::Plain)));
+    lines.push(Line::new(servers(view, width), Tint::Title));
+
     let room = height.saturating_sub(lines.len() + 1);
     if room > 0 && !notes.is_empty() {
         lines.push(Line::new("", Tint::Plain));
         let newest = &notes[notes.len().saturating_sub(room)..];
-        lines.extend(newest.iter().map(|note| Line::new(told(note), Tint::Plain)));
+        lines.extend(newest.iter().map(|note| Line::new(note, Tint::Plain)));
     }
     lines.truncate(height);
     for line in &mut lines {
@@ -81,29 +86,37 @@ fn title(view: &View, heading: &Heading) -> String {
         None => "(Ctrl-C ends it)".to_string(),
     };
     let live = view.count(State::Live);
-    format!("{}: {live} of {} live, a round every {round}, {elapsed:.1}s {end}", heading.cluster_id, view.rows.len())
-}
-
-fn told(note: &Note) -> String {
-    format!("{:>6.1}s  {}", note.at.as_secs_f64(), note.sentence)
-}
-
-const HEADS: [&str; 9] = ["MEMBER", "STATE", "PHI", "LIVE AT", "KEYS", "VERSION", "HEARTBEAT", "SENT", "RECEIVED"];
-
-/// Formats one table row in 78 characters, to fit an 80-column terminal.
-fn columns(cells: [&str; 9]) -> String {
-    let [name, state, phi, live_at, keys, version, heartbeat, sent, received] = cells;
     format!(
-        "{name:<14.14} {state:<7} {phi:>5} {live_at:>7} {keys:>5} {version:>7} {heartbeat:>9} {sent:>8} {received:>8}"
+        "{}: {live} of {} members live, gossip every {round}, {elapsed:.1}s {end}",
+        heading.cluster_id,
+        view.rows.len()
     )
+}
+
+/// Formats the client's list, and counts the addresses that do not fit.
+fn servers(view: &View, width: usize) -> String {
+    const LABEL: &str = "The client's list of web servers:";
+    let addresses: Vec<&str> = view.servers.iter().map(|server| server.address.as_str()).collect();
+    let with_first = |shown: usize| match addresses.len() - shown {
+        0 => format!("{LABEL} {}", addresses.join(", ")),
+        hidden => format!("{LABEL} {} and {hidden} more", addresses[..shown].join(", ")),
+    };
+
+    let longest = (1..=addresses.len()).rev().map(with_first).find(|text| text.chars().count() <= width);
+    longest.unwrap_or_else(|| if addresses.is_empty() { format!("{LABEL} empty") } else { with_first(1) })
+}
+
+const HEADS: [&str; 4] = ["MEMBER", "ROLE", "ADDRESS", "STATE"];
+
+fn columns([name, role, address, state]: [&str; 4]) -> String {
+    format!("{name:<14.14} {role:<10.10} {address:<21.21} {state}")
 }
 
 /// Returns at most `room` lines of members. If some do not fit, the last line counts them.
 fn rows(view: &View, room: usize) -> Vec<Line> {
     let fits = view.rows.len() <= room;
     let shown = if fits { view.rows.len() } else { room.saturating_sub(1) };
-    let mut lines: Vec<Line> =
-        view.rows.iter().take(shown).map(|row| Line::new(cells(row, view.running), tint(row))).collect();
+    let mut lines: Vec<Line> = view.rows.iter().take(shown).map(|row| Line::new(cells(row), tint(row))).collect();
     if !fits {
         let hidden = &view.rows[shown..];
         let live = hidden.iter().filter(|row| row.state == State::Live).count();
@@ -112,15 +125,9 @@ fn rows(view: &View, room: usize) -> Vec<Line> {
     lines
 }
 
-fn cells(row: &Row, running: usize) -> String {
-    let phi = row.phi.map_or_else(|| "-".to_string(), |phi| format!("{phi:.2}"));
-    let live_at = format!("{}/{running}", row.live_at);
-    let (sent, received) = match row.traffic {
-        Some(Traffic { sent_bytes, received_bytes }) => (size(sent_bytes), size(received_bytes)),
-        None => ("-".to_string(), "-".to_string()),
-    };
-    let [keys, version, heartbeat] = [row.keys.to_string(), row.max_version.to_string(), row.heartbeat.to_string()];
-    columns([&row.name, row.state.as_str(), &phi, &live_at, &keys, &version, &heartbeat, &sent, &received])
+fn cells(row: &Row) -> String {
+    let [role, address] = [&row.role, &row.address].map(|value| value.as_deref().unwrap_or("-"));
+    columns([&row.name, role, address, row.state.as_str()])
 }
 
 fn tint(row: &Row) -> Tint {
@@ -131,22 +138,10 @@ fn tint(row: &Row) -> Tint {
     }
 }
 
-/// Formats a byte count with a decimal unit, such as `1.5 MB`.
-#[expect(clippy::cast_precision_loss, reason = "one decimal is shown")]
-fn size(bytes: u64) -> String {
-    match bytes {
-        0..1_000 => format!("{bytes} B"),
-        1_000..1_000_000 => format!("{:.1} kB", bytes as f64 / 1e3),
-        1_000_000..1_000_000_000 => format!("{:.1} MB", bytes as f64 / 1e6),
-        _ => format!("{:.1} GB", bytes as f64 / 1e9),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::view::tests::view;
     use super::*;
-    use crate::logfmt;
 
     fn heading() -> Heading {
         Heading {
@@ -159,8 +154,8 @@ mod tests {
         }
     }
 
-    fn note(number: u64) -> Note {
-        Note::new(Duration::from_secs(number), logfmt::Line::new("test"), format!("note {number}"))
+    fn note(number: u64) -> String {
+        format!("note {number}")
     }
 
     fn texts(lines: &[Line]) -> Vec<&str> {
@@ -172,17 +167,19 @@ mod tests {
         let view = view(&[State::Live, State::Live, State::Dead]);
         let lines = render(&view, &heading(), &[note(1), note(2)], 80, 24);
         let expected = [
-            "demo: 2 of 3 live, a round every 200ms, 7.2s of 20s",
-            "detector tuned for the demo: initial_interval 800ms",
+            "demo: 2 of 3 members live, gossip every 200ms, 7.2s of 20s",
+            "Members publish a role and an address, and learn each other's by gossip.",
             "to join: --seed 127.0.0.1:7000 --cluster-id demo",
             "",
-            "MEMBER         STATE     PHI LIVE AT  KEYS VERSION HEARTBEAT     SENT RECEIVED",
-            "node1          live        -     2/2     1       1         7   2.0 kB   1.0 kB",
-            "node2          live     0.50     2/2     1       1         7   2.0 kB   1.0 kB",
-            "node3          dead     0.50     0/2     1       1         7   2.0 kB   1.0 kB",
+            "MEMBER         ROLE       ADDRESS               STATE",
+            "node1          client     -                     live",
+            "node2          web        10.0.0.2:8080         live",
+            "node3          web        10.0.0.3:8080         dead",
             "",
-            "   1.0s  note 1",
-            "   2.0s  note 2",
+            "The client's list of web servers: 10.0.0.2:8080",
+            "",
+            "note 1",
+            "note 2",
         ];
         assert_eq!(texts(&lines), expected);
         assert_eq!((lines[6].tint, lines[7].tint), (Tint::Good, Tint::Bad));
@@ -201,7 +198,7 @@ mod tests {
     #[test]
     fn demo_table_fits_any_screen_size() {
         let view = view(&[State::Live; 9]);
-        let notes: Vec<Note> = (0..30).map(note).collect();
+        let notes: Vec<String> = (0..30).map(note).collect();
         for height in 0..40 {
             for width in [0, 1, 20, 79, 80, 200] {
                 let lines = render(&view, &heading(), &notes, width, height);
@@ -215,17 +212,18 @@ mod tests {
     #[test]
     fn short_screen_keeps_rows_and_reports_omissions() {
         let view = view(&[State::Live, State::Live, State::Live, State::Live, State::Dead]);
-        let lines = render(&view, &heading(), &[note(1)], 80, 5);
+        let lines = render(&view, &heading(), &[note(1)], 80, 6);
         let texts = texts(&lines);
         assert!(texts[2].starts_with("node1") && texts[3].starts_with("node2"), "{texts:?}");
         assert_eq!(texts[4], "and 3 more, 2 of them live");
+        assert!(texts[5].starts_with("The client's list"), "{texts:?}");
     }
 
     #[test]
     fn demo_table_keeps_the_newest_notes() {
-        let notes: Vec<Note> = (0..30).map(note).collect();
-        let lines = render(&view(&[State::Live]), &heading(), &notes, 80, 10);
-        assert_eq!(lines.last().unwrap().text, "  29.0s  note 29");
+        let notes: Vec<String> = (0..30).map(note).collect();
+        let lines = render(&view(&[State::Live]), &heading(), &notes, 80, 12);
+        assert_eq!(lines.last().unwrap().text, "note 29");
     }
 
     #[test]
@@ -237,8 +235,10 @@ mod tests {
     }
 
     #[test]
-    fn sizes_are_formatted_compactly() {
-        let sizes = [0, 999, 1_000, 999_949, 1_500_000, 2_000_000_000].map(size);
-        assert_eq!(sizes, ["0 B", "999 B", "1.0 kB", "999.9 kB", "1.5 MB", "2.0 GB"]);
+    fn clients_list_counts_the_servers_that_do_not_fit() {
+        let list = |nodes| servers(&view(&vec![State::Live; nodes]), 80);
+        assert!(list(1).ends_with(": empty"));
+        assert!(list(4).ends_with(": 10.0.0.2:8080, 10.0.0.3:8080, 10.0.0.4:8080"));
+        assert!(list(64).ends_with(": 10.0.0.2:8080, 10.0.0.3:8080 and 61 more"));
     }
 }

@@ -11,6 +11,15 @@ pub(crate) struct View {
     pub(crate) rows: Vec<Row>,
     /// How many nodes run in this process right now.
     pub(crate) running: usize,
+    /// The list to which node 0, the client, would send its requests.
+    pub(crate) servers: Vec<Server>,
+}
+
+/// An entry of the client's list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Server {
+    pub(crate) name: String,
+    pub(crate) address: String,
 }
 
 /// One member's row in the table.
@@ -19,12 +28,11 @@ pub(crate) struct Row {
     pub(crate) name: String,
     /// The member's state as node 0 sees it.
     pub(crate) state: State,
-    pub(crate) phi: Option<f64>,
+    pub(crate) role: Option<String>,
+    pub(crate) address: Option<String>,
     /// The number of running nodes that see this member as live.
     pub(crate) live_at: usize,
     pub(crate) keys: usize,
-    pub(crate) max_version: u64,
-    pub(crate) heartbeat: u64,
     /// The member's traffic over all its runs, or `None` for a node in another process.
     pub(crate) traffic: Option<Traffic>,
 }
@@ -82,14 +90,16 @@ pub(crate) mod tests {
         let rows = states.iter().enumerate().map(|(index, &state)| Row {
             name: format!("node{}", index + 1),
             state,
-            phi: (index > 0).then_some(0.5),
+            role: Some(if index == 0 { "client" } else { "web" }.to_owned()),
+            address: (index > 0).then(|| format!("10.0.0.{}:8080", index + 1)),
             live_at: if state == State::Live { running } else { 0 },
             keys: 1,
-            max_version: 1,
-            heartbeat: 7,
             traffic: Some(Traffic { sent_bytes: 2_048, received_bytes: 1_024 }),
         });
-        View { elapsed: Duration::from_millis(7_250), rows: rows.collect(), running }
+
+        let live = rows.clone().filter(|row| row.state == State::Live);
+        let servers = live.filter_map(|row| Some(Server { name: row.name, address: row.address? })).collect();
+        View { elapsed: Duration::from_millis(7_250), rows: rows.collect(), running, servers }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 pub(crate) mod death;
 mod feed;
 pub(crate) mod hooks;
+mod key_index;
 mod pace;
 pub(crate) mod stale;
 pub(crate) mod watch;

@@ -2,6 +2,7 @@
 
 mod firewall;
 mod holding;
+mod indexed;
 mod lists;
 mod threads;
 mod waking;

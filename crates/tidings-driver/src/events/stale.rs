@@ -9,7 +9,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
-use tidings_core::{EventKind, NodeId};
+use tidings_core::{EventKind, Instant, Node, NodeId};
+
+use super::key_index::KeyIndex;
 
 /// The most ids that are kept for one observer. Beyond that, the observer looks at all members.
 const MAX_IDS: usize = 1024;
@@ -45,6 +47,8 @@ pub(crate) struct Interest {
     pub(crate) prefixes: Vec<String>,
     /// The name of the only member that matters.
     pub(crate) member: Option<String>,
+    /// Another member matters only once it has published one of the `keys` that begin with this.
+    pub(crate) indexed_prefix: Option<String>,
 }
 
 impl Interest {
@@ -76,6 +80,19 @@ impl Observer {
         drop(registry);
         drop(former_waker);
         if is_closed { Stale::Closed } else { stale }
+    }
+
+    /// Returns the names for which [`Stale::Everyone`] stands, if the interest has an indexed prefix. Such an observer
+    /// must call this after it has taken `Everyone`, before it unlocks the node.
+    pub(crate) fn publishers(&self, node: &Node, now: Instant) -> Option<BTreeSet<Arc<str>>> {
+        let Registry { entries, by_key, index, .. } = &mut *self.observers.lock();
+        let interest = &entries.get(&self.number)?.interest;
+
+        if !index.covers(interest.indexed_prefix.as_ref()?) {
+            let prefixes = entries.values().filter_map(|entry| entry.interest.indexed_prefix.clone()).collect();
+            index.rebuild(prefixes, &node.snapshot(now).members, |key| by_key.contains_key(key));
+        }
+        Some(interest.keys.iter().flat_map(|key| index.publishers(key)).cloned().collect())
     }
 
     /// Returns how often this node itself has become stale. Takes no lock.
@@ -126,6 +143,10 @@ struct Registry {
     by_key: BTreeMap<String, BTreeSet<u64>>,
     /// The observers that have named each prefix.
     by_prefix: BTreeMap<String, BTreeSet<u64>>,
+    /// The observers without an indexed prefix.
+    unindexed: BTreeSet<u64>,
+    /// While it does not cover an observer's prefix, everyone is stale for that observer.
+    index: KeyIndex,
     next_number: u64,
     is_closed: bool,
 }
@@ -138,6 +159,9 @@ impl Registry {
         for prefix in &entry.interest.prefixes {
             self.by_prefix.entry(prefix.clone()).or_default().insert(number);
         }
+        if entry.interest.indexed_prefix.is_none() {
+            self.unindexed.insert(number);
+        }
         self.entries.insert(number, entry);
     }
 
@@ -145,6 +169,7 @@ impl Registry {
         let entry = self.entries.remove(&number)?;
         unindex(&mut self.by_key, &entry.interest.keys, number);
         unindex(&mut self.by_prefix, &entry.interest.prefixes, number);
+        self.unindexed.remove(&number);
         Some(entry)
     }
 
@@ -153,12 +178,34 @@ impl Registry {
         let Some(id) = event.node() else { return Vec::new() };
         let is_own = id == own;
         let EventKind::KeyChanged { key, .. } = event else {
-            return self.entries.values_mut().filter_map(|entry| entry.mark(id, is_own)).collect();
+            if is_own {
+                return self.entries.values_mut().filter_map(|entry| entry.mark(id, is_own)).collect();
+            }
+            let indexed = self.index.keys(id.name()).filter_map(|key| self.by_key.get(key)).flatten();
+            let interested = self.unindexed.iter().chain(indexed);
+            return interested.filter_map(|number| self.entries.get_mut(number)?.mark(id, is_own)).collect();
+        };
+
+        self.index.insert(id.name(), key);
+        if self.index.is_overgrown() {
+            return self.mark_everyone();
+        }
+        let matters = |interest: &Interest| {
+            is_own
+                || interest.indexed_prefix.is_none()
+                || interest.keys.iter().any(|key| self.index.contains(id.name(), key))
         };
 
         let prefixes = self.by_prefix.iter().filter(|(prefix, _)| key.starts_with(prefix.as_str()));
         let interested = prefixes.map(|(_, numbers)| numbers).chain(self.by_key.get(&**key)).flatten();
-        interested.filter_map(|number| self.entries.get_mut(number)?.mark(id, is_own)).collect()
+        let mark = |number| self.entries.get_mut(number).filter(|entry| matters(&entry.interest))?.mark(id, is_own);
+        interested.filter_map(mark).collect()
+    }
+
+    fn mark_everyone(&mut self) -> Vec<Waker> {
+        // Events may have been lost.
+        self.index.invalidate();
+        self.entries.values_mut().filter_map(Entry::mark_everyone).collect()
     }
 }
 
@@ -206,7 +253,7 @@ impl Observers {
     }
 
     pub(crate) fn mark_everyone(&self) {
-        let wakers: Vec<_> = self.lock().entries.values_mut().filter_map(Entry::mark_everyone).collect();
+        let wakers = self.lock().mark_everyone();
         wakers.into_iter().for_each(Waker::wake);
     }
 

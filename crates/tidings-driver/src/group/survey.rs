@@ -1,11 +1,12 @@
 //! What a group reads while the node is locked.
 
 use std::sync::Arc;
+use std::task::Waker;
 
 use tidings_core::{Instant, Member, Node};
 
 use super::attendance::{Attendance, Presence};
-use crate::events::stale::Stale;
+use crate::events::stale::{Observer, Stale};
 
 /// The current state of one name.
 pub(super) struct Sighting {
@@ -34,7 +35,7 @@ pub(super) struct Survey {
     pub(super) now: Instant,
     /// In order of name.
     pub(super) others: Vec<Sighting>,
-    /// A member that is missing from `others` is forgotten.
+    /// A member that is missing from `others` is forgotten, or never had the group's indexed key.
     pub(super) is_complete: bool,
     pub(super) isolated_since: Option<Instant>,
     /// When this node reached half of the members that it remembered at its start, or the far future. `None` if it
@@ -43,14 +44,24 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    pub(super) fn new(node: &Node, attendance: &Attendance, now: Instant, stale: &Stale) -> Survey {
-        let mut others: Vec<Sighting> = match stale {
+    pub(super) fn new(
+        node: &Node,
+        attendance: &Attendance,
+        now: Instant,
+        observer: &Observer,
+        waker: &Waker,
+    ) -> Survey {
+        let stale = observer.take(waker);
+        let mut others: Vec<Sighting> = match &stale {
             Stale::Members(ids) => {
                 ids.iter().map(|id| Sighting::new(id.name().into(), node.member(now, id.name()))).collect()
             }
             Stale::Everyone | Stale::Closed => {
-                let members = node.snapshot(now).members.into_iter();
-                members.map(|member| Sighting::new(member.name().into(), Some(member))).collect()
+                let members = match observer.publishers(node, now) {
+                    Some(names) => names.iter().filter_map(|name| node.member(now, name)).collect(),
+                    None => node.snapshot(now).members,
+                };
+                members.into_iter().map(|member| Sighting::new(member.name().into(), Some(member))).collect()
             }
         };
 

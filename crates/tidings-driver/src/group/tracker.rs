@@ -146,7 +146,7 @@ impl Tracker {
         let waker = Waker::from(Arc::clone(&self.alarm));
         let mut survey = self
             .shared
-            .read_attendance(|node, attendance, now| Survey::new(node, attendance, now, &self.observer.take(&waker)));
+            .read_attendance(|node, attendance, now| Survey::new(node, attendance, now, &self.observer, &waker));
 
         if self.lacks_own_change() {
             self.refresh_own();

@@ -75,7 +75,7 @@ pub(super) fn routes(api: &ClusterApi) -> Router {
 
 async fn all(Extract((api, catalogue)): Extract<(ClusterApi, Catalogue)>) -> Response {
     let synced = is_current(&api, &catalogue).await;
-    let services = survey(&catalogue);
+    let services = survey(&catalogue, None);
     Json(ServicesJson { synced, services: services.iter().map(ServiceJson::brief).collect() }).into_response()
 }
 
@@ -87,7 +87,7 @@ async fn one(
         return Err(Problem::not_synced());
     }
     let is_conclusive = is_current(&api, &catalogue).await;
-    let service = survey(&catalogue).into_iter().find(|service| service.name.eq_ignore_ascii_case(&name));
+    let service = survey(&catalogue, Some(&name.to_ascii_lowercase())).pop();
 
     // A caller may route by this answer, so it is refused when a list with a hold would be.
     if api.is_leaving() {

@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout_at};
 use super::keys::{Offer, offer_prefixes, offers, service_name};
 use super::service::{Instances, Service};
 
-/// The most service keys that are followed. Each group looks at every member that joins or ends.
+/// The most service keys that are followed.
 pub(super) const MAX_SERVICES: usize = 1_024;
 /// How often the catalogue drops the names that no member has any more.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
@@ -155,9 +155,13 @@ impl Catalogue {
         &self.shared.cluster
     }
 
-    /// Returns the services that are followed, by name.
-    pub(super) fn services(&self) -> BTreeMap<String, Arc<Service>> {
-        read(&self.shared.services).clone()
+    /// Returns the services that are followed, by name: all, or `only` the one with this name in lower case.
+    pub(super) fn services(&self, only: Option<&str>) -> BTreeMap<String, Arc<Service>> {
+        let services = read(&self.shared.services);
+        match only {
+            Some(name) => BTreeMap::from_iter(services.get(name).map(|service| (name.to_owned(), Arc::clone(service)))),
+            None => services.clone(),
+        }
     }
 }
 
@@ -169,7 +173,7 @@ impl fmt::Debug for Catalogue {
 
 /// Keeps the catalogue current until the node stops.
 async fn follow(shared: Arc<Shared>) {
-    // While the node fetches its cluster, each group would read all members again and again.
+    // While the node fetches its cluster, each group would build its list again and again.
     if shared.cluster.wait_until_synced(Duration::MAX).await.is_err() {
         return;
     }
@@ -202,7 +206,7 @@ async fn follow(shared: Arc<Shared>) {
     }
 }
 
-/// Runs `work` on another thread, because creating a group reads all members.
+/// Runs `work` on another thread, because it may read all members and create many groups.
 async fn blocking(shared: &Arc<Shared>, work: impl FnOnce(&Shared) + Send + 'static) {
     let shared = Arc::clone(shared);
     // A panic has been reported already.
@@ -259,7 +263,7 @@ impl Shared {
 
 /// Returns the keys that make a service known. An invalid value does not: `service.name=shop` may mean something else.
 fn service_keys(member: &Member) -> impl Iterator<Item = &str> {
-    offers(member).filter(|(_, offer)| !matches!(offer, Offer::Invalid)).map(|(key, _)| key)
+    offers(member, None).filter(|(_, offer)| !matches!(offer, Offer::Invalid)).map(|(key, _)| key)
 }
 
 fn has_capitals(member: &Member) -> bool {

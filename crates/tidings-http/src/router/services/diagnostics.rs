@@ -25,7 +25,7 @@ impl Diagnostics for Catalogue {
     }
 
     fn metrics(&self, out: &mut Output<'_>) -> fmt::Result {
-        let mut services = survey(self);
+        let mut services = survey(self, None);
         services.retain(|service| service.total() > 0);
         out.gauge("services", "Services that members offer", services.len() as u64)?;
 

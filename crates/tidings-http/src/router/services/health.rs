@@ -103,12 +103,12 @@ impl ServiceHealth {
     }
 }
 
-/// Reads all members, and returns their services in order of name.
-pub(super) fn survey(catalogue: &Catalogue) -> Vec<ServiceHealth> {
+/// Reads all members, and returns their services in order of name: all, or `only` the one with this name in lower case.
+pub(super) fn survey(catalogue: &Catalogue, only: Option<&str>) -> Vec<ServiceHealth> {
     let mut services = BTreeMap::<String, BTreeMap<String, InstanceHealth>>::new();
 
     for member in &catalogue.cluster().snapshot().members {
-        for (key, offer) in offers(member) {
+        for (key, offer) in offers(member, only) {
             let instances = services.entry(service_name(key)).or_default();
             // Of two spellings at one member, the first that has an address counts, as in the group.
             if instances.get(member.name()).is_none_or(|known| known.address.is_none()) {
@@ -117,7 +117,7 @@ pub(super) fn survey(catalogue: &Catalogue) -> Vec<ServiceHealth> {
         }
     }
 
-    for (name, service) in catalogue.services() {
+    for (name, service) in catalogue.services(only) {
         for held in service.instances().iter().filter(|instance| instance.is_held) {
             let address = Some(held.address.to_string());
             let health = InstanceHealth { member: held.member.clone(), state: State::Held, address, why: None };

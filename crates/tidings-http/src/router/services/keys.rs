@@ -28,14 +28,18 @@ impl Offer<'_> {
     }
 }
 
-/// Returns the member's service keys, each with what the member says about it.
-pub(super) fn offers(member: &Member) -> impl Iterator<Item = (&str, Offer<'_>)> {
-    let published = member.state.iter_prefix(SERVICE_PREFIX).map(|(key, held)| (key, Offer::of(&held.value)));
-    let failing = crate::checks::failing(&member.state)
-        .filter(|(key, _)| key.starts_with(SERVICE_PREFIX) && member.get(key).is_none())
-        .map(|(key, reason)| (key, Offer::Failing(reason)));
+/// Returns the member's keys for all services or `only` one, each with what the member says about it.
+pub(super) fn offers<'a>(member: &'a Member, only: Option<&str>) -> impl Iterator<Item = (&'a str, Offer<'a>)> {
+    let is_wanted = move |key: &str| {
+        let name = key.strip_prefix(SERVICE_PREFIX).unwrap_or_default();
+        (1..=MAX_NAME_BYTES).contains(&name.len()) && only.is_none_or(|only| name.eq_ignore_ascii_case(only))
+    };
 
-    published.chain(failing).filter(|(key, _)| (1..=MAX_NAME_BYTES).contains(&(key.len() - SERVICE_PREFIX.len())))
+    let published = member.state.iter_prefix(SERVICE_PREFIX).filter(move |(key, _)| is_wanted(key));
+    let failing = crate::checks::failing(&member.state)
+        .filter(move |(key, _)| is_wanted(key) && member.get(key).is_none())
+        .map(|(key, reason)| (key, Offer::Failing(reason)));
+    published.map(|(key, held)| (key, Offer::of(&held.value))).chain(failing)
 }
 
 /// The prefixes of the keys that [`offers`] reads.

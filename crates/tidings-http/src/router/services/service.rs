@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidings_tokio::{Address, Cluster, Group, Member, MemberList};
 
-use super::keys::{MODE_KEY, is_drained};
+use super::keys::{MODE_KEY, SERVICE_PREFIX, is_drained};
 use crate::router::targets::parse_target;
 
 /// A member that serves, or is held.
@@ -39,7 +39,7 @@ impl Service {
             move |member: &Member| address(member, &keys).is_some() && !is_drained(member)
         };
         let chosen = keys.iter().map(String::as_str).chain([MODE_KEY]);
-        let group = cluster.group(serves).keys(chosen).ignore_other_keys().hold(hold);
+        let group = cluster.indexed_group(SERVICE_PREFIX, chosen, hold, serves);
 
         let parsed = Mutex::new(parse(&group.load(), &keys));
         Service { keys, group, parsed }

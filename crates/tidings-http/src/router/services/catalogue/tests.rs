@@ -71,7 +71,7 @@ async fn service_without_instances_is_known_until_its_keys_are_gone() {
     cluster.delete("agent.failing.service.mail").unwrap();
     catalogue.shared.sweep();
     assert_eq!(catalogue.service("orders"), Lookup::Found([].into()));
-    assert_eq!(Vec::from_iter(catalogue.services().into_keys()), ["orders"]);
+    assert_eq!(Vec::from_iter(catalogue.services(None).into_keys()), ["orders"]);
 }
 
 #[tokio::test]
@@ -114,13 +114,13 @@ async fn services_past_the_limit_displace_none() {
     for number in 0..MAX_SERVICES {
         cluster.set(format!("service.s{number}"), "host:80").unwrap();
     }
-    eventually("all services", || catalogue.services().len() == MAX_SERVICES).await;
+    eventually("all services", || catalogue.services(None).len() == MAX_SERVICES).await;
     assert_eq!(catalogue.service("first"), Lookup::Unknown);
 
     cluster.set("service.first", "host:80").unwrap();
     eventually("a full catalogue", || catalogue.is_full()).await;
     catalogue.shared.sweep();
-    assert_eq!((catalogue.service("first"), catalogue.services().len()), (Lookup::NoAnswer, MAX_SERVICES));
+    assert_eq!((catalogue.service("first"), catalogue.services(None).len()), (Lookup::NoAnswer, MAX_SERVICES));
 
     cluster.delete("service.s0").unwrap();
     let has_room = || {

@@ -256,7 +256,7 @@ impl ApiBuilder {
     /// Passes all writes of keys to the agent.
     #[doc(hidden)]
     pub fn key_writer(mut self, keys: Arc<dyn KeyWriter>) -> ApiBuilder {
-        self.writer = Some(SharedWriter { keys, turn: Arc::default() });
+        self.writer = Some(SharedWriter::new(keys));
         self
     }
 

@@ -91,7 +91,10 @@ impl Writer {
         self.unless_checked(key, |cluster| value.map_or(Ok(()), |value| cluster.check_set(key, value, lifetime)))?;
         data_dir.write(key, value, lifetime, publish).unwrap_or_else(|error| {
             error!(key, "cannot store a write in data_dir: {error}");
-            let detail = format!("the key {key:?} is unchanged, because data_dir cannot be written: {error}");
+            let detail = format!(
+                "the key {key:?} is unchanged, because data_dir cannot be written: {error}. To take this host out of \
+                 service without its disk, stop its agent, or let its checks fail"
+            );
             Err(Problem::new(StatusCode::INSUFFICIENT_STORAGE, "not-stored", detail))
         })
     }
@@ -107,9 +110,7 @@ impl KeyWriter for Writer {
     }
 
     fn set(&self, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, Problem> {
-        // The write that this one has waited for may have stored the same value.
-        self.try_set(key, value, lifetime)
-            .unwrap_or_else(|| self.write(key, Some(value), lifetime, |cluster| cluster.set_with(key, value, lifetime)))
+        self.write(key, Some(value), lifetime, |cluster| cluster.set_with(key, value, lifetime))
     }
 
     fn delete(&self, key: &str) -> Result<Option<u64>, Problem> {

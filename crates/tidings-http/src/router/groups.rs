@@ -1,8 +1,9 @@
 //! The groups that answer requests, kept by query.
 //!
 //! Keeping a group saves reading all members for each request. One that holds also knows withdrawals best if it has
-//! seen them, so no group is dropped to make room for another.
+//! seen them, so a group with an open stream is never dropped, and one that is polled yields last.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -15,7 +16,8 @@ use super::api::ClusterApi;
 use super::filter::MemberFilter;
 use super::problem::Problem;
 
-/// The most groups that hold. As many others are kept besides, so that they cannot crowd these out.
+/// The most idle groups that hold. As many others are kept besides, so that they cannot crowd these out. The limit of
+/// streams bounds the groups in use.
 const MAX_GROUPS: usize = 256;
 /// A group is dropped after this time without a request or an open stream.
 const MAX_IDLE: Duration = Duration::from_secs(15 * 60);
@@ -102,7 +104,7 @@ impl ClusterApi {
         if !self.cluster.is_synced() {
             return Err(Problem::not_synced());
         }
-        self.groups.get_or_create(query, &self.cluster)
+        Ok(self.groups.get_or_create(query, &self.cluster))
     }
 
     /// Waits until the groups include every event that a client may have seen. Returns whether they do.
@@ -119,6 +121,13 @@ pub(super) struct GroupCache(Mutex<BTreeMap<GroupQuery, Entry>>);
 struct Entry {
     group: Arc<Group>,
     used: Instant,
+    is_reused: bool,
+}
+
+impl Entry {
+    fn is_idle(&self) -> bool {
+        Arc::strong_count(&self.group) == 1
+    }
 }
 
 impl GroupCache {
@@ -136,31 +145,30 @@ impl GroupCache {
         cache
     }
 
-    fn get_or_create(&self, query: &GroupQuery, cluster: &Cluster) -> Result<Arc<Group>, Problem> {
+    fn get_or_create(&self, query: &GroupQuery, cluster: &Cluster) -> Arc<Group> {
         let mut entries = self.lock();
         if let Some(entry) = entries.get_mut(query) {
             entry.used = Instant::now();
-            return Ok(Arc::clone(&entry.group));
+            entry.is_reused = true;
+            return Arc::clone(&entry.group);
         }
 
-        if entries.keys().filter(|other| other.hold.is_some() == query.hold.is_some()).count() >= MAX_GROUPS {
-            let detail = format!(
-                "this node already serves {MAX_GROUPS} different queries with hold_s; repeat one of them, or wait until \
-                 one has been unused for {} minutes",
-                MAX_IDLE.as_secs() / 60
-            );
-            let problem = Problem::new(StatusCode::SERVICE_UNAVAILABLE, "too-many-groups", detail);
-            return Err(problem.header("retry-after", "60"));
+        let idle =
+            entries.iter().filter(|(other, entry)| other.hold.is_some() == query.hold.is_some() && entry.is_idle());
+        let mut idle = Vec::from_iter(idle);
+        idle.sort_by_key(|(_, entry)| Reverse((entry.is_reused, entry.used)));
+        for evicted in Vec::from_iter(idle.into_iter().skip(MAX_GROUPS - 1).map(|(other, _)| other.clone())) {
+            entries.remove(&evicted);
         }
 
         let group = Arc::new(query.create(cluster));
-        entries.insert(query.clone(), Entry { group: Arc::clone(&group), used: Instant::now() });
-        Ok(group)
+        entries.insert(query.clone(), Entry { group: Arc::clone(&group), used: Instant::now(), is_reused: false });
+        group
     }
 
     fn sweep(&self, now: Instant) {
         self.lock().retain(|_, entry| {
-            if Arc::strong_count(&entry.group) > 1 {
+            if !entry.is_idle() {
                 entry.used = now;
             }
             now < entry.used + MAX_IDLE
@@ -177,23 +185,23 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn full_cache_refuses_only_new_holds() {
+    async fn idle_groups_yield_to_new_queries() {
         let cluster = Cluster::builder("one").start().await.unwrap();
         let api = ClusterApi::new(crate::Api::builder(&cluster));
-        let count = async |key: usize, hold| {
-            let query = GroupQuery::new(&MemberFilter::default(), [&key.to_string()], hold).unwrap();
-            api.list(&query).await.ok().map(|members| members.len())
+        let get = |key: &str, hold| {
+            api.group(&GroupQuery::new(&MemberFilter::default(), [&key.to_owned()], hold).unwrap()).unwrap()
         };
+        let hold = Some(MAX_HOLD);
+        let streamed = get("streamed", hold);
+        let [polled, _, once] = ["polled", "polled", "once"].map(|key| Arc::downgrade(&get(key, hold)));
 
-        for hold in [None, Some(MAX_HOLD)] {
-            for key in 0..MAX_GROUPS {
-                assert_eq!(count(key, hold).await, Some(1));
-            }
+        for hold in [None, hold] {
+            assert!(once.upgrade().is_some());
+            (0..MAX_GROUPS).for_each(|key| drop(get(&key.to_string(), hold)));
         }
-        assert_eq!(count(MAX_GROUPS, Some(MAX_HOLD)).await, None);
-        assert_eq!(count(MAX_GROUPS, None).await, Some(1));
-        assert_eq!(count(0, Some(MAX_HOLD)).await, Some(1));
-        assert_eq!(api.groups.lock().len(), 2 * MAX_GROUPS);
+        assert!(once.upgrade().is_none() && polled.upgrade().is_some());
+        assert!(Arc::ptr_eq(&streamed, &get("streamed", hold)));
+        assert_eq!(api.groups.lock().len(), 2 * MAX_GROUPS + 1);
     }
 
     #[tokio::test]
@@ -202,7 +210,7 @@ mod tests {
         let cache = GroupCache::default();
         let get = |seconds| {
             let query = GroupQuery::new(&MemberFilter::default(), [], Some(Duration::from_secs(seconds))).unwrap();
-            cache.get_or_create(&query, &cluster).unwrap()
+            cache.get_or_create(&query, &cluster)
         };
         let streamed = get(1);
         let idle = Arc::downgrade(&get(2));

@@ -274,7 +274,7 @@ step_lowest() {
     rm -rf "$copy"
     mkdir -p "$copy/crates/suites"
     cp -r .cargo Cargo.toml LICENSE-* README.md docs proto "$copy"
-    cp -rL crates/tidings-{core,driver,sim,tokio,smol,async-std} "$copy/crates"
+    cp -rL crates/tidings-{core,driver,http,sim,tokio,smol,async-std} "$copy/crates"
 
     # Only what users depend on is to be lowest, so tests and their dependencies come in afterwards.
     sed -i 's/^members = .*/members = ["crates\/tidings*"]/; /^default-members = /d' "$copy/Cargo.toml"
@@ -282,7 +282,7 @@ step_lowest() {
     run cargo +nightly generate-lockfile --quiet -Z direct-minimal-versions "${manifest[@]}" ||
         fail "other packages need a higher version than a manifest states; state that one"
     lowest=$(cargo tree --quiet "${manifest[@]}" --all-features --edges normal --depth 1 --no-dedupe --prefix none --format '{p}' |
-        grep ' v' | grep -v ^tidings | sort -u | sed -E 's/^([^ ]*) v([^ +]*).*/\1 = { version = "=\2", default-features = false }/' | uniq)
+        grep ' v' | grep -v ^tidings | sort -u | sed -E 's/^([^ ]*) v([0-9]+\.([0-9]+)[^ +]*).*/\1-\3 = { package = "\1", version = "=\2", default-features = false }/' | uniq)
     echo "$lowest"
     for whole in "$copy"/crates/tidings*/Cargo.toml.whole; do
         mv "$whole" "${whole%.whole}"

@@ -71,7 +71,9 @@ impl Connector {
 
 /// rustls quotes the present time in some errors. As a reason, that would cause gossip after every probe.
 fn reason(error: &io::Error) -> String {
-    use CertificateError::{ExpiredContext, NotValidForNameContext, NotValidYetContext, UnknownIssuer};
+    use CertificateError::{
+        BadSignature, ExpiredContext, NotValidForNameContext, NotValidYetContext, Other, UnknownIssuer,
+    };
 
     let Some(Error::InvalidCertificate(invalid)) = error.get_ref().and_then(|inner| inner.downcast_ref()) else {
         return error.to_string();
@@ -79,8 +81,16 @@ fn reason(error: &io::Error) -> String {
     match invalid {
         ExpiredContext { .. } => "the certificate has expired".to_owned(),
         NotValidYetContext { .. } => "the certificate is not valid yet".to_owned(),
+        NotValidForNameContext { presented, .. } if presented.is_empty() => {
+            "the certificate names no host; make it again with a subjectAltName".to_owned()
+        }
         NotValidForNameContext { .. } => "the certificate is for another name; set server_name".to_owned(),
-        UnknownIssuer => "no CA in ca_file has issued the certificate".to_owned(),
+        // rustls has no variant for this error of webpki.
+        Other(other) if other.to_string().contains("CaUsedAsEndEntity") => {
+            "the certificate is a CA's; make it again with -addext basicConstraints=critical,CA:FALSE".to_owned()
+        }
+        // A recreated CA often keeps its name, so the mismatch shows up as a bad signature.
+        UnknownIssuer | BadSignature => "no CA in ca_file has issued the certificate".to_owned(),
         _ => error.to_string(),
     }
 }

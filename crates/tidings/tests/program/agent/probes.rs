@@ -120,6 +120,7 @@ mod https {
     use tidings_tokio::rustls::{ServerConfig, ServerConnection, StreamOwned};
 
     use super::*;
+    use crate::support::eventually;
 
     /// Serves the status 200, and returns the port.
     fn serve(identity: &Identity) -> u16 {
@@ -139,6 +140,32 @@ mod https {
             }
         });
         port
+    }
+
+    #[test]
+    fn self_signed_certificate_fails_with_advice_that_makes_it_pass() {
+        use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
+
+        let named = || vec!["127.0.0.1".to_owned()];
+        for (is_ca, names, key, expected) in [
+            (IsCa::Ca(BasicConstraints::Unconstrained), named(), "agent.failing.k", "CA:FALSE"),
+            (IsCa::ExplicitNoCa, Vec::new(), "agent.failing.k", "subjectAltName"),
+            (IsCa::ExplicitNoCa, named(), "k", "passes"),
+        ] {
+            let (mut params, pair) = (CertificateParams::new(names).unwrap(), KeyPair::generate().unwrap());
+            params.is_ca = is_ca;
+            let identity =
+                Identity { certificate: params.self_signed(&pair).unwrap().pem(), key: pair.serialize_pem() };
+            let ca_file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&ca_file, &identity.certificate).unwrap();
+
+            let (port, ca) = (serve(&identity), ca_file.path().display());
+            let fields =
+                format!("value = 'passes', http = 'https://127.0.0.1:{port}', ca_file = '{ca}', timeout = '1m'");
+            let agent = Agent::start("one", &["--checks", &format!("{{ k = {{ {fields} }} }}")]);
+            let said = eventually(key, || agent.get("/v1/keys")[key]["value"].as_str().map(str::to_owned));
+            assert!(said.contains(expected), "{said}");
+        }
     }
 
     #[test]

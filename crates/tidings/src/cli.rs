@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::error::{ContextKind, ContextValue};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 
@@ -24,9 +25,20 @@ impl Cli {
     /// Parses the arguments like [`Parser::parse`], but with the commands grouped in the help.
     pub(crate) fn parse_or_exit() -> Cli {
         let mut cli = help::grouped(Cli::command());
-        let matches = cli.get_matches_mut();
+        let matches = cli.try_get_matches_from_mut(std::env::args_os()).unwrap_or_else(|error| redacted(error).exit());
         Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut cli).exit())
     }
+}
+
+/// Removes a rejected argument from the error if it may hold a secret, since a service's errors end up in a log.
+fn redacted(mut error: clap::Error) -> clap::Error {
+    for kind in [ContextKind::InvalidValue, ContextKind::InvalidArg, ContextKind::InvalidSubcommand] {
+        if matches!(error.get(kind), Some(ContextValue::String(text)) if crate::words::may_hold_secret(text)) {
+            error.insert(kind, ContextValue::String("(not shown)".to_owned()));
+            error.insert(ContextKind::Suggested, ContextValue::None);
+        }
+    }
+    error
 }
 
 #[derive(Debug, Subcommand)]

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tidings_tokio::Address;
 pub(crate) use tidings_tokio::text::plain;
-use tidings_tokio::text::{QUOTES, is_blank};
+use tidings_tokio::text::{QUOTES, holds_secret, is_blank};
 
 /// Splits a list at commas and blanks. An empty list yields the text itself, so that the caller rejects it.
 pub(crate) fn list(text: &str) -> Vec<&str> {
@@ -23,7 +23,7 @@ pub(crate) fn seed(text: &str) -> Result<String, String> {
     let text = plain(text);
     match Address::parse_seed(text, Some(1)) {
         Ok(_) => Ok(text.to_string()),
-        Err(error) => Err(format!("{error}; or write a host alone, or dnssrv+NAME")),
+        Err(error) => Err(format!("{}; or write a host alone, or dnssrv+NAME", unquoted(&error))),
     }
 }
 
@@ -52,6 +52,23 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 /// Finds a non-ASCII blank or quote, as pasted from web pages and word processors.
 pub(crate) fn look_alike(line: &str) -> Option<char> {
     line.chars().find(|c| !c.is_ascii() && (is_blank(*c) || QUOTES.as_flattened().contains(c)))
+}
+
+/// Returns whether an error must not quote `text`: it has a key, a URL's password or query, an HTTP credential, or a
+/// table, which may hold headers.
+pub(crate) fn may_hold_secret(text: &str) -> bool {
+    let follows = |first, second| text.split_once(first).is_some_and(|(_, rest)| rest.contains(second));
+    let has_scheme = ["bearer ", "basic "].iter().any(|scheme| text.to_lowercase().contains(scheme));
+    holds_secret(text) || has_scheme || follows(':', '@') || follows('?', '=') || follows('{', '=')
+}
+
+/// Words an error of the form `"TEXT" is not ...`, without the text if that may hold a secret.
+pub(crate) fn unquoted(error: &impl ToString) -> String {
+    let error = error.to_string();
+    match error.rsplit_once("\" is ") {
+        Some((text, rest)) if may_hold_secret(text) => format!("it is {rest}"),
+        _ => error,
+    }
 }
 
 /// Reads a text file in UTF-8, or in UTF-16 with a byte order mark.

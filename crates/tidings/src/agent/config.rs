@@ -23,7 +23,7 @@ use std::mem::discriminant;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use tidings_tokio::text::{holds_secret, is_secret_path, shown_path};
+use tidings_tokio::text::{is_secret_path, shown_path};
 
 pub(crate) use self::args::AgentArgs;
 pub(crate) use self::dns::DnsSettings;
@@ -36,7 +36,7 @@ pub(crate) use self::settings::{LogFormat, LogSettings, Settings};
 use self::table::{Name, SETTINGS};
 use super::checks::IP_PLACEHOLDER;
 use super::log;
-use crate::words::plain;
+use crate::words::{may_hold_secret, plain};
 
 const LONGEST_HTTP_TIMEOUT: Duration = Duration::from_secs(86_400);
 
@@ -436,8 +436,8 @@ fn shown(given: Given<'_>) -> String {
         Given::Words(words) => format!("{:?}", words.join(",")),
         Given::Toml(value) => value.to_string(),
     };
-    if holds_secret(&whole) {
-        return "not shown, because it looks like a secret".to_string();
+    if may_hold_secret(&whole) {
+        return "not shown, because it may hold a secret".to_string();
     }
     match whole.char_indices().nth(60) {
         Some((cut, _)) => format!("{}…", &whole[..cut]),

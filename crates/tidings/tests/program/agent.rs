@@ -19,6 +19,7 @@ mod process;
 mod reload;
 mod renewal;
 mod replication;
+mod secrets;
 mod service;
 mod services;
 mod settings;

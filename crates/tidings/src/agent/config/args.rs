@@ -87,6 +87,10 @@ fn flag(name: Name) -> Arg {
     let setting = name.setting;
     let check = move |word: &str| {
         let words = [word.to_string()];
+        // clap would quote the whole value, headers included. `Loaded` reports the error instead.
+        if matches!(setting.field, Field::Checks(_)) {
+            return Ok(word.to_string());
+        }
         setting.field.put(&mut Settings::default(), Given::Words(&words)).map(|()| word.to_string())
     };
     let default = setting.value(&mut Settings::default());

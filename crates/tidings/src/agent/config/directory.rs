@@ -30,8 +30,13 @@ impl Loaded {
 
         self.has_directory = true;
         for path in files {
-            paths::require_regular(&path)?;
-            self.add_file(&path)?;
+            if path.extension().is_some_and(|extension| extension == "toml") {
+                paths::require_regular(&path)?;
+                self.add_file(&path)?;
+            } else if !is_skipped_on_purpose(&path) {
+                let path = path.display();
+                self.doubts.push(format!("--config-dir: {path} is skipped; only files that end in .toml are read"));
+            }
         }
         Ok(())
     }
@@ -95,13 +100,21 @@ impl Loaded {
     }
 }
 
+/// Recognises backups, what package managers leave behind, certificates and notes.
+fn is_skipped_on_purpose(path: &Path) -> bool {
+    let extension = path.extension().unwrap_or_default().to_string_lossy();
+    extension.ends_with(['~', '#'])
+        || ["dpkg-", "rpm", "ucf-"].iter().any(|manager| extension.starts_with(manager))
+        || ["bak", "crt", "disabled", "md", "old", "orig", "pem"].contains(&&*extension)
+}
+
 /// Leaves out hidden files, such as editors' locks and the inner links of a Kubernetes volume.
 fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let name = entry.file_name().into_encoded_bytes();
-        if name.ends_with(b".toml") && !name.starts_with(b".") {
+        if !name.starts_with(b".") {
             files.push(entry.path());
         }
     }

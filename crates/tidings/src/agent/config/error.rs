@@ -14,10 +14,8 @@ use super::paths::unexpanded;
 pub(crate) enum ConfigError {
     /// The file cannot be read.
     File { path: PathBuf, source: io::Error },
-    /// The file is not valid TOML. `look_alike` is a character in the bad line that resembles a space or a quote.
-    Syntax { path: PathBuf, source: Box<toml::de::Error>, look_alike: Option<char> },
-    /// The file has a syntax error in a line that may hold a secret, so the line is not shown.
-    Secret { path: PathBuf, line: usize },
+    /// The file is not valid TOML.
+    Syntax { path: PathBuf, line: usize, column: usize, cause: String, advice: String },
     /// The file names an unknown setting.
     Unknown { path: PathBuf, name: String, hint: String },
     /// A setting has an invalid value. `subject` is the flag, variable or file entry that supplied the value.
@@ -38,17 +36,10 @@ impl fmt::Display for ConfigError {
                 let advice = unexpanded(path).unwrap_or("use a file that this process can read");
                 write!(f, "{}: {source}; {advice}", shown_path(path))
             }
-            ConfigError::Syntax { path, source, look_alike } => {
-                write!(f, "{}: {}; ", path.display(), source.to_string().trim())?;
-                if let Some(c) = look_alike {
-                    write!(f, "the line contains U+{:04X}, which only looks like a blank or a quote; ", u32::from(*c))?;
-                }
-                f.write_str("--print-config shows the correct format")
-            }
-            ConfigError::Secret { path, line } => write!(
+            ConfigError::Syntax { path, line, column, cause, advice } => write!(
                 f,
-                "{}: line {line} is not TOML, and is not shown because it looks like a secret; a key belongs in a file of its \
-                 own, whose path is the setting key_file",
+                "{}: TOML parse error at line {line}, column {column}: {cause}. The line is not shown, because it may \
+                 hold a secret; {advice}",
                 path.display()
             ),
             ConfigError::Unknown { path, name, hint } => {

@@ -15,7 +15,7 @@ use super::checks;
 use super::preset::Preset;
 use super::settings::{LogFormat, Settings};
 use crate::agent::checks::Check;
-use crate::words::{duration, key_value, list, plain, seed};
+use crate::words::{duration, key_value, list, plain, seed, unquoted};
 
 /// An accessor for one field of [`Settings`].
 pub(super) type Place<T> = fn(&mut Settings) -> &mut T;
@@ -77,12 +77,14 @@ impl Field {
             Field::Id(place) => *place(settings) = name(given)?,
             Field::OptionalText(place) => *place(settings) = Some(plain(text(given)?).to_string()),
             Field::Address(place) => *place(settings) = address(text(given)?)?,
-            Field::Advertise(place) => *place(settings) = Some(plain(text(given)?).parse()?),
+            Field::Advertise(place) => {
+                *place(settings) = Some(plain(text(given)?).parse().map_err(|error| unquoted(&error))?)
+            }
             Field::Seeds(place) => {
                 *place(settings) = texts(given)?.into_iter().flat_map(list).map(seed).collect::<Result<_, _>>()?;
             }
             Field::Rules(place) => {
-                let rule = |text: &str| text.parse().map_err(|error: ParseDialRuleError| error.to_string());
+                let rule = |text: &str| text.parse().map_err(|error: ParseDialRuleError| unquoted(&error));
                 *place(settings) = texts(given)?.into_iter().flat_map(list).map(rule).collect::<Result<_, _>>()?;
             }
             Field::Pairs(place) => *place(settings) = pairs(given)?,
@@ -186,7 +188,7 @@ fn texts(given: Given<'_>) -> Result<Vec<&str>, String> {
 }
 
 fn address(text: &str) -> Result<Address, String> {
-    plain(text).parse().map_err(|error: tidings_tokio::core::ParseAddressError| error.to_string())
+    plain(text).parse().map_err(|error: tidings_tokio::core::ParseAddressError| unquoted(&error))
 }
 
 /// Parses key-values. If a key is repeated, its last value wins.

@@ -21,16 +21,7 @@ pub(super) fn read(path: &Path) -> Result<String, ConfigError> {
 
 /// Parses the file's `text` and returns its settings, those under deprecated names first.
 pub(super) fn settings(path: &Path, text: &str) -> Result<Vec<(Name, Value)>, ConfigError> {
-    let table = parse(text).map_err(|mut source| {
-        let at = source.span().map(|span| span.start);
-        if let Some(at) = at.filter(|at| holds_secret(line_at(text, *at))) {
-            let line = text.bytes().take(at).filter(|byte| *byte == b'\n').count() + 1;
-            return ConfigError::Secret { path: path.into(), line };
-        }
-        source.set_input(Some(text));
-        let look_alike = at.and_then(|at| words::look_alike(line_at(text, at)));
-        ConfigError::Syntax { path: path.into(), source: Box::new(source), look_alike }
-    })?;
+    let table = parse(text).map_err(|error| syntax_error(path, text, &error))?;
     let mut found = Vec::new();
     collect("", table, &mut found).map_err(|name| ConfigError::Unknown {
         path: path.into(),
@@ -49,13 +40,21 @@ fn parse(text: &str) -> Result<Table, toml::de::Error> {
     Table::deserialize(Deserializer::from(document))
 }
 
-/// Returns the line that contains byte offset `at`. The end of the text counts as the last line, as in parser errors.
-fn line_at(text: &str, at: usize) -> &str {
-    let text = if at >= text.len() { text.strip_suffix('\n').unwrap_or(text) } else { text };
-    let (before, after) = text.split_at_checked(at).unwrap_or((text, ""));
-    let begin = before.rfind('\n').map_or(0, |end| end + 1);
-    let end = after.find('\n').map_or(text.len(), |length| before.len() + length);
-    &text[begin..end]
+/// Describes the error without its line: once the syntax is broken, nothing tells a credential from other text.
+fn syntax_error(path: &Path, text: &str, error: &toml::de::Error) -> ConfigError {
+    // The end of the text counts as part of the last line.
+    let text = text.strip_suffix('\n').unwrap_or(text);
+    let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or(text);
+    let line = before.split('\n').count();
+    let column = before.chars().rev().take_while(|c| *c != '\n').count() + 1;
+
+    let content = text.split('\n').nth(line - 1).unwrap_or_default();
+    let advice = match words::look_alike(content).map(u32::from) {
+        Some(code) => format!("it contains U+{code:04X}, which only looks like a blank or a quote"),
+        None if holds_secret(content) => "if that is the encryption key, name its file in key_file".to_owned(),
+        None => "--print-config shows the correct format".to_owned(),
+    };
+    ConfigError::Syntax { path: path.into(), line, column, cause: error.message().to_owned(), advice }
 }
 
 /// Appends the settings in a section to `found`, recursively. The error is the first unknown name.

@@ -8,10 +8,12 @@ use toml::{Table, Value};
 use super::checks::field;
 use super::field::{Given, name, path, text};
 use crate::agent::checks::{Https, IP_PLACEHOLDER, Probe, Request};
-use crate::words::plain;
+use crate::words::{plain, unquoted};
 
 /// Takes the place of the placeholder while an address is parsed.
 const STAND_IN: &str = "0.0.0.0";
+/// The limit of all names and values of a check's headers together.
+const MAX_HEADER_BYTES: usize = 1 << 16;
 
 pub(super) fn parse(table: &Table) -> Result<Probe, String> {
     let url = field(table, "http", |given| Url::parse(plain(text(given)?)))?;
@@ -79,7 +81,7 @@ fn service_address(text: &str) -> Result<Address, String> {
         Some((IP_PLACEHOLDER, port)) => {
             Address::new(IP_PLACEHOLDER, port.parse().map_err(|_| "write a port from 1 to 65535")?)
         }
-        _ => text.parse::<Address>().map_err(|error| error.to_string())?,
+        _ => text.parse::<Address>().map_err(|error| unquoted(&error))?,
     };
     if address.port() == 0 { Err("write the port of the service, which cannot be 0".into()) } else { Ok(address) }
 }
@@ -89,12 +91,18 @@ fn headers(value: &Value) -> Result<Vec<(String, String)>, String> {
     let table = value.as_table().ok_or(r#"headers is not a table; write headers = { Host = "orders.example" }"#)?;
     let header = |(key, value): (&String, &Value)| {
         if HeaderName::try_from(key).is_err() {
-            return Err(format!("headers has the name {key:?}: write it without blanks and colons"));
+            let start = key.split(|c: char| !c.is_ascii_alphanumeric() && c != '-').next().unwrap_or_default();
+            return Err(format!("headers has a name that begins with {start:?}: write it without blanks and colons"));
         }
         let value = name(Given::Toml(value)).ok().filter(|value| HeaderValue::try_from(value).is_ok());
         Ok((key.clone(), value.ok_or_else(|| format!("the header {key} is not valid: write one line in quotes"))?))
     };
-    table.iter().map(header).collect()
+    let headers: Vec<_> = table.iter().map(header).collect::<Result<_, _>>()?;
+
+    match headers.iter().map(|(name, value)| name.len() + value.len()).sum() {
+        ..=MAX_HEADER_BYTES => Ok(headers),
+        bytes => Err(format!("headers has {bytes} bytes; allowed: up to {MAX_HEADER_BYTES}")),
+    }
 }
 
 /// Replaces what may be a credential.

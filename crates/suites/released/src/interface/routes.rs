@@ -33,6 +33,8 @@ fn lost(place: &str, released: &Value, today: &Value, found: &mut Vec<String>) {
                         found.push(format!("{place} was {released}, and is {today}"));
                     }
                     Some(today) => lost(&place, released, today, found),
+                    // Today's document is open. `tests/answers.rs` checks that the answers do not grow.
+                    None if name == "additionalProperties" && *released == false => {}
                     None => found.push(format!("{place} is gone")),
                 }
             }

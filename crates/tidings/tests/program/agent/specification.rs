@@ -6,9 +6,12 @@ use std::sync::{Arc, LazyLock, Mutex};
 use boon::{Compiler, SchemaIndex, Schemas};
 use serde_json::{Value, json};
 
-/// The current OpenAPI document.
+/// The current OpenAPI document, tightened so that an undocumented field fails. `tidings-released` then checks that
+/// released answers gain fields only on request.
 static TODAY: LazyLock<Document> = LazyLock::new(|| {
-    Document::of(serde_json::from_str(include_str!("../../../../tidings-http/openapi.json")).unwrap())
+    let mut document = document().clone();
+    forbid_more(&mut document);
+    Document::of(document)
 });
 /// The first release's OpenAPI document, relaxed to allow fields that were added since.
 static RELEASED: LazyLock<Document> = LazyLock::new(|| {
@@ -18,7 +21,22 @@ static RELEASED: LazyLock<Document> = LazyLock::new(|| {
 });
 
 pub(crate) fn document() -> &'static Value {
-    &TODAY.json
+    static PUBLISHED: LazyLock<Value> =
+        LazyLock::new(|| serde_json::from_str(include_str!("../../../../tidings-http/openapi.json")).unwrap());
+    &PUBLISHED
+}
+
+fn forbid_more(schema: &mut Value) {
+    match schema {
+        Value::Object(fields) => {
+            if fields.contains_key("properties") {
+                fields.entry("additionalProperties").or_insert(false.into());
+            }
+            fields.values_mut().for_each(forbid_more);
+        }
+        Value::Array(items) => items.iter_mut().for_each(forbid_more),
+        _ => {}
+    }
 }
 
 fn allow_more(schema: &mut Value) {
@@ -153,6 +171,11 @@ fn released_events_keep_their_schemas() {
 }
 
 #[test]
+fn published_document_lets_clients_accept_later_fields() {
+    assert!(!document().to_string().contains(r#""additionalProperties":false"#));
+}
+
+#[test]
 fn openapi_document_is_valid() {
     for name in TODAY.json["components"]["schemas"].as_object().unwrap().keys() {
         TODAY.compile(json!({"$ref": format!("#/components/schemas/{name}")}));
@@ -182,7 +205,8 @@ fn openapi_document_is_valid() {
 fn schema_check_rejects_a_wrong_response() {
     let good = json!({"k": {"value": "v", "version": 1, "status": "set"}});
     check("GET", "/v1/nodes/one/keys", 200, "application/json", &good);
-    let wrong: [(&str, u16, &str, Value); 5] = [
+    let wrong: [(&str, u16, &str, Value); 6] = [
+        ("/v1/keys/k", 200, "application/json", json!({"value": "v", "version": 1, "status": "set", "more": 1})),
         ("/v1/nodes/one/keys", 200, "text/plain", good.clone()),
         ("/v1/nodes/one/keys", 202, "application/json", good.clone()),
         ("/v1/nodes/one/keys", 200, "application/json", json!({"k": {"value": "v", "version": -1, "status": "set"}})),

@@ -279,6 +279,15 @@ groups:
           why: "Published keys stay and can be renewed, but changes are refused, so the host cannot be drained."
           action: "`tidings members` on that host has the cause. Free some space or repair the disk; the agent recovers by itself."
 
+      - alert: TidingsReloadFailed
+        expr: tidings_reload_failed{job="tidings"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has refused its changed files"
+          why: "It runs on with its former settings and credentials, but its next start may fail."
+          action: "'tidings members' on that host shows the cause. Correct the files, and reload again."
+
       - alert: TidingsDataDirSlow
         expr: tidings_data_dir_write_seconds{job="tidings"} > 2
         for: 5m

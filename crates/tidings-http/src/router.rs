@@ -40,7 +40,7 @@ mod writer;
 
 /// Parts that the `tidings` program shares with this crate. They can change in any release.
 pub mod internal {
-    pub use super::access::{for_this_machine, is_this_machine};
+    pub use super::access::{AcceptedTokens, TokenSource, for_this_machine, is_this_machine};
     pub use super::call::call;
     pub use super::diagnostics::Diagnostics;
     pub use super::filter::Condition;
@@ -57,7 +57,7 @@ pub mod internal {
 
     /// An agent's report on itself.
     pub mod report {
-        pub use crate::router::report::{Incident, MAX_NAMED, Peer, Peers, Report};
+        pub use crate::router::report::{Incident, LOCAL_TROUBLES, MAX_NAMED, Peer, Peers, Report};
     }
 }
 

@@ -117,15 +117,18 @@ async fn run_node(
 
     let shared_keys = SharedKeys::new(&cluster, data_dir.as_ref());
     let writer = Writer::new(cluster.clone(), settings, data_dir);
+    let failures = Arc::<reload::ReloadFailures>::default();
     let reconfigurer = Arc::new(Reconfigurer {
         configuration: Arc::new(Mutex::new(configuration)),
         cluster: cluster.clone(),
         monitor,
         writer: Arc::clone(&writer),
         log_filter: log.filter.clone(),
+        tokens: token.map(Arc::new),
+        failures: Arc::clone(&failures),
     });
     let leave = Arc::new(Notify::new());
-    let api = api(&cluster, token, settings, &shared_keys, reconfigurer, dns.clone(), Arc::clone(&leave));
+    let api = api(&cluster, settings, &shared_keys, reconfigurer, dns.clone(), Arc::clone(&leave));
     let http = listener.map(|listener| Server::start(listener, api.standalone(), settings.http.patience()));
     let http = http.transpose().map_err(AgentError::Output)?;
     if let Some(http) = http.as_ref().filter(|_| settings.http.announce) {
@@ -133,7 +136,7 @@ async fn run_node(
     }
     let mut beside = JoinSet::new();
     beside.spawn(service::keep_alive(cluster.clone(), api.clone()));
-    beside.spawn(report::publish(cluster.clone()));
+    beside.spawn(report::publish(cluster.clone(), vec![writer.clone(), failures.clone()]));
     beside.spawn(slow_links::log(cluster.clone()));
     beside.spawn(Arc::clone(&writer).keep_stored());
     if let Some((dns, catalogue)) = dns.clone().zip(api.catalogue()) {
@@ -141,7 +144,7 @@ async fn run_node(
     }
     beside.spawn(shared_keys.clone().keep_stored());
     if let Some(on_hangup) = on_hangup {
-        beside.spawn(on_hangup(cluster.clone()));
+        beside.spawn(on_hangup(cluster.clone(), failures));
     }
     if let Some(warning) = open_to_all(&cluster) {
         warn!("{}; {}", warning.text, warning.advice);
@@ -230,13 +233,13 @@ async fn listen_http(address: SocketAddr) -> Result<TcpListener, AgentError> {
 /// Builds the HTTP API for the agent's node. `POST /v1/leave` notifies `leave`.
 fn api(
     cluster: &Cluster,
-    token: Option<Tokens>,
     settings: &Settings,
     shared_keys: &SharedKeys,
     reconfigurer: Arc<Reconfigurer>,
     dns: Option<Arc<Dns>>,
     leave: Arc<Notify>,
 ) -> Api {
+    let tokens = reconfigurer.tokens.clone();
     let mut builder = Api::builder(cluster)
         .writable()
         .receive_messages()
@@ -246,14 +249,15 @@ fn api(
         .on_leave(move || leave.notify_one())
         .diagnostics(reconfigurer.monitor.clone())
         .diagnostics(reconfigurer.writer.clone())
+        .diagnostics(reconfigurer.failures.clone())
         .key_writer(reconfigurer.writer.clone())
         .on_reload_request(move |request| Arc::clone(&reconfigurer).reload(request));
     if let Some(dns) = dns {
         builder = builder.diagnostics(dns);
     }
     let builder = shared_keys.serve(builder);
-    match token {
-        Some(token) => token.protect(builder).build(),
+    match tokens {
+        Some(tokens) => builder.token_source(tokens).build(),
         None => builder.loopback_only().build(),
     }
 }

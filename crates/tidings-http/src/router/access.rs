@@ -1,13 +1,19 @@
 //! Access control: decides which callers the API serves.
 
+use std::fmt;
 use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::Arc;
 
 use axum::Router;
+use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::uri::Authority;
-use axum::http::{StatusCode, Version, header};
+use axum::http::{HeaderMap, StatusCode, Version, header};
 use axum::middleware::{self, Next};
 use axum::response::Response;
+use futures_lite::{StreamExt, future, stream};
+use tokio::sync::watch;
 
 use super::Problem;
 use super::api::ClusterApi;
@@ -29,16 +35,58 @@ pub(super) struct Access {
     /// Without a token, serves only requests whose `Host` is a loopback name. This blocks DNS rebinding, in which a
     /// foreign site resolves its own name to 127.0.0.1 to reach the API through the user's browser.
     pub(super) is_loopback_only: bool,
-    pub(super) token: Option<Token>,
-    pub(super) read_token: Option<Token>,
+    pub(super) tokens: watch::Sender<AcceptedTokens>,
+    pub(super) source: Option<Arc<dyn TokenSource>>,
+}
+
+/// The valid tokens of each kind, the newest last. There are two while one replaces the other.
+#[derive(Clone, Debug, Default)]
+pub struct AcceptedTokens {
+    /// Those that allow everything.
+    pub full: Vec<Token>,
+    /// Those that can only read.
+    pub read_only: Vec<Token>,
+}
+
+/// Changes the API's tokens while it runs.
+pub trait TokenSource: fmt::Debug + Send + Sync + 'static {
+    /// Returns the channel in which it keeps the tokens.
+    fn tokens(&self) -> watch::Sender<AcceptedTokens>;
+
+    /// Looks for new tokens, because a request has an unknown one. Anybody can cause this call.
+    fn refresh(self: Arc<Self>) -> Pin<Box<dyn Future<Output = ()> + Send>>;
+}
+
+impl AcceptedTokens {
+    fn is_shown(&self, headers: &HeaderMap) -> bool {
+        shown(&self.full, headers).max(shown(&self.read_only, headers)) == Some(true)
+    }
+
+    fn is_proved(&self, name: &str, headers: &HeaderMap) -> bool {
+        self.full.iter().any(|token| token.is_proved(name, headers))
+    }
+}
+
+/// Returns whether the request's bearer token is one of these, or `None` if there is nothing to compare.
+fn shown(tokens: &[Token], headers: &HeaderMap) -> Option<bool> {
+    tokens.iter().filter_map(|token| token.is_shown(headers)).max()
 }
 
 /// Middleware that rejects unauthorized or malformed requests, and writes to a read-only API.
 pub(super) async fn guard(State(api): State<ClusterApi>, request: Request, next: Next) -> Result<Response, Problem> {
     let access = &api.access;
-    let needs_token = access.token.is_some() || access.read_token.is_some();
+    let name = api.cluster.name();
+    let mut tokens = access.tokens.borrow().clone();
+    if let Some(source) = &access.source
+        && has_unknown_token(name, &tokens, &request)
+    {
+        Arc::clone(source).refresh().await;
+        tokens = access.tokens.borrow().clone();
+    }
+
+    let needs_token = !tokens.full.is_empty() || !tokens.read_only.is_empty();
     if needs_token {
-        authorized(api.cluster.id().name(), access, &request)?;
+        authorized(name, &tokens, &request)?;
     }
     well_formed(&request)?;
     if access.is_loopback_only && !needs_token {
@@ -47,7 +95,7 @@ pub(super) async fn guard(State(api): State<ClusterApi>, request: Request, next:
 
     // A browser never adds the token by itself, so a request that has it is not forged. Its `Origin` may differ from
     // its `Host`, which proxies rewrite.
-    let has_token = access.token.as_ref().is_some_and(|token| token.is_shown(request.headers()) == Some(true));
+    let has_token = shown(&tokens.full, request.headers()) == Some(true);
     if !has_token {
         own_origin(&request)?;
     }
@@ -58,7 +106,36 @@ pub(super) async fn guard(State(api): State<ClusterApi>, request: Request, next:
             "this API is read-only; the service that contains the node can allow changes with ApiBuilder::writable";
         return Err(Problem::new(StatusCode::FORBIDDEN, "read-only", detail));
     }
-    Ok(next.run(request).await)
+
+    if access.source.is_none() {
+        return Ok(next.run(request).await);
+    }
+    let headers = request.headers().clone();
+    Ok(until_revoked(next.run(request).await, access.tokens.subscribe(), headers))
+}
+
+fn has_unknown_token(name: &str, tokens: &AcceptedTokens, request: &Request) -> bool {
+    let headers = request.headers();
+    headers.contains_key(header::AUTHORIZATION)
+        && !(OPEN.contains(&request.uri().path()) || tokens.is_shown(headers) || tokens.is_proved(name, headers))
+}
+
+/// Makes an event stream end once the token in the request's `headers` is no longer valid.
+fn until_revoked(response: Response, mut tokens: watch::Receiver<AcceptedTokens>, headers: HeaderMap) -> Response {
+    if response.headers().get(header::CONTENT_TYPE).is_none_or(|kind| kind != "text/event-stream") {
+        return response;
+    }
+
+    let revoked = Box::pin(async move {
+        let _ = tokens.wait_for(|tokens| !tokens.is_shown(&headers)).await;
+        None
+    });
+    response.map(|body| {
+        Body::from_stream(stream::unfold((revoked, body.into_data_stream()), |(mut revoked, mut chunks)| async {
+            let chunk = future::or(&mut revoked, chunks.next()).await?;
+            Some((chunk, (revoked, chunks)))
+        }))
+    })
 }
 
 /// Restricts `router` to requests whose `Host` is a loopback name.
@@ -70,13 +147,12 @@ pub fn for_this_machine(router: Router) -> Router {
     }))
 }
 
-fn authorized(name: &str, access: &Access, request: &Request) -> Result<(), Problem> {
+fn authorized(name: &str, tokens: &AcceptedTokens, request: &Request) -> Result<(), Problem> {
     let unauthorized = |code, detail: &str| {
         Problem::new(StatusCode::UNAUTHORIZED, code, detail).header("www-authenticate", r#"Bearer realm="tidings""#)
     };
     let path = request.uri().path();
-    let shown = |token: &Option<Token>| token.as_ref()?.is_shown(request.headers());
-    let (full, read_only) = (shown(&access.token), shown(&access.read_token));
+    let (full, read_only) = (shown(&tokens.full, request.headers()), shown(&tokens.read_only, request.headers()));
 
     if full != Some(true) && read_only == Some(true) && (!request.method().is_safe() || path == MESSAGES) {
         let detail = "this token can only read; changes and messages need the other token";
@@ -86,7 +162,7 @@ fn authorized(name: &str, access: &Access, request: &Request) -> Result<(), Prob
     match full.max(read_only) {
         Some(true) => Ok(()),
         _ if OPEN.contains(&path) => Ok(()),
-        _ if path == FOR_AGENTS && access.token.iter().any(|token| token.is_proved(name, request.headers())) => Ok(()),
+        _ if path == FOR_AGENTS && tokens.is_proved(name, request.headers()) => Ok(()),
         Some(false) => Err(unauthorized("wrong-token", "the token is wrong; ask the operator of this agent")),
         None => Err(unauthorized(
             "missing-token",

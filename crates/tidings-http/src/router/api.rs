@@ -90,7 +90,7 @@ impl ClusterApi {
             metrics,
             diagnostics,
             large: LargeAnswers::default(),
-            views: Views::new(access.token.clone()),
+            views: Views::default(),
             groups: GroupCache::start(),
             catalogue,
             inbox,

@@ -9,7 +9,7 @@ use axum::middleware::from_fn_with_state;
 use tidings_driver::Runtime;
 use tidings_tokio::{Cluster, SharedMap, WriteError};
 
-use super::access::{self, Access};
+use super::access::{self, Access, TokenSource};
 use super::api::{ClusterApi, OnLeave, OnReload};
 use super::diagnostics::Diagnostics;
 use super::page::{self, PageNode};
@@ -159,15 +159,15 @@ impl ApiBuilder {
 
     /// Requires the header `Authorization: Bearer TOKEN`. The web UI's document, the health checks and the OpenAPI
     /// document stay public.
-    pub fn token(mut self, token: Token) -> ApiBuilder {
-        self.access.token = Some(token);
+    pub fn token(self, token: Token) -> ApiBuilder {
+        self.access.tokens.send_modify(|tokens| tokens.full = vec![token]);
         self
     }
 
     /// Accepts a second token, which can only read, as for Prometheus. Its changes get the status 403, and so does
     /// `/v1/messages`, which takes messages from other listeners. If this is the only token, nobody can write.
-    pub fn read_token(mut self, token: Token) -> ApiBuilder {
-        self.access.read_token = Some(token);
+    pub fn read_token(self, token: Token) -> ApiBuilder {
+        self.access.tokens.send_modify(|tokens| tokens.read_only = vec![token]);
         self
     }
 
@@ -250,6 +250,14 @@ impl ApiBuilder {
         F: Future<Output = Result<serde_json::Value, String>> + Send + 'static,
     {
         self.on_reload = Some(Box::new(move |request| Box::pin(reload(request))));
+        self
+    }
+
+    /// Takes the tokens from the agent, which can replace them.
+    #[doc(hidden)]
+    pub fn token_source(mut self, source: Arc<dyn TokenSource>) -> ApiBuilder {
+        self.access.tokens = source.tokens();
+        self.access.source = Some(source);
         self
     }
 

@@ -5,6 +5,7 @@
 //!
 //! Protocol: `agent-report`.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use tidings_tokio::core::{AGENT_KEY, MAX_AGENT_REPORT_BYTES};
@@ -12,6 +13,9 @@ use tidings_tokio::{Member, Outcome};
 
 /// The most peers that a report names for one kind of trouble.
 pub const MAX_NAMED: usize = 3;
+
+/// The codes of the notices about its own host that an agent passes on.
+pub const LOCAL_TROUBLES: [&str; 3] = ["data-dir-failing", "data-dir-slow", "reload-failed"];
 
 /// The maximum length of a version, a run or a host.
 const MAX_TOKEN_BYTES: usize = 64;
@@ -47,6 +51,8 @@ pub struct Report {
     pub isolated: Option<Incident>,
     /// The last time that its process stood still.
     pub paused: Option<Incident>,
+    /// Those of [`LOCAL_TROUBLES`] that it has, and when each began.
+    pub local: BTreeMap<&'static str, u64>,
 }
 
 /// The peers with which an agent has one kind of trouble.
@@ -104,7 +110,7 @@ impl Report {
                 "wrong-key" => report.wrong_key = Peers::parse(value),
                 "isolated" => report.isolated = Incident::parse(value),
                 "paused" => report.paused = Incident::parse(value),
-                _ => {}
+                _ => report.local.extend(LOCAL_TROUBLES.into_iter().find(|code| *code == name).zip(value.parse().ok())),
             }
         }
         report
@@ -130,7 +136,8 @@ impl Report {
         ];
 
         let fields = fields.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", value?)));
-        fields.collect::<Vec<_>>().join(" ")
+        let local = self.local.iter().map(|(code, since)| format!("{code}={since}"));
+        fields.chain(local).collect::<Vec<_>>().join(" ")
     }
 }
 
@@ -201,7 +208,7 @@ mod tests {
     fn report_keeps_its_published_text() {
         let text = "software=0.1.0 udp=off unreachable=1800000000,3f2a9c1/timed-out/heard,00000ab/refused,* \
                     no-udp=1800000001,3f2a9c1 wrong-key=1800000002,10.0.0.7,fd00::7 isolated=1800000003,12,2 \
-                    paused=1800000004,5,1";
+                    paused=1800000004,5,1 reload-failed=1800000005";
         let report = Report::parse(text);
         assert_eq!(report.encode(), text);
 
@@ -226,6 +233,7 @@ mod tests {
             wrong_key: peers("fd00:1111:2222:3333:4444:5555:6666:7777", None),
             isolated: incident,
             paused: incident,
+            local: BTreeMap::new(),
         };
 
         let read = Report::parse(&report.encode());
@@ -233,6 +241,9 @@ mod tests {
         for peers in [read.unreachable, read.no_udp, read.wrong_key].map(Option::unwrap) {
             assert_eq!((peers.named.len(), peers.has_more), (1, true));
         }
+
+        let report = Report { local: LOCAL_TROUBLES.map(|code| (code, 1_800_000_000)).into(), ..report };
+        assert_eq!(Report::parse(&report.encode()).local, report.local);
     }
 
     #[test]

@@ -86,6 +86,13 @@ fn split(value: &HeaderValue) -> Option<(&[u8], &[u8])> {
     Some((&value[..space], &value[space..]))
 }
 
+/// Compares in constant time.
+impl PartialEq for Token {
+    fn eq(&self, other: &Token) -> bool {
+        self.0.ct_eq(&other.0).into()
+    }
+}
+
 /// Hides the secret.
 impl fmt::Debug for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -8,8 +8,9 @@ use std::time::Duration;
 use tidings_tokio::core::AGENT_KEY;
 use tidings_tokio::{Member, Snapshot};
 
-use super::report::{Incident, Report};
+use super::report::{Incident, LOCAL_TROUBLES, Report};
 use super::warnings::Warning;
+use crate::checks::FAILING_PREFIX;
 
 /// The most sentences for one kind of trouble.
 const MAX_SENTENCES: usize = 3;
@@ -17,17 +18,23 @@ const MAX_SENTENCES: usize = 3;
 /// The most names in a list.
 const MAX_NAMES: usize = 3;
 
+/// By how many seconds two agents' accounts of the same incident may differ.
+const INCIDENT_TOLERANCE: u64 = 10;
+
 /// A live member and its report.
 type Reporter<'a> = (&'a Member, Report);
 
 /// Returns the trouble that live members report. `now` is in Unix seconds.
 pub(super) fn reported(snapshot: &Snapshot, now: u64) -> Vec<Warning> {
-    let reporters: Vec<Reporter<'_>> = snapshot.live().map(|member| (member, Report::of(member))).collect();
+    let mut reporters: Vec<Reporter<'_>> = snapshot.live().map(|member| (member, Report::of(member))).collect();
+    drop_explained_isolations(&mut reporters);
 
     let kinds = [
         wrong_keys(snapshot, &reporters, now),
         links::unreachable(&reporters, now),
         links::without_udp(&reporters, now),
+        local_troubles(snapshot, &reporters, now),
+        failing_checks(snapshot),
         incidents(snapshot, &reporters, now, &ISOLATED),
         incidents(snapshot, &reporters, now, &PAUSED),
     ];
@@ -76,6 +83,59 @@ fn wrong_keys(snapshot: &Snapshot, reporters: &[Reporter<'_>], now: u64) -> Vec<
         )
     });
     warnings.collect()
+}
+
+/// Returns a warning for each kind of trouble that other agents have with their hosts. This one's has its own notices.
+fn local_troubles(snapshot: &Snapshot, reporters: &[Reporter<'_>], now: u64) -> Vec<Warning> {
+    const WORDING: [(&str, &str, &str); LOCAL_TROUBLES.len()] = [
+        ("member-data-dir-failing", "data_dir cannot be written", "free some space there, or repair the disk"),
+        ("member-data-dir-slow", "data_dir is slow", "find what keeps that disk busy"),
+        ("member-reload-failed", "the last reload failed", "'tidings members' on that host shows the cause"),
+    ];
+
+    let warnings = LOCAL_TROUBLES.into_iter().zip(WORDING).filter_map(|(trouble, (code, what, advice))| {
+        let others = reporters.iter().filter(|(member, _)| member.id != snapshot.self_id);
+        let (members, began): (Vec<&Member>, Vec<u64>) =
+            others.filter_map(|(member, report)| Some((*member, *report.local.get(trouble)?))).unzip();
+        let lasted = elapsed(began.into_iter().min()?, now);
+        Some(Warning::new(code, format!("{what} at {}", names(&members, false)), lasted, advice))
+    });
+    warnings.collect()
+}
+
+/// Returns a warning for each check that fails somewhere, with the time for which this node has known its reason.
+fn failing_checks(snapshot: &Snapshot) -> Vec<Warning> {
+    let mut checks: BTreeMap<&str, (Duration, Vec<&Member>)> = BTreeMap::new();
+    for member in snapshot.live() {
+        for (key, reason) in member.state.iter_prefix(FAILING_PREFIX) {
+            let (longest, members) = checks.entry(&key[FAILING_PREFIX.len()..]).or_default();
+            *longest = snapshot.at.saturating_duration_since(reason.changed_at).max(*longest);
+            members.push(member);
+        }
+    }
+
+    let warnings = checks.into_iter().map(|(key, (longest, members))| {
+        let text = format!("the check {key:.200} fails at {}", names(&members, false));
+        Warning::new("check-failing", text, longest, "look at the service there; the list of members has the reason")
+    });
+    warnings.collect()
+}
+
+/// An agent also hears nobody while most others are paused, as when one of two is. Its own link is then not at fault.
+fn drop_explained_isolations(reporters: &mut [Reporter<'_>]) {
+    let pauses: Vec<Incident> = reporters.iter().filter_map(|(_, report)| report.paused).collect();
+    let others = reporters.len().saturating_sub(1);
+    let began = |incident: &Incident| incident.ended.saturating_sub(incident.seconds);
+
+    for (_, report) in reporters {
+        report.isolated.take_if(|isolated| {
+            let covering = pauses.iter().filter(|pause| {
+                began(pause).saturating_sub(began(isolated)) <= INCIDENT_TOLERANCE
+                    && isolated.ended.saturating_sub(pause.ended) <= INCIDENT_TOLERANCE
+            });
+            2 * covering.count() > others
+        });
+    }
 }
 
 /// A kind of incident, and the words for it.

@@ -69,17 +69,35 @@ impl View {
             }
             Liveness::Left => Some("said goodbye".to_string()),
             Liveness::Suspect | Liveness::Dead => Some(match (failure, teller) {
-                // Scripts match the outcome of this agent's own dial, so the outcome must come first.
-                (Some(failure), _) if port_refuses && failure.outcome == Outcome::Refused => {
-                    format!("{}: no process", failure.outcome)
-                }
+                (Some(failure), _) => why_silent(failure.outcome, port_refuses),
                 (None, Some(teller)) if port_refuses => {
                     format!("its port refuses connections, reported by {}", teller.name())
                 }
-                (Some(failure), _) => failure.outcome.to_string(),
                 (None, Some(teller)) => format!("silent, reported by {}", teller.name()),
                 (None, None) => "silent".to_string(),
             }),
         }
+    }
+}
+
+/// Explains the failed dial to a suspect or dead member. Scripts match the outcome, so it must come first.
+fn why_silent(outcome: Outcome, port_refuses: bool) -> String {
+    match outcome {
+        Outcome::Refused if port_refuses => format!("{outcome}: no process"),
+        // On a local network, the system reports this when a host no longer answers ARP.
+        Outcome::Unreachable => format!("{outcome}: host down, or no route"),
+        _ => outcome.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unplugged_host_is_not_blamed_on_the_network_alone() {
+        assert_eq!(why_silent(Outcome::Unreachable, false), "network unreachable: host down, or no route");
+        assert_eq!(why_silent(Outcome::Refused, true), "connection refused: no process");
+        assert_eq!(why_silent(Outcome::Refused, false), "connection refused");
     }
 }

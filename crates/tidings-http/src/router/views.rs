@@ -80,18 +80,10 @@ struct AskedJson {
     problem: Option<String>,
 }
 
-/// The cached comparison, and the token for querying other agents.
-#[derive(Debug)]
+/// The cached comparison.
+#[derive(Debug, Default)]
 pub(crate) struct Views {
-    token: Option<Arc<Token>>,
     last: Mutex<Option<(Instant, ViewsJson)>>,
-}
-
-impl Views {
-    /// Creates an empty cache. `token` is this agent's token, which the other agents must share.
-    pub(crate) fn new(token: Option<Token>) -> Views {
-        Views { token: token.map(Arc::new), last: Mutex::new(None) }
-    }
 }
 
 /// Returns this agent's view, for other agents that compare views.
@@ -105,7 +97,8 @@ pub(crate) async fn views(State(api): State<ClusterApi>) -> Response {
     if let Some((_, views)) = last.as_ref().filter(|(at, _)| at.elapsed() < KEPT) {
         return Json(views).into_response();
     }
-    let views = ask_all(&api.cluster, api.runtime, api.views.token.as_ref()).await;
+    let token = api.access.tokens.borrow().full.last().cloned();
+    let views = ask_all(&api.cluster, api.runtime, token.as_ref()).await;
     let (_, views) = last.insert((Instant::now(), views));
     Json(&*views).into_response()
 }
@@ -123,7 +116,7 @@ fn seen(snapshot: &Snapshot) -> Seen {
     Seen { by: snapshot.self_id.name().to_owned(), members: members.collect() }
 }
 
-async fn ask_all(cluster: &Cluster, runtime: NodeRuntime, token: Option<&Arc<Token>>) -> ViewsJson {
+async fn ask_all(cluster: &Cluster, runtime: NodeRuntime, token: Option<&Token>) -> ViewsJson {
     let snapshot = cluster.snapshot();
     let config = cluster.config();
     let rules: Arc<[_]> = config.dial_allowed.into();
@@ -132,7 +125,7 @@ async fn ask_all(cluster: &Cluster, runtime: NodeRuntime, token: Option<&Arc<Tok
     for target in targets.clone() {
         let (rules, token) = (Arc::clone(&rules), token.cloned());
         asking.spawn(async move {
-            let answer = ask::ask(runtime, &target, &rules, token.as_deref()).await;
+            let answer = ask::ask(runtime, &target, &rules, token.as_ref()).await;
             (target.name, answer)
         });
     }

@@ -20,7 +20,7 @@ const SILENT_AFTER: u32 = 3;
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Warning {
     /// A stable, machine-readable identifier.
-    pub(crate) code: &'static str,
+    pub code: &'static str,
     /// The problem and its cause, as a sentence without a full stop.
     pub text: String,
     /// Seconds for which the problem has lasted. Null if unknown.

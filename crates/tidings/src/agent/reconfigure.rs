@@ -13,17 +13,15 @@ use tracing_subscriber::EnvFilter;
 use super::config::{AgentArgs, ConfigError, Environment, Loaded, Settings, environment};
 use super::log::{self, FilterHandle};
 use super::monitor::{Monitor, Prepared};
+use super::reload::ReloadFailures;
 use super::writer::Writer;
 use super::{AgentError, Tokens, reload, start};
-use crate::words;
 
 /// Where the settings come from, and which are in force.
 pub(super) struct Configuration {
     args: AgentArgs,
     environment: Environment,
     in_force: Loaded,
-    /// What the token files held at the start. The API keeps those tokens until a restart.
-    token_files: BTreeMap<&'static str, String>,
 }
 
 /// The parts of the agent that take new settings while it runs.
@@ -34,6 +32,8 @@ pub(super) struct Reconfigurer {
     pub(super) monitor: Arc<Monitor>,
     pub(super) writer: Arc<Writer>,
     pub(super) log_filter: FilterHandle,
+    pub(super) tokens: Option<Arc<Tokens>>,
+    pub(super) failures: Arc<ReloadFailures>,
 }
 
 /// Valid new settings, and how they differ from those in force.
@@ -48,8 +48,7 @@ struct Plan {
 
 impl Configuration {
     pub(super) fn new(args: &AgentArgs, environment: &Environment, loaded: &Loaded) -> Configuration {
-        let token_files = token_files(loaded);
-        Configuration { args: args.clone(), environment: environment.clone(), in_force: loaded.clone(), token_files }
+        Configuration { args: args.clone(), environment: environment.clone(), in_force: loaded.clone() }
     }
 
     /// Reads and validates the settings. Changes nothing.
@@ -79,8 +78,7 @@ impl Configuration {
         let others = old.differences(&next.settings).filter(|name| !["checks", "key_values"].contains(name));
         changes.extend(others.map(str::to_owned));
 
-        let mut needs_restart = differing(&self.token_files, &token_files(&read));
-        needs_restart.extend(next.settings.differences(new));
+        let needs_restart = next.settings.differences(new).collect();
         Ok(Plan { next, checks, log_filter, changes, needs_restart })
     }
 }
@@ -102,14 +100,32 @@ impl Reconfigurer {
         answer
     }
 
+    fn plan(&self, configuration: &Configuration) -> Result<Plan, AgentError> {
+        let mut plan = configuration.plan(&self.monitor.checks())?;
+        plan.changes.extend(self.tokens.iter().flat_map(|tokens| tokens.read_again()).map(str::to_owned));
+        Ok(plan)
+    }
+
     fn reload_all(&self, configuration: &mut Configuration, is_forced: bool) -> Result<Value, String> {
+        let answer = self.failures.settings.observe(self.reload_settings(configuration))?;
+        self.failures
+            .credentials
+            .observe(reload::credentials(&self.cluster, is_forced))
+            .map_err(|cause| format!("the settings were applied, but {cause}"))?;
+        Ok(answer)
+    }
+
+    fn reload_settings(&self, configuration: &mut Configuration) -> Result<Value, String> {
         let refuse = |error| {
             let cause = describe(error);
             error!("{cause}; the agent keeps its current settings");
             format!("the agent keeps its current settings: {cause}")
         };
-        let plan = configuration.plan(&self.monitor.checks()).map_err(refuse)?;
+        let plan = self.plan(configuration).map_err(refuse)?;
         self.replace_keys(&configuration.in_force.settings, &plan).map_err(refuse)?;
+        if let Some(tokens) = &self.tokens {
+            tokens.revoke_old();
+        }
 
         let Plan { next, log_filter, changes, needs_restart, .. } = plan;
         let previous = std::mem::replace(&mut configuration.in_force, next).settings;
@@ -125,8 +141,6 @@ impl Reconfigurer {
             warn!(settings = ?needs_restart, "changed settings need a restart");
         }
 
-        reload::credentials(&self.cluster, is_forced)
-            .map_err(|cause| format!("the settings were applied, but {cause}"))?;
         Ok(json!({"applied": changes, "needs_restart": needs_restart, "warnings": doubts}))
     }
 
@@ -162,10 +176,10 @@ impl Reconfigurer {
 
     /// Whatever is wrong with the settings, this succeeds if the credentials were reloaded.
     fn reload_credentials(&self, configuration: &Configuration, is_forced: bool) -> Result<Value, String> {
-        let has_credentials = reload::credentials(&self.cluster, is_forced)?;
+        let has_credentials = self.failures.credentials.observe(reload::credentials(&self.cluster, is_forced))?;
 
         let mut warnings = Vec::new();
-        match configuration.plan(&self.monitor.checks()) {
+        match self.plan(configuration) {
             Ok(Plan { changes, needs_restart, .. }) => {
                 if !changes.is_empty() {
                     warnings.push(format!("not applied without --settings: {}", changes.join(", ")));
@@ -202,9 +216,4 @@ fn pairs(settings: &Settings) -> BTreeMap<&str, &str> {
 /// Returns the keys that were added, changed or removed.
 fn differing<'a, T: PartialEq>(old: &BTreeMap<&'a str, T>, new: &BTreeMap<&'a str, T>) -> BTreeSet<&'a str> {
     old.keys().chain(new.keys()).copied().filter(|key| old.get(key) != new.get(key)).collect()
-}
-
-fn token_files(loaded: &Loaded) -> BTreeMap<&'static str, String> {
-    let files = loaded.named_files().into_iter().filter(|(name, path)| name.starts_with("http.") && path.is_file());
-    files.filter_map(|(name, path)| Some((name, words::read(&path).ok()?))).collect()
 }

@@ -1,12 +1,16 @@
 //! Reads the TLS files or the key file again, on SIGHUP and on request. Without either, the signal ends the process, as
 //! usual when a terminal closes.
 
+mod failures;
+
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 
 use tidings_tokio::Cluster;
 use tracing::{error, info};
 
+pub(super) use self::failures::ReloadFailures;
 use super::Settings;
 
 /// Reloads the key file or the TLS files and logs the outcome. On error, the node keeps its current credentials.
@@ -71,16 +75,17 @@ pub(super) fn on_hangup(settings: &Settings) -> io::Result<Option<HangupTask>> {
         return Ok(None);
     }
     let mut hangup = signal(SignalKind::hangup())?;
-    let task = |cluster: Cluster| async move {
+    let task = |cluster: Cluster, failures: Arc<ReloadFailures>| async move {
         while hangup.recv().await.is_some() {
             service::reloading();
-            let cluster = cluster.clone();
+            let (cluster, failures) = (cluster.clone(), Arc::clone(&failures));
             // `credentials` logs its own outcome.
-            let _ = tokio::task::spawn_blocking(move || credentials(&cluster, false)).await;
+            let _ =
+                tokio::task::spawn_blocking(move || failures.credentials.observe(credentials(&cluster, false))).await;
             service::ready();
         }
     };
-    Ok(Some(Box::new(|cluster| Box::pin(task(cluster)))))
+    Ok(Some(Box::new(|cluster, failures| Box::pin(task(cluster, failures)))))
 }
 
 #[cfg(not(all(unix, any(feature = "key", feature = "tls"))))]
@@ -88,4 +93,4 @@ pub(super) fn on_hangup(_: &Settings) -> io::Result<Option<HangupTask>> {
     Ok(None)
 }
 
-type HangupTask = Box<dyn FnOnce(Cluster) -> Pin<Box<dyn Future<Output = ()> + Send>>>;
+type HangupTask = Box<dyn FnOnce(Cluster, Arc<ReloadFailures>) -> Pin<Box<dyn Future<Output = ()> + Send>>>;

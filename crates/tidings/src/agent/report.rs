@@ -8,9 +8,12 @@ mod incidents;
 mod links;
 mod witnesses;
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use tidings_http::internal::report::Report;
+use tidings_http::internal::Diagnostics;
+use tidings_http::internal::report::{LOCAL_TROUBLES, Report};
 use tidings_tokio::core::Instant;
 use tidings_tokio::{Cluster, Dialect};
 use tokio::time::sleep;
@@ -50,12 +53,12 @@ impl Now {
     }
 }
 
-/// Keeps the agent's report up to date.
-pub(super) async fn publish(cluster: Cluster) {
+/// Keeps the agent's report up to date. It includes the trouble of `parts`.
+pub(super) async fn publish(cluster: Cluster, parts: Vec<Arc<dyn Diagnostics>>) {
     let mut reporter = Reporter::new(cluster);
     loop {
         sleep(TICK).await;
-        reporter.tick();
+        reporter.tick(&parts);
     }
 }
 
@@ -66,6 +69,7 @@ struct Reporter {
     joined_at: Option<Instant>,
     links: Links,
     incidents: Incidents,
+    local: BTreeMap<&'static str, u64>,
     damper: Damper,
     next_scan: Instant,
     /// The last report that was written, or that found no room. It is not tried again, since making room for the user's
@@ -82,6 +86,7 @@ impl Reporter {
             joined_at: None,
             links: Links::default(),
             incidents: Incidents::new(now, round),
+            local: BTreeMap::new(),
             damper: Damper::new(cluster.run()),
             next_scan: now,
             written: None,
@@ -89,11 +94,14 @@ impl Reporter {
         }
     }
 
-    fn tick(&mut self) {
+    fn tick(&mut self, parts: &[Arc<dyn Diagnostics>]) {
         let now = Now::of(&self.cluster);
         let stats = self.cluster.stats();
         self.incidents.tick(now, &self.cluster, &stats);
         self.links.tick(now, &self.cluster, &stats);
+
+        let notices = parts.iter().flat_map(|part| part.notices()).filter(|it| LOCAL_TROUBLES.contains(&it.code));
+        self.local = notices.map(|it| (it.code, *self.local.get(it.code).unwrap_or(&now.unix))).collect();
 
         if self.joined_at.is_none() && self.cluster.is_synced() && self.cluster.live_nodes().len() > 1 {
             self.joined_at = Some(now.instant);
@@ -113,6 +121,7 @@ impl Reporter {
             is_tcp_only: !self.cluster.uses_datagrams(),
             isolated: self.incidents.isolated,
             paused: self.incidents.paused,
+            local: self.local.clone(),
             ..Report::default()
         }
     }

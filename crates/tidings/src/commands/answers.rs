@@ -31,6 +31,8 @@ pub(crate) struct Member<K> {
     pub(crate) state: String,
     /// `None` unless the request has a hold.
     pub(crate) held: Option<bool>,
+    #[serde(default)]
+    pub(crate) drained: bool,
     /// Seconds since the member entered its current state.
     pub(crate) since: f64,
     /// The reason for the member's state, or a warning about a live member.

@@ -140,6 +140,18 @@ impl<K> Member<K> {
         has_state && having.iter().all(|condition| condition.holds(self.values.get(&condition.key).map(String::as_str)))
     }
 
+    /// Returns the text of the column WHY.
+    fn explanation(&self) -> Option<String> {
+        const BUSY: &str = "CPU-starved";
+        let busy_for = lasting(self.busy_for);
+        let why = self.why.as_ref().map(|why| match why.split_once(BUSY) {
+            Some((before, checks)) => format!("{before}{BUSY}{busy_for}{checks}"),
+            None => format!("{why}{busy_for}"),
+        });
+        let drained = self.drained.then(|| "drained".to_owned());
+        why.into_iter().chain(drained).reduce(|why, drained| format!("{why}; {drained}"))
+    }
+
     fn trouble(&self) -> Trouble {
         match &*self.state {
             "dead" => Trouble::Dead,
@@ -178,7 +190,7 @@ fn time(seconds: f64) -> String {
 }
 
 fn member_table(members: &[&Member<u64>], args: &MembersArgs) -> Table {
-    let has_why = members.iter().any(|member| member.why.is_some());
+    let has_why = members.iter().any(|member| member.explanation().is_some());
     let mut columns = vec![text("NODE"), text("STATE"), number("FOR")];
     columns.extend(has_why.then(|| text("WHY")));
     columns.extend(args.show.iter().map(|key| text(key)));
@@ -189,7 +201,7 @@ fn member_table(members: &[&Member<u64>], args: &MembersArgs) -> Table {
     let mut table = Table::new(columns);
     for member in members {
         let since = time(member.since);
-        let why = member.why.clone().map(|why| why + &lasting(member.busy_for));
+        let why = member.explanation();
         let mut cells = vec![&*member.name, &*member.state, &*since];
         cells.extend(has_why.then(|| why.as_deref().unwrap_or(NOTHING)));
         cells.extend(args.show.iter().map(|key| member.values.get(key).map_or(NOTHING, String::as_str)));

@@ -19,6 +19,7 @@ mod process;
 mod reload;
 mod renewal;
 mod replication;
+mod rotation;
 mod secrets;
 mod service;
 mod services;
@@ -29,6 +30,7 @@ pub(crate) mod specification;
 mod stream;
 mod tls;
 mod token;
+mod trouble;
 mod views;
 
 use rustix::process::Signal;

@@ -105,3 +105,31 @@ fn many_reports_give_few_sentences() {
     assert_eq!(texts.len(), MAX_SENTENCES);
     assert!(texts[2].ends_with("ago; and 47 more like this"), "{texts:?}");
 }
+
+#[test]
+fn agent_whose_peers_were_paused_is_not_blamed() {
+    let (isolated, paused) = ("isolated=1799999992,22,1", "paused=1799999990,20,1");
+    let is_blamed = |reports: &[&str]| texts(&cluster(reports)).iter().any(|text| text.contains("h1 was cut off"));
+
+    assert!(!is_blamed(&[isolated, paused]) && !is_blamed(&[isolated, paused, paused, ""]));
+    assert!(is_blamed(&[isolated, paused, ""]) && is_blamed(&[isolated]));
+    assert!(is_blamed(&[isolated, "paused=1799999900,20,1"]) && is_blamed(&[isolated, "paused=1799999990,3,1"]));
+}
+
+#[test]
+fn local_trouble_of_other_hosts_is_named() {
+    let snapshot =
+        cluster(&["data-dir-failing=1", "data-dir-slow=1799999990 reload-failed=1", "data-dir-slow=1799999940"]);
+    assert_eq!(texts(&snapshot), ["data_dir is slow at h2 and h3", "the last reload failed at h2"]);
+    assert_eq!(reported(&snapshot, NOW)[0].since, Some(60.0));
+}
+
+#[test]
+fn failing_check_has_its_own_age() {
+    let id = NodeId::new("h1", 1, Address::new("10.0.0.1", 7000));
+    let mut node = Node::new(Config::new(id), Instant::ZERO, [7; 32]).unwrap();
+    node.set(Instant::from_secs(100), "agent.failing.web", "status 500", tidings_tokio::Lifetime::Forever).unwrap();
+
+    let [warning] = &reported(&node.snapshot(Instant::from_secs(107)), NOW)[..] else { panic!("not one warning") };
+    assert_eq!((&*warning.text, warning.since), ("the check web fails at h1", Some(7.0)));
+}

@@ -183,17 +183,6 @@ fn invalid_settings_change_nothing() {
     is_refused("not a regular file");
 }
 
-#[test]
-fn new_token_in_the_same_file_needs_a_restart() {
-    let etc = Etc::new("");
-    etc.write("token", "the-token-of-the-start");
-    let mut agent = etc.agent(&["--http-token-file", &etc.path("token")]);
-    agent.token = Some("the-token-of-the-start".to_owned());
-
-    etc.write("token", "the-token-after-a-leak");
-    assert_eq!(agent.call("POST", "/v1/reload?settings=true", b"").json["needs_restart"], json!(["http.token_file"]));
-}
-
 #[cfg(feature = "data-dir")]
 #[test]
 fn restart_after_reloads_has_the_same_keys() {

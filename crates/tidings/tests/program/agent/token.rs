@@ -172,7 +172,7 @@ fn follow_outlives_a_change_of_the_token() {
         Running::start(&["follow", "k", "--api", &http, "--token-file", file.path(), "--", "cut", "-f3"]);
     assert_eq!(follower.next_line(), "1");
 
-    // The agent wants the old token until its restart.
+    // The agent still accepts the old token.
     fs::write(file.path(), OTHER_TOKEN).unwrap();
     agent.token = Some(TOKEN.into());
     agent.set("k", "2");

@@ -1,0 +1,77 @@
+//! Tests of replacing the API's tokens while the agent runs.
+
+use std::fs;
+use std::io::BufRead;
+
+use serde_json::{Value, json};
+use tempfile::NamedTempFile;
+
+use super::{Agent, head};
+use crate::support::eventually;
+
+const OLD: [&str; 2] = ["the-old-full-token", "the-old-read-token"];
+const NEW: [&str; 2] = ["the-new-full-token", "the-new-read-token"];
+
+fn start(cluster_id: &str) -> (Agent, [NamedTempFile; 2]) {
+    let files = OLD.map(|_| NamedTempFile::new().unwrap());
+    write(&files, OLD);
+    let [full, read] = files.each_ref().map(|file| file.path().to_str().unwrap());
+    (
+        Agent::start("one", &["--cluster-id", cluster_id, "--http-token-file", full, "--http-read-token-file", read]),
+        files,
+    )
+}
+
+fn write(files: &[NamedTempFile; 2], tokens: [&str; 2]) {
+    files.iter().zip(tokens).for_each(|(file, token)| fs::write(file, token).unwrap());
+}
+
+/// Returns the status of a write, which is 403 for a token that can only read.
+fn drain(agent: &Agent, token: &str) -> u16 {
+    agent.call_with("PUT", "/v1/keys/mode", b"maintenance", &[("authorization", &format!("Bearer {token}"))]).status
+}
+
+fn reload(agent: &Agent, token: &str) -> Value {
+    agent.call_with("POST", "/v1/reload?settings=true", b"", &[("authorization", &format!("Bearer {token}"))]).json
+}
+
+#[test]
+fn new_tokens_work_at_once_and_old_ones_until_a_reload() {
+    let (agent, files) = start("rotation");
+    assert_eq!(drain(&agent, NEW[0]), 401);
+
+    write(&files, NEW);
+    assert_eq!([NEW, OLD].map(|tokens| tokens.map(|token| drain(&agent, token))), [[200, 403]; 2]);
+
+    let applied = ["http.token_file", "http.read_token_file"];
+    assert_eq!(reload(&agent, NEW[0]), json!({"applied": applied, "needs_restart": [], "warnings": []}));
+    assert_eq!([NEW, OLD].map(|tokens| tokens.map(|token| drain(&agent, token))), [[200, 403], [401, 401]]);
+}
+
+#[test]
+fn unusable_token_file_changes_nothing() {
+    let (agent, files) = start("unusable-token");
+    write(&files, [OLD[1], OLD[1]]);
+    assert_eq!([NEW[0], OLD[0], OLD[1]].map(|token| drain(&agent, token)), [401, 200, 403]);
+
+    write(&files, [NEW[0], ""]);
+    assert_eq!(reload(&agent, NEW[0])["code"], "not-reloaded");
+    drop(files);
+    assert_eq!([NEW[1], NEW[0], OLD[0], OLD[1]].map(|token| drain(&agent, token)), [401, 200, 200, 403]);
+}
+
+#[test]
+fn reload_ends_only_the_streams_of_the_old_token() {
+    let (agent, files) = start("revoked-stream");
+    let [mut kept, mut revoked] = OLD.map(|token| {
+        let mut stream = agent.send(&format!("GET /v1/events HTTP/1.0\r\nauthorization: Bearer {token}\r\n\r\n"));
+        assert_eq!(head(&mut stream).0, 200);
+        stream.lines().map(Result::unwrap)
+    });
+
+    write(&files, [OLD[0], NEW[1]]);
+    reload(&agent, OLD[0]);
+    drain(&agent, OLD[0]);
+    eventually("the write's event", || kept.next().unwrap().find("maintenance"));
+    assert_eq!(revoked.find(|line| line.contains("maintenance")), None);
+}

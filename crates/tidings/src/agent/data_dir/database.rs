@@ -109,7 +109,7 @@ pub(super) fn set_foreign_journal_aside(path: &Path) -> io::Result<()> {
     if journal::is_foreign(&journal, path).unwrap_or(false) {
         fs::rename(&journal, with_suffix(&journal, ".old"))?;
         let name = path.file_name().unwrap_or_default().display();
-        warn!("{name} was replaced after a crash; the journal of the former file is kept as {name}-journal.old");
+        warn!("{name} was replaced or cut short after a crash; its former journal is kept as {name}-journal.old");
     }
     Ok(())
 }

@@ -17,7 +17,7 @@ rust_for_systems=1.94.0
 # What a contributor runs before each change. It is a part of the gate, and needs only Rust with rustfmt and clippy.
 step_check() {
     step_format
-    step_tests
+    run cargo test --locked
     lint_workspace
 }
 
@@ -47,8 +47,24 @@ step_format() {
 # for both runs nothing twice.
 step_tests() {
     run cargo test --locked --no-run
-    run cargo test --locked "${workspace[@]}" --no-fail-fast -- --skip "$corpus_test"
-    run cargo test --locked --test mio
+    build
+    with_few_resources cargo test --locked "${workspace[@]}" --no-fail-fast -- --skip "$corpus_test"
+}
+
+# What `cargo test` leaves out: all conformance scenarios on each runtime, and the agent's flags, routes and limits. It
+# needs IPv6 on loopback, and a hard limit of 4,096 open files.
+step_matrix() {
+    local tests=(cargo test --locked "${workspace[@]}" --no-fail-fast)
+    run cargo build --locked "${workspace[@]}" --examples
+    (
+        ulimit -Sn 4096 || fail "the step matrix needs 4,096 open files; raise 'ulimit -Hn'"
+        # They wait most of the time.
+        run "${tests[@]}" --test 'on_*' --test mixed --test slow_tasks --test program -- --test-threads 8
+
+        # These assert "never" or "within", or flood an agent.
+        run "${tests[@]}" --test busy --test mio -- --test-threads 1
+        run "${tests[@]}" --test program -- --test-threads 1 --ignored --skip two_hundred_kills --skip agent::renewal
+    )
 }
 
 # The programs of the released commits, which other steps compare with. Built once, from the repository's history.
@@ -287,7 +303,7 @@ step_lowest() {
     for whole in "$copy"/crates/tidings*/Cargo.toml.whole; do
         mv "$whole" "${whole%.whole}"
     done
-    cp -r crates/suites/conformance "$copy/crates/suites"
+    cp -r crates/suites/{conformance,harness} "$copy/crates/suites"
     # Only an example needs it, and it needs a later futures-core.
     sed -i '/^axum = /d' "$copy/crates/tidings-tokio/Cargo.toml"
     # One more member asks for exactly these versions, so that the dependencies of the tests cannot raise them.
@@ -295,7 +311,7 @@ step_lowest() {
     touch "$pins/src/lib.rs"
     printf '[package]\nname = "pins"\nedition = "2024"\n[dependencies]\n%s\n' "$lowest" >"$pins/Cargo.toml"
 
-    CARGO_TARGET_DIR=$target run cargo test "${manifest[@]}" --all-features --no-fail-fast --lib --test conformance --test all ||
+    CARGO_TARGET_DIR=$target run cargo test "${manifest[@]}" --all-features --no-fail-fast --lib --test conformance --test all --test quick ||
         fail "the lowest version that a manifest allows does not work; mend the code, or raise the version there"
 }
 
@@ -514,7 +530,7 @@ step_runtimes() {
 
 # The tests that are too slow for `cargo test`: those that compile the core without std.
 step_no-std() {
-    run cargo test --locked "${workspace[@]}" --tests -- --ignored --skip two_hundred_kills --skip agent::renewal
+    run cargo test --locked "${workspace[@]}" --tests -- --ignored
 }
 
 step_corpus() {
@@ -578,6 +594,21 @@ step_oldest() {
 build() {
     run cargo build --locked "${workspace[@]}" --bins --tests
 }
+
+# Runs a command with the 256 open files of macOS. If the caller is root, the command also gets no privileges, and a
+# network that has only IPv4 loopback.
+with_few_resources() (
+    ulimit -n 256
+    if [[ $(id -u) != 0 ]]; then
+        run "$@"
+        return
+    fi
+    need_network_tools
+    run unshare --net bash -ec '
+        ip link set lo up
+        [[ ! -e /proc/sys/net/ipv6 ]] || echo 1 >/proc/sys/net/ipv6/conf/all/disable_ipv6
+        exec unshare --user --map-user=1000 --map-group=1000 "$@"' bash "$@"
+)
 
 # Runs one of these programs.
 program() {

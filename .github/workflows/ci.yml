@@ -13,7 +13,27 @@ env:
   RUSTUP_TOOLCHAIN: "1.95.0"
 
 jobs:
+  format:
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v5
+      - run: rustup toolchain install ${{ env.RUSTUP_TOOLCHAIN }} --profile minimal --no-self-update --component rustfmt
+      - uses: Swatinem/rust-cache@v2
+      - run: .ci/run locks format
+
+  lints:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+      - run: rustup toolchain install ${{ env.RUSTUP_TOOLCHAIN }} --profile minimal --no-self-update --component clippy
+      - uses: Swatinem/rust-cache@v2
+      - run: .ci/run lints
+
+  # It takes longest, so it starts only if the quick checks pass.
   gate:
+    needs: [format, lints]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
@@ -25,6 +45,8 @@ jobs:
         with:
           python-version: "3.13"
       - run: rustup toolchain install ${{ env.RUSTUP_TOOLCHAIN }} --profile minimal --no-self-update --component clippy,rustfmt
+      # The tests run without privileges, as the owner of root's files.
+      - run: sudo chmod o+x "$HOME" && sudo chown -R root . "$HOME/.cargo"
       # As root, for the network namespaces, and with the Rust and Python from above.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
 
@@ -32,7 +54,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        os: [macos-latest, windows-latest]
+        os: [ubuntu-latest, macos-latest, windows-latest]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 60
     steps:
@@ -41,4 +63,5 @@ jobs:
       - run: git config --global core.symlinks true
       - uses: actions/checkout@v5
       - run: rustup toolchain install ${{ env.RUSTUP_TOOLCHAIN }} --profile minimal --no-self-update
+      - uses: Swatinem/rust-cache@v2
       - run: cargo test --locked

@@ -1,4 +1,4 @@
-//! The conformance suite on tokio.
+//! The conformance scenarios that prove the adapter for tokio.
 
 use tidings_tokio::Tokio;
 
@@ -7,4 +7,4 @@ fn block_on(scenario: impl Future<Output = ()>) {
     runtime.expect("a runtime").block_on(scenario);
 }
 
-tidings_conformance::tests!(Tokio, block_on);
+tidings_conformance::adapter_tests!(Tokio, block_on);

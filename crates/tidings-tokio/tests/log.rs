@@ -7,8 +7,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use tidings_conformance::certificates::{Authority, Files};
+use tidings_conformance::real_node;
 use tidings_sim::runtime::{self, Runtime, Sim, Simulated};
-use tidings_tokio::{Builder, Cluster, ExchangeOutcome};
+use tidings_tokio::{Builder, ExchangeOutcome, Tokio};
 use tracing::subscriber::DefaultGuard;
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::FmtSpan;
@@ -69,7 +70,7 @@ fn warning_about(lines: &[String], peer: impl ToString) -> String {
 #[tokio::test(flavor = "current_thread")]
 async fn each_rejection_is_logged_once_with_peer_and_reason() {
     let (log, _guard) = collect();
-    let node = Cluster::builder("noted").start().await.unwrap();
+    let node = real_node::<Tokio>("noted").start().await.unwrap();
     let mut peers = Vec::new();
     for (bytes, reason) in
         [(&[0xff; 8][..], "over the limit"), (&[0, 0, 0, 0], "0 bytes"), (&[0, 0, 0, 1, 0xff], "not a packet")]
@@ -114,7 +115,7 @@ fn warnings_name_their_node_at_the_level_warn() {
 async fn refused(authority: &Authority, stranger: Builder, reason: &str) {
     let (log, _guard) = collect();
     let files = Files::new(&authority.certify(&["noted.example", "127.0.0.1"]), &[authority]);
-    let builder = Cluster::builder("noted").tls_name("noted.example").tls(files.tls());
+    let builder = real_node::<Tokio>("noted").tls_name("noted.example").tls(files.tls());
     let node = builder.gossip_interval(Duration::from_secs(3_600)).start().await.expect("a node starts");
     let stranger = stranger.seed(node.local_addr().to_string()).start().await.expect("a node starts");
 
@@ -135,14 +136,14 @@ async fn refused(authority: &Authority, stranger: Builder, reason: &str) {
 
 #[tokio::test(flavor = "current_thread")]
 async fn plaintext_peer_at_tls_node_is_logged_once() {
-    refused(&Authority::new("authority"), Cluster::builder("stranger"), "the peer speaks no TLS").await;
+    refused(&Authority::new("authority"), real_node::<Tokio>("stranger"), "the peer speaks no TLS").await;
 }
 
 #[tokio::test(flavor = "current_thread")]
 async fn missing_client_certificate_is_logged_once() {
     let authority = Authority::new("authority");
     let files = Files::new(&authority.certify(&["stranger.example"]), &[&authority]);
-    let stranger = Cluster::builder("stranger").tls_name("stranger.example").tls(files.tls().server_auth_only());
+    let stranger = real_node::<Tokio>("stranger").tls_name("stranger.example").tls(files.tls().server_auth_only());
     refused(&authority, stranger, "the peer presented no certificate").await;
 }
 
@@ -150,7 +151,7 @@ async fn missing_client_certificate_is_logged_once() {
 async fn unknown_certificate_authority_is_logged_once() {
     let (authority, other) = (Authority::new("authority"), Authority::new("other"));
     let files = Files::new(&other.certify(&["stranger.example"]), &[&authority]);
-    let stranger = Cluster::builder("stranger").tls_name("stranger.example").tls(files.tls());
+    let stranger = real_node::<Tokio>("stranger").tls_name("stranger.example").tls(files.tls());
     refused(&authority, stranger, "the peer's certificate is refused: unknown CA").await;
 }
 
@@ -158,7 +159,7 @@ async fn unknown_certificate_authority_is_logged_once() {
 async fn peer_rejecting_our_certificate_is_logged_once() {
     let (authority, other) = (Authority::new("authority"), Authority::new("other"));
     let files = Files::new(&authority.certify(&["stranger.example"]), &[&other]);
-    let stranger = Cluster::builder("stranger").tls_name("stranger.example").tls(files.tls());
+    let stranger = real_node::<Tokio>("stranger").tls_name("stranger.example").tls(files.tls());
     refused(&authority, stranger, "this node's certificate is refused: unknown CA").await;
 }
 
@@ -179,7 +180,7 @@ async fn refused_node_name_is_logged_with_a_remedy() {
         .map(|name| Files::new(&authority.certify(&[&format!("{name}.example"), "127.0.0.1"]), &[&authority]))
         .into();
     let member = |name: &str, files: &Files, tls_name: &str| {
-        Cluster::builder(name).tls_name(tls_name).tls(files.tls()).gossip_interval(Duration::from_millis(50))
+        real_node::<Tokio>(name).tls_name(tls_name).tls(files.tls()).gossip_interval(Duration::from_millis(50))
     };
     let noted = member("noted", &files[0], "noted.example").start().await.expect("a node starts");
     let seed = noted.local_addr().to_string();
@@ -234,7 +235,7 @@ fn relay(to: Arc<Mutex<SocketAddr>>) -> SocketAddr {
 #[tokio::test(flavor = "current_thread")]
 async fn wrong_peer_is_logged_again_after_a_correct_answer() {
     let (log, _guard) = collect();
-    let member = |name: &str| Cluster::builder(name).gossip_interval(Duration::from_millis(50));
+    let member = |name: &str| real_node::<Tokio>(name).gossip_interval(Duration::from_millis(50));
     let noted = member("noted").start().await.expect("a node starts");
     let seed = noted.local_addr().to_string();
     let other = member("other").seed(&seed).start().await.expect("a node starts");

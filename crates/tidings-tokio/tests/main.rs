@@ -1,7 +1,6 @@
 //! Links the tests into one program, so that their waits overlap. Only the log tests are a separate program.
 
 mod arguments;
-mod busy;
 mod changes;
 mod conformance;
 mod former_names;
@@ -12,4 +11,3 @@ mod readme;
 mod replication;
 mod runtime;
 mod services_page;
-mod slow_tasks;

@@ -8,8 +8,7 @@ use tokio::time::timeout;
 
 fn node(name: &str) -> Builder {
     let patient = FailureDetectorConfig { phi_threshold: 1_000.0, ..Default::default() };
-    let cluster_id = std::thread::current().name().expect("a test has a name").to_owned();
-    Cluster::builder(name).cluster_id(cluster_id).gossip_interval(Duration::from_millis(50)).failure_detector(patient)
+    tidings_conformance::real_node(name).gossip_interval(Duration::from_millis(50)).failure_detector(patient)
 }
 
 #[tokio::test]

@@ -4,7 +4,8 @@ use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
 use futures_lite::future::block_on;
-use tidings_tokio::{Cluster, NodeId, StartError, Subscription, WaitError, Watch};
+use tidings_conformance::real_node;
+use tidings_tokio::{NodeId, StartError, Subscription, Tokio, WaitError, Watch};
 use tokio::runtime::{Builder, Runtime};
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -16,7 +17,7 @@ fn runtime() -> Runtime {
 #[test]
 fn outside_a_runtime_the_start_is_an_error() {
     for listen in ["127.0.0.1:0", "localhost:0"] {
-        let error = block_on(Cluster::builder("a").listen(listen).start()).unwrap_err();
+        let error = block_on(real_node::<Tokio>("a").listen(listen).start()).unwrap_err();
         assert!(matches!(error, StartError::Runtime(_)), "{error}");
         let text = error.to_string();
         assert!(text.contains("Tokio 1.x runtime") && !text.contains("address"), "{text}");
@@ -26,10 +27,10 @@ fn outside_a_runtime_the_start_is_an_error() {
 #[test]
 fn a_node_ends_with_its_runtime() {
     let runtime = runtime();
-    let node = runtime.block_on(Cluster::builder("a").start()).unwrap();
+    let node = runtime.block_on(real_node::<Tokio>("a").start()).unwrap();
     let mut events = node.subscribe();
     let mut watch = node.watch_live_nodes();
-    runtime.shutdown_timeout(Duration::from_secs(10));
+    runtime.shutdown_timeout(HOUR);
 
     // All of these calls work without the runtime, and return at once.
     assert!(!node.is_running());
@@ -43,7 +44,7 @@ fn a_node_ends_with_its_runtime() {
 #[test]
 fn a_node_ends_with_a_runtime_that_never_ran_it() {
     let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
-    let node = runtime.block_on(Cluster::builder("a").start()).unwrap();
+    let node = runtime.block_on(real_node::<Tokio>("a").start()).unwrap();
     drop(runtime);
     assert!(!node.is_running());
     block_on(node.shutdown());
@@ -54,7 +55,7 @@ fn a_node_ends_with_a_runtime_that_never_ran_it() {
 fn runtime_shutdown_closes_open_exchanges_in_the_core() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let runtime = runtime();
-    let builder = Cluster::builder("a").gossip_interval(Duration::from_millis(20));
+    let builder = real_node::<Tokio>("a").gossip_interval(Duration::from_millis(20));
     let builder = builder.packet_timeout(HOUR).exchange_timeout(HOUR).seed(silent.local_addr().unwrap().to_string());
     let node = runtime.block_on(builder.start()).unwrap();
     let begin = Instant::now();
@@ -62,7 +63,7 @@ fn runtime_shutdown_closes_open_exchanges_in_the_core() {
         assert!(begin.elapsed() < Duration::from_secs(60), "the seed is not dialled");
         std::thread::sleep(Duration::from_millis(5));
     }
-    runtime.shutdown_timeout(Duration::from_secs(10));
+    runtime.shutdown_timeout(HOUR);
     let stats = node.stats();
     assert_eq!((stats.driver.exchanges_open, stats.core.exchanges_opened, stats.core.exchanges_failed), (0, 1, 1));
 }
@@ -70,13 +71,14 @@ fn runtime_shutdown_closes_open_exchanges_in_the_core() {
 #[test]
 fn a_handle_waits_on_threads_without_a_runtime() {
     let runtime = runtime();
-    let start = |name| runtime.block_on(Cluster::builder(name).start()).unwrap();
+    let start = |name| runtime.block_on(real_node::<Tokio>(name).start()).unwrap();
     let (one, two) = (start("a"), start("b"));
     assert_eq!(block_on(one.join([two.local_addr()])).as_ref(), Ok(&two.id()));
     assert_eq!(block_on(one.wait_for_members(2, HOUR)).map(|members| members.len()), Ok(2));
     assert!(block_on(one.wait_for_key(None, "none", Duration::from_millis(1))).is_err());
-    assert!(!block_on(two.leave()).timed_out);
-    runtime.shutdown_timeout(Duration::from_secs(10));
+    block_on(two.leave());
+    assert!(!two.is_running());
+    runtime.shutdown_timeout(HOUR);
     let ended = block_on(one.wait_for_members(3, HOUR)).unwrap_err();
     assert!(matches!(ended, WaitError::Stopped { .. }), "{ended}");
 }
@@ -84,7 +86,7 @@ fn a_handle_waits_on_threads_without_a_runtime() {
 #[test]
 fn commands_need_no_runtime() {
     let runtime = runtime();
-    let node = runtime.block_on(Cluster::builder("a").start()).unwrap();
+    let node = runtime.block_on(real_node::<Tokio>("a").start()).unwrap();
     std::thread::scope(|scope| {
         scope.spawn(|| node.set("key", "value")).join().unwrap().unwrap();
     });
@@ -101,8 +103,8 @@ fn handles_and_futures_can_move_between_threads() {
     fn shared<T: Send + Sync + Clone + 'static>(_: &T) {}
     fn stream<T: Send + Sync + Unpin + 'static>(_: Option<&T>) {}
 
-    send(&Cluster::builder("a").config(|_| {}).liveness_predicate(|_, _| true).start());
-    let node = runtime().block_on(Cluster::builder("a").start()).unwrap();
+    send(&real_node::<Tokio>("a").config(|_| {}).liveness_predicate(|_, _| true).start());
+    let node = runtime().block_on(real_node::<Tokio>("a").start()).unwrap();
     shared(&node);
     send(&node.leave());
     send(&node.shutdown());

@@ -3,7 +3,6 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 #[expect(dead_code, reason = "the other tests of the program use the rest")]
-#[path = "program/support.rs"]
 mod support;
 
 use std::collections::BTreeSet;

@@ -11,11 +11,11 @@ use tidings_driver::{Cluster, Runtime, StartError};
 
 use crate::peer::{nobody, silent_listener};
 use crate::wait::{soon, until};
-use crate::{node, sees, start, started, value_at};
+use crate::{assert_no_deaths, node, sees, start, started, unbound_node, value_at};
 
 /// A node that listens on port 0 reports the real port, both in its local address and in its id.
 pub async fn port_zero_is_reported<R: Runtime>() {
-    let node = started::<R>("a").await;
+    let node = start(unbound_node::<R>("a")).await;
     let port = node.local_addr().port();
     assert_ne!(port, 0);
     assert_eq!(node.id().gossip_advertise_addr().to_string(), format!("127.0.0.1:{port}"));
@@ -98,7 +98,6 @@ pub async fn the_advertised_address_changes_while_the_node_runs<R: Runtime>() {
     let moves = start(moves.seed(stays.local_addr().to_string())).await;
     until::<R>("each sees the other", || sees(&stays, &moves) && sees(&moves, &stays)).await;
     until::<R>("the key is there", || value_at(&stays, &moves, "kept").is_some()).await;
-    let before = stays.stats().events;
 
     let address = Address::new("localhost", moves.local_addr().port());
     let former = moves.id();
@@ -111,7 +110,8 @@ pub async fn the_advertised_address_changes_while_the_node_runs<R: Runtime>() {
     until::<R>("its peer has both keys under the new id", || kept() && later()).await;
     assert!(stays.live_nodes().contains(&id));
     let after = stays.stats().events;
-    assert_eq!((after.died, after.restarted, after.forgotten), (before.died, 0, 0));
+    assert_eq!((after.restarted, after.forgotten), (0, 0));
+    assert_no_deaths([&stays]);
 
     for host in ["", "0.0.0.0"] {
         let nowhere = moves.set_advertise_addr(Address::new(host, 1)).expect_err("no such host").to_string();

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::future::Future;
 use std::io;
 use std::marker::PhantomData;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{SocketAddr, UdpSocket};
 use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant, SystemTime};
@@ -13,9 +13,10 @@ use futures_lite::future::zip;
 use tidings_driver::{Builder, Cluster, DatagramSocket, Runtime, StartError, Transport};
 
 use crate::key::{KeyFile, OLD};
+use crate::mode::run_alone;
 use crate::peer::ANY_PORT;
 use crate::wait::until;
-use crate::{node, sees, start, value_at};
+use crate::{assert_no_deaths, node, own_address, sees, start, unbound_node, value_at};
 
 /// Starts three members with the given transports and waits until they see each other.
 async fn members<R: Runtime>(file: &KeyFile, transports: [Transport; 3]) -> [Cluster<R>; 3] {
@@ -50,8 +51,8 @@ pub async fn datagrams_carry_gossip<R: Runtime>() {
     some_come(&members).await;
     for stats in members.each_ref().map(Cluster::stats) {
         assert_eq!((stats.driver.datagrams_refused, stats.core.rejected.total()), (0, 0), "{stats:?}");
-        assert_eq!(stats.events.died, 0, "{stats:?}");
     }
+    assert_no_deaths(&members);
 }
 
 /// Waits until every member has received eight datagrams. No more are required, because a busy machine soon falls back
@@ -68,24 +69,24 @@ pub async fn a_node_without_datagrams_is_a_full_member<R: Runtime>() {
     let [n1, n2, _] = members.each_ref().map(Cluster::stats);
     assert_eq!((n2.driver.datagrams_sent, n2.core.datagrams_received), (0, 0), "{n2:?}");
     assert!(n1.driver.datagrams_sent > 0, "{n1:?}");
-    assert_eq!(n1.events.died + n2.events.died, 0);
+    assert_no_deaths(&members);
 }
 
 /// A node on port 0 gets the same port number for TCP and UDP, and releases the UDP port on shutdown.
 pub async fn tcp_and_udp_share_one_port<R: Runtime>() {
-    let node = start(node::<R>("one").transport(Transport::Udp)).await;
-    let taken = UdpSocket::bind(node.local_addr()).expect_err("the node holds the UDP port");
+    let chosen = start(unbound_node::<R>("chosen").transport(Transport::Udp)).await;
+    let taken = UdpSocket::bind(chosen.local_addr()).expect_err("the node holds the UDP port");
     assert_eq!(taken.kind(), io::ErrorKind::AddrInUse);
+
+    let node = start(node::<R>("one").transport(Transport::Udp)).await;
     node.shutdown().await;
     UdpSocket::bind(node.local_addr()).expect("a free port");
 }
 
 /// If the UDP port is taken, the node runs without datagrams, or fails to start if its transport is `Udp`.
 pub async fn taken_udp_port_is_tolerated_unless_udp_is_required<R: Runtime>() {
-    // The node needs the TCP port of the same number, so let the system pick a free TCP port.
-    let hold = |_| UdpSocket::bind(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).ok()?.local_addr().ok()?).ok();
-    let held = (0..100).find_map(hold).expect("a port that is free for TCP and UDP");
-    let address = held.local_addr().expect("its address");
+    let address = own_address();
+    let _held = UdpSocket::bind(address).expect("a free port");
     let error = node::<R>("strict").listen(address).transport(Transport::Udp).start().await.expect_err("no port");
     assert!(matches!(error, StartError::Datagrams { .. }), "{error:?}");
     let text = error.to_string();
@@ -101,6 +102,7 @@ pub async fn taken_udp_port_is_tolerated_unless_udp_is_required<R: Runtime>() {
 /// A node rate-limits a flood of junk datagrams and keeps gossiping.
 pub async fn datagram_flood_is_rate_limited<R: Runtime>() {
     const PER_SECOND: u128 = 10_000;
+    run_alone();
     let file = KeyFile::new(&[OLD]);
     let victim = start(node::<R>("victim").key_file(file.path()).transport(Transport::Udp)).await;
     let (address, begin) = (victim.local_addr(), R::now());
@@ -124,6 +126,7 @@ pub async fn datagram_flood_is_rate_limited<R: Runtime>() {
 
 /// Replayed datagrams have no effect.
 pub async fn replayed_datagrams_change_nothing<R: Runtime>() {
+    run_alone();
     let file = KeyFile::new(&[OLD]);
     let member = |name| node::<Replayed<R>>(name).key_file(file.path()).transport(Transport::Udp);
     // With rounds of 50 ms, the copies would be a flood: an unoptimised build needs half a core to read them.
@@ -136,8 +139,9 @@ pub async fn replayed_datagrams_change_nothing<R: Runtime>() {
     // A peer that does not answer a datagram in time is retried over a connection, hence the factor of two.
     assert!(accepted <= 2 * opened, "{accepted} exchanges accepted, {opened} opened");
     for stats in stats {
-        assert_eq!((stats.core.rejected.total(), stats.events.died, stats.events.conflicts), (0, 0, 0), "{stats:?}");
+        assert_eq!((stats.core.rejected.total(), stats.events.conflicts), (0, 0), "{stats:?}");
     }
+    assert_no_deaths(&members);
 }
 
 /// How many times each datagram is replayed.

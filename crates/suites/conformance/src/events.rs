@@ -8,12 +8,14 @@ use std::time::Duration;
 use tidings_driver::core::{Batch, Event, EventKind, Snapshot};
 use tidings_driver::{Cluster, Lagged, Runtime, Subscription};
 
+use crate::mode::run_alone;
 use crate::wait::{soon, until};
 use crate::{node, pair, sees, start, started};
 
 /// A subscription's first event directly follows its snapshot, even while another thread writes keys.
 pub async fn between_snapshot_and_events_there_is_no_gap<R: Runtime>() {
     const SUBSCRIPTIONS: usize = 500;
+    run_alone();
     let cluster = started::<R>("a").await;
     let is_enough = Arc::new(AtomicBool::new(false));
     let writer = {

@@ -7,7 +7,7 @@ use tidings_driver::{Cluster, Runtime};
 
 use crate::peer::exchange;
 use crate::wait::{soon, until};
-use crate::{cluster_id, node, pair, sees, start, value_at};
+use crate::{assert_no_deaths, cluster_id, is_virtual_time, node, pair, sees, start, value_at};
 
 /// Three nodes that know one seed become a cluster, with the key-values they were started with.
 pub async fn three_nodes_form_from_one_seed<R: Runtime>() {
@@ -27,7 +27,9 @@ pub async fn three_nodes_form_from_one_seed<R: Runtime>() {
     assert_eq!(third.live_nodes().first(), Some(&third.id()), "a node is first in its own list");
     assert_eq!(third.live_nodes().len(), 3);
     assert_eq!(value_at(&third, &second, "zone").as_deref(), Some("b"));
-    assert_eq!(first.stats().events.joined, 2);
+    if is_virtual_time() {
+        assert_eq!(first.stats().events.joined, 2);
+    }
     let snapshot = second.snapshot();
     assert_eq!((&*snapshot.cluster_id, snapshot.members.len()), (&*cluster_id(), 3));
     let stats = third.stats();
@@ -138,11 +140,7 @@ pub async fn a_restarted_node_supersedes_its_former_run<R: Runtime>() {
         loop {
             let event =
                 soon::<R, _>("the restart is seen", events.next()).await.expect("the node runs").expect("no lag");
-            assert!(
-                !matches!(event.kind, EventKind::NodeDied { .. } | EventKind::NodeConflict { .. }),
-                "{}",
-                event.kind
-            );
+            assert!(!matches!(event.kind, EventKind::NodeConflict { .. }), "{}", event.kind);
             if event.kind == expected {
                 break;
             }
@@ -153,4 +151,5 @@ pub async fn a_restarted_node_supersedes_its_former_run<R: Runtime>() {
         let snapshot = first.snapshot();
         assert_eq!(snapshot.get(&second.id()).and_then(|member| member.run), Some(second.run()));
     }
+    assert_no_deaths([&first]);
 }

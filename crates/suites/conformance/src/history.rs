@@ -3,7 +3,7 @@
 use tidings_driver::core::NodeId;
 use tidings_driver::{Cluster, Direction, ExchangeOutcome, RecentExchange, Runtime};
 
-use crate::peer::Peer;
+use crate::peer::{Peer, nobody};
 use crate::wait::until;
 use crate::{node, pair, start, started};
 
@@ -42,10 +42,7 @@ pub async fn both_sides_remember_an_exchange<R: Runtime>() {
 
 /// Refused, rejected and failed exchanges are recorded with that outcome.
 pub async fn exchanges_that_fail_are_remembered_as_such<R: Runtime>() {
-    let nobody = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = nobody.local_addr().expect("it is bound");
-    drop(nobody);
-    let dialler = start(node::<R>("dialler").seed(address.to_string())).await;
+    let dialler = start(node::<R>("dialler").seed(nobody())).await;
     let remembers = |node: &Cluster<R>, direction, outcome| {
         let of_it = |it: &RecentExchange| it.direction == direction && it.outcome == outcome && it.peer.is_none();
         node.recent_exchanges().iter().any(of_it)

@@ -7,7 +7,7 @@ use tidings_driver::{Cluster, JoinError, Runtime};
 
 use crate::peer::{nobody, silent_listener};
 use crate::wait::{PATIENCE, soon, until};
-use crate::{node, sees, start, started};
+use crate::{node, sees, start, started, unbound_node};
 
 /// `join` dials all the given addresses, even more than the concurrency limit, and returns the first node to answer.
 pub async fn a_running_node_joins_others<R: Runtime>() {
@@ -23,7 +23,7 @@ pub async fn a_running_node_joins_others<R: Runtime>() {
 
 /// If no address leads to the cluster, the error of `join` gives the reason for each.
 pub async fn failed_join_reports_the_reason<R: Runtime>() {
-    let cluster = started::<R>("a").await;
+    let cluster = start(unbound_node::<R>("a")).await;
     let stranger = start(node::<R>("a").cluster_id("another")).await;
     let tried = [nobody(), cluster.local_addr(), stranger.local_addr()];
     let error = soon::<R, _>("all have failed", cluster.join(tried)).await.expect_err("none is of this cluster");

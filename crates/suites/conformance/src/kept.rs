@@ -10,10 +10,9 @@ use futures_lite::{future, io};
 use tidings_driver::{Builder, Cluster, Runtime, Transport};
 
 use crate::certificates::{Authority, Files};
-use crate::peer::ANY_PORT;
 use crate::tls::{all_see_all, member};
 use crate::wait::until;
-use crate::{node, sees, start, value_at};
+use crate::{assert_no_deaths, node, own_address, sees, start, value_at};
 
 fn reusing<R: Runtime>(builder: Builder<R>) -> Builder<R> {
     builder.transport(Transport::Tcp).reuse_connections(true)
@@ -101,7 +100,7 @@ async fn relay<R: Runtime>(listener: R::Listener, to: SocketAddr, epoch: Arc<Ato
 /// A node replaces kept connections that a proxy closes or a NAT forgets.
 pub async fn connections_that_are_cut_or_forgotten_are_replaced<R: Runtime>() {
     for forgets in [false, true] {
-        let listener = R::bind(ANY_PORT).await.expect("a free port");
+        let listener = R::bind(own_address()).await.expect("a free port");
         let (front, epoch) = (R::local_addr(&listener).expect("an address"), Arc::new(AtomicUsize::new(0)));
         let n1 = start(reusing(node::<R>("n1"))).await;
         let n2 = start(reusing(node::<R>("n2")).advertise(front.to_string()).seed(n1.local_addr().to_string())).await;
@@ -120,6 +119,6 @@ pub async fn connections_that_are_cut_or_forgotten_are_replaced<R: Runtime>() {
             panic!("the relay accepts no more connections");
         })
         .await;
-        assert_eq!(n1.stats().events.died + n2.stats().events.died, 0, "forgets: {forgets}");
+        assert_no_deaths([&n1, &n2]);
     }
 }

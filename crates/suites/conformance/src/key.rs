@@ -7,9 +7,10 @@ use std::{env, fs, process};
 
 use tidings_driver::{Builder, Cluster, ClusterKeys, KeyError, Runtime, StartError};
 
+use crate::mode::run_alone;
 use crate::peer::{ANY_PORT, Peer, framed, syn};
 use crate::wait::{soon, until};
-use crate::{node, sees, start, value_at};
+use crate::{assert_no_deaths, node, sees, start, value_at};
 
 /// The cluster key that scenarios start with.
 pub const OLD: &str = "1f0e1d0c1b0a190817061504130211000f0e0d0c0b0a09080706050403020100";
@@ -186,7 +187,6 @@ pub async fn the_key_changes_in_mid_traffic<R: Runtime>() {
     let members = cluster::<R>(STEPS[0]).await;
     let [(n1, first), (n2, _), (n3, _)] = &members;
     assert!(!n1.is_encrypted());
-    let mut events = n1.subscribe();
     let knows = |a, b| value_at(a, b, "cluster.key").is_some();
     until::<R>("all know the others' keys", || members.iter().all(|(a, _)| members.iter().all(|(b, _)| knows(a, b))))
         .await;
@@ -215,13 +215,12 @@ pub async fn the_key_changes_in_mid_traffic<R: Runtime>() {
             .await;
         }
     }
-    while let Some(Ok(event)) = events.try_next() {
-        assert!(!matches!(event.kind, tidings_driver::core::EventKind::NodeDied { .. }), "{event:?}");
-    }
+    assert_no_deaths([n1]);
 }
 
 /// In-memory keys work with those from a file and rotate in the same steps. A forced rotation shuts a member out.
 pub async fn keys_in_memory_change_and_shut_a_member_out<R: Runtime>() {
+    run_alone();
     let keys = |lines: &[&str]| lines.join("\n").parse::<ClusterKeys>().expect("keys");
     let file = KeyFile::new(&[OLD]);
     let out = start(node::<R>("out").key_file(file.path())).await;

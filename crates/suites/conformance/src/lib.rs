@@ -1,7 +1,7 @@
 //! Conformance scenarios that the driver must pass on every runtime.
 //!
-//! A runtime crate calls [`tests!`], which generates a test for each scenario. A scenario panics if the driver fails
-//! it. Scenarios wait for a condition with a generous deadline; none relies on a fixed sleep.
+//! [`tests!`] generates a test for each scenario, and [`simulated_tests!`] and [`adapter_tests!`] for some. A scenario
+//! panics if the driver fails it. Scenarios wait for a condition with a generous deadline; none relies on a fixed sleep.
 //!
 //! The hostile peers run on the same [`Runtime`], so they exercise it too.
 
@@ -23,6 +23,7 @@ pub mod key;
 pub mod lifecycle;
 pub mod limits;
 pub mod messages;
+pub mod mode;
 pub mod names;
 pub mod networks;
 pub mod recording;
@@ -34,18 +35,37 @@ pub mod wait;
 pub mod waiting;
 pub mod writing;
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use tidings_driver::{Builder, Cluster, Runtime, Transport};
+use tidings_harness::free_port;
 
-/// Returns a cluster id unique to the current test: the name of its thread. Tests run in parallel, and a stopped node's
-/// port may be reused by a node of another test.
+use crate::mode::is_virtual_time;
+
+/// Returns a cluster id unique to the current test: the name of its thread.
 fn cluster_id() -> String {
     std::thread::current().name().unwrap_or("conformance").to_owned()
 }
 
+/// Returns a loopback address that no other test gets, even after its node has stopped.
+fn own_address() -> SocketAddr {
+    let port = if is_virtual_time() { 0 } else { free_port().expect("a free port") };
+    SocketAddr::from(([127, 0, 0, 1], port))
+}
+
+/// Returns a builder for a test on real sockets, with the test's own cluster id and a port that no other test gets.
+pub fn real_node<R: Runtime>(name: &str) -> Builder<R> {
+    Cluster::builder(name).cluster_id(cluster_id()).listen(("127.0.0.1", free_port().expect("a free port")))
+}
+
 /// Returns a builder for a node in the test's cluster, with 50 ms gossip rounds.
 fn node<R: Runtime>(name: &str) -> Builder<R> {
+    unbound_node(name).listen(own_address())
+}
+
+/// Like [`node`], but the system or the node's network chooses the address.
+fn unbound_node<R: Runtime>(name: &str) -> Builder<R> {
     let builder = Cluster::builder(name).cluster_id(cluster_id()).gossip_interval(Duration::from_millis(50));
     key::COMMON.with_borrow(|key| match key {
         Some(key) => builder.key_file(key.path()).transport(Transport::Udp),
@@ -72,6 +92,16 @@ async fn pair<R: Runtime>() -> (Cluster<R>, Cluster<R>) {
 
 fn sees<R: Runtime>(observer: &Cluster<R>, other: &Cluster<R>) -> bool {
     observer.live_nodes().contains(&other.id())
+}
+
+/// Asserts, in virtual time, that none of these nodes has declared a member dead.
+#[track_caller]
+fn assert_no_deaths<'a, R: Runtime>(nodes: impl IntoIterator<Item = &'a Cluster<R>>) {
+    if is_virtual_time() {
+        for node in nodes {
+            assert_eq!(node.stats().events.died, 0, "{}: {:?}", node.name(), node.stats());
+        }
+    }
 }
 
 /// Returns the value of `owner`'s key as `observer` sees it.

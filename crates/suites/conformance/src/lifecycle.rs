@@ -8,7 +8,7 @@ use tidings_driver::{Runtime, WriteError};
 use crate::certificates::Authority;
 use crate::peer::Peer;
 use crate::wait::{soon, until};
-use crate::{node, pair, sees, start, started, tls};
+use crate::{assert_no_deaths, node, pair, sees, start, started, tls};
 
 /// Every peer sees a node that leaves as left, not as dead.
 pub async fn a_node_that_leaves_is_seen_as_left<R: Runtime>() {
@@ -26,7 +26,6 @@ pub async fn a_node_that_leaves_is_seen_as_left<R: Runtime>() {
     for events in &mut events {
         loop {
             let event = soon::<R, _>("the third has left", events.next()).await.expect("running").expect("no lag");
-            assert!(!matches!(&event.kind, EventKind::NodeDied { node, .. } if *node == gone), "{}", event.kind);
             if event.kind == (EventKind::NodeLeft { node: gone.clone() }) {
                 break;
             }
@@ -36,7 +35,7 @@ pub async fn a_node_that_leaves_is_seen_as_left<R: Runtime>() {
         // A plaintext farewell could be forged, so the node counts as live while its messages still arrive.
         until::<R>("the node has left for good", || node.left_nodes().contains(&gone)).await;
         assert!(!node.live_nodes().contains(&gone));
-        assert_eq!(node.stats().events.died, 0);
+        assert_no_deaths([node]);
     }
 }
 
@@ -48,7 +47,7 @@ pub async fn leaving_does_not_wait_for_a_round<R: Runtime>() {
     let report = soon::<R, _>("the node leaves", quiet.leave()).await;
     assert_eq!((report.notified, report.timed_out), (1, false));
     until::<R>("the node is seen as left", || other.left_nodes().contains(&quiet.id())).await;
-    assert_eq!(other.stats().events.died, 0);
+    assert_no_deaths([&other]);
 }
 
 /// Over TLS a farewell is authenticated and takes effect on arrival. A plaintext farewell could be forged, so it takes
@@ -66,7 +65,8 @@ pub async fn farewell_over_tls_takes_effect_immediately<R: Runtime>() {
     tls::all_see_all(&[&leaver, &observer]).await;
     assert_eq!(soon::<R, _>("the node leaves", leaver.leave()).await.notified, 1);
     until::<R>("the node is seen as left", || observer.left_nodes().contains(&leaver.id())).await;
-    assert_eq!((observer.stats().events.left, observer.stats().events.died), (1, 0));
+    assert_eq!(observer.stats().events.left, 1);
+    assert_no_deaths([&observer]);
 }
 
 /// A node with no peers still leaves, and reports that it notified none.
@@ -103,7 +103,8 @@ pub async fn a_shutdown_frees_the_port<R: Runtime>() {
 
 /// An exchange that is open when the shutdown begins can still complete.
 pub async fn a_shutdown_finishes_open_exchanges<R: Runtime>() {
-    let node = started::<R>("a").await;
+    let hour = Duration::from_secs(3_600);
+    let node = start(node::<R>("a").packet_timeout(hour).exchange_timeout(hour).shutdown_timeout(hour)).await;
     let mut peer = Peer::<R>::dial(node.local_addr()).await;
     peer.send(&crate::peer::framed(&crate::peer::syn(&crate::cluster_id()))).await.expect("the connection is open");
     assert!(peer.packet().await.is_some(), "the Syn is answered");
@@ -124,7 +125,7 @@ pub async fn a_shutdown_ends_with_the_deadlines_of_exchanges<R: Runtime>() {
     let timeout = Duration::from_millis(400);
     let node = start(node::<R>("a").packet_timeout(timeout).shutdown_timeout(Duration::from_secs(3_600))).await;
     let _silent = Peer::<R>::dial(node.local_addr()).await;
-    until::<R>("the connection is accepted", || node.stats().driver.exchanges_open == 1).await;
+    until::<R>("the connection is accepted", || node.stats().driver.accepted == 1).await;
     let report = soon::<R, _>("the node shuts down", node.shutdown()).await;
     assert_eq!((report.exchanges_cancelled, node.stats().driver.timed_out), (0, 1));
 }

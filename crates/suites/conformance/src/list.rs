@@ -8,14 +8,38 @@
 macro_rules! tests {
     ($runtime:ident, $block_on:ident) => {
         $crate::scenarios! { all $runtime $block_on }
-        $crate::tests_with_key! { $runtime $block_on
-            forming::three_nodes_form_from_one_seed
-            forming::keys_set_changed_and_deleted_are_seen
+        mod with_key {
+            use super::{$block_on, $runtime};
+
+            $crate::flat_tests! { with_key $runtime $block_on
+                forming::three_nodes_form_from_one_seed
+                forming::keys_set_changed_and_deleted_are_seen
+                addresses::host_names_are_resolved
+                messages::a_message_is_acknowledged_and_read
+                seeds::three_nodes_form_over_ipv6
+                joining::a_running_node_joins_others
+                writing::keys_written_together_arrive_together
+            }
+        }
+    };
+}
+
+/// Like [`tests`](crate::tests), with only the scenarios that it takes to prove an adapter: its sockets, timers, tasks
+/// and resolver. They need no IPv6 and few descriptors.
+#[macro_export]
+macro_rules! adapter_tests {
+    ($runtime:ident, $block_on:ident) => {
+        $crate::flat_tests! { in_real_time $runtime $block_on
+            addresses::port_zero_is_reported
+            addresses::a_connection_has_the_chosen_source
             addresses::host_names_are_resolved
-            messages::a_message_is_acknowledged_and_read
-            seeds::three_nodes_form_over_ipv6
-            joining::a_running_node_joins_others
-            writing::keys_written_together_arrive_together
+            datagrams::tcp_and_udp_share_one_port
+            forming::keys_set_changed_and_deleted_are_seen
+            hooks::a_slow_hook_holds_up_nobody
+            hostile::a_silent_peer_is_timed_out
+            lifecycle::dropping_the_last_handle_stops_the_node
+            networks::bound_sockets_carry_gossip
+            tls::a_cluster_with_certificates_on_both_sides_forms
         }
     };
 }
@@ -39,9 +63,8 @@ macro_rules! scenarios {
                 keys_set_changed_and_deleted_are_seen
                 keys_are_published_again
                 a_lifetime_ends_on_time
-                [
-                    a_restarted_node_supersedes_its_former_run
-                ];
+                a_restarted_node_supersedes_its_former_run
+                [];
             addresses:
                 listening_and_advertised_address_may_differ
                 host_names_are_resolved
@@ -140,16 +163,14 @@ macro_rules! scenarios {
                 a_shutdown_ends_with_the_deadlines_of_exchanges
                 dropping_the_last_handle_stops_the_node
                 leaving_has_a_deadline
-                [
-                    dropped_nodes_port_can_be_rebound_immediately
-                ];
+                dropped_nodes_port_can_be_rebound_immediately
+                [];
             names:
                 member_cannot_take_another_members_name
                 a_forgotten_name_is_free
                 strict_node_names_must_match_tls_names
-                [
-                    a_renewed_certificate_keeps_the_name
-                ];
+                a_renewed_certificate_keeps_the_name
+                [];
             networks:
                 memory_network_partitions_heals_and_crashes
                 stranger_gets_no_way_into_a_network_with_certificates
@@ -222,17 +243,16 @@ macro_rules! scenarios {
                 damaged_members_file_does_not_prevent_startup
                 [];
             waiting:
-                [
-                    wait_returns_once_its_condition_holds
-                    timed_out_wait_reports_the_observed_state
-                    watches_follow_members_and_keys
-                ];
+                wait_returns_once_its_condition_holds
+                timed_out_wait_reports_the_observed_state
+                watches_follow_members_and_keys
+                [];
             writing:
+                printable_types_can_be_written_as_values
+                keys_written_together_arrive_together
+                write_after_shutdown_is_refused
                 [
-                    printable_types_can_be_written_as_values
-                    keys_written_together_arrive_together
                     conditional_write_fails_after_a_concurrent_change
-                    write_after_shutdown_is_refused
                 ];
         }
     };
@@ -242,16 +262,16 @@ macro_rules! scenarios {
 #[macro_export]
 macro_rules! make_tests {
     (all $runtime:ident $block_on:ident $($module:ident: $($any:ident)* [$($system:ident)*];)+) => {
-        $crate::make_tests! { $runtime $block_on $($module: $($any)* $($system)*;)+ }
+        $crate::make_tests! { in_real_time $runtime $block_on $($module: $($any)* $($system)*;)+ }
     };
     (simulated $runtime:ident $block_on:ident $($module:ident: $($any:ident)* [$($system:ident)*];)+) => {
-        $crate::make_tests! { $runtime $block_on $($module: $($any)*;)+ }
+        $crate::make_tests! { in_virtual_time $runtime $block_on $($module: $($any)*;)+ }
     };
-    ($runtime:ident $block_on:ident $($module:ident: $($scenario:ident)*;)+) => {
+    ($mode:ident $runtime:ident $block_on:ident $($module:ident: $($scenario:ident)*;)+) => {
         $(mod $module {
             $(#[test]
             fn $scenario() {
-                super::$block_on($crate::$module::$scenario::<super::$runtime>());
+                $crate::mode::$mode(|| super::$block_on($crate::$module::$scenario::<super::$runtime>()));
             })*
         })+
     };
@@ -259,13 +279,11 @@ macro_rules! make_tests {
 
 #[doc(hidden)]
 #[macro_export]
-macro_rules! tests_with_key {
-    ($runtime:ident $block_on:ident $($module:ident::$scenario:ident)+) => {
-        mod with_key {
-            $(#[test]
-            fn $scenario() {
-                $crate::key::with_key(|| super::$block_on($crate::$module::$scenario::<super::$runtime>()));
-            })+
-        }
+macro_rules! flat_tests {
+    ($mode:ident $runtime:ident $block_on:ident $($module:ident::$scenario:ident)+) => {
+        $(#[test]
+        fn $scenario() {
+            $crate::mode::$mode(|| $block_on($crate::$module::$scenario::<$runtime>()));
+        })+
     };
 }

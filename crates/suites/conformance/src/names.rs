@@ -6,7 +6,7 @@ use tidings_driver::{Builder, Cluster, Runtime};
 use crate::certificates::{Authority, Files};
 use crate::tls::{all_see_all, member};
 use crate::wait::{soon, until};
-use crate::{node, sees, start, value_at};
+use crate::{assert_no_deaths, node, sees, start, value_at};
 
 /// Returns a builder for the node `name` with a valid certificate for `tls_name`, and the certificate's files.
 fn named<R: Runtime>(name: &str, tls_name: &str, authority: &Authority) -> (Builder<R>, Files) {
@@ -54,10 +54,11 @@ pub async fn member_cannot_take_another_members_name<R: Runtime>() {
         if event.kind == refused {
             break;
         }
-        assert!(!matches!(event.kind, EventKind::NodeRestarted { .. } | EventKind::NodeDied { .. }), "{}", event.kind);
+        assert!(!matches!(event.kind, EventKind::NodeRestarted { .. }), "{}", event.kind);
     }
     until::<R>("more rounds", || n2.stats().core.rejected.wrong_name >= 10).await;
     assert_eq!(n2.stats().events.names_refused, 1, "the refusal is reported once");
+    assert_no_deaths([&n2]);
     assert!(sees(&n2, &n1) && n2.node_state(&evil.id()).is_none());
     let named_n1: Vec<_> = n2.snapshot().members.into_iter().filter(|member| member.id.name() == "n1").collect();
     assert!(matches!(&named_n1[..], [member] if member.state.get("who") == Some("n1")), "{named_n1:?}");

@@ -13,9 +13,9 @@ use tidings_driver::{Builder, Cluster, Encryption, Runtime, Transport};
 
 use crate::certificates::{Authority, Files};
 use crate::key::OLD;
-use crate::peer::ANY_PORT;
+use crate::mode::run_alone;
 use crate::wait::until;
-use crate::{node, sees, start, value_at};
+use crate::{node, own_address, sees, start, unbound_node, value_at};
 
 async fn meet<R: Runtime>(one: &Cluster<R>, other: &Cluster<R>) {
     until::<R>("the nodes see each other", || sees(one, other) && sees(other, one)).await;
@@ -23,8 +23,9 @@ async fn meet<R: Runtime>(one: &Cluster<R>, other: &Cluster<R>) {
 
 /// In memory, a partition separates members until it is healed, and a crashed member is dead until it is restarted.
 pub async fn memory_network_partitions_heals_and_crashes<R: Runtime>() {
+    run_alone();
     let network = MemoryNetwork::new();
-    let member = |name| node::<R>(name).local().network(network.host(name)).keys(OLD.parse().expect("a key"));
+    let member = |name| unbound_node::<R>(name).local().network(network.host(name)).keys(OLD.parse().expect("a key"));
     let a = start(member("a")).await;
     let b = start(member("b").seed(a.local_addr())).await;
     meet(&a, &b).await;
@@ -47,13 +48,17 @@ pub async fn memory_network_partitions_heals_and_crashes<R: Runtime>() {
 
 /// A node uses the sockets that it is given, and closes them when it stops.
 pub async fn bound_sockets_carry_gossip<R: Runtime>() {
-    let (tcp, udp) = (0..100).find_map(|_| bind_both().ok()).expect("a port that is free for TCP and UDP");
-    let address = tcp.local_addr().expect("its address");
-    let given = start(node::<R>("given").network(BoundSockets::<R>::new(tcp, Some(udp)).expect("one address"))).await;
+    let address = own_address();
+    let (tcp, udp) = (TcpListener::bind(address).expect("a free port"), UdpSocket::bind(address).expect("a free port"));
+    let given =
+        start(unbound_node::<R>("given").network(BoundSockets::<R>::new(tcp, Some(udp)).expect("one address"))).await;
     assert_eq!(given.local_addr(), address);
-    let only_tcp = || BoundSockets::<R>::new(TcpListener::bind(ANY_PORT).expect("a port"), None).expect("a listener");
-    let others =
-        [start(node::<R>("usual").seed(address)).await, start(node("tcp").network(only_tcp()).seed(address)).await];
+    let only_tcp =
+        || BoundSockets::<R>::new(TcpListener::bind(own_address()).expect("a port"), None).expect("a listener");
+    let others = [
+        start(node::<R>("usual").seed(address)).await,
+        start(unbound_node("tcp").network(only_tcp()).seed(address)).await,
+    ];
     for other in &others {
         meet(&given, other).await;
     }
@@ -61,16 +66,12 @@ pub async fn bound_sockets_carry_gossip<R: Runtime>() {
     given.shutdown().await;
     let udp = UdpSocket::bind(address).expect("a free port");
 
-    let error = BoundSockets::<R>::new(TcpListener::bind(ANY_PORT).expect("a port"), Some(udp)).expect_err("two ports");
+    let error =
+        BoundSockets::<R>::new(TcpListener::bind(own_address()).expect("a port"), Some(udp)).expect_err("two ports");
     assert!(error.to_string().contains("the same address"), "{error}");
-    let error = node::<R>("moved").listen(address).network(only_tcp()).start().await.expect_err("another address");
+    let error =
+        unbound_node::<R>("moved").listen(address).network(only_tcp()).start().await.expect_err("another address");
     assert!(error.to_string().contains("leave listen unset"), "{error}");
-}
-
-fn bind_both() -> io::Result<(TcpListener, UdpSocket)> {
-    let tcp = TcpListener::bind(ANY_PORT)?;
-    let udp = UdpSocket::bind(tcp.local_addr()?)?;
-    Ok((tcp, udp))
 }
 
 /// A network that has datagrams, and on which `identify` decides what each stream proves.
@@ -122,7 +123,7 @@ fn as_expired_stranger(stream: NetworkStream) -> NetworkStream {
 }
 
 fn certified<R: Runtime>(network: &MemoryNetwork, name: &str, identify: Identify) -> Builder<R> {
-    node(name).tls_name(name).network(Certifying { host: network.host(name), has_certificates: true, identify })
+    unbound_node(name).tls_name(name).network(Certifying { host: network.host(name), has_certificates: true, identify })
 }
 
 /// Where streams carry certificates, a stranger gets in neither by datagram, nor without a certificate, nor with that of
@@ -131,8 +132,8 @@ pub async fn stranger_gets_no_way_into_a_network_with_certificates<R: Runtime>()
     for identify in [|stream| stream, as_a_or_b, as_expired_stranger] {
         // The stranger knew an earlier node at the address, so it sends datagrams there.
         let network = MemoryNetwork::new();
-        let earlier = start(node::<R>("a").network(network.host("a"))).await;
-        let stranger = node::<R>("stranger").tls_name("stranger").network(network.host("stranger"));
+        let earlier = start(unbound_node::<R>("a").network(network.host("a"))).await;
+        let stranger = unbound_node::<R>("stranger").tls_name("stranger").network(network.host("stranger"));
         let stranger = start(stranger.seed(earlier.local_addr())).await;
         meet(&earlier, &stranger).await;
         network.crash("a");
@@ -173,16 +174,16 @@ pub async fn misconfigured_certificates_of_a_network_are_refused<R: Runtime>() {
     let authority = Authority::new("authority");
     let files = Files::new(&authority.certify(&["a"]), &[&authority]);
     for (builder, expected) in [
-        (node::<R>("a"), "tls_name: a missing name"),
-        (node("a").tls_name("a").tls(files.tls()), "leave tls unset"),
-        (node("a").tls_name("a").transport(Transport::Udp), "set transport to auto or tcp"),
+        (unbound_node::<R>("a"), "tls_name: a missing name"),
+        (unbound_node("a").tls_name("a").tls(files.tls()), "leave tls unset"),
+        (unbound_node("a").tls_name("a").transport(Transport::Udp), "set transport to auto or tcp"),
     ] {
         let error = builder.network(certifying(true)).check().expect_err(expected);
         assert!(error.to_string().contains(expected), "{error}");
     }
 
-    let undeclared = start(node::<R>("a").network(certifying(false))).await;
-    let b = start(node::<R>("b").tls_name("b").network(network.host("b"))).await;
+    let undeclared = start(unbound_node::<R>("a").network(certifying(false))).await;
+    let b = start(unbound_node::<R>("b").tls_name("b").network(network.host("b"))).await;
     let error = undeclared.join([b.local_addr()]).await.expect_err("an undeclared certificate");
     assert!(error.to_string().contains("has_certificates"), "{error}");
 }

@@ -13,7 +13,7 @@ use tidings_driver::{Builder, Cluster, Runtime, StartError, Tls, TlsError};
 
 use crate::certificates::{Authority, Files, Identity};
 use crate::wait::until;
-use crate::{node, pair, sees, start, value_at};
+use crate::{assert_no_deaths, node, pair, sees, start, value_at};
 
 /// Returns a builder and files for a node whose certificate covers `name.example` and loopback, where seeds are
 /// dialled.
@@ -170,7 +170,8 @@ pub async fn certificates_change_in_mid_traffic<R: Runtime>() {
     }
     for (node, _) in nodes {
         let stats = node.stats();
-        assert_eq!((refused(node), stats.events.died), (0, 0), "{stats:?}");
+        assert_eq!(refused(node), 0, "{stats:?}");
+        assert_no_deaths([node]);
     }
 
     // The change took effect: a node with an old certificate is refused, and one with a new certificate joins.

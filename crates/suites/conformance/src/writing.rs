@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_lite::future::zip;
 use tidings_driver::core::{Batch, SetError, Snapshot};
@@ -39,7 +39,7 @@ pub async fn keys_written_together_arrive_together<R: Runtime>() {
     let writing = async {
         for number in 1..=WRITES {
             second.write(Batch::new().set("a", number).set("b", number)).expect("short keys");
-            R::sleep_until(Instant::now() + Duration::from_millis(2)).await;
+            R::sleep(Duration::from_millis(2)).await;
         }
     };
     let last = WRITES.to_string();

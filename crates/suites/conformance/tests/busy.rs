@@ -1,6 +1,7 @@
 //! A node that lacks processor time or file descriptors. Each test blocks the only thread of its node's runtime.
 //!
-//! log.rs tests the end of the busy state in virtual time, because on a loaded machine a real node stays busy.
+//! Run them one at a time. The log tests of tidings-tokio cover the end of the busy state in virtual time, because on a
+//! loaded machine a real node stays busy.
 
 use std::fs::File;
 use std::future::poll_fn;
@@ -20,8 +21,7 @@ use tokio::runtime::Runtime;
 const STALL: Duration = Duration::from_millis(400);
 
 fn node(name: &str) -> Builder {
-    let cluster = thread::current().name().unwrap_or("busy").to_owned();
-    Cluster::builder(name).cluster_id(cluster).gossip_interval(Duration::from_millis(100))
+    tidings_conformance::real_node(name).gossip_interval(Duration::from_millis(100))
 }
 
 /// A node on its own runtime, which keeps running while the test blocks its thread.

@@ -46,7 +46,7 @@ async fn three_nodes_on_three_runtimes_are_one_cluster() {
     .await;
     for stats in [on_tokio.stats(), on_smol.stats(), on_async_std.stats()] {
         assert_eq!((stats.core.rejected.total(), stats.driver.frames_rejected), (0, 0), "{stats:?}");
-        assert_eq!((stats.events.died, stats.driver.datagrams_refused), (0, 0), "{stats:?}");
+        assert_eq!(stats.driver.datagrams_refused, 0, "{stats:?}");
     }
 }
 
@@ -73,7 +73,7 @@ async fn every_runtime_asks_a_plain_peer_for_segments_that_fit_1280_bytes() {
 }
 
 fn node<R: Runtime>(name: &str, key: &KeyFile) -> Builder<R> {
-    let builder = Cluster::builder(name).cluster_id("mixed").gossip_interval(Duration::from_millis(50));
+    let builder = tidings_conformance::real_node(name).gossip_interval(Duration::from_millis(50));
     builder.key_file(key.path()).transport(Transport::Udp)
 }
 

@@ -8,15 +8,16 @@ use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
 use std::{env, fs, io, process};
 
+use tidings_conformance::real_node;
 use tidings_conformance::wait::until;
 use tidings_driver::core::record::{Input, Recording, replay};
-use tidings_driver::{Cluster, Runtime, Transport};
+use tidings_driver::{Runtime, Transport};
 use tidings_tokio::Tokio;
 
 #[tokio::test]
 async fn shutdown_records_the_close_of_kept_connections() {
     let path = recording_path("kept");
-    let node = |name| Cluster::<Delaying>::builder(name).cluster_id("slow-connections").transport(Transport::Tcp);
+    let node = |name| real_node::<Delaying>(name).transport(Transport::Tcp);
     let first = node("first").record(&path, u64::MAX).start().await.unwrap();
     let _second = node("second").seed(first.local_addr()).start().await.unwrap();
     DELAYS_NEW_TASKS.set(true);
@@ -43,7 +44,7 @@ async fn shutdown_completes_the_recording_after_waiting_for_a_silent_peer() {
     let path = recording_path("silent");
     let hour = Duration::from_secs(3_600);
     DELAYS_WRITER.set(true);
-    let builder = Cluster::<Delaying>::builder("first").packet_timeout(hour).exchange_timeout(hour);
+    let builder = real_node::<Delaying>("first").packet_timeout(hour).exchange_timeout(hour);
     let node = builder.record(&path, u64::MAX).start().await.unwrap();
     let _silent = Tokio::connect(node.local_addr()).await.unwrap();
     until::<Tokio>("the connection is accepted", || node.stats().driver.exchanges_open == 1).await;

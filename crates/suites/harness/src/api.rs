@@ -77,13 +77,18 @@ impl Api {
     }
 
     fn send(&self, method: &str, url: &str, body: &str) -> Result<(u16, String), ureq::Error> {
-        let config = ureq::Agent::config_builder().proxy(None).http_status_as_error(false);
-        let client = ureq::Agent::from(config.timeout_global(Some(self.timeout)).build());
         let request = ureq::http::Request::builder().method(method).uri(url).header("accept", self.accept);
-        let mut response = client.run(request.body(body)?)?;
+        let mut response = http_client(self.timeout).run(request.body(body)?)?;
         let text = response.body_mut().with_config().limit(MAX_RESPONSE_BYTES).read_to_string()?;
         Ok((response.status().as_u16(), text))
     }
+}
+
+/// Returns a client that uses no proxy, gives each request `timeout`, and treats no status as an error.
+pub fn http_client(timeout: Duration) -> ureq::Agent {
+    let config = ureq::Agent::config_builder().proxy(None).http_status_as_error(false).timeout_global(Some(timeout));
+    // Zeroing the default buffers for each request is slow.
+    config.input_buffer_size(16 << 10).output_buffer_size(16 << 10).build().into()
 }
 
 fn key_path(key: &str) -> String {

@@ -23,7 +23,7 @@ mod wait;
 #[cfg(feature = "agent")]
 pub use agent::Agent;
 #[cfg(feature = "agent")]
-pub use api::Api;
+pub use api::{Api, http_client};
 pub use counter::network_counter;
 pub use cpu::CpuGroup;
 #[cfg(unix)]

@@ -4,7 +4,7 @@ use std::io::{BufRead as _, BufReader, Read};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread;
+use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, bail};
@@ -23,6 +23,7 @@ pub struct Running {
     child: Child,
     lines: Receiver<(SystemTime, String)>,
     log: Arc<Mutex<Vec<String>>>,
+    log_reader: Option<JoinHandle<()>>,
     ready: String,
 }
 
@@ -45,8 +46,9 @@ impl Running {
         if let Some(output) = child.stdout.take() {
             forward_lines(output, sender);
         }
-        let log = child.stderr.take().map(collected).unwrap_or_default();
-        Ok(Running { child, lines, log, ready: String::new() })
+        let log = Arc::default();
+        let log_reader = child.stderr.take().map(|output| collect_lines(output, Arc::clone(&log)));
+        Ok(Running { child, lines, log, log_reader, ready: String::new() })
     }
 
     /// Returns the value of the field `name=value` in the ready line. The value must not contain spaces.
@@ -56,13 +58,18 @@ impl Running {
 
     /// Waits for the next output line with the word `sign`, discarding earlier lines. Fails after `within`.
     pub fn line_with(&self, sign: &str, within: Duration) -> Result<String> {
+        self.line(&format!("line with {sign}"), within, |line| line.split(' ').any(|word| word == sign))
+    }
+
+    /// Like [`Running::line_with`], for a line that satisfies `is_wanted`. `what` names it in the error.
+    pub fn line(&self, what: &str, within: Duration, is_wanted: impl Fn(&str) -> bool) -> Result<String> {
         let end = Instant::now() + within;
         loop {
             match self.lines.recv_timeout(end.saturating_duration_since(Instant::now())) {
-                Ok((_, line)) if line.split(' ').any(|word| word == sign) => return Ok(line),
+                Ok((_, line)) if is_wanted(&line) => return Ok(line),
                 Ok(_) => {}
-                Err(RecvTimeoutError::Timeout) => bail!("no line with {sign} within {within:?}"),
-                Err(RecvTimeoutError::Disconnected) => bail!("the process exited without printing a line with {sign}"),
+                Err(RecvTimeoutError::Timeout) => bail!("no {what} within {within:?}"),
+                Err(RecvTimeoutError::Disconnected) => bail!("the process exited without printing any {what}"),
             }
         }
     }
@@ -70,6 +77,11 @@ impl Running {
     /// Returns the output lines that have arrived since the last read.
     pub fn lines(&self) -> impl Iterator<Item = String> {
         self.timed_lines().map(|(_, line)| line)
+    }
+
+    /// Waits for the end of the output, and returns the lines that have not been read.
+    pub fn remaining_lines(&self) -> Vec<String> {
+        self.lines.iter().map(|(_, line)| line).collect()
     }
 
     /// Like [`Running::lines`], with the time at which each line arrived.
@@ -85,6 +97,16 @@ impl Running {
     /// Returns the lines that the process has written to standard error so far.
     pub fn log(&self) -> Vec<String> {
         self.log.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Kills the process if it still runs, and returns all that it has written to standard error.
+    pub fn final_log(&mut self) -> Vec<String> {
+        self.kill();
+        if let Some(reader) = self.log_reader.take() {
+            // The reader does not panic.
+            let _ = reader.join();
+        }
+        self.log()
     }
 
     /// Returns the child process.
@@ -145,15 +167,12 @@ fn forward_lines(output: impl Read + Send + 'static, sender: Sender<(SystemTime,
     });
 }
 
-fn collected(output: impl Read + Send + 'static) -> Arc<Mutex<Vec<String>>> {
-    let log = Arc::<Mutex<Vec<String>>>::default();
-    let written = Arc::clone(&log);
+fn collect_lines(output: impl Read + Send + 'static, log: Arc<Mutex<Vec<String>>>) -> JoinHandle<()> {
     thread::spawn(move || {
         for line in BufReader::new(output).lines().map_while(Result::ok) {
-            written.lock().unwrap_or_else(PoisonError::into_inner).push(line);
+            log.lock().unwrap_or_else(PoisonError::into_inner).push(line);
         }
-    });
-    log
+    })
 }
 
 #[cfg(test)]

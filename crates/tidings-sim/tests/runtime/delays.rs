@@ -4,11 +4,11 @@
 //! `DELAY_SEED=N` tries other delays.
 
 use std::env;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tidings_sim::runtime::{Runtime, Sim, Simulated};
 
-use super::conformance::play;
 use super::{MINUTE, SECOND};
 
 #[test]
@@ -32,6 +32,15 @@ fn delayed(probability: f64, longest: Duration, scenario: impl Future<Output = (
     let mut sim = Sim::new(env::var("DELAY_SEED").map_or(1, |seed| seed.parse().expect("DELAY_SEED is a number")));
     sim.set_task_delay(probability, longest);
     play(sim, scenario);
+}
+
+/// Runs a scenario under a lock, because concurrent runs of one scenario would share its host names and files.
+fn play(mut sim: Sim, scenario: impl Future<Output = ()> + 'static) {
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    sim.block_on(10 * MINUTE, scenario);
+    // Drop the remaining tasks while the lock is still held.
+    drop(sim);
 }
 
 mod often {

@@ -1,8 +1,6 @@
 //! Tests of the simulated runtime: its time, its network, its failure messages, and the driver on it.
 
 mod accepting;
-mod cluster;
-mod conformance;
 mod delays;
 mod deploys;
 mod ending;

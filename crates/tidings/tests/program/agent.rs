@@ -15,7 +15,6 @@ mod messages;
 mod metrics;
 mod page;
 mod probes;
-mod process;
 mod reload;
 mod renewal;
 mod replication;
@@ -26,8 +25,6 @@ mod services;
 mod settings;
 mod shared;
 mod slow_links;
-pub(crate) mod specification;
-mod stream;
 mod tls;
 mod token;
 mod trouble;
@@ -36,9 +33,9 @@ mod views;
 use rustix::process::Signal;
 use serde_json::json;
 
+pub(crate) use crate::support::agent::{Agent, specification};
+use crate::support::agent::{head, stream};
 use crate::support::{eventually, field, run};
-pub(crate) use process::Agent;
-use process::head;
 
 #[test]
 fn a_key_set_at_one_agent_is_read_at_the_other() {
@@ -154,6 +151,7 @@ fn stopped_members_age_grows_until_it_is_forgotten() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn stopped_agent_leaves_and_returns_as_a_new_generation() {
     let stays = Agent::start("stays", &[]);
     let mut goes = Agent::joining("goes", &stays, &[]);
@@ -194,13 +192,14 @@ fn a_key_with_a_lifetime_ends_by_itself() {
     let one = Agent::start("one", &[]);
     let two = Agent::joining("two", &one, &[]);
     two.waits_for("one", "live");
-    let set = one.call("PUT", "/v1/keys/short?ttl_s=1.5", b"x");
+    let set = one.call("PUT", "/v1/keys/short?ttl_s=600", b"x");
     assert_eq!((set.status, &set.json["short"]["status"]), (200, &json!("set")));
     assert_eq!(one.call("PUT", "/v1/keys/long?ttl_s=31536000", b"x").status, 200);
     eventually("both keys at the other", || {
         let keys = two.get("/v1/nodes/one/keys");
         (keys.get("short").is_some() && keys.get("long").is_some()).then_some(())
     });
+    assert_eq!(one.call("PUT", "/v1/keys/short?ttl_s=1.5", b"x").status, 200);
     eventually("the end of the short one", || two.get("/v1/nodes/one/keys").get("short").is_none().then_some(()));
     assert_eq!(two.get("/v1/nodes/one/keys/long")["value"], "x");
 }
@@ -246,6 +245,7 @@ fn exchange_history_and_counters_show_gossip_peers() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn a_leave_over_http_ends_the_agent_as_a_signal_does() {
     let stays = Agent::start("stays", &[]);
     let mut goes = Agent::joining("goes", &stays, &[]);
@@ -259,6 +259,7 @@ fn a_leave_over_http_ends_the_agent_as_a_signal_does() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn leaving_agent_is_unhealthy_and_refuses_writes() {
     let stays = Agent::start("stays", &[]);
     // The only peer is suspended before it can be notified, so that leaving takes a while.

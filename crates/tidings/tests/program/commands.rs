@@ -6,8 +6,9 @@ mod owners;
 mod runner;
 mod shared;
 mod shell;
-mod tidings;
 mod trouble;
 mod unreachable;
 mod watch;
 mod with_agents;
+
+use crate::support::tidings;

@@ -53,6 +53,7 @@ fn clients_list_follows_a_kill_and_a_return() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn timed_demo_ends_with_converged_key_values() {
     // A busy machine may need more time.
     let mut run_for = 2;
@@ -86,6 +87,7 @@ fn demo_fails_if_the_cluster_has_not_formed() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn demo_page_serves_every_node_except_while_it_is_killed() {
     let mut demo = Running::start(&["demo", "--plain", "--http", "127.0.0.1:0"]);
     let start = demo.line("start", |line| line.contains("event=start"));

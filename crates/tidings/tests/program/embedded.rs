@@ -16,7 +16,8 @@ use tokio::net::TcpListener;
 use tokio::runtime::{self, Runtime};
 use tower_service::Service as _;
 
-use crate::support::{DEADLINE, Running, eventually, field, http_client, run};
+use crate::agent::Agent;
+use crate::support::{DEADLINE, Running, cluster_id, eventually, http_client, own_address, run};
 
 const TOKEN: &str = "0123456789abcdef";
 
@@ -40,6 +41,7 @@ impl Service {
     fn of(node: Builder, api: impl FnOnce(&Cluster) -> ApiBuilder, mount: fn(Router, &Api) -> Router) -> Service {
         let runtime = runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let (cluster, api, http) = runtime.block_on(async {
+            let node = node.cluster_id(cluster_id()).listen(own_address());
             let cluster = node.key_value("role", "web").start().await.unwrap();
             let api = api(&cluster).build();
             let own = Router::new().route("/orders", get(async || "orders"));
@@ -62,13 +64,9 @@ impl Service {
         run(&[words, &["--api", &format!("{}/cluster", self.http)]].concat())
     }
 
-    /// Starts an agent that joins the service's cluster, and returns it with the address of its API.
-    fn agent(&self) -> (Running, String) {
-        let seed = self.cluster.local_addr().to_string();
-        let flags = ["--name", "agent", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--seed", &seed];
-        let mut agent = Running::start(&[&["agent"], &flags[..]].concat());
-        let ready = agent.line("agent", |line| line.starts_with("event=ready"));
-        (agent, field(&ready, "http").to_owned())
+    /// Starts an agent that joins the service's cluster.
+    fn agent(&self) -> Agent {
+        Agent::start("agent", &["--seed", &self.cluster.local_addr().to_string()])
     }
 }
 
@@ -203,7 +201,8 @@ fn a_services_registry_has_the_metrics_of_an_agent() {
     let metrics = Metrics::new(&service.cluster);
     let mut registry = Registry::default();
     metrics.register(&mut registry);
-    let (_agent, http) = service.agent();
+    let agent = service.agent();
+    let http = agent.http();
     let scraped = eventually("a second member in the registry", || {
         let mut text = String::new();
         encode(&mut text, &registry).unwrap();

@@ -1,4 +1,8 @@
-//! Tests of the real `tidings` binary on real sockets. They share one test binary, so that their waits overlap.
+//! Tests of every flag, route and limit of the real `tidings` binary. They share one test binary, so that their waits
+//! overlap.
+//!
+//! A test that asserts "never" or "within", or that floods an agent, is marked `#[ignore = "runs alone"]`.
+//! `.ci/run matrix` runs the others side by side, and then these one at a time.
 #![cfg(unix)]
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
@@ -8,4 +12,5 @@ mod demo;
 mod embedded;
 mod operations;
 mod released;
+#[path = "../support/mod.rs"]
 mod support;

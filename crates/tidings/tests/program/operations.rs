@@ -16,7 +16,7 @@ fn read(name: &str) -> String {
 /// Fetches `/metrics` from the agent that printed the line `ready`.
 fn metrics_of(ready: &str) -> String {
     let url = format!("http://{}/metrics", field(ready, "http"));
-    ureq::get(url).call().unwrap().body_mut().read_to_string().unwrap()
+    crate::support::http_client().get(url).call().unwrap().body_mut().read_to_string().unwrap()
 }
 
 /// A PromQL label matcher: name, operator and value.

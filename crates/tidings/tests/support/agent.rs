@@ -1,12 +1,15 @@
 //! Starts real agents and calls their API, checking each response against the OpenAPI document.
 
+pub(crate) mod specification;
+pub(crate) mod stream;
+
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 
 use serde_json::Value;
 
-use super::specification;
-use crate::support::{DEADLINE, Running, eventually, field};
+use crate::support::tidings::{Ended, tidings};
+use crate::support::{DEADLINE, Running, cluster_id, eventually, field, own_address};
 
 /// A running agent, with its `ready` line and the token for its API.
 pub(crate) struct Agent {
@@ -27,18 +30,29 @@ impl Agent {
 
     /// Starts an agent through the launcher `run`, and waits for its `ready` line.
     pub(crate) fn start_by(name: &str, more: &[&str], run: impl FnOnce(&[&str]) -> Running) -> Agent {
+        let defaults = [
+            ("--cluster-id", cluster_id()),
+            ("--listen", own_address()),
+            ("--http", own_address()),
+            ("--gossip-interval", "100ms".to_owned()),
+        ];
+        let defaults = defaults.iter().filter(|(flag, _)| !more.contains(flag));
+
         let mut args = vec!["agent", "--name", name];
-        if !more.contains(&"--listen") {
-            args.extend(["--listen", "127.0.0.1:0"]);
-        }
-        if !more.contains(&"--http") {
-            args.extend(["--http", "127.0.0.1:0"]);
-        }
-        if !more.contains(&"--gossip-interval") {
-            args.extend(["--gossip-interval", "100ms"]);
-        }
+        args.extend(defaults.flat_map(|(flag, value)| [flag, value.as_str()]));
         args.extend(more);
-        let mut process = run(&args);
+        Agent::ready(run(&args))
+    }
+
+    /// Starts an agent whose cluster id is left to its files, its environment or the default.
+    pub(crate) fn without_cluster_id(name: &str, more: &[&str], env: &[(&str, &str)]) -> Agent {
+        Agent::start_by(name, more, |args| {
+            let flag = args.iter().position(|arg| *arg == "--cluster-id").unwrap();
+            Running::start_with(&[&args[..flag], &args[flag + 2..]].concat(), env)
+        })
+    }
+
+    fn ready(mut process: Running) -> Agent {
         let ready = process.line("agent", |line| line.starts_with("event=ready"));
         Agent { process, ready, token: None }
     }
@@ -50,6 +64,15 @@ impl Agent {
     /// Returns the API's address, with a wildcard host replaced by loopback.
     pub(crate) fn http(&self) -> String {
         field(&self.ready, "http").replace("0.0.0.0", "127.0.0.1")
+    }
+
+    pub(crate) fn api(&self) -> String {
+        format!("http://{}", self.http())
+    }
+
+    /// Runs a client command against the agent.
+    pub(crate) fn run(&self, args: &[&str]) -> Ended {
+        tidings(&[args, &["--api", &self.api()]].concat())
     }
 
     pub(crate) fn call(&self, method: &str, path: &str, body: &[u8]) -> Answer {

@@ -1,25 +1,22 @@
-//! Runs the real binary, and waits with deadlines.
+//! Adapts tidings-harness to tests of this package's binary: an error is a panic, and all waits have one deadline.
 
-use std::io::{BufRead, BufReader, Read};
-use std::net::SocketAddr;
+pub(crate) mod agent;
+pub(crate) mod tidings;
+
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
-use tokio::net::TcpSocket;
+use rustix::process::Signal;
+use tidings_harness::{Attempt, Wait, field_of, free_port};
 
 /// The timeout of all waits. It is generous for slow machines, and a passing test never reaches it.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
-const BETWEEN_TRIES: Duration = Duration::from_millis(50);
+const WAIT: Wait = Wait { timeout: DEADLINE, interval: Duration::from_millis(50) };
 
-/// Returns an HTTP client that does not treat error statuses as errors. It uses small buffers, because zeroing the
-/// default ones for each request is slow.
 pub(crate) fn http_client() -> ureq::Agent {
-    let config = ureq::Agent::config_builder().http_status_as_error(false).timeout_global(Some(DEADLINE));
-    config.input_buffer_size(16 << 10).output_buffer_size(16 << 10).build().into()
+    tidings_harness::http_client(DEADLINE)
 }
 
 /// Builds a `tidings` command with piped output and the extra variables `env`.
@@ -42,11 +39,7 @@ pub(crate) fn run(args: &[&str]) -> (Option<i32>, String, String) {
 }
 
 /// A running `tidings`; killed when dropped.
-pub(crate) struct Running {
-    pub(crate) child: Child,
-    lines: Receiver<String>,
-    log: Option<thread::JoinHandle<String>>,
-}
+pub(crate) struct Running(tidings_harness::Running);
 
 impl Running {
     pub(crate) fn start(args: &[&str]) -> Running {
@@ -60,32 +53,16 @@ impl Running {
 
     /// Spawns `command`, and captures whichever of its stdout and stderr are piped.
     pub(crate) fn spawn(mut command: Command) -> Running {
-        let mut child = command.spawn().unwrap();
-        let (sender, lines) = channel();
-        if let Some(stdout) = child.stdout.take().map(BufReader::new) {
-            thread::spawn(move || stdout.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
-        }
-        let log = child.stderr.take().map(|mut stderr| {
-            thread::spawn(move || {
-                let mut log = String::new();
-                stderr.read_to_string(&mut log).unwrap();
-                log
-            })
-        });
-        Running { child, lines, log }
+        Running(tidings_harness::Running::spawn(&mut command).unwrap())
+    }
+
+    pub(crate) fn child(&self) -> &Child {
+        self.0.child()
     }
 
     /// Waits for the next line on stdout that satisfies `wanted`. `what` names it in a failure message.
     pub(crate) fn line(&mut self, what: &str, wanted: impl Fn(&str) -> bool) -> String {
-        let deadline = Instant::now() + DEADLINE;
-        loop {
-            match self.lines.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
-                Ok(line) if wanted(&line) => return line,
-                Ok(_) => (),
-                Err(RecvTimeoutError::Timeout) => panic!("no {what} within {DEADLINE:?}"),
-                Err(RecvTimeoutError::Disconnected) => panic!("the output ended without {what}: {}", self.log()),
-            }
-        }
+        self.0.line(what, DEADLINE, wanted).unwrap_or_else(|error| panic!("{error}: {}", self.log()))
     }
 
     pub(crate) fn next_line(&mut self) -> String {
@@ -94,11 +71,11 @@ impl Running {
 
     /// Returns the next line on stdout if it has already arrived.
     pub(crate) fn line_if_any(&self) -> Option<String> {
-        self.lines.try_recv().ok()
+        self.0.lines().next()
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child), signal).unwrap();
+        self.0.signal(signal).unwrap();
     }
 
     /// Suspends the process long enough for its node to report itself busy.
@@ -108,61 +85,49 @@ impl Running {
         self.signal(Signal::CONT);
     }
 
+    pub(crate) fn ended(&mut self) -> Option<ExitStatus> {
+        self.0.ended().unwrap()
+    }
+
     /// Waits for the process to exit, and returns its status and its remaining stdout lines.
     pub(crate) fn wait(&mut self) -> (ExitStatus, Vec<String>) {
-        let status = eventually("end of the process", || self.child.try_wait().unwrap());
-        (status, self.lines.iter().collect())
+        (self.0.wait(DEADLINE).unwrap(), self.0.remaining_lines())
     }
 
-    /// Kills the process if it still runs, and returns its stderr.
+    /// Waits for a line on stderr that contains `words`, and returns it.
+    #[track_caller]
+    pub(crate) fn logs(&self, words: &str) -> String {
+        eventually(&format!("{words:?} in the log"), || self.0.log().into_iter().find(|line| line.contains(words)))
+    }
+
+    /// Kills the process if it still runs, and returns its stderr. An agent that is killed may not have written its
+    /// last lines yet, so wait for those with `logs`.
     pub(crate) fn log(&mut self) -> String {
-        let _ = self.child.kill();
-        self.log.take().map(|log| log.join().unwrap()).unwrap_or_default()
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.0.final_log().into_iter().map(|line| line + "\n").collect()
     }
 }
 
 /// Polls `ask` until it returns a value. Panics after `DEADLINE`.
+#[track_caller]
 pub(crate) fn eventually<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + DEADLINE;
-    loop {
-        if let Some(answer) = ask() {
-            return answer;
-        }
-        assert!(Instant::now() < deadline, "no {what} within {DEADLINE:?}");
-        thread::sleep(BETWEEN_TRIES);
-    }
+    WAIT.poll(|| Ok(ask().map_or_else(|| Attempt::NotYet(format!("no {what}")), Attempt::Done))).unwrap()
 }
 
 /// Returns the value of `key` in a line of unquoted `key=value` pairs.
 pub(crate) fn field<'a>(line: &'a str, key: &str) -> &'a str {
-    let found = line.split(' ').find_map(|pair| pair.strip_prefix(key)?.strip_prefix('='));
-    found.unwrap_or_else(|| panic!("no {key} in {line:?}"))
+    field_of(line, key).unwrap_or_else(|| panic!("no {key} in {line:?}"))
 }
 
-/// Returns a free address that stays free while its agent restarts. The port lies below the ephemeral range, so the
-/// kernel does not give it to another test meanwhile.
-pub(crate) fn restartable_address() -> String {
-    static TRIED: AtomicU32 = AtomicU32::new(0);
-    const PORTS: u32 = 10_000;
+/// Returns an address that no other test gets, even after its user has stopped.
+pub(crate) fn own_address() -> String {
+    format!("127.0.0.1:{}", free_port().unwrap())
+}
 
-    for _ in 0..PORTS {
-        // Test processes that run side by side begin at different ports.
-        let offset = (std::process::id() % PORTS * 20 + TRIED.fetch_add(1, Ordering::Relaxed)) % PORTS;
-        let address = SocketAddr::from(([127, 0, 0, 1], u16::try_from(20_000 + offset).expect("a port")));
-
-        // The socket never listens, so a copy in a child that is just being spawned does not block the agent.
-        let socket = TcpSocket::new_v4().expect("a socket");
-        socket.set_reuseaddr(true).expect("a common option");
-        if socket.bind(address).is_ok() {
-            return address.to_string();
-        }
+/// Returns the cluster id of the test on this thread.
+pub(crate) fn cluster_id() -> String {
+    static TESTS: AtomicU32 = AtomicU32::new(0);
+    thread_local! {
+        static TEST: u32 = TESTS.fetch_add(1, Ordering::Relaxed);
     }
-    panic!("no port from 20000 on is free");
+    TEST.with(|test| format!("test-{}-{test}", std::process::id()))
 }

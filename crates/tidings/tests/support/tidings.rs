@@ -19,9 +19,7 @@ pub(crate) struct Ended {
 
 /// Builds a `tidings` command that ignores the caller's `TIDINGS_API` and token.
 pub(crate) fn command(args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
-    command.args(args).env_remove("TIDINGS_API").env_remove("TIDINGS_HTTP_TOKEN").env_remove("TIDINGS_HTTP_TOKEN_FILE");
-    command
+    super::command(args, &[])
 }
 
 pub(crate) fn tidings(args: &[&str]) -> Ended {

@@ -8,14 +8,14 @@ use std::{fs, thread};
 use rustix::process::Signal;
 
 use super::Agent;
-use crate::support::{eventually, run};
+use crate::support::{eventually, own_address, run};
 
 /// A service whose every answer the test gives.
 pub(super) struct Service(TcpListener);
 
 impl Service {
     pub(super) fn new() -> Service {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let listener = TcpListener::bind(own_address()).unwrap();
         listener.set_nonblocking(true).unwrap();
         Service(listener)
     }
@@ -79,6 +79,7 @@ pub(super) fn is_published(agent: &Agent) -> bool {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn key_is_withdrawn_after_two_failures_and_returns_after_one_success() {
     let service = Service::new();
     let agent = service.agent("timeout = '1m'");
@@ -190,6 +191,7 @@ fn failed_first_probe_is_repeated_before_the_agent_joins() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn checks_of_one_service_take_turns() {
     let service = Service::new();
     let check = |key| format!("{key} = {{ value = 'v', tcp = '{}', interval = '900ms' }}", service.address());
@@ -205,6 +207,7 @@ fn checks_of_one_service_take_turns() {
 
 /// As when a virtual machine is frozen with its services.
 #[test]
+#[ignore = "runs alone"]
 fn pause_of_the_agent_does_not_count_against_the_timeout() {
     let service = Service::new();
     let agent = service.agent("timeout = '3s', failures = 1");
@@ -237,7 +240,7 @@ fn agent_without_descriptors_keeps_its_keys_and_warns() {
     let client = crate::support::http_client();
     let get = |path| client.get(format!("http://{}{path}", agent.http())).call().unwrap().body_mut().read_to_string();
     let keys = get("/v1/keys").unwrap();
-    let pid = Some(Pid::from_child(&agent.process.child));
+    let pid = Some(Pid::from_child(agent.process.child()));
     let usual = prlimit(pid, Resource::Nofile, Rlimit { current: Some(3), ..getrlimit(Resource::Nofile) }).unwrap();
     eventually("two impaired checks", || {
         assert_eq!(get("/v1/keys").unwrap(), keys);

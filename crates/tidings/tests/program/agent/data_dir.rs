@@ -13,21 +13,22 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::Agent;
-use crate::support::{DEADLINE, Running, eventually, field, http_client, run};
+use crate::support::{DEADLINE, Running, cluster_id, eventually, field, http_client, run};
 
 pub(super) const FULL: &str = "trap '' XFSZ; ulimit -f 0";
 const LEASE: &str = "/v1/keys/lease?ttl_s=600";
 
-pub(super) struct Directory(TempDir);
+/// A data directory, and the id of its cluster.
+pub(super) struct Directory(TempDir, String);
 
 impl Directory {
     pub(super) fn new() -> Directory {
-        Directory(tempfile::tempdir().unwrap())
+        Directory(tempfile::tempdir().unwrap(), cluster_id())
     }
 
     /// Copies a folder of `tests/data-dirs`.
     pub(super) fn from_sample(name: &str) -> Directory {
-        let directory = Directory::new();
+        let directory = Directory(tempfile::tempdir().unwrap(), "default-cluster".to_owned());
         for file in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data-dirs").join(name)).unwrap() {
             let file = file.unwrap();
             fs::copy(file.path(), directory.0.path().join(file.file_name())).unwrap();
@@ -45,18 +46,26 @@ impl Directory {
 
     /// Starts the agent. Dropping it sends SIGKILL.
     pub(super) fn agent(&self, more: &[&str]) -> Agent {
-        Agent::start("one", &[&["--data-dir", self.path()], more].concat())
+        Agent::start("one", &self.flags(more))
     }
 
     /// Starts the agent after these shell commands. A limit on the size of files stands in for a full disk, which needs
     /// root.
     pub(super) fn limited_agent(&self, limits: &str, more: &[&str]) -> Agent {
-        Agent::start_by("one", &[&["--data-dir", self.path()], more].concat(), |args| {
+        Agent::start_by("one", &self.flags(more), |args| {
             let mut shell = Command::new("sh");
             shell.args(["-c", &format!("{limits}; exec \"$@\""), "sh", env!("CARGO_BIN_EXE_tidings")]);
             shell.args(args).stdout(Stdio::piped()).stderr(Stdio::piped());
             Running::spawn(shell)
         })
+    }
+
+    fn flags<'a>(&'a self, more: &[&'a str]) -> Vec<&'a str> {
+        let mut flags = [&["--data-dir", self.path()], more].concat();
+        if !more.contains(&"--cluster-id") {
+            flags.extend(["--cluster-id", &self.1]);
+        }
+        flags
     }
 
     fn connect(&self) -> Connection {
@@ -73,7 +82,7 @@ impl Directory {
     #[track_caller]
     fn refuses(&self, more: &[&str], code: i32, words: &[&str]) {
         let before = fs::read(self.store()).unwrap();
-        let (ended, _, err) = run(&[&["agent", "--listen", "127.0.0.1:0", "--data-dir", self.path()], more].concat());
+        let (ended, _, err) = run(&[&["agent", "--listen", "127.0.0.1:0"], &self.flags(more)[..]].concat());
         assert_eq!(ended, Some(code), "{err}");
         assert!(words.iter().all(|word| err.contains(word)), "{err}");
         assert!(fs::read(self.store()).unwrap() == before);
@@ -106,6 +115,7 @@ fn stored_changes_win_until_their_setting_is_edited() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn lifetimes_run_on_while_the_agent_is_down() {
     let directory = Directory::new();
     let agent = directory.agent(&["--set", "short=configured"]);
@@ -143,7 +153,7 @@ fn unusable_store_fails_startup_and_is_left_untouched() {
     directory.refuses(&["--name", "one"], 1, &["in use", "its own directory"]);
     drop(agent);
     directory.refuses(&["--name", "two"], 1, &["belongs to the node \"one\"", "cloned", "no other host"]);
-    directory.refuses(&["--name", "one", "--cluster-id", "other"], 1, &["\"default-cluster\""]);
+    directory.refuses(&["--name", "one", "--cluster-id", "other"], 1, &[&format!("{:?}", cluster_id())]);
     directory.refuses(&["--name", "one", "--limits-decode-max-value-bytes", "8"], 2, &["data_dir", "\"mode\""]);
 
     let intact = fs::read(directory.store()).unwrap();
@@ -177,6 +187,7 @@ fn write_that_cannot_be_stored_is_refused_and_never_published() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn full_disk_refuses_changes_but_not_renewals() {
     let directory = Directory::new();
     let short = "/v1/keys/short?ttl_s=3";
@@ -293,6 +304,20 @@ fn journal_of_a_crash_repairs_its_own_store_but_not_a_restored_backup() {
             fs::copy(&backup, directory.store()).unwrap();
         }
         assert_eq!(values(&directory.agent(&[])), json!({"key": if is_restored { "saved" } else { "later" }}));
+    }
+}
+
+#[test]
+fn journal_of_a_crash_does_not_alter_a_store_that_was_cut_short() {
+    for length in [0, 14, 5_000] {
+        let directory = Directory::new();
+        let mut agent = directory.limited_agent("ulimit -c 0; ulimit -f 64", &[]);
+        agent.set("key", "saved");
+        http_client().put(format!("http://{}/v1/keys/key", agent.http())).send(&[b'x'; 60_000]).unwrap_err();
+        agent.process.wait();
+
+        fs::write(directory.store(), &fs::read(directory.store()).unwrap()[..length]).unwrap();
+        directory.refuses(&["--name", "one"], 1, &["is damaged"]);
     }
 }
 

@@ -125,6 +125,7 @@ fn domain_and_ttl_are_settings_and_host_names_are_resolved() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn bad_clients_do_not_keep_others_from_their_answers() {
     let agent = Agent::start("one", &DNS);
     let own = query("one.node.tidings", A);

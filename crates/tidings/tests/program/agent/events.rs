@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::Agent;
 use super::stream::{Frame, Stream};
-use crate::support::{eventually, field, restartable_address};
+use crate::support::{cluster_id, eventually, field};
 
 #[test]
 fn member_lifecycle_events_arrive_in_order() {
@@ -19,10 +19,11 @@ fn member_lifecycle_events_arrive_in_order() {
     let greeting = events.frame().unwrap();
     assert!(greeting.comment.is_some() && greeting.event.is_none() && greeting.id.is_some(), "{greeting:?}");
 
-    let mut two = Agent::joining("two", &one, &["--set", "k=1", "--listen", &restartable_address()]);
+    let mut two = Agent::joining("two", &one, &["--set", "k=1"]);
     let live = events.waits_for("member-live", |_| true);
     assert_eq!(live.data["address"], field(&two.ready, "address"));
     assert_eq!(live.data["generation_id"].to_string(), field(&two.ready, "generation_id"));
+    one.waits_for_member("two", |two| two["keys"] == 1);
     two.set("k", "2");
     let changed = events.waits_for("key-changed", |data| data["value"] == "2");
     assert_eq!((&changed.data["key"], &changed.data["name"]), (&json!("k"), &json!("two")));
@@ -34,35 +35,34 @@ fn member_lifecycle_events_arrive_in_order() {
 
     two.process.signal(Signal::KILL);
     two.process.wait();
-    let address = field(&two.ready, "address").to_string();
-    let seed = field(&one.ready, "address").to_string();
-    let again = ["agent", "--name", "two", "--listen", &address, "--seed", &seed, "--gossip-interval", "100ms"];
-    let mut again = crate::support::Running::start(&again);
-    let ready = again.line("agent", |line| line.starts_with("event=ready"));
+    let again = Agent::joining("two", &one, &["--listen", field(&two.ready, "address")]);
     let restarted = events.waits_for("member-restarted", |_| true);
-    assert_eq!(restarted.data["generation_id"].to_string(), field(&ready, "generation_id"));
+    assert_eq!(restarted.data["generation_id"].to_string(), field(&again.ready, "generation_id"));
     assert_eq!(restarted.data["previous_generation_id"].to_string(), field(&two.ready, "generation_id"));
     events.waits_for("member-live", |_| true);
-    again.signal(Signal::TERM);
+    again.process.signal(Signal::TERM);
     events.waits_for("member-left", |_| true);
 }
 
 /// The old run's state exceeds a packet, with `role` written last. The new run has only `role`.
 #[test]
+#[ignore = "runs alone"]
 fn old_run_emits_no_events_after_a_restart() {
     let one = Agent::start("one", &[]);
     let large = "x".repeat(2_000);
     let mut sets: Vec<String> = (0..120).map(|number| format!("k{number}={large}")).collect();
     sets.push("role=old".to_string());
     let sets: Vec<&str> = sets.iter().flat_map(|pair| ["--set", pair]).collect();
-    let mut former = Agent::joining("b", &one, &[&sets[..], &["--listen", &restartable_address()]].concat());
+    let mut former = Agent::joining("b", &one, &sets);
     one.waits_for_member("b", |b| b["state"] == "live" && b["keys"] == 121);
 
     former.process.signal(Signal::KILL);
     former.process.wait();
     let [address, seed] = [&former, &one].map(|agent| field(&agent.ready, "address").to_string());
     let again = ["agent", "--name", "b", "--listen", &address, "--seed", &seed, "--set", "role=new"];
-    let mut again = crate::support::Running::start(&[&again[..], &["--gossip-interval", "100ms"]].concat());
+    let mut again = crate::support::Running::start(
+        &[&again[..], &["--gossip-interval", "100ms", "--cluster-id", &cluster_id()]].concat(),
+    );
     let joiners: Vec<Agent> = (0..8).map(|number| Agent::joining(&format!("late{number}"), &one, &[])).collect();
     let ready = again.line("agent", |line| line.starts_with("event=ready"));
     let generation: u64 = field(&ready, "generation_id").parse().unwrap();
@@ -151,6 +151,7 @@ fn event_stream_resumes_where_another_ended() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn state_and_stream_fit_together_without_a_gap() {
     let one = Agent::start("one", &[]);
     let enough = Arc::new(AtomicBool::new(false));
@@ -212,6 +213,7 @@ fn set_without_waiting(agent: &Agent, times: usize) {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn dropped_events_are_reported_as_lagged() {
     let one = Agent::start("one", &[]);
     let generation = field(&one.ready, "generation_id").to_string();

@@ -129,12 +129,13 @@ fn a_secret_in_the_wrong_place_is_never_printed() {
 
 /// Follows the steps in docs/operations.md.
 #[test]
+#[ignore = "runs alone"]
 fn a_forced_reload_shuts_a_member_out() {
     let folder = Folder::new("force");
     let (key, kept) = (folder.key("key"), folder.key("kept"));
     let (old, new) = (fs::read_to_string(&kept).unwrap(), fs::read_to_string(&key).unwrap());
     fs::write(&key, &old).unwrap();
-    let mut one = Agent::start("one", &["--key-file", &key]);
+    let one = Agent::start("one", &["--key-file", &key]);
     let two = Agent::joining("two", &one, &["--key-file", &key]);
     let out = Agent::joining("out", &one, &["--key-file", &kept]);
     for agent in [&one, &two] {
@@ -157,8 +158,7 @@ fn a_forced_reload_shuts_a_member_out() {
     one.waits_for("out", "dead");
     out.waits_for("one", "dead");
     one.waits_for("two", "live");
-    let log = one.process.log();
-    assert!(log.lines().any(|line| line.contains("forced change") && line.contains("out")), "{log}");
+    assert!(one.process.logs("forced change").contains("out"));
 }
 
 /// A key left in memory could leak through a core dump or swap. The test scans its own agent's memory.
@@ -174,7 +174,7 @@ fn the_text_of_a_key_does_not_stay_in_memory() {
     fs::write(&key, format!("#{}\n{secret}", " ".repeat(60_000))).unwrap();
     let agent = Agent::start("one", &["--key-file", &key]);
     assert_eq!(agent.call("POST", "/v1/reload", b"").status, 200);
-    let process = format!("/proc/{}", agent.process.child.id());
+    let process = format!("/proc/{}", agent.process.child().id());
     let memory = fs::File::open(format!("{process}/mem")).unwrap();
     let mut has_path = false;
     for line in fs::read_to_string(format!("{process}/maps")).unwrap().lines().filter(|line| line.contains(" rw")) {

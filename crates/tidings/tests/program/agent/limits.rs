@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 #[cfg(target_os = "linux")]
 use rustix::process::Signal;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::stream::Stream;
 use super::{Agent, head};
@@ -18,9 +19,16 @@ use crate::support::eventually;
 /// Returns the agent's resident memory in kB.
 #[cfg(target_os = "linux")]
 fn memory_kb(agent: &Agent) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", agent.process.child.id())).unwrap();
+    let status = std::fs::read_to_string(format!("/proc/{}/status", agent.process.child().id())).unwrap();
     let line = status.lines().find(|line| line.starts_with("VmRSS:")).unwrap();
     line.split_whitespace().nth(1).unwrap().parse().unwrap()
+}
+
+/// Lets this process, and the agents that it starts from now on, open thousands of files.
+fn allow_many_files() {
+    let limit = getrlimit(Resource::Nofile);
+    let current = limit.current.map(|current| current.max(4_096));
+    setrlimit(Resource::Nofile, Rlimit { current, ..limit }).expect("this test needs `ulimit -Hn` to be 4096 or more");
 }
 
 fn open_streams(agent: &Agent) -> f64 {
@@ -28,7 +36,9 @@ fn open_streams(agent: &Agent) -> f64 {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn thousand_idle_streams_are_cheap_and_all_get_events() {
+    allow_many_files();
     let agent = Agent::start("one", &[]);
     #[cfg(target_os = "linux")]
     let before = memory_kb(&agent);
@@ -66,6 +76,7 @@ fn stream_past_the_limit_is_refused_until_another_ends() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn stalled_stream_reader_is_disconnected_without_blocking_others() {
     let agent = Agent::start("one", &["--http-write-timeout", "2s"]);
     let mut reads = Stream::open(&agent, "", "");
@@ -100,6 +111,7 @@ fn stalled_stream_reader_is_disconnected_without_blocking_others() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn slow_stream_reader_is_told_what_it_missed() {
     let agent = Agent::start("one", &["--http-write-timeout", "10m"]);
     let mut slow = Stream::open(&agent, "", "");
@@ -124,6 +136,7 @@ fn slow_stream_reader_is_told_what_it_missed() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn incomplete_http_request_times_out() {
     let agent = Agent::start("one", &["--http-read-timeout", "1s"]);
     let begin = Instant::now();
@@ -157,6 +170,7 @@ fn response_may_outlast_the_request_timeout() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn overloaded_api_refuses_callers_but_answers_health_checks() {
     // One client may use half of the connections, and all requests here come from one address.
     let agent = Agent::start("one", &["--http-max-connections", "4"]);
@@ -184,6 +198,7 @@ fn overloaded_api_refuses_callers_but_answers_health_checks() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "runs alone"]
 fn concurrent_reads_of_large_state_use_little_memory() {
     let agent = Agent::start("one", &[]);
     let value = "x".repeat(60_000);
@@ -234,6 +249,7 @@ fn with_files(count: u32) -> impl FnOnce(&[&str]) -> Running {
 /// With a low limit on open files, idle HTTP connections must not use up the descriptors for gossip.
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "runs alone"]
 fn idle_http_clients_leave_file_descriptors_for_gossip() {
     let mut agent = Agent::start_by("one", &[], with_files(136));
     // Fill the listen backlog while the agent is stopped, so that it accepts all connections in one burst.
@@ -256,6 +272,7 @@ fn idle_http_clients_leave_file_descriptors_for_gossip() {
 /// Four hosts hold as many gossip connections as they can, and an honest node still joins.
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "runs alone"]
 fn few_hosts_cannot_exhaust_the_gossip_slots() {
     use std::net::SocketAddr;
     use tokio::net::TcpSocket;
@@ -282,9 +299,10 @@ fn few_hosts_cannot_exhaust_the_gossip_slots() {
     drop(held);
 }
 
-/// Observes the agent for `rounds` rounds. Returns its dialled exchanges per round, and the fraction that completed.
+/// Observes the agent for `rounds` rounds, and until `is_enough`. Returns its dialled exchanges per round, and the
+/// fraction that completed.
 #[cfg(target_os = "linux")]
-fn exchanges_over(agent: &Agent, rounds: u64) -> (f64, f64) {
+fn exchanges_over(agent: &Agent, rounds: u64, is_enough: impl Fn() -> bool) -> (f64, f64) {
     let count = || {
         let stats = agent.get("/v1/stats");
         let outcomes = stats["driver"]["dialled_outcomes"].as_object().unwrap();
@@ -292,7 +310,8 @@ fn exchanges_over(agent: &Agent, rounds: u64) -> (f64, f64) {
         [stats["core"]["rounds"].as_u64().unwrap(), all, outcomes["completed"].as_u64().unwrap()]
     };
     let before = count();
-    let after = eventually("some rounds", || Some(count()).filter(|after| after[0] >= before[0] + rounds));
+    let after =
+        eventually("some rounds", || Some(count()).filter(|after| after[0] >= before[0] + rounds && is_enough()));
     #[expect(clippy::cast_precision_loss, reason = "small numbers")]
     let [rounds, all, completed] = [0, 1, 2].map(|at| (after[at] - before[at]) as f64);
     (all / rounds, completed / all)
@@ -302,16 +321,18 @@ fn exchanges_over(agent: &Agent, rounds: u64) -> (f64, f64) {
 /// honest member must still complete exchanges at half its previous rate or better.
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "runs alone"]
 fn honest_exchanges_keep_pace_during_a_connection_flood() {
     use std::net::SocketAddr;
     use tokio::io::AsyncReadExt;
     use tokio::net::TcpSocket;
 
     const ROUNDS: u64 = 30;
+    allow_many_files();
     let one = Agent::start("one", &[]);
     let honest = Agent::joining("honest", &one, &[]);
     honest.waits_for("one", "live");
-    let (pace, completed) = exchanges_over(&honest, ROUNDS);
+    let (pace, completed) = exchanges_over(&honest, ROUNDS, || true);
     assert!(pace > 0.5 && completed > 0.5, "{pace} a round, {completed} of them completed");
 
     let gossip: SocketAddr = crate::support::field(&one.ready, "address").parse().unwrap();
@@ -340,8 +361,9 @@ fn honest_exchanges_keep_pace_during_a_connection_flood() {
     let flood = Agent::joining("flood", &one, &["--gossip-interval", "1ms"]);
     honest.waits_for("flood", "live");
     let before = accepted();
-    let (besieged_pace, besieged) = exchanges_over(&honest, ROUNDS);
-    assert!(accepted() - before > 10 * ROUNDS, "too few connections for a flood");
+    // The idle connections time out in waves, and the flooding agent paces itself when its timers run late. So some
+    // rounds see few new connections.
+    let (besieged_pace, besieged) = exchanges_over(&honest, ROUNDS, || accepted() - before > 10 * ROUNDS);
     drop((end, flood));
     siege.join().unwrap();
     assert!(

@@ -9,7 +9,7 @@ use rustix::io::ioctl_fionbio;
 use rustix::process::Signal;
 
 use super::Agent;
-use crate::support::{Running, command, eventually, field};
+use crate::support::{Running, cluster_id, command, eventually, field, own_address};
 
 fn logging_to(stderr: impl Into<Stdio>) -> impl FnOnce(&[&str]) -> Running {
     move |args| {
@@ -64,12 +64,23 @@ fn unread_log_does_not_block_the_agent() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn agent_survives_failing_to_print_the_ready_line() {
     // Without the ready line the agent's ports are unknown, so observe it through its seed.
     let (reader, writer) = pipe().unwrap();
     drop(reader);
     let peer = Agent::start("peer", &[]);
-    let args = ["agent", "--name", "one", "--listen", "127.0.0.1:0", "--seed", field(&peer.ready, "address")];
+    let args = [
+        "agent",
+        "--name",
+        "one",
+        "--listen",
+        &own_address(),
+        "--cluster-id",
+        &cluster_id(),
+        "--seed",
+        field(&peer.ready, "address"),
+    ];
     let mut command = command(&args, &[]);
     command.stdout(writer);
     let mut agent = Running::spawn(command);
@@ -79,6 +90,7 @@ fn agent_survives_failing_to_print_the_ready_line() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn repeated_log_lines_about_a_stranger_are_summarized() {
     let mut agent = Agent::start("one", &["--limits-max-accepted-exchanges", "1", "--packet-timeout", "10m"]);
     let address = field(&agent.ready, "address").to_string();
@@ -96,6 +108,7 @@ fn repeated_log_lines_about_a_stranger_are_summarized() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn log_lines_are_short_name_members_and_warn_of_deaths() {
     let mut one = Agent::start("one", &[]);
     let two = Agent::joining("two", &one, &[]);

@@ -6,7 +6,7 @@ use tokio::runtime::Runtime;
 
 use super::stream::{Frame, Stream};
 use super::{Agent, specification};
-use crate::support::{DEADLINE, Running, eventually, field, restartable_address, run};
+use crate::support::{DEADLINE, Running, cluster_id, eventually, field, own_address, run};
 
 /// Starts `tidings listen`, and waits until it is connected.
 fn listen(agent: &Agent, more: &[&str]) -> Running {
@@ -68,6 +68,7 @@ fn ten_quick_broadcasts_reach_every_listener_once() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn query_lists_the_answers_and_who_gave_none() {
     let [a, b, c] = cluster();
     let echo = ["--", "sh", "-c", "echo \"$TIDINGS_MESSAGE_KIND $TIDINGS_MESSAGE_FROM $# $(cat)\""];
@@ -82,7 +83,8 @@ fn query_lists_the_answers_and_who_gave_none() {
 fn agent_and_library_exchange_any_bytes() {
     let agent = Agent::start("agent", &[]);
     let runtime = Runtime::new().unwrap();
-    let library = runtime.block_on(Cluster::builder("lib").seed(field(&agent.ready, "address")).start()).unwrap();
+    let builder = Cluster::builder("lib").cluster_id(cluster_id()).listen(own_address());
+    let library = runtime.block_on(builder.seed(field(&agent.ready, "address")).start()).unwrap();
     let id = eventually("agent", || library.member("agent")).id;
     agent.waits_for("lib", "live");
     let _listener = listen(&agent, &["--kind", "query", "--", "cat"]);
@@ -129,7 +131,7 @@ fn direct_message_waits_for_one_listener_and_a_stream_resumes() {
 
 #[test]
 fn listener_that_fell_behind_learns_how_many_it_missed() {
-    let mut agent = Agent::start("a", &[]);
+    let agent = Agent::start("a", &[]);
     let start = stream(&agent, "?kind=query").frame().unwrap().id.unwrap();
     // 279 of these fit in 16 MiB.
     for _ in 0..282 {
@@ -137,12 +139,12 @@ fn listener_that_fell_behind_learns_how_many_it_missed() {
     }
     let resume = format!("?kind=query&after={start}");
     eventually("gap", || (next(&mut stream(&agent, &resume)).data == json!({"missed": 3})).then_some(()));
-    assert!(agent.process.log().contains("dropped a message that nobody has read"));
+    agent.process.logs("dropped a message that nobody has read");
 }
 
 #[test]
 fn listen_outlives_a_restart_of_its_agent() {
-    let agent = Agent::start("a", &["--http", &restartable_address()]);
+    let agent = Agent::start("a", &[]);
     let http = agent.http();
     let mut listener = listen(&agent, &[]);
     command(&agent, &["broadcast", "one\ntwo"]);
@@ -151,7 +153,7 @@ fn listen_outlives_a_restart_of_its_agent() {
     let agent = Agent::start("a", &["--http", &http]);
     command(&agent, &["broadcast", "again"]);
     assert!(listener.next_line().ends_with("a: again"));
-    assert!(listener.log().contains("the agent has restarted"));
+    listener.logs("the agent has restarted");
 }
 
 #[test]
@@ -167,6 +169,7 @@ fn query_takes_one_answer_from_each_agent() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn invalid_message_requests_are_refused() {
     let agent = Agent::start("a", &[]);
     agent.call("POST", "/v1/broadcast", &[0; 1_201]).is_problem(413, "message-too-large", "1200");

@@ -8,7 +8,7 @@ use super::Agent;
 fn page_security_policy_allows_only_its_own_script() {
     let agent = Agent::start("one", &[]);
     let load = || {
-        let mut response = ureq::get(format!("http://{}/", agent.http())).call().unwrap();
+        let mut response = crate::support::http_client().get(format!("http://{}/", agent.http())).call().unwrap();
         let headers = response.headers().clone();
         let header = move |name: &str| headers.get(name).unwrap().to_str().unwrap().to_string();
         assert!(header("content-type").starts_with("text/html"));
@@ -36,7 +36,7 @@ fn page_security_policy_allows_only_its_own_script() {
 #[test]
 fn status_page_knows_which_node_serves_it() {
     let agent = Agent::start("one", &[]);
-    let mut response = ureq::get(format!("http://{}/page.json", agent.http())).call().unwrap();
+    let mut response = crate::support::http_client().get(format!("http://{}/page.json", agent.http())).call().unwrap();
     let page: Value = serde_json::from_str(&response.body_mut().read_to_string().unwrap()).unwrap();
     assert_eq!(page, json!({"nodes": [{"name": "one", "api": "", "services": true}]}));
 }

@@ -32,6 +32,7 @@ fn body_that_never_ends_passes() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn server_that_answers_without_reading_never_flaps() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -101,14 +102,14 @@ fn placeholder_is_an_address_although_the_agent_advertises_a_name() {
     );
     let other = Service::new();
     let checks = checks.replace("{other}", &other.address().port().to_string());
-    let mut agent = Agent::start("one", &["--advertise", "localhost:0", "--checks", &checks]);
+    let agent = Agent::start("one", &["--advertise", "localhost:0", "--checks", &checks]);
 
     let probe = service.accept();
     assert!(request_head(&probe).contains(&format!("host: 127.0.0.1:{port}")));
     answer(probe, 200);
     waits_for_key(&agent, "a", "127.0.0.1:80");
     waits_for_key(&agent, "b", "{ip}:80");
-    assert!(agent.process.log().contains("write value_template"));
+    agent.process.logs("write value_template");
 }
 
 #[cfg(feature = "tls")]

@@ -66,7 +66,8 @@ fn files_of_the_directory_add_up_and_leftovers_are_ignored() {
         etc.write(leftover, "not TOML");
     }
 
-    let agent = etc.agent(&[]);
+    let agent =
+        Agent::without_cluster_id("one", &["--config", &etc.path("agent.toml"), "--config-dir", &etc.path("d")], &[]);
     assert_eq!(pairs(&agent), "a=1 b=2 c=3");
     assert_eq!(agent.get("/v1/state")["cluster_id"], "late");
 

@@ -117,19 +117,20 @@ fn agent_warns_near_certificate_expiry_until_renewal() {
     let authority = Authority::new("agents");
     let last_tenth = SystemTime::now() + 4 * SECOND;
     let files = Files::new(&authority.certify_between(&NAMES, last_tenth - 9 * HOUR, last_tenth + HOUR), &[&authority]);
-    let mut agent = start("one", &files, None, &[]);
+    let agent = start("one", &files, None, &[]);
     eventually("the warning", || agent.notice("certificate-expiry"));
     assert!(SystemTime::now() + SECOND >= last_tenth);
     files.certify(&authority.certify(&NAMES));
     eventually("its end", || agent.notice("certificate-expiry").is_none().then_some(()));
-    assert!(agent.process.log().contains("expires in less than an hour; renew it"));
+    agent.process.logs("expires in less than an hour; renew it");
 }
 
 /// The manual's command gives each authority the same name.
 #[test]
+#[ignore = "runs alone"]
 fn premature_authority_rotation_step_is_refused_unless_forced() {
     let [old, new] = ["tidings authority"; 2].map(Authority::new);
-    let ([mut one, two], files) = pair(&old, &["--tls-watch=false"]);
+    let ([one, two], files) = pair(&old, &["--tls-watch=false"]);
     let is_refused = || {
         let error = reload(&one, &[]).unwrap_err();
         for words in ["cut this node off from \"two\"", "wait a few seconds", "tidings reload --force"] {
@@ -151,7 +152,7 @@ fn premature_authority_rotation_step_is_refused_unless_forced() {
 
     reload(&one, &["--force"]).unwrap();
     one.waits_for("two", "dead");
-    assert!(one.process.log().contains("cuts this node off from [\"two\"]"));
+    one.process.logs("cuts this node off from [\"two\"]");
 }
 
 #[test]

@@ -12,14 +12,11 @@ use crate::support::eventually;
 const OLD: [&str; 2] = ["the-old-full-token", "the-old-read-token"];
 const NEW: [&str; 2] = ["the-new-full-token", "the-new-read-token"];
 
-fn start(cluster_id: &str) -> (Agent, [NamedTempFile; 2]) {
+fn start() -> (Agent, [NamedTempFile; 2]) {
     let files = OLD.map(|_| NamedTempFile::new().unwrap());
     write(&files, OLD);
     let [full, read] = files.each_ref().map(|file| file.path().to_str().unwrap());
-    (
-        Agent::start("one", &["--cluster-id", cluster_id, "--http-token-file", full, "--http-read-token-file", read]),
-        files,
-    )
+    (Agent::start("one", &["--http-token-file", full, "--http-read-token-file", read]), files)
 }
 
 fn write(files: &[NamedTempFile; 2], tokens: [&str; 2]) {
@@ -37,7 +34,7 @@ fn reload(agent: &Agent, token: &str) -> Value {
 
 #[test]
 fn new_tokens_work_at_once_and_old_ones_until_a_reload() {
-    let (agent, files) = start("rotation");
+    let (agent, files) = start();
     assert_eq!(drain(&agent, NEW[0]), 401);
 
     write(&files, NEW);
@@ -50,7 +47,7 @@ fn new_tokens_work_at_once_and_old_ones_until_a_reload() {
 
 #[test]
 fn unusable_token_file_changes_nothing() {
-    let (agent, files) = start("unusable-token");
+    let (agent, files) = start();
     write(&files, [OLD[1], OLD[1]]);
     assert_eq!([NEW[0], OLD[0], OLD[1]].map(|token| drain(&agent, token)), [401, 200, 403]);
 
@@ -62,7 +59,7 @@ fn unusable_token_file_changes_nothing() {
 
 #[test]
 fn reload_ends_only_the_streams_of_the_old_token() {
-    let (agent, files) = start("revoked-stream");
+    let (agent, files) = start();
     let [mut kept, mut revoked] = OLD.map(|token| {
         let mut stream = agent.send(&format!("GET /v1/events HTTP/1.0\r\nauthorization: Bearer {token}\r\n\r\n"));
         assert_eq!(head(&mut stream).0, 200);

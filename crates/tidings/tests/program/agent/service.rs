@@ -42,11 +42,20 @@ fn service_manager_is_notified_of_start_liveness_and_stop() {
     let manager = Manager::new("life");
     let env = [("NOTIFY_SOCKET", manager.path.to_str().unwrap()), ("WATCHDOG_USEC", "200000")];
     let mut agent = Agent::start_with("one", &[], &env);
-    let mut heard: Vec<String> = (0..5).map(|_| manager.hears()).collect();
-    let ready = heard.iter().position(|message| message == "READY=1\n");
-    assert!(ready.is_some_and(|ready| ready < 2), "{heard:?}");
-    heard.retain(|message| message != "READY=1\n");
-    assert_eq!(heard, ["WATCHDOG=1\n"; 4], "nothing else");
+    // The watchdog starts first.
+    eventually("READY=1", || match &*manager.hears() {
+        "READY=1
+" => Some(()),
+        "WATCHDOG=1
+" => None,
+        other => panic!("{other:?}"),
+    });
+    assert_eq!(
+        [(); 4].map(|()| manager.hears()),
+        ["WATCHDOG=1
+"; 4],
+        "nothing else"
+    );
     agent.process.signal(Signal::TERM);
     while manager.hears() != "STOPPING=1\n" {}
     assert!(agent.process.wait().0.success());
@@ -80,6 +89,7 @@ fn failed_startup_does_not_notify_readiness() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn second_signal_skips_the_leave_unless_it_is_an_echo() {
     // Leaving lasts four rounds, or until the peer is declared dead, which takes more than one round. The first round
     // may be a minute away, so the other agent has to dial.

@@ -11,7 +11,7 @@ fn an_agent_runs_from_a_file_alone_and_flags_win() {
     let text = "name = 'ignored'\ncluster_id = 'from-file'\ngossip_interval = '1h'\n[key_values]\nrole = 'web'\n\
                 [failure_detector]\nphi_threshold = 3.5\n[log]\nformat = 'json'\n";
     fs::write(&path, text).unwrap();
-    let agent = Agent::start_with("one", &[], &[("TIDINGS_CONFIG", path.to_str().unwrap())]);
+    let agent = Agent::without_cluster_id("one", &[], &[("TIDINGS_CONFIG", path.to_str().unwrap())]);
     fs::remove_file(&path).unwrap();
     let state = agent.get("/v1/state");
     assert_eq!((&state["cluster_id"], &state["self"]), (&"from-file".into(), &"one".into()));
@@ -197,7 +197,8 @@ fn log_shows_the_chosen_advertise_address() {
     };
     let loopback = if cfg!(target_os = "linux") { "lo" } else { "lo0" };
     let log = logged(&format!("interface:{loopback}"));
-    assert!(log.contains(&format!("interface:{loopback} chose 127.0.0.1:")) && !log.contains("WARN"), "{log}");
+    assert!(log.contains(&format!("interface:{loopback} chose 127.0.0.1:")), "{log}");
+    assert!(log.lines().all(|line| !line.contains("WARN") || line.contains("CPU-starved")), "{log}");
     let log = logged(&format!("{loopback}:7000"));
     assert!(log.contains("WARN") && log.contains(&format!("write interface:{loopback}")), "{log}");
     assert!(logged("auto:7000").contains("write auto without a port"));

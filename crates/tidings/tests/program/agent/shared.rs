@@ -126,6 +126,7 @@ fn agent_is_not_ready_and_serves_no_shared_key_until_its_map_is_open() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn readiness_waits_for_a_participant_that_cannot_be_dialled() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let seed = Agent::start("seed", &[]);

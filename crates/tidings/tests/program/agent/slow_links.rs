@@ -19,6 +19,7 @@ use crate::support::{Running, command, eventually, field, run};
 const ONE_WAY: Duration = Duration::from_millis(400);
 
 #[test]
+#[ignore = "runs alone"]
 fn slow_links_are_reported_until_the_preset_is_wan() {
     let folder = std::env::temp_dir().join(format!("tidings-slow-links-{}", std::process::id()));
     fs::create_dir_all(&folder).unwrap();

@@ -92,6 +92,7 @@ fn agent_can_require_node_names_to_match_certificates() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn sighup_reloads_tls_files_and_ignores_bad_ones() {
     let (old, new) = (Authority::new("old"), Authority::new("new"));
     let files = Files::new(&old.certify(&["node1.example", "127.0.0.1"]), &[&old]);
@@ -101,6 +102,7 @@ fn sighup_reloads_tls_files_and_ignores_bad_ones() {
 
     fs::write(&own[0], "no certificate").unwrap();
     one.process.signal(Signal::HUP);
+    one.process.logs("holds no certificate");
     let two = Agent::joining("two", &one, &flags(&other, "node2.example"));
     eventually("TLS refusals between the two", || {
         (two.get("/v1/stats")["driver"]["tls_refused"].as_u64()? >= 2).then_some(())
@@ -158,6 +160,7 @@ fn unusable_certificate_is_refused_at_startup() {
 
 /// A failed renewal must leave the node in its cluster, and must be reported to the caller.
 #[test]
+#[ignore = "runs alone"]
 fn a_bad_renewal_fails_and_the_node_stays_in_its_cluster() {
     let (authority, other) = (Authority::new("agents"), Authority::new("others"));
     let names = ["node1.example", "127.0.0.1"];

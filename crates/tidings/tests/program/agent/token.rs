@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::Agent;
-use crate::support::{Running, restartable_address, run};
+use crate::support::{Running, run};
 
 const TOKEN: &str = "correct-horse-battery";
 const OTHER_TOKEN: &str = "another-horse-entirely";
@@ -165,8 +165,7 @@ fn commands_take_the_token_file_from_the_environment() {
 #[test]
 fn follow_outlives_a_change_of_the_token() {
     let file = TokenFile::new("rotated", TOKEN);
-    let mut agent =
-        Agent::start("one", &["--http-token-file", file.path(), "--set", "k=1", "--http", &restartable_address()]);
+    let mut agent = Agent::start("one", &["--http-token-file", file.path(), "--set", "k=1"]);
     let http = agent.http();
     let mut follower =
         Running::start(&["follow", "k", "--api", &http, "--token-file", file.path(), "--", "cut", "-f3"]);

@@ -10,7 +10,7 @@ use crate::support::{eventually, run};
 #[test]
 fn failed_reload_shows_until_one_succeeds() {
     let file = tempfile::NamedTempFile::new().unwrap();
-    let agent = Agent::start("one", &["--cluster-id", "failed-reload", "--config", file.path().to_str().unwrap()]);
+    let agent = Agent::start("one", &["--config", file.path().to_str().unwrap()]);
     let reload = |text: &str| {
         fs::write(&file, text).unwrap();
         agent.call("POST", "/v1/reload?settings=true", b"").status
@@ -31,7 +31,7 @@ fn failed_reload_by_signal_shows_too() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let key = run(&["keygen"]).1;
     fs::write(&file, &key).unwrap();
-    let agent = Agent::start("one", &["--cluster-id", "failed-hangup", "--key-file", file.path().to_str().unwrap()]);
+    let agent = Agent::start("one", &["--key-file", file.path().to_str().unwrap()]);
 
     for (text, failed) in [("", 1.0), (&key, 0.0)] {
         fs::write(&file, text).unwrap();
@@ -64,7 +64,7 @@ fn headers_of_a_check_have_a_limit() {
 
 #[test]
 fn members_marks_a_drained_host() {
-    let agent = Agent::start("one", &["--cluster-id", "marked", "--set", "mode=maintenance"]);
+    let agent = Agent::start("one", &["--set", "mode=maintenance"]);
     let (_, out, _) = run(&["members", "--api", &agent.http()]);
     assert!(out.lines().any(|line| line.starts_with("one ") && line.contains(" drained ")), "{out}");
 }
@@ -74,8 +74,8 @@ mod full_disk {
     use super::super::data_dir::{Directory, FULL};
     use super::*;
 
-    fn start(cluster_id: &str) -> (Agent, Agent, Directory) {
-        let flags = ["--cluster-id", cluster_id, "--set", "service.orders=127.0.0.1:80"];
+    fn start() -> (Agent, Agent, Directory) {
+        let flags = ["--set", "service.orders=127.0.0.1:80"];
         let directory = Directory::new();
         drop(directory.agent(&flags));
         let full = directory.limited_agent(FULL, &flags);
@@ -84,14 +84,14 @@ mod full_disk {
 
     #[test]
     fn shows_at_other_hosts() {
-        let (other, _full, _directory) = start("full-disk");
+        let (other, _full, _directory) = start();
         let text = eventually("the notice", || other.notice("member-data-dir-failing"));
         assert_eq!(text, "data_dir cannot be written at one");
     }
 
     #[test]
     fn refused_drain_names_a_way_that_works() {
-        let (other, full, _directory) = start("full-drain");
+        let (other, full, _directory) = start();
         let serves = |count: u64| {
             let service = other.call("GET", "/v1/services/orders", b"").json;
             (service["serving"] == count && service["held"] == 0).then_some(())

@@ -99,6 +99,7 @@ fn agent_with_a_different_view_forms_another_side() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn non_agent_endpoint_is_reported_without_delaying_comparison() {
     let other = json!({"self": "three", "members": []});
     let apis = [

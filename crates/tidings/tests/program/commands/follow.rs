@@ -10,7 +10,7 @@ use super::fake::{Fake, Then, answer};
 use super::tidings::tidings;
 use crate::agent::Agent;
 use crate::agent::holding::{backend, stop};
-use crate::support::{Running, eventually, field, restartable_address};
+use crate::support::{Running, eventually, field};
 
 /// Prints each list on one line, without the gossip addresses.
 const PRINT: &str = "echo \"[$(cut -f 1,3- | tr '\\t\\n' ' ;')]\"";
@@ -22,6 +22,7 @@ fn follow(agent: &Agent, flags: &[&str], script: &str) -> Running {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn follow_runs_at_start_and_on_list_changes_only() {
     let a = Agent::start("a", &["--set", "web=1"]);
     let mut follower = follow(&a, &["web", "mode!=off"], PRINT);
@@ -50,6 +51,7 @@ fn member_text_cannot_inject_lines_or_fields() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn follow_reruns_once_after_changes_and_finishes_on_sigterm() {
     let folder = tempfile::tempdir().unwrap();
     let gate = folder.path().join("gate");
@@ -71,6 +73,7 @@ fn follow_reruns_once_after_changes_and_finishes_on_sigterm() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn follow_merges_changes_in_quick_succession() {
     let agent = Agent::start("a", &["--set", "n=0"]);
     let mut follower = follow(&agent, &["n", "--settle", "3s"], PRINT);
@@ -82,6 +85,7 @@ fn follow_merges_changes_in_quick_succession() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn failed_or_hung_command_runs_again() {
     let agent = Agent::start("a", &[]);
     for (end, reason) in [("exit 7", "exit status: 7"), ("sleep 5; echo late", "--kill-after")] {
@@ -101,9 +105,10 @@ fn missing_program_is_reported_at_the_start() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn restart_of_the_agent_shows_no_incomplete_list() {
     let seed = Agent::start("seed", &["--set", "web=1"]);
-    let mut agent = Agent::joining("a", &seed, &["--set", "web=0", "--http", &restartable_address()]);
+    let mut agent = Agent::joining("a", &seed, &["--set", "web=0"]);
     let mut follower = follow(&agent, &["web"], PRINT);
     assert_eq!(follower.next_line(), "[a 0;seed 1;]");
     agent.process.signal(Signal::TERM);
@@ -155,10 +160,11 @@ fn follow_notices_that_a_hold_has_run_out() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn agent_that_restarts_without_its_members_gives_no_empty_list() {
     let folder = tempfile::tempdir().unwrap();
     let data_dir = folder.path().to_str().unwrap();
-    let mut consumer = Agent::start("consumer", &["--data-dir", data_dir, "--http", &restartable_address()]);
+    let mut consumer = Agent::start("consumer", &["--data-dir", data_dir]);
     let neighbour = Agent::joining("neighbour", &consumer, &[]);
     consumer.waits_for("neighbour", "live");
     let backends = ["a", "b"].map(|name| backend(name, &consumer));

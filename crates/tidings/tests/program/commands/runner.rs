@@ -28,6 +28,7 @@ fn pid(text: &str) -> Pid {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn command_that_starts_a_daemon_answers_and_the_daemon_lives_on() {
     let agent = Agent::start("a", &[]);
     let script = "(sleep 4; echo more; echo alive >&2) & echo started";
@@ -55,7 +56,7 @@ fn second_sigterm_or_sighup_kills_the_children_of_the_command() {
         assert_eq!(follower.next_line(), "running");
         eventually("exit", || {
             follower.signal(signal);
-            follower.child.try_wait().unwrap()
+            follower.ended()
         });
 
         let (status, rest) = follower.wait();

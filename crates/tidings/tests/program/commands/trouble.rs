@@ -21,6 +21,7 @@ fn shows(agent: &Agent, words: &[&str], quoted: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn dead_member_shows_refusal_or_silence_as_the_cause() {
     let one = Agent::start("one", &[]);
     let [killed, stopped] = ["killed", "stopped"].map(|name| Agent::joining(name, &one, &[]));
@@ -37,6 +38,7 @@ fn dead_member_shows_refusal_or_silence_as_the_cause() {
 }
 
 #[test]
+#[ignore = "runs alone"]
 fn refused_port_is_reported_unless_detection_is_disabled() {
     for is_on in [true, false] {
         let one = Agent::start("one", &[&format!("--detection-refusals={is_on}")]);

@@ -8,13 +8,13 @@ use serde_json::{Value, json};
 
 /// The current OpenAPI document, tightened so that an undocumented field fails. `tidings-released` then checks that
 /// released answers gain fields only on request.
-static TODAY: LazyLock<Document> = LazyLock::new(|| {
+pub(crate) static TODAY: LazyLock<Document> = LazyLock::new(|| {
     let mut document = document().clone();
     forbid_more(&mut document);
     Document::of(document)
 });
 /// The first release's OpenAPI document, relaxed to allow fields that were added since.
-static RELEASED: LazyLock<Document> = LazyLock::new(|| {
+pub(crate) static RELEASED: LazyLock<Document> = LazyLock::new(|| {
     let mut document = serde_json::from_str(include_str!("../../released/openapi.json")).unwrap();
     allow_more(&mut document);
     Document::of(document)
@@ -82,8 +82,8 @@ pub(crate) fn is_event(kind: &str, data: &Value) {
 /// A compiled schema: the schemas that it refers to, and its own index among them.
 type Compiled = (Schemas, SchemaIndex);
 
-struct Document {
-    json: Value,
+pub(crate) struct Document {
+    pub(crate) json: Value,
     /// A cache of compiled schemas, because compiling takes longer than validating.
     compiled: Mutex<HashMap<String, Arc<Compiled>>>,
 }
@@ -121,7 +121,7 @@ impl Document {
         self.json["paths"].as_object().unwrap().keys().map(String::as_str).find(|template| is_one_of(template))
     }
 
-    fn resolved<'a>(&'a self, part: &'a Value) -> &'a Value {
+    pub(crate) fn resolved<'a>(&'a self, part: &'a Value) -> &'a Value {
         match part["$ref"].as_str() {
             Some(reference) => self.json.pointer(reference.trim_start_matches('#')).unwrap(),
             None => part,
@@ -129,7 +129,7 @@ impl Document {
     }
 
     /// Maps event kinds to schema names, parsed from the route's description: "`a`, `b` (SchemaOfBoth)".
-    fn events(&self) -> BTreeMap<&str, String> {
+    pub(crate) fn events(&self) -> BTreeMap<&str, String> {
         let text = self.json["paths"]["/v1/events"]["get"]["responses"]["200"]["description"].as_str().unwrap();
         let mut events = BTreeMap::new();
         for group in text.split(')') {
@@ -151,70 +151,12 @@ impl Document {
         Arc::clone(compiled.entry(schema.to_string()).or_insert_with(|| Arc::new(self.compile(schema.clone()))))
     }
 
-    fn compile(&self, mut schema: Value) -> Compiled {
+    pub(crate) fn compile(&self, mut schema: Value) -> Compiled {
         const NAME: &str = "schema.json";
         schema["components"] = self.json["components"].clone();
         let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
         compiler.add_resource(NAME, schema).unwrap();
         let index = compiler.compile(NAME, &mut schemas).unwrap();
         (schemas, index)
-    }
-}
-
-#[test]
-fn released_events_keep_their_schemas() {
-    let (released, today) = (RELEASED.events(), TODAY.events());
-    assert!(released.len() > 14, "{released:?}");
-    for (kind, schema) in released {
-        assert_eq!(today.get(kind), Some(&schema), "{kind}");
-    }
-}
-
-#[test]
-fn published_document_lets_clients_accept_later_fields() {
-    assert!(!document().to_string().contains(r#""additionalProperties":false"#));
-}
-
-#[test]
-fn openapi_document_is_valid() {
-    for name in TODAY.json["components"]["schemas"].as_object().unwrap().keys() {
-        TODAY.compile(json!({"$ref": format!("#/components/schemas/{name}")}));
-    }
-    let paths = TODAY.json["paths"].as_object().unwrap();
-    let mut ids = Vec::new();
-    for operation in paths.values().flat_map(|path| path.as_object().unwrap().values()) {
-        ids.push(operation["operationId"].as_str().unwrap());
-        for response in operation["responses"].as_object().unwrap().values() {
-            assert!(TODAY.resolved(response)["content"].is_object(), "{response}");
-        }
-    }
-    let readme = include_str!("../../../README.md");
-    for (path, operations) in paths {
-        for method in operations.as_object().unwrap().keys() {
-            let row = format!("| `{} {path}` |", method.to_uppercase());
-            assert!(readme.contains(&row), "{row} is not in the README");
-        }
-    }
-    let count = ids.len();
-    ids.sort_unstable();
-    ids.dedup();
-    assert_eq!((ids.len(), count > 12), (count, true));
-}
-
-#[test]
-fn schema_check_rejects_a_wrong_response() {
-    let good = json!({"k": {"value": "v", "version": 1, "status": "set"}});
-    check("GET", "/v1/nodes/one/keys", 200, "application/json", &good);
-    let wrong: [(&str, u16, &str, Value); 6] = [
-        ("/v1/keys/k", 200, "application/json", json!({"value": "v", "version": 1, "status": "set", "more": 1})),
-        ("/v1/nodes/one/keys", 200, "text/plain", good.clone()),
-        ("/v1/nodes/one/keys", 202, "application/json", good.clone()),
-        ("/v1/nodes/one/keys", 200, "application/json", json!({"k": {"value": "v", "version": -1, "status": "set"}})),
-        ("/v1/nodes/one/keys", 200, "application/json", json!({"k": {"value": "v", "version": 1}})),
-        ("/v2/members", 200, "application/json", good),
-    ];
-    for (path, status, content_type, body) in wrong {
-        let checked = std::panic::catch_unwind(|| check("GET", path, status, content_type, &body));
-        assert!(checked.is_err(), "{path} {status} {content_type} {body}");
     }
 }

@@ -144,11 +144,12 @@ fn damaged_file_keeps_its_intact_rows_and_does_not_stop_the_start() {
     other_value[intact.windows(11).position(|bytes| bytes == b"maintenance").unwrap()] = b'M';
     for (damaged, mut expected) in [(&other_value[..], json!({"spared": "x"})), (b"not a database", json!({}))] {
         fs::write(directory.map_file(), damaged).unwrap();
-        let mut agent = directory.sharing(&[]);
+        let agent = directory.sharing(&[]);
         assert_eq!(agent.shared(), expected);
         assert_eq!(agent.metric("tidings_data_dir_failures_total"), 1.0);
         agent.share("new", "y");
-        assert!(agent.process.log().contains("shared.sqlite is damaged"));
+        agent.process.logs("shared.sqlite is damaged");
+        drop(agent);
 
         assert!(fs::read(directory.map_file().with_extension("sqlite.damaged")).unwrap() == damaged);
         expected["new"] = "y".into();

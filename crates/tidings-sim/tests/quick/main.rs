@@ -1,0 +1,9 @@
+//! The simulated tests that are short enough for `cargo test`, which optimises nothing.
+
+mod cluster;
+mod conformance;
+
+use std::time::Duration;
+
+const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_secs(60);

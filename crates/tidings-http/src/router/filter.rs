@@ -57,10 +57,12 @@ impl Condition {
 impl fmt::Display for Condition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let not = if self.is_negated { "!" } else { "" };
-        match &self.value {
-            Some(value) => write!(f, "{}{not}={value}", self.key),
-            None => write!(f, "{not}{}", self.key),
-        }
+        let text = match &self.value {
+            Some(value) => format!("{}{not}={value}", self.key),
+            None => format!("{not}{}", self.key),
+        };
+        let quote = if !self.is_negated && Condition::unquoted(&text).is_negated { "=" } else { "" };
+        write!(f, "{quote}{text}")
     }
 }
 
@@ -121,5 +123,21 @@ pub(crate) fn state_name(state: Liveness) -> &'static str {
         Liveness::Suspect => "suspect",
         Liveness::Dead => "dead",
         Liveness::Left => "left",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_condition_prints_as_it_parses() {
+        let mut texts = vec![String::new()];
+        for _ in 0..6 {
+            texts = texts.iter().flat_map(|text| ['=', '!', 'x'].map(|next| format!("{text}{next}"))).collect();
+            for text in &texts {
+                assert_eq!(Condition::parse(text).to_string(), *text);
+            }
+        }
     }
 }

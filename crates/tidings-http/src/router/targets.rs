@@ -1,6 +1,7 @@
 //! `GET /v1/prometheus/{key}`: scrape targets for Prometheus' HTTP service discovery.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 
 use axum::Json;
 use axum::extract::{RawQuery, State};
@@ -63,7 +64,7 @@ pub(crate) async fn targets(
 
 fn target_group<'a>(member: &'a Member, key: &str, show: &[String], has_hold: bool) -> Option<TargetGroup<'a>> {
     let targets: Vec<_> =
-        member.get(key)?.split(',').map(str::trim).filter(|text| parse_target(text).is_some()).collect();
+        member.get(key)?.split(',').map(str::trim).filter(|text| parse_target(text).is_ok()).collect();
     if targets.is_empty() {
         return None;
     }
@@ -81,9 +82,28 @@ fn target_group<'a>(member: &'a Member, key: &str, show: &[String], has_hold: bo
     Some(TargetGroup { targets, labels })
 }
 
-/// Parses `host:port`. Refuses anything that would change another part of a URL.
-pub(super) fn parse_target(text: &str) -> Option<Address> {
+/// Parses a `host:port` that others can call, or says why not. Refuses anything that would change another part of a URL.
+pub(super) fn parse_target(text: &str) -> Result<Address, &'static str> {
     let text = text.trim();
     let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || ".-_:[]".contains(c));
-    text.parse().ok().filter(|address: &Address| is_plain && address.port() != 0)
+    let address = text.parse().ok().filter(|address: &Address| is_plain && address.port() != 0);
+    let address = address.ok_or("the value is not HOST:PORT")?;
+
+    match address.to_socket_addr().map(|socket| socket.ip().to_canonical()) {
+        Some(ip) if ip.is_unspecified() || ip.is_multicast() || ip == Ipv4Addr::BROADCAST => {
+            Err("the address names no single host; publish the one that callers use")
+        }
+        None if address.host().split('.').all(is_number) => {
+            Err("the IP address is malformed; write four numbers up to 255 without leading zeros")
+        }
+        _ => Ok(address),
+    }
+}
+
+/// Resolvers take a name that consists of such labels for an address: `010.0.0.5` and `0x8.5` are both 8.0.0.5.
+fn is_number(label: &str) -> bool {
+    match label.split_at_checked(2) {
+        Some(("0x" | "0X", digits)) => digits.bytes().all(|byte| byte.is_ascii_hexdigit()),
+        _ => label.bytes().all(|byte| byte.is_ascii_digit()),
+    }
 }

@@ -30,10 +30,10 @@ pub struct Warning {
 }
 
 impl Warning {
-    /// Describes a problem that has lasted for `since`.
+    /// Describes a problem that has lasted for `since`, if that is known.
     #[must_use]
-    pub fn new(code: &'static str, text: String, since: Duration, advice: &'static str) -> Warning {
-        Warning { code, text, since: Some(seconds(since)), advice }
+    pub fn new(code: &'static str, text: String, since: impl Into<Option<Duration>>, advice: &'static str) -> Warning {
+        Warning { code, text, since: since.into().map(seconds), advice }
     }
 }
 

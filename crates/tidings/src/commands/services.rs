@@ -25,6 +25,7 @@ struct Service {
     drained: usize,
     dead: usize,
     held: usize,
+    left: usize,
     invalid: usize,
     /// All instances, or in the list of services the first that do not serve.
     #[serde(alias = "not_serving")]
@@ -101,7 +102,7 @@ impl Service {
         format!("{} of {}", self.serving, self.total)
     }
 
-    /// Names the instances that do not serve, each with its state and reason.
+    /// Names the instances that do not serve, each with its state and reason, and counts those that have left.
     fn not_serving(&self) -> String {
         let describe = |Instance { member, state, why, .. }: &Instance| match why {
             Some(why) => format!("{member} {state} ({why})"),
@@ -112,6 +113,9 @@ impl Service {
         let unnamed = (self.total + self.invalid).saturating_sub(self.serving + parts.len());
         if unnamed > 0 {
             parts.push(format!("and {unnamed} more"));
+        }
+        if self.left > 0 {
+            parts.push(format!("{} {} left", self.left, if self.left == 1 { "has" } else { "have" }));
         }
         if parts.is_empty() { "-".to_owned() } else { parts.join(", ") }
     }

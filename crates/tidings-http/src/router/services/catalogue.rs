@@ -114,11 +114,19 @@ impl Catalogue {
         }
     }
 
-    /// Returns whether a service's name ends with a dot and `name`.
+    /// Returns whether a service whose name ends with a dot and `name` has an instance.
     #[must_use]
     pub fn has_service_below(&self, name: &str) -> bool {
         let suffix = format!(".{}", name.to_ascii_lowercase());
-        read(&self.shared.services).keys().any(|service| service.ends_with(&suffix))
+        read(&self.shared.services)
+            .iter()
+            .any(|(name, service)| name.ends_with(&suffix) && !service.instances().is_empty())
+    }
+
+    /// Returns the names of the services that are `wanted`, in lower case and in order.
+    #[must_use]
+    pub fn names(&self, wanted: impl Fn(&str) -> bool) -> Vec<String> {
+        read(&self.shared.services).keys().filter(|name| wanted(name)).cloned().collect()
     }
 
     /// Returns whether a member's name ends with a dot and `name`. The cost does not depend on the members.
@@ -263,7 +271,7 @@ impl Shared {
 
 /// Returns the keys that make a service known. An invalid value does not: `service.name=shop` may mean something else.
 fn service_keys(member: &Member) -> impl Iterator<Item = &str> {
-    offers(member, None).filter(|(_, offer)| !matches!(offer, Offer::Invalid)).map(|(key, _)| key)
+    offers(member, None).filter(|(_, offer)| !matches!(offer, Offer::Invalid(_))).map(|(key, _)| key)
 }
 
 fn has_capitals(member: &Member) -> bool {

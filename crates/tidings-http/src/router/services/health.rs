@@ -30,7 +30,7 @@ impl State {
     /// The state of a member that is not held.
     fn of(member: &Member, offer: &Offer<'_>) -> State {
         match (offer, member.liveness) {
-            (Offer::Invalid, _) => State::Invalid,
+            (Offer::Invalid(_), _) => State::Invalid,
             (_, Liveness::Left) => State::Left,
             // A drained host may be switched off, and its services stopped.
             _ if is_drained(member) => State::Drained,
@@ -80,7 +80,7 @@ impl InstanceHealth {
         let (address, why) = match offer {
             Offer::Address(address) => (Some(address.to_string()), None),
             Offer::Failing(reason) => (None, Some(format!("{reason:.MAX_REASON_CHARS$}"))),
-            Offer::Invalid => (None, Some("the value is not HOST:PORT".to_owned())),
+            Offer::Invalid(reason) => (None, Some((*reason).to_owned())),
         };
         InstanceHealth { member: member.name().to_owned(), state: State::of(member, offer), address, why }
     }

@@ -9,7 +9,7 @@ use crate::router::targets::parse_target;
 pub(super) const SERVICE_PREFIX: &str = "service.";
 /// The key that drains a member while it has the value `maintenance`.
 pub const MODE_KEY: &str = "mode";
-/// That of a whole DNS name. A key with a longer name is no service.
+/// That of a whole DNS name.
 const MAX_NAME_BYTES: usize = 253;
 
 /// What a member says about one of its services.
@@ -18,13 +18,13 @@ pub(super) enum Offer<'a> {
     Address(Address),
     /// The service's check fails, for this reason.
     Failing(&'a str),
-    /// The value is not `HOST:PORT`.
-    Invalid,
+    /// The name or the value cannot be used, for this reason.
+    Invalid(&'static str),
 }
 
 impl Offer<'_> {
     fn of(value: &str) -> Self {
-        parse_target(value).map_or(Offer::Invalid, Offer::Address)
+        parse_target(value).map_or_else(Offer::Invalid, Offer::Address)
     }
 }
 
@@ -32,14 +32,17 @@ impl Offer<'_> {
 pub(super) fn offers<'a>(member: &'a Member, only: Option<&str>) -> impl Iterator<Item = (&'a str, Offer<'a>)> {
     let is_wanted = move |key: &str| {
         let name = key.strip_prefix(SERVICE_PREFIX).unwrap_or_default();
-        (1..=MAX_NAME_BYTES).contains(&name.len()) && only.is_none_or(|only| name.eq_ignore_ascii_case(only))
+        !name.is_empty() && only.is_none_or(|only| name.eq_ignore_ascii_case(only))
     };
 
     let published = member.state.iter_prefix(SERVICE_PREFIX).filter(move |(key, _)| is_wanted(key));
     let failing = crate::checks::failing(&member.state)
         .filter(move |(key, _)| is_wanted(key) && member.get(key).is_none())
         .map(|(key, reason)| (key, Offer::Failing(reason)));
-    published.map(|(key, held)| (key, Offer::of(&held.value))).chain(failing)
+    published.map(|(key, held)| (key, Offer::of(&held.value))).chain(failing).map(|(key, offer)| {
+        let is_too_long = key.len() > SERVICE_PREFIX.len() + MAX_NAME_BYTES;
+        (key, if is_too_long { Offer::Invalid("the service's name has over 253 bytes; shorten it") } else { offer })
+    })
 }
 
 /// The prefixes of the keys that [`offers`] reads.

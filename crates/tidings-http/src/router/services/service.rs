@@ -69,5 +69,5 @@ fn parse(list: &MemberList, keys: &BTreeSet<String>) -> (MemberList, Instances) 
 }
 
 fn address(member: &Member, keys: &BTreeSet<String>) -> Option<Address> {
-    keys.iter().find_map(|key| parse_target(member.get(key)?))
+    keys.iter().find_map(|key| parse_target(member.get(key)?).ok())
 }

@@ -69,7 +69,8 @@ fn route_command_and_metrics_agree_on_each_state() {
     assert_eq!(observer.get("/v1/services"), json!({"synced": true, "services": [orders]}));
     assert_eq!(observer.waits_for("b", "live")["drained"], true);
 
-    let row = format!("orders 1 of 4 1 1 1 0 e failing ({why}), c dead, observer invalid ({invalid}), b drained");
+    let row =
+        format!("orders 1 of 4 1 1 1 0 e failing ({why}), c dead, observer invalid ({invalid}), b drained, 1 has left");
     assert_eq!(printed(&observer, &[]), ["SERVICE SERVING FAILING DRAINED DEAD HELD NOT SERVING", &row]);
     let instances = printed(&observer, &["ORDERS"]);
     assert_eq!(instances[..3], ["orders: 1 of 4 serving", "NODE STATE ADDRESS WHY", &format!("e failing - {why}")]);

@@ -57,7 +57,7 @@ class Services {
     return { data, element };
   }
 
-  #notServing({ total, serving, invalid, not_serving: named }) {
+  #notServing({ total, serving, left, invalid, not_serving: named }) {
     const parts = named.map(({ member, state, why }) => {
       const button = make("button", "", make("bdi", "", brief(member, 60)));
       button.type = "button";
@@ -67,6 +67,7 @@ class Services {
 
     const more = total + invalid - serving - named.length;
     if (more > 0) parts.push(make("span", "quiet", `and ${count(more)} more`));
+    if (left > 0) parts.push(make("span", "quiet", `${count(left)} ${left === 1 ? "has" : "have"} left`));
     return parts.flatMap((part) => [part, " "]);
   }
 }

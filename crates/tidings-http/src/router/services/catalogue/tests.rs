@@ -2,6 +2,7 @@ use tokio::time::{sleep, timeout};
 
 use super::*;
 use crate::router::services::Instance;
+use crate::router::services::health::{State, survey};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -72,6 +73,35 @@ async fn service_without_instances_is_known_until_its_keys_are_gone() {
     catalogue.shared.sweep();
     assert_eq!(catalogue.service("orders"), Lookup::Found([].into()));
     assert_eq!(Vec::from_iter(catalogue.services(None).into_keys()), ["orders"]);
+}
+
+#[tokio::test]
+async fn offer_that_no_caller_can_use_is_invalid() {
+    let (cluster, catalogue) = observer().await;
+    let state = |name: &str, host: &str| {
+        cluster.set(format!("service.{name}"), format!("{host}:80")).unwrap();
+        survey(&catalogue, Some(name)).pop().map(|service| service.instances[0].state)
+    };
+
+    let no_host = ["0.0.0.0", "[::]", "[::ffff:0.0.0.0]", "224.0.0.1", "[ff02::1]", "255.255.255.255"];
+    let misread = ["010.0.0.5", "10.5", "167772165", "0xa000005", "10.0.0.0X5", "10.0.0.256", "10.0.0.5."];
+    for host in no_host.into_iter().chain(misread) {
+        assert_eq!(state("orders", host), Some(State::Invalid), "{host}");
+    }
+    for host in ["10.0.0.5", "127.0.0.1", "[fd00::5]", "10.0.0.5.example.", "3f2a9c", "0xygen", "web.1"] {
+        assert_eq!(state("orders", host), Some(State::Serving), "{host}");
+    }
+    assert_eq!([253, 254].map(|bytes| state(&"n".repeat(bytes), "a")), [Some(State::Serving), Some(State::Invalid)]);
+}
+
+#[tokio::test]
+async fn drained_service_is_below_no_name() {
+    let (cluster, catalogue) = observer().await;
+    cluster.set("service.primary.orders", "a:80").unwrap();
+    eventually("a service below", || catalogue.has_service_below("orders")).await;
+
+    cluster.set("mode", "maintenance").unwrap();
+    assert!(!catalogue.has_service_below("orders"));
 }
 
 #[tokio::test]

@@ -14,6 +14,7 @@ mod print_config;
 mod reconfigure;
 mod reload;
 mod report;
+mod resolver;
 pub(crate) mod server;
 mod service;
 mod shared_keys;
@@ -43,6 +44,7 @@ pub(crate) use self::error::AgentError;
 use self::log::Log;
 use self::monitor::{Monitor, Prepared};
 use self::reconfigure::{Configuration, Reconfigurer};
+use self::resolver::Resolver;
 use self::server::Server;
 use self::shared_keys::SharedKeys;
 use self::tokens::Tokens;
@@ -101,12 +103,13 @@ async fn run_node(
         Some(address) => Some(listen_http(address).await?),
         None => None,
     };
-    let dns = Dns::bind(&loaded.settings.dns).await?;
+    let resolver = Resolver::of_system();
+    let dns = Dns::bind(&loaded.settings.dns, Arc::clone(&resolver)).await?;
     open_files::share_out(&mut loaded.settings);
     let settings = &loaded.settings;
     let data_dir = start::prepare(&loaded)?;
 
-    let monitor = Monitor::start(settings, &checks);
+    let monitor = Monitor::start(settings, &checks, resolver);
     let check_results = tokio::select! {
         biased;
         results = monitor.first_results() => results,

@@ -1,32 +1,34 @@
 //! The DNS server, which answers for services and members. It never recurses.
 //!
-//! [`protocol`] turns a query into its response without any I/O. [`sockets`] carries both over UDP and TCP, and
-//! [`hosts`] has the addresses of the host names that members publish.
+//! [`protocol`] turns a query into its response without any I/O. [`sockets`] carries both over UDP and TCP.
+//!
+//! Answers have the addresses of the host names that members publish. A CNAME would not do: a name can have only one,
+//! and glibc does not follow it. A name from a query is never looked up.
 
-mod hosts;
 mod metrics;
 mod protocol;
 mod sockets;
+mod udp;
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use fastrand::Rng;
 use tidings_http::internal::{Catalogue, Instances, Lookup};
 use tidings_tokio::Address;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use self::hosts::{Host, Hosts};
 use self::metrics::Counters;
 use self::protocol::{Directory, Kind, Response, Transport, Zone};
 use self::sockets::Sockets;
 use super::AgentError;
 use super::config::DnsSettings;
+use super::resolver::{MAX_LOOKUPS, Resolver};
 
 /// The most file descriptors that the server has open.
-pub(super) const MAX_DESCRIPTORS: usize = sockets::MAX_CONNECTIONS + hosts::MAX_LOOKUPS + 3;
-/// The pauses of a query that waits for the first lookup of a host name, in milliseconds. Together they stay below the
+pub(super) const MAX_DESCRIPTORS: usize = sockets::MAX_CONNECTIONS + MAX_LOOKUPS + 3;
+/// The pauses of a query that waits for the lookup of a host name, in milliseconds. Together they stay below the
 /// second after which many clients ask again.
 const WAIT_FOR_HOSTS_MS: [u64; 8] = [2, 5, 10, 20, 50, 100, 200, 400];
 
@@ -34,19 +36,21 @@ const WAIT_FOR_HOSTS_MS: [u64; 8] = [2, 5, 10, 20, 50, 100, 200, 400];
 pub(super) struct Dns {
     sockets: Sockets,
     zone: Zone,
-    hosts: Arc<Hosts>,
+    resolver: Arc<Resolver>,
+    /// Empty until the server runs.
+    catalogue: OnceLock<Catalogue>,
     counters: Counters,
 }
 
 impl Dns {
     /// Opens the sockets, if the settings have an address. Queries queue up until [`serve`](Dns::serve) runs.
-    pub(super) async fn bind(settings: &DnsSettings) -> Result<Option<Arc<Dns>>, AgentError> {
+    pub(super) async fn bind(settings: &DnsSettings, resolver: Arc<Resolver>) -> Result<Option<Arc<Dns>>, AgentError> {
         let Some(address) = settings.listen else { return Ok(None) };
         let failed = |source| AgentError::Dns { address, source };
 
         let zone = Zone::new(settings.labels(), settings.ttl).map_err(|error| failed(std::io::Error::other(error)))?;
         let sockets = Sockets::bind(address).await.map_err(failed)?;
-        Ok(Some(Arc::new(Dns { sockets, zone, hosts: Hosts::of_system(), counters: Counters::default() })))
+        Ok(Some(Arc::new(Dns { sockets, zone, resolver, catalogue: OnceLock::new(), counters: Counters::default() })))
     }
 
     pub(super) fn address(&self) -> SocketAddr {
@@ -55,6 +59,7 @@ impl Dns {
 
     /// Answers queries until it is dropped.
     pub(super) async fn serve(self: Arc<Self>, catalogue: Catalogue) {
+        self.catalogue.get_or_init(|| catalogue.clone());
         self.sockets.serve(&Responder { dns: Arc::clone(&self), catalogue }).await;
     }
 }
@@ -69,7 +74,7 @@ struct Responder {
 /// The response to a query, as far as it is known at the moment.
 struct Draft {
     response: Option<Response>,
-    /// Whether it lacks a host whose first lookup is under way.
+    /// Whether it should wait for the lookup of a new or stale host name.
     is_incomplete: bool,
 }
 
@@ -126,13 +131,9 @@ impl Directory for View<'_> {
     }
 
     fn host(&mut self, name: &str) -> Option<Arc<[IpAddr]>> {
-        match self.responder.dns.hosts.get(name) {
-            Host::Resolved(addresses) => Some(addresses),
-            Host::Failed => None,
-            Host::Pending => {
-                self.is_incomplete = true;
-                None
-            }
-        }
+        let now = Instant::now();
+        let host = self.responder.dns.resolver.published(name, now);
+        self.is_incomplete |= host.is_pending(now);
+        host.addresses(now)
     }
 }

@@ -3,12 +3,12 @@
 //! Each check has a task that probes, so that none waits for another. Results and reloads meet under one lock, so a
 //! check that was removed or replaced never publishes again.
 
+mod addresses;
 mod health;
 mod host_ip;
 mod http;
 mod impairment;
 mod probe;
-mod resolver;
 mod schedule;
 #[cfg_attr(not(feature = "tls"), path = "monitor/tls/disabled.rs")]
 mod tls;
@@ -27,13 +27,11 @@ use self::health::{Health, Status};
 use self::host_ip::HostIp;
 use self::impairment::{Cause, Impairment};
 use self::probe::{Prober, Report};
-use self::resolver::Resolver;
-#[cfg(feature = "dns")]
-pub(super) use self::resolver::look_up;
 use self::schedule::Schedule;
 use self::tls::Connector;
 use super::checks::Check;
 use super::config::{ConfigError, Loaded, Settings};
+use super::resolver::Resolver;
 
 /// How long the agent's start waits for first results. Slower checks publish when they pass.
 const MAX_START_DELAY: Duration = Duration::from_secs(1);
@@ -82,9 +80,8 @@ struct Entry {
 
 impl Monitor {
     /// Starts to probe.
-    pub(super) fn start(settings: &Settings, checks: &[Prepared]) -> Arc<Monitor> {
+    pub(super) fn start(settings: &Settings, checks: &[Prepared], resolver: Arc<Resolver>) -> Arc<Monitor> {
         let cluster = Arc::default();
-        let resolver = Arc::default();
         let monitor = Arc::new(Monitor {
             entries: Mutex::default(),
             host_ip: HostIp::new(settings, Arc::clone(&cluster), Arc::clone(&resolver)),
@@ -177,8 +174,9 @@ impl Monitor {
         let host_ip = prepared.check.needs_host_ip().then(|| self.host_ip.subscribe());
         let mut prober = Prober::new(&prepared, &self.resolver, host_ip);
         loop {
+            let is_down = self.entries().get(&prepared.check.key).is_some_and(|entry| entry.health.is_down());
             let began = Instant::now();
-            let report = prober.probe().await;
+            let report = prober.probe(is_down).await;
             let Some(next) = self.record(&prepared.check.key, began, report) else { return };
             tokio::select! {
                 () = sleep_until(next) => {}

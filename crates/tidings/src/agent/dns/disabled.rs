@@ -8,13 +8,14 @@ use tidings_http::internal::{Catalogue, Diagnostics, MetricsOutput, Warning};
 
 use super::AgentError;
 use super::config::DnsSettings;
+use super::resolver::Resolver;
 
 pub(super) const MAX_DESCRIPTORS: usize = 0;
 
 pub(super) enum Dns {}
 
 impl Dns {
-    pub(super) async fn bind(_: &DnsSettings) -> Result<Option<Arc<Dns>>, AgentError> {
+    pub(super) async fn bind(_: &DnsSettings, _: Arc<Resolver>) -> Result<Option<Arc<Dns>>, AgentError> {
         Ok(None)
     }
 

@@ -1,10 +1,12 @@
-//! The DNS server's metrics and its notice.
+//! The DNS server's metrics and its notices.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
 use tidings_http::internal::{Diagnostics, MetricsOutput, Warning};
+use tokio::time::Instant;
 
 use super::Dns;
 use super::protocol::Response;
@@ -45,18 +47,42 @@ impl Counters {
     }
 }
 
+impl Dns {
+    fn unresolved_hosts(&self) -> Vec<(Duration, String)> {
+        let now = Instant::now();
+        self.resolver.failing(now, |host| !host.has_address(now))
+    }
+
+    fn stale_hosts(&self) -> Vec<(Duration, String)> {
+        let now = Instant::now();
+        self.resolver.failing(now, |host| host.has_address(now))
+    }
+}
+
+/// Names the first of `count` things.
+fn first_of(first: &str, count: usize) -> String {
+    if count > 1 { format!("{first:?} and {} more", count - 1) } else { format!("{first:?}") }
+}
+
 impl Diagnostics for Dns {
     fn notices(&self) -> Vec<Warning> {
-        let unresolved = self.hosts.unresolved();
-        let Some((host, since)) = unresolved.iter().max_by_key(|(_, since)| since) else { return Vec::new() };
+        let mut notices = Vec::new();
+        for (code, effect, hosts) in [
+            ("dns-host-unresolved", "leave out", self.unresolved_hosts()),
+            ("dns-host-stale", "keep the last address of", self.stale_hosts()),
+        ] {
+            let Some((since, host)) = hosts.iter().max() else { continue };
+            let text = format!("DNS answers {effect} {}, which this host cannot resolve", first_of(host, hosts.len()));
+            notices.push(Warning::new(code, text, *since, "check this host's name servers, or publish IP addresses"));
+        }
 
-        let others = match unresolved.len() - 1 {
-            0 => String::new(),
-            count => format!(" and {count} more"),
-        };
-        let text = format!("DNS answers leave out {host:?}{others}, which this host cannot resolve");
-        let advice = "check this host's name servers, or publish IP addresses";
-        vec![Warning::new("dns-host-unresolved", text, *since, advice)]
+        let invalid = self.catalogue.get().map(|catalogue| catalogue.names(|name| !self.zone.can_name(name)));
+        if let Some(names @ [first, ..]) = invalid.as_deref() {
+            let text = format!("no DNS query can name the service {}", first_of(first, names.len()));
+            let advice = "rename it: a DNS name has parts of 1 to 63 bytes, and at most 253 bytes with its domain";
+            notices.push(Warning::new("dns-name-invalid", text, None, advice));
+        }
+        notices
     }
 
     fn metrics(&self, out: &mut MetricsOutput<'_>) -> fmt::Result {
@@ -72,7 +98,7 @@ impl Diagnostics for Dns {
             read(ignored),
         )?;
 
-        let unresolved = self.hosts.unresolved().len() as u64;
+        let unresolved = self.unresolved_hosts().len() as u64;
         out.gauge("dns_unresolved_hosts", "Published host names that DNS answers leave out", unresolved)
     }
 }

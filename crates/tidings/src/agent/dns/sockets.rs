@@ -7,13 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream, UdpSocket};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
 use super::Responder;
 use super::protocol::{MAX_QUERY_BYTES, Transport};
+use super::udp::{Client, Udp};
 
 /// Beyond this number of TCP connections, the oldest is closed. So idle ones cannot lock a client out.
 pub(super) const MAX_CONNECTIONS: usize = 128;
@@ -29,7 +30,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// A UDP socket and a TCP listener on one port.
 pub(super) struct Sockets {
     pub(super) address: SocketAddr,
-    udp: Arc<UdpSocket>,
+    udp: Arc<Udp>,
     tcp: TcpListener,
 }
 
@@ -39,7 +40,7 @@ impl Sockets {
         loop {
             let tcp = TcpListener::bind(wanted).await?;
             let address = tcp.local_addr()?;
-            match UdpSocket::bind(address).await {
+            match Udp::bind(address).await {
                 Ok(udp) => return Ok(Sockets { address, udp: Arc::new(udp), tcp }),
                 Err(_) if wanted.port() == 0 && attempts < MAX_BIND_ATTEMPTS => attempts += 1,
                 Err(error) => return Err(error),
@@ -56,8 +57,8 @@ impl Sockets {
         let mut buffer = vec![0; usize::from(u16::MAX)];
         let mut waiting = JoinSet::new();
         loop {
-            let (query, client) = match self.udp.recv_from(&mut buffer).await {
-                Ok((length, client)) => (&buffer[..length], client),
+            let (queries, client) = match self.udp.receive(&mut buffer).await {
+                Ok(received) => received,
                 // This is how Windows reports that an earlier client has gone.
                 Err(error) if error.kind() == ErrorKind::ConnectionReset => continue,
                 Err(error) => {
@@ -67,19 +68,22 @@ impl Sockets {
                 }
             };
 
-            let transport = if client.ip().to_canonical().is_loopback() { Transport::LocalUdp } else { Transport::Udp };
-            let draft = responder.draft(query, transport);
-            while waiting.try_join_next().is_some() {}
-            if !draft.is_incomplete || waiting.len() >= MAX_WAITING {
-                send(&self.udp, responder.finish(draft), client).await;
-                continue;
-            }
+            let is_local = client.address.ip().to_canonical().is_loopback();
+            let transport = if is_local { Transport::LocalUdp } else { Transport::Udp };
+            for query in queries {
+                let draft = responder.draft(query, transport);
+                while waiting.try_join_next().is_some() {}
+                if !draft.is_incomplete || waiting.len() >= MAX_WAITING {
+                    send(&self.udp, responder.finish(draft), client).await;
+                    continue;
+                }
 
-            let (responder, udp, query) = (responder.clone(), Arc::clone(&self.udp), query.to_vec());
-            waiting.spawn(async move {
-                let draft = responder.complete(draft, &query, transport).await;
-                send(&udp, responder.finish(draft), client).await;
-            });
+                let (responder, udp, query) = (responder.clone(), Arc::clone(&self.udp), query.to_vec());
+                waiting.spawn(async move {
+                    let draft = responder.complete(draft, &query, transport).await;
+                    send(&udp, responder.finish(draft), client).await;
+                });
+            }
         }
     }
 
@@ -111,11 +115,11 @@ impl Sockets {
     }
 }
 
-async fn send(udp: &UdpSocket, response: Option<Vec<u8>>, client: SocketAddr) {
+async fn send(udp: &Udp, response: Option<Vec<u8>>, client: Client) {
     if let Some(response) = response
-        && let Err(error) = udp.send_to(&response, client).await
+        && let Err(error) = udp.send(&response, client).await
     {
-        debug!(%error, %client, "cannot send a DNS response");
+        debug!(%error, client = %client.address, "cannot send a DNS response");
     }
 }
 

@@ -52,6 +52,10 @@ impl Health {
         &self.status
     }
 
+    pub(super) fn is_down(&self) -> bool {
+        self.is_down
+    }
+
     /// Returns whether the agent's start need not wait any longer. One failure may be a fluke.
     pub(super) fn is_settled(&self) -> bool {
         self.has_passed || self.failed_in_a_row > 1

@@ -8,9 +8,10 @@ use tidings_tokio::{Address, Advertise, Cluster, Tokio};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use super::addresses::Resolved;
 use super::impairment::{Cause, Impairment};
-use super::resolver::Resolver;
 use crate::agent::Settings;
+use crate::agent::resolver::Resolver;
 
 const REFRESH: Duration = Duration::from_secs(1);
 /// The same while the answer comes from working name servers, to spare them.
@@ -101,7 +102,7 @@ impl Finder {
 
         let mut impairment = None;
         if let Some(name) = name {
-            let resolved = name.await;
+            let resolved = Resolved::new(&name.await, false);
             impairment = resolved.impairment;
             let usable = resolved.addresses.into_iter().filter(is_for_other_hosts);
             // Name servers rotate their answers, so the order must not decide.
@@ -113,8 +114,10 @@ impl Finder {
 
         let mut seeds = Vec::new();
         for (lookup, port) in lookups {
-            let resolved = lookup.await;
-            impairment = impairment.or(resolved.impairment);
+            let seed = lookup.await;
+            let resolved = Resolved::new(&seed, false);
+            // A seed that was retired hinders no check.
+            impairment = impairment.or(resolved.impairment.filter(|_| seed.denied_since.is_none()));
             seeds.extend(resolved.addresses.into_iter().map(|ip| SocketAddr::new(ip, port)));
         }
         match self.advertise.host_ip::<Tokio>(self.listen, &seeds) {

@@ -10,7 +10,7 @@ use super::{MAX_START_DELAY, Monitor};
 
 /// Why the agent cannot run a check as usual. It says nothing about the service.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Impairment {
+pub(super) struct Impairment {
     pub(super) cause: Cause,
     pub(super) reason: String,
 }

@@ -10,12 +10,13 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use super::addresses::Resolved;
 use super::health::Outcome;
 use super::host_ip::Found;
 use super::impairment::{Cause, Impairment};
-use super::resolver::Resolver;
 use super::{Prepared, http};
 use crate::agent::checks::{Check, Request};
+use crate::agent::resolver::Resolver;
 
 /// The head start of each address of a name over the next, as in RFC 8305.
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
@@ -47,9 +48,10 @@ impl<'a> Prober<'a> {
         Prober { prepared, resolver, host_ip, impairment: None, draining: JoinSet::new() }
     }
 
-    pub(super) async fn probe(&mut self) -> Report {
+    /// `is_down` says whether earlier probes have made the check fail.
+    pub(super) async fn probe(&mut self, is_down: bool) -> Report {
         self.draining.shutdown().await;
-        let outcome = match self.value_if_healthy().await {
+        let outcome = match self.value_if_healthy(is_down).await {
             Ok(value) => Outcome::Passed(value),
             Err(Fault::Service(reason)) => Outcome::Failed(reason),
             Err(Fault::Agent(impairment)) => Outcome::NotMade(self.impairment.insert(impairment).reason.clone()),
@@ -67,9 +69,9 @@ impl<'a> Prober<'a> {
         std::future::pending().await
     }
 
-    async fn value_if_healthy(&mut self) -> Result<String, Fault> {
+    async fn value_if_healthy(&mut self, is_down: bool) -> Result<String, Fault> {
         let check = self.check_on_this_host().await?;
-        let addresses = self.addresses(&check).await?;
+        let addresses = self.addresses(&check, is_down).await?;
 
         tokio::select! {
             biased;
@@ -96,13 +98,13 @@ impl<'a> Prober<'a> {
         }
     }
 
-    async fn addresses(&mut self, check: &Check) -> Result<Vec<SocketAddr>, Fault> {
+    async fn addresses(&mut self, check: &Check, is_down: bool) -> Result<Vec<SocketAddr>, Fault> {
         let address = &check.probe.address;
         if let Some(address) = address.to_socket_addr() {
             return Ok(vec![address]);
         }
 
-        let resolved = self.resolver.resolve(address.host()).await;
+        let resolved = Resolved::new(&self.resolver.resolve(address.host()).await, is_down);
         match resolved.impairment {
             Some(impairment) if resolved.addresses.is_empty() => return Err(Fault::Agent(impairment)),
             Some(impairment) => self.impairment = Some(impairment),

@@ -213,6 +213,20 @@ fn labels_match_byte_for_byte() {
 }
 
 #[test]
+fn zone_knows_which_services_no_query_can_name() {
+    let zone = Zone::new(["tidings"].into_iter(), Duration::ZERO).unwrap();
+    let long = "n.".repeat(118);
+    for (valid, invalid) in
+        [("a.b".into(), "a..b".into()), ("n".repeat(63), "n".repeat(64)), (format!("{long}n"), format!("{long}nn"))]
+    {
+        for (name, expected) in [(valid, true), (invalid, false)] {
+            assert_eq!(Name::from_ascii(format!("{name}.service.tidings.")).is_ok(), expected, "{name}");
+            assert_eq!(zone.can_name(&name), expected, "{name}");
+        }
+    }
+}
+
+#[test]
 fn host_names_are_replaced_by_their_addresses() {
     let mut world = World::with("orders", ["10.0.0.1:80", "db.example:81", "gone.example:82", "silent.example:83"]);
     world.hosts.insert("db.example", ["fd00::3", "10.0.0.3", "10.0.0.2"].map(|ip| ip.parse().unwrap()).into());
@@ -230,10 +244,33 @@ fn host_names_are_replaced_by_their_addresses() {
     assert_eq!(world.ask("silent.node", A), empty(ServFail));
 }
 
+/// nginx asks for both types, and fails every request if one of them fails.
+#[test]
+fn unresolved_host_fails_a_query_only_if_no_instance_has_an_address() {
+    for (other, missing) in [("10.0.0.1:80", AAAA), ("[fd00::1]:80", A)] {
+        let mut world = World::with("orders", [other, "silent.example:80"]);
+        assert_eq!(world.ask("orders.service", missing), empty(NoError), "{other}");
+    }
+    for wanted in [A, AAAA, SRV] {
+        assert_eq!(World::with("orders", ["silent.example:80"]).ask("orders.service", wanted), empty(ServFail));
+    }
+}
+
+#[test]
+fn srv_name_of_a_drained_service_is_denied_beside_a_longer_name() {
+    let mut world = World::with("primary.orders", ["10.0.0.1:80"]);
+    world.services.insert("orders", [].into());
+    assert_eq!(world.ask("_orders._tcp.service", SRV), empty(NXDomain));
+
+    // These do have a name below them.
+    assert_eq!(world.ask("orders.service", SRV), empty(NoError));
+    assert_eq!(World::with("a._orders", ["10.0.0.1:80"]).ask("_orders._tcp.service", SRV), empty(NoError));
+}
+
 #[test]
 fn unsynced_agent_fails_instead_of_denying() {
     let mut world = World { is_unsynced: true, ..World::with_orders(1) };
-    for name in ["orders.service", "_orders._tcp.service", "other.service", "web.node"] {
+    for name in ["orders.service", "_orders._tcp.service", "parent._tcp.service", "other.service", "web.node"] {
         assert_eq!(world.ask(name, A), empty(ServFail), "{name}");
     }
 }

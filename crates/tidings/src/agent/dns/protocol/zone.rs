@@ -85,15 +85,19 @@ impl Zone {
             [] => apex(wanted),
             // These have no records, but NXDOMAIN would deny all names below them (RFC 8020).
             ["service" | "node" | "addr"] | ["_tcp", "service"] => Answer::no_data(),
-            [name @ .., "_tcp", "service"] => match name.join(".").strip_prefix('_') {
-                Some(name) => service(name, wanted, directory),
-                None => absent(Kind::Service, &name.join("."), directory),
-            },
-            [name @ .., "service"] => service(&name.join("."), wanted, directory),
+            [name @ .., "_tcp", "service"] => service(&name.join("."), "_", wanted, directory),
+            [name @ .., "service"] => service(&name.join("."), "", wanted, directory),
             [name @ .., "node"] => member(&name.join("."), wanted, directory),
             [hex, "addr"] => from_hex(hex).map_or(Answer::no_name(), |ip| Answer::of(addresses(vec![ip], wanted))),
             _ => Answer::no_name(),
         }
+    }
+
+    /// Returns whether a query can ask for this service, within the limits of RFC 1035, section 2.3.4.
+    pub(crate) fn can_name(&self, service: &str) -> bool {
+        let domain_bytes: usize = self.domain.iter().map(|label| 1 + label.len()).sum();
+        service.len() + ".service".len() + domain_bytes <= 253
+            && service.split('.').all(|label| (1..=63).contains(&label.len()))
     }
 
     /// Returns the name that stands for `ip`. A member's name would not do as the target of an SRV record: it need not
@@ -141,9 +145,11 @@ fn apex(wanted: RecordType) -> Answer {
     }
 }
 
-fn service(name: &str, wanted: RecordType, directory: &mut impl Directory) -> Answer {
-    match directory.service(name) {
-        Lookup::Found(instances) if !instances.is_empty() => {
+/// Answers for a `name` that stands for a service if it begins with `prefix`.
+fn service(name: &str, prefix: &str, wanted: RecordType, directory: &mut impl Directory) -> Answer {
+    let service = name.strip_prefix(prefix);
+    match directory.service(service.unwrap_or(name)) {
+        Lookup::Found(instances) if service.is_some() && !instances.is_empty() => {
             published(instances.iter().map(|instance| &instance.address), wanted, directory)
         }
         // HAProxy takes an empty answer for a failure, and would keep the last instance although it is drained.
@@ -192,11 +198,15 @@ fn published<'a>(
         }
     }
 
+    // An address of either family is enough: nginx discards the A records if its query for AAAA fails.
+    if sockets.is_empty() && lacks_a_host {
+        return Answer::error(ResponseCode::ServFail);
+    }
     let records = match wanted {
         RecordType::SRV => sockets.into_iter().map(Record::Srv).collect(),
         _ => addresses(sockets.iter().map(SocketAddr::ip).collect(), wanted),
     };
-    if records.is_empty() && lacks_a_host { Answer::error(ResponseCode::ServFail) } else { Answer::of(records) }
+    Answer::of(records)
 }
 
 fn addresses(ips: Vec<IpAddr>, wanted: RecordType) -> Vec<Record> {

@@ -1,0 +1,233 @@
+//! The system's resolver with a memory of its last answers, for checks and for the DNS server.
+//!
+//! A name is looked up only when it is used, and occupies at most one thread.
+
+#![cfg_attr(not(feature = "dns"), allow(dead_code, reason = "only the DNS server uses published names"))]
+
+use std::collections::HashMap;
+use std::io;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use dns_lookup::{AddrInfoHints, LookupErrorKind, SockType, getaddrinfo};
+use tokio::net::TcpSocket;
+use tokio::sync::{Semaphore, watch};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, timeout_at};
+
+/// The most lookups at a time, besides those for checks.
+pub(super) const MAX_LOOKUPS: usize = 16;
+/// Beyond this number of names, further published ones stay unknown.
+const MAX_NAMES: usize = 16_384;
+/// How long a check waits for a lookup. The lookup goes on, and its answer serves the next probe.
+const MAX_CHECK_WAIT: Duration = Duration::from_millis(500);
+/// The same for DNS queries. Many clients ask again after a second.
+const MAX_QUERY_WAIT: Duration = Duration::from_millis(750);
+/// A published name is looked up again at its first use after this time.
+const REFRESH: Duration = Duration::from_secs(10);
+/// The same for a name without an address.
+const RETRY: Duration = Duration::from_secs(1);
+/// Queries wait for that lookup if the last result is this old. So those for a busy name never wait.
+const STALE: Duration = Duration::from_secs(15);
+/// How long addresses outlive the answer that their name does not exist. That answer proves little: with
+/// `hosts: files dns myhostname`, glibc also gives it when the name servers fail.
+const KEEP_DENIED: Duration = Duration::from_secs(3_600);
+/// A name counts as in use for this time. After that, it is dropped if the table is full.
+const IN_USE: Duration = Duration::from_secs(60);
+/// An unused name is dropped after this time.
+const MAX_IDLE: Duration = Duration::from_secs(86_400);
+
+/// Looks up a name. It may block.
+type LookUp = dyn Fn(&str) -> Result<Vec<IpAddr>, Failure> + Send + Sync;
+
+/// Why a lookup gave no address.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Failure {
+    /// The name does not exist, as far as the system's resolver can tell.
+    Denied,
+    NameServers(String),
+    Resources(String),
+}
+
+/// What is known of a host name.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Host {
+    /// The result of the last lookup that succeeded, however old.
+    pub(super) last_addresses: Arc<[IpAddr]>,
+    /// Why the last lookup failed, and since when lookups have failed.
+    pub(super) failure: Option<(Failure, Instant)>,
+    /// The first denial since the last success.
+    pub(super) denied_since: Option<Instant>,
+    lookup_began: Option<Instant>,
+    lookup_ended: Option<Instant>,
+}
+
+impl Host {
+    /// Returns the addresses to use: none if the name does not exist, and `None` if that is unknown.
+    pub(super) fn addresses(&self, now: Instant) -> Option<Arc<[IpAddr]>> {
+        match self.denied_since {
+            Some(since) if now >= since + KEEP_DENIED => Some(Arc::default()),
+            None if self.last_addresses.is_empty() => None,
+            _ => Some(Arc::clone(&self.last_addresses)),
+        }
+    }
+
+    pub(super) fn has_address(&self, now: Instant) -> bool {
+        self.addresses(now).is_some_and(|addresses| !addresses.is_empty())
+    }
+
+    /// Returns whether a DNS query should wait for the lookup that is under way.
+    pub(super) fn is_pending(&self, now: Instant) -> bool {
+        let is_stale = |began| self.lookup_ended.is_none_or(|ended| ended + STALE <= began);
+        self.lookup_began.is_some_and(|began| is_stale(began) && now < began + MAX_QUERY_WAIT)
+    }
+
+    fn is_due(&self, now: Instant) -> bool {
+        self.lookup_ended.is_none_or(|ended| now >= ended + if self.has_address(now) { REFRESH } else { RETRY })
+    }
+
+    pub(super) fn record(&mut self, result: Result<Vec<IpAddr>, Failure>, now: Instant) {
+        match result {
+            Ok(addresses) => *self = Host { last_addresses: addresses.into(), ..Host::default() },
+            Err(failure) => {
+                if failure == Failure::Denied {
+                    self.denied_since.get_or_insert(now);
+                }
+                self.failure = Some((failure, self.failure.take().map_or(now, |(_, since)| since)));
+            }
+        }
+        self.lookup_began = None;
+        self.lookup_ended = Some(now);
+    }
+}
+
+pub(super) struct Resolver {
+    look_up: Arc<LookUp>,
+    permits: Arc<Semaphore>,
+    table: Mutex<Table>,
+}
+
+struct Table {
+    entries: HashMap<String, Entry>,
+    swept: Instant,
+}
+
+#[derive(Default)]
+struct Entry {
+    host: watch::Sender<Host>,
+    /// When a check last used the name.
+    checked: Option<Instant>,
+    /// When a DNS query last used it.
+    queried: Option<Instant>,
+}
+
+impl Resolver {
+    pub(super) fn of_system() -> Arc<Resolver> {
+        Arc::new(Resolver::new(Arc::new(ask_system)))
+    }
+
+    fn new(look_up: Arc<LookUp>) -> Resolver {
+        let table = Mutex::new(Table { entries: HashMap::new(), swept: Instant::now() });
+        Resolver { look_up, permits: Arc::new(Semaphore::new(MAX_LOOKUPS)), table }
+    }
+
+    /// Looks up a name for a check. The lookup begins with this call, so several can run at the same time.
+    pub(super) fn resolve(&self, name: &str) -> impl Future<Output = Host> + use<> {
+        let now = Instant::now();
+        let mut table = self.lock(now);
+        let entry = table.entries.entry(name.to_owned()).or_default();
+        entry.checked = Some(now);
+        let began = self.begin_lookup(name, entry, now);
+        let mut receiver = entry.host.subscribe();
+
+        async move {
+            let ended = receiver.wait_for(|host| host.lookup_began != Some(began));
+            let is_late = timeout_at(began + MAX_CHECK_WAIT, ended).await.is_err();
+
+            let mut host = receiver.borrow().clone();
+            if is_late {
+                host.failure = Some((Failure::NameServers("the name servers are slow or silent".to_owned()), began));
+            }
+            host
+        }
+    }
+
+    /// Returns what is known of a name that a member publishes, and begins a lookup if one is due.
+    pub(super) fn published(&self, name: &str, now: Instant) -> Host {
+        let mut table = self.lock(now);
+        if !table.entries.contains_key(name) && table.entries.len() < MAX_NAMES {
+            table.entries.insert(name.to_owned(), Entry::default());
+        }
+        let Some(entry) = table.entries.get_mut(name) else { return Host::default() };
+
+        entry.queried = Some(now);
+        if entry.host.borrow().is_due(now) {
+            self.begin_lookup(name, entry, now);
+        }
+        entry.host.borrow().clone()
+    }
+
+    /// Returns the published names in use whose lookups fail and that are `wanted`, each after how long they have failed.
+    pub(super) fn failing(&self, now: Instant, wanted: impl Fn(&Host) -> bool) -> Vec<(Duration, String)> {
+        let failing = |(name, entry): (&String, &Entry)| {
+            let host = entry.host.borrow();
+            let (_, since) = host.failure.as_ref()?;
+            (now < entry.queried? + IN_USE && wanted(&host)).then(|| (now - *since, name.clone()))
+        };
+        self.lock(now).entries.iter().filter_map(failing).collect()
+    }
+
+    /// Begins a lookup unless one is under way, and returns when it began.
+    fn begin_lookup(&self, name: &str, entry: &Entry, now: Instant) -> Instant {
+        if let Some(began) = entry.host.borrow().lookup_began {
+            return began;
+        }
+        entry.host.send_modify(|host| host.lookup_began = Some(now));
+
+        // Any member can publish slow names, and checks must not queue behind them.
+        let turn = entry.checked.is_none().then(|| Arc::clone(&self.permits).acquire_owned());
+        let (look_up, name, host) = (Arc::clone(&self.look_up), name.to_owned(), entry.host.clone());
+        tokio::spawn(async move {
+            let _permit = if let Some(turn) = turn { turn.await.ok() } else { None };
+            let result = spawn_blocking(move || look_up(&name)).await;
+            let result = result.unwrap_or_else(|error| Err(Failure::Resources(error.to_string())));
+            host.send_modify(|host| host.record(result, now.max(Instant::now())));
+        });
+        now
+    }
+
+    /// Locks the table, and now and then drops its idle names.
+    fn lock(&self, now: Instant) -> MutexGuard<'_, Table> {
+        let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        if now >= table.swept + IN_USE {
+            let max_unqueried = if table.entries.len() < MAX_NAMES { MAX_IDLE } else { IN_USE };
+            table.entries.retain(|_, entry| {
+                entry.checked.is_some_and(|at| now < at + MAX_IDLE)
+                    || entry.queried.is_some_and(|at| now < at + max_unqueried)
+                    || entry.host.borrow().lookup_began.is_some()
+            });
+            table.swept = now;
+        }
+        table
+    }
+}
+
+/// The standard library cannot tell a name that does not exist from a name server that fails.
+fn ask_system(name: &str) -> Result<Vec<IpAddr>, Failure> {
+    let hints = AddrInfoHints { socktype: SockType::Stream.into(), ..AddrInfoHints::default() };
+    let error = match getaddrinfo(Some(name), None, Some(hints)) {
+        Ok(found) => return Ok(found.flatten().map(|info| info.sockaddr.ip()).collect()),
+        Err(error) => error,
+    };
+
+    // Without a free descriptor, resolvers report all kinds of errors, including an unknown name.
+    TcpSocket::new_v4().map_err(|error| Failure::Resources(error.to_string()))?;
+    match error.kind() {
+        LookupErrorKind::NoName | LookupErrorKind::NoData => Err(Failure::Denied),
+        _ => Err(Failure::NameServers(io::Error::from(error).to_string())),
+    }
+}
+
+#[cfg(test)]
+mod tests;

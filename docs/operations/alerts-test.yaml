@@ -184,16 +184,54 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: []
-  - name: "TidingsServiceDown: its instances are held"
+  - name: "TidingsServiceHeld: all instances are killed"
+    # Values from real agents, with each phase stretched.
     interval: 1m
     input_series:
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '0x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="held"}', values: '3x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '2x2 0x8'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="dead"}', values: '0x2 0x8'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="held"}', values: '0x2 2x8'}
+      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="serving"}', values: '2x2 0x8'}
+      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="dead"}', values: '0x2 0x8'}
+      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="held"}', values: '0x2 2x8'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsServiceHeld"}', value: 1}]
+      - expr: count by (service) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{service="orders"}', value: 1}]
+  - name: "TidingsServiceHeld: two leave beside one that serves, and an older agent holds them"
+    # Values from real agents, with each phase stretched.
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '3x2 1x8'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="dead"}', values: '0x2 0x8'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="held"}', values: '0x2 0x8'}
+      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="serving"}', values: '3x2 1x8'}
+      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="dead"}', values: '0x2 0x8'}
+      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="held"}', values: '0x2 2x8'}
       - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: []
+  - name: "TidingsServiceDegraded: one of two is dead, and an agent that has restarted does not know it"
+    # Values from real agents, with each phase stretched.
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '2x1 1x6 1x2'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="dead"}', values: '0x1 1x6 1x2'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="held"}', values: '0x1 0x6 0x2'}
+      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="serving"}', values: '2x1 1x6 1x2'}
+      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="dead"}', values: '0x1 1x6 0x2'}
+      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="held"}', values: '0x1 0x6 0x2'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsServiceDegraded"}', value: 1}]
   - name: "TidingsServiceDegraded: two of four are out"
     interval: 1m
     input_series:
@@ -205,6 +243,18 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: [{labels: '{alertname="TidingsServiceDegraded"}', value: 1}]
+  - name: "TidingsServiceDegraded: only an instance that is cut off sees it so"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '2x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="dead"}', values: '1x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="serving"}', values: '1x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="dead"}', values: '2x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
   - name: "TidingsServiceDegraded: one of four is dead, and one is drained"
     interval: 1m
     input_series:

@@ -65,10 +65,24 @@ groups:
           why: "All its instances fail their check, are drained or are dead, so its callers get no address."
           action: "`tidings services` names each with its cause. To retire the service, remove its checks and keys."
 
-      - alert: TidingsServiceDegraded
+      - alert: TidingsServiceHeld
         expr: >
-          (max by (service) (tidings_service_instances{job="tidings", state="serving"}) > 0)
-          <= min by (service) (sum by (service, instance) (tidings_service_instances{job="tidings", state=~"failing|dead"}))
+          max by (service) (tidings_service_instances{job="tidings", state="held"}) > 0
+          and max by (service) (tidings_service_instances{job="tidings", state="serving"}) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "No instance of {{ $labels.service }} is known to serve, and {{ $value }} are held"
+          why: "Their members are dead or have left, so callers get addresses that nobody checks. When the hold runs out, the service vanishes, and this alert with it."
+          action: "`tidings services` names them. Start their hosts or agents. If the service is retired, run `tidings forget NODE` at each agent."
+
+      - alert: TidingsServiceDegraded
+        # Only the agents that see the most instances serve count. One is enough: a restarted agent may not know the dead.
+        expr: >
+          max by (service) (
+            (tidings_service_instances{job="tidings", state="serving"} > 0)
+            <= ignoring (state) sum without (state) (tidings_service_instances{job="tidings", state=~"failing|dead"})
+          ) == max by (service) (tidings_service_instances{job="tidings", state="serving"})
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -43,6 +43,8 @@ data:
     # Keep the key behind Istio or Linkerd: their mTLS does not cover UDP. To rely on it alone, set transport = "tcp".
     # The lifetime of the service's DNS records is 30 s by default.
     resolve_interval = "30s"
+    # After a restart, learn of dead members too, so that services still count them.
+    fetch_ended_within = "1h"
 
     [limits]
     # The limit for all other members' key-values, in bytes. It must fit in the container's memory.

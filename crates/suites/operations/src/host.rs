@@ -8,8 +8,9 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use rustix::process::geteuid;
-use tidings_harness::Running;
+use tidings_harness::{Attempt, Running};
 
+use crate::agent::WAIT;
 use crate::tool;
 
 /// A small file system, which stands for the `%S` of units.
@@ -60,6 +61,16 @@ impl Host {
         let mut shell = self.shell(script);
         shell.env("TIDINGS_HTTP_TOKEN_FILE", "/etc/tidings/http-token");
         tool::run(&mut shell, "util-linux").with_context(|| format!("at {}: {script}", self.name))
+    }
+
+    /// Repeats shell commands until they succeed, and their output contains `wanted`.
+    pub(crate) fn wait_for_output(&self, script: &str, wanted: &str) -> Result<()> {
+        WAIT.poll(|| {
+            Ok(match self.run(script) {
+                Ok(output) => Attempt::done_if(output.contains(wanted), || format!("no {wanted} in: {output}")),
+                Err(error) => Attempt::NotYet(format!("{error:#}")),
+            })
+        })
     }
 
     /// Starts shell commands, with their output in a log of this name.

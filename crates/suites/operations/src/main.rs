@@ -50,6 +50,9 @@ enum Command {
     /// Run the recipes for DNS: dig, the system's resolvers, and HAProxy through faults. Needs Linux and root.
     #[cfg(unix)]
     Dns(dns::DnsArgs),
+    /// Send requests through HAProxy and nginx after a scale-down and during a cut. Needs Linux and root.
+    #[cfg(unix)]
+    Holding,
     /// Measure the processor time of a DNS query, beside Consul. Needs Linux and root.
     #[cfg(unix)]
     DnsCost(dns::cost::CostArgs),
@@ -87,6 +90,8 @@ fn run(Cli { command, program, isolated }: Cli) -> Result<()> {
         Command::Nginx(args) => nginx::check(&args, &program, folder.path()),
         #[cfg(unix)]
         Command::Dns(args) => dns::check(&args, &program, folder.path()),
+        #[cfg(unix)]
+        Command::Holding => dns::holding::check(&program, folder.path()),
         #[cfg(unix)]
         Command::DnsCost(args) => dns::cost::compare(&args, &program, folder.path()),
     };

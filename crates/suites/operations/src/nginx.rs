@@ -12,7 +12,8 @@ use clap::{Args, ValueEnum};
 use rustix::process::Signal;
 use tidings_operations::read;
 
-use self::requests::{all_stay_listed, none_fails, served_by};
+use self::requests::{all_stay_listed, get, none_fails, served_by};
+pub(crate) use self::site::start_proxy;
 use self::site::{BACKENDS, CHECK_FILE, CHECKED, NAME_SERVERS, NAMED, PROXY, RENEWED, Site};
 use crate::agent::WAIT;
 use crate::host::{DISK, END_DROPPING, at_switch, dropping};
@@ -41,6 +42,7 @@ enum Scenario {
     Reload,
     NoGossip,
     FailingService,
+    SilentBackend,
     InvalidValues,
 }
 
@@ -60,6 +62,7 @@ pub(crate) fn check(args: &NginxArgs, program: &Path, folder: &Path) -> Result<(
             Scenario::Reload => reload(site),
             Scenario::NoGossip => no_gossip(site),
             Scenario::FailingService => failing_service(site),
+            Scenario::SilentBackend => silent_backend(site),
             Scenario::InvalidValues => invalid_values(site),
         }?;
     }
@@ -206,6 +209,18 @@ fn failing_service(site: &mut Site) -> Result<()> {
         served_by(site, &BACKENDS)?;
     }
     Ok(())
+}
+
+/// With retries, which are off here, nginx would go on to the next backend.
+fn silent_backend(site: &Site) -> Result<()> {
+    site.hosts[CHECKED].run(&dropping("iifname eth0 th dport 8080"))?;
+    let began = Instant::now();
+    WAIT.until("a request to the silent backend", || Ok(get(site.hosts[PROXY].ip).is_err()))?;
+    let took = began.elapsed();
+    ensure!(took <= Duration::from_secs(5), "nginx waited {took:.1?} for a silent backend");
+
+    site.hosts[CHECKED].run(END_DROPPING)?;
+    passed(&format!("nginx gave up on a silent backend within {took:.1?}"))
 }
 
 fn invalid_values(site: &Site) -> Result<()> {

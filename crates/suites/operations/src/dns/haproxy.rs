@@ -25,11 +25,7 @@ pub(super) fn check(site: &mut Site) -> Result<()> {
     drain(site)?;
     killed_service(site)?;
     restarts(site)?;
-    no_gossip(site)?;
-    if site.instances().len() == BACKENDS.len() {
-        drain_of_all(site)?;
-    }
-    Ok(())
+    no_gossip(site)
 }
 
 fn drain(site: &mut Site) -> Result<()> {
@@ -44,14 +40,27 @@ fn drain(site: &mut Site) -> Result<()> {
     })
 }
 
-fn drain_of_all(site: &Site) -> Result<()> {
+pub(super) fn drain_of_all(site: &Site) -> Result<()> {
     let on_backends = |script| BACKENDS.into_iter().try_for_each(|host| site.hosts[host].run(script).map(drop));
 
+    site.client().run("tidings set service.primary.orders 10.0.0.4:8080")?;
     on_backends("tidings set mode maintenance")?;
     wait_until_listed(site, &BTreeSet::new())?;
     on_backends("tidings delete mode")?;
     wait_until_all_serve(site)?;
-    passed("the last instance can be drained too")
+    site.client().run("tidings delete service.primary.orders")?;
+    passed("the last instance can be drained too, beside a service with a longer name")
+}
+
+/// The instance stays listed, since its own agent still reaches it.
+pub(super) fn blocked_port(site: &mut Site) -> Result<()> {
+    site.hosts[0].run(&dropping("iifname eth0 th dport 8080"))?;
+    WAIT.until("a failed check of HAProxy", || Ok(stats(site, ["status"])?.iter().any(|[status]| status == "DOWN")))?;
+
+    none_fails(site, "a firewall before one service", |site| {
+        thread::sleep(AFTERWARDS);
+        site.hosts[0].run(END_DROPPING).map(drop)
+    })
 }
 
 fn killed_service(site: &mut Site) -> Result<()> {

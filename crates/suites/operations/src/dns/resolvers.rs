@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use tidings_harness::Running;
 use tidings_operations::read;
 
-use super::site::Site;
+use super::site::{CLIENT, Site};
 use crate::agent::WAIT;
 use crate::host::Host;
 use crate::passed;
@@ -28,6 +29,8 @@ server:
     use-caps-for-id: yes
 "#;
 
+const START_UNBOUND: &str = "exec unbound -d -c /run/unbound.conf";
+
 const RESOLVED: &str = "
     id systemd-resolve || echo systemd-resolve:x:991:991::/:/bin/false >>/etc/passwd
     mkdir -p /run/systemd /etc/systemd/resolved.conf.d
@@ -45,7 +48,7 @@ pub(super) fn check(site: &Site) -> Result<()> {
     site.client().write("/run/unbound.conf", UNBOUND)?;
     for (name, ip, script) in [
         ("dnsmasq", "127.0.0.1", "exec dnsmasq --no-daemon --no-resolv --stop-dns-rebind --conf-file=/run/recipe.conf"),
-        ("unbound", "127.0.0.1", "exec unbound -d -c /run/unbound.conf"),
+        ("unbound", "127.0.0.1", START_UNBOUND),
         ("resolved", "127.0.0.53", RESOLVED),
     ] {
         let _resolver = start(site.client(), name, ip, script)?;
@@ -53,6 +56,30 @@ pub(super) fn check(site: &Site) -> Result<()> {
         passed(&format!("{count} instances: dig and glibc find all through {name}"))?;
     }
     Ok(())
+}
+
+/// Unbound backs off from a server that does not answer.
+pub(super) fn absent_agent(site: &mut Site) -> Result<()> {
+    const ABSENCE: Duration = Duration::from_secs(100);
+    /// Unbound remembers the silence for 5 s, and then its own SERVFAIL for as long.
+    const MAX_RECOVERY: Duration = Duration::from_secs(12);
+
+    site.client().write("/run/unbound.conf", UNBOUND)?;
+    let _unbound = start(site.client(), "unbound", "127.0.0.1", START_UNBOUND)?;
+    let dig = format!("dig @127.0.0.1 +tries=1 +timeout=1 {SERVICE}");
+    site.without_agent(CLIENT, |site| {
+        let began = Instant::now();
+        while began.elapsed() < ABSENCE {
+            site.client().run(&format!("{dig} || true; sleep 0.5"))?;
+        }
+        Ok(())
+    })?;
+
+    let began = Instant::now();
+    site.client().wait_for_output(&dig, "ANSWER: 3")?;
+    let took = began.elapsed();
+    ensure!(took <= MAX_RECOVERY, "Unbound avoided the agent for {took:.1?} after its return");
+    passed(&format!("after {ABSENCE:?} without the agent, Unbound answered again in {took:.1?}"))
 }
 
 /// Starts a resolver with its recipe, and makes it the host's.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 use std::{fs, thread};
@@ -48,15 +48,10 @@ pub(super) struct Site {
 
 impl Site {
     pub(super) fn start(program: &Path, folder: &Path) -> Result<Site> {
-        at_switch(&format!("{CREATE_SWITCH}; ip address add {SWITCH_IP}/24 dev switch"))?;
-        let hosts = (1..=4).map(|number| Host::boot(number, program, folder)).collect::<Result<Vec<_>>>()?;
-
-        let key_file = folder.join("key");
-        crate::tool::run(Command::new(program).arg("keygen").arg(&key_file), "tidings")?;
-        install(&hosts, &fs::read_to_string(&key_file)?)?;
+        let (hosts, key_file) = install(program, folder, 4, CLIENT)?;
 
         // The proxy has to start before any agent does.
-        let proxy = start_proxy(&hosts[CLIENT])?;
+        let proxy = start_proxy(&hosts[CLIENT], &read("haproxy.cfg")?)?;
         fs::write(folder.join("service.cfg"), SERVICE)?;
         let crowd_service =
             Running::spawn(Command::new("haproxy").args(["-db", "-f"]).arg(folder.join("service.cfg")))?;
@@ -88,20 +83,17 @@ impl Site {
         Ok(())
     }
 
-    /// Stops these agents, starts them again, and waits until they are ready.
     pub(super) fn restart_agents(&mut self, hosts: &[usize], signal: Signal) -> Result<()> {
-        for host in hosts {
-            self.agents[*host].signal(signal)?;
-        }
-        for host in hosts {
-            self.agents[*host].wait(DEADLINE)?;
-        }
+        restart_agents(&self.hosts, &mut self.agents, hosts, signal)
+    }
 
-        thread::sleep(DOWNTIME);
-        for host in hosts {
-            self.agents[*host] = start_agent(&self.hosts[*host])?;
-        }
-        hosts.iter().try_for_each(|host| WAIT.until("an agent", || Ok(self.hosts[*host].run("tidings keys").is_ok())))
+    /// Kills an agent, and starts it again after `act`.
+    pub(super) fn without_agent(&mut self, host: usize, act: impl FnOnce(&mut Site) -> Result<()>) -> Result<()> {
+        self.agents[host].kill();
+        act(self)?;
+        self.agents[host] = start_agent(&self.hosts[host])?;
+        self.client().wait_for_output("tidings services --json", r#""synced":true"#)?;
+        self.wait_until_live(self.instances().len())
     }
 
     /// Waits until the client's agent has so many live members with the service. Held ones do not count.
@@ -118,33 +110,58 @@ impl Site {
     }
 }
 
-fn install(hosts: &[Host], key: &str) -> Result<()> {
+/// Boots `count` hosts, of which those before `client` are backends. Returns them, and the file with their key.
+pub(super) fn install(program: &Path, folder: &Path, count: u8, client: usize) -> Result<(Vec<Host>, PathBuf)> {
+    at_switch(&format!("{CREATE_SWITCH}; ip address add {SWITCH_IP}/24 dev switch"))?;
+    let hosts = (1..=count).map(|number| Host::boot(number, program, folder)).collect::<Result<Vec<_>>>()?;
+
+    let key_file = folder.join("key");
+    crate::tool::run(Command::new(program).arg("keygen").arg(&key_file), "tidings")?;
+    let key = fs::read_to_string(&key_file)?;
+
     let names: String = hosts.iter().map(|host| format!("{} {}\n", host.ip, host.name)).collect();
-    for host in hosts {
+    for host in &hosts {
         host.run(&format!("ip route add {} via {SWITCH_IP}", crowd::NETWORK))?;
         host.write("/etc/hosts", &names)?;
-        host.install_agent(key)?;
+        host.install_agent(&key)?;
     }
 
-    for backend in BACKENDS {
-        hosts[backend].write("/etc/tidings/agent.d/orders.toml", &read("orders.toml")?)?;
+    for backend in &hosts[..client] {
+        backend.write("/etc/tidings/agent.d/orders.toml", &read("orders.toml")?)?;
     }
-    hosts[CLIENT].write("/etc/tidings/agent.d/dns.toml", &read("dns.toml")?)
+    hosts[client].write("/etc/tidings/agent.d/dns.toml", &read("dns.toml")?)?;
+    Ok((hosts, key_file))
 }
 
-fn start_agent(host: &Host) -> Result<Running> {
+/// Stops the `chosen` agents, starts them again, and waits until they are ready.
+pub(super) fn restart_agents(hosts: &[Host], agents: &mut [Running], chosen: &[usize], signal: Signal) -> Result<()> {
+    for host in chosen {
+        agents[*host].signal(signal)?;
+    }
+    for host in chosen {
+        agents[*host].wait(DEADLINE)?;
+    }
+
+    thread::sleep(DOWNTIME);
+    for host in chosen {
+        agents[*host] = start_agent(&hosts[*host])?;
+    }
+    chosen.iter().try_for_each(|host| WAIT.until("an agent", || Ok(hosts[*host].run("tidings keys").is_ok())))
+}
+
+pub(super) fn start_agent(host: &Host) -> Result<Running> {
     host.spawn("agent", &host.unit_command("tidings.service", "ExecStart")?)
 }
 
-fn start_service(host: &Host) -> Result<Running> {
+pub(super) fn start_service(host: &Host) -> Result<Running> {
     host.write("/run/service.cfg", SERVICE)?;
     host.spawn("service", "exec haproxy -db -f /run/service.cfg")
 }
 
-fn start_proxy(host: &Host) -> Result<Running> {
+pub(super) fn start_proxy(host: &Host, config: &str) -> Result<Running> {
     let stats =
         format!("global\n maxconn 500\nfrontend stats\n bind :{STATS_PORT}\n stats uri /\n stats show-legends\n");
-    host.write("/run/haproxy.cfg", &read("haproxy.cfg")?)?;
+    host.write("/run/haproxy.cfg", config)?;
     host.write("/run/stats.cfg", &stats)?;
 
     let files = "-f /run/haproxy.cfg -f /run/stats.cfg";

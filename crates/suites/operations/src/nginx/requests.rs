@@ -59,7 +59,7 @@ pub(super) fn all_stay_listed(site: &mut Site, what: &str, act: impl FnOnce(&Sit
 }
 
 /// Sends a request on a new connection, and returns the backend that answered.
-fn get(proxy: Ipv4Addr) -> Result<usize> {
+pub(super) fn get(proxy: Ipv4Addr) -> Result<usize> {
     let answer = traffic::get(&format!("http://{proxy}/"))?;
     let backend = answer.strip_suffix(&format!(" {proxy}")).with_context(|| format!("a wrong Host in {answer:?}"))?;
     Ok(backend.parse()?)

@@ -60,7 +60,8 @@ impl Site {
         for host in 0..=PROXY {
             site.agents.push(site.agent(host)?);
         }
-        site.start_proxy().context("the proxy has to start before any backend works")?;
+        let proxy = start_proxy(&site.hosts[PROXY], 80).context("the proxy has to start before any backend works")?;
+        site.others.extend(proxy);
 
         for backend in BACKENDS {
             site.start_service(backend)?;
@@ -83,20 +84,6 @@ impl Site {
         self.hosts[CHECKED].write(CHECK_FILE, &check)?;
         let named = &self.hosts[NAMED];
         named.write(CHECK_FILE, &adapted(&check, &[("//{ip}", &format!("//{}", named.name))])?)
-    }
-
-    fn start_proxy(&mut self) -> Result<()> {
-        let proxy = &self.hosts[PROXY];
-        proxy.write("/usr/local/bin/nginx-upstream", &read("nginx-upstream")?)?;
-        proxy.run("chmod +x /usr/local/bin/nginx-upstream")?;
-        let no_retries = "proxy_next_upstream off; proxy_read_timeout 3s;";
-        configure_nginx(proxy, &format!("listen 80; {no_retries} {}", block("nginx")?))?;
-
-        self.others.push(proxy.spawn("follow", &proxy.unit_command("tidings-follow.service", "ExecStart")?)?);
-        WAIT.until("an upstream", || Ok(self.upstream().is_ok()))?;
-        proxy.run("nginx -t")?;
-        self.others.push(proxy.spawn("nginx", "exec nginx")?);
-        Ok(())
     }
 
     /// Starts a backend's service, or replaces it. It answers with its number, and with the host that was asked for.
@@ -166,6 +153,19 @@ impl Site {
     pub(super) fn upstream_written(&self) -> Result<String> {
         self.hosts[PROXY].run(&format!("stat -c %y {UPSTREAM}"))
     }
+}
+
+/// Starts the follower, and nginx without retries.
+pub(crate) fn start_proxy(proxy: &Host, port: u16) -> Result<[Running; 2]> {
+    proxy.write("/usr/local/bin/nginx-upstream", &read("nginx-upstream")?)?;
+    proxy.run("chmod +x /usr/local/bin/nginx-upstream")?;
+    let no_retries = "proxy_next_upstream off; proxy_read_timeout 3s;";
+    configure_nginx(proxy, &format!("listen {port}; {no_retries} {}", block("nginx")?))?;
+
+    let follower = proxy.spawn("follow", &proxy.unit_command("tidings-follow.service", "ExecStart")?)?;
+    proxy.wait_for_output(&format!("cat {UPSTREAM}"), "upstream")?;
+    proxy.run("nginx -t")?;
+    Ok([follower, proxy.spawn("nginx", "exec nginx")?])
 }
 
 fn name_server(ip: Ipv4Addr, hosts: &[Host]) -> Result<NameServer> {

@@ -6,6 +6,7 @@
 //! ```
 //!
 //! It prints the cluster's events, follows changes of the key file, and leaves on Ctrl-C. It resolves no host names.
+//! With `--share KEY=VALUE`, it joins the shared map, prints its changes, and sets that key.
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, clippy::print_stdout, reason = "a driver does the I/O")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +26,7 @@ use tidings_core::{
     Bytes, Config, ConnectionId, Endpoint, EndpointConfig, EventKind, Instant, Keys, NodeId, Outcome, Output,
 };
 
-const USAGE: &str = "usage: mio --name NAME --listen IP:PORT [--seed IP:PORT]... [--key-file PATH]";
+const USAGE: &str = "usage: mio --name NAME --listen IP:PORT [--seed IP:PORT]... [--key-file PATH] [--share KEY=VALUE]";
 const LISTENER: Token = Token(usize::MAX - 1);
 const DATAGRAMS: Token = Token(usize::MAX - 2);
 
@@ -40,6 +41,7 @@ fn run() -> Result<(), Box<dyn Error>> {
     let mut listen = None;
     let mut seeds = Vec::new();
     let mut key_file = None;
+    let mut shared = None;
     let mut arguments = std::env::args().skip(1);
     while let Some(flag) = arguments.next() {
         let value = arguments.next().ok_or(USAGE)?;
@@ -49,6 +51,7 @@ fn run() -> Result<(), Box<dyn Error>> {
             "--listen" => listen = Some(address?),
             "--seed" => seeds.push(address?.into()),
             "--key-file" => key_file = Some(value),
+            "--share" => shared = Some(value),
             _ => return Err(USAGE.into()),
         }
     }
@@ -66,10 +69,15 @@ fn run() -> Result<(), Box<dyn Error>> {
     let mut config = EndpointConfig::new(Config::new(NodeId::new(name.ok_or(USAGE)?, generation, address.into())));
     config.node.seeds = seeds;
     config.keys = key_file.as_deref().map(read_keys).transpose()?;
-    let endpoint = Endpoint::new(config, now(), UnwrapErr(getrandom::SysRng))?;
+    let mut endpoint = Endpoint::new(config, now(), UnwrapErr(getrandom::SysRng))?;
+    let shared = shared.as_deref().map(|pair| pair.split_once('=').ok_or(USAGE)).transpose()?;
+    if shared.is_some() {
+        endpoint.enable_shared_map(now(), &[])?;
+    }
+
     println!("listening on {address}");
     let driver = Driver { endpoint, poll, listener, udp, connections: BTreeMap::new(), ready: BTreeSet::new() };
-    Ok(driver.run(key_file.as_deref())?)
+    driver.run(key_file.as_deref(), shared)
 }
 
 fn now() -> Instant {
@@ -99,7 +107,7 @@ struct Connection {
 }
 
 impl Driver {
-    fn run(mut self, key_file: Option<&str>) -> io::Result<()> {
+    fn run(mut self, key_file: Option<&str>, shared: Option<(&str, &str)>) -> Result<(), Box<dyn Error>> {
         let must_leave = Arc::new(AtomicBool::new(false));
         signal_hook::flag::register(signal_hook::consts::SIGINT, Arc::clone(&must_leave))?;
         signal_hook::flag::register(signal_hook::consts::SIGTERM, Arc::clone(&must_leave))?;
@@ -114,11 +122,14 @@ impl Driver {
                         return Ok(());
                     }
                 }
+                if let (Output::SharedMapOpened, Some((key, value))) = (&output, shared) {
+                    self.endpoint.set_shared(now(), UNIX_EPOCH.elapsed()?, key, value)?;
+                }
                 self.carry_out(output);
             }
             let wake_at = if self.ready.is_empty() { self.endpoint.poll_timeout() } else { now() };
             match self.poll.poll(&mut events, Some(wake_at.saturating_duration_since(now()))) {
-                Err(error) if error.kind() != Interrupted => return Err(error),
+                Err(error) if error.kind() != Interrupted => return Err(error.into()),
                 _ => self.ready.extend(events.iter().map(|event| event.token())),
             }
             for token in std::mem::take(&mut self.ready) {
@@ -161,6 +172,7 @@ impl Driver {
                 }
             }
             Output::Close { connection } => drop(self.connections.remove(&connection)),
+            Output::SharedChange(change) => println!("shared key {} is {:?}", change.key, change.value),
             Output::Warning { peer, reason } => eprintln!("{peer}: {reason}"),
             _ => {}
         }

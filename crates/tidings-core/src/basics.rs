@@ -3,6 +3,7 @@
 pub(crate) mod error;
 pub(crate) mod id;
 pub(crate) mod identity;
+pub(crate) mod map_names;
 pub mod pasted;
 pub(crate) mod protobuf;
 #[cfg(feature = "serde")]

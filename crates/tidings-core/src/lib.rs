@@ -104,6 +104,10 @@
 //! With the feature `key`, put the cluster's `Keys` into the [`EndpointConfig`]; the loop stays the same.
 //! `Endpoint::set_keys` rotates them. TLS stays outside: see [`Channels::SecuredStreams`].
 //!
+//! # Shared keys
+//!
+//! [`Endpoint::enable_shared_map`] turns on the keys that any participant may write; the loop stays the same.
+//!
 //! # The layer below
 //!
 //! A [`Node`] is the protocol alone, in whole packets without encryption. A [`Link`] turns the bytes of one connection
@@ -167,6 +171,7 @@ pub use members::conflict::Conflict;
 pub use members::{ForgetError, KeptOut};
 pub use messages::{Message, MessageError, MessageId, MessageKind, Response};
 pub use node::endpoint::{Channels, ConnectionId, Endpoint, EndpointConfig, Output, Warning};
+pub use node::shared_map::{CopiesId, MapError, MapParticipant, SharedChange, SharedEntry, SharedLimit, SharedStats};
 pub use node::{DialError, Node};
 pub use pacer::Handshake;
 #[cfg(feature = "json")]
@@ -187,6 +192,16 @@ pub use transport::datagrams::{Carried, Datagram, Recipient};
 pub use transport::keys::{Keys, KeysError, RotationError};
 pub use transport::link::{Keeping, Link, LinkError, LinkPhase};
 pub use wire::claim::DialectClaim;
+
+/// The parts of the shared map that only `tidings-driver` and the fuzzer need.
+#[doc(hidden)]
+pub mod shared_map {
+    pub use crate::basics::map_names::{MARKER_KEY, WRITE_PREFIX, is_map_key, marker};
+    pub use crate::node::shared_map::host::{
+        MapHost, Obstacle, check_dialect, check_start, has_message, take_messages,
+    };
+    pub use crate::node::shared_map::replica::{HARD_CAP_FACTOR, Output, Replica, View};
+}
 
 /// The buffer in which outputs hold their bytes.
 pub use bytes::Bytes;

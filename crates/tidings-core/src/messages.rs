@@ -163,6 +163,11 @@ impl Messages {
         self.inbox.pop()
     }
 
+    /// Returns whether the next message in the inbox is the shared map's.
+    pub(crate) fn has_map_message(&self) -> bool {
+        self.inbox.has_map_message()
+    }
+
     /// Returns the number of messages in the inbox.
     pub(crate) fn unread(&self) -> usize {
         self.inbox.len()

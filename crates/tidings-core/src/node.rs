@@ -599,6 +599,7 @@ mod read;
 mod replication;
 mod round;
 mod seed_search;
+pub(crate) mod shared_map;
 mod tidings;
 mod write;
 

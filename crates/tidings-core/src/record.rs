@@ -60,6 +60,7 @@ use crate::exchange::{Abort, ExchangeId, Outcome, Rejected, Reply, Transmit, Via
 use crate::knowledge::EventRoom;
 use crate::members::ForgetError;
 use crate::messages::{Message, MessageError, MessageId, Response};
+use crate::node::shared_map::host::MapHost;
 use crate::node::{DialError, Node};
 use crate::pacer::Handshake;
 use crate::state::{Batch, Lifetime, SetError};
@@ -437,6 +438,25 @@ impl Deref for Recorder {
 
     fn deref(&self) -> &Node {
         &self.node
+    }
+}
+
+#[doc(hidden)]
+impl MapHost for Recorder {
+    fn node(&self) -> &Node {
+        self
+    }
+
+    fn set(&mut self, now: Instant, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, SetError> {
+        Recorder::set(self, now, key, value, lifetime)
+    }
+
+    fn send(&mut self, now: Instant, to: &NodeId, body: &[u8]) -> Result<MessageId, MessageError> {
+        Recorder::send(self, now, to, body)
+    }
+
+    fn receive(&mut self, now: Instant) -> Option<Message> {
+        Recorder::receive(self, now)
     }
 }
 

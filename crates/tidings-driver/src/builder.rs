@@ -20,11 +20,11 @@ use std::time::Duration;
 
 use tidings_core::{
     Address, Config, DetectionConfig, DialRule, Dialect, FailureDetectorConfig, NodeId, NodeState, ParseAddressError,
+    SharedEntry,
 };
 
 use crate::cluster::Cluster;
 use crate::events::hooks::Hooks;
-use crate::map::SharedEntry;
 use crate::network::Network;
 use crate::network::erased::AnyNetwork;
 use crate::network::host::HostNetwork;
@@ -82,6 +82,7 @@ pub struct Builder<R> {
     fetch_ended_within: Option<Duration>,
     /// The entries that the shared map starts from. `None`: the node has no map.
     shared_map: Option<Vec<SharedEntry>>,
+    withhold_rule: Option<map::WithholdRule>,
     predicate: Option<LivenessPredicate>,
     tls_name: Option<String>,
     #[cfg(feature = "tls-no-provider")]
@@ -120,6 +121,7 @@ impl<R: Runtime> Builder<R> {
             transfer_rate: None,
             fetch_ended_within: None,
             shared_map: None,
+            withhold_rule: None,
             predicate: None,
             tls_name: None,
             #[cfg(feature = "tls-no-provider")]

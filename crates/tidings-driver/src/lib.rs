@@ -61,9 +61,7 @@ pub use events::watch::LiveNodes;
 pub use events::watch::Watch;
 pub use events::{Lagged, Subscription};
 pub use group::{Group, MemberIter, MemberList};
-#[doc(hidden)]
-pub use map::replica::{Output as ReplicaOutput, Replica};
-pub use map::{SharedChange, SharedChanges, SharedEntry, SharedError, SharedLimit, SharedMap, SharedStats};
+pub use map::{SharedChanges, SharedError, SharedMap};
 #[doc(hidden)]
 pub use notices::{Notice, Topic};
 #[doc(hidden)]
@@ -88,7 +86,7 @@ pub use tidings_core::{
     Address, Batch, Config, ConfigError, Conflict, Contact, DetectionConfig, DialFailure, DialRule, Dialect, Event,
     EventKind, Evidence, FailureDetectorConfig, ForgetError, KeptOut, Lifetime, Limit, Limits, Liveness, MAX_COPIES,
     Member, Message, MessageError, MessageKind, NodeId, NodeState, Outcome, Run, SetError, Settings, SettingsRange,
-    Snapshot, Stats, ValueStatus, VersionedValue,
+    SharedChange, SharedEntry, SharedLimit, SharedStats, Snapshot, Stats, ValueStatus, VersionedValue,
 };
 
 /// The version of rustls that [`Tls::from_configs`] accepts.

@@ -1,33 +1,28 @@
-//! The shared map: keys that any participant may write, and that outlive their writer.
+//! The handle of the shared map. Its protocol is in the core.
 
 mod changes;
 mod error;
-mod inbox;
-pub(crate) mod marker;
 pub(crate) mod participation;
-pub(crate) mod replica;
-mod stats;
 pub(crate) mod task;
 mod wait;
 mod warnings;
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
-use tidings_core::{Dialect, Node};
+use tidings_core::{SharedEntry, SharedStats, shared_map};
 
 use crate::node::Shared;
 use participation::Participation;
 
-pub use changes::{SharedChange, SharedChanges};
-pub use error::{SharedError, SharedLimit};
-pub use replica::SharedEntry;
-pub use stats::SharedStats;
+pub use changes::SharedChanges;
+pub use error::SharedError;
 
 /// Keys that belong to the cluster: any participant may write them, and they outlive their writer.
 ///
 /// The participants are the members that have turned on [`Builder::shared_map`](crate::Builder::shared_map). Each holds
-/// the whole map in memory, within fixed [limits](SharedLimit). Reads take no lock, and writes return at once.
+/// the whole map in memory, within fixed [limits](crate::SharedLimit). Reads take no lock, and writes return at once.
 ///
 /// **The last writer wins. Of two concurrent writes to a key, one is lost, and neither writer is told.** So the map is no
 /// lock, and cannot elect a leader or count.
@@ -56,10 +51,10 @@ pub struct SharedMap {
 
 impl SharedMap {
     /// The own key by which a member says that it participates.
-    pub const MARKER_KEY: &str = "cluster.shared";
+    pub const MARKER_KEY: &str = shared_map::MARKER_KEY;
 
     /// The prefix of the own keys in which a participant publishes each write for a minute.
-    pub const WRITE_PREFIX: &str = "cluster.shared/";
+    pub const WRITE_PREFIX: &str = shared_map::WRITE_PREFIX;
 
     /// Returns the map of `node`, if it has one.
     pub(crate) fn of(node: &Arc<Shared>) -> Option<SharedMap> {
@@ -69,7 +64,7 @@ impl SharedMap {
     /// Returns whether a member's key is one that the map uses. Do not write such keys yourself.
     #[must_use]
     pub fn is_internal_key(key: &str) -> bool {
-        key == SharedMap::MARKER_KEY || key.starts_with(SharedMap::WRITE_PREFIX)
+        shared_map::is_map_key(key)
     }
 
     /// Returns whether this node has fetched the map. Until then, reads may miss keys, and writes fail.
@@ -78,7 +73,8 @@ impl SharedMap {
         self.participation.opened.is_raised()
     }
 
-    /// The value of a key.
+    /// The value of a key. Until the map [is open](SharedMap::is_open), it may be outdated, and `None` does not show that
+    /// the key is unset.
     #[must_use]
     pub fn get(&self, key: &str) -> Option<Arc<str>> {
         self.participation.view.load().get(key)?.value.clone()
@@ -93,14 +89,14 @@ impl SharedMap {
     /// The keys that begin with `prefix` and have a value, in order.
     #[must_use]
     pub fn list(&self, prefix: &str) -> Vec<SharedEntry> {
-        self.participation.view.load().sorted(&|entry| entry.value.is_some() && entry.key.starts_with(prefix))
+        self.participation.view.load().list(prefix)
     }
 
     /// All entries in order of key, including the deletions: what
     /// [`Builder::restore_shared_map`](crate::Builder::restore_shared_map) needs.
     #[must_use]
     pub fn entries(&self) -> Vec<SharedEntry> {
-        self.participation.view.load().sorted(&|_| true)
+        self.participation.view.load().entries()
     }
 
     /// Returns a stream of the keys that begin with `prefix`: first their present values, then their changes.
@@ -131,7 +127,7 @@ impl SharedMap {
     }
 
     /// Deletes a key, and returns the entry for [`wait_for_copies`](SharedMap::wait_for_copies). The deletion is recorded
-    /// even if this node has no value, since one may be on its way. The map keeps the last 4,096 deletions.
+    /// even if this node has no value, since one may be on its way. The map keeps the 4,096 highest deletions.
     ///
     /// # Errors
     ///
@@ -141,18 +137,33 @@ impl SharedMap {
     }
 
     /// Merges saved entries after the start, for an agent whose disk could not be read then. Skips invalid ones.
+    /// `may_be_foreign` withholds them as [`Builder::withhold_shared_map`](crate::Builder::withhold_shared_map) does.
     #[doc(hidden)]
-    pub fn restore(&self, saved: &[SharedEntry]) {
+    pub fn restore(&self, saved: &[SharedEntry], may_be_foreign: bool) {
         let mut state = self.participation.lock();
-        state.replica.restore(saved);
+        participation::restore(&mut state.map, saved, may_be_foreign);
         self.participation.flush(&self.node, &mut state);
+    }
+
+    /// Returns whether the open map has refused withheld entries as another cluster's.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_refused_saved(&self) -> bool {
+        self.participation.lock().map.replica.has_refused_saved()
+    }
+
+    /// The age of the oldest deletion that the map keeps, by its stamp.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn oldest_deletion_age(&self) -> Option<Duration> {
+        let stamp = self.participation.lock().map.replica.deletions().first()?.0;
+        Some(self.participation.unix_time().saturating_sub(Duration::from_millis(stamp)))
     }
 
     /// The map's size and counters.
     #[must_use]
     pub fn stats(&self) -> SharedStats {
-        let state = self.participation.lock();
-        SharedStats { messages_dropped: state.inbox.dropped, ..state.replica.stats() }
+        self.participation.lock().map.stats()
     }
 }
 
@@ -160,8 +171,4 @@ impl fmt::Debug for SharedMap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SharedMap").field("node", &self.node.id).field("open", &self.is_open()).finish_non_exhaustive()
     }
-}
-
-fn check_dialect(node: &Node) -> Result<(), SharedError> {
-    if node.dialect() == Dialect::Tidings { Ok(()) } else { Err(SharedError::OtherDialect) }
 }

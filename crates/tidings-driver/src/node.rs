@@ -432,6 +432,9 @@ impl Shared {
         }
         if core.node.unread_messages() > 0 {
             self.arrival.notify(usize::MAX);
+            if let Some(map) = &self.map {
+                map.notify(&core.node);
+            }
         }
 
         if let Some(recording) = &self.recording {

@@ -55,14 +55,14 @@ fn start_example(keys: &KeyFile, seed: &str) -> Running {
     assert!(program.exists(), "run `cargo build --example mio` first");
     let mut command = Command::new(program);
     command.args(["--name", "mio", "--listen", "127.0.0.1:0", "--seed", seed, "--key-file"]).arg(keys.path());
-    command.stdout(Stdio::piped());
+    command.args(["--share", "by-mio=yes"]).stdout(Stdio::piped());
     Running::spawn(command)
 }
 
 #[test]
 fn mio_example_joins_an_encrypted_cluster() {
     let keys = KeyFile::new(&[OLD]);
-    let one = Agent::start("one", &keys, &[]);
+    let one = Agent::start("one", &keys, &["--shared"]);
     let seed = field(&one.ready, "address");
     let two = Agent::start("two", &keys, &["--seed", seed]);
 
@@ -76,6 +76,11 @@ fn mio_example_joins_an_encrypted_cluster() {
         let line = example.line("large value", |line| line.starts_with("one set \"large"));
         missing.remove(line.split('"').nth(1).unwrap());
     }
+
+    // It writes and reads shared keys.
+    eventually("the example's shared key", || (one.get("/v1/shared/by-mio")["value"] == "yes").then_some(()));
+    http_client().put(one.url("/v1/shared/by-agent")).send("yes").unwrap();
+    example.line("shared key", |line| line == "shared key by-agent is Some(\"yes\")");
 
     // It sees a kill. A node that the transfer has made busy would rightly wait longer.
     eventually("three members with enough processor time", || {

@@ -97,42 +97,29 @@ fn small_inbox<R: Runtime>(name: &str) -> Builder<R> {
 pub async fn shared_map_passes_an_inbox_that_nobody_reads<R: Runtime>() {
     let (deaf, deaf_map) = participant(small_inbox::<R>("deaf")).await;
     let (writer, map) = participant(node::<R>("writer").seed(deaf.local_addr())).await;
-    for number in 0..10 {
-        writer.send(&deaf.id(), vec![number; 6_000]).await.expect("the message is acknowledged");
-    }
+    writer.send(&deaf.id(), vec![7; 30_000]).await.expect("an empty inbox takes any message");
+    assert_eq!(deaf.send(&deaf.id(), "more").await, Err(MessageError::InboxFull));
 
     let written = map.set("key", "value").expect("it is within the limits");
     map.wait_for_copies(&written, 1, PATIENCE).await.expect("the map's message passes");
-    assert_eq!(deaf_map.stats().messages_dropped, 7);
-    for number in 0..3 {
-        assert_eq!(
-            soon::<R, _>("the message is received", deaf.receive()).await.expect("the node runs").body[0],
-            number
-        );
-    }
+    assert_eq!(deaf_map.entry("key"), Some(written));
+    assert_eq!(soon::<R, _>("the message is received", deaf.receive()).await.expect("the node runs").body[0], 7);
     assert_eq!(poll_once(deaf.receive()).await, None);
 }
 
-/// Once the application reads, a full inbox refuses senders as it does without the map.
+/// One sender can fill only its half of the inbox, as it can without the map.
 pub async fn full_inbox_with_a_reader_loses_no_message<R: Runtime>() {
     let (slow, _) = participant(small_inbox::<R>("slow")).await;
     assert_eq!(poll_once(slow.receive()).await, None);
 
-    let mut sent = 0;
-    // Unread messages wait in two queues. Let the node move them until both are full.
-    while !slow.notices().iter().any(|notice| notice.topic.code == "shared-inbox-full") || sent < 5 {
-        match slow.send(&slow.id(), vec![sent; 6_000]).await {
-            Ok(()) => sent += 1,
-            Err(error) => {
-                assert_eq!(error, MessageError::InboxFull);
-                R::sleep(Duration::from_millis(10)).await;
-            }
-        }
-        assert!(sent <= 5, "the inbox takes messages without limit");
-    }
+    let (other, _) = participant(node::<R>("other").seed(slow.local_addr())).await;
+
+    slow.send(&slow.id(), vec![0; 6_000]).await.expect("there is room");
+    other.send(&slow.id(), vec![1; 6_000]).await.expect("the other half is free");
+    assert_eq!(slow.send(&slow.id(), vec![2; 6_000]).await, Err(MessageError::InboxFull));
 
     slow.shutdown().await;
-    for number in 0..sent {
+    for number in 0..2 {
         assert_eq!(slow.receive().await.expect("an acknowledged message can be read").body[0], number);
     }
     assert_eq!(slow.receive().await, None);

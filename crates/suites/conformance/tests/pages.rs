@@ -45,6 +45,15 @@ async fn keep_out() -> Result {
     Ok(())
 }
 
+#[allow(dead_code, reason = "its hosts exist on the page only")]
+async fn go_on_alone(node: &Cluster) -> Result {
+    let map = node.shared_map()?;
+    node.set_seeds([""; 0])?;
+    map.wait_until_open(Duration::from_secs(90)).await?;
+    node.set_seeds(["members.example:7000"])?;
+    Ok(())
+}
+
 mod in_a_test {
     use std::time::Duration;
 

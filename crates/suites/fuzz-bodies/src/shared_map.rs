@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use tidings_core::{Address, Instant, NodeId};
-use tidings_driver::{Replica, ReplicaOutput, SharedEntry};
+use tidings_core::shared_map::{Output as ReplicaOutput, Replica};
+use tidings_core::{Address, Instant, NodeId, SharedEntry};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 const TAG: &[u8] = b"\xfftidings.shared\x01";
@@ -64,7 +64,7 @@ impl World {
     }
 
     fn start(&self, node: usize, saved: &[SharedEntry], is_restart: bool) -> Replica {
-        let mut replica = Replica::new(NAMES[node], node as u64, saved);
+        let mut replica = Replica::new(&id(node), saved);
         // Only the first counts as open, so that two restarted nodes cannot wait for each other.
         others(node).for_each(|other| replica.insert_participant(&id(other), is_restart && other == 0));
         replica.set_synced(self.now, true);
@@ -77,7 +77,7 @@ impl World {
         let value = name.repeat(20 * usize::from(number));
         match action {
             0 => replica.handle_message(now, &id(usize::from(key) % NAMES.len()), &[TAG, bytes].concat()),
-            1 => replica.handle_published(&String::from_utf8_lossy(bytes)),
+            1 => replica.handle_published(now, &id(usize::from(key) % NAMES.len()), &String::from_utf8_lossy(bytes)),
             2 => drop(replica.write(now, number.into(), &name, Some(&value), None)),
             3 => drop(replica.write(now, number.into(), &name, None, None)),
             4 => drop(replica.write(now, 0, &name, Some(&value), Some(1 << (number % 64)))),

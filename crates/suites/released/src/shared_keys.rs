@@ -1,5 +1,7 @@
-//! Checks that a released agent opens a data directory with shared keys, and runs beside a participant.
+//! Checks that a released agent opens a data directory with shared keys, and runs beside a participant, and that a
+//! rolling upgrade loses no shared write.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -10,11 +12,79 @@ use crate::agent::{self, PATIENCE};
 const WAIT: Wait = Wait { timeout: PATIENCE, interval: Duration::from_millis(50) };
 /// The first release whose agent has a data directory.
 const FIRST_RELEASE: &str = "4f8477e";
+/// The first release with shared keys.
+const FIRST_PARTICIPANT: &str = "bcde5e7";
 
 pub(crate) fn run(new: &Program) -> Vec<(String, Result<String>)> {
     let releases = Release::all().skip_while(|release| release.to_string() != FIRST_RELEASE);
     let check = |release: Release| check(new, &release.program("tidings")?);
-    releases.map(|release| (format!("a data directory with shared keys in {release}"), check(release))).collect()
+    let directories =
+        releases.map(|release| (format!("a data directory with shared keys in {release}"), check(release)));
+
+    let participants = Release::all().skip_while(|release| release.to_string() != FIRST_PARTICIPANT);
+    let roll = |release: Release| roll(new, &release.program("tidings")?);
+    let upgrades = participants.map(|release| (format!("shared keys in an upgrade from {release}"), roll(release)));
+    directories.chain(upgrades).collect()
+}
+
+/// Replaces three agents in turn, each right after confirmed writes and deletions. While the versions are mixed, the
+/// deletions exceed what the map keeps.
+fn roll(new: &Program, old: &Program) -> Result<String> {
+    let join = |program, number: usize, others: &[Agent]| {
+        let name = format!("node-{number}");
+        let mut flags = vec!["--cluster-id", "shared-upgrade", "--name", &name];
+        for other in others {
+            flags.extend(["--seed", other.address()?]);
+        }
+        start_sharing(program, &flags)
+    };
+    let mut agents = Vec::new();
+    for number in 0..3 {
+        agents.push(join(old, number, &agents)?);
+    }
+
+    let mut values = BTreeMap::new();
+    for turn in 0..3 {
+        for number in 0..if turn == 1 { 4_200 } else { 0 } {
+            agents[number % 3].api.call("DELETE", &format!("/v1/shared/unset-{number}"), "")?;
+        }
+        for number in 30 * turn..30 * (turn + 1) {
+            let path = |number: usize| format!("/v1/shared/{number}?copies=2&timeout_s=25");
+            let written = agents[number % 3].api.call("PUT", &path(number), "value")?;
+            values.insert(number.to_string(), serde_json::from_str::<serde_json::Value>(&written)?);
+            if number % 2 == 1 {
+                agents[number % 3].api.call("DELETE", &path(number / 2), "")?;
+                values.remove(&(number / 2).to_string());
+            }
+        }
+        if turn == 2 {
+            await_equal_tables(&agents)?;
+        }
+
+        agents.remove(0).leave(PATIENCE)?;
+        agents.push(join(new, turn, &agents)?);
+        for agent in &agents {
+            let held = agent.api.get("/v1/shared")?;
+            ensure!(held == serde_json::to_value(&values)?, "after turn {turn}, an agent holds {held}");
+        }
+    }
+    Ok("90 writes and 45 deletions were kept, and both versions agreed beyond 4,096 deletions".to_owned())
+}
+
+/// The API lists no deletions. But tables that differ are fetched at each offer, and a request for that has 2 KiB.
+fn await_equal_tables(agents: &[Agent]) -> Result<()> {
+    let sent = || -> Result<u64> {
+        agents
+            .iter()
+            .map(|agent| agent.api.metric::<u64>("tidings_shared_message_bytes_total{direction=\"sent\"}"))
+            .sum()
+    };
+    WAIT.until("a round of offers leads to no fetch", || {
+        let before = sent()?;
+        std::thread::sleep(Duration::from_secs(6));
+        Ok((1..2_048).contains(&(sent()? - before)))
+    })?;
+    Ok(())
 }
 
 fn check(new: &Program, old: &Program) -> Result<String> {

@@ -47,6 +47,41 @@ fn differences(crate_name: &str, released: &str, now: &str, gone: &str) -> Vec<S
         .collect()
 }
 
+/// Rewrites a released listing for the types that have moved from tidings-driver to tidings-core, and that the driver
+/// still exports. Leaves out their own lines, as far as the core has them.
+fn after_moves(crate_name: &str, released: &str, driver: &str, core: &str) -> String {
+    let exported: BTreeSet<&str> =
+        driver.lines().filter_map(|line| line.strip_prefix("pub use tidings_driver::")).collect();
+    let core: BTreeSet<&str> = core.lines().collect();
+
+    let rewrite = |line: String| {
+        let mut parts = line.split("tidings_driver::");
+        let mut moved = parts.next().unwrap().to_owned();
+        for part in parts {
+            let name = part.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap();
+            let has_moved = exported.contains(name) && !line.starts_with("pub use ");
+            moved.extend([if has_moved { "tidings_core::" } else { "tidings_driver::" }, part]);
+        }
+        (moved == line || !core.contains(&*moved)).then(|| moved + "\n")
+    };
+    lines(released, crate_name).into_iter().filter_map(rewrite).collect()
+}
+
+#[test]
+fn type_may_move_to_the_core_if_it_stays_whole_and_exported() {
+    let released =
+        "pub struct tidings_driver::T\npub tidings_driver::T::x: u8\npub fn tidings_driver::f(tidings_driver::T)\n";
+    let driver = "pub use tidings_driver::T\npub fn tidings_driver::f(tidings_core::map::T)\n";
+    let core = "pub struct tidings_core::T\npub tidings_core::T::x: u8\n";
+    let missing = |driver: &str, core: &str| {
+        differences("tidings-driver", &after_moves("tidings-driver", released, driver, core), driver, "").len()
+    };
+
+    assert_eq!(missing(driver, core), 0);
+    assert_eq!(missing(driver, &core.replace("u8", "u16")), 1);
+    assert_eq!(missing(driver.split_once('\n').unwrap().1, core), 3);
+}
+
 #[test]
 fn every_released_api_item_still_exists() {
     // For each crate, the listings of all releases one after the other.
@@ -61,9 +96,10 @@ fn every_released_api_item_still_exists() {
         assert!(count >= 6, "{release} has only {count} of the published libraries");
     }
     let mut found = Vec::new();
+    let now = |name: &str| fs::read_to_string(repository().join("crates").join(name).join("api.txt")).unwrap();
     for (name, released) in released {
-        let now = fs::read_to_string(repository().join("crates").join(&name).join("api.txt")).unwrap();
-        found.extend(differences(&name, &released, &now, include_str!("../gone.txt")));
+        let released = after_moves(&name, &released, &now("tidings-driver"), &now("tidings-core"));
+        found.extend(differences(&name, &released, &now(&name), include_str!("../gone.txt")));
     }
     assert!(found.is_empty(), "{}\n'API=write .ci/run api' writes api.txt; bring back what it lacks", found.join("\n"));
 }

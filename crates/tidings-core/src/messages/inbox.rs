@@ -4,11 +4,15 @@
 
 use alloc::collections::{BTreeMap, VecDeque};
 
-use super::{Message, weight};
+use super::{Message, MessageKind, weight};
 use crate::basics::id::NodeId;
+use crate::basics::map_names::TAG;
 use crate::config::limits::Limits;
 
 /// Unread messages in order of arrival. One member may fill half of the inbox.
+///
+/// The shared map's messages queue ahead of the application's, and have twice the limits. So they pass an inbox that the
+/// application does not read.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Inbox {
@@ -21,21 +25,38 @@ fn bytes_of(message: &Message) -> usize {
     weight(&message.body) + message.from.bytes()
 }
 
+fn is_for_map(message: &Message) -> bool {
+    message.kind == MessageKind::Direct && message.body.starts_with(TAG)
+}
+
+fn max_bytes(for_map: bool, limits: &Limits) -> usize {
+    limits.max_queued_message_bytes.saturating_mul(if for_map { 2 } else { 1 })
+}
+
 impl Inbox {
-    /// Returns whether, with `message`, the inbox stays within its limit and the sender within half of it. An empty
-    /// inbox takes a message of any size.
+    /// Returns whether, with `message`, the inbox stays within its limit and the sender within half of it. The map's
+    /// only message may have any size, and so may the application's.
     pub(super) fn has_room_for(&self, message: &Message, limits: &Limits) -> bool {
         let added = bytes_of(message);
-        let max = limits.max_queued_message_bytes;
+        let for_map = is_for_map(message);
+        let is_only = if for_map { !self.has_map_message() } else { self.queue.back().is_none_or(is_for_map) };
+
+        let max = max_bytes(for_map, limits);
         let of_sender = self.bytes_by_sender.get(&message.from).copied().unwrap_or(0);
-        self.queue.is_empty() || (self.bytes + added <= max && of_sender + added <= max / 2)
+        is_only || (self.bytes + added <= max && of_sender + added <= max / 2)
     }
 
     pub(super) fn push(&mut self, message: Message) {
         let added = bytes_of(&message);
         self.bytes += added;
         *self.bytes_by_sender.entry(message.from.clone()).or_default() += added;
-        self.queue.push_back(message);
+
+        let position = if is_for_map(&message) { self.queue.partition_point(is_for_map) } else { self.queue.len() };
+        self.queue.insert(position, message);
+    }
+
+    pub(super) fn has_map_message(&self) -> bool {
+        self.queue.front().is_some_and(is_for_map)
     }
 
     pub(super) fn pop(&mut self) -> Option<Message> {
@@ -59,7 +80,11 @@ impl Inbox {
         if bytes != self.bytes || self.bytes_by_sender.values().copied().fold(0, usize::saturating_add) != bytes {
             return Err("the inbox does not match its counters");
         }
-        let is_within = self.queue.len() <= 1 || bytes <= limits.max_queued_message_bytes;
+
+        let is_within = [false, true].into_iter().all(|for_map| {
+            let sizes = self.queue.iter().filter(|message| is_for_map(message) == for_map).map(bytes_of);
+            sizes.clone().count() <= 1 || sizes.sum::<usize>() <= max_bytes(for_map, limits)
+        });
         if is_within { Ok(()) } else { Err("the inbox is over its limit") }
     }
 }

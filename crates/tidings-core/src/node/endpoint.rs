@@ -4,6 +4,7 @@ mod connection;
 mod io;
 #[cfg_attr(not(feature = "key"), path = "endpoint/disabled.rs")]
 mod key;
+mod map;
 mod own_seeds;
 
 use alloc::boxed::Box;
@@ -26,6 +27,7 @@ use crate::transport::datagrams::Datagram;
 use crate::transport::link::Link;
 use connection::{Connection, Context, Stage};
 use key::Encryption;
+use map::EndpointMap;
 use own_seeds::OwnSeeds;
 
 /// An endpoint reads one datagram in this time on average, so that a flood takes only part of the processor time.
@@ -51,6 +53,7 @@ pub struct Endpoint {
     /// The outputs about connections. All others wait in the node.
     outputs: VecDeque<Output>,
     own_seeds: OwnSeeds,
+    map: Option<Box<EndpointMap>>,
     datagrams_read: Bucket,
     datagrams_refused: u64,
 }
@@ -88,6 +91,7 @@ impl Endpoint {
             ready: BTreeSet::new(),
             outputs: VecDeque::new(),
             own_seeds: OwnSeeds::default(),
+            map: None,
             datagrams_read: Bucket::default(),
             datagrams_refused: 0,
         };
@@ -215,6 +219,18 @@ impl Endpoint {
     /// Returns the next thing to do. After any input or command, call it until it returns `None` before you wait. You may
     /// pass inputs between two calls.
     pub fn poll_output(&mut self, now: Instant) -> Option<Output> {
+        loop {
+            if let Some(output) = self.poll_node(now) {
+                return Some(output);
+            }
+            let map = self.map.as_mut()?;
+            if !map.advance(&mut self.node, now) {
+                return map.poll_output();
+            }
+        }
+    }
+
+    fn poll_node(&mut self, now: Instant) -> Option<Output> {
         self.settle(now);
         if let Some(Datagram { to, payload }) = self.node.poll_datagram() {
             return Some(Output::Datagram { to, bytes: self.encryption.seal(self.node.config(), payload) });
@@ -223,16 +239,26 @@ impl Endpoint {
             return Some(output);
         }
         if let Some(event) = self.node.poll_event() {
+            if let Some(map) = &mut self.map {
+                map.handle_event(&self.node, now, &event);
+            }
             return Some(Output::Event(event));
         }
-        self.node.poll_response().map(Output::Response)
+
+        loop {
+            let response = self.node.poll_response()?;
+            if !self.map.as_mut().is_some_and(|map| map.take_response(&response)) {
+                return Some(Output::Response(response));
+            }
+        }
     }
 
     /// When to call [`Endpoint::handle_timeout`] next. Ask again each time that you have drained the outputs.
     #[must_use]
     pub fn poll_timeout(&self) -> Instant {
         let lingering = self.connections.values().filter_map(Connection::deadline);
-        lingering.chain(self.node.poll_timeout()).min().unwrap_or(Instant::FAR_FUTURE)
+        let of_map = self.map.as_ref().map(|map| map.poll_timeout());
+        lingering.chain(self.node.poll_timeout()).chain(of_map).min().unwrap_or(Instant::FAR_FUTURE)
     }
 
     // ---- the node ----
@@ -250,8 +276,8 @@ impl Endpoint {
     /// does all that their documentation asks for. It has also turned on `detect_refusals`, `detect_lateness` and
     /// `reuse_connections`.
     ///
-    /// With an encryption key, the key-value `cluster.key` belongs to the endpoint: setting or deleting it has no
-    /// effect.
+    /// With an encryption key, the key-value `cluster.key` belongs to the endpoint: setting or deleting it returns
+    /// `Ok`, and changes nothing. With the [shared map](Endpoint::enable_shared_map), writes of its keys are refused.
     pub fn node_mut(&mut self) -> &mut Node {
         &mut self.node
     }
@@ -308,6 +334,10 @@ impl Endpoint {
     /// Lets the node and the connections act on each other until neither has more to do.
     fn settle(&mut self, now: Instant) {
         loop {
+            if let Some(map) = &mut self.map {
+                map.read_messages(&mut self.node, now);
+            }
+
             while let Some(transmit) = self.node.poll_transmit() {
                 self.dial(transmit);
             }

@@ -3,7 +3,8 @@
 use alloc::vec::Vec;
 
 use super::Node;
-use crate::basics::time::Instant;
+use crate::basics::map_names::is_map_key;
+use crate::basics::time::{Instant, Moment};
 use crate::dialect::aiocluster;
 use crate::knowledge::Knowledge;
 use crate::state::{
@@ -14,7 +15,8 @@ use crate::state::{
 impl Node {
     /// Sets one of this node's keys and returns its version.
     ///
-    /// Setting an unchanged value has no effect, except that its lifetime starts again.
+    /// Setting an unchanged value has no effect, except that its lifetime starts again. On an
+    /// [`Endpoint`](crate::Endpoint) with an encryption key, setting `cluster.key` returns `Ok` and changes nothing.
     ///
     /// # Errors
     /// Returns an error if the key is reserved, if the key or value exceeds a limit, or after [`Node::leave`]. Nothing
@@ -22,7 +24,7 @@ impl Node {
     pub fn set(&mut self, now: Instant, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, SetError> {
         self.input(now, |node, at| {
             check_set(&node.knowledge, &node.knowledge.own, key, value, lifetime)?;
-            node.knowledge.own.make_room(at.now, key, value, &node.knowledge.config.limits);
+            make_room(&mut node.knowledge, at, key, value);
             Ok(node.knowledge.change_own(at, |own, changes| own.set(at.now, key, value, lifetime, changes)))
         })
     }
@@ -70,7 +72,7 @@ impl Node {
                 return Err(error);
             }
 
-            knowledge.own.make_room(at.now, AUTHORITIES_KEY, ids, &knowledge.config.limits);
+            make_room(knowledge, at, AUTHORITIES_KEY, ids);
             Ok(knowledge
                 .change_own(at, |own, changes| own.set(at.now, AUTHORITIES_KEY, ids, Lifetime::Forever, changes)))
         })
@@ -102,6 +104,7 @@ impl Node {
                 return Err(error);
             }
 
+            make_room(knowledge, at, AGENT_KEY, report);
             Ok(knowledge.own.set(at.now, AGENT_KEY, report, Lifetime::Forever, unseen))
         })
     }
@@ -135,7 +138,7 @@ impl Node {
                 match change {
                     Change::Set { key, value, lifetime } => {
                         check_set(&node.knowledge, &own, key, value, *lifetime)?;
-                        own.make_room(at.now, key, value, &node.knowledge.config.limits);
+                        own.make_room(at.now, key, value, &node.knowledge.config.limits, &mut changes);
                         own.set(at.now, key, value, *lifetime, &mut changes);
                     }
                     Change::Delete { key } => {
@@ -153,6 +156,12 @@ impl Node {
             Ok(version)
         })
     }
+}
+
+fn make_room(knowledge: &mut Knowledge, at: Moment, key: &str, value: &str) {
+    let mut withdrawn = Vec::new();
+    knowledge.own.make_room(at.now, key, value, &knowledge.config.limits, &mut withdrawn);
+    knowledge.change_own(at, |_, changes| *changes = withdrawn);
 }
 
 /// Checks that each key on which `batch` depends has the expected version.
@@ -187,6 +196,9 @@ pub(super) fn check_set(
 /// Checks that the user may change this key. Peers stop asking for key-values once they have the farewell.
 fn check_writable(own: &OwnState, key: &str) -> Result<(), SetError> {
     check_key(key)?;
+    if own.reserves_map_keys && is_map_key(key) {
+        return Err(SetError::ReservedKey { key: key.into() });
+    }
     if own.has_left() { Err(SetError::Left) } else { Ok(()) }
 }
 

@@ -146,6 +146,11 @@ impl NodeState {
             .filter(move |(key, value)| value.is_readable() && (reserved || !key.starts_with(RESERVED_PREFIX)))
     }
 
+    /// Returns the keys that begin with `prefix`, including those of tombstones.
+    pub(super) fn keys_with_prefix<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Arc<str>> {
+        self.by_key.iter_from(prefix).map(|entry| &entry.key).take_while(move |key| key.starts_with(prefix))
+    }
+
     /// All entries in order of key, including tombstones and reserved keys.
     pub fn iter_all(&self) -> impl Iterator<Item = (&str, &VersionedValue)> {
         self.by_key.iter().map(|entry| (&*entry.key, &entry.value))

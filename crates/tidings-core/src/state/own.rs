@@ -11,6 +11,7 @@ use core::time::Duration;
 use super::entry::{ENTRY_OVERHEAD, entry_bytes};
 use super::node_state::{AGENT_KEY, AUTHORITIES_KEY, KeyChange, LEFT_KEY, NodeState, RESERVED_PREFIX};
 use super::value::ValueStatus;
+use crate::basics::map_names::{MARKER_KEY, WRITE_PREFIX, is_map_key, parse_marker};
 use crate::basics::time::{Instant, Timers};
 use crate::config::limits::Limits;
 
@@ -42,8 +43,8 @@ impl fmt::Display for Lifetime {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SetError {
-    /// The key begins with [`RESERVED_PREFIX`], or is `cluster.key` on a node with an encryption key. Choose another
-    /// key.
+    /// The key begins with [`RESERVED_PREFIX`], is `cluster.key` on a `Cluster` with an encryption key, or belongs to
+    /// the shared map of an [`Endpoint`](crate::Endpoint). Choose another key.
     ReservedKey {
         /// The key.
         key: String,
@@ -108,6 +109,9 @@ pub enum SetError {
 impl fmt::Display for SetError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            SetError::ReservedKey { key } if is_map_key(key) => {
+                write!(f, "key {key:?} is reserved for the shared map; choose another key, or call set_shared")
+            }
             SetError::ReservedKey { key } if !key.starts_with(RESERVED_PREFIX) => {
                 write!(f, "key {key:?} is reserved for the ids of this node's encryption keys; ")?;
                 write!(f, "to change those, edit the key file and reload it")
@@ -174,6 +178,9 @@ pub(crate) struct OwnState {
     lifetimes: Timers<Arc<str>>,
     /// A key that `set` and `delete` leave as it is.
     pub(crate) pinned: Option<Arc<str>>,
+    /// Whether the user's writes of the shared map's keys are refused. Only an endpoint sets it, and none is recorded.
+    #[cfg_attr(feature = "record", serde(skip))]
+    pub(crate) reserves_map_keys: bool,
 }
 
 impl OwnState {
@@ -319,7 +326,7 @@ impl OwnState {
     }
 
     /// Checks that the key-value fits the limits, and that its lifetime is not zero. `packet_bytes` is the size of a
-    /// packet that carries only this key-value. The reserved keys that yield to it do not count: see
+    /// packet that carries only this key-value. The keys that yield to it do not count: see
     /// [`make_room`](OwnState::make_room).
     pub(crate) fn check_limits(
         &self,
@@ -346,8 +353,11 @@ impl OwnState {
             return Err(SetError::TooLargeForPacket { key: named(), bytes: packet_bytes, max: max_payload_size });
         }
 
+        if self.has_room(key, value, limits) {
+            return Ok(());
+        }
         let (mut entries, mut bytes) = self.size_with(key, value);
-        for yielding in yielding_to(key) {
+        for yielding in self.yielding_to(key).iter().flatten() {
             if let Some(held) = self.state.get_versioned(yielding) {
                 entries -= 1;
                 bytes -= entry_bytes(yielding, &held.value);
@@ -364,26 +374,59 @@ impl OwnState {
         Ok(())
     }
 
-    /// Withdraws reserved keys until this key-value fits beside the rest. Receivers count these keys, and would count
+    /// Withdraws less important keys until this key-value fits beside the rest. Receivers count these keys, and would count
     /// their tombstones, so all tombstones are collected at once. That resets the replicas.
     ///
     /// Protocol: `reserved-yields`.
-    pub(crate) fn make_room(&mut self, now: Instant, key: &str, value: &str, limits: &Limits) {
-        for yielding in yielding_to(key) {
-            if self.state.get_versioned(yielding).is_none() {
-                continue;
+    pub(crate) fn make_room(
+        &mut self,
+        now: Instant,
+        key: &str,
+        value: &str,
+        limits: &Limits,
+        changes: &mut Vec<KeyChange>,
+    ) {
+        if self.has_room(key, value, limits) {
+            return;
+        }
+
+        for group in self.yielding_to(key) {
+            let state = Arc::make_mut(&mut self.state);
+            for yielding in group {
+                self.lifetimes.cancel(&*yielding);
+                state.write(now, yielding, Arc::from(""), ValueStatus::Deleted, changes);
             }
-            let (entries, bytes) = self.size_with(key, value);
-            if entries <= limits.max_keys_per_node && bytes <= limits.max_state_bytes_per_node {
+            let version = state.max_version();
+            state.renew_fading(version);
+            state.follow_gc(now, version, &mut Vec::new());
+
+            if self.has_room(key, value, limits) {
                 return;
             }
-
-            let state = Arc::make_mut(&mut self.state);
-            let unseen = &mut Vec::new();
-            let version = state.write(now, Arc::from(yielding), Arc::from(""), ValueStatus::Deleted, unseen);
-            state.renew_fading(version);
-            state.follow_gc(now, version, unseen);
         }
+    }
+
+    /// Returns the held keys that give up their room to `key`, in groups that go together, the least important first.
+    /// Those are the shared map's writes, which messages can carry too.
+    fn yielding_to(&self, key: &str) -> Vec<Vec<Arc<str>>> {
+        let mut groups = Vec::new();
+        if self.state.get(MARKER_KEY).and_then(parse_marker).is_some() {
+            if key.starts_with(WRITE_PREFIX) {
+                return groups;
+            }
+            groups.push(self.state.keys_with_prefix(WRITE_PREFIX).cloned().collect());
+        }
+
+        for reserved in [AGENT_KEY, AUTHORITIES_KEY].into_iter().take_while(|reserved| *reserved != key) {
+            groups.push(Vec::from_iter(self.state.get_versioned(reserved).map(|_| Arc::from(reserved))));
+        }
+        groups.retain(|group| !group.is_empty());
+        groups
+    }
+
+    fn has_room(&self, key: &str, value: &str, limits: &Limits) -> bool {
+        let (entries, bytes) = self.size_with(key, value);
+        entries <= limits.max_keys_per_node && bytes <= limits.max_state_bytes_per_node
     }
 
     /// Returns how many entries and bytes this state would have with the key-value.
@@ -399,11 +442,6 @@ impl OwnState {
     pub(crate) fn check(&self) -> Result<(), &'static str> {
         self.state.check()
     }
-}
-
-/// Returns the reserved keys that give up their room to `key`, the least important first.
-fn yielding_to(key: &str) -> impl Iterator<Item = &'static str> {
-    [AGENT_KEY, AUTHORITIES_KEY].into_iter().take_while(move |yielding| *yielding != key)
 }
 
 /// Returns an error if the key is reserved for the protocol.

@@ -6,4 +6,5 @@ mod guards;
 mod keys;
 mod link;
 mod net;
+mod shared_map;
 mod strangers;

@@ -47,6 +47,7 @@ pub(crate) struct Member {
     pub(crate) identity: PeerIdentity,
     pub(crate) events: Vec<EventKind>,
     pub(crate) warnings: Vec<Warning>,
+    pub(crate) other_outputs: Vec<Output>,
     pub(crate) connections: BTreeMap<ConnectionId, Socket>,
     used_ids: BTreeSet<ConnectionId>,
     channels: Channels,
@@ -104,6 +105,7 @@ impl Net {
             identity: certificate(&name),
             events: Vec::new(),
             warnings: Vec::new(),
+            other_outputs: Vec::new(),
             connections: BTreeMap::new(),
             used_ids: BTreeSet::new(),
             channels,
@@ -254,7 +256,7 @@ impl Net {
             }
             Output::Event(event) => member.events.push(event.kind),
             Output::Warning { reason, .. } => member.warnings.push(reason),
-            _ => {}
+            other => member.other_outputs.push(other),
         }
     }
 

@@ -3,7 +3,7 @@
 mod choose;
 mod follow;
 mod host_name;
-pub(super) mod loopback;
+pub(crate) mod loopback;
 #[cfg(test)]
 mod tests;
 

@@ -2,17 +2,16 @@
 
 use std::sync::Arc;
 
-use tidings_core::{Dialect, Node};
+use tidings_core::shared_map::{Obstacle, check_start};
+use tidings_core::{MapParticipant, Node, SharedEntry};
 
 use super::Builder;
 use super::error::StartError;
-use crate::map::SharedEntry;
-use crate::map::participation::Participation;
-use crate::map::replica::Replica;
+use crate::map::participation::{Participation, restore};
 use crate::runtime::Runtime;
 
-/// The smallest `max_payload_size` that has room for a page of entries.
-const MIN_PAYLOAD_SIZE: usize = 24_000;
+/// See [`Builder::withhold_shared_map`].
+pub(super) type WithholdRule = Box<dyn FnOnce(bool) -> bool + Send + Sync>;
 
 impl<R: Runtime> Builder<R> {
     /// Lets this node take part in the [`SharedMap`](crate::SharedMap), which
@@ -32,36 +31,44 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
-    /// Creates the map's state, if the node has a map.
-    pub(super) fn participation(&self, node: &Node) -> Result<Option<Arc<Participation>>, StartError> {
-        let Some(saved) = &self.shared_map else { return Ok(None) };
-        let [a, b, c, d, e, f, g, h, ..] = R::random_seed().map_err(StartError::Random)?;
+    /// Lets the agent decide whether the saved entries may be another cluster's. They are then merged only when the map
+    /// opens, and only if it is empty or has one of them.
+    ///
+    /// `rule` is told whether all seeds are new to the remembered members, before the node overwrites those.
+    #[doc(hidden)]
+    pub fn withhold_shared_map(mut self, rule: impl FnOnce(bool) -> bool + Send + Sync + 'static) -> Self {
+        self.withhold_rule = Some(Box::new(rule));
+        self
+    }
 
-        let replica = Replica::new(node.id().name(), u64::from_le_bytes([a, b, c, d, e, f, g, h]), saved);
-        let max_inbox_bytes = node.config().limits.max_queued_message_bytes;
-        Ok(Some(Arc::new(Participation::new(replica, max_inbox_bytes, R::wall_clock))))
+    /// Creates the map's state, if the node has a map.
+    pub(super) fn participation(&mut self, node: &Node, has_new_seeds: bool) -> Option<Arc<Participation>> {
+        let may_be_foreign = self.withhold_rule.take().is_some_and(|rule| rule(has_new_seeds));
+        let saved = self.shared_map.as_ref()?;
+
+        let mut map = MapParticipant::new(node);
+        restore(&mut map, saved, may_be_foreign);
+        Some(Arc::new(Participation::new(map, R::wall_clock)))
     }
 }
 
 /// Checks that the node can have a map with these entries.
 pub(super) fn check(node: &Node, saved: &[SharedEntry]) -> Result<(), StartError> {
-    let field = "shared_map";
-    if node.dialect() != Dialect::Tidings {
-        let allowed = "possible with a shared map, which needs messages; leave dialect unset";
-        return Err(StartError::Setting { field, value: "aiocluster's dialect".into(), allowed });
-    }
-    let payload_size = node.config().max_payload_size;
-    if payload_size < MIN_PAYLOAD_SIZE {
-        let allowed = "enough for a shared map; raise it to 24000 or more";
-        return Err(StartError::Setting { field, value: format!("a max_payload_size of {payload_size}"), allowed });
-    }
-
-    match saved.iter().find(|entry| entry.check().is_err()) {
-        None => Ok(()),
-        Some(entry) => Err(StartError::Setting {
+    check_start(node, saved).map_err(|obstacle| match obstacle {
+        Obstacle::Dialect => StartError::Setting {
+            field: "shared_map",
+            value: "aiocluster's dialect".into(),
+            allowed: "possible with a shared map, which needs messages; leave dialect unset",
+        },
+        Obstacle::PayloadSize(size) => StartError::Setting {
+            field: "shared_map",
+            value: format!("a max_payload_size of {size}"),
+            allowed: "enough for a shared map; raise it to 24000 or more",
+        },
+        Obstacle::Entry(key) => StartError::Setting {
             field: "restore_shared_map",
-            value: format!("the entry for {:?}", entry.key),
+            value: format!("the entry for {key:?}"),
             allowed: "valid: a key has 1 to 512 bytes, a value up to 16384, and a stamp is below 2^53",
-        }),
-    }
+        },
+    })
 }

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use tidings_core::{Address, Config, EndpointConfig, Lifetime, Node, NodeId, SetError};
+use tidings_core::{Address, Config, EndpointConfig, Lifetime, Node, NodeId, SetError, shared_map};
 use tracing::{Instrument, warn};
 
 use super::advertise::{self, Advertise, loopback};
@@ -85,7 +85,7 @@ impl<R: Runtime> Builder<R> {
         let clock = Clock::start(R::now, R::suspended);
         let (node, protection, seed) = self.node(advertised, seeds, tls, clock)?;
         let remembered = stored.map(|stored| Remembered::new::<R>(stored, &node));
-        let map = self.participation(&node)?;
+        let map = self.participation(&node, remembered.as_ref().is_some_and(Remembered::has_new_seeds));
 
         let mut node = record::machine(node);
         node.detect_refusals(clock.now(), self.detects_refusals);
@@ -248,7 +248,7 @@ impl<R: Runtime> Builder<R> {
 
         if let Some(saved) = &self.shared_map {
             super::map::check(&node, saved)?;
-            self.key_values.push((SharedMap::MARKER_KEY.to_owned(), map::marker::OPENING.to_owned()));
+            self.key_values.push((SharedMap::MARKER_KEY.to_owned(), shared_map::marker(false).to_owned()));
         }
 
         for (key, _) in self.key_values.extract_if(.., |(key, _)| protection.reserved_key() == Some(key.as_str())) {

@@ -122,8 +122,8 @@ impl<R: Runtime> Cluster<R> {
             let arrival = shared.arrival.listen();
             let is_stopped = shared.stopped.is_raised();
             let message = match &shared.map {
+                _ if shared.read(|node, _| node.unread_messages() == 0) => None,
                 Some(map) => map.receive(shared),
-                None if shared.read(|node, _| node.unread_messages() == 0) => None,
                 None => shared.with_node(|node, now| node.receive(now)),
             };
 

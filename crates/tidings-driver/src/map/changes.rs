@@ -8,21 +8,10 @@ use std::task::{Context, Poll, ready};
 
 use event_listener::EventListener;
 use futures_core::Stream;
+use tidings_core::SharedChange;
+use tidings_core::shared_map::View;
 
 use super::SharedMap;
-use super::replica::{SharedEntry, View};
-
-/// The new state of a key in the [`SharedMap`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct SharedChange {
-    /// The key.
-    pub key: Arc<str>,
-    /// The value, or `None` if the key is deleted.
-    pub value: Option<Arc<str>>,
-    /// The stamp, or `None` if the map no longer keeps the deletion.
-    pub stamp: Option<u64>,
-}
 
 /// The changes of the [`SharedMap`], beginning with its present values. See [`SharedMap::changes`].
 ///
@@ -73,30 +62,9 @@ impl SharedChanges {
 
     fn compare(&mut self) {
         let present = self.map.participation.view.load_full();
-        if Arc::ptr_eq(&present, &self.reported) {
-            return;
-        }
-
-        let former = std::mem::replace(&mut self.reported, Arc::clone(&present));
-        for (old, new) in former.buckets.iter().zip(&present.buckets) {
-            if Arc::ptr_eq(old, new) {
-                continue;
-            }
-            for entry in &new.entries {
-                self.note(&entry.key, old.get(&entry.key), Some(entry));
-            }
-            for entry in old.entries.iter().filter(|entry| new.get(&entry.key).is_none()) {
-                self.note(&entry.key, Some(entry), None);
-            }
-        }
-    }
-
-    fn note(&mut self, key: &Arc<str>, old: Option<&SharedEntry>, new: Option<&SharedEntry>) {
-        let has_value = |entry: Option<&SharedEntry>| entry.is_some_and(|entry| entry.value.is_some());
-        let is_wanted = self.has_all_entries || has_value(old) || has_value(new);
-        if is_wanted && old != new && key.starts_with(&self.prefix) {
-            let value = new.and_then(|new| new.value.clone());
-            self.unread.push(SharedChange { key: Arc::clone(key), value, stamp: new.map(|new| new.stamp) });
+        if !Arc::ptr_eq(&present, &self.reported) {
+            self.unread = present.changes_since(&self.reported, &self.prefix, self.has_all_entries);
+            self.reported = present;
         }
     }
 }

@@ -1,6 +1,8 @@
-//! The errors and limits of the shared map.
+//! The errors of the shared map.
 
 use std::fmt;
+
+use tidings_core::{MapError, SharedLimit};
 
 use crate::cluster::WaitError;
 
@@ -33,19 +35,11 @@ impl fmt::Display for SharedError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             SharedError::Disabled => f.write_str("this node has no shared map; turn on shared_map when you start it"),
-            SharedError::NotOpen => f.write_str("this node is still fetching the shared map; wait until it is open"),
-            SharedError::OtherDialect => f.write_str(
-                "the shared map needs messages, and the cluster speaks aiocluster's dialect, which has none; upgrade the \
-                 aiocluster nodes",
-            ),
-            SharedError::Stopped => {
-                f.write_str("the node has left or is shut down, so the change would reach nobody; start it again first")
-            }
-            SharedError::EmptyKey => f.write_str("the key is empty; give it at least one character"),
-            SharedError::Limit { limit, needed } => {
-                let (name, max, advice) = limit.describe();
-                write!(f, "the shared map's limit {name} is {max}, and this write needs {needed}; {advice}")
-            }
+            SharedError::NotOpen => MapError::NotOpen.fmt(f),
+            SharedError::OtherDialect => MapError::OtherDialect.fmt(f),
+            SharedError::Stopped => MapError::Stopped.fmt(f),
+            SharedError::EmptyKey => MapError::EmptyKey.fmt(f),
+            &SharedError::Limit { limit, needed } => MapError::Limit { limit, needed }.fmt(f),
             SharedError::Wait(error) => error.fmt(f),
         }
     }
@@ -53,46 +47,16 @@ impl fmt::Display for SharedError {
 
 impl std::error::Error for SharedError {}
 
-/// A limit on writes to the [`SharedMap`](crate::SharedMap). The limits are fixed, since all participants must agree.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum SharedLimit {
-    /// The length of a key: 512 bytes.
-    KeyBytes,
-    /// The length of a value: 16 KiB.
-    ValueBytes,
-    /// The number of keys with a value: 4,096.
-    Values,
-    /// The size of all values and their keys: 1 MiB.
-    TotalBytes,
-    /// A caller's stamp: below 2^52, so that the value can be overwritten.
-    Stamp,
-}
-
-impl SharedLimit {
-    /// The limit's name in errors, such as `max_values`.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        self.describe().0
-    }
-
-    /// The highest number that the limit allows.
-    #[must_use]
-    pub const fn max(self) -> u64 {
-        self.describe().1
-    }
-
-    pub(super) fn check(self, needed: u64) -> Result<(), SharedError> {
-        if needed > self.max() { Err(SharedError::Limit { limit: self, needed }) } else { Ok(()) }
-    }
-
-    const fn describe(self) -> (&'static str, u64, &'static str) {
-        match self {
-            SharedLimit::KeyBytes => ("max_key_bytes", 512, "shorten the key"),
-            SharedLimit::ValueBytes => ("max_value_bytes", 16 << 10, "shorten the value, or store a link to it"),
-            SharedLimit::Values => ("max_values", 4_096, "delete other keys first"),
-            SharedLimit::TotalBytes => ("max_total_bytes", 1 << 20, "delete or shorten other values first"),
-            SharedLimit::Stamp => ("max_stamp", (1 << 52) - 1, "use a coarser stamp, or another key"),
+impl SharedError {
+    pub(super) fn from_core(error: MapError) -> SharedError {
+        match error {
+            MapError::NotOpen => SharedError::NotOpen,
+            MapError::OtherDialect => SharedError::OtherDialect,
+            MapError::Stopped => SharedError::Stopped,
+            MapError::EmptyKey => SharedError::EmptyKey,
+            MapError::Limit { limit, needed } => SharedError::Limit { limit, needed },
+            MapError::InvalidCount { count } => SharedError::Wait(WaitError::InvalidCount { count }),
+            _ => SharedError::Disabled,
         }
     }
 }

@@ -1,24 +1,18 @@
-//! Connects the replica to its node: routes messages to it, and carries out its outputs.
+//! The core's map behind its mutex, with a view for readers and the signals for those who wait.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use arc_swap::ArcSwap;
 use event_listener::Event;
-use tidings_core::{Instant, Lifetime, Message, MessageKind};
+use tidings_core::shared_map::{View, has_message, take_messages};
+use tidings_core::{CopiesId, Instant, MapError, MapParticipant, Message, Node, SharedEntry};
 use tracing::info;
 
-use super::SharedMap;
 use super::error::SharedError;
-use super::inbox::Inbox;
-use super::marker;
-use super::replica::{Output, Replica, SharedEntry, TAG, View};
 use crate::node::Shared;
-use crate::record::Machine;
 use crate::runtime::signal::Signal;
-
-/// How long a write stays among its writer's keys.
-const PUBLISHED_FOR: Lifetime = Lifetime::For(Duration::from_secs(60));
 
 /// The state that the map's handles and its task share.
 pub(crate) struct Participation {
@@ -28,9 +22,9 @@ pub(crate) struct Participation {
     pub(super) view: ArcSwap<View>,
     /// Notified after `view` has changed, and after `ended` was raised.
     pub(super) changed: Event,
-    /// Notified when a confirmation has all its copies.
-    pub(super) confirmed: Event,
-    /// Wakes the task, because the replica has an earlier deadline.
+    /// Notified while the cluster speaks aiocluster's dialect.
+    pub(super) other_dialect: Event,
+    /// Wakes the task, because the map has a message or an earlier deadline.
     pub(super) wake: Event,
     pub(super) opened: Signal,
     /// Raised when the task has ended.
@@ -39,19 +33,20 @@ pub(crate) struct Participation {
 }
 
 pub(super) struct State {
-    pub(super) replica: Replica,
-    pub(super) inbox: Inbox,
+    pub(super) map: MapParticipant,
+    /// The signal of each wait for copies.
+    pub(super) waits: BTreeMap<CopiesId, Arc<Signal>>,
     /// The deadline that the task sleeps until.
     pub(super) armed: Instant,
 }
 
 impl Participation {
-    pub(crate) fn new(replica: Replica, max_inbox_bytes: usize, wall_clock: fn() -> SystemTime) -> Participation {
+    pub(crate) fn new(map: MapParticipant, wall_clock: fn() -> SystemTime) -> Participation {
         Participation {
-            view: ArcSwap::new(Arc::clone(replica.view())),
-            state: Mutex::new(State { replica, inbox: Inbox::new(max_inbox_bytes), armed: Instant::ZERO }),
+            view: ArcSwap::new(Arc::clone(map.replica.view())),
+            state: Mutex::new(State { map, waits: BTreeMap::new(), armed: Instant::ZERO }),
             changed: Event::new(),
-            confirmed: Event::new(),
+            other_dialect: Event::new(),
             wake: Event::new(),
             opened: Signal::default(),
             ended: Signal::default(),
@@ -63,15 +58,27 @@ impl Participation {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes the application's next message.
+    pub(super) fn unix_time(&self) -> Duration {
+        (self.wall_clock)().duration_since(UNIX_EPOCH).unwrap_or_default()
+    }
+
+    /// Wakes the task if the node has a message for it.
+    pub(crate) fn notify(&self, node: &Node) {
+        if has_message(node) {
+            self.wake.notify(1);
+        }
+    }
+
+    /// Takes the application's next message, and handles the map's that are ahead of it.
     pub(crate) fn receive(&self, shared: &Shared) -> Option<Message> {
         let mut state = self.lock();
-        state.inbox.has_reader = true;
-        if state.route(shared) {
-            state.replica.handle_timeout(shared.clock.now());
+        let (for_map, message) = shared.with_node(|node, now| (take_messages(node, now), node.receive(now)));
+        if !for_map.is_empty() {
+            state.handle_messages(shared.clock.now(), &for_map);
             self.flush(shared, &mut state);
+            self.wake.notify(1);
         }
-        state.inbox.pop()
+        message
     }
 
     pub(super) fn write(
@@ -81,84 +88,58 @@ impl Participation {
         value: Option<&str>,
         stamp: Option<u64>,
     ) -> Result<SharedEntry, SharedError> {
-        let since_1970 = (self.wall_clock)().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let wall_clock_ms = u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX);
-
+        let unix_time = self.unix_time();
         let mut state = self.lock();
         // Check and publish while the node is locked, so that every accepted write precedes the leave notice.
-        let entry = shared.with_node(|node, now| {
+        let written = shared.with_node(|node, now| {
             if shared.leaving.is_raised() || shared.stopping.is_raised() {
-                return Err(SharedError::Stopped);
+                return Err(MapError::Stopped);
             }
-            if !state.replica.is_open() {
-                super::check_dialect(node)?;
-            }
-            let entry = state.replica.write(now, wall_clock_ms, key, value, stamp)?;
-            let outputs = state.replica.take_outputs();
-            self.carry_out(node, now, &mut state.replica, outputs);
-            Ok(entry)
-        })?;
+            state.map.write(node, now, unix_time, key, value, stamp)
+        });
 
         self.flush(shared, &mut state);
-        Ok(entry)
+        written.map_err(SharedError::from_core)
     }
 
-    /// Shows the replica's table to readers, and carries out its outputs. In this order, a reader has an entry by the time
+    /// Shows the table to readers, and carries out the map's outputs. In this order, a reader has an entry by the time
     /// its copy is confirmed.
-    pub(super) fn flush(&self, shared: &Shared, state: &mut State) {
-        let replica = &mut state.replica;
-        if !Arc::ptr_eq(&self.view.load(), replica.view()) {
-            self.view.store(Arc::clone(replica.view()));
+    pub(super) fn flush(&self, shared: &Shared, State { map, waits, armed }: &mut State) {
+        if !Arc::ptr_eq(&self.view.load(), map.replica.view()) {
+            self.view.store(Arc::clone(map.replica.view()));
             self.changed.notify(usize::MAX);
         }
 
-        let outputs = replica.take_outputs();
-        if !outputs.is_empty() {
-            shared.with_node(|node, now| self.carry_out(node, now, replica, outputs));
+        if map.needs_flush() {
+            shared.with_node(|node, now| map.flush(node, now));
         }
-        if replica.is_open() && !self.opened.is_raised() {
-            info!(parent: &shared.span, values = replica.stats().values, "the shared map is open");
+        while let Some(request) = map.poll_copied() {
+            if let Some(copied) = waits.get(&request) {
+                copied.raise();
+            }
+        }
+
+        if map.is_open() && !self.opened.is_raised() {
+            if map.replica.is_new() {
+                info!(parent: &shared.span, "found no open participant, so this node begins an empty shared map");
+            }
+            info!(parent: &shared.span, values = map.stats().values, "the shared map is open");
             self.opened.raise();
         }
-        if replica.poll_timeout() < state.armed {
+        if map.replica.poll_timeout() < *armed {
             self.wake.notify(1);
-        }
-    }
-
-    fn carry_out(&self, node: &mut Machine, now: Instant, replica: &mut Replica, outputs: Vec<Output>) {
-        for output in outputs {
-            match output {
-                Output::Send { to, body } => drop(node.send(now, &to, &body)),
-                Output::Publish { slot, text } => {
-                    let key = format!("{}{slot}", SharedMap::WRITE_PREFIX);
-                    if node.set(now, &key, &text, PUBLISHED_FOR).is_err() {
-                        replica.spread_soon(now);
-                    }
-                }
-                Output::Opened => drop(marker::publish(node, now, true)),
-                Output::Confirmed => drop(self.confirmed.notify(usize::MAX)),
-            }
         }
     }
 }
 
 impl State {
-    /// Empties the core's inbox, until the application's is full. Returns whether the replica got a message.
-    pub(super) fn route(&mut self, shared: &Shared) -> bool {
-        let mut has_input = false;
-        // Messages that arrive meanwhile wait for the next call, so that a flood cannot keep the map locked.
-        for _ in 0..shared.read(|node, _| node.unread_messages()) {
-            if self.inbox.is_blocked() {
-                break;
-            }
-            let Some(message) = shared.with_node(|node, now| node.receive(now)) else { break };
-            if message.kind == MessageKind::Direct && message.body.starts_with(TAG) {
-                self.replica.handle_message(shared.clock.now(), &message.from, &message.body);
-                has_input = true;
-            } else {
-                self.inbox.push(message);
-            }
+    pub(super) fn handle_messages(&mut self, now: Instant, messages: &[Message]) {
+        for message in messages {
+            self.map.replica.handle_message(now, &message.from, &message.body);
         }
-        has_input
     }
+}
+
+pub(crate) fn restore(map: &mut MapParticipant, saved: &[SharedEntry], may_be_foreign: bool) {
+    if may_be_foreign { map.replica.restore_if_related(saved) } else { map.replica.restore(saved) }
 }

@@ -2,14 +2,17 @@
 
 use std::future::Future;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_lite::future::or;
-use tidings_core::{MAX_COPIES, NodeId};
+use tidings_core::shared_map::check_dialect;
+use tidings_core::{CopiesId, NodeId, SharedEntry};
 
-use super::{SharedEntry, SharedError, SharedMap, check_dialect};
+use super::{SharedError, SharedMap};
 use crate::cluster::WaitError;
 use crate::runtime::deadline::MAX_TIMEOUT;
+use crate::runtime::signal::Signal;
 
 impl SharedMap {
     /// Waits until this node has fetched the map. A service should not report itself ready before.
@@ -28,7 +31,7 @@ impl SharedMap {
         }
 
         let (is_synced, seeds) = self.node.read(|node, _| (node.is_synced(), self.node.seeds_of(node)));
-        let silent = self.participation.lock().replica.silent_keepers();
+        let silent = self.participation.lock().map.replica.silent_keepers();
         let found = match &silent.iter().map(NodeId::name).collect::<Vec<_>>()[..] {
             _ if !is_synced => format!("this node is not synced{}", crate::seeds::failures(&seeds)),
             [] => "no open participant has answered".to_owned(),
@@ -38,7 +41,8 @@ impl SharedMap {
     }
 
     /// Waits until `count` other participants hold `entry`, or a later one for its key. The count is 1 to
-    /// [`MAX_COPIES`], and is never lowered: with too few open participants, the wait goes on until more join.
+    /// [`MAX_COPIES`](crate::MAX_COPIES), and is never lowered: with too few open participants, the wait goes on until
+    /// more join.
     ///
     /// The write then survives this node's crash, and restarts of one participant after the other.
     ///
@@ -52,23 +56,8 @@ impl SharedMap {
         count: usize,
         timeout: Duration,
     ) -> Result<(), SharedError> {
-        if !(1..=MAX_COPIES).contains(&count) {
-            return Err(SharedError::Wait(WaitError::InvalidCount { count }));
-        }
-        entry.check()?;
-
-        let ticket = Ticket::new(self, entry, count);
-        let confirmed = async {
-            loop {
-                // Register the listener before looking, so that no confirmation is missed.
-                let news = self.participation.confirmed.listen();
-                if ticket.copies() >= count {
-                    return;
-                }
-                news.await;
-            }
-        };
-        if self.within(timeout, pin!(confirmed)).await? {
+        let ticket = Ticket::new(self, entry, count)?;
+        if self.within(timeout, pin!(ticket.copied.wait())).await? {
             return Ok(());
         }
 
@@ -86,8 +75,8 @@ impl SharedMap {
         let node = &self.node;
         let other_dialect = async {
             loop {
-                let change = node.bus.changes.listen();
-                node.read(|node, _| check_dialect(node))?;
+                let change = self.participation.other_dialect.listen();
+                node.read(|node, _| check_dialect(node)).map_err(SharedError::from_core)?;
                 change.await;
             }
         };
@@ -117,27 +106,31 @@ impl SharedMap {
     }
 }
 
-/// A confirmation at the replica. Dropping it ends the confirmation.
+/// A request for copies. Dropping it ends the request.
 struct Ticket<'a> {
     map: &'a SharedMap,
-    number: u64,
+    request: CopiesId,
+    copied: Arc<Signal>,
 }
 
 impl<'a> Ticket<'a> {
-    fn new(map: &'a SharedMap, entry: &SharedEntry, count: usize) -> Ticket<'a> {
+    fn new(map: &'a SharedMap, entry: &SharedEntry, count: usize) -> Result<Ticket<'a>, SharedError> {
         let mut state = map.participation.lock();
-        let number = state.replica.confirm(map.node.clock.now(), entry.clone(), count);
+        let request = state.map.ask_for_copies(map.node.clock.now(), entry, count).map_err(SharedError::from_core)?;
+        let copied = Arc::clone(state.waits.entry(request).or_default());
         map.participation.flush(&map.node, &mut state);
-        Ticket { map, number }
+        Ok(Ticket { map, request, copied })
     }
 
     fn copies(&self) -> usize {
-        self.map.participation.lock().replica.copies(self.number)
+        self.map.participation.lock().map.copies(self.request)
     }
 }
 
 impl Drop for Ticket<'_> {
     fn drop(&mut self) {
-        self.map.participation.lock().replica.end_confirmation(self.number);
+        let mut state = self.map.participation.lock();
+        state.map.end_copies(self.request);
+        state.waits.remove(&self.request);
     }
 }

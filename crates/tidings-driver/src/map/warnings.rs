@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use tidings_core::Instant;
+use tidings_core::shared_map::HARD_CAP_FACTOR;
+use tidings_core::{Config, Instant, MapParticipant, Node};
 
-use super::participation::State;
-use super::replica::HARD_CAP_FACTOR;
+use crate::builder::advertise::loopback::is_loopback;
+use crate::encryption::Protection;
 use crate::node::Shared;
 use crate::notices::Topic;
 
@@ -15,8 +16,15 @@ const HARD_CAP: Topic = Topic {
     code: "shared-hard-cap",
     advice: "find the member that writes past the limits, stop it, and delete its keys from the map",
 };
-const INBOX_FULL: Topic =
-    Topic { code: "shared-inbox-full", advice: "read this node's messages faster, or stop sending them to it" };
+const DEFAULT_ID: Topic =
+    Topic { code: "shared-default-id", advice: "give each cluster its own cluster_id or encryption key" };
+const FUTURE_DELETION: Topic = Topic {
+    code: "shared-future-deletion",
+    advice: "correct the members' clocks, and give such keys a value again instead of deleting them",
+};
+
+/// How far a deletion's stamp may be ahead of the wall clock without a warning.
+const MAX_LEAD: Duration = Duration::from_secs(3_600);
 
 /// The time between two looks at the node.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -29,16 +37,15 @@ pub(super) struct Warnings {
     has_memory: bool,
     next_check: Instant,
     refusals: Recent,
-    drops: Recent,
 }
 
 impl Warnings {
     pub(super) fn new(has_memory: bool) -> Warnings {
         let never = Recent { count: 0, until: Instant::ZERO };
-        Warnings { has_memory, next_check: Instant::ZERO, refusals: never, drops: never }
+        Warnings { has_memory, next_check: Instant::ZERO, refusals: never }
     }
 
-    pub(super) fn check(&mut self, node: &Shared, state: &State) {
+    pub(super) fn check(&mut self, node: &Shared, map: &MapParticipant, unix_time: Duration) {
         let now = node.clock.now();
         if now < self.next_check {
             return;
@@ -51,14 +58,31 @@ impl Warnings {
             "this node has no seed but itself, so after a restart its shared map opens before it has the others' keys";
         set(SOLE_SEED, is_alone.then(|| text.to_owned()));
 
-        let is_refusing = self.refusals.has_risen(now, state.replica.stats().entries_refused);
+        let is_refusing = self.refusals.has_risen(now, map.stats().entries_refused);
         let text = || format!("the shared map is at {HARD_CAP_FACTOR} times its limits, and refuses peers' entries");
         set(HARD_CAP, is_refusing.then(text));
 
-        let is_full = self.drops.has_risen(now, state.inbox.dropped) || state.inbox.is_blocked();
-        let text = "the inbox is full, so messages are dropped or the shared map's wait behind them";
-        set(INBOX_FULL, is_full.then(|| text.to_owned()));
+        let is_exposed = matches!(node.protection, Protection::None) && node.read(|core, _| may_meet_namesake(core));
+        let text = "this cluster has the default id and no encryption key, so its shared map merges with that of any \
+                    such cluster that reuses a member's address";
+        set(DEFAULT_ID, is_exposed.then(|| text.to_owned()));
+
+        let deletions = map.replica.deletions();
+        let future = deletions.partition_point(|(stamp, _)| Duration::from_millis(*stamp) <= unix_time + MAX_LEAD);
+        let text = |(stamp, key): &(u64, _)| {
+            format!(
+                "the deletion of shared key {key:?} has the stamp {stamp}, over an hour ahead of this host's \
+                 clock, so it can beat later writes"
+            )
+        };
+        set(FUTURE_DELETION, deletions.get(future).map(text));
     }
+}
+
+/// Returns whether the node has the default cluster id, and other hosts can reach it.
+fn may_meet_namesake(node: &Node) -> bool {
+    !is_loopback(node.id().gossip_advertise_addr())
+        && node.config().cluster_id == Config::new(node.id().clone()).cluster_id
 }
 
 /// Remembers until when a counter's last rise counts as recent.

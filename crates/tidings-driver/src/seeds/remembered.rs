@@ -153,7 +153,7 @@ impl Remembered {
     }
 
     /// Returns whether the seeds may be those of another cluster: none of them was a seed or a member before.
-    fn has_new_seeds(&self) -> bool {
+    pub(crate) fn has_new_seeds(&self) -> bool {
         let Some(origin) = &self.stored.origin else { return false };
         let mut known = origin.seeds.iter().cloned().chain(self.stored.addresses.iter().map(Address::to_string));
         !self.seeds.is_empty() && !known.any(|address| self.seeds.contains(&address))

@@ -13,6 +13,8 @@ pub(super) fn encode(map: &SharedMap, out: &mut Output<'_>) -> fmt::Result {
     out.gauge("shared_participants", "Live members with shared keys, this node included", stats.participants)?;
     out.gauge("shared_values", "Shared keys that have a value", stats.values)?;
     out.gauge("shared_deletions", "Deletions of shared keys that are remembered", stats.deletions)?;
+    let help = "Age of the oldest remembered deletion. At 4,096 deletions, a copy that is older can bring values back";
+    out.gauge("shared_oldest_deletion_age_seconds", help, map.oldest_deletion_age().unwrap_or_default().as_secs())?;
     out.gauge("shared_size_bytes", "Size of the shared keys and their values", stats.bytes)?;
 
     let usage = [(SharedLimit::Values, stats.values), (SharedLimit::TotalBytes, stats.bytes)];
@@ -27,8 +29,7 @@ pub(super) fn encode(map: &SharedMap, out: &mut Output<'_>) -> fmt::Result {
     let help = "Entries of other participants that were refused at the hard cap";
     out.counter("shared_entries_refused", help, stats.entries_refused)?;
     out.counter("shared_messages_rejected", "Malformed messages about shared keys", stats.messages_rejected)?;
-    let help =
-        "Messages of the application that were dropped from an unread inbox, so that those of the shared keys pass";
+    let help = "Always 0, since the messages about shared keys displace no others";
     out.counter("shared_inbox_dropped", help, stats.messages_dropped)?;
 
     let bytes = [([("direction", "sent")], stats.bytes_sent), ([("direction", "received")], stats.bytes_received)];

@@ -38,6 +38,19 @@ struct Prefix {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
+struct ListParameters {
+    #[serde(default)]
+    prefix: String,
+    stale: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct ReadParameters {
+    stale: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
 struct WriteParameters {
     stamp: Option<String>,
     copies: Option<String>,
@@ -78,28 +91,33 @@ pub(super) fn routes(api: &ClusterApi) -> Router<ClusterApi> {
 
 async fn list(
     State(shared): State<SharedApi>,
-    parameters: Result<Query<Prefix>, QueryRejection>,
+    parameters: Result<Query<ListParameters>, QueryRejection>,
 ) -> Result<Response, Problem> {
-    let Query(Prefix { prefix }) = parameters?;
-    require_open(&shared.api)?;
+    let Query(ListParameters { prefix, stale }) = parameters?;
+    let staleness = shared.require_readable(stale.as_deref())?;
 
     let entries = shared.map.list(&prefix);
     let values: BTreeMap<_, _> = entries.iter().map(|entry| (&*entry.key, EntryJson::of(entry))).collect();
-    Ok(Json(values).into_response())
+    Ok((staleness, Json(values)).into_response())
 }
 
-async fn read(State(shared): State<SharedApi>, OwnPath([key]): OwnPath<1>) -> Result<Response, Problem> {
+async fn read(
+    State(shared): State<SharedApi>,
+    OwnPath([key]): OwnPath<1>,
+    parameters: Result<Query<ReadParameters>, QueryRejection>,
+) -> Result<Response, Problem> {
     if key.is_empty() {
         return Err(SharedError::EmptyKey.into());
     }
-    require_open(&shared.api)?;
+    let staleness = shared.require_readable(parameters?.stale.as_deref())?;
 
     let Some(entry) = shared.map.entry(&key).filter(|entry| entry.value.is_some()) else {
+        let copy = if staleness.is_some() { " in this node's stale copy" } else { "" };
         let problem =
-            Problem::new(StatusCode::NOT_FOUND, "unknown-shared-key", format!("no shared key {key:?} is set"));
-        return Err(problem.hint("GET /v1/shared lists the shared keys"));
+            Problem::new(StatusCode::NOT_FOUND, "unknown-shared-key", format!("no shared key {key:?} is set{copy}"));
+        return Ok((staleness, problem.hint("GET /v1/shared lists the shared keys")).into_response());
     };
-    Ok(Json(EntryJson::of(&entry)).into_response())
+    Ok((staleness, Json(EntryJson::of(&entry))).into_response())
 }
 
 async fn set(
@@ -140,6 +158,15 @@ async fn delete(
 }
 
 impl SharedApi {
+    /// Fails while the map is not open, unless the caller accepts a stale answer. Returns the header that marks one.
+    fn require_readable(&self, stale: Option<&str>) -> Result<Option<[(&'static str, &'static str); 1]>, Problem> {
+        match require_open(&self.api) {
+            Ok(()) => Ok(None),
+            Err(_) if matches!(stale, Some("" | "true")) => Ok(Some([("tidings-stale", "true")])),
+            Err(problem) => Err(problem.hint("with ?stale or --stale, the node answers from what it has stored")),
+        }
+    }
+
     fn require_writable(&self) -> Result<(), Problem> {
         not_leaving(&self.api)?;
         require_open(&self.api)

@@ -34,7 +34,7 @@ pub(super) async fn main(history: Shared, host: usize, random: Random) -> Result
         let history = history.lock();
         let me = history.processes.iter().rposition(|process| process.host == host).expect("the operator added it");
         let process = &history.processes[me];
-        let mut builder = history.settings.builder(&process.name).shared_map(history.settings.has_map && me % 5 != 4);
+        let mut builder = history.settings.builder(&process.name).shared_map(history.settings.is_participant(me));
         if let Some(files) = &history.members_files {
             builder = builder.remember_members(files.path(host));
         }

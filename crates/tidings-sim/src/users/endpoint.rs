@@ -1,5 +1,6 @@
 //! The program of a member that embeds an `Endpoint` in its own event loop. It writes, sends and leaves at random.
 
+mod sharing;
 mod sockets;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use tidings_core::rand_core::SeedableRng;
 use tidings_core::{Endpoint, Event, EventKind, Instant, Lifetime, MessageId, NodeId, Output, Response, Warning};
 use tidings_driver::LeaveReport;
 
+use self::sharing::MapUse;
 use self::sockets::Sockets;
 use super::client::{ROLE, unique_value};
 use super::handle::{Handle, SharedEndpoint, now};
@@ -37,11 +39,13 @@ struct Program {
     sending: BTreeMap<MessageId, usize>,
     /// When the node began to leave, and its version before that.
     leaving: Option<(Duration, u64)>,
+    map: MapUse,
 }
 
 /// Runs the process `me` until the operator stops it.
 pub(super) async fn main(history: Shared, me: usize, random: Random) {
     let mut program = Program::start(history, me, random).await;
+    program.join_map();
     let (count, length) = program.history.lock().processes[me].habits.initial;
     for number in 0..count {
         program.set(&format!("initial/{number}"), length, Lifetime::Forever);
@@ -96,6 +100,7 @@ impl Program {
             next_action: now(),
             sending: BTreeMap::new(),
             leaving: None,
+            map: MapUse::default(),
         }
     }
 
@@ -116,6 +121,7 @@ impl Program {
             None => {}
         }
         self.read_messages();
+        self.cancel_overdue_copies();
 
         let sequence = self.events.last_sequence();
         loop {
@@ -126,6 +132,9 @@ impl Program {
                     let index = self.sending.remove(&message).expect("one result for each message");
                     self.history.lock().check_sent(index, result);
                 }
+                Output::SharedMapOpened => self.note_opened(),
+                Output::SharedChange(change) => self.read_shared_change(change),
+                Output::SharedCopied(request) => self.end_copies(request, Ok(())),
                 Output::Warning { reason, .. } => assert!(!matches!(reason, Warning::Misuse(_)), "{reason}"),
                 output => self.sockets.carry_out(context, output),
             }
@@ -185,6 +194,7 @@ impl Program {
             5 => self.send(),
             _ => self.broadcast(),
         }
+        self.share();
     }
 
     fn set(&self, key: &str, length: usize, lifetime: Lifetime) {

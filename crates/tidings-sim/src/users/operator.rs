@@ -13,7 +13,7 @@ use super::settings::{Habits, SERVICE, Seeds, Settings, Shortage, THIN, host_nam
 use super::{client, millis, one_of, secs};
 use crate::link::LinkConfig;
 use crate::random::Random;
-use crate::runtime::{Carrier, Sim};
+use crate::runtime::{Carrier, Runtime, Sim, Simulated};
 
 /// The time between two checks of the time bounds.
 const TICK: Duration = millis(500);
@@ -211,6 +211,7 @@ impl Operator {
         let name = name.unwrap_or_else(|| format!("n{host}"));
         let mut history = self.history.lock();
         let habits = Habits::draw(&mut self.random, &self.settings, history.running().count());
+        let wall_clock = self.settings.wall_clock(&name, Simulated::wall_clock());
         let process = Process::new(name, host, habits, history.goal(host));
         history.trace(format_args!("operator: starts {process} on {} with {habits:?}", host_name(host)));
         history.processes.push(process);
@@ -223,6 +224,7 @@ impl Operator {
             let random = RefCell::new(self.random.fork());
             self.sim.host(&self.hosts[host], move || client::main(history.clone(), host, random.borrow_mut().fork()));
         }
+        self.sim.set_wall_clock(&self.hosts[host], wall_clock);
         self.update_service();
         self.cut_links();
     }

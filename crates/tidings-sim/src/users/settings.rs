@@ -1,6 +1,6 @@
 //! The settings of a seed's cluster, and the habits of each program in it.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tidings_core::{Address, Channels, Config, EndpointConfig, Limits, NodeId};
 use tidings_driver::Transport;
@@ -32,6 +32,7 @@ pub(super) struct Settings {
     pub(super) remembers_members: bool,
     /// Whether most members take part in the shared map.
     pub(super) has_map: bool,
+    has_wrong_clocks: bool,
     has_key: bool,
     transport: Transport,
     latency: Duration,
@@ -78,6 +79,7 @@ impl Settings {
             dead_grace: secs(one_of(random, [30, 90, 3_600, 3_600])),
             remembers_members: random.chance(0.25),
             has_map: seed % 3 == 2 && shortage == Shortage::None,
+            has_wrong_clocks: seed % 6 == 5,
             has_key: random.chance(0.25),
             transport: one_of(random, [Transport::Auto, Transport::Auto, Transport::Tcp]),
             latency: millis(one_of(random, [1, 5, 20])),
@@ -108,6 +110,20 @@ impl Settings {
 
     pub(super) fn is_short_of_room(&self) -> bool {
         matches!(self.shortage, Shortage::RoomForEnded | Shortage::RoomForLive)
+    }
+
+    pub(super) fn is_participant(&self, process: usize) -> bool {
+        self.has_map && process % 5 != 4
+    }
+
+    /// Returns the wall clock of a member. Its error goes with the name, so that a restart has a higher generation.
+    pub(super) fn wall_clock(&self, name: &str, right: SystemTime) -> SystemTime {
+        match name.bytes().last().filter(|_| self.has_wrong_clocks) {
+            Some(b'1' | b'6') => right + secs(2 * 86_400),
+            Some(b'2' | b'7') => right - secs(2 * 86_400),
+            Some(b'4') => right + secs(3),
+            _ => right,
+        }
     }
 
     pub(super) fn is_seed(&self, host: usize) -> bool {

@@ -1,18 +1,64 @@
-//! The tasks of a program that use the shared map.
+//! How programs use the shared map.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
-use tidings_driver::{SharedError, SharedMap};
+use tidings_driver::{SharedEntry, SharedError, SharedMap};
 
 use super::check::PATIENCE;
 use super::client::{Client, unique_value};
+use super::handle::SharedEndpoint;
 use super::{Guarantee, one_of, secs};
+use crate::random::Random;
 use crate::runtime::{Runtime, Simulated, elapsed};
+
+/// The map of a process, as the checks read it.
+pub(super) enum MapHandle {
+    Cluster(SharedMap),
+    Endpoint(SharedEndpoint),
+}
+
+impl MapHandle {
+    pub(super) fn entries(&self) -> Vec<SharedEntry> {
+        match self {
+            MapHandle::Cluster(map) => map.entries(),
+            MapHandle::Endpoint(endpoint) => endpoint.lock().shared_map().expect("it participates").entries(),
+        }
+    }
+}
+
+/// A write that a program is about to make.
+pub(super) struct SharedWrite {
+    pub(super) key: String,
+    /// `None` for a deletion.
+    pub(super) value: Option<String>,
+    pub(super) own_stamp: Option<u64>,
+    /// The writer's wall clock.
+    pub(super) unix_time: Duration,
+    /// How many copies to wait for.
+    pub(super) copies: Option<usize>,
+}
+
+impl SharedWrite {
+    pub(super) fn draw(random: &mut Random, me: usize, number: u64) -> SharedWrite {
+        let unix_time = Simulated::wall_clock().duration_since(UNIX_EPOCH).expect("the clock starts in 2026");
+        let key = format!("key/{}", random.below(8));
+        let value = Some(unique_value(me, number, one_of(random, [10, 10, 10, 5_000])));
+
+        let (key, value, own_stamp) = match random.below(12) {
+            0..4 => (key, None, None),
+            4 | 5 => ("position".to_owned(), value, Some(random.below(elapsed().as_secs() + 1))),
+            6 => ("key/0".to_owned(), value, Some(unix_time.as_secs() * 1_000_000)),
+            _ => (key, value, None),
+        };
+        let copies = random.chance(0.5).then(|| one_of(random, [1, 1, 2, 3]));
+        SharedWrite { key, value, own_stamp, unix_time, copies }
+    }
+}
 
 pub(super) fn spawn(client: &mut Client) {
     let Ok(map) = client.node.shared_map() else { return };
-    client.history.lock().note_participant(client.me, map.clone());
+    client.history.lock().note_participant(client.me, MapHandle::Cluster(map.clone()));
     Simulated::spawn(client.fork().keep_sharing(map.clone()));
     Simulated::spawn(client.fork().read_shared_changes(map));
 }
@@ -26,13 +72,12 @@ impl Client {
 
         for number in 0.. {
             self.sleep_up_to(self.habits.write_gap.min(secs(30))).await;
-            let key = format!("key/{}", self.random.below(8));
-            let value = unique_value(self.me, number, one_of(&mut self.random, [10, 10, 10, 5_000]));
-            let held = map.entry(&key);
-            let (result, is_automatic) = match self.random.below(6) {
-                0 | 1 => (map.delete(&key), true),
-                2 => (map.set_stamped("position", &value, self.random.below(elapsed().as_secs() + 1)), false),
-                _ => (map.set(&key, &value), true),
+            let write = SharedWrite::draw(&mut self.random, self.me, number);
+            let held = map.entry(&write.key);
+            let result = match (&write.value, write.own_stamp) {
+                (None, _) => map.delete(&write.key),
+                (Some(value), None) => map.set(&write.key, value),
+                (Some(value), Some(stamp)) => map.set_stamped(&write.key, value, stamp),
             };
             let entry = match result {
                 Ok(entry) => entry,
@@ -40,12 +85,9 @@ impl Client {
                 Err(error) => return self.violate(Guarantee::SharedKeys, format_args!("cannot write: {error}")),
             };
 
-            if is_automatic && held.is_some_and(|held| held.stamp >= entry.stamp) {
-                self.violate(Guarantee::SharedKeys, format_args!("did not overwrite {key:?}"));
-            }
-            self.history.lock().note_shared_write(self.me, &entry);
-            if self.random.chance(0.5) {
-                let (began, count) = (elapsed(), one_of(&mut self.random, [1, 1, 2, 3]));
+            self.history.lock().check_shared_write(self.me, &write, held, &entry);
+            if let Some(count) = write.copies {
+                let began = elapsed();
                 let result = map.wait_for_copies(&entry, count, PATIENCE).await;
                 self.history.lock().check_shared_copies(self.me, began, entry, count, result);
             }

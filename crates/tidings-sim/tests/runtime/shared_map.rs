@@ -1,9 +1,12 @@
 //! The shared map through restarts and faults, and what it costs.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::time::Duration;
 
-use tidings_driver::{Dialect, SharedEntry, SharedError, SharedMap};
+use futures_lite::future::poll_once;
+use tidings_driver::{Batch, Dialect, SharedEntry, SharedError, SharedMap};
 use tidings_sim::runtime::{Builder, Carrier, Cluster, Runtime, Sim, Simulated};
 
 use super::pods::{Pods, names};
@@ -141,6 +144,10 @@ impl Fleet {
 
         self.await_agreement(AGREEMENT);
         self.assert_complete(&self.running[0]);
+    }
+
+    fn has_notice(&self, name: &str, code: &str) -> bool {
+        self.pods.node(name).notices().iter().any(|notice| notice.topic.code == code)
     }
 
     fn bytes_sent(&self) -> u64 {
@@ -300,6 +307,147 @@ fn write_spreads_although_the_writers_own_keys_are_at_their_limit() {
     fleet.await_open();
     fleet.map("full").set("key", "value").unwrap();
     fleet.await_agreement(3 * SECOND);
+}
+
+#[test]
+fn published_writes_and_their_tombstones_yield_to_other_keys() {
+    for (pause, is_batch) in [(Duration::ZERO, false), (10 * SECOND, true), (2 * MINUTE, false)] {
+        let mut fleet = Fleet::empty(1);
+        for name in ["full", "peer"] {
+            fleet.add(name, |builder| builder.shared_map(true).config(|config| config.limits.max_keys_per_node = 20));
+        }
+        fleet.await_open();
+        (0..25).for_each(|number| drop(fleet.map("full").set(&number.to_string(), "value").unwrap()));
+        fleet.sim.run_for(pause);
+
+        let full = fleet.pods.node("full");
+        let written =
+            if is_batch { full.write(Batch::new().set("mode", "drained")) } else { full.set("mode", "drained") };
+        written.expect("the map's keys yield");
+        fleet.sim.run_for(3 * SECOND);
+        assert_eq!(fleet.pods.node("peer").node_state(&full.id()).unwrap().get("mode"), Some("drained"));
+        assert_eq!((fleet.pods.keys("peer", "full"), fleet.map("peer").stats().values), (2, 25));
+    }
+}
+
+#[test]
+fn later_write_wins_although_another_key_was_deleted_in_the_future() {
+    let mut fleet = Fleet::new(1, 2);
+    fleet.map("node-0").set_stamped("position", "1", 1_800_000_000_000_000).unwrap();
+    fleet.write("node-0", "position", None);
+
+    fleet.sim.partition(["node-0"], ["node-1"]);
+    fleet.map("node-0").delete("flag").unwrap();
+    fleet.sim.run_for(Duration::from_millis(5));
+    fleet.map("node-1").set("flag", "on").unwrap();
+    fleet.sim.heal();
+    fleet.sim.run_for(AGREEMENT);
+    assert_eq!(fleet.map("node-0").get("flag").as_deref(), Some("on"));
+    assert!(fleet.has_notice("node-1", "shared-future-deletion"));
+
+    fleet.write("node-0", "position", Some("2"));
+    fleet.write("node-0", "flag", None);
+    fleet.sim.run_for(AGREEMENT);
+    assert!(!fleet.has_notice("node-1", "shared-future-deletion"));
+}
+
+#[test]
+fn newcomer_that_fetches_ended_members_revives_no_value() {
+    let mut fleet = Fleet::new(1, 2);
+    fleet.write("node-1", "deleted", Some("value"));
+    fleet.stop("node-1", true);
+    fleet.running.pop();
+
+    let map = fleet.map("node-0");
+    map.delete("deleted").unwrap();
+    fleet.sim.run_for(SECOND);
+    (0..4_100).for_each(|number| drop(map.delete(&number.to_string()).unwrap()));
+    fleet.sim.run_for(2 * MINUTE);
+    assert_eq!((map.entry("deleted"), map.oldest_deletion_age().unwrap().as_secs()), (None, 120));
+
+    fleet.add("newcomer", |builder| builder.shared_map(true).fetch_ended_within(10 * MINUTE));
+    fleet.sim.run_for(MINUTE);
+    assert_eq!(fleet.pods.keys("newcomer", "node-1"), 2, "the marker and the write");
+    fleet.await_agreement(Duration::ZERO);
+    assert_eq!(map.get("deleted"), None);
+}
+
+#[test]
+fn sender_that_fills_an_inbox_holds_up_neither_broadcasts_nor_the_map() {
+    let mut fleet = Fleet::new(1, 2);
+    fleet.add("slow", |builder| {
+        builder.shared_map(true).config(|config| config.limits.max_queued_message_bytes = 20_000)
+    });
+    fleet.await_open();
+
+    let [flooder, other, slow] = ["node-0", "node-1", "slow"].map(|name| fleet.pods.node(name));
+    fleet.sim.block_on(2 * MINUTE, async move {
+        assert_eq!(poll_once(slow.receive()).await, None);
+        while flooder.send(&slow.id(), [0; 1_000]).await.is_ok() {}
+        other.broadcast("news").unwrap();
+
+        let map = flooder.shared_map().unwrap();
+        map.wait_for_copies(&map.set("key", &"v".repeat(5_000)).unwrap(), 2, 5 * SECOND).await.unwrap();
+        Simulated::sleep(30 * SECOND).await;
+        while poll_once(slow.receive()).await.flatten().expect("the broadcast was kept").body != "news" {}
+    });
+}
+
+#[test]
+fn wait_for_copies_sleeps_through_other_writes() {
+    let mut fleet = Fleet::new(1, 2);
+    let (map, busy) = (fleet.map("node-0"), fleet.map("node-0"));
+    fleet.sim.block_on(MINUTE, async move {
+        Simulated::spawn(async move {
+            for number in 0..20 {
+                busy.wait_for_copies(&busy.set("other", &number.to_string()).unwrap(), 1, MINUTE).await.unwrap();
+            }
+        });
+
+        let entry = map.set("key", "value").unwrap();
+        let mut wait = pin!(map.wait_for_copies(&entry, 2, 30 * SECOND));
+        let mut polls = 0;
+        let counted = poll_fn(|context| {
+            polls += 1;
+            wait.as_mut().poll(context)
+        });
+        counted.await.expect_err("there is only one other participant");
+        assert_eq!((polls, map.get("other").as_deref()), (2, Some("19")));
+    });
+}
+
+#[test]
+fn node_goes_on_alone_without_its_seeds_and_merges_later() {
+    let mut fleet = Fleet::new(1, 2);
+    fleet.write("node-0", "theirs", Some("value"));
+    fleet.pods.start(&mut fleet.sim, "alone", |builder| builder.shared_map(true).seed("members:7000"));
+    fleet.sim.partition(["alone"], ["node-0", "node-1"]);
+    fleet.sim.run_for(MINUTE);
+    assert_eq!(fleet.map("alone").set("ours", "value"), Err(SharedError::NotOpen));
+
+    let (node, map) = (fleet.pods.node("alone"), fleet.map("alone"));
+    fleet.sim.block_on(MINUTE, async move {
+        node.set_seeds([""; 0]).unwrap();
+        map.wait_until_open(SECOND).await.unwrap();
+        node.set_seeds(["members:7000"]).unwrap();
+        map.set("ours", "value").unwrap();
+    });
+    fleet.sim.heal();
+    fleet.sim.run_for(2 * MINUTE);
+    assert_eq!(["alone", "node-0"].map(|name| fleet.map(name).stats().values), [2, 2]);
+}
+
+#[test]
+fn map_with_the_default_cluster_id_is_warned_unless_on_loopback() {
+    let mut fleet = Fleet::empty(1);
+    fleet.pods.start(&mut fleet.sim, "default", |builder| builder.shared_map(true));
+    fleet.pods.start(&mut fleet.sim, "named", |builder| builder.shared_map(true).cluster_id("shop"));
+    fleet.pods.start(&mut fleet.sim, "local", |builder| builder.shared_map(true).listen("127.0.0.1:7000"));
+    fleet.sim.run_for(SECOND / 2);
+    assert_eq!(
+        ["default", "named", "local"].map(|name| fleet.has_notice(name, "shared-default-id")),
+        [true, false, false]
+    );
 }
 
 #[test]

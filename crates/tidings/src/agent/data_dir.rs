@@ -9,6 +9,7 @@ mod error;
 mod health;
 mod journal;
 mod map_file;
+mod map_origin;
 mod map_store;
 mod store;
 mod table;
@@ -26,6 +27,7 @@ use tracing::{info, warn};
 
 pub(crate) use self::error::DataError;
 use self::health::Health;
+use self::map_origin::MapOrigin;
 pub(super) use self::map_store::MapStore;
 use self::store::{Changes, Owner, Store};
 use self::table::{Now, Table};
@@ -55,6 +57,7 @@ struct Directory {
     /// Locked while a key is published, and never during I/O.
     table: Mutex<Table>,
     health: Health,
+    map_origin: MapOrigin,
 }
 
 impl DataDir {
@@ -75,7 +78,9 @@ impl DataDir {
 
         table.configure(settings);
         let health = Health::of_own_keys();
-        let directory = Arc::new(Directory { path: path.to_owned(), store: store.into(), table: table.into(), health });
+        let map_origin = MapOrigin::read(path);
+        let directory =
+            Arc::new(Directory { path: path.to_owned(), store: store.into(), table: table.into(), health, map_origin });
 
         let open_map = || MapStore::open(Arc::clone(&directory), &settings.protocol.cluster_id);
         Ok(DataDir { map_store: settings.has_shared_keys.then(open_map), directory })
@@ -88,6 +93,18 @@ impl DataDir {
 
     pub(super) fn map_store(&self) -> Option<Arc<MapStore>> {
         self.map_store.clone()
+    }
+
+    /// Returns the rule for `Builder::withhold_shared_map`. An agent without shared keys needs it too, since it may get
+    /// them back after a move.
+    pub(super) fn withhold_rule(&self) -> impl FnOnce(bool) -> bool + use<> {
+        let directory = Arc::clone(&self.directory);
+        move |has_new_seeds| {
+            if has_new_seeds {
+                directory.map_origin.mark_unverified();
+            }
+            directory.map_origin.is_unverified()
+        }
     }
 
     pub(super) fn diagnostics(&self) -> &dyn Diagnostics {
@@ -222,7 +239,7 @@ impl DataDir {
 
 impl Diagnostics for DataDir {
     fn notices(&self) -> Vec<Warning> {
-        self.health().into_iter().filter_map(Health::warning).collect()
+        self.health().into_iter().filter_map(Health::warning).chain(self.directory.map_origin.warning()).collect()
     }
 
     fn metrics(&self, out: &mut MetricsOutput<'_>) -> fmt::Result {

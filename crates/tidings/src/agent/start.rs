@@ -31,7 +31,7 @@ pub(super) async fn start(
     key_values.extend(check_results);
     if let Some(data_dir) = &data_dir {
         data_dir.restore(&mut key_values);
-        builder = builder.remember_members(data_dir.members_file());
+        builder = builder.remember_members(data_dir.members_file()).withhold_shared_map(data_dir.withhold_rule());
     }
     if let Some(store) = data_dir.and_then(DataDir::map_store) {
         builder = builder.restore_shared_map(store.entries().await);

@@ -16,6 +16,7 @@ use tokio::net::TcpStream;
 use super::address::ApiAddress;
 use super::args::ApiArgs;
 use super::error::{CommandError, Refusal};
+use super::output::complain;
 use super::token::Token;
 
 /// The characters to percent-encode: all but the unreserved ones of RFC 3986.
@@ -55,6 +56,10 @@ impl Client {
         body: Bytes,
     ) -> Result<(String, T), CommandError> {
         let response = self.send(self.request(method, path), body).await?;
+        if response.headers().contains_key("tidings-stale") {
+            complain(&"the answer is stale: the agent has not fetched the cluster's shared keys yet");
+        }
+
         let text = self.text(response).await?;
         let parsed = serde_json::from_str(&text).map_err(|error| self.not_an_agent(error))?;
         Ok((text, parsed))

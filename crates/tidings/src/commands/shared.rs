@@ -10,8 +10,7 @@ use axum::http::Method;
 use serde::Deserialize;
 
 pub(crate) use self::args::SharedCommand;
-use self::args::WriteArgs;
-use super::args::ApiArgs;
+use self::args::{ReadArgs, WriteArgs};
 use super::client::{Client, segment};
 use super::error::CommandError;
 use super::keys::key_and_value;
@@ -32,10 +31,10 @@ struct Written {
 
 pub(crate) async fn run(command: SharedCommand) -> Result<(), CommandError> {
     let result = match command {
-        SharedCommand::Get { key, api } => get(&key, &api).await,
+        SharedCommand::Get { key, read } => get(&key, &read).await,
         SharedCommand::Set { key, value, stamp, write } => set(key, value, stamp, &write).await,
         SharedCommand::Delete { key, write } => change(&key, None, None, &write).await,
-        SharedCommand::List { prefix, api } => list(&prefix.unwrap_or_default(), &api).await,
+        SharedCommand::List { prefix, read } => list(&prefix.unwrap_or_default(), &read).await,
         SharedCommand::Watch { prefix, api } => watch::watch(&prefix.unwrap_or_default(), &api).await,
     };
     result.map_err(|error| match error {
@@ -44,15 +43,16 @@ pub(crate) async fn run(command: SharedCommand) -> Result<(), CommandError> {
     })
 }
 
-async fn get(key: &str, api: &ApiArgs) -> Result<(), CommandError> {
-    let (document, held) = Client::new(api)?.get::<Value>(&format!("/v1/shared/{}", segment(key))).await?;
+async fn get(key: &str, ReadArgs { stale, api }: &ReadArgs) -> Result<(), CommandError> {
+    let path = format!("/v1/shared/{}{}", segment(key), if *stale { "?stale" } else { "" });
+    let (document, held) = Client::new(api)?.get::<Value>(&path).await?;
 
     let mut output = Output::new();
     if api.json { output.document(&document) } else { output.value(&held.value) }
 }
 
-async fn list(prefix: &str, api: &ApiArgs) -> Result<(), CommandError> {
-    let path = format!("/v1/shared?prefix={}", segment(prefix));
+async fn list(prefix: &str, ReadArgs { stale, api }: &ReadArgs) -> Result<(), CommandError> {
+    let path = format!("/v1/shared?prefix={}{}", segment(prefix), if *stale { "&stale" } else { "" });
     let (document, values) = Client::new(api)?.get::<BTreeMap<String, Value>>(&path).await?;
 
     let mut output = Output::new();
@@ -75,6 +75,8 @@ async fn set(key: String, value: Option<String>, stamp: Option<u64>, args: &Writ
 /// Sets a key, or deletes it if there is no value.
 async fn change(key: &str, value: Option<String>, stamp: Option<u64>, args: &WriteArgs) -> Result<(), CommandError> {
     let mut client = Client::new(&args.api)?;
+    let was_unset = value.is_none() && !args.api.json && is_unset(&client, key).await?;
+
     let mut query = Vec::from_iter(stamp.map(|stamp| format!("stamp={stamp}")));
     if let Some(copies) = args.copies {
         query.push(format!("copies={copies}&timeout_s={}", args.wait.as_secs_f64()));
@@ -89,5 +91,15 @@ async fn change(key: &str, value: Option<String>, stamp: Option<u64>, args: &Wri
     if args.api.json {
         return output.document(&document);
     }
-    output.line(&format!("{done} {}, stamp {}", visible(key), written.stamp))
+    let note = if was_unset { "; there was no such key" } else { "" };
+    output.line(&format!("{done} {}, stamp {}{note}", visible(key), written.stamp))
+}
+
+/// Returns whether the agent has no value for a key. Any other refusal is left to the write that follows.
+async fn is_unset(client: &Client, key: &str) -> Result<bool, CommandError> {
+    match client.get::<Value>(&format!("/v1/shared/{}", segment(key))).await {
+        Ok(_) => Ok(false),
+        Err(CommandError::Refused(refusal)) => Ok(refusal.code == "unknown-shared-key"),
+        Err(error) => Err(error),
+    }
 }

@@ -5,6 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
+use tidings_tokio::{SharedEntry, SharedMap};
 
 use super::answers::Value;
 use super::args::WatchArgs;
@@ -24,6 +25,10 @@ pub(crate) async fn watch(args: &WatchArgs) -> Result<(), CommandError> {
     let columns = output.columns().unwrap_or(usize::MAX);
     loop {
         let Item::Event(event) = feed.next().await? else { continue };
+        if !args.api.json && is_end_of_shared_write(&event) {
+            continue;
+        }
+
         let line =
             if args.api.json { for_programs(&event) } else { for_people(&event).map(|line| cut(&line, columns)) };
         output.line(&line.map_err(|error| client.not_an_agent(format!("event {}: {error}", visible(&event.name))))?)?;
@@ -57,6 +62,14 @@ fn for_people(event: &Event) -> Result<String, serde_json::Error> {
         ));
     }
     let data: Data = serde_json::from_str(&event.data)?;
+    if let Some(SharedEntry { key, value, .. }) = data.shared_write(data.value.as_deref()) {
+        let change = match value {
+            Some(value) => format!("set {} = {}", visible(&key), visible(&value)),
+            None => format!("deleted {}", visible(&key)),
+        };
+        return Ok(format!("{}  {:<16} {} {change}", date(data.at_ms), "shared", visible(&data.name)));
+    }
+
     let mut line = format!("{}  {:<16} {}", date(data.at_ms), visible(&event.name), visible(&data.name));
     if let Some(address) = &data.address {
         line.push_str(&format!("  {}", visible(address)));
@@ -88,6 +101,12 @@ fn for_people(event: &Event) -> Result<String, serde_json::Error> {
     Ok(line)
 }
 
+/// Returns whether a member merely stops publishing a shared write, which changes no shared key.
+fn is_end_of_shared_write(event: &Event) -> bool {
+    let was_write = |data: Data| data.shared_write(data.previous.as_ref().map(|previous| &*previous.value)).is_some();
+    event.name == "key-deleted" && serde_json::from_str(&event.data).is_ok_and(was_write)
+}
+
 /// Formats Unix milliseconds as RFC 3339. From the year 10000 on, as from a wrong clock, it returns the raw number.
 pub(crate) fn date(at_ms: u64) -> String {
     /// The beginning of the year 10,000.
@@ -117,6 +136,14 @@ struct Data {
     silent_for: Option<f64>,
     detected_by: Option<String>,
     port_refuses: Option<bool>,
+}
+
+impl Data {
+    /// Returns the write of a shared key that this event's key publishes with `value`, if it is one.
+    fn shared_write(&self, value: Option<&str>) -> Option<SharedEntry> {
+        self.key.as_ref().filter(|key| key.starts_with(SharedMap::WRITE_PREFIX))?;
+        SharedEntry::from_text(value?)
+    }
 }
 
 /// Another process that claimed a member's name.
@@ -177,6 +204,16 @@ mod tests {
             assert_eq!(for_people(&event).unwrap(), line);
         }
         assert!(for_people(&event("member-live", "[]")).is_err());
+    }
+
+    #[test]
+    fn end_of_a_shared_write_is_told_from_other_deletions() {
+        let is_end = |key: &str| {
+            let previous = r#"{"value":"7 1 k","version":2,"status":"set"}"#;
+            let data = format!(r#"{{"name":"t","key":"{key}","previous":{previous},"at_ms":0}}"#);
+            is_end_of_shared_write(&event("key-deleted", &data))
+        };
+        assert_eq!(["cluster.shared/0", "other"].map(is_end), [true, false]);
     }
 
     #[test]

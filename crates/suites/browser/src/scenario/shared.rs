@@ -52,6 +52,7 @@ pub(super) fn shared(stage: &Stage) -> Result<()> {
         tab.click("#shared-key-rows tr[data-key=flag] button")?;
     }
     tab.until("the end of the row", &format!("!{}", row("flag")))?;
+    tab.until("the deletion in the log", "document.body.textContent.includes('observed deleted flag (shared)')")?;
     WAIT.until("the other agent lacks it", || Ok(other.api.get("/v1/shared")?["flag"].is_null()))?;
 
     // The page gets no event for a deletion while its agent is down.

@@ -10,6 +10,7 @@ use crate::basics::id::Address;
 use crate::config::Config;
 use crate::exchange::{ExchangeId, Outcome, Rejected};
 use crate::messages::Response;
+use crate::node::shared_map::{CopiesId, SharedChange};
 use crate::status::event::Event;
 use crate::transport::datagrams::Recipient;
 #[cfg(feature = "key")]
@@ -141,6 +142,13 @@ pub enum Output {
         /// What went wrong.
         reason: Warning,
     },
+    /// A key of the shared map has changed, here or elsewhere. Saved and fetched values are reported too. Keys come in no
+    /// particular order, and intermediate values may be skipped.
+    SharedChange(SharedChange),
+    /// The shared map is fetched and its values are reported. It can be written from now on.
+    SharedMapOpened,
+    /// A request of [`ask_for_shared_copies`](crate::Endpoint::ask_for_shared_copies) has all its copies.
+    SharedCopied(CopiesId),
 }
 
 /// The reason in an [`Output::Warning`].

@@ -23,7 +23,7 @@ fn elsewhere<'a>(advertised: &Address, seeds: &'a [Address]) -> Option<&'a Addre
     seeds.iter().find(|seed| !is_loopback(seed))
 }
 
-fn is_loopback(address: &Address) -> bool {
+pub(crate) fn is_loopback(address: &Address) -> bool {
     let host = address.host().trim_end_matches('.').to_ascii_lowercase();
     let is_name = host == "localhost" || host.ends_with(".localhost");
     is_name || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())

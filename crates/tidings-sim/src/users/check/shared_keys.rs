@@ -1,14 +1,16 @@
 //! Guarantee 19: shared keys.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_driver::{SharedEntry, SharedError, SharedMap};
+use tidings_driver::SharedEntry;
 
 use super::DETECTION;
 use crate::runtime::elapsed;
 use crate::users::history::History;
+use crate::users::shared_map::{MapHandle, SharedWrite};
 use crate::users::{Guarantee, secs};
 
 /// How long an entry may take from one open participant to another.
@@ -26,7 +28,7 @@ pub(in crate::users) struct Sharing {
 }
 
 struct Participant {
-    map: SharedMap,
+    map: MapHandle,
     opened_at: Option<Duration>,
     /// Its entries at the last look, and when each was first seen.
     held: BTreeMap<Arc<str>, (SharedEntry, Duration)>,
@@ -59,7 +61,7 @@ fn describe(entry: &SharedEntry) -> String {
 }
 
 impl History {
-    pub(in crate::users) fn note_participant(&mut self, me: usize, map: SharedMap) {
+    pub(in crate::users) fn note_participant(&mut self, me: usize, map: MapHandle) {
         self.observe_tables();
         let sharing = &mut self.sharing;
         let holders_at_start = sharing.confirmed.iter().map(|(entry, _)| sharing.open_holders(entry)).collect();
@@ -67,9 +69,25 @@ impl History {
         sharing.participants.insert(me, participant);
     }
 
-    pub(in crate::users) fn note_shared_write(&mut self, me: usize, entry: &SharedEntry) {
+    /// Checks the stamp of a write that has turned `held` into `entry`.
+    pub(in crate::users) fn check_shared_write(
+        &mut self,
+        me: usize,
+        write: &SharedWrite,
+        held: Option<SharedEntry>,
+        entry: &SharedEntry,
+    ) {
         self.trace(format_args!("{} writes {}", self.processes[me], describe(entry)));
         self.sharing.written.push(entry.clone());
+
+        let expected = match write.own_stamp {
+            Some(stamp) => stamp.max(held.map_or(0, |held| held.stamp)).into(),
+            // "the later of two writes wins, whatever happened to other keys", and "replaces what its writer held"
+            None => write.unix_time.as_millis().max(held.map_or(0, |held| held.stamp + 1).into()),
+        };
+        if u128::from(entry.stamp) != expected {
+            self.violate(Guarantee::SharedKeys, me, format_args!("writes {} instead of {expected}", describe(entry)));
+        }
     }
 
     pub(in crate::users) fn note_shared_reading(&mut self, me: usize, reading: Option<Values>) {
@@ -177,7 +195,7 @@ impl History {
         began: Duration,
         entry: SharedEntry,
         count: usize,
-        result: Result<(), SharedError>,
+        result: Result<(), impl Display>,
     ) {
         self.observe_tables();
         let others = self.sharing.participants.iter().filter(|(other, _)| **other != me);

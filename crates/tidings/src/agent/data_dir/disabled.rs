@@ -25,6 +25,10 @@ impl DataDir {
         match *self {}
     }
 
+    pub(super) fn withhold_rule(&self) -> fn(bool) -> bool {
+        match *self {}
+    }
+
     pub(super) fn restore(&self, _: &mut Vec<(String, String)>) {
         match *self {}
     }

@@ -35,6 +35,8 @@ pub(super) struct MapFile {
     cluster_id: String,
     /// What the file holds for this cluster.
     stored: Entries,
+    /// The rows that the next commit writes, or removes.
+    staged: BTreeMap<Arc<str>, Option<SharedEntry>>,
     /// Whether the next commit has to replace the file.
     is_damaged: bool,
     /// Dropped after an error, so that the next commit notices a file that was moved away.
@@ -48,7 +50,14 @@ impl MapFile {
     pub(super) fn read(directory: &Path, cluster_id: &str) -> Result<(MapFile, Option<String>), DataError> {
         let path = std::path::absolute(directory)?.join(SHARED);
         let cluster_id = cluster_id.to_owned();
-        let mut file = MapFile { path, cluster_id, stored: Entries::new(), is_damaged: false, connection: None };
+        let mut file = MapFile {
+            path,
+            cluster_id,
+            stored: Entries::new(),
+            staged: BTreeMap::new(),
+            is_damaged: false,
+            connection: None,
+        };
         if !database::exists(&file.path)? {
             return Ok((file, None));
         }
@@ -90,29 +99,47 @@ impl MapFile {
         self.stored.values().cloned().collect()
     }
 
-    /// Returns whether the file is intact and holds exactly these entries, which are in the order of their keys.
-    pub(super) fn holds(&self, entries: &[SharedEntry]) -> bool {
-        !self.is_damaged && self.stored.values().eq(entries)
+    /// Plans to store a key's entry, or to remove its row.
+    pub(super) fn stage(&mut self, key: Arc<str>, entry: Option<SharedEntry>) {
+        if self.stored.get(&key) == entry.as_ref() {
+            self.staged.remove(&key);
+        } else {
+            self.staged.insert(key, entry);
+        }
+    }
+
+    /// Returns whether the file is intact, and nothing is staged.
+    pub(super) fn is_current(&self) -> bool {
+        !self.is_damaged && self.staged.is_empty()
     }
 
     pub(super) fn is_connected(&self) -> bool {
         self.connection.is_some()
     }
 
-    /// Returns once the disk holds exactly these entries. Writes even if none has changed, which shows whether the disk
-    /// works. The directory must be locked.
-    pub(super) fn commit(&mut self, entries: Vec<SharedEntry>) -> Result<(), DataError> {
-        let entries = entries.into_iter().map(|entry| (Arc::clone(&entry.key), entry)).collect();
-        let committed = self.write(&entries);
+    /// Returns once the disk holds the staged changes. Writes even if there are none, which shows whether the disk works.
+    /// The directory must be locked.
+    pub(super) fn commit(&mut self) -> Result<(), DataError> {
+        self.write().inspect_err(|error| self.is_damaged |= matches!(error, DataError::Damaged(_)))?;
 
-        match &committed {
-            Ok(()) => self.stored = entries,
-            Err(error) => self.is_damaged |= matches!(error, DataError::Damaged(_)),
+        for (key, entry) in std::mem::take(&mut self.staged) {
+            match entry {
+                Some(entry) => self.stored.insert(key, entry),
+                None => self.stored.remove(&key),
+            };
         }
-        committed
+        Ok(())
     }
 
-    fn write(&mut self, entries: &Entries) -> Result<(), DataError> {
+    /// Creates a file with the stored entries.
+    pub(super) fn copy_to(&self, path: &Path) -> Result<(), DataError> {
+        database::create(path, |connection| {
+            connection.execute_batch(TABLES)?;
+            self.insert(connection, self.stored.values())
+        })
+    }
+
+    fn write(&mut self) -> Result<(), DataError> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.open_for_writing()?,
@@ -120,10 +147,10 @@ impl MapFile {
         let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
         database::write_header(&transaction)?;
 
-        for key in self.stored.keys().filter(|key| !entries.contains_key(*key)) {
+        for (key, _) in self.staged.iter().filter(|(_, entry)| entry.is_none()) {
             transaction.execute("DELETE FROM entries WHERE cluster_id = ?1 AND key = ?2", [&*self.cluster_id, key])?;
         }
-        self.insert(&transaction, entries.values().filter(|entry| self.stored.get(&entry.key) != Some(entry)))?;
+        self.insert(&transaction, self.staged.values().flatten())?;
 
         transaction.commit()?;
         self.connection = Some(connection);
@@ -137,10 +164,7 @@ impl MapFile {
             fs::copy(&self.path, database::with_suffix(&self.path, DAMAGED))?;
         }
         if !exists || self.is_damaged {
-            database::create(&self.path, |connection| {
-                connection.execute_batch(TABLES)?;
-                self.insert(connection, self.stored.values())
-            })?;
+            self.copy_to(&self.path)?;
             self.is_damaged = false;
         }
         self.path.parent().map_or(Ok(()), database::sync_directory)?;
@@ -184,14 +208,20 @@ mod tests {
         MapFile::read(directory, "test").unwrap()
     }
 
+    fn commit(file: &mut MapFile, entries: &[SharedEntry]) {
+        entries.iter().for_each(|entry| file.stage(Arc::clone(&entry.key), Some(entry.clone())));
+        file.commit().unwrap();
+    }
+
     #[test]
     fn commit_removes_the_deletions_that_the_map_has_dropped() {
         let directory = tempfile::tempdir().unwrap();
         let (mut file, _) = read(directory.path());
-        file.commit(vec![entry("a", None, 1), entry("b", Some("x"), 2)]).unwrap();
+        commit(&mut file, &[entry("a", None, 1), entry("b", Some("x"), 2)]);
 
         let later = vec![entry("b", None, 3), entry("c", Some(""), 4)];
-        file.commit(later.clone()).unwrap();
+        file.stage("a".into(), None);
+        commit(&mut file, &later);
         assert_eq!(read(directory.path()).0.entries(), later);
     }
 
@@ -199,7 +229,7 @@ mod tests {
     fn corrupt_byte_never_yields_a_wrong_entry_and_no_loss_goes_unreported() {
         let directory = tempfile::tempdir().unwrap();
         let entries = vec![entry("gone", None, 7), entry("mode", Some("serving"), 9)];
-        read(directory.path()).0.commit(entries.clone()).unwrap();
+        commit(&mut read(directory.path()).0, &entries);
 
         let path = directory.path().join(SHARED);
         let intact = fs::read(&path).unwrap();
@@ -210,7 +240,7 @@ mod tests {
 
             let Ok((file, damage)) = MapFile::read(directory.path(), "test") else { continue };
             assert!(file.entries().iter().all(|entry| entries.contains(entry)), "byte {at}");
-            assert!(damage.is_some() || file.holds(&entries), "byte {at}");
+            assert!(damage.is_some() || file.entries() == entries, "byte {at}");
         }
     }
 }

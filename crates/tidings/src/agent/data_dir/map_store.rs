@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tidings_tokio::{SharedEntry, SharedMap};
+use tidings_tokio::{SharedChange, SharedChanges, SharedEntry, SharedMap};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -30,6 +30,8 @@ pub(in crate::agent) struct MapStore {
 struct State {
     /// `None` as long as the file cannot be read. It is left alone until then.
     file: Option<MapFile>,
+    /// The changes of the map that the file has not staged. `None` until the file may be overwritten.
+    changes: Option<SharedChanges>,
     /// When the last attempt to store the map began, and its result.
     last: Option<(Instant, Result<(), String>)>,
 }
@@ -39,7 +41,7 @@ impl MapStore {
         let health = Health::of_shared_keys();
         let file = read(&directory, cluster_id, &health).ok();
 
-        let state = Arc::new(Mutex::new(State { file, last: None }));
+        let state = Arc::new(Mutex::new(State { file, changes: None, last: None }));
         Arc::new(MapStore { directory, cluster_id: cluster_id.to_owned(), state, health })
     }
 
@@ -60,7 +62,7 @@ impl MapStore {
             let min_pause = if stored.is_ok() { MIN_PAUSE } else { SYNC_INTERVAL };
             sleep(began.elapsed().clamp(min_pause, MAX_PAUSE)).await;
 
-            while stored.is_ok() && !self.health.needs_probe() {
+            while stored.is_ok() && !self.health.needs_probe() && !self.directory.map_origin.is_unverified() {
                 match timeout(SYNC_INTERVAL, changes.next()).await {
                     Ok(Some(_)) => break,
                     Ok(None) => return,
@@ -80,7 +82,7 @@ impl MapStore {
 
         let stored = spawn_blocking(move || {
             let began = Instant::now();
-            let result = self.catch_up(&mut state.file, &map);
+            let result = self.catch_up(&mut state, &map);
             state.last = Some((began, result.clone()));
             result
         });
@@ -94,27 +96,58 @@ impl MapStore {
         }
     }
 
-    fn catch_up(&self, slot: &mut Option<MapFile>, map: &SharedMap) -> Result<(), String> {
-        let file = match slot {
+    fn catch_up(&self, state: &mut State, map: &SharedMap) -> Result<(), String> {
+        let origin = &self.directory.map_origin;
+        let file = match &mut state.file {
             Some(file) => file,
             None => {
                 let file = read(&self.directory, &self.cluster_id, &self.health)?;
-                map.restore(&file.entries());
-                info!("{SHARED} can be read again, and its keys were merged");
-                slot.insert(file)
+                map.restore(&file.entries(), origin.is_unverified());
+                info!("{SHARED} can be read again");
+                state.file.insert(file)
             }
         };
 
-        let entries = map.entries();
-        if file.holds(&entries) && !self.health.needs_probe() {
+        // The map lacks the keys that it withholds.
+        if origin.is_unverified() && !map.is_open() {
             return Ok(());
         }
 
+        let changes = match &mut state.changes {
+            Some(changes) => changes,
+            None => {
+                if map.has_refused_saved() {
+                    self.write(file, |file| origin.set_aside(file))?;
+                }
+                // The stream begins with all entries, so only the rows that the map lacks are removed.
+                file.entries().into_iter().for_each(|entry| file.stage(entry.key, None));
+                state.changes.insert(map.changes("").all_entries())
+            }
+        };
+        while let Some(SharedChange { key, value, stamp, .. }) = changes.try_next() {
+            file.stage(Arc::clone(&key), stamp.map(|stamp| SharedEntry { key, value, stamp }));
+        }
+
+        if file.is_current() && !self.health.needs_probe() && !origin.is_unverified() {
+            return Ok(());
+        }
+        self.write(file, |file| {
+            file.commit()?;
+            Ok(origin.mark_verified()?)
+        })
+    }
+
+    /// Calls `write` with the directory locked, and notes how it went.
+    fn write(
+        &self,
+        file: &mut MapFile,
+        write: impl FnOnce(&mut MapFile) -> Result<(), DataError>,
+    ) -> Result<(), String> {
         self.health.observe(|| {
             if !file.is_connected() {
                 lock(&self.directory.store).claim().map_err(|error| error.to_string())?;
             }
-            file.commit(entries).map_err(describe)
+            write(file).map_err(describe)
         })
     }
 }

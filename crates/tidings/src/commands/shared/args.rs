@@ -14,7 +14,7 @@ pub(crate) enum SharedCommand {
         #[arg(value_name = "KEY")]
         key: String,
         #[command(flatten)]
-        api: ApiArgs,
+        read: ReadArgs,
     },
     /// Set a shared key. Of two concurrent writes, one is lost.
     #[command(after_help = "Example:\n  tidings shared set feature.search on --copies 2")]
@@ -45,7 +45,7 @@ pub(crate) enum SharedCommand {
         #[arg(value_name = "PREFIX")]
         prefix: Option<String>,
         #[command(flatten)]
-        api: ApiArgs,
+        read: ReadArgs,
     },
     /// Print a line for each shared key, and then for each change.
     ///
@@ -57,6 +57,16 @@ pub(crate) enum SharedCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ReadArgs {
+    /// If the agent has not fetched the cluster's shared keys yet, print what it has stored, with a warning.
+    #[arg(long)]
+    pub(crate) stale: bool,
+
+    #[command(flatten)]
+    pub(crate) api: ApiArgs,
 }
 
 #[derive(Args, Clone, Debug)]

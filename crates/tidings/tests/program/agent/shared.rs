@@ -1,5 +1,6 @@
 //! Tests of `--shared`: the routes, the stream and readiness.
 
+mod restarts;
 mod stored;
 
 use std::net::TcpListener;

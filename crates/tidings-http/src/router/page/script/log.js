@@ -24,6 +24,8 @@ class Log {
 
   /** Adds an event from the stream to the log. */
   heard({ id, kind, data }) {
+    // A member that stops publishing a write changes no shared key.
+    if (kind === "key-deleted" && sharedWrite(data.key, data.previous?.value)) return;
     const isKey = kind.startsWith("key-");
     const said = isKey ? keySaid(kind, data) : memberSaid(kind, data);
     const at = data.at_ms ?? Date.now();
@@ -99,9 +101,22 @@ function memberSaid(kind, data) {
   return [make("b", "", make("bdi", "", brief(data.name ?? "?"))), ` ${SAID[kind] ?? kind}`];
 }
 
+/** Returns the write of a shared key that a member's key publishes, if it is one. A deletion has the value null. */
+function sharedWrite(key, text) {
+  const parts = key?.startsWith("cluster.shared/") && /^\d+ (\d+) (.+)$/s.exec(text ?? "");
+  if (!parts) return null;
+  const [length, bytes] = [Number(parts[1]), new TextEncoder().encode(parts[2])];
+  const decode = (from, to) => new TextDecoder().decode(bytes.subarray(from, to));
+  return { key: decode(0, length), value: bytes.length > length ? decode(length + 1) : null };
+}
+
 function keySaid(kind, data) {
   const owner = make("b", "", make("bdi", "", brief(data.name ?? "?")));
-  const key = make("code", "", make("bdi", "", brief(data.key ?? "", 80) || "(empty)"));
-  if (kind === "key-deleted") return [owner, " deleted ", key];
-  return [owner, " set ", key, " to ", make("code", "", make("bdi", "", brief(data.value ?? "") || "(empty)"))];
+  const shared = sharedWrite(data.key, data.value);
+  const { key, value } = shared ?? data;
+  const code = (text) => make("code", "", make("bdi", "", text || "(empty)"));
+  const name = code(brief(key ?? "", 80));
+  const scope = shared ? [" (shared)"] : [];
+  if (kind === "key-deleted" || shared?.value === null) return [owner, " deleted ", name, ...scope];
+  return [owner, " set ", name, " to ", code(brief(value ?? "")), ...scope];
 }

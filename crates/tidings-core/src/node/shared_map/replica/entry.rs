@@ -1,14 +1,17 @@
 //! An entry of the map: its order, its text and its hash.
 
-use std::sync::Arc;
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
 
-use crate::map::error::{SharedError, SharedLimit};
+use crate::node::shared_map::error::{MapError, SharedLimit};
 
 /// The highest stamp of any entry. JSON numbers are exact up to here.
 pub(super) const MAX_STAMP: u64 = (1 << 53) - 1;
 
-/// A key of the [`SharedMap`](crate::SharedMap) with its value or its deletion.
+/// A key of the shared map with its value or its deletion.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SharedEntry {
     /// The key.
     pub key: Arc<str>,
@@ -20,10 +23,10 @@ pub struct SharedEntry {
 
 impl SharedEntry {
     /// Checks the lengths and the stamp.
-    pub(crate) fn check(&self) -> Result<(), SharedError> {
+    pub(crate) fn check(&self) -> Result<(), MapError> {
         check_lengths(&self.key, self.value.as_deref())?;
         if self.stamp > MAX_STAMP {
-            return Err(SharedError::Limit { limit: SharedLimit::Stamp, needed: self.stamp });
+            return Err(MapError::Limit { limit: SharedLimit::Stamp, needed: self.stamp });
         }
         Ok(())
     }
@@ -48,7 +51,9 @@ impl SharedEntry {
     }
 
     /// Parses a published text. Returns `None` unless it is a valid entry.
-    pub(super) fn from_text(text: &str) -> Option<SharedEntry> {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn from_text(text: &str) -> Option<SharedEntry> {
         let (stamp, rest) = text.split_once(' ')?;
         let (length, rest) = rest.split_once(' ')?;
         let (key, rest) = rest.split_at_checked(length.parse().ok()?)?;
@@ -64,9 +69,9 @@ impl SharedEntry {
     }
 }
 
-pub(super) fn check_lengths(key: &str, value: Option<&str>) -> Result<(), SharedError> {
+pub(super) fn check_lengths(key: &str, value: Option<&str>) -> Result<(), MapError> {
     if key.is_empty() {
-        return Err(SharedError::EmptyKey);
+        return Err(MapError::EmptyKey);
     }
     SharedLimit::KeyBytes.check(key.len() as u64)?;
     SharedLimit::ValueBytes.check(value.map_or(0, str::len) as u64)

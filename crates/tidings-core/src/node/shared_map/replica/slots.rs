@@ -3,17 +3,17 @@
 //! Each own key leaves a tombstone at every member for hours. So these keys are numbered and reused, instead of named
 //! after the map's keys.
 
-use std::time::Duration;
-
-use tidings_core::Instant;
+use alloc::vec::Vec;
+use core::time::Duration;
 
 use super::entry::hash;
+use crate::basics::time::Instant;
 
 /// The most own keys that a writer ever uses.
 const MAX_SLOTS: usize = 4_096;
 
 /// How long gossip has to spread a write before another key may take its slot.
-const REUSE_AFTER: Duration = Duration::from_secs(5);
+pub(crate) const REUSE_AFTER: Duration = Duration::from_secs(5);
 
 /// For each slot, the hash of the key that it was last used for, and when.
 #[derive(Debug, Default)]
@@ -40,6 +40,8 @@ impl Slots {
 
 #[cfg(test)]
 mod tests {
+    use alloc::string::ToString;
+
     use super::*;
 
     #[test]

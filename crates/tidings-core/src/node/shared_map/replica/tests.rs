@@ -1,8 +1,12 @@
-use tidings_core::Address;
+use alloc::format;
+use alloc::string::ToString;
+use alloc::vec;
 
 use super::entry::MAX_STAMP;
 use super::table::MAX_DELETIONS;
 use super::*;
+use crate::basics::id::Address;
+use crate::basics::map_names::TAG;
 
 const NOW: Instant = Instant::ZERO;
 
@@ -16,11 +20,32 @@ fn id(number: usize) -> NodeId {
 
 /// Returns a replica that has opened alone.
 fn opened(saved: &[SharedEntry]) -> Replica {
-    let mut replica = Replica::new("own", 1, saved);
+    let mut replica = Replica::new(&id(9_000), saved);
     replica.set_synced(NOW, true);
     replica.handle_timeout(NOW);
     assert!(matches!(replica.take_outputs()[..], [Output::Opened]));
     replica
+}
+
+/// Delivers a write of a live participant by gossip.
+fn publish(replica: &mut Replica, text: &str) {
+    replica.insert_participant(&id(1), true);
+    replica.handle_published(NOW, &id(1), text);
+}
+
+fn deletions(count: u64, first_stamp: u64) -> Vec<SharedEntry> {
+    (0..count).map(|number| entry(&number.to_string(), None, first_stamp + number)).collect()
+}
+
+/// Lets the replica fetch the table of an open participant.
+fn fetch(replica: &mut Replica, entries: Vec<SharedEntry>) {
+    replica.insert_participant(&id(1), true);
+    replica.set_synced(NOW, true);
+    for message in [Message::new(Kind::Tell), Message { entries, ..Message::new(Kind::LastPage) }] {
+        replica.handle_message(NOW, &id(1), &Message { hash: 1, is_open: true, ..message }.encode());
+        replica.handle_timeout(NOW);
+    }
+    assert!(replica.is_open());
 }
 
 fn sent(replica: &mut Replica) -> Vec<(NodeId, Message)> {
@@ -31,9 +56,9 @@ fn sent(replica: &mut Replica) -> Vec<(NodeId, Message)> {
     sent.collect()
 }
 
-fn limit_of(result: Result<SharedEntry, SharedError>) -> Option<SharedLimit> {
+fn limit_of(result: Result<SharedEntry, MapError>) -> Option<SharedLimit> {
     match result {
-        Err(SharedError::Limit { limit, .. }) => Some(limit),
+        Err(MapError::Limit { limit, .. }) => Some(limit),
         _ => None,
     }
 }
@@ -93,7 +118,7 @@ fn deletion_with_a_slow_clock_pushes_out_the_oldest() {
     replica.write(NOW, 1, "key", Some("value"), None).unwrap();
     replica.write(NOW, 1, "key", None, None).unwrap();
 
-    replica.handle_published("1 3 key=value");
+    publish(&mut replica, "1 3 key=value");
     assert_eq!(replica.view().get("key").unwrap().value, None);
     assert_eq!((replica.view().get("0"), replica.stats().deletions), (None, 4_096));
     assert_eq!(replica.table.merge(&saved[0]), Merged::Known, "a dropped deletion is no news");
@@ -101,7 +126,7 @@ fn deletion_with_a_slow_clock_pushes_out_the_oldest() {
 
 #[test]
 fn highest_stamp_blocks_only_its_own_key() {
-    let mut replica = opened(&[entry("spoilt", None, MAX_STAMP)]);
+    let mut replica = opened(&[deletions(2_048, 100), vec![entry("spoilt", None, MAX_STAMP)]].concat());
     assert_eq!(limit_of(replica.write(NOW, 1, "spoilt", Some("v"), None)), Some(SharedLimit::Stamp));
 
     replica.write(NOW, 1, "key", None, None).unwrap();
@@ -115,7 +140,7 @@ fn full_map_refuses_only_local_writes_that_add() {
     replica.write(NOW, 1, "last", Some("v"), None).unwrap();
     assert_eq!(limit_of(replica.write(NOW, 1, "more", Some("v"), None)), Some(SharedLimit::Values));
 
-    replica.handle_published("1 4 more=v");
+    publish(&mut replica, "1 4 more=v");
     replica.write(NOW, 1, "more", Some("other"), None).unwrap();
     replica.write(NOW, 1, "0", None, None).unwrap();
     assert_eq!((replica.stats().values, replica.stats().writes_refused), (4_096, 1));
@@ -137,13 +162,13 @@ fn hard_cap_bounds_what_a_peer_stores_and_is_not_confirmed() {
 
 #[test]
 fn opening_asks_few_of_many_and_includes_those_with_copies() {
-    let [mut writer, mut newcomer] = [opened(&[]), Replica::new("new", 2, &[])];
+    let [mut writer, mut newcomer] = [opened(&[]), Replica::new(&id(9_001), &[])];
     for number in 0..2_000 {
         writer.insert_participant(&id(number), true);
         newcomer.insert_participant(&id(number), true);
     }
     writer.take_outputs();
-    writer.confirm(NOW, entry("key", Some("value"), 1), tidings_core::MAX_COPIES);
+    writer.confirm(NOW, entry("key", Some("value"), 1), crate::MAX_COPIES);
 
     let mut asked = Vec::new();
     newcomer.set_synced(NOW, true);
@@ -162,18 +187,18 @@ fn opening_asks_few_of_many_and_includes_those_with_copies() {
 
 #[test]
 fn map_stays_closed_while_no_open_participant_answers() {
-    let mut replica = Replica::new("own", 1, &[]);
+    let mut replica = Replica::new(&id(9_000), &[]);
     replica.insert_participant(&id(1), true);
     replica.set_synced(NOW, true);
     for second in 0..60 {
         replica.handle_timeout(Instant::from_secs(second));
     }
-    assert_eq!(replica.write(NOW, 1, "key", None, None), Err(SharedError::NotOpen));
+    assert_eq!(replica.write(NOW, 1, "key", None, None), Err(MapError::NotOpen));
 }
 
 #[test]
 fn keeper_that_contradicts_its_marker_is_asked_at_intervals() {
-    let mut replica = Replica::new("own", 1, &[]);
+    let mut replica = Replica::new(&id(9_000), &[]);
     replica.insert_participant(&id(1), true);
     replica.set_synced(NOW, true);
     let now = Instant::from_secs(2);
@@ -198,9 +223,67 @@ fn repaired_entry_is_offered_on_unless_gossip_brings_it() {
         replica.take_outputs();
 
         if is_gossiped {
-            replica.handle_published(&written.to_text());
+            publish(&mut replica, &written.to_text());
         }
         replica.handle_timeout(NOW + SPREAD_DELAY);
         assert_eq!(sent(&mut replica).len(), offers);
     }
+}
+
+#[test]
+fn deletion_inherits_a_stamp_only_below_2048_others() {
+    for (higher, stamp) in [(1, 50), (2_047, 50), (2_048, 1_000_000 + 2_048)] {
+        let mut replica = opened(&deletions(higher, 1_000_000));
+        assert_eq!(replica.write(NOW, 50, "flag", None, None).unwrap().stamp, stamp);
+    }
+}
+
+#[test]
+fn newcomer_takes_from_an_ended_writer_only_what_cannot_have_been_deleted() {
+    // A sole seed opens before it meets the others.
+    for mut replica in [Replica::new(&id(0), &[]), opened(&[])] {
+        for text in ["5 7 deleted=v", "9000 6 recent=v"] {
+            replica.handle_published(NOW, &id(2), text);
+        }
+        replica.handle_timeout(NOW);
+        fetch(&mut replica, deletions(4_090, 100));
+
+        replica.handle_published(NOW, &id(3), "6 4 late=v");
+        publish(&mut replica, "7 8 position=v");
+        replica.handle_timeout(NOW);
+        assert_eq!(replica.view().list(""), [entry("position", Some("v"), 7), entry("recent", Some("v"), 9_000)]);
+    }
+}
+
+#[test]
+fn lone_participant_takes_the_last_writes_of_an_ended_one() {
+    let mut replica = opened(&[]);
+    replica.handle_published(NOW, &id(2), "5 1 k=v");
+    replica.handle_timeout(replica.poll_timeout());
+    assert_eq!(replica.entries(), [entry("k", Some("v"), 5)]);
+}
+
+#[test]
+fn withheld_entries_join_only_an_empty_or_related_map() {
+    let saved = [entry("common", None, 1), entry("flag", Some("ours"), 9)];
+    let theirs = entry("flag", Some("theirs"), 2);
+    for (cluster, is_merged) in [(vec![], true), (vec![saved[0].clone(), theirs.clone()], true), (vec![theirs], false)]
+    {
+        let mut replica = Replica::new(&id(0), &[]);
+        replica.restore_if_related(&saved);
+        assert_eq!(replica.entries(), []);
+
+        fetch(&mut replica, cluster.clone());
+        assert_eq!(replica.entries(), if is_merged { saved.to_vec() } else { cluster });
+        assert_eq!(replica.has_refused_saved(), !is_merged);
+    }
+}
+
+#[cfg(feature = "serde")]
+#[test]
+fn entries_can_be_saved_as_json() {
+    let entries = [entry("a", Some("x"), 1), entry("b", None, 2)];
+    let json = r#"[{"key":"a","value":"x","stamp":1},{"key":"b","value":null,"stamp":2}]"#;
+    assert_eq!(serde_json::to_string(&entries).unwrap(), json);
+    assert_eq!(serde_json::from_str::<Vec<SharedEntry>>(json).unwrap(), entries);
 }

@@ -1,66 +1,21 @@
 //! All entries of the map, in buckets that two participants can compare by their hashes.
 
-use std::sync::Arc;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
 
-use super::entry::{MAX_STAMP, SharedEntry, hash};
-use crate::map::error::{SharedError, SharedLimit};
-
-pub(super) const BUCKETS: usize = 256;
+use super::entry::{MAX_STAMP, SharedEntry};
+use super::view::{BUCKETS, Bucket, View, bucket_of};
+use crate::node::shared_map::error::{MapError, SharedLimit};
 
 /// The number of deletions that are kept: those with the highest stamps.
 pub(super) const MAX_DELETIONS: usize = 4_096;
 
 /// Peers' entries are merged up to this multiple of the limits. Each side of a partition can fill the map, and tables
 /// that refuse each other's entries stay different.
-pub(crate) const HARD_CAP_FACTOR: u64 = 8;
+pub const HARD_CAP_FACTOR: u64 = 8;
 
 /// Other keys' deletions raise a stamp no further than this, so that one faulty stamp cannot use up those of all keys.
 const MAX_INHERITED_STAMP: u64 = 3 << 51;
-
-/// The entries whose keys hash alike, in order of key.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Bucket {
-    pub(crate) entries: Vec<SharedEntry>,
-    pub(super) hash: u64,
-}
-
-impl Bucket {
-    fn position(&self, key: &str) -> Result<usize, usize> {
-        self.entries.binary_search_by(|entry| (*entry.key).cmp(key))
-    }
-
-    pub(crate) fn get(&self, key: &str) -> Option<&SharedEntry> {
-        self.entries.get(self.position(key).ok()?)
-    }
-}
-
-/// The entries at one moment. Successive views share the buckets that have not changed.
-#[derive(Clone, Debug)]
-pub(crate) struct View {
-    pub(crate) buckets: Vec<Arc<Bucket>>,
-}
-
-impl Default for View {
-    fn default() -> View {
-        View { buckets: vec![Arc::default(); BUCKETS] }
-    }
-}
-
-impl View {
-    pub(crate) fn get(&self, key: &str) -> Option<&SharedEntry> {
-        self.buckets[bucket_of(key)].get(key)
-    }
-
-    /// Returns the wanted entries in order of key.
-    pub(crate) fn sorted(&self, is_wanted: &dyn Fn(&SharedEntry) -> bool) -> Vec<SharedEntry> {
-        let mut entries = Vec::new();
-        for bucket in &self.buckets {
-            entries.extend(bucket.entries.iter().filter(|entry| is_wanted(entry)).cloned());
-        }
-        entries.sort_unstable_by(|one, other| one.key.cmp(&other.key));
-        entries
-    }
-}
 
 /// What a merge has done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,21 +38,36 @@ pub(super) struct Table {
 }
 
 impl Table {
-    /// Returns the stamp of a local write: the wall clock, raised above the key's last stamp. A deletion is also raised
-    /// above all other deletions, since it would otherwise be the next to be dropped.
+    /// Returns the stamp of a local write: the wall clock, raised above the key's last stamp.
+    ///
+    /// A deletion that would soon be dropped is raised above all others. No other is: it would inherit any stamp from the
+    /// future, and beat later writes of its key.
     pub(super) fn next_stamp(&self, key: &str, is_deletion: bool, wall_clock_ms: u64) -> u64 {
         let mut stamp = wall_clock_ms.min(MAX_STAMP / 2);
         if let Some(held) = self.view.get(key) {
             stamp = stamp.max(held.stamp + 1);
         }
-        if is_deletion && let Some((highest, _)) = self.deletions.last() {
+        if is_deletion
+            && self.is_outranked(stamp, key)
+            && let Some((highest, _)) = self.deletions.last()
+        {
             stamp = stamp.max(MAX_INHERITED_STAMP.min(highest + 1));
         }
         stamp
     }
 
+    /// Returns whether higher deletions take half of the room for deletions, or more.
+    pub(super) fn is_outranked(&self, stamp: u64, key: &str) -> bool {
+        let middle = self.deletions.iter().nth_back(MAX_DELETIONS / 2 - 1);
+        middle.is_some_and(|(kept_stamp, kept_key)| (*kept_stamp, &**kept_key) > (stamp, key))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.values == 0 && self.deletions.is_empty()
+    }
+
     /// Checks that `entry` adds nothing beyond `factor` times the limits. An entry that loses adds nothing.
-    pub(super) fn check_room(&self, entry: &SharedEntry, factor: u64) -> Result<(), SharedError> {
+    pub(super) fn check_room(&self, entry: &SharedEntry, factor: u64) -> Result<(), MapError> {
         let held = self.view.get(&entry.key);
         if entry.value.is_none() || held.is_some_and(|held| !entry.beats(held)) {
             return Ok(());
@@ -109,7 +79,7 @@ impl Table {
             [(SharedLimit::Values, values, self.values), (SharedLimit::TotalBytes, bytes, self.bytes)]
         {
             if needed > used && needed > factor * limit.max() {
-                return Err(SharedError::Limit { limit, needed });
+                return Err(MapError::Limit { limit, needed });
             }
         }
         Ok(())
@@ -189,8 +159,4 @@ impl Table {
     fn bucket_mut(&mut self, key: &str) -> &mut Bucket {
         Arc::make_mut(&mut Arc::make_mut(&mut self.view).buckets[bucket_of(key)])
     }
-}
-
-fn bucket_of(key: &str) -> usize {
-    usize::from(hash(key).to_be_bytes()[0])
 }

@@ -1,8 +1,9 @@
 //! The other live members that have the map.
 
-use tidings_core::NodeId;
+use alloc::vec::Vec;
 
 use super::entry::{hash, mix};
+use crate::basics::id::NodeId;
 
 /// The number of *keepers*: the first open participants in an order on which all agree.
 ///
@@ -26,8 +27,9 @@ pub(super) struct Participants {
 }
 
 impl Participants {
-    pub(super) fn new(own_name: &str, seed: u64) -> Participants {
-        Participants { all: Vec::new(), own_rank: hash(own_name), random: seed }
+    pub(super) fn new(own: &NodeId) -> Participants {
+        let own_rank = hash(own.name());
+        Participants { all: Vec::new(), own_rank, random: own_rank ^ own.generation_id() }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -45,6 +47,10 @@ impl Participants {
     /// Returns whether there was a participant with this name.
     pub(super) fn remove(&mut self, name: &str) -> bool {
         self.position(name).map(|position| self.all.remove(position)).is_ok()
+    }
+
+    pub(super) fn contains(&self, id: &NodeId) -> bool {
+        self.position(id.name()).is_ok_and(|position| self.all[position].id == *id)
     }
 
     pub(super) fn clear(&mut self) {

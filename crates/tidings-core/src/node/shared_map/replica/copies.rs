@@ -1,12 +1,14 @@
 //! Sends an entry to the keepers until enough of them have merged it.
 
-use std::time::Duration;
-
-use tidings_core::{Instant, NodeId};
+use alloc::vec;
+use alloc::vec::Vec;
+use core::time::Duration;
 
 use super::Replica;
 use super::entry::SharedEntry;
 use super::wire::{Kind, Message};
+use crate::basics::id::NodeId;
+use crate::basics::time::Instant;
 
 /// How many participants are asked beyond the number of copies, so that a silent one causes no delay.
 const SPARES: usize = 2;
@@ -63,7 +65,7 @@ impl Replica {
         if confirmation.holders.len() < confirmation.count && !confirmation.is_held_by(peer) {
             confirmation.holders.push(peer.clone());
             if confirmation.holders.len() == confirmation.count {
-                self.outputs.push(super::Output::Confirmed);
+                self.outputs.push(super::Output::Confirmed { ticket });
             }
         }
     }

@@ -2,13 +2,15 @@
 //!
 //! They are read field by field, so that decoding stops at the first invalid entry.
 
+use alloc::borrow::ToOwned;
+use alloc::string::String;
+use alloc::vec::Vec;
+
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, skip_field};
 
 use super::entry::SharedEntry;
-use super::table::BUCKETS;
-
-/// The beginning of each of the map's messages. No text begins like this.
-pub(crate) const TAG: &[u8] = b"\xfftidings.shared\x01";
+use super::view::BUCKETS;
+use crate::basics::map_names::TAG;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Kind {

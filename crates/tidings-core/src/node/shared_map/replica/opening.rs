@@ -1,13 +1,15 @@
 //! Decides when a node has fetched enough for its map to open.
 
-use std::time::Duration;
+use alloc::vec::Vec;
+use core::time::Duration;
 
-use tidings_core::{Instant, NodeId};
-
+use super::entry::SharedEntry;
 use super::participants::{KEEPERS, Participant};
 use super::pulls::Summary;
 use super::wire::{Kind, Message};
 use super::{Output, Replica};
+use crate::basics::id::NodeId;
+use crate::basics::time::Instant;
 
 /// How long a node waits for silent keepers. Giving up at once loses confirmed writes, and never giving up lets one
 /// broken link block a start.
@@ -27,12 +29,12 @@ pub(super) struct Opening {
     source_asked_at: Option<Instant>,
     /// The peers whose whole tables have been merged.
     answers: Vec<(NodeId, Summary)>,
-    has_open_answer: bool,
+    /// Saved entries that may be another cluster's.
+    pub(super) withheld: Vec<SharedEntry>,
 }
 
 impl Opening {
     pub(super) fn note_answer(&mut self, peer: NodeId, summary: Summary) {
-        self.has_open_answer |= summary.is_open;
         self.answers.retain(|(answered, _)| *answered != peer);
         if self.answers.len() == MAX_ANSWERS {
             self.answers.remove(0);
@@ -60,7 +62,8 @@ impl Replica {
     }
 
     /// Returns the keepers that the opening waits for.
-    pub(crate) fn silent_keepers(&self) -> Vec<NodeId> {
+    #[must_use]
+    pub fn silent_keepers(&self) -> Vec<NodeId> {
         let Some(opening) = &self.opening else { return Vec::new() };
         let keepers = self.participants.keepers();
         keepers.iter().filter(|keeper| opening.answer_of(keeper).is_none()).map(|keeper| keeper.id.clone()).collect()
@@ -74,9 +77,9 @@ impl Replica {
         let Some(opening) = &mut self.opening else { return };
         let Some(synced_at) = opening.synced_at else { return };
 
-        let lacks_source = !opening.has_open_answer && self.participants.open().next().is_some();
+        let lacks_source = !self.has_open_answer && self.participants.open().next().is_some();
         // If all open participants have died without an answer, this node may be the one that is cut off.
-        let may_be_cut_off = !opening.has_open_answer && opening.source_asked_at.is_some();
+        let may_be_cut_off = !self.has_open_answer && opening.source_asked_at.is_some();
         let is_complete = silent.is_empty() && !may_be_cut_off;
         if !lacks_source && (is_complete || synced_at + KEEPER_TIMEOUT <= now) {
             return self.open();
@@ -100,6 +103,8 @@ impl Replica {
     /// Opens the map, and offers its table to the keepers that lack some of it.
     fn open(&mut self) {
         let Some(opening) = self.opening.take() else { return };
+        self.restore_if_related(&opening.withheld);
+        self.merge_deferred();
         self.outputs.push(Output::Opened);
 
         for keeper in self.participants.keepers() {

@@ -1,4 +1,4 @@
-//! One participant's part in the shared map, as a state machine without I/O.
+//! One participant's table, and the protocol that keeps it equal to the others'.
 //!
 //! Gossip carries new writes, as keys of their writer. Messages repair the rest: every few seconds a node offers the hash
 //! of its table to a random participant, and the two fetch what differs. A node that learns something in this way offers
@@ -10,30 +10,36 @@ mod copies;
 mod entry;
 mod opening;
 mod participants;
+mod published;
 mod pulls;
 mod slots;
 mod table;
+mod view;
 mod wire;
 
-use std::mem;
-use std::sync::Arc;
-use std::time::Duration;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::mem;
+use core::time::Duration;
 
-use tidings_core::{Instant, NodeId};
-
-use crate::map::error::{SharedError, SharedLimit};
-use crate::map::stats::SharedStats;
+use crate::basics::id::NodeId;
+use crate::basics::time::Instant;
+use crate::node::shared_map::error::{MapError, SharedLimit};
+use crate::node::shared_map::stats::SharedStats;
 use copies::Confirmation;
 use opening::Opening;
 use participants::Participants;
+use published::DeferredValues;
 use pulls::Pull;
 use slots::Slots;
 use table::{Merged, Table};
 use wire::{Kind, Message};
 
 pub use entry::SharedEntry;
-pub(crate) use table::{HARD_CAP_FACTOR, View};
-pub(crate) use wire::TAG;
+pub(super) use slots::REUSE_AFTER;
+pub use table::HARD_CAP_FACTOR;
+pub use view::{SharedChange, View};
 
 /// The time between two offers to a random participant.
 const OFFER_INTERVAL: Duration = Duration::from_secs(5);
@@ -61,7 +67,7 @@ pub enum Output {
     /// Publish that the map is open.
     Opened,
     /// A confirmation has all its copies.
-    Confirmed,
+    Confirmed { ticket: u64 },
 }
 
 /// Offers that are due because others may lack something.
@@ -74,13 +80,16 @@ struct Spreading {
 
 /// A participant's table, and its exchanges with the others.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Replica {
     table: Table,
     participants: Participants,
     slots: Slots,
     /// `None` once the map is open.
     opening: Option<Opening>,
+    /// Whether the whole table of an open participant has been merged.
+    has_open_answer: bool,
+    has_refused_saved: bool,
+    deferred: Option<DeferredValues>,
     pulls: Vec<Pull>,
     /// In order of ticket.
     confirmations: Vec<Confirmation>,
@@ -93,14 +102,17 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// Creates the replica of the node `name` from saved entries.
+    /// Creates the replica of the node `own` from saved entries.
     #[must_use]
-    pub fn new(name: &str, seed: u64, saved: &[SharedEntry]) -> Replica {
+    pub fn new(own: &NodeId, saved: &[SharedEntry]) -> Replica {
         let mut replica = Replica {
             table: Table::default(),
-            participants: Participants::new(name, seed),
+            participants: Participants::new(own),
             slots: Slots::default(),
             opening: Some(Opening::default()),
+            has_open_answer: false,
+            has_refused_saved: false,
+            deferred: None,
             pulls: Vec::new(),
             confirmations: Vec::new(),
             last_ticket: 0,
@@ -121,6 +133,24 @@ impl Replica {
         }
     }
 
+    /// Withholds saved entries until the map is open. Merges them then, if the map is empty or has one of them. Otherwise
+    /// they are taken for another cluster's.
+    pub fn restore_if_related(&mut self, saved: &[SharedEntry]) {
+        if let Some(opening) = &mut self.opening {
+            opening.withheld = saved.to_vec();
+        } else if self.table.is_empty() || saved.iter().any(|entry| self.table.view.get(&entry.key) == Some(entry)) {
+            self.restore(saved);
+        } else {
+            self.has_refused_saved = !saved.is_empty();
+        }
+    }
+
+    /// Returns whether [`restore_if_related`](Replica::restore_if_related) has found its entries unrelated.
+    #[must_use]
+    pub fn has_refused_saved(&self) -> bool {
+        self.has_refused_saved
+    }
+
     /// Writes a value or a deletion. Returns the entry that the table then has: the former one if `stamp` loses.
     pub fn write(
         &mut self,
@@ -129,12 +159,12 @@ impl Replica {
         key: &str,
         value: Option<&str>,
         stamp: Option<u64>,
-    ) -> Result<SharedEntry, SharedError> {
+    ) -> Result<SharedEntry, MapError> {
         if !self.is_open() {
-            return Err(SharedError::NotOpen);
+            return Err(MapError::NotOpen);
         }
         let entry = self.stamped(wall_clock_ms, key, value, stamp).inspect_err(|error| {
-            self.counters.writes_refused += u64::from(matches!(error, SharedError::Limit { .. }));
+            self.counters.writes_refused += u64::from(matches!(error, MapError::Limit { .. }));
         })?;
 
         self.counters.writes += 1;
@@ -145,20 +175,6 @@ impl Replica {
             }
         }
         Ok(self.table.view.get(key).cloned().unwrap_or(entry))
-    }
-
-    /// Merges a write that a member has published.
-    pub fn handle_published(&mut self, text: &str) {
-        let Some(entry) = SharedEntry::from_text(text) else { return };
-        self.merge(&entry);
-
-        if let Some(Spreading { awaited: Some(awaited), .. }) = &mut self.spreading {
-            let hash = entry.hash();
-            awaited.retain(|awaited| *awaited != hash);
-            if awaited.is_empty() {
-                self.spreading = None;
-            }
-        }
     }
 
     /// Handles the body of a direct message that begins with the map's tag.
@@ -214,6 +230,7 @@ impl Replica {
     pub fn handle_timeout(&mut self, now: Instant) {
         self.advance_pulls(now);
         self.advance_opening(now);
+        self.advance_deferred(now);
 
         if self.next_tick <= now {
             self.next_tick = now + TICK;
@@ -241,6 +258,10 @@ impl Replica {
         self.spreading.as_ref().map_or(due, |spreading| due.min(spreading.at))
     }
 
+    pub(super) fn has_outputs(&self) -> bool {
+        !self.outputs.is_empty()
+    }
+
     /// Takes the outputs, oldest first.
     pub fn take_outputs(&mut self) -> Vec<Output> {
         mem::take(&mut self.outputs)
@@ -255,10 +276,24 @@ impl Replica {
     /// Returns all entries in order of key.
     #[must_use]
     pub fn entries(&self) -> Vec<SharedEntry> {
-        self.table.view.sorted(&|_| true)
+        self.table.view.entries()
     }
 
-    pub(crate) fn view(&self) -> &Arc<View> {
+    /// Returns whether the map is empty without any open participant having said so.
+    #[must_use]
+    pub fn is_new(&self) -> bool {
+        self.table.is_empty() && !self.has_open_answer
+    }
+
+    /// Returns the stamps and keys of the kept deletions, in ascending order.
+    #[must_use]
+    pub fn deletions(&self) -> &[(u64, Arc<str>)] {
+        &self.table.deletions
+    }
+
+    /// Returns the present entries.
+    #[must_use]
+    pub fn view(&self) -> &Arc<View> {
         &self.table.view
     }
 
@@ -281,7 +316,7 @@ impl Replica {
         key: &str,
         value: Option<&str>,
         stamp: Option<u64>,
-    ) -> Result<SharedEntry, SharedError> {
+    ) -> Result<SharedEntry, MapError> {
         entry::check_lengths(key, value)?;
         SharedLimit::Stamp.check(stamp.unwrap_or(0))?;
 

@@ -1,11 +1,13 @@
 //! Fetches what peers' tables have and this one lacks, and serves their fetches.
 
-use std::time::Duration;
-
-use tidings_core::{Instant, NodeId};
+use alloc::borrow::ToOwned;
+use alloc::string::String;
+use core::time::Duration;
 
 use super::Replica;
 use super::wire::{Kind, Message, encoded_len};
+use crate::basics::id::NodeId;
+use crate::basics::time::Instant;
 
 /// The most bytes of entries in a page. The longest entry fits.
 pub(super) const PAGE_BYTES: usize = 20_000;
@@ -152,6 +154,7 @@ impl Replica {
         if tells_back && summary.hash != self.table.hash {
             self.send(&peer, Message::new(Kind::Tell));
         }
+        self.has_open_answer |= summary.is_open;
         if let Some(opening) = &mut self.opening {
             opening.note_answer(peer, summary);
         }

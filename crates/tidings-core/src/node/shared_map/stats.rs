@@ -1,6 +1,6 @@
 //! The sizes and counters of the shared map.
 
-/// The present size of a [`SharedMap`](crate::SharedMap), and its counters since the node started.
+/// The present size of a shared map, and its counters since the node started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default))]
 #[non_exhaustive]
@@ -23,7 +23,7 @@ pub struct SharedStats {
     pub entries_refused: u64,
     /// Malformed messages to the map.
     pub messages_rejected: u64,
-    /// The application's messages that were dropped to let the map's pass, because the inbox was full.
+    /// Always 0: the map's messages pass a full inbox without displacing any.
     pub messages_dropped: u64,
     /// The bytes of the messages that the map has sent.
     pub bytes_sent: u64,

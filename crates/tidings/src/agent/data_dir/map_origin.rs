@@ -1,0 +1,98 @@
+//! Keeps a host that moves from bringing its shared keys into another cluster with the same id.
+//!
+//! After a start with new seeds, the stored keys are *unverified*, and the map withholds them. A file records that, since
+//! the seeds are no longer new at the next start. Keys that the map then refuses are set aside as *foreign*.
+
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
+use std::{fs, io};
+
+use tidings_http::internal::Warning;
+use tracing::warn;
+
+use super::map_file::{MapFile, SHARED};
+use super::{DataError, database};
+use crate::agent::writer::lock;
+
+const UNVERIFIED: &str = "shared.sqlite.unverified";
+/// A number follows, so that a second move overwrites nothing.
+const FOREIGN: &str = "shared.sqlite.foreign-";
+
+const ADVICE: &str = "To merge them into this cluster's, stop the agent, rename that file to shared.sqlite, and start it. \
+                      Otherwise, remove the file and restart the agent.";
+
+pub(super) struct MapOrigin {
+    directory: PathBuf,
+    is_unverified: AtomicBool,
+    /// The name of a file with foreign keys, and since when it is known.
+    foreign: Mutex<Option<(String, Instant)>>,
+}
+
+impl MapOrigin {
+    pub(super) fn read(directory: &Path) -> MapOrigin {
+        let files = fs::read_dir(directory).into_iter().flatten().flatten();
+        let names = files.filter_map(|file| file.file_name().into_string().ok());
+        let foreign =
+            names.filter(|name| name.strip_prefix(FOREIGN).is_some_and(|number| number.parse::<u64>().is_ok())).max();
+
+        MapOrigin {
+            directory: directory.to_owned(),
+            is_unverified: directory.join(UNVERIFIED).exists().into(),
+            foreign: foreign.map(|name| (name, Instant::now())).into(),
+        }
+    }
+
+    pub(super) fn is_unverified(&self) -> bool {
+        self.is_unverified.load(Ordering::SeqCst)
+    }
+
+    /// Records that the stored keys, if there are any, may be another cluster's.
+    pub(super) fn mark_unverified(&self) {
+        if matches!(database::exists(&self.directory.join(SHARED)), Ok(false)) {
+            return;
+        }
+
+        self.is_unverified.store(true, Ordering::SeqCst);
+        if let Err(error) = database::create_empty(&self.directory.join(UNVERIFIED)) {
+            warn!(%error, "cannot create {UNVERIFIED}; if this host has changed clusters, remove {SHARED} before its next start");
+        }
+    }
+
+    /// Records that the file holds the keys of the present cluster.
+    pub(super) fn mark_verified(&self) -> io::Result<()> {
+        let path = self.directory.join(UNVERIFIED);
+        if self.is_unverified() && database::exists(&path)? {
+            fs::remove_file(path)?;
+            database::sync_directory(&self.directory)?;
+        }
+        self.is_unverified.store(false, Ordering::SeqCst);
+        Ok(())
+    }
+
+    /// Copies the stored keys to a new file.
+    pub(super) fn set_aside(&self, file: &MapFile) -> Result<(), DataError> {
+        let mut number = 1_u64;
+        while database::exists(&self.directory.join(format!("{FOREIGN}{number}")))? {
+            number += 1;
+        }
+
+        let name = format!("{FOREIGN}{number}");
+        file.copy_to(&std::path::absolute(self.directory.join(&name))?)?;
+        database::sync_directory(&self.directory)?;
+
+        warn!("{}. {ADVICE}", describe(&name));
+        *lock(&self.foreign) = Some((name, Instant::now()));
+        Ok(())
+    }
+
+    pub(super) fn warning(&self) -> Option<Warning> {
+        let (name, since) = lock(&self.foreign).clone()?;
+        Some(Warning::new("shared-foreign", describe(&name), since.elapsed(), ADVICE))
+    }
+}
+
+fn describe(name: &str) -> String {
+    format!("the stored shared keys seem to be another cluster's, and were set aside as {name} in data_dir")
+}

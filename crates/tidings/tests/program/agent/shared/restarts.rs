@@ -1,0 +1,122 @@
+//! Tests of stored shared keys that meet another cluster, or none, and of what the operator is told.
+#![cfg(feature = "data-dir")]
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::Path;
+
+use rustix::process::Signal;
+use serde_json::json;
+
+use crate::agent::Agent;
+use crate::agent::data_dir::Directory;
+use crate::support::{Running, eventually, field, run};
+
+fn leave(mut agent: Agent) {
+    agent.process.signal(Signal::TERM);
+    agent.process.wait();
+}
+
+fn join(directory: &Directory, seed: &Agent, more: &[&str]) -> Agent {
+    directory.agent(&[&["--seed", field(&seed.ready, "address")], more].concat()).opened()
+}
+
+/// Returns the directory of an agent that has set `flag`, deleted `limit`, and left its cluster.
+fn used_in_staging() -> Directory {
+    let staging = Agent::sharing("staging", &[]);
+    let directory = Directory::new();
+    let agent = join(&directory, &staging, &["--shared"]);
+    agent.share("flag", "staging");
+    agent.unshare("limit");
+    leave(agent);
+    directory
+}
+
+#[test]
+fn moved_host_sets_its_keys_aside_until_the_operator_merges_them() {
+    let production = Agent::sharing("production", &[]);
+    production.share("flag", "production");
+    production.share("limit", "7");
+    let directory = used_in_staging();
+
+    // After this run, the seeds are no longer new.
+    leave(join(&directory, &production, &[]));
+    for _ in 0..2 {
+        let moved = join(&directory, &production, &["--shared"]);
+        assert_eq!(moved.shared(), json!({"flag": "production", "limit": "7"}));
+        assert!(eventually("the notice", || moved.notice("shared-foreign")).contains("shared.sqlite.foreign-1"));
+        // The answer shows that the file has been replaced.
+        moved.share("limit", "7");
+        leave(moved);
+    }
+    assert_eq!(production.shared()["flag"], "production");
+
+    let folder = Path::new(directory.path());
+    fs::rename(folder.join("shared.sqlite.foreign-1"), folder.join("shared.sqlite")).unwrap();
+    let merged = join(&directory, &production, &["--shared"]);
+    eventually("the merge", || (production.shared()["flag"] == "staging").then_some(()));
+    assert_eq!(merged.notice("shared-foreign"), None);
+}
+
+#[test]
+fn cluster_with_new_seeds_keeps_its_keys() {
+    let seed = Agent::sharing("seed", &[]);
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let directory = used_in_staging();
+
+    // A run that never opens its map must leave the file alone.
+    leave(directory.agent(&["--shared", "--seed", &silent.local_addr().unwrap().to_string()]));
+    let mut agent = join(&directory, &seed, &["--shared"]);
+    assert_eq!((agent.shared(), agent.notice("shared-foreign")), (json!({"flag": "staging"}), None));
+
+    seed.process.logs("begins an empty shared map");
+    agent.process.logs("the shared map is open");
+    assert!(!agent.process.log().contains("begins an empty shared map"));
+}
+
+#[test]
+fn stale_reads_answer_from_the_disk_while_the_seeds_are_away() {
+    let directory = Directory::new();
+    let read = |agent: &Agent, verb| run(&["shared", verb, "flag", "--stale", "--api", &agent.http()]);
+    let agent = directory.agent(&["--shared"]).opened();
+    agent.share("flag", "on");
+    assert_eq!(read(&agent, "get").2, "");
+    drop(agent);
+
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let agent = directory.agent(&["--shared", "--seed", &silent.local_addr().unwrap().to_string()]);
+    agent.call("GET", "/v1/shared/flag?stale=false", b"").is_problem(503, "not-ready", "not open");
+    agent.call("GET", "/v1/shared/other?stale", b"").is_problem(404, "unknown-shared-key", "stale copy");
+    for verb in ["get", "list"] {
+        let (code, out, err) = read(&agent, verb);
+        assert!(code == Some(0) && out.contains("on") && err.contains("stale"), "{out}{err}");
+    }
+}
+
+/// `tests/data-dirs/README.md` says how the sample was made.
+#[test]
+fn stored_deletions_from_the_future_raise_a_notice_and_no_stamp() {
+    let directory = Directory::from_sample("1-future-deletions");
+    let agent = directory.agent(&["--shared", "--cluster-id", "future-deletions"]).opened();
+    let deletion = agent.call("DELETE", "/v1/shared/flag", b"").json["stamp"].as_u64().unwrap();
+    assert!(deletion < 1_800_000_000_000_000, "{deletion}");
+    assert!(eventually("the notice", || agent.notice("shared-future-deletion")).contains("position"));
+    eventually("the deletion's age", || {
+        (agent.metric("tidings_shared_oldest_deletion_age_seconds") > 0.0).then_some(())
+    });
+}
+
+#[test]
+fn people_read_what_happened_to_a_shared_key() {
+    let agent = Agent::sharing("one", &[]);
+    agent.share("flags/cut", "on");
+    let delete = |key| run(&["shared", "delete", key, "--api", &agent.http()]);
+    let told = ["flags/cut", "flags/cat"].map(delete).map(|(code, out, _)| (code, out.contains("no such key")));
+    assert_eq!(told, [(Some(0), false), (Some(0), true)]);
+
+    let mut watch = Running::start(&["watch", "--since", "1h", "--api", &agent.http()]);
+    for change in ["one set flags/cut = on", "one deleted flags/cut"] {
+        let line = watch.line("a shared write", |line| line.contains("flags/cut"));
+        assert!(line.ends_with(change), "{line}");
+    }
+}

@@ -12,6 +12,7 @@ mod history;
 mod members_files;
 mod operator;
 mod readers;
+pub mod routing;
 mod settings;
 mod shared_map;
 mod writes;

@@ -1,10 +1,11 @@
 //! The command `users`: checks the guarantees on many seeds in parallel.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use tidings_sim::users::routing::{self, Score};
 use tidings_sim::{parse_duration, users};
 
 use crate::pool::Pool;
@@ -35,19 +36,29 @@ pub(crate) struct UsersArgs {
     /// Continue after a seed fails.
     #[arg(long)]
     keep_going: bool,
+
+    /// Instead, score the lists of groups against the services that really run.
+    #[arg(long, conflicts_with = "keep_going")]
+    routing: bool,
 }
 
 pub(crate) fn run(args: &UsersArgs) -> ExitCode {
     let first = args.replay.unwrap_or(args.from);
     let count = if args.replay.is_some() { 1 } else { args.seeds };
     let pool = Pool::new(count, args.jobs, args.run_for);
+    let seeds = first..=first.saturating_add(count - 1);
+    if args.routing {
+        score_routing(&pool, seeds, args.replay.is_some());
+        return ExitCode::SUCCESS;
+    }
+
     let began = Instant::now();
     let mut runs = 0;
     let mut simulated = Duration::ZERO;
     let mut failed = 0;
 
     pool.run(
-        first..=first.saturating_add(count - 1),
+        seeds,
         |seed| (seed, users::run(seed, args.replay.is_some())),
         |(seed, outcome)| {
             runs += 1;
@@ -73,6 +84,23 @@ pub(crate) fn run(args: &UsersArgs) -> ExitCode {
         simulated.as_secs_f64() / 3600.0,
     );
     if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+fn score_routing(pool: &Pool, seeds: RangeInclusive<u64>, is_traced: bool) {
+    let [mut plain, mut holding] = [Score::default(); 2];
+    pool.run(seeds, routing::run, |outcome| {
+        if is_traced {
+            pool.bar.suspend(|| say!("{}", outcome.trace.join("\n")));
+        }
+        plain += outcome.plain;
+        holding += outcome.holding;
+        ControlFlow::Continue(())
+    });
+
+    for (title, score) in [("without a hold", plain), ("with a hold", holding)] {
+        let [failed, unlisted] = [score.failed(), score.unlisted()].map(|share| 100.0 * share);
+        say!("{title}: {failed:.2} % of the requests failed, {unlisted:.2} % of the capacity was unlisted");
+    }
 }
 
 fn print_failure(seed: u64, outcome: &users::Outcome) {

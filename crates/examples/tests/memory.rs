@@ -50,6 +50,23 @@ async fn crash_is_detected_as_a_kill_and_no_timer_is_late() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn paused_clock_waits_for_a_slow_condition() {
+    let network = MemoryNetwork::new();
+    let a = Cluster::builder("a").network(network.host("a")).start().await.unwrap();
+    let group = a.group(|_| {
+        std::thread::sleep(Duration::from_millis(150));
+        true
+    });
+
+    let b = Cluster::builder("b").network(network.host("b")).seed(a.local_addr()).start().await.unwrap();
+    sleep(Duration::from_secs(2)).await;
+    assert_eq!(group.load().len(), 2);
+    b.leave().await;
+    sleep(Duration::from_millis(10)).await;
+    assert_eq!(group.load().len(), 1);
+}
+
 #[test]
 #[should_panic(expected = "has no host \"typo\"")]
 fn unknown_host_fails_the_test() {

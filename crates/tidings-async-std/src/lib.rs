@@ -47,7 +47,7 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Instant;
 
 use async_io::Async;
-use async_std::net::{TcpListener, TcpStream, ToSocketAddrs};
+use async_std::net::{TcpListener, TcpStream};
 use async_std::task;
 use tidings_driver::{DatagramSocket, Runtime};
 
@@ -170,7 +170,7 @@ impl Runtime for AsyncStd {
     }
 
     async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-        Ok((host, port).to_socket_addrs().await?.collect())
+        tidings_driver::resolve::<Self>(host, port).await
     }
 
     async fn resolve_ipv4(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {

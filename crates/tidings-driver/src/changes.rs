@@ -220,6 +220,7 @@ impl Stream for Changes {
     type Item = Change;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Change>> {
+        self.selector.warn_if_keys_are_missing(&self.shared.span);
         if let Some(change) = self.next_of_batch() {
             return Poll::Ready(Some(change));
         }

@@ -72,6 +72,9 @@ struct Handle {
 
 impl Drop for Handle {
     fn drop(&mut self) {
+        if !self.shared.stopping.is_raised() {
+            self.shared.groups.abandon();
+        }
         self.shared.orphaned.raise();
         self.shared.stopping.raise();
         self.shared.cancelled.raise();
@@ -404,7 +407,7 @@ impl<R: Runtime> Cluster<R> {
     /// The ended members that any group or stream of changes on this node [holds](Group::hold), in order of name.
     #[must_use]
     pub fn held_members(&self) -> Vec<NodeId> {
-        self.shared().groups.held().into_iter().collect()
+        self.shared().groups.held().unwrap_or_default().into_iter().collect()
     }
 
     /// Returns a stream of the live members that are added, updated and removed, among those for which `condition`

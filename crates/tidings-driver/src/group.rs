@@ -1,7 +1,7 @@
 //! A list of members that the node keeps current, and that any thread reads without a lock.
 
-pub(crate) mod attendance;
 mod backends;
+pub(crate) mod history;
 mod hold;
 mod list;
 pub(crate) mod selector;
@@ -23,15 +23,20 @@ use crate::node::Shared;
 /// The live members that satisfy a condition, kept current; see [`Cluster::group`](crate::Cluster::group).
 ///
 /// Create a group once, and call [`load`](Group::load) for each request. Clones share one list. A group does not keep
-/// the node running, and keeps its last list when the node stops.
+/// the node running, and keeps its last list when the node stops. If that is because the last `Cluster` was dropped, the
+/// next `load` logs a warning.
 ///
 /// Creating a group reads all members. So does each method that sets an option, because it returns a new group and
 /// leaves earlier clones as they are.
 ///
 /// # The condition
 ///
-/// The condition runs when a member's keys or liveness change, but not merely because time passes. It runs on any
-/// thread, with the node unlocked, so it may call `load` or use a handle.
+/// The condition runs when a member's keys or liveness change. If it reads anything else, such as the time or the shared
+/// map, call [`refresh`](Group::refresh) when that changes. The keys that carry writes of the shared map count only if
+/// the group chooses them.
+///
+/// It runs on any thread, with the node unlocked, so it may call `load` or use a handle. `load` may run it too, so never
+/// call `load` under a lock that the condition takes.
 ///
 /// A slow condition delays the node's groups, but not its
 /// gossip. If it panics, the group leaves that member out until its next change.
@@ -59,6 +64,8 @@ impl Group {
 
     /// Declares that the condition reads only the chosen [`keys`](Group::keys). A write of another key then costs the
     /// group nothing. Without this call, it runs the condition once.
+    ///
+    /// Without chosen keys, the first `load` logs a warning. If the condition reads none, say so with `keys([""; 0])`.
     pub fn ignore_other_keys(self) -> Group {
         self.with(Selector::ignore_other_keys)
     }
@@ -71,11 +78,11 @@ impl Group {
     /// |---|---|
     /// | a member stops satisfying the condition | loses it at once, even if it is the last. That starts no hold |
     /// | a member dies or leaves, and another answers | loses it, as without this option |
-    /// | a member dies while this node is [isolated](tidings_core::EventKind::Isolated) | keeps it until another member has answered |
-    /// | the last live member besides this node ends | keeps it, and regains those that ended up to a minute before, unless a new name has joined since. If this node is in the group, at least two must have ended |
+    /// | the last live member ends | keeps it, and regains those that ended up to a minute before. Those that another member outlived by 5 s come back only if none returns within 10 s |
+    /// | this node is [isolated](tidings_core::EventKind::Isolated), or has lost all other hosts | keeps the dead of other hosts until a member there answers. That takes at least two members on other hosts |
     /// | held members return | keeps the others for 60 s after the latest restart, or 15 s if the same process answers again |
-    /// | a member with a new name joins the group | is the plain list again |
-    /// | a held member is [forgotten](crate::Cluster::forget), also after its grace period | loses it |
+    /// | a member joins the group | is the plain list again |
+    /// | a held member is [forgotten](crate::Cluster::forget), or another member takes its gossip address | loses it |
     ///
     /// The list may dip for a few seconds while the node finds out. A sole member is held even if it was killed, so
     /// withdraw a service's key before you retire it. Choose a `limit` within which its address is not reused.
@@ -85,7 +92,7 @@ impl Group {
     ///
     /// A group that is created during a hold has the same list. It infers earlier withdrawals from its chosen
     /// [`keys`](Group::keys), if they were deleted or added. Otherwise it may hold a member that ended before the last
-    /// one withdrew.
+    /// one withdrew. It takes each member to have been in the group since it joined the cluster.
     pub fn hold(self, limit: Duration) -> Group {
         self.with(|selector| selector.hold = limit)
     }
@@ -105,6 +112,12 @@ impl Group {
     #[inline]
     pub fn load(&self) -> MemberList {
         self.0.load()
+    }
+
+    /// Lets the node run the condition again for all members. Call this when something else that the condition reads
+    /// has changed. It does not wait: if the list differs, [`changed`](Group::changed) returns the new one.
+    pub fn refresh(&self) {
+        self.0.observer.mark_everyone();
     }
 
     /// Waits until the group has a newer list than `seen`, and returns it. Returns `None` once the node has stopped.

@@ -65,9 +65,11 @@ pub use map::{SharedChanges, SharedError, SharedMap};
 #[doc(hidden)]
 pub use notices::{Notice, Topic};
 #[doc(hidden)]
+pub use runtime::blocking::pooled;
+#[doc(hidden)]
 pub use runtime::flaws::AddressFlaw;
 #[doc(hidden)]
-pub use runtime::host::{begin_connect, resolve_ipv4};
+pub use runtime::host::{begin_connect, resolve, resolve_ipv4};
 pub use runtime::{DatagramSocket, Runtime, Sleep};
 pub use seeds::{Seed, SeedState};
 pub use stats::history::{Direction, ExchangeOutcome, RecentExchange};

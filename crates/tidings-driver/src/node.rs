@@ -28,7 +28,7 @@ use crate::exchange::control::Control;
 use crate::exchange::kept::Leases;
 use crate::exchange::log_limiter::LogLimiter;
 use crate::exchange::unconnected::Unconnected;
-use crate::group::attendance::Attendance;
+use crate::group::history::LivenessHistory;
 use crate::group::task::Groups;
 use crate::map::participation::Participation;
 use crate::names::Names;
@@ -135,7 +135,7 @@ struct Core {
     event_room: Option<EventRoom>,
     /// The sequence number of the last published event.
     last_event: u64,
-    attendance: Attendance,
+    liveness: LivenessHistory,
 }
 
 impl Core {
@@ -235,7 +235,7 @@ impl Shared {
                 sending: true,
                 event_room: None,
                 last_event: 0,
-                attendance: Attendance::new(settings.remembered),
+                liveness: LivenessHistory::new(settings.remembered),
             }),
         }
     }
@@ -248,9 +248,9 @@ impl Shared {
     }
 
     /// Like [`read`](Shared::read), with the members' past.
-    pub(crate) fn read_attendance<T>(&self, look: impl FnOnce(&Node, &Attendance, tidings_core::Instant) -> T) -> T {
+    pub(crate) fn read_liveness<T>(&self, look: impl FnOnce(&Node, &LivenessHistory, tidings_core::Instant) -> T) -> T {
         let core = self.lock();
-        look(&core.node, &core.attendance, self.clock.now())
+        look(&core.node, &core.liveness, self.clock.now())
     }
 
     /// Calls `act` with the locked core, then dispatches the resulting packets, events and responses.
@@ -443,14 +443,17 @@ impl Shared {
         to_log
     }
 
-    /// Updates the attendance and marks stale members after an event.
+    /// Updates the liveness and marks stale members after an event.
     fn follow(&self, core: &mut Core, event: &tidings_core::Event, now: tidings_core::Instant) {
         if event.sequence == core.last_event + 1 {
-            core.attendance.note(&event.kind, &core.node, now);
+            if core.liveness.note(&event.kind, &core.node, now) {
+                // A cut decides which members are held.
+                self.bus.observers.mark_everyone();
+            }
             self.bus.observers.note(&event.kind, core.node.id());
         } else {
             // The core drops events if one input causes more than it queues.
-            core.attendance.catch_up(&core.node, now);
+            core.liveness.catch_up(&core.node, now);
             self.bus.observers.mark_everyone();
         }
         core.last_event = event.sequence;
@@ -553,7 +556,7 @@ pub(crate) struct SharedSettings {
     pub(crate) protection: Protection,
     pub(crate) predicate: Option<LivenessPredicate>,
     pub(crate) event_buffer: usize,
-    /// The number of members remembered from an earlier run.
+    /// The number of members of an earlier run that this one expects to find.
     pub(crate) remembered: usize,
     pub(crate) map: Option<Arc<Participation>>,
     pub(crate) recording: Option<Recording>,

@@ -243,12 +243,14 @@ pub trait Runtime: Send + Sync + 'static {
     }
 
     /// Runs short and frequent `work` that may block its thread, such as the conditions of [groups](crate::Group), on the
-    /// runtime's pool of threads. Default: [`spawn_blocking`](Runtime::spawn_blocking).
+    /// runtime's pool of threads. A thread of the node takes over work that has not begun within 100 ms. Default:
+    /// [`spawn_blocking`](Runtime::spawn_blocking), and the node keeps one thread for its further work.
     ///
     /// # Errors
     ///
     /// Returns the system's error if it cannot create a thread.
     fn spawn_pooled(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+        blocking::LACKS_POOL.set(true);
         Self::spawn_blocking(async { work() })
     }
 

@@ -48,6 +48,11 @@ impl Group {
         }
     }
 
+    fn refresh(&self) -> PyResult<()> {
+        self.0.get()?.group.refresh();
+        Ok(())
+    }
+
     /// Returns a feed that yields the first list after `seen`. A future would run the condition on the gossip thread.
     fn after(&self, seen: &MemberList) -> PyResult<Feed> {
         let Inner { group, zero, background, .. } = self.0.get()?;

@@ -117,6 +117,15 @@ def test_groups_and_changes_hold_when_all_members_have_ended() -> None:
             wait_for(holding, "c")
 
 
+def test_refresh_calls_the_condition_again() -> None:
+    wanted: set[str] = set()
+    with Cluster("one", preset="local") as one:
+        group = one.group(lambda member: member.name in wanted)
+        wanted.add("one")
+        group.refresh()
+        wait_for(group, "one")
+
+
 def test_empty_list_is_inconclusive_after_a_restart_alone(tmp_path: Path) -> None:
     with Cluster("consumer", preset="local", remember_members=tmp_path / "members") as consumer:
         assert not consumer.group(serves, hold=3600).load().is_inconclusive

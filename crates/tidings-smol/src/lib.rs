@@ -43,7 +43,7 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Instant;
 
 use smol::net::{TcpListener, TcpStream};
-use smol::{Async, Timer, net};
+use smol::{Async, Timer};
 use tidings_driver::{DatagramSocket, Runtime};
 
 #[expect(deprecated, reason = "re-exports a deprecated alias")]
@@ -165,7 +165,7 @@ impl Runtime for Smol {
     }
 
     async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-        net::resolve((host, port)).await
+        tidings_driver::resolve::<Self>(host, port).await
     }
 
     async fn resolve_ipv4(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {

@@ -58,7 +58,7 @@ async fn work<R: Runtime>(cluster: Cluster<R>, store: Store) {
     const PAUSE: Duration = Duration::from_secs(1);
     let token = Token { name: cluster.id().name().to_owned(), run: cluster.run() };
     // The group has no hold: the keys of a member that has ended need a new owner.
-    let group = cluster.group(|_| true).ignore_other_keys();
+    let group = cluster.group(|_| true).keys([""; 0]).ignore_other_keys();
 
     while cluster.is_running() {
         let members = group.load();

@@ -177,7 +177,7 @@ impl Runtime for Tokio {
 
     async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         inside_a_runtime()?;
-        Ok(tokio::net::lookup_host((host, port)).await?.collect())
+        tidings_driver::resolve::<Self>(host, port).await
     }
 
     async fn resolve_ipv4(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {

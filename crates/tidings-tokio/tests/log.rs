@@ -325,3 +325,39 @@ fn unresolvable_advertised_name_causes_a_warning() {
     assert!(warning_about(&lines, "eth0").contains("write interface:eth0"));
     assert_eq!(lines.iter().filter(|line| line.contains("WARN")).count(), 2, "{lines:?}");
 }
+
+#[test]
+fn reading_a_group_warns_once_if_its_node_was_dropped() {
+    for (is_shut_down, warnings) in [(true, 0), (false, 1)] {
+        let (log, _guard) = collect_from(tracing::Level::WARN);
+        let mut sim = Sim::new(1);
+        let group = sim.block_on(Duration::from_secs(60), async move {
+            let node = runtime::Cluster::builder("one").start().await.unwrap();
+            let group = node.group(|_| true);
+            if is_shut_down {
+                node.shutdown().await;
+            }
+            group
+        });
+        sim.run_for(Duration::from_secs(1));
+
+        assert_eq!(log.lines(), [""; 0]);
+        assert!(group.load().is_same(&group.load()));
+        assert_eq!(log.lines().iter().filter(|line| line.contains("keep a Cluster")).count(), warnings);
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn ignoring_all_keys_warns_once_unless_it_is_explicit() {
+    let (log, _guard) = collect();
+    let warnings = || log.lines().iter().filter(|line| line.contains("ignore_other_keys")).count();
+    let node = Cluster::builder("one").start().await.unwrap();
+
+    let group = node.group(|_| true).ignore_other_keys();
+    drop([group.clone().keys(["mode"]).load(), group.clone().keys([""; 0]).load()]);
+    assert_eq!(warnings(), 0);
+    drop([group.load(), group.load()]);
+    assert_eq!(warnings(), 1);
+    node.changes(|_| true).ignore_other_keys().next().await;
+    assert_eq!(warnings(), 2);
+}

@@ -102,6 +102,8 @@ impl<R: Runtime> Builder<R> {
     ///   seeds are in a second file, with the suffix `.seeds`.
     /// - A third file, with the suffix `.hosts`, has the last IP addresses of members that advertise host names. So the node
     ///   also rejoins while DNS fails.
+    /// - A fourth, with the suffix `.dead`, names the dead that no group [held](crate::Group::hold). The node does not
+    ///   [wait for them](crate::MemberList::is_inconclusive).
     ///
     /// The file is text and holds up to 128 addresses, of which up to 32 are those of dead members.
     /// It is replaced atomically when members have changed, by

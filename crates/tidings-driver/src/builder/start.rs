@@ -114,7 +114,7 @@ impl<R: Runtime> Builder<R> {
             protection,
             predicate: self.predicate,
             event_buffer: self.event_buffer,
-            remembered: remembered.as_ref().map_or(0, Remembered::count),
+            remembered: remembered.as_ref().map_or(0, Remembered::expected),
             map,
             recording: record.as_ref().map(RecordFile::recording),
         };

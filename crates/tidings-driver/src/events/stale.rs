@@ -12,6 +12,7 @@ use std::task::Waker;
 use tidings_core::{EventKind, Instant, Node, NodeId};
 
 use super::key_index::KeyIndex;
+use crate::map::SharedMap;
 
 /// The most ids that are kept for one observer. Beyond that, the observer looks at all members.
 const MAX_IDS: usize = 1024;
@@ -61,6 +62,16 @@ impl Interest {
     }
 }
 
+/// Returns whether an interest in `prefix` includes `key`. The keys that carry writes of the shared map say nothing
+/// about their member, so an interest in all keys leaves them out.
+pub(crate) fn covers(prefix: &str, key: &str) -> bool {
+    if prefix.is_empty() {
+        key.strip_prefix(SharedMap::WRITE_PREFIX).is_none_or(|slot| slot.parse::<usize>().is_err())
+    } else {
+        key.starts_with(prefix)
+    }
+}
+
 /// An observer's registration. Dropping it ends the tracking.
 pub(crate) struct Observer {
     observers: Observers,
@@ -93,6 +104,15 @@ impl Observer {
             index.rebuild(prefixes, &node.snapshot(now).members, |key| by_key.contains_key(key));
         }
         Some(interest.keys.iter().flat_map(|key| index.publishers(key)).cloned().collect())
+    }
+
+    /// Marks all members as stale, without counting that as a change of this node.
+    pub(crate) fn mark_everyone(&self) {
+        let waker = self.observers.lock().entries.get_mut(&self.number).and_then(|entry| {
+            entry.stale = Stale::Everyone;
+            entry.waker.take()
+        });
+        waker.into_iter().for_each(Waker::wake);
     }
 
     /// Returns how often this node itself has become stale. Takes no lock.
@@ -196,7 +216,7 @@ impl Registry {
                 || interest.keys.iter().any(|key| self.index.contains(id.name(), key))
         };
 
-        let prefixes = self.by_prefix.iter().filter(|(prefix, _)| key.starts_with(prefix.as_str()));
+        let prefixes = self.by_prefix.iter().filter(|(prefix, _)| covers(prefix, key));
         let interested = prefixes.map(|(_, numbers)| numbers).chain(self.by_key.get(&**key)).flatten();
         let mark = |number| self.entries.get_mut(number).filter(|entry| matters(&entry.interest))?.mark(id, is_own);
         interested.filter_map(mark).collect()
@@ -240,16 +260,8 @@ impl Observers {
 
     /// Marks the members that `event` concerns as stale. `own` is this node's id.
     pub(crate) fn note(&self, event: &EventKind, own: &NodeId) {
-        match event {
-            // Isolation decides which members are held.
-            EventKind::Isolated { .. } | EventKind::Reconnected { .. } => {
-                self.mark_everyone();
-            }
-            _ => {
-                let wakers = self.lock().mark(event, own);
-                wakers.into_iter().for_each(Waker::wake);
-            }
-        }
+        let wakers = self.lock().mark(event, own);
+        wakers.into_iter().for_each(Waker::wake);
     }
 
     pub(crate) fn mark_everyone(&self) {

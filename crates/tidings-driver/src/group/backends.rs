@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::{Address, Instant, Liveness, Member};
+use tidings_core::{Address, Instant, Liveness, Member, Node};
 
-use super::hold::{Doubts, Isolation, Past, Situation};
+use super::hold::{Membership, holds};
 use super::selector::{Selector, is_same_process};
 use super::survey::{Sighting, Survey};
 use crate::events::stale::Interest;
@@ -19,37 +19,43 @@ const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 struct Backend {
     /// Its last state that satisfied the condition.
     member: Arc<Member>,
-    past: Past,
+    membership: Membership,
     /// From when it can no longer be held, because it withdrew, was replaced or was forgotten.
     gone: Option<Instant>,
+    /// It has ended, and another member has answered at its address since.
+    is_displaced: bool,
 }
 
 impl Backend {
     /// Returns when the backend ended, if it could be held at `now`.
     fn ended(&self, now: Instant) -> Option<Instant> {
-        if self.gone.is_some_and(|gone| gone <= now) { None } else { self.past.presence.ended() }
+        if self.is_displaced || self.gone.is_some_and(|gone| gone <= now) {
+            None
+        } else {
+            Some(self.membership.timeline.absence()?.since)
+        }
     }
 
     /// Records that the backend's name no longer satisfies the condition.
     fn lose(&mut self, sighting: &Sighting, now: Instant) {
         self.gone = Some(now);
-        let (Some(member), Some(presence)) = (&sighting.member, &sighting.presence) else {
+        let (Some(member), Some(timeline)) = (&sighting.member, &sighting.timeline) else {
             // It was forgotten, perhaps before this group saw its end.
-            self.past.withdrew = Some(now);
+            self.membership.withdrew = self.membership.timeline.absence().is_none().then_some(now);
             return;
         };
-        self.past.presence = presence.clone();
+        self.membership.timeline = timeline.clone();
 
         if is_same_process(&self.member, member) {
-            self.past.withdrew = Some(presence.ended().unwrap_or(now));
+            self.membership.withdrew = Some(timeline.absence().map_or(now, |absence| absence.since));
             return;
         }
 
         // The former process stands in until the keys of the new one have had time to arrive.
         self.gone = Some(now + TIME_FOR_KEYS);
-        match self.past.presence.absences.last_mut() {
-            Some(absence) => absence.returned = None,
-            None => self.past.withdrew = Some(now),
+        self.membership.withdrew = self.gone;
+        if let Some(absence) = self.membership.timeline.absences.last_mut() {
+            absence.returned = None;
         }
         if self.member.is_live() {
             Arc::make_mut(&mut self.member).liveness = Liveness::Dead;
@@ -76,6 +82,10 @@ pub(super) struct Backends {
     by_name: BTreeMap<Arc<str>, Backend>,
     /// Until when this node was in the group itself.
     served_until: Instant,
+    /// The latest sign of life of a backend on another host. It is current only during a cut.
+    last_answer: Instant,
+    /// The group has a list, so it sees for itself when a member joins it.
+    pub(super) has_decided: bool,
     /// The number of questions so far, so that each goes to another backend.
     questions: usize,
 }
@@ -92,17 +102,28 @@ impl Backends {
     /// Records a member's current state, and returns whether that may change the decision.
     pub(super) fn observe(&mut self, selector: &Selector, sighting: &Sighting, now: Instant) -> bool {
         let known = self.by_name.get_mut(&sighting.name).filter(|backend| backend.gone.is_none());
-        let (Some(member), Some(presence)) = (sighting.matching(), &sighting.presence) else {
+        let (Some(member), Some(timeline)) = (sighting.matching(), &sighting.timeline) else {
             let Some(known) = known else { return false };
             known.lose(sighting, now);
             return true;
         };
-        if known.is_some_and(|known| known.past.presence == *presence && !selector.is_updated(&known.member, member)) {
+        if known
+            .is_some_and(|known| known.membership.timeline == *timeline && !selector.is_updated(&known.member, member))
+        {
             return false;
         }
 
-        let past = Past { presence: presence.clone(), withdrew: None };
-        self.by_name.insert(Arc::clone(&sighting.name), Backend { member: Arc::clone(member), past, gone: None });
+        let joined = match self.by_name.get(&sighting.name) {
+            // The keys of a restarted backend may follow it much later.
+            Some(known) if known.gone.is_none() || !known.member.is_live() => known.membership.joined,
+            _ if self.has_decided && member.is_live() => now,
+            _ => timeline.joined,
+        };
+        let membership = Membership { timeline: timeline.clone(), joined: joined.max(timeline.joined), withdrew: None };
+        self.by_name.insert(
+            Arc::clone(&sighting.name),
+            Backend { member: Arc::clone(member), membership, gone: None, is_displaced: false },
+        );
         true
     }
 
@@ -114,53 +135,74 @@ impl Backends {
         let model = Arc::clone(model);
 
         for sighting in survey.others.iter().filter(|sighting| !sighting.is_match) {
-            if let (Some(member), Some(presence)) = (&sighting.member, &sighting.presence)
+            if let (Some(member), Some(timeline)) = (&sighting.member, &sighting.timeline)
                 && let Some(withdrew) = withdrawal(member, &model, ended, chosen)
             {
-                let past = Past { presence: presence.clone(), withdrew: Some(withdrew) };
-                let backend = Backend { member: Arc::clone(member), past, gone: Some(withdrew) };
+                let membership =
+                    Membership { timeline: timeline.clone(), joined: timeline.joined, withdrew: Some(withdrew) };
+                let backend =
+                    Backend { member: Arc::clone(member), membership, gone: Some(withdrew), is_displaced: false };
                 self.by_name.insert(Arc::clone(&sighting.name), backend);
             }
         }
     }
 
+    /// Reads what no event about a backend reports.
+    pub(super) fn read_node(&mut self, node: &Node, now: Instant, is_cut_off: bool) {
+        let last_seen = |member: Member| now - member.silent_for.unwrap_or_default();
+        for (name, Backend { member, membership, is_displaced, .. }) in &mut self.by_name {
+            if let Some(absence) = membership.timeline.absence() {
+                let other = node.member_at(now, member.address()).filter(|it| it.is_live() && *it.name() != **name);
+                *is_displaced |= other.map(last_seen) > Some(absence.last_seen);
+            }
+            if is_cut_off && membership.timeline.is_remote {
+                self.last_answer = self.last_answer.max(node.member(now, name).map_or(Instant::ZERO, last_seen));
+            }
+        }
+    }
+
     /// Decides which backends to hold, each for at most `limit` after its end.
-    pub(super) fn decide(&mut self, limit: Duration, survey: &Survey, isolation: Option<Isolation>) -> Decision {
+    pub(super) fn decide(&mut self, limit: Duration, survey: &Survey) -> Decision {
         let now = survey.now;
         let mut decision = Decision::default();
+        self.has_decided = true;
 
         // A former backend matters only as evidence about endings before it went.
         let first_ending = self.by_name.values().filter_map(|backend| backend.ended(now)).min();
         self.by_name.retain(|_, backend| backend.gone.is_none_or(|gone| first_ending.is_some_and(|at| at <= gone)));
 
-        let pasts: Vec<_> = self.by_name.values().map(|backend| &backend.past).collect();
-        let doubts = Doubts::new(&pasts, Situation { now, served_until: self.served_until, isolation });
-        let mut review_at = doubts.outage_over_at().min(now + REVIEW_INTERVAL);
+        let own = Membership { withdrew: Some(self.served_until), ..Membership::default() };
+        let memberships: Vec<_> = self.by_name.values().map(|backend| &backend.membership).chain([&own]).collect();
+        let holds = holds(&memberships, survey.cut, self.last_answer);
+
+        let mut changes_at = Vec::new();
         let mut needs_answer = false;
-        for backend in self.by_name.values() {
-            let Some(ended) = backend.ended(now).filter(|ended| now < *ended + limit) else { continue };
-            let awaits_answer = backend.member.liveness == Liveness::Dead && doubts.awaits_answer(ended);
-            if awaits_answer || doubts.is_in_outage(ended) {
+        for (position, backend) in self.by_name.values().enumerate() {
+            let (Some(ended), Some(time)) = (backend.ended(now), holds.get(&position)) else { continue };
+            let time = time.start..time.end.min(ended + limit);
+            if time.contains(&now) {
                 decision.held.push(Arc::clone(&backend.member));
-                review_at = review_at.min(ended + limit);
-                needs_answer |= awaits_answer;
+                needs_answer |= ended > self.last_answer;
             }
+            changes_at.extend([time.start, time.end].into_iter().filter(|at| now < *at));
         }
 
-        if needs_answer {
+        if needs_answer && survey.cut.is_some_and(|cut| cut.is_open()) {
             decision.ask = self.next_to_ask();
         }
         // The node's clock starts at zero.
         decision.is_rejoining =
             survey.rejoined.is_some_and(|rejoined| now < (rejoined + TIME_FOR_KEYS).min(Instant::ZERO + limit));
         if decision.is_rejoining || !decision.held.is_empty() {
-            decision.review_at = Some(review_at);
+            changes_at.push(now + REVIEW_INTERVAL);
         }
+        decision.review_at = changes_at.into_iter().min();
         decision
     }
 
     fn next_to_ask(&mut self) -> Option<Address> {
-        let mut live = self.by_name.values().filter(|backend| backend.gone.is_none() && backend.member.is_live());
+        let remote = self.by_name.values().filter(|backend| backend.membership.timeline.is_remote);
+        let mut live = remote.filter(|backend| backend.gone.is_none() && backend.member.is_live());
         self.questions = self.questions.wrapping_add(1);
         let position = self.questions.checked_rem(live.clone().count())?;
         live.nth(position).map(|backend| backend.member.address().clone())

@@ -1,179 +1,167 @@
-//! Decides which ended members a group holds: a pure function of the members' past and the time.
+//! Decides which ended members a group holds: a pure function of the members' past.
 //!
-//! A *backend* is a member of the group other than this node. An *outage* begins when the last live backend ends.
+//! A *backend* is a present or former member of the group. An *outage* begins when the last live backend ends.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use tidings_core::Instant;
 
-use super::attendance::{Presence, Return};
+use super::history::{Absence, Cut, Timeline};
 
 /// Backends that end within this time of each other may have a common cause.
 const COMMON_CAUSE_WINDOW: Duration = Duration::from_secs(60);
+/// An ending is *confirmed* if another backend has outlived it by this time. It was probably a scale-down.
+const CONFIRMED_AFTER: Duration = Duration::from_secs(5);
+/// A shorter outage is a restart of the survivors, and brings no confirmed ending back.
+pub(super) const RESTART_TIME: Duration = Duration::from_secs(10);
 /// How long the others stay held after a backend has restarted. Operators start agents one by one.
 const HOLD_AFTER_RESTART: Duration = Duration::from_secs(60);
 /// How long they stay held after a backend has answered again. With gossip back, all that run answer within seconds.
-const HOLD_AFTER_RECONNECT: Duration = Duration::from_secs(15);
+pub(super) const HOLD_AFTER_RECONNECT: Duration = Duration::from_secs(15);
 
-/// The past of one present or former backend.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) struct Past {
-    pub(super) presence: Presence,
-    /// When it stopped satisfying the condition, if it did so while it was live.
+/// A backend's time in the group.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Membership {
+    pub(super) timeline: Timeline,
+    /// When it began to satisfy the condition.
+    pub(super) joined: Instant,
+    /// When it stopped satisfying it.
     pub(super) withdrew: Option<Instant>,
 }
 
-/// What the decision depends on, besides the backends.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Situation {
-    pub(super) now: Instant,
-    /// Until when this node was a member of the group itself.
-    pub(super) served_until: Instant,
-    /// Set while this node is isolated.
-    pub(super) isolation: Option<Isolation>,
-}
+/// The time in which each ended backend is held, by its position. That time may be over, or still to come.
+pub(super) type Holds = BTreeMap<usize, Range<Instant>>;
 
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Isolation {
-    pub(super) since: Instant,
-    /// The latest sign of life of any backend.
-    pub(super) last_answer: Instant,
-}
+/// Returns the holds of a group. `last_answer` is the latest sign of life of a backend on another host.
+pub(super) fn holds(backends: &[&Membership], cut: Option<Cut>, last_answer: Instant) -> Holds {
+    let mut holds = last_outage(backends.iter().copied().enumerate());
+    let Some(cut) = cut else { return holds };
 
-/// Which endings a group does not believe yet.
-#[derive(Debug)]
-pub(super) struct Doubts {
-    /// When the last new name joined. It has replaced the backends that had ended by then.
-    latest_join: Instant,
-    outage: Option<Outage>,
-    /// Set while this node is isolated, but still lists a backend as live.
-    isolation: Option<Isolation>,
-}
+    // This host's backends answer even while it is cut off, so the others are judged without them.
+    let remote = || backends.iter().copied().enumerate().filter(|(_, backend)| backend.timeline.is_remote);
+    let may_be_cut_off = |absence: &Absence| !absence.has_left && absence.since >= cut.since - COMMON_CAUSE_WINDOW;
+    let present = || remote().filter(|(_, backend)| backend.withdrew.is_none());
 
-#[derive(Clone, Copy, Debug)]
-struct Outage {
-    /// The range of endings that belong to the outage.
-    first: Instant,
-    last: Instant,
-    /// When it is over, once backends return.
-    over: Instant,
+    // With one other backend, a kill and a rejecting firewall look the same, and this host can do without it.
+    if present().filter(|(_, backend)| backend.timeline.absence().is_none_or(may_be_cut_off)).count() < 2 {
+        return holds;
+    }
+
+    let mut remote_outage = last_outage(remote());
+    let is_finding_out = cut.is_open() && present().any(|(_, backend)| backend.timeline.absence().is_none());
+    let last_contact = remote().map(|(_, backend)| backend.joined).fold(last_answer, Instant::max);
+    for (position, backend) in remote() {
+        let Some(death) = backend.timeline.absence().filter(|absence| may_be_cut_off(absence)) else { continue };
+        if is_finding_out && death.since > last_contact {
+            holds.insert(position, death.since..Instant::FAR_FUTURE);
+        } else if let Some(time) = remote_outage.remove(&position) {
+            holds.entry(position).or_insert(time.start..time.end.min(cut.until + HOLD_AFTER_RECONNECT));
+        }
+    }
+    holds
 }
 
 enum Step {
-    Withdrew,
-    Ended { onset: Instant },
-    Returned(Return),
+    Joined,
+    Ended(Absence),
+    Returned { is_restart: bool },
+    Withdrew { was_live: bool },
 }
 
-impl Doubts {
-    pub(super) fn new(backends: &[&Past], situation: Situation) -> Doubts {
-        let latest_join = backends.iter().map(|past| past.presence.joined).max().unwrap_or_default();
+/// Replays the backends' past, and returns the holds of the latest outage.
+fn last_outage<'a>(backends: impl Iterator<Item = (usize, &'a Membership)>) -> Holds {
+    let mut live = 0_usize;
+    let mut last_seen = Instant::ZERO;
+    let mut ended_at = BTreeMap::new();
+    let mut held_from = BTreeMap::new();
+    let mut held_until = Instant::FAR_FUTURE;
 
-        // In a pair, a kill and a rejecting firewall look the same. A node that serves can do without one backend.
-        let needed = |outage: &Outage| if situation.served_until >= outage.last { 2 } else { 1 };
-        let outage = last_outage(backends, latest_join)
-            .filter(|outage| situation.now < outage.over && outage.count_affected(backends) >= needed(outage));
-
-        let has_live = backends.iter().any(|past| past.withdrew.is_none() && past.presence.ended().is_none());
-        Doubts { latest_join, outage, isolation: if has_live { situation.isolation } else { None } }
-    }
-
-    /// Returns whether an ending at this time belongs to an outage that is not over.
-    pub(super) fn is_in_outage(&self, ended: Instant) -> bool {
-        self.outage.is_some_and(|outage| outage.covers(ended))
-    }
-
-    /// Returns when the outage will be over, unless further backends end or return.
-    pub(super) fn outage_over_at(&self) -> Instant {
-        self.outage.map_or(Instant::FAR_FUTURE, |outage| outage.over)
-    }
-
-    /// Returns whether a death at this time waits for an answer from another backend. Without one, this node may be
-    /// cut off and still finding out.
-    pub(super) fn awaits_answer(&self, died: Instant) -> bool {
-        let Some(Isolation { since, last_answer }) = self.isolation else { return false };
-        died > last_answer && died >= self.latest_join.max(since - COMMON_CAUSE_WINDOW)
-    }
-}
-
-impl Outage {
-    fn covers(&self, ended: Instant) -> bool {
-        (self.first..=self.last).contains(&ended)
-    }
-
-    fn count_affected(&self, backends: &[&Past]) -> usize {
-        backends.iter().filter(|past| past.presence.absences.iter().any(|absence| self.covers(absence.since))).count()
-    }
-}
-
-/// Replays the backends' past, and returns the latest outage.
-///
-/// Each backend counts as live before it joined, so a new name cancels all earlier outages.
-fn last_outage(backends: &[&Past], latest_join: Instant) -> Option<Outage> {
-    let mut live = backends.len();
-    let mut outage: Option<Outage> = None;
-
-    for (at, step) in steps(backends) {
-        outage = outage.filter(|outage| at < outage.over);
+    for (at, position, step) in steps(backends) {
+        // Whatever happens in an outage shows that somebody runs, so the holds that have not begun never do.
+        if live == 0 || at >= held_until {
+            held_from.retain(|_, from| *from <= at && at < held_until);
+        }
         match step {
-            Step::Withdrew => live -= 1,
-            Step::Ended { onset } => {
-                live -= 1;
-                if live == 0 {
-                    // A link that flaps continues the outage, or only the backends that got through would be held.
-                    let first = outage.map_or(latest_join.max(onset - COMMON_CAUSE_WINDOW), |old| old.first);
-                    outage = Some(Outage { first, last: at, over: Instant::FAR_FUTURE });
-                }
-            }
-            Step::Returned(Return { is_restart, .. }) => {
+            Step::Joined => {
                 live += 1;
-                if let Some(outage) = &mut outage {
-                    outage.over = at + if is_restart { HOLD_AFTER_RESTART } else { HOLD_AFTER_RECONNECT };
-                }
+                ended_at.clear();
+                held_from.clear();
             }
+            Step::Ended(absence) => {
+                live -= 1;
+                last_seen = last_seen.max(absence.last_seen);
+                ended_at.insert(position, at);
+                if live > 0 {
+                    continue;
+                }
+
+                // Earlier holds go on, or a link that flaps would leave only the backends that got through.
+                ended_at.retain(|_, ended| *ended >= absence.onset - COMMON_CAUSE_WINDOW);
+                for (position, ended) in &ended_at {
+                    let is_confirmed = *ended + CONFIRMED_AFTER <= last_seen;
+                    held_from.entry(*position).or_insert(if is_confirmed { at + RESTART_TIME } else { at });
+                }
+                held_until = Instant::FAR_FUTURE;
+            }
+            Step::Returned { is_restart } => {
+                live += 1;
+                ended_at.remove(&position);
+                held_from.remove(&position);
+                held_until = at + if is_restart { HOLD_AFTER_RESTART } else { HOLD_AFTER_RECONNECT };
+            }
+            Step::Withdrew { was_live } => live -= usize::from(was_live),
         }
     }
-    outage
+    held_from.into_iter().map(|(position, from)| (position, from..held_until)).collect()
 }
 
 /// Returns all that happened to the backends while they were in the group, in order.
-fn steps(backends: &[&Past]) -> Vec<(Instant, Step)> {
+fn steps<'a>(backends: impl Iterator<Item = (usize, &'a Membership)>) -> Vec<(Instant, usize, Step)> {
     let mut steps = Vec::new();
-    for Past { presence, withdrew } in backends {
+    for (position, Membership { timeline, joined, withdrew }) in backends {
+        let mut push = |at: Instant, step| steps.push((at.max(*joined), position, step));
         let until = withdrew.unwrap_or(Instant::FAR_FUTURE);
-        let mut is_live = true;
-        for absence in presence.absences.iter().take_while(|absence| absence.since < until) {
-            steps.push((absence.since, Step::Ended { onset: absence.onset }));
-            let returned = absence.returned.filter(|returned| returned.at <= until);
-            steps.extend(returned.map(|returned| (returned.at, Step::Returned(returned))));
-            is_live = returned.is_some();
+        let mut was_live = true;
+
+        push(*joined, Step::Joined);
+        let absences = timeline.absences.iter().skip_while(|absence| absence.until() <= *joined);
+        for absence in absences.take_while(|absence| absence.since < until) {
+            push(absence.since, Step::Ended(*absence));
+            match absence.returned.filter(|returned| returned.at <= until) {
+                Some(returned) => push(returned.at, Step::Returned { is_restart: returned.is_restart }),
+                None => was_live = false,
+            }
         }
-        if is_live && withdrew.is_some() {
-            steps.push((until, Step::Withdrew));
+        if withdrew.is_some() {
+            push(until, Step::Withdrew { was_live });
         }
     }
 
     // The sort is stable, so each backend's steps stay in order.
-    steps.sort_by_key(|(at, _)| *at);
+    steps.sort_by_key(|(at, ..)| *at);
     steps
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::attendance::Absence;
     use super::*;
 
     #[test]
     fn new_name_ends_the_wait_for_an_answer_even_if_its_sign_of_life_is_older() {
         let at = |seconds| Instant::ZERO + Duration::from_secs(seconds);
-        let backend = |joined, absences| Past { presence: Presence { joined, absences }, withdrew: None };
-        let died = at(84);
-        let dead = backend(at(0), vec![Absence { since: died, onset: died, returned: None }]);
-        let isolation = Some(Isolation { since: at(85), last_answer: at(83) });
-        let situation = Situation { now: at(88), served_until: Instant::ZERO, isolation };
+        let backend = |joined, absences| Membership {
+            timeline: Timeline { joined, absences, is_remote: true },
+            joined,
+            withdrew: None,
+        };
+        let death = Absence { since: at(84), last_seen: at(80), onset: at(84), has_left: false, returned: None };
+        let dead = backend(at(0), vec![death]);
+        let cut = Some(Cut { since: at(85), until: Instant::FAR_FUTURE });
 
-        let awaits_beside = |live: Past| Doubts::new(&[&dead, &live], situation).awaits_answer(died);
-        assert!(awaits_beside(backend(at(0), Vec::new())));
-        assert!(!awaits_beside(backend(at(87), Vec::new())));
+        let is_held_beside = |live: Membership| holds(&[&dead, &live], cut, at(83)).contains_key(&0);
+        assert!(is_held_beside(backend(at(0), Vec::new())));
+        assert!(!is_held_beside(backend(at(87), Vec::new())));
     }
 }

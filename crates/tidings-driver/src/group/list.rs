@@ -97,6 +97,7 @@ impl MemberList {
     ///
     /// That is so for a group that [holds](crate::Group::hold), until 3 s after the node has reached half of its
     /// [remembered members](crate::Builder::remember_members), and at most for the hold's time after its start.
+    /// Members that were dead before the restart count only if they were held.
     #[must_use]
     pub fn is_inconclusive(&self) -> bool {
         self.0.is_rejoining && self.is_empty()

@@ -1,27 +1,35 @@
 //! The user's choice of members and keys, for a group or a stream of changes.
 
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use tidings_core::{Member, NodeState};
+use tracing::{Span, warn};
 
-use crate::events::stale::Interest;
+use crate::events::stale::{Interest, covers};
 
 /// A condition on members, with its options.
 #[derive(Clone)]
 pub(crate) struct Selector {
     pub(crate) condition: Arc<dyn Fn(&Member) -> bool + Send + Sync>,
-    /// The keys whose changes count as updates. `None` means all.
+    /// The keys whose changes count as updates. `None` means all, or none if other keys are ignored.
     pub(crate) chosen: Option<Interest>,
     /// The condition reads only the chosen keys.
     ignores_other_keys: bool,
     /// How long an ended member may be held. Zero holds none.
     pub(crate) hold: Duration,
+    warning: Arc<Once>,
 }
 
 impl Selector {
     pub(crate) fn new(condition: impl Fn(&Member) -> bool + Send + Sync + 'static) -> Selector {
-        Selector { condition: Arc::new(condition), chosen: None, ignores_other_keys: false, hold: Duration::ZERO }
+        Selector {
+            condition: Arc::new(condition),
+            chosen: None,
+            ignores_other_keys: false,
+            hold: Duration::ZERO,
+            warning: Arc::new(Once::new()),
+        }
     }
 
     pub(crate) fn add_keys(&mut self, keys: impl IntoIterator<Item = impl Into<String>>) {
@@ -33,16 +41,26 @@ impl Selector {
     }
 
     pub(crate) fn ignore_other_keys(&mut self) {
-        self.chosen.get_or_insert_default();
         self.ignores_other_keys = true;
+    }
+
+    /// Options come in any order, so only a reader can tell that no keys will be chosen.
+    #[inline]
+    pub(crate) fn warn_if_keys_are_missing(&self, span: &Span) {
+        const TEXT: &str = "ignore_other_keys without keys ignores every write, even a drain; choose the keys that the \
+                            condition reads, or an empty list if it reads none";
+        if self.ignores_other_keys && self.chosen.is_none() {
+            self.warning.call_once(|| warn!(parent: span, "{TEXT}"));
+        }
     }
 
     /// Returns the keys after whose change the condition must run again.
     pub(crate) fn interest(&self) -> Interest {
-        match &self.chosen {
-            Some(chosen) if self.ignores_other_keys => chosen.clone(),
-            _ => Interest::all_keys(),
+        let mut interest = self.chosen.clone().unwrap_or_default();
+        if !self.ignores_other_keys {
+            interest.prefixes.extend(Interest::all_keys().prefixes);
         }
+        interest
     }
 
     /// Returns whether a member's id or a chosen key differs between two of its states.
@@ -55,13 +73,15 @@ impl Selector {
         }
 
         let differ_under = |prefix: &str| values(&old.state, prefix).ne(values(&new.state, prefix));
-        let Some(Interest { keys, prefixes, .. }) = &self.chosen else { return differ_under("") };
+        let Some(Interest { keys, prefixes, .. }) = &self.chosen else {
+            return !self.ignores_other_keys && differ_under("");
+        };
         keys.iter().any(|key| old.get(key) != new.get(key)) || prefixes.iter().any(|prefix| differ_under(prefix))
     }
 }
 
 fn values<'a>(state: &'a NodeState, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a Arc<str>)> {
-    state.iter_prefix(prefix).map(|(key, held)| (key, &held.value))
+    state.iter_prefix(prefix).filter(move |(key, _)| covers(prefix, key)).map(|(key, held)| (key, &held.value))
 }
 
 /// Returns whether two states belong to the same process. Compares runs, because a move changes the id and a restart

@@ -5,7 +5,7 @@ use std::task::Waker;
 
 use tidings_core::{Instant, Member, Node};
 
-use super::attendance::{Attendance, Presence};
+use super::history::{Cut, LivenessHistory, Timeline};
 use crate::events::stale::{Observer, Stale};
 
 /// The current state of one name.
@@ -14,14 +14,14 @@ pub(super) struct Sighting {
     /// `None` if the member is forgotten.
     pub(super) member: Option<Arc<Member>>,
     /// `None` for this node, and for a member that was never live here.
-    pub(super) presence: Option<Presence>,
+    pub(super) timeline: Option<Timeline>,
     /// Whether the member satisfies the condition. It is set once the node is unlocked.
     pub(super) is_match: bool,
 }
 
 impl Sighting {
     pub(super) fn new(name: Arc<str>, member: Option<Member>) -> Sighting {
-        Sighting { name, member: member.map(Arc::new), presence: None, is_match: false }
+        Sighting { name, member: member.map(Arc::new), timeline: None, is_match: false }
     }
 
     /// Returns the member, if it satisfies the condition.
@@ -37,7 +37,7 @@ pub(super) struct Survey {
     pub(super) others: Vec<Sighting>,
     /// A member that is missing from `others` is forgotten, or never had the group's indexed key.
     pub(super) is_complete: bool,
-    pub(super) isolated_since: Option<Instant>,
+    pub(super) cut: Option<Cut>,
     /// When this node reached half of the members that it remembered at its start, or the far future. `None` if it
     /// remembered none.
     pub(super) rejoined: Option<Instant>,
@@ -46,7 +46,7 @@ pub(super) struct Survey {
 impl Survey {
     pub(super) fn new(
         node: &Node,
-        attendance: &Attendance,
+        liveness: &LivenessHistory,
         now: Instant,
         observer: &Observer,
         waker: &Waker,
@@ -68,15 +68,15 @@ impl Survey {
         let own_name = node.id().name();
         others.retain(|sighting| *sighting.name != *own_name);
         for sighting in &mut others {
-            sighting.presence = attendance.of(&sighting.name).cloned();
+            sighting.timeline = liveness.of(&sighting.name).cloned();
         }
 
         Survey {
             now,
             others,
             is_complete: !matches!(stale, Stale::Members(_)),
-            isolated_since: attendance.isolated_since,
-            rejoined: (attendance.remembered > 0).then(|| attendance.rejoined.unwrap_or(Instant::FAR_FUTURE)),
+            cut: liveness.cut(now),
+            rejoined: (liveness.remembered > 0).then(|| liveness.rejoined.unwrap_or(Instant::FAR_FUTURE)),
         }
     }
 

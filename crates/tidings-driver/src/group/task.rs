@@ -4,18 +4,27 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::Wake;
+use std::time::Duration;
 
 use event_listener::Event;
 use futures_lite::future::yield_now;
-use tidings_core::NodeId;
-use tracing::{info, warn};
+use tidings_core::{Instant, NodeId};
+use tracing::{Span, info, warn};
 
 use super::tracker::Tracker;
 use crate::node::Shared;
+use crate::notices::Topic;
 use crate::runtime::Runtime;
-use crate::runtime::blocking::pooled;
+use crate::runtime::blocking::Worker;
 use crate::runtime::deadline::by;
 use crate::runtime::signal::Signal;
+
+const MEMBERS_MISSING: Topic = Topic {
+    code: "members-missing",
+    advice: "restore gossip to this node; if those members are gone for good, stop it, and delete its members file",
+};
+/// How long a restarted node may look for its members before that is worth a notice.
+const TIME_TO_REJOIN: Duration = Duration::from_secs(10);
 
 /// All groups of one node.
 #[derive(Default)]
@@ -24,6 +33,8 @@ pub(crate) struct Groups {
     /// Raised at the end of the next pass over the groups, if anybody waits for that.
     next_pass: Mutex<Option<Arc<Signal>>>,
     wake: Arc<Event>,
+    /// The last handle of the running node was dropped, and no reader has been warned yet.
+    is_abandoned: AtomicBool,
 }
 
 impl Groups {
@@ -46,13 +57,25 @@ impl Groups {
         lock(&self.trackers).iter().filter_map(Weak::upgrade).collect()
     }
 
-    /// Returns the members that any group holds.
-    pub(crate) fn held(&self) -> BTreeSet<NodeId> {
-        let mut held = BTreeSet::new();
-        for tracker in self.all() {
-            held.extend(tracker.last_list().held().map(|member| member.id.clone()));
+    /// Returns the members that any group holds, or `None` if no group has that option.
+    pub(crate) fn held(&self) -> Option<BTreeSet<NodeId>> {
+        let mut held: Option<BTreeSet<_>> = None;
+        for tracker in self.all().iter().filter(|tracker| !tracker.selector.hold.is_zero()) {
+            held.get_or_insert_default().extend(tracker.last_list().held().map(|member| member.id.clone()));
         }
         held
+    }
+
+    pub(crate) fn abandon(&self) {
+        self.is_abandoned.store(true, Ordering::SeqCst);
+    }
+
+    pub(super) fn warn_if_abandoned(&self, span: &Span) {
+        const TEXT: &str = "a group's list no longer changes, because its node stopped when the last handle was \
+                            dropped; keep a Cluster for as long as you use its groups";
+        if self.is_abandoned.swap(false, Ordering::SeqCst) {
+            warn!(parent: span, "{TEXT}");
+        }
     }
 
     /// Waits until all groups show what the node knows now. Never ends if the node stops first.
@@ -92,6 +115,7 @@ impl Wake for Alarm {
 /// Refreshes the node's groups, forever.
 pub(crate) async fn refresh_groups<R: Runtime>(shared: &Shared) {
     let groups = &shared.groups;
+    let mut worker = Worker::default();
     let mut was_holding = false;
     loop {
         // Register the listener before looking, so that no alarm is missed.
@@ -101,18 +125,28 @@ pub(crate) async fn refresh_groups<R: Runtime>(shared: &Shared) {
         let now = shared.clock.now();
         let mut due = groups.all();
         due.retain(|tracker| tracker.due().is_some_and(|due| due <= now));
-        refresh::<R>(due).await;
+        if !due.is_empty() {
+            // On another thread, so that a slow condition does not stop gossip.
+            worker.run::<R>(move || due.iter().for_each(|tracker| tracker.refresh())).await;
+        }
         if let Some(pass) = pass {
             pass.raise();
         }
 
-        let is_holding = groups.all().iter().any(|tracker| tracker.last_list().held().len() > 0);
+        let (mut is_holding, mut is_inconclusive, mut next) = (false, false, None);
+        for tracker in groups.all() {
+            let list = tracker.last_list();
+            is_holding |= list.held().len() > 0;
+            is_inconclusive |= list.is_inconclusive();
+            next = tracker.due().into_iter().chain(next).min();
+        }
+
+        note_missing_members(shared, is_inconclusive && now >= Instant::ZERO + TIME_TO_REJOIN);
         if is_holding != was_holding {
-            log_hold(&groups.held());
+            log_hold(&groups.held().unwrap_or_default());
             was_holding = is_holding;
         }
 
-        let next = groups.all().iter().filter_map(|tracker| tracker.due()).min();
         match next {
             Some(next) => drop(by::<R, _>(shared.clock.system(next), woken).await),
             None => woken.await,
@@ -122,19 +156,10 @@ pub(crate) async fn refresh_groups<R: Runtime>(shared: &Shared) {
     }
 }
 
-/// Refreshes groups on another thread, so that a slow condition does not stop gossip.
-async fn refresh<R: Runtime>(trackers: Vec<Arc<Tracker>>) {
-    if trackers.is_empty() {
-        return;
-    }
-    let work = move || {
-        trackers.iter().for_each(|tracker| tracker.refresh());
-        Ok(())
-    };
-    if pooled::<R, _>(work.clone()).await.is_err() {
-        // There is no thread to be had. Stale lists would be worse than a delay.
-        let _ = work();
-    }
+fn note_missing_members(shared: &Shared, are_missing: bool) {
+    const TEXT: &str = "since its restart, this node has found fewer than half of the members that it remembers, so it \
+                        takes no empty list for an answer";
+    shared.notices.set(shared.clock.system_now(), MEMBERS_MISSING, are_missing.then(|| TEXT.to_owned()));
 }
 
 fn log_hold(held: &BTreeSet<NodeId>) {

@@ -16,7 +16,6 @@ use tidings_core::{Instant, Member};
 use tracing::error;
 
 use super::backends::{Backends, Decision};
-use super::hold::Isolation;
 use super::list::{List, MemberList};
 use super::selector::Selector;
 use super::survey::{Sighting, Survey};
@@ -36,7 +35,7 @@ pub(super) struct Tracker {
     /// Notified after each new list.
     pub(super) published: Event,
     list: ArcSwap<List>,
-    observer: Observer,
+    pub(super) observer: Observer,
     /// How many of the observer's own changes the list includes.
     own_changes: AtomicU64,
     alarm: Arc<Alarm>,
@@ -46,13 +45,19 @@ pub(super) struct Tracker {
     roster: Mutex<Roster>,
 }
 
+/// This node, after a number of its own changes.
+struct OwnState {
+    sighting: Sighting,
+    changes: u64,
+    now: Instant,
+}
+
 #[derive(Default)]
 struct Roster {
     live: BTreeMap<Arc<str>, Arc<Member>>,
     /// Empty unless the group holds.
     backends: Backends,
     decision: Decision,
-    has_surveyed: bool,
 }
 
 impl Roster {
@@ -89,7 +94,6 @@ impl Tracker {
             selector,
         });
 
-        tracker.refresh_own();
         tracker.refresh();
         shared.groups.add(&tracker);
         tracker
@@ -97,6 +101,7 @@ impl Tracker {
 
     #[inline]
     pub(super) fn load(&self) -> MemberList {
+        self.selector.warn_if_keys_are_missing(&self.shared.span);
         if self.lacks_own_change() && !IS_IN_CONDITION.get() {
             self.refresh_own();
         }
@@ -122,21 +127,35 @@ impl Tracker {
     /// Brings this node's own entry up to date. Any number of threads may do so at once.
     #[cold]
     fn refresh_own(&self) {
+        // The node's stop counts as a change, so the first `load` after it comes here.
+        self.shared.groups.warn_if_abandoned(&self.shared.span);
+        let own = self.read_own();
+        self.apply(&mut self.roster(), Some(own), |_| false);
+    }
+
+    fn read_own(&self) -> OwnState {
         let name = self.shared.id.name();
         let (member, changes, now) =
             self.shared.read(|node, now| (node.member(now, name), self.observer.own_changes(), now));
         let mut sighting = Sighting::new(name.into(), member);
         self.evaluate(&mut sighting);
+        OwnState { sighting, changes, now }
+    }
 
-        let mut roster = self.roster();
-        if changes < self.own_changes.load(Ordering::Acquire) {
-            return;
+    /// Publishes at most one list for this node's state and for `update`, which returns whether it changed anything.
+    fn apply(&self, roster: &mut Roster, own: Option<OwnState>, update: impl FnOnce(&mut Roster) -> bool) {
+        let own = own.filter(|own| own.changes >= self.own_changes.load(Ordering::Acquire));
+        let mut has_changed = false;
+        if let Some(own) = &own {
+            roster.backends.observe_own(own.sighting.is_match, own.now);
+            has_changed = roster.observe(&self.selector, &own.sighting);
         }
-        roster.backends.observe_own(sighting.is_match, now);
-        if roster.observe(&self.selector, &sighting) {
-            self.publish(&roster);
+        if update(roster) || has_changed {
+            self.publish(roster);
         }
-        self.own_changes.store(changes, Ordering::Release);
+        if let Some(own) = own {
+            self.own_changes.store(own.changes, Ordering::Release);
+        }
     }
 
     /// Brings the whole list up to date.
@@ -144,13 +163,10 @@ impl Tracker {
         let _refreshing = self.refreshing.lock().unwrap_or_else(PoisonError::into_inner);
         self.alarm.reset();
         let waker = Waker::from(Arc::clone(&self.alarm));
-        let mut survey = self
-            .shared
-            .read_attendance(|node, attendance, now| Survey::new(node, attendance, now, &self.observer, &waker));
+        let mut survey =
+            self.shared.read_liveness(|node, liveness, now| Survey::new(node, liveness, now, &self.observer, &waker));
 
-        if self.lacks_own_change() {
-            self.refresh_own();
-        }
+        let own = (survey.is_complete || self.lacks_own_change()).then(|| self.read_own());
         survey.others.iter_mut().for_each(|sighting| self.evaluate(sighting));
 
         let mut roster = self.roster();
@@ -161,17 +177,16 @@ impl Tracker {
             survey.others.extend(forgotten);
         }
 
-        let mut has_changed = false;
-        for sighting in &survey.others {
-            has_changed |= roster.observe(&self.selector, sighting);
-        }
-        if !self.selector.hold.is_zero() {
-            has_changed |= self.review_hold(&mut roster, &survey);
-        }
-        roster.has_surveyed = true;
-        if has_changed {
-            self.publish(&roster);
-        }
+        self.apply(&mut roster, own, |roster| {
+            let mut has_changed = false;
+            for sighting in &survey.others {
+                has_changed |= roster.observe(&self.selector, sighting);
+            }
+            if !self.selector.hold.is_zero() {
+                has_changed |= self.review_hold(roster, &survey);
+            }
+            has_changed
+        });
 
         let ask = roster.decision.ask.take();
         drop(roster);
@@ -190,15 +205,14 @@ impl Tracker {
         if !is_due {
             return false;
         }
-        if !roster.has_surveyed
+        if !roster.backends.has_decided
             && let Some(chosen) = &self.selector.chosen
         {
             roster.backends.infer_withdrawals(chosen, survey);
         }
 
-        let isolation =
-            survey.isolated_since.map(|since| Isolation { since, last_answer: self.last_answer(&roster.backends) });
-        let new = roster.backends.decide(self.selector.hold, survey, isolation);
+        self.shared.read(|node, now| roster.backends.read_node(node, now, survey.cut.is_some()));
+        let new = roster.backends.decide(self.selector.hold, survey);
         let old = &roster.decision;
         let has_changed = old.is_rejoining != new.is_rejoining
             || old.held.iter().map(Arc::as_ptr).ne(new.held.iter().map(Arc::as_ptr));
@@ -206,17 +220,9 @@ impl Tracker {
         has_changed
     }
 
-    /// Returns the latest sign of life of any backend. No event reports it.
-    fn last_answer(&self, backends: &Backends) -> Instant {
-        self.shared.read(|node, now| {
-            let silences = backends.names().filter_map(|name| node.member(now, name)?.silent_for);
-            silences.min().map_or(Instant::ZERO, |silence| now - silence)
-        })
-    }
-
     /// Runs the condition, if the member is live or could be held.
     fn evaluate(&self, sighting: &mut Sighting) {
-        let may_be_held = !self.selector.hold.is_zero() && sighting.presence.is_some();
+        let may_be_held = !self.selector.hold.is_zero() && sighting.timeline.is_some();
         let Some(member) = sighting.member.as_ref().filter(|member| member.is_live() || may_be_held) else { return };
 
         let was_in_condition = IS_IN_CONDITION.replace(true);

@@ -1,13 +1,13 @@
 //! Queries the operating system for this host's addresses and routes, and opens connections from a chosen address.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs, UdpSocket};
 
 use dns_lookup::{AddrInfoHints, getaddrinfo};
 use socket2::{Domain, Socket, Type};
 
 use crate::runtime::Runtime;
-use crate::runtime::blocking::blocking;
+use crate::runtime::blocking::{blocking, pooled};
 use crate::transport::segments::announce_segment_size;
 
 /// Each address of this host, with the name of its interface.
@@ -23,6 +23,19 @@ pub(crate) fn route_source(to: SocketAddr) -> io::Result<SocketAddr> {
     let mut source = socket.local_addr()?;
     source.set_port(0);
     Ok(source)
+}
+
+/// Implements [`Runtime::resolve`] with the system's resolver. The runtimes' own functions wait while their pool is full.
+///
+/// # Errors
+///
+/// Returns the resolver's error.
+pub async fn resolve<R: Runtime>(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    if let Ok(ip) = host.parse() {
+        return Ok(vec![SocketAddr::new(ip, port)]);
+    }
+    let name = (host.to_owned(), port);
+    pooled::<R, _>(move || Ok(name.to_socket_addrs()?.collect())).await?
 }
 
 /// Implements [`Runtime::resolve_ipv4`] with the system's resolver.

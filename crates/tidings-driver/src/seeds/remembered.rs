@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_lite::future::or;
-use tidings_core::{Address, Liveness, Member, Node, Outcome, Snapshot};
+use tidings_core::{Address, Liveness, Member, Node, NodeId, Outcome, Snapshot};
 use tracing::{info, warn};
 
 use self::hosts::Hosts;
@@ -43,12 +43,16 @@ const CHECKS_FOR_SEEDS: u32 = 2;
 const DIALS_PER_CHECK: usize = 3;
 /// The maximum pause between dials, in checks. The pause doubles each time all remembered members have been dialled.
 const MAX_PAUSE_CHECKS: u32 = 64;
+/// The suffix of the file with [`StoredMembers::dead`]. Released versions refuse any mark in the members file itself.
+const DEAD_SUFFIX: &str = ".dead";
 
 /// What is on the disk.
 #[derive(Clone, PartialEq)]
 pub(crate) struct StoredMembers {
     path: PathBuf,
     addresses: Vec<Address>,
+    /// Those of `addresses` whose members were dead and not held. They are dialled, but not expected.
+    dead: Vec<Address>,
     origin: Option<Origin>,
     hosts: Hosts,
 }
@@ -56,12 +60,16 @@ pub(crate) struct StoredMembers {
 impl StoredMembers {
     pub(crate) async fn read<R: Runtime>(path: PathBuf) -> StoredMembers {
         let from = path.clone();
-        let read = blocking::<R, _>(move || Ok((file::read(&from)?, Origin::read(&from), Hosts::read(&from)))).await;
-        let (addresses, origin, hosts) = read.unwrap_or_else(|error| {
+        let read = move || {
+            // Without this file, the node merely expects too many members.
+            let dead = file::read(&file::beside(&from, DEAD_SUFFIX)).unwrap_or_default();
+            Ok((file::read(&from)?, dead, Origin::read(&from), Hosts::read(&from)))
+        };
+        let (addresses, dead, origin, hosts) = blocking::<R, _>(read).await.unwrap_or_else(|error| {
             warn!(path = %shown_path(&path), %error, "cannot load remembered members; the node uses only its seeds");
-            (Vec::new(), None, Hosts::default())
+            Default::default()
         });
-        StoredMembers { path, addresses, origin, hosts }
+        StoredMembers { path, addresses, dead, origin, hosts }
     }
 
     /// Writes the files in which `new` differs.
@@ -74,6 +82,9 @@ impl StoredMembers {
             }
             if let Some(origin) = new.origin.as_ref().filter(|_| new.origin != old.origin) {
                 origin.write(&new.path)?;
+            }
+            if new.dead != old.dead {
+                file::replace(&file::beside(&new.path, DEAD_SUFFIX), &file::text_of(&new.dead))?;
             }
             if new.hosts != old.hosts {
                 new.hosts.write(&new.path)?;
@@ -97,6 +108,8 @@ pub(crate) struct Remembered {
     missing: Vec<Address>,
     /// The stored addresses whose members this run has seen leave. Their hosts may have joined another cluster.
     departed: BTreeSet<Address>,
+    /// The members that were held when a group last had that option. Groups are often dropped before the last write.
+    held: BTreeSet<NodeId>,
     started: Instant,
     checks_since_write: u32,
     was_alone: bool,
@@ -129,6 +142,7 @@ impl Remembered {
             seeds,
             missing: Vec::new(),
             departed: BTreeSet::new(),
+            held: BTreeSet::new(),
             started: R::now(),
             checks_since_write: CHECKS_PER_WRITE,
             was_alone: true,
@@ -144,8 +158,9 @@ impl Remembered {
         remembered
     }
 
-    pub(crate) fn count(&self) -> usize {
-        self.stored.addresses.len()
+    /// Returns the number of members that this run expects to find.
+    pub(crate) fn expected(&self) -> usize {
+        self.stored.addresses.iter().filter(|address| !self.stored.dead.contains(address)).count()
     }
 
     pub(crate) fn has_members(&self) -> bool {
@@ -199,6 +214,9 @@ impl Remembered {
         let uptime = R::now().saturating_duration_since(self.started);
         self.update_missing(shared, &snapshot, uptime);
         self.update_departed(&snapshot);
+        if let Some(held) = shared.groups.held() {
+            self.held = held;
+        }
 
         if std::mem::replace(&mut self.was_alone, is_alone) != is_alone {
             self.search = Search::new();
@@ -214,6 +232,7 @@ impl Remembered {
         let has_left = shared.leaving.is_raised();
         if !is_alone {
             new.addresses = worth_remembering(&snapshot, &self.missing);
+            new.dead = self.believed_dead(&snapshot, &new.addresses);
             new.hosts = Hosts::cached(&shared.names, &new.addresses);
             new.origin = Some(Origin { seeds: self.seeds.clone(), has_left });
         } else if let Some(origin) = &mut new.origin {
@@ -226,6 +245,14 @@ impl Remembered {
             self.checks_since_write = 0;
             self.stored.replace::<R>(new).await;
         }
+    }
+
+    /// Returns those of `addresses` at which no member is live, held, or still expected from the previous run.
+    fn believed_dead(&self, snapshot: &Snapshot, addresses: &[Address]) -> Vec<Address> {
+        let held = self.held.iter().map(NodeId::gossip_advertise_addr);
+        let missing = self.missing.iter().filter(|address| !self.stored.dead.contains(address));
+        let expected: BTreeSet<_> = live(snapshot).map(address_of).chain(held).chain(missing).collect();
+        addresses.iter().filter(|address| !expected.contains(address)).cloned().collect()
     }
 
     /// Returns the addresses that are worth dialling.

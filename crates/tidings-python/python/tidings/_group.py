@@ -126,6 +126,13 @@ class BaseGroup:
         """Returns the current list, in constant time. It includes this node's own writes."""
         return self._wrap(self._group.load())
 
+    def refresh(self) -> None:
+        """Lets the node call the condition again for all members, after something else that it reads has changed.
+
+        This does not wait: if the list differs, `changed` returns the new one.
+        """
+        self._group.refresh()
+
     def _wrap(self, members: _native.MemberList) -> MemberList:
         """Reuses the last list if possible, which has already converted its members."""
         last = self._last

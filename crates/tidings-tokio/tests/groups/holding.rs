@@ -254,13 +254,13 @@ fn hold_ends_with_its_time_or_when_the_member_is_forgotten() {
     world.leave("old");
     world.run(70);
     world.leave("a");
-    world.run(10);
+    world.run(4);
     world.leave("b");
 
     world.run(1);
-    world.keeps(18, &brief, "a b");
+    world.keeps(24, &brief, "a b");
     world.run(2);
-    world.keeps(8, &brief, "b");
+    world.keeps(2, &brief, "b");
     world.run(2);
     assert_eq!([names(&brief), names(&group)], ["", "a b"]);
 

@@ -73,7 +73,7 @@ impl Catalogue {
             services: RwLock::default(),
             spellings: RwLock::default(),
             domains: RwLock::default(),
-            nobody: cluster.group(|_| false).ignore_other_keys().hold(hold),
+            nobody: cluster.group(|_| false).keys([""; 0]).ignore_other_keys().hold(hold),
             is_ready: AtomicBool::new(false),
             is_full: AtomicBool::new(false),
             is_leaving: AtomicBool::new(false),

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::time::Duration;
 
-use tidings_core::{Member, Snapshot};
+use tidings_core::{Liveness, Member, NodeId, Snapshot};
 use tidings_driver::{Group, MemberList};
 
 use crate::runtime::{Cluster, elapsed};
@@ -20,6 +20,10 @@ use crate::users::{Guarantee, millis, secs};
 const TOGETHER: Duration = secs(60);
 /// "the others stay for at most a minute after the latest return"
 const AFTER_RETURN: Duration = secs(60);
+/// "outlived by 5 s"
+const CONFIRMED_AFTER: Duration = secs(5);
+/// "only if no member returns within 10 s"
+const RESTART_TIME: Duration = secs(10);
 const TIMER_PRECISION: Duration = millis(1);
 
 /// Two groups of the members that have a role, one of which holds.
@@ -42,11 +46,19 @@ struct Past {
     ended_at: BTreeMap<usize, Duration>,
     /// When each listed name first became live.
     joined_at: BTreeMap<String, Duration>,
+    /// When a live process last gained its role, or returned with one that it lacked.
+    latest_join: Duration,
+    /// Since when each id has been live with a role, including that of the observer.
+    serving_since: BTreeMap<NodeId, Duration>,
+    /// Since when the observer has been isolated or alone.
+    cut_off_since: Option<Duration>,
     /// When a name that had ended last became live again.
     returned_at: Duration,
     /// The processes that the group must hold, while no other member of it is live.
     outage: BTreeSet<usize>,
-    /// Whether the observer has had a role since that outage began.
+    /// When that outage began.
+    outage_at: Duration,
+    /// Whether the observer has had a role since then.
     has_served: bool,
 }
 
@@ -61,7 +73,7 @@ impl Groups {
 }
 
 impl Past {
-    fn follow(&mut self, own: &Member, others: &BTreeMap<usize, &Member>) {
+    fn follow(&mut self, own: &Member, others: &BTreeMap<usize, &Member>, is_isolated: bool) {
         let now = elapsed();
         let select = |condition: fn(&Member) -> bool| -> BTreeSet<usize> {
             others.iter().filter(|(_, member)| condition(member)).map(|(process, _)| *process).collect()
@@ -70,12 +82,21 @@ impl Past {
         let were_serving = mem::replace(&mut self.serving, select(|member| member.is_live() && has_role(member)));
         let had_ended = mem::replace(&mut self.ended_with_role, select(|member| !member.is_live() && has_role(member)));
 
+        self.cut_off_since = self.cut_off_since.or(Some(now)).filter(|_| is_isolated || self.live.is_empty());
+        let serving = others.values().chain([&own]).filter(|member| member.is_live() && has_role(member));
+        let since = |id: &NodeId| (id.clone(), self.serving_since.get(id).copied().unwrap_or(now));
+        self.serving_since = serving.map(|member| since(&member.id)).collect();
+
         self.ended_at.extend(were_live.difference(&self.live).map(|process| (*process, now)));
         self.joined_at.retain(|name, _| others.values().any(|member| member.name() == name));
         for process in self.live.difference(&were_live) {
             if *self.joined_at.entry(others[process].name().to_owned()).or_insert(now) < now {
                 self.returned_at = now;
             }
+        }
+
+        if self.serving.iter().any(|process| !were_serving.contains(process) && !had_ended.contains(process)) {
+            self.latest_join = now;
         }
 
         // A last write can add or remove a role after the end: "A member that stops satisfying the condition goes at once."
@@ -87,12 +108,13 @@ impl Past {
         if !self.serving.is_empty() || has_past_changed || has_returned {
             self.outage.clear();
         } else if !were_serving.is_empty() && were_serving.is_subset(&self.ended_with_role) {
-            // "unless a new name has joined since"
-            let latest_join = self.joined_at.values().copied().max().unwrap_or_default();
+            // "unless a member has joined the group since"
+            let latest_join = self.joined_at.values().copied().fold(self.latest_join, Duration::max);
             let is_recent = |at: &Duration| *at > latest_join && now < *at + TOGETHER;
             let recent =
                 self.ended_with_role.iter().filter(|process| self.ended_at.get(process).is_some_and(is_recent));
             self.outage = recent.copied().collect();
+            self.outage_at = now;
             self.has_served = false;
         }
 
@@ -105,12 +127,14 @@ impl Past {
 impl History {
     /// Notes who has come and gone in a snapshot of `me`.
     pub(super) fn follow_groups(&mut self, me: usize, snapshot: &Snapshot) {
+        let node = self.processes[me].node.as_ref().and_then(|node| node.cluster());
+        let is_isolated = node.is_some_and(|node| node.reachable_ratio() < 0.5);
         let Some(groups) = &mut self.processes[me].groups else { return };
         let members = snapshot.members.iter().filter_map(|member| Some((*self.by_id.get(&member.id)?, member)));
         let mut others: BTreeMap<usize, &Member> = members.collect();
 
         if let Some(own) = others.remove(&me) {
-            groups.past.follow(own, &others);
+            groups.past.follow(own, &others, is_isolated);
         }
     }
 
@@ -142,21 +166,34 @@ impl History {
         if roles(holding.iter().filter(|member| member.is_live())) != roles(&plain) {
             self.violate(Guarantee::Holding, me, "lists other live members with a hold than without");
         }
-        self.check_outage_is_held(me, groups, &holding);
+        self.check_outage_is_held(me, groups, snapshot, &holding);
         for member in holding.held() {
             self.check_may_be_held(me, groups, member);
         }
     }
 
-    fn check_outage_is_held(&self, me: usize, groups: &Groups, list: &MemberList) {
+    fn check_outage_is_held(&self, me: usize, groups: &Groups, snapshot: &Snapshot, list: &MemberList) {
         let past = &groups.past;
-        // "If this node is in the group itself, at least two must have ended."
-        if past.has_served && past.outage.len() < 2 {
-            return;
+        let mut outage: Vec<&usize> = past.outage.iter().collect();
+        if past.has_served {
+            // "While this node is cut off, members on its own host do not count", and each process has its own.
+            let is_dead = |member: &Member| member.liveness == Liveness::Dead;
+            outage.retain(|process| snapshot.member(&self.processes[**process].name).is_some_and(is_dead));
+            // "at least two"
+            if outage.len() < 2 || past.cut_off_since.is_none_or(|since| since > past.outage_at) {
+                return;
+            }
         }
 
-        for process in &past.outage {
+        for process in outage {
             let subject = &self.processes[*process];
+            let may_be_confirmed = past.ended_at[process] + CONFIRMED_AFTER <= past.outage_at;
+            let is_waiting = elapsed() <= past.outage_at + RESTART_TIME + TIMER_PRECISION;
+            if may_be_confirmed
+                && (is_waiting || (past.outage_at..=past.outage_at + RESTART_TIME).contains(&past.returned_at))
+            {
+                continue;
+            }
             // "no member is held for longer than the hold's time after its end"
             if elapsed() < past.ended_at[process] + groups.hold_time && list.get(&subject.name).is_none() {
                 self.violate(Guarantee::Holding, me, format_args!("does not hold {subject}"));
@@ -187,6 +224,11 @@ impl History {
         let joined_at = |process: &usize| past.joined_at[&self.processes[*process].name];
         if past.serving.iter().any(|process| joined_at(process) > ended_at) {
             violate("although a new name has joined since");
+        }
+
+        // "one that has left is never held beside a member that has stayed"
+        if member.liveness == Liveness::Left && past.serving_since.values().any(|since| *since < ended_at) {
+            violate("which has left beside a member that has stayed");
         }
 
         // "In a healthy cluster, no member is held beside a live one"

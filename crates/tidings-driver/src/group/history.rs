@@ -1,0 +1,207 @@
+//! When each member joined, ended and returned, as this node saw it.
+//!
+//! The core drops a member's past when it returns or restarts. The driver keeps it for the whole node, so that a group
+//! created during an outage holds the same members as an older one.
+
+use std::collections::BTreeMap;
+
+use tidings_core::{EventKind, Instant, Liveness, Member, Node, Run};
+
+use super::hold::{HOLD_AFTER_RECONNECT, RESTART_TIME};
+
+/// The most absences that are kept for one name.
+const MAX_ABSENCES: usize = 4;
+
+/// The past of one name, across restarts.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Timeline {
+    /// When the name first became live.
+    pub(super) joined: Instant,
+    /// Oldest first. Only the last can lack a return.
+    pub(super) absences: Vec<Absence>,
+    /// It advertises another host than this node.
+    pub(super) is_remote: bool,
+}
+
+impl Timeline {
+    /// Returns the present absence, unless the member is live.
+    pub(super) fn absence(&self) -> Option<&Absence> {
+        self.absences.last().filter(|absence| absence.returned.is_none())
+    }
+
+    fn push(&mut self, absence: Absence) {
+        self.absences.push(absence);
+        if self.absences.len() <= MAX_ABSENCES {
+            return;
+        }
+        // The two oldest become one, unless that would make an outage of a quick restart.
+        match self.absences[..2].iter().position(|absence| absence.until() < absence.since + RESTART_TIME) {
+            Some(quick) => _ = self.absences.remove(quick),
+            None => self.absences[0].returned = self.absences.remove(1).returned,
+        }
+    }
+}
+
+/// A time in which a member was not live.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Absence {
+    pub(super) since: Instant,
+    /// The last sign of life before it.
+    pub(super) last_seen: Instant,
+    /// When the trouble began. An isolated node can take minutes to find all members of a large cluster dead.
+    pub(super) onset: Instant,
+    pub(super) has_left: bool,
+    pub(super) returned: Option<Return>,
+}
+
+impl Absence {
+    pub(super) fn until(&self) -> Instant {
+        self.returned.map_or(Instant::FAR_FUTURE, |returned| returned.at)
+    }
+}
+
+/// The end of an absence.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Return {
+    pub(super) at: Instant,
+    /// Another process has the name now.
+    pub(super) is_restart: bool,
+}
+
+/// A time in which this node was isolated, or had lost all members on other hosts.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Cut {
+    pub(super) since: Instant,
+    /// The far future while it lasts.
+    pub(super) until: Instant,
+}
+
+impl Cut {
+    pub(super) fn is_open(&self) -> bool {
+        self.until == Instant::FAR_FUTURE
+    }
+}
+
+struct Record {
+    /// The process that was last live.
+    run: Option<Run>,
+    timeline: Timeline,
+}
+
+/// The timelines of all other members that have been live here and are not yet forgotten.
+#[derive(Default)]
+pub(crate) struct LivenessHistory {
+    records: BTreeMap<Box<str>, Record>,
+    /// The number of records after the last sweep.
+    swept_len: usize,
+    last_cut: Option<Cut>,
+    /// The number of members that this node expected to find at its start.
+    pub(super) remembered: usize,
+    /// When it first knew half that number.
+    pub(super) rejoined: Option<Instant>,
+}
+
+impl LivenessHistory {
+    pub(crate) fn new(remembered: usize) -> LivenessHistory {
+        LivenessHistory { remembered, ..LivenessHistory::default() }
+    }
+
+    pub(super) fn of(&self, name: &str) -> Option<&Timeline> {
+        self.records.get(name).map(|record| &record.timeline)
+    }
+
+    /// Returns the latest cut, while it lasts or members are still returning from it.
+    pub(super) fn cut(&self, now: Instant) -> Option<Cut> {
+        self.last_cut.filter(|cut| now < cut.until + HOLD_AFTER_RECONNECT)
+    }
+
+    /// Follows an event, and returns whether a cut has begun or ended. `node` may already be ahead of the event.
+    pub(crate) fn note(&mut self, event: &EventKind, node: &Node, now: Instant) -> bool {
+        let name = match event {
+            EventKind::NodeJoined { node }
+            | EventKind::NodeLeft { node }
+            | EventKind::NodeDied { node, .. }
+            | EventKind::NodeForgotten { node }
+            | EventKind::NodeRestarted { new: node, .. } => node.name(),
+            EventKind::Isolated { .. } | EventKind::Reconnected { .. } => return self.follow_cut(node, now),
+            _ => return false,
+        };
+        match node.member(now, name) {
+            Some(member) => self.observe(&member, node, now),
+            None => drop(self.records.remove(name)),
+        }
+
+        // A process that took over a name but never became live is forgotten without an event.
+        if self.records.len() > 2 * self.swept_len {
+            self.sweep(node, now);
+        }
+
+        let may_change_cut = matches!(event, EventKind::NodeDied { .. }) || self.cut(now).is_some();
+        may_change_cut && self.follow_cut(node, now)
+    }
+
+    /// Reads all members, after events were lost.
+    pub(crate) fn catch_up(&mut self, node: &Node, now: Instant) {
+        self.follow_cut(node, now);
+        for member in node.snapshot(now).members.iter().filter(|member| member.id != *node.id()) {
+            self.observe(member, node, now);
+        }
+        self.sweep(node, now);
+        self.follow_cut(node, now);
+    }
+
+    /// Returns whether a cut has begun or ended.
+    fn follow_cut(&mut self, node: &Node, now: Instant) -> bool {
+        // The members of one host may be most of a small cluster, and are then not isolated.
+        let remote = || self.records.values().map(|record| &record.timeline).filter(|timeline| timeline.is_remote);
+        let is_cut_off = node.reachable_ratio() < 0.5
+            || (remote().next().is_some() && remote().all(|timeline| timeline.absence().is_some()));
+
+        let recent = self.cut(now);
+        let has_changed = is_cut_off != recent.is_some_and(|cut| cut.is_open());
+        if has_changed {
+            let until = if is_cut_off { Instant::FAR_FUTURE } else { now };
+            self.last_cut = Some(Cut { since: recent.map_or(now, |cut| cut.since), until });
+        }
+        has_changed
+    }
+
+    fn sweep(&mut self, node: &Node, now: Instant) {
+        self.records.retain(|name, record| record.timeline.absence().is_none() || node.member(now, name).is_some());
+        self.swept_len = self.records.len();
+    }
+
+    fn observe(&mut self, member: &Member, node: &Node, now: Instant) {
+        let is_remote = member.address().host() != node.id().gossip_advertise_addr().host();
+        let Some(Record { run, timeline }) = self.records.get_mut(member.name()) else {
+            if member.is_live() {
+                self.add(member, is_remote, now);
+            }
+            return;
+        };
+
+        let has_left = member.liveness == Liveness::Left;
+        if timeline.absence().is_none() && (!member.is_live() || member.run != *run) {
+            let last_seen = if has_left { now } else { now - member.silent_for.unwrap_or_default() };
+            let onset = self.last_cut.filter(Cut::is_open).map_or(now, |cut| cut.since.max(last_seen));
+            timeline.push(Absence { since: now, last_seen, onset, has_left, returned: None });
+        }
+
+        let Some(absence) = timeline.absences.last_mut() else { return };
+        absence.has_left |= has_left;
+        if member.is_live() {
+            timeline.is_remote = is_remote;
+            // aiocluster nodes have no run, so any return of theirs may be a restart.
+            absence.returned.get_or_insert(Return { at: now, is_restart: run.is_none() || member.run != *run });
+            *run = member.run;
+        }
+    }
+
+    fn add(&mut self, member: &Member, is_remote: bool, now: Instant) {
+        let timeline = Timeline { joined: now, absences: Vec::new(), is_remote };
+        self.records.insert(member.name().into(), Record { run: member.run, timeline });
+        if 2 * self.records.len() >= self.remembered {
+            self.rejoined.get_or_insert(now);
+        }
+    }
+}

@@ -47,7 +47,7 @@ pub mod internal {
     pub use super::groups::MAX_HOLD;
     pub use super::page::{PageNode, router as page};
     pub use super::problem::Problem;
-    pub use super::services::{Catalogue, Instance, Instances, Lookup, MODE_KEY};
+    pub use super::services::{Catalogue, Instance, Instances, Lookup, MODE_KEY, SavedInstance, SavedServices};
     pub use super::slow_links::slow_links;
     pub use super::warnings::{Warning, open_to_all};
     pub use super::writer::KeyWriter;
@@ -166,11 +166,13 @@ async fn forget(State(api): State<ClusterApi>, OwnPath([name]): OwnPath<1>) -> R
         .cluster
         .member(&name)
         .map_or_else(|| NodeId::new(&*name, 0, api.cluster.id().gossip_advertise_addr().clone()), |member| member.id);
+    let was_restored = api.catalogue.as_ref().is_some_and(|catalogue| catalogue.forget(&name));
     match api.cluster.forget(&id) {
         Ok(()) => Ok(Json(json!({})).into_response()),
         Err(error @ ForgetError::Live { .. }) => {
             Err(Problem::new(StatusCode::CONFLICT, "still-live", error.to_string()))
         }
+        Err(_) if was_restored => Ok(Json(json!({})).into_response()),
         Err(_) => Err(Problem::unknown_node(&name)),
     }
 }

@@ -17,6 +17,7 @@ mod report;
 mod resolver;
 pub(crate) mod server;
 mod service;
+mod services_file;
 mod shared_keys;
 mod slow_links;
 mod start;
@@ -46,6 +47,7 @@ use self::monitor::{Monitor, Prepared};
 use self::reconfigure::{Configuration, Reconfigurer};
 use self::resolver::Resolver;
 use self::server::Server;
+use self::services_file::ServicesFile;
 use self::shared_keys::SharedKeys;
 use self::tokens::Tokens;
 use self::writer::Writer;
@@ -132,12 +134,16 @@ async fn run_node(
     });
     let leave = Arc::new(Notify::new());
     let api = api(&cluster, settings, &shared_keys, reconfigurer, dns.clone(), Arc::clone(&leave));
+    let mut beside = JoinSet::new();
+    let services_file = api.catalogue().and_then(|catalogue| ServicesFile::new(settings, catalogue));
+    if let Some(file) = services_file.clone() {
+        beside.spawn(file.restore().await);
+    }
     let http = listener.map(|listener| Server::start(listener, api.standalone(), settings.http.patience()));
     let http = http.transpose().map_err(AgentError::Output)?;
     if let Some(http) = http.as_ref().filter(|_| settings.http.announce) {
         tell_port(&cluster, &api, http.address);
     }
-    let mut beside = JoinSet::new();
     beside.spawn(service::keep_alive(cluster.clone(), api.clone()));
     beside.spawn(report::publish(cluster.clone(), vec![writer.clone(), failures.clone()]));
     beside.spawn(slow_links::log(cluster.clone()));
@@ -169,8 +175,13 @@ async fn run_node(
     service::stopping();
     api.set_leaving();
     info!("leaving the cluster; another signal after one second stops the agent at once");
+    let flush_services = async {
+        if let Some(file) = services_file {
+            file.flush().await;
+        }
+    };
     let all_know = tokio::select! {
-        (report, (), ()) = async { tokio::join!(cluster.leave(), writer.flush(), shared_keys.flush()) } => {
+        (report, ..) = async { tokio::join!(cluster.leave(), writer.flush(), shared_keys.flush(), flush_services) } => {
             if report.timed_out {
                 warn!("could not notify enough peers; they will report this node as dead");
             }

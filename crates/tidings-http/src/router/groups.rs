@@ -93,7 +93,8 @@ impl ClusterApi {
         if self.is_leaving() || !self.cluster.member(self.cluster.name()).is_some_and(|own| own.is_live()) {
             return Err(Problem::leaving());
         }
-        if list.is_inconclusive() {
+        let is_restored = || self.catalogue.as_ref().is_some_and(|catalogue| catalogue.may_have_restored(&query.keys));
+        if list.is_inconclusive() || (list.is_empty() && is_restored()) {
             return Err(Problem::inconclusive());
         }
         Ok(list)

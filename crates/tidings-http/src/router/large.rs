@@ -9,6 +9,8 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_lite::stream;
 use serde::Serialize;
+use tidings_driver::pooled;
+use tidings_tokio::Tokio;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -46,7 +48,7 @@ impl LargeAnswers {
             return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "busy", detail).header("retry-after", "1"));
         };
         let (sender, receiver) = mpsc::channel(1);
-        tokio::task::spawn_blocking(move || {
+        tokio::spawn(pooled::<Tokio, _>(move || {
             let chunks = Chunks { waiting: Vec::new(), sender: sender.clone(), until: Instant::now() + LONGEST };
             let described = describe(&source, chunks);
             drop(place);
@@ -54,7 +56,7 @@ impl LargeAnswers {
                 // Abort the connection, so that the client cannot mistake a partial body for a complete one.
                 let _ = sender.blocking_send(Err(error.into()));
             }
-        });
+        }));
         let body = stream::unfold(receiver, async |mut receiver| Some((receiver.recv().await?, receiver)));
         Ok(([(header::CONTENT_TYPE, "application/json")], Body::from_stream(body)).into_response())
     }

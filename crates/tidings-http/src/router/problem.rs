@@ -66,7 +66,7 @@ impl Problem {
     }
 
     pub(crate) fn inconclusive() -> Problem {
-        let detail = "no member matches, but this node has restarted and has not yet found most of the members that it \
+        let detail = "no member matches, but this node has restarted and has not yet found the members that it \
                       remembers; keep the previous list, and try again";
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail)
     }

@@ -15,6 +15,7 @@ use axum::routing::get;
 use axum::{Json, Router};
 use serde::Serialize;
 
+pub use self::catalogue::restored::{SavedInstance, SavedServices};
 pub use self::catalogue::{Catalogue, Lookup};
 use self::health::{InstanceHealth, ServiceHealth, State, survey};
 pub use self::keys::MODE_KEY;
@@ -83,7 +84,7 @@ async fn one(
     Extract((api, catalogue)): Extract<(ClusterApi, Catalogue)>,
     OwnPath([name]): OwnPath<1>,
 ) -> Result<Response, Problem> {
-    if !api.cluster.is_synced() {
+    if !api.cluster.is_synced() && !catalogue.restored_services().contains(&name.to_ascii_lowercase()) {
         return Err(Problem::not_synced());
     }
     let is_conclusive = is_current(&api, &catalogue).await;

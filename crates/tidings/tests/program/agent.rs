@@ -18,6 +18,7 @@ mod probes;
 mod reload;
 mod renewal;
 mod replication;
+mod restoring;
 mod rotation;
 mod secrets;
 mod service;

@@ -3,6 +3,8 @@
 //! Each service has a group of its own, so that it is held on its own. A task follows the members' keys to create and
 //! drop these groups. Lookups create nothing.
 
+pub(super) mod restored;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,10 +12,12 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
 use futures_lite::future::yield_now;
-use tidings_tokio::{Change, Cluster, Group, Member};
-use tokio::task::{JoinSet, spawn_blocking};
+use tidings_driver::pooled;
+use tidings_tokio::{Change, Cluster, Group, Member, Tokio};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
+use self::restored::Restored;
 use super::keys::{Offer, offer_prefixes, offers, service_name};
 use super::service::{Instances, Service};
 
@@ -46,6 +50,7 @@ struct Shared {
     hold: Duration,
     /// By name in lower case. Only the task writes.
     services: RwLock<BTreeMap<String, Arc<Service>>>,
+    restored: RwLock<Restored>,
     /// The members' names that have capitals, by their lower case.
     spellings: RwLock<BTreeMap<String, String>>,
     /// What follows each dot in a member's name, in lower case.
@@ -71,6 +76,7 @@ impl Catalogue {
             cluster: cluster.clone(),
             hold,
             services: RwLock::default(),
+            restored: RwLock::default(),
             spellings: RwLock::default(),
             domains: RwLock::default(),
             nobody: cluster.group(|_| false).keys([""; 0]).ignore_other_keys().hold(hold),
@@ -88,10 +94,17 @@ impl Catalogue {
     /// an instance is found without locking the node.
     #[must_use]
     pub fn service(&self, name: &str) -> Lookup<Instances> {
-        let service = read(&self.shared.services).get(&name.to_ascii_lowercase()).cloned();
+        let name = name.to_ascii_lowercase();
+        let service = read(&self.shared.services).get(&name).cloned();
+        let instances = service.map(|service| service.instances());
+        if let Some(held) = self.with_restored(&name, instances.as_ref())
+            && !self.shared.is_leaving.load(Ordering::SeqCst)
+        {
+            return Lookup::Found(held);
+        }
 
         // Each list is read before the flags, because a node that leaves drops out of its own lists.
-        match service.map(|service| service.instances()) {
+        match instances {
             Some(instances) if !instances.is_empty() && self.is_answering() => Lookup::Found(instances),
             _ if !self.is_conclusive() => Lookup::NoAnswer,
             Some(instances) => Lookup::Found(instances),
@@ -218,7 +231,7 @@ async fn follow(shared: Arc<Shared>) {
 async fn blocking(shared: &Arc<Shared>, work: impl FnOnce(&Shared) + Send + 'static) {
     let shared = Arc::clone(shared);
     // A panic has been reported already.
-    let _ = spawn_blocking(move || work(&shared)).await;
+    let _ = pooled::<Tokio, _>(move || work(&shared)).await;
 }
 
 impl Shared {

@@ -13,15 +13,13 @@ const MAX_SERVICES_IN_METRICS: usize = 100;
 
 impl Diagnostics for Catalogue {
     fn notices(&self) -> Vec<Warning> {
-        if !self.is_full() {
-            return Vec::new();
-        }
-        vec![Warning {
+        let full = self.is_full().then(|| Warning {
             code: "too-many-services",
             text: format!("the members publish over {MAX_SERVICES} services; the rest are neither held nor in DNS"),
             since: None,
             advice: "keep ids and versions out of the services' names, or split the cluster",
-        }]
+        });
+        full.into_iter().chain(self.restored_notice()).collect()
     }
 
     fn metrics(&self, out: &mut Output<'_>) -> fmt::Result {

@@ -117,8 +117,8 @@ pub(super) fn survey(catalogue: &Catalogue, only: Option<&str>) -> Vec<ServiceHe
         }
     }
 
-    for (name, service) in catalogue.services(only) {
-        for held in service.instances().iter().filter(|instance| instance.is_held) {
+    for (name, instances) in catalogue.lists(only) {
+        for held in instances.iter().filter(|instance| instance.is_held) {
             let address = Some(held.address.to_string());
             let health = InstanceHealth { member: held.member.clone(), state: State::Held, address, why: None };
             services.entry(name.clone()).or_default().insert(held.member.clone(), health);

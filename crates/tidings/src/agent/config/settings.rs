@@ -33,6 +33,7 @@ pub(crate) struct Settings {
     pub(crate) key_values: Vec<(String, String)>,
     pub(crate) checks: Vec<Check>,
     pub(crate) service_hold: Duration,
+    pub(crate) remembers_services: bool,
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) has_shared_keys: bool,
     /// The protocol configuration. Its `node_id` and `seeds` are ignored.
@@ -134,6 +135,7 @@ impl Default for Settings {
             key_values: Vec::new(),
             checks: Vec::new(),
             service_hold: 3_600 * second,
+            remembers_services: false,
             data_dir: None,
             has_shared_keys: false,
             protocol: Config::new(NodeId::new("", 0, listen.clone())),

@@ -155,6 +155,8 @@ pub(crate) const SETTINGS: &[Setting] = &[
         r#"{ "service.orders" = { value = "10.0.0.5:8080", http = "http://127.0.0.1:8080/health" } }"#, Field::Checks(|s| &mut s.checks)),
     row("service_hold", "How long the instances of a service stay listed if all of them seem to have ended, as when gossip fails. 0s holds none.",
         Time(|s| &mut s.service_hold)),
+    row("remember_services", "With data_dir, restart with the last instances of each service, and hold them until one answers or service_hold is over.",
+        Switch(|s| &mut s.remembers_services)),
     without_default("data_dir", "Directory in which the agent keeps its members, and the keys that are set or deleted through the API, for its next start.",
         r#""/var/lib/tidings""#, Field::Directory(|s| &mut s.data_dir)),
     row("shared", "Take part in the cluster's shared keys, which any participant can write and which outlive their writer. With data_dir, they survive a restart of all.",

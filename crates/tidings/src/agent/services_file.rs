@@ -1,0 +1,141 @@
+//! The file in the data directory with the last instances of each service. It is only a cache, so trouble with it never
+//! stops the agent.
+
+use std::fs::{self, File};
+use std::io::{self, BufReader, Read, Write};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant, SystemTime};
+
+use serde::{Deserialize, Serialize};
+use tidings_http::internal::{Catalogue, SavedServices};
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+use tracing::{info, warn};
+
+use super::Settings;
+use super::writer::lock;
+
+const FILE_NAME: &str = "services.json";
+/// Enough for some 500,000 instances.
+const MAX_BYTES: u64 = 64 << 20;
+/// How often the lists are compared with the file.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// How long a stopping agent waits for the disk.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Serialize, Deserialize)]
+struct Contents {
+    cluster_id: String,
+    seeds: Vec<String>,
+    written_at: SystemTime,
+    services: SavedServices,
+}
+
+pub(super) struct ServicesFile {
+    path: PathBuf,
+    cluster_id: String,
+    seeds: Vec<String>,
+    hold: Duration,
+    catalogue: Catalogue,
+    /// Locked during each write, so that an earlier state never overwrites a later one.
+    is_failing: Mutex<bool>,
+}
+
+impl ServicesFile {
+    /// Returns `None` unless the agent remembers services.
+    pub(super) fn new(settings: &Settings, catalogue: Catalogue) -> Option<Arc<ServicesFile>> {
+        Some(Arc::new(ServicesFile {
+            path: settings.data_dir.as_ref().filter(|_| settings.remembers_services)?.join(FILE_NAME),
+            cluster_id: settings.protocol.cluster_id.clone(),
+            seeds: settings.seeds.clone(),
+            hold: settings.service_hold,
+            catalogue,
+            is_failing: Mutex::new(false),
+        }))
+    }
+
+    /// Restores the stored instances, and returns the task that keeps them and the file current.
+    pub(super) async fn restore(self: Arc<Self>) -> impl Future<Output = ()> + Send {
+        let file = Arc::clone(&self);
+        let read = spawn_blocking(move || file.read()).await.unwrap_or_else(|panic| Err(panic.into()));
+        let services = read.unwrap_or_else(|error| {
+            if error.kind() != io::ErrorKind::NotFound {
+                warn!(path = %self.path.display(), %error, "cannot read the last instances; the agent starts without them");
+            }
+            SavedServices::new()
+        });
+
+        let holding = self.catalogue.restore(services);
+        async move { _ = tokio::join!(holding, self.keep_stored()) }
+    }
+
+    /// Stores the present lists, unless the disk is too slow.
+    pub(super) async fn flush(self: Arc<Self>) {
+        if timeout(FLUSH_TIMEOUT, self.store()).await.is_err() {
+            warn!("the last instances were not stored within {FLUSH_TIMEOUT:?}; the agent does not wait for that");
+        }
+    }
+
+    async fn keep_stored(self: Arc<Self>) {
+        let mut stored = None;
+        let mut stored_at = Instant::now();
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            let lists = Some(self.catalogue.lists(None));
+            // After a crash, live instances age from the last write. That costs at most a tenth of their hold.
+            let is_old = !self.hold.is_zero() && stored_at.elapsed() >= self.hold / 10;
+            if (lists != stored || is_old) && Arc::clone(&self).store().await {
+                (stored, stored_at) = (lists, Instant::now());
+            }
+        }
+    }
+
+    /// Returns whether the file was written.
+    async fn store(self: Arc<Self>) -> bool {
+        let store = move || {
+            let mut is_failing = lock(&self.is_failing);
+            let result = self.write();
+            match &result {
+                Err(error) if !*is_failing => {
+                    warn!(path = %self.path.display(), %error, "cannot store the last instances; the agent keeps trying");
+                }
+                Ok(()) if *is_failing => info!("the last instances are stored again"),
+                _ => {}
+            }
+            *is_failing = result.is_err();
+            result.is_ok()
+        };
+        spawn_blocking(store).await.unwrap_or(false)
+    }
+
+    fn read(&self) -> io::Result<SavedServices> {
+        let file = BufReader::new(File::open(&self.path)?.take(MAX_BYTES));
+        let Contents { cluster_id, seeds, written_at, mut services } = serde_json::from_reader(file)?;
+
+        let has_new_seeds = !self.seeds.is_empty() && !self.seeds.iter().any(|seed| seeds.contains(seed));
+        if cluster_id != self.cluster_id || has_new_seeds {
+            info!("the agent has another cluster_id or entirely new seeds, so it ignores its last instances");
+            return Ok(SavedServices::new());
+        }
+
+        // If the clock was set back, only the time between the two runs is lost.
+        let downtime = written_at.elapsed().unwrap_or_default();
+        services.values_mut().flatten().for_each(|instance| instance.age = instance.age.saturating_add(downtime));
+        Ok(services)
+    }
+
+    fn write(&self) -> io::Result<()> {
+        let contents = Contents {
+            cluster_id: self.cluster_id.clone(),
+            seeds: self.seeds.clone(),
+            written_at: SystemTime::now(),
+            services: self.catalogue.save(),
+        };
+        let new = self.path.with_extension("new");
+        let mut file = File::create(&new)?;
+        file.write_all(&serde_json::to_vec(&contents)?)?;
+        file.sync_all()?;
+        fs::rename(new, &self.path)
+    }
+}

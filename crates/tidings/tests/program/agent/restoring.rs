@@ -1,0 +1,113 @@
+//! Tests of `remember_services`.
+#![cfg(feature = "data-dir")]
+
+use std::fs;
+use std::path::Path;
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use tempfile::tempdir;
+
+use super::Agent;
+use crate::support::eventually;
+
+const LIST: &str = "/v1/members?having=service.orders&hold_s=3600";
+
+fn proxy(directory: &Path, more: &[&str]) -> Agent {
+    Agent::start("proxy", &[&["--remember-services", "--data-dir", directory.to_str().unwrap()], more].concat())
+}
+
+/// Stops an agent, and returns its log.
+fn stop(mut agent: Agent) -> String {
+    agent.process.signal(Signal::TERM);
+    agent.process.wait();
+    agent.process.log()
+}
+
+/// Returns the member and state of each instance of `orders`.
+fn instances(agent: &Agent) -> Value {
+    let answer = agent.call("GET", "/v1/services/orders", b"").json;
+    answer["instances"].as_array().into_iter().flatten().map(|it| json!([it["member"], it["state"]])).collect()
+}
+
+fn waits_for(agent: &Agent, expected: &Value) {
+    eventually(&expected.to_string(), || (instances(agent) == *expected).then_some(()));
+}
+
+/// Writes the file as its first version did, with members that were last seen these numbers of seconds before.
+fn write_file(directory: &Path, cluster_id: &str, downtime: u64, ages: &[(&str, u64)]) {
+    let instance = |(member, age): &(&str, u64)| json!({"member": member, "gossip": "127.0.0.1:1", "address": "127.0.0.1:80", "age": {"secs": age, "nanos": 0}});
+    let written_at = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() - downtime;
+    let contents = json!({
+        "cluster_id": cluster_id,
+        "seeds": [],
+        "written_at": {"secs_since_epoch": written_at, "nanos_since_epoch": 0},
+        "services": {"orders": Vec::from_iter(ages.iter().map(instance))},
+    });
+    fs::write(directory.join("services.json"), contents.to_string()).unwrap();
+}
+
+#[test]
+fn killed_agent_holds_its_last_instances_until_it_knows_better() {
+    let directory = tempdir().unwrap();
+    let id = ["--cluster-id", "restoring"];
+    let backend =
+        |name, seed: &Agent| Agent::joining(name, seed, &[id, ["--set", "service.orders=127.0.0.1:80"]].concat());
+    let first = proxy(directory.path(), &id);
+    let backends = ["a", "b", "c"].map(|name| backend(name, &first));
+    let stored = || fs::read_to_string(directory.path().join("services.json")).ok();
+    eventually("three stored instances", || stored().filter(|text| text.matches("gossip").count() == 3));
+    drop((first, backends));
+
+    let proxy = proxy(directory.path(), &id);
+    assert_eq!(instances(&proxy), json!([["a", "held"], ["b", "held"], ["c", "held"]]));
+    assert!(proxy.notice("instances-restored").unwrap().contains("orders"));
+
+    assert_eq!(proxy.call("POST", "/v1/nodes/a/forget", b"").status, 200);
+    let _without_service = Agent::joining("b", &proxy, &id);
+    waits_for(&proxy, &json!([["c", "held"]]));
+
+    let new = backend("new", &proxy);
+    waits_for(&proxy, &json!([["new", "serving"]]));
+    eventually("the end of the notice", || proxy.notice("instances-restored").is_none().then_some(()));
+    new.set("mode", "maintenance");
+    waits_for(&proxy, &json!([["new", "drained"]]));
+}
+
+#[test]
+fn hold_runs_on_through_restarts() {
+    let directory = tempdir().unwrap();
+    write_file(directory.path(), "ageing", 1_200, &[("new", 0), ("old", 1_200), ("over", 3_000)]);
+
+    let first = proxy(directory.path(), &["--cluster-id", "ageing"]);
+    assert_eq!(instances(&first), json!([["new", "held"], ["old", "held"]]));
+    let status = |path: &str| first.call("GET", path, b"").status;
+    eventually("an empty list of another service", || (status(&LIST.replace("orders", "mail")) == 200).then_some(()));
+    assert_eq!([status(LIST), status("/v1/members?having=web&hold_s=60")], [503, 503]);
+    stop(first);
+
+    let second = proxy(directory.path(), &["--cluster-id", "ageing", "--service-hold", "30m"]);
+    assert_eq!(instances(&second), json!([["new", "held"]]));
+}
+
+#[test]
+fn file_is_ignored_in_another_cluster_and_without_the_setting() {
+    let directory = tempdir().unwrap();
+    write_file(directory.path(), "former", 0, &[("a", 0)]);
+
+    let plain = ["--cluster-id", "former", "--data-dir", directory.path().to_str().unwrap()];
+    assert_eq!(instances(&Agent::start("proxy", &plain)), json!([]));
+    assert_eq!(instances(&proxy(directory.path(), &["--cluster-id", "latter"])), json!([]));
+}
+
+#[test]
+fn damaged_or_unwritable_file_only_warns() {
+    let directory = tempdir().unwrap();
+    fs::write(directory.path().join("services.json"), r#"{"cluster_id":"#).unwrap();
+    fs::create_dir(directory.path().join("services.new")).unwrap();
+
+    let agent = proxy(directory.path(), &["--cluster-id", "damaged", "--set", "service.orders=127.0.0.1:80"]);
+    waits_for(&agent, &json!([["proxy", "serving"]]));
+    let log = stop(agent);
+    assert!(log.contains("cannot read the last instances") && log.contains("cannot store the last instances"), "{log}");
+}

@@ -134,6 +134,7 @@ impl Catalogue {
         read(&self.shared.services)
             .iter()
             .any(|(name, service)| name.ends_with(&suffix) && !service.instances().is_empty())
+            || read(&self.shared.restored).services.keys().any(|name| name.ends_with(&suffix))
     }
 
     /// Returns the names of the services that are `wanted`, in lower case and in order.

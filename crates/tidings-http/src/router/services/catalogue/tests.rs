@@ -168,3 +168,18 @@ async fn dropped_catalogue_releases_the_node() {
     drop(catalogue);
     eventually("the end of the task", || shared.strong_count() == 0).await;
 }
+
+#[tokio::test]
+async fn restored_instance_is_found_until_its_time_is_over() {
+    let (_cluster, catalogue) = observer().await;
+    let address = "127.0.0.1:80".parse().unwrap();
+    let age = HOUR - Duration::from_millis(900);
+    let saved = restored::SavedInstance { member: "a".into(), gossip: "127.0.0.1:1".into(), address, age };
+
+    let holding = catalogue.restore([("eu.orders".to_owned(), vec![saved])].into());
+    lists(&catalogue, "EU.orders", &["a=127.0.0.1:80 (held)"]).await;
+    assert!(catalogue.has_service_below("orders"));
+
+    timeout(PATIENCE, holding).await.unwrap();
+    assert_eq!((catalogue.service("eu.orders"), catalogue.has_service_below("orders")), (Lookup::Unknown, false));
+}

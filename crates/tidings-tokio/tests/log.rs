@@ -351,7 +351,7 @@ fn reading_a_group_warns_once_if_its_node_was_dropped() {
 async fn ignoring_all_keys_warns_once_unless_it_is_explicit() {
     let (log, _guard) = collect();
     let warnings = || log.lines().iter().filter(|line| line.contains("ignore_other_keys")).count();
-    let node = Cluster::builder("one").start().await.unwrap();
+    let node = real_node::<Tokio>("one").start().await.unwrap();
 
     let group = node.group(|_| true).ignore_other_keys();
     drop([group.clone().keys(["mode"]).load(), group.clone().keys([""; 0]).load()]);

@@ -102,7 +102,7 @@ fn no_gossip(site: &mut Site) -> Result<()> {
         site.restart_agents(&[CLIENT], Signal::KILL)?;
         thread::sleep(LONG_FAULT);
         let answer = site.client().run("dig @127.0.0.1 -p 8600 orders.service.tidings")?;
-        ensure!(answer.contains("status: SERVFAIL"), "the agent cannot know the service, but says:\n{answer}");
+        ensure!(answer.contains(&format!("ANSWER: {},", all.len())), "the agent has lost instances:\n{answer}");
         ensure!(listed(site)? == all, "HAProxy has dropped servers");
 
         site.client().run(END_DROPPING)?;

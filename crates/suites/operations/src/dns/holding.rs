@@ -63,6 +63,10 @@ pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
             }
         }
         proxy.wait_for_output("tidings services orders --json", r#""held":2"#)?;
+        // The list dips while the agent finds out, and `follow` keeps whichever list it had at the restart.
+        thread::sleep(AFTERWARDS);
+        wait_until_served_by(proxy.ip, &hosts[..SURVIVORS.len()])?;
+
         [Signal::TERM, Signal::KILL].into_iter().try_for_each(|signal| {
             restart_agents(hosts, &mut agents, &[PROXY], signal)?;
             thread::sleep(AFTERWARDS);

@@ -259,6 +259,14 @@ step_dns() {
     operations_in_release dns
 }
 
+# HAProxy and nginx under requests, while agents restart after a scale-down and during a cut.
+step_holding() {
+    need_nginx
+    need_dns_clients
+    need_network_tools
+    program tidings-operations holding --program "$target/debug/tidings"
+}
+
 # The processor time of a DNS query, beside Consul.
 step_dns-cost() {
     need_consul

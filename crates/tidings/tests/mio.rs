@@ -11,50 +11,32 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
-use serde_json::Value;
 use tidings_conformance::key::{KeyFile, OLD, STEPS};
 use tidings_tokio::ClusterKeys;
 
-use support::{Running, eventually, field, http_client};
+use support::agent::Agent;
+use support::{Running, eventually, field, own_address};
 
-struct Agent {
-    process: Running,
-    ready: String,
+/// Starts an agent with the example's cluster id and timing, which are the defaults.
+fn start_agent(name: &str, keys: &KeyFile, more: &[&str]) -> Agent {
+    let flags = ["--gossip-interval", "1s", "--key-file", keys.path().to_str().unwrap()];
+    Agent::without_cluster_id(name, &[&flags, more].concat(), &[])
 }
 
-impl Agent {
-    fn start(name: &str, keys: &KeyFile, more: &[&str]) -> Agent {
-        let keys = keys.path().to_str().unwrap();
-        let usual = ["agent", "--name", name, "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--key-file", keys];
-        let mut process = Running::start(&[&usual, more].concat());
-        let ready = process.line("ready line", |line| line.contains("event=ready"));
-        Agent { process, ready }
-    }
+fn wait_for_value(agent: &Agent, path: &str, value: &str) {
+    eventually(&format!("{value} at {path}"), || (agent.call("GET", path, b"").json["value"] == value).then_some(()));
+}
 
-    fn url(&self, path: &str) -> String {
-        format!("http://{}{path}", field(&self.ready, "http"))
-    }
-
-    fn get(&self, path: &str) -> Value {
-        serde_json::from_reader(http_client().get(self.url(path)).call().unwrap().into_body().into_reader()).unwrap()
-    }
-
-    fn set(&self, key: &str, value: &str) {
-        assert_eq!(http_client().put(self.url(&format!("/v1/keys/{key}"))).send(value).unwrap().status(), 200);
-    }
-
-    fn wait_for_keys(&self, name: &str, keys: &[&str]) {
-        let ids = keys.join("\n").parse::<ClusterKeys>().unwrap().ids();
-        let path = format!("/v1/nodes/{name}/keys/cluster.key");
-        eventually(&format!("keys {ids} of {name}"), || (self.get(&path)["value"] == ids).then_some(()));
-    }
+fn wait_for_keys(agent: &Agent, name: &str, keys: &[&str]) {
+    let ids = keys.join("\n").parse::<ClusterKeys>().unwrap().ids();
+    wait_for_value(agent, &format!("/v1/nodes/{name}/keys/cluster.key"), &ids);
 }
 
 fn start_example(keys: &KeyFile, seed: &str) -> Running {
     let program = Path::new(env!("CARGO_BIN_EXE_tidings")).with_file_name("examples/mio");
     assert!(program.exists(), "run `cargo build --example mio` first");
     let mut command = Command::new(program);
-    command.args(["--name", "mio", "--listen", "127.0.0.1:0", "--seed", seed, "--key-file"]).arg(keys.path());
+    command.args(["--name", "mio", "--listen", &own_address(), "--seed", seed, "--key-file"]).arg(keys.path());
     command.args(["--share", "by-mio=yes"]).stdout(Stdio::piped());
     Running::spawn(command)
 }
@@ -62,9 +44,9 @@ fn start_example(keys: &KeyFile, seed: &str) -> Running {
 #[test]
 fn mio_example_joins_an_encrypted_cluster() {
     let keys = KeyFile::new(&[OLD]);
-    let one = Agent::start("one", &keys, &["--shared"]);
+    let one = start_agent("one", &keys, &["--shared"]);
     let seed = field(&one.ready, "address");
-    let two = Agent::start("two", &keys, &["--seed", seed]);
+    let two = start_agent("two", &keys, &["--seed", seed]);
 
     // It joins, and gets 8 MB.
     let mut missing: BTreeSet<String> = (0..160).map(|number| format!("large{number}")).collect();
@@ -78,8 +60,8 @@ fn mio_example_joins_an_encrypted_cluster() {
     }
 
     // It writes and reads shared keys.
-    eventually("the example's shared key", || (one.get("/v1/shared/by-mio")["value"] == "yes").then_some(()));
-    http_client().put(one.url("/v1/shared/by-agent")).send("yes").unwrap();
+    wait_for_value(&one, "/v1/shared/by-mio", "yes");
+    assert_eq!(one.call("PUT", "/v1/shared/by-agent", b"yes").status, 200);
     example.line("shared key", |line| line == "shared key by-agent is Some(\"yes\")");
 
     // It sees a kill. A node that the transfer has made busy would rightly wait longer.
@@ -101,9 +83,9 @@ fn mio_example_joins_an_encrypted_cluster() {
     // It follows a rotation, with datagrams and with connections.
     for step in &STEPS[3..] {
         keys.write(step);
-        one.wait_for_keys("mio", step);
+        wait_for_keys(&one, "mio", step);
         one.process.signal(Signal::HUP);
-        one.wait_for_keys("one", step);
+        wait_for_keys(&one, "one", step);
     }
     one.set("rotated", &"x".repeat(50_000));
     example.line("value under the new key", |line| line.starts_with("one set \"rotated\""));
@@ -111,8 +93,5 @@ fn mio_example_joins_an_encrypted_cluster() {
     // It leaves.
     example.signal(Signal::TERM);
     assert!(example.wait().0.success());
-    eventually("the example's leave", || {
-        let members = one.get("/v1/members")["members"].take();
-        members.as_array()?.iter().find(|member| member["name"] == "mio" && member["state"] == "left").cloned()
-    });
+    one.waits_for("mio", "left");
 }

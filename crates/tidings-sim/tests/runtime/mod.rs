@@ -5,6 +5,7 @@ mod delays;
 mod deploys;
 mod ending;
 mod excuses;
+mod groups;
 mod hooks;
 mod key;
 mod membership;

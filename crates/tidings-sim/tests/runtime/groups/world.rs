@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use tidings_core::Member;
+use tidings_driver::Group;
+use tidings_driver::network::Network;
 use tidings_sim::runtime::{Builder, Cluster, Sim};
-use tidings_tokio::network::Network;
-use tidings_tokio::{Group, Member};
 
 use super::firewall::{Firewall, Rule};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::{env, fs, process};
 
 use futures_lite::future::{block_on, poll_once};
-use tidings_tokio::{Change, Changes, Group};
+use tidings_driver::{Change, Changes, Group};
 
 use super::firewall::Rule;
 use super::world::{HOUR, SECOND, SIX, World, backends, names, serves};

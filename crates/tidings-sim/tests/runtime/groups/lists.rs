@@ -3,7 +3,8 @@
 use std::sync::{Arc, OnceLock};
 
 use futures_lite::future::{block_on, poll_once};
-use tidings_tokio::{Group, Member};
+use tidings_core::Member;
+use tidings_driver::Group;
 
 use super::world::{HOUR, SIX, World, backends, names, serves};
 
@@ -117,7 +118,7 @@ fn readers_catch_up_when_the_core_drops_events() {
     let node = world.node("small");
     let group = backends(&node);
 
-    let mut batch = tidings_tokio::Batch::new().set("service", "first");
+    let mut batch = tidings_core::Batch::new().set("service", "first");
     for number in 0..100 {
         batch = batch.set(format!("z{number}"), "v");
     }

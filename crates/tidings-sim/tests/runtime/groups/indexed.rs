@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
-use tidings_tokio::{Group, Member};
+use tidings_core::Member;
+use tidings_driver::Group;
 
 use super::firewall::Rule;
 use super::world::{HOUR, World, backends, names, serves};

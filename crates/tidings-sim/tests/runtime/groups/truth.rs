@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use std::{env, fs, process};
 
-use tidings_tokio::Group;
-use tidings_tokio::network::Network;
+use tidings_driver::Group;
+use tidings_driver::network::Network;
 
 use super::firewall::Rule;
 use super::world::{HOUR, SECOND, SIX, World, backends, names};

@@ -233,3 +233,24 @@ fn full_inbox_is_reported_and_loses_no_message() {
     };
     assert_eq!(world.take_responses().iter().filter(|response| failed(response)).count(), 1);
 }
+
+#[test]
+fn broadcast_arrives_from_an_id_that_came_and_went_during_a_cut() {
+    for restarts in [true, false] {
+        let mut world = cluster(1, 6, 0.0);
+        world.network().separate(&[2], 1);
+        let moved = world.set_advertise_addr(5, address(50)).expect("a running node").expect("a valid address");
+        pass(&mut world, 8 * SECOND);
+        world.broadcast(5, b"hello").expect("a running node").expect("within the limits");
+        pass(&mut world, SECOND);
+
+        world.crash(5);
+        if restarts {
+            world.restart(5, 9).expect("a valid config");
+        }
+        pass(&mut world, 8 * SECOND);
+        world.heal(LinkConfig::default());
+        pass(&mut world, 5 * SECOND);
+        assert_eq!(world.receive(2).map(|message| message.from), Some(moved), "restarts: {restarts}");
+    }
+}

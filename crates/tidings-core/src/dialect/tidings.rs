@@ -17,6 +17,7 @@
 
 mod broadcasts;
 mod busy;
+mod containment;
 mod detection;
 mod early_verdicts;
 mod ended_fetch;
@@ -147,7 +148,7 @@ impl Tidings {
 
     /// Returns the next deadline, apart from rounds. `carrier` is the usual one.
     pub(crate) fn next_due(&self, knowledge: &Knowledge, carrier: Carrier) -> Option<Instant> {
-        let Detection { cases, suspects, refusals, .. } = &self.detection;
+        let Detection { cases, suspects, unverified, refusals, .. } = &self.detection;
         [
             self.news.due(knowledge, carrier),
             self.replication.changes.due(knowledge, carrier),
@@ -156,6 +157,7 @@ impl Tidings {
             self.broadcast_repair.due(),
             cases.next_due(),
             suspects.next_due(),
+            unverified.next_due(),
             refusals.next_due(),
             self.membership.table.next_due(),
         ]
@@ -201,7 +203,7 @@ impl Tidings {
         match knowledge.members.get(id) {
             Some(peer) => {
                 self.membership.obituaries.remove(&hash);
-                if self.detection.follow_account(&knowledge.config, at, hash, peer, None) {
+                if self.detection.follow_account(knowledge, at, hash, peer, None) {
                     self.news.note(at, hash, Change::Judged);
                 }
                 let counted = self.membership.counted(at, peer);

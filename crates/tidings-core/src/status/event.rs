@@ -62,7 +62,7 @@ pub enum EventKind {
     /// More than half of the members vanished at about the same time, so this node may be cut off, and its view out of date.
     /// Emitted once; read [`Node::reachable_ratio`](crate::Node::reachable_ratio) to follow what happens next.
     Isolated {
-        /// The number of live members, without this node.
+        /// The number of live members that this node reaches, without itself. In a large cluster, an estimate.
         reachable: usize,
         /// The same, and those that vanished. Members that left or were forgotten since do not count.
         known: usize,

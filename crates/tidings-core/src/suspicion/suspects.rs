@@ -92,6 +92,28 @@ impl Suspects {
         self.suspicions.keys().copied()
     }
 
+    /// Returns the accused members, each with its last failure.
+    pub(crate) fn failures(&self) -> impl Iterator<Item = (NodeHash, LastSeen)> {
+        self.suspicions.iter().map(|(member, suspicion)| (*member, suspicion.failed_at))
+    }
+
+    /// Returns the last failure of `member`, if it is accused.
+    pub(crate) fn failed_at(&self, member: NodeHash) -> Option<LastSeen> {
+        Some(self.suspicions.get(&member)?.failed_at)
+    }
+
+    /// Returns the earliest time for the verdict that `member` awaits.
+    pub(crate) fn verdict_due(&self, member: NodeHash) -> Option<Instant> {
+        self.verdicts.get(&member)
+    }
+
+    /// Makes a verdict due that was held.
+    pub(crate) fn resume(&mut self, member: NodeHash, now: Instant) {
+        if self.awaits_verdict(member) {
+            self.verdicts.set(member, now);
+        }
+    }
+
     /// Returns when `member` was declared dead, if that verdict stands.
     fn verdict_at(&self, member: NodeHash) -> Option<Instant> {
         self.suspicions.get(&member)?.verdict_at
@@ -214,7 +236,7 @@ impl Suspects {
     /// postpones the verdict; a later accusation does not, or every accuser would delay it.
     ///
     /// `awaited_since` returns the start of a suspect's silence if it or this node is busy. The suspect then gets the
-    /// longest time, for as long as that is so.
+    /// longest time, for as long as that is so. `hold` may hold a due verdict until the time that it returns, or `resume`.
     ///
     /// Protocol: `verdict`.
     pub(crate) fn next_verdict(
@@ -224,6 +246,7 @@ impl Suspects {
         config: &Config,
         seen: impl Fn(NodeHash) -> Option<LastSeen>,
         awaited_since: impl Fn(NodeHash) -> Option<LastSeen>,
+        mut hold: impl FnMut(NodeHash) -> Option<Instant>,
     ) -> Option<NodeHash> {
         while let Some((due, member)) = self.verdicts.pop(now) {
             let Some(seen) = seen(member) else { continue };
@@ -240,6 +263,10 @@ impl Suspects {
             let later = usual.max(rested).max(awaited);
             if later > now {
                 self.verdicts.set(member, later);
+                continue;
+            }
+            if let Some(until) = hold(member) {
+                self.verdicts.set(member, until);
                 continue;
             }
 

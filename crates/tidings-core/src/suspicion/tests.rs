@@ -86,6 +86,7 @@ impl Suspect {
             &self.config,
             |_| Some(self.account.seen),
             |_| self.is_busy.then_some(self.account.seen),
+            |_| None,
         ) == Some(X)
     }
 }

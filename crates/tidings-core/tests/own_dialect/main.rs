@@ -3,6 +3,7 @@
 
 mod budgets;
 mod callers;
+mod containment;
 mod detection;
 mod ended;
 mod evidence;

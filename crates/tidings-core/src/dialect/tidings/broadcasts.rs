@@ -3,17 +3,19 @@
 //! While a node holds broadcasts, its packets show the sum of their ids. A reader that may lack some pulls them. A pull
 //! that fails is not repeated: the next packet of any holder causes another.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeSet, VecDeque};
 use core::time::Duration;
 
-use crate::basics::id::NodeId;
+use crate::basics::id::{NodeId, Run};
 use crate::basics::protobuf::Fields;
 use crate::basics::time::{Instant, Moment, millis};
 use crate::exchange::{Priority, Purpose};
 use crate::knowledge::Knowledge;
 use crate::messages::{BROADCAST_TTL, Message as Incoming, MessageId, MessageKind, Noted};
 use crate::pacer::{Carrier, Dial};
-use crate::wire::tidings::{Broadcast, BroadcastPull, Kind, Message, NodeHash, Versions};
+use crate::wire::tidings::{
+    Broadcast, BroadcastPull, Ended, Entry, Kind, Message, Named, NodeHash, Status, Versions, entry_len,
+};
 
 use super::Tidings;
 use super::messages::MAX_QUERY_TIMEOUT;
@@ -93,6 +95,7 @@ impl Tidings {
         if peer.has_proved_itself()
             && let Some(unread) = time_unread(knowledge, at, from, message)
         {
+            self.hear_former_authors(knowledge, at, from);
             for broadcast in &message.broadcasts {
                 self.hear_broadcast(knowledge, at, from.hash, broadcast, unread);
             }
@@ -160,6 +163,45 @@ impl Tidings {
         self.broadcast_repair.former_members.iter().find(|(_, former, _)| *former == hash).map(|(.., id)| id)
     }
 
+    /// Accepts the ids that a page lists for its authors, where they are unknown ids of known members.
+    ///
+    /// Protocol: `former-author`.
+    fn hear_former_authors(&mut self, knowledge: &Knowledge, at: Moment, from: Sender<'_>) {
+        let is_page = !from.is_dialler && from.versions.broadcasts.is_some();
+        let Some(authors) = from.versions.ended.as_ref().filter(|_| is_page) else { return };
+        for entry in &authors.entries {
+            let Named::Id(id) = &entry.node else { continue };
+            let hash = knowledge.hash_of(id);
+            if let Some(holder) = knowledge.members.holder(id.name())
+                && holder.tls_name() == id.tls_name()
+                && knowledge.members.get(holder).is_some_and(|peer| peer.was_live())
+                && self.author(knowledge, hash).is_none()
+            {
+                self.broadcast_repair.note_former_member(at.now, hash, id);
+            }
+        }
+    }
+
+    /// Lists the authors of a page that are no longer live, as far as a quarter of a packet allows.
+    fn former_authors(&self, knowledge: &Knowledge, page: &[Broadcast]) -> Option<Ended> {
+        let authors: BTreeSet<NodeHash> = page.iter().map(|broadcast| broadcast.author).collect();
+        let mut room = knowledge.config.max_payload_size / 4;
+        let mut ended = Ended::default();
+        for hash in authors {
+            let has_ended = !self.membership.table.is_live(hash) || self.detection.suspects.is_suspected(hash);
+            let Some(id) = self.author(knowledge, hash).filter(|_| has_ended) else { continue };
+
+            // The reader uses only the id.
+            let node = Named::Id(id.clone());
+            let status = Status::Dead { silent_ms: 0, failed_ms: 0 };
+            let entry = Entry { node, run: Run::FIRST, incarnation: 0, status, max_version: 0, last_gc_version: 0 };
+            let Some(left) = room.checked_sub(entry_len(&entry)) else { break };
+            room = left;
+            ended.entries.push(entry);
+        }
+        (!ended.entries.is_empty()).then_some(ended)
+    }
+
     /// Dials the next holder, if a pull is due and still needed.
     ///
     /// Protocol: `broadcast-pull`, `pull-pace`.
@@ -213,13 +255,14 @@ impl Tidings {
 
         let (page, cursor) = knowledge.messages.broadcasts.page(at.now, pull, room);
         let reads_on = !page.is_empty();
+        let ended = self.former_authors(knowledge, &page);
         reply.broadcasts = page;
         if !is_trusted {
-            self.replication.budget.charge(from.source, reply.body_len());
+            self.replication.budget.charge(from.source, reply.body_len() + ended.as_ref().map_or(0, Ended::body_len));
         }
 
         let broadcasts = Some(BroadcastPull { cursor, ..BroadcastPull::default() });
-        Step { versions: Versions { broadcasts, ..Versions::NONE }, ..Step::new(reply, reads_on) }
+        Step { versions: Versions { broadcasts, ended, ..Versions::NONE }, ..Step::new(reply, reads_on) }
     }
 }
 

@@ -3,10 +3,10 @@
 use alloc::collections::VecDeque;
 
 use crate::basics::time::{Instant, Moment};
-use crate::config::Config;
+use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::status::snapshot::Liveness;
-use crate::suspicion::{Accuser, Cases, MemberStatus, Stalls, Suspects};
+use crate::suspicion::{Accuser, Cases, MemberStatus, ReachSample, Stalls, Suspects, Unverified};
 use crate::wire::tidings::{NodeHash, Report};
 
 use super::busy::Busy;
@@ -20,6 +20,10 @@ use super::round_trips::RoundTrips;
 pub(crate) struct Detection {
     pub(super) cases: Cases,
     pub(super) suspects: Suspects,
+    pub(super) unverified: Unverified,
+    /// Until this time, new accusations are withheld, because others have proved false.
+    pub(super) withholds_until: Instant,
+    pub(super) reach: ReachSample,
     pub(crate) busy: Busy,
     pub(crate) stalls: Stalls,
     pub(super) refusals: Refusals,
@@ -61,6 +65,13 @@ impl Detection {
     /// Drops the case and the suspicion against a run that has ended.
     pub(super) fn dismiss(&mut self, hash: NodeHash) {
         self.suspects.forget(&mut self.cases, hash);
+        self.unverified.remove(hash);
+        self.reach.forget(hash);
+    }
+
+    /// Returns whether this node may tell its peers of an accusation against a member.
+    pub(super) fn may_spread(&self, hash: NodeHash) -> bool {
+        !self.suspects.is_lone(hash) && !self.unverified.is_withheld(hash)
     }
 
     /// Opens a case for a member that cannot be dialled and has stopped calling, unless it is accused already.
@@ -75,7 +86,7 @@ impl Detection {
     #[must_use]
     pub(super) fn follow_account(
         &mut self,
-        config: &Config,
+        knowledge: &Knowledge,
         at: Moment,
         hash: NodeHash,
         peer: &Peer,
@@ -86,12 +97,24 @@ impl Detection {
         if peer.liveness() == Liveness::Left || peer.is_fetched() {
             self.dismiss(hash);
         } else {
+            let config = &knowledge.config;
+            let failed_at = self.suspects.failed_at(hash);
+            let has_failed = by.is_some_and(|by| *by.id == config.node_id || self.cases.unanswered(hash) > 1);
             is_news = self.suspects.follow(&mut self.cases, at.now, hash, status, by, config);
+
+            match (failed_at, self.suspects.is_suspected(hash)) {
+                (None, true) => self.begin_verification(config, at.now, hash, has_failed),
+                (Some(failed_at), false) => {
+                    self.doubt_accusations(knowledge, at.now, hash, failed_at);
+                    self.unverified.remove(hash);
+                }
+                _ => {}
+            }
         }
         if !self.suspects.is_suspected(hash) {
             self.refusals.forget(hash);
         }
-        is_news
+        is_news && !self.unverified.is_withheld(hash)
     }
 
     /// Returns whether many of this node's exchanges with members that are not busy fail.

@@ -224,6 +224,7 @@ impl Prober<'_> {
                     self.want(Dial { expects_refusal: true, ..dial });
                 }
                 Some(Role::Witness { heard_at }) if refused_at < Some(*heard_at) => {}
+                Some(Role::Bystander { .. }) if self.detection.unverified.is_withheld(member) => {}
                 Some(_) => self.judge_early(member),
                 None => {}
             }

@@ -283,7 +283,7 @@ impl Packer<'_> {
             return;
         }
         for hash in self.view.detection.suspects.awaiting_verdict() {
-            if self.named.contains(&hash) {
+            if self.named.contains(&hash) || !self.view.detection.may_spread(hash) {
                 continue;
             }
             let entries = [self.new_entry(knowledge, hash, false), self.view.replacement_of(knowledge, self.at, hash)];

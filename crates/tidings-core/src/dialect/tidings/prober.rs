@@ -53,7 +53,7 @@ impl Prober<'_> {
     }
 
     /// Returns whether a member's answers may be late because it or this node is busy.
-    fn may_be_late(&self, hash: NodeHash) -> bool {
+    pub(super) fn may_be_late(&self, hash: NodeHash) -> bool {
         self.knowledge.pacer.is_busy(self.at.now) || self.detection.busy.is_awaited(self.at.now, hash)
     }
 
@@ -83,6 +83,12 @@ impl Prober<'_> {
             };
             round_trips.took(self.at.now.saturating_duration_since(carried_since));
             self.knowledge.pacer.answered(by, is_late);
+        }
+
+        match purpose.dialled() {
+            Some(hash) if hash == by => self.detection.reach.record(hash, true),
+            Some(hash) if purpose.is_probe() => self.probe_failed(hash, sent),
+            _ => {}
         }
 
         match purpose {
@@ -138,6 +144,9 @@ impl Prober<'_> {
             }
         }
 
+        if let Purpose::Probe(hash) | Purpose::Relay { target: hash, .. } = purpose {
+            self.probe_failed(hash, sent);
+        }
         if let (Purpose::Probe(hash) | Purpose::Keep(hash), Some(Outcome::Refused)) = (purpose, outcome) {
             self.refused(hash, sent);
         }
@@ -441,7 +450,7 @@ impl Prober<'_> {
     pub(super) fn judge_next(&mut self) -> bool {
         let knowledge = &*self.knowledge;
         let now = self.at.now;
-        let Detection { suspects, cases, busy, .. } = &mut *self.detection;
+        let Detection { suspects, cases, busy, unverified, .. } = &mut *self.detection;
         let next = suspects.next_verdict(
             &cases.links,
             now,
@@ -451,6 +460,7 @@ impl Prober<'_> {
                 let is_busy = busy.is_awaited(now, hash) || knowledge.pacer.is_busy(now);
                 if is_busy { awaited_since(self.membership.peer(knowledge, hash)?) } else { None }
             },
+            |hash| unverified.hold_verdict(now, hash),
         );
 
         let Some(hash) = next else {
@@ -497,7 +507,7 @@ impl Prober<'_> {
             // The accuser has to learn that the member was seen after the failure.
             self.news.note(self.at, hash, Change::Judged);
         }
-        if self.detection.follow_account(&self.knowledge.config, self.at, hash, peer, by) {
+        if self.detection.follow_account(self.knowledge, self.at, hash, peer, by) {
             self.news.note(self.at, hash, Change::Judged);
         }
 

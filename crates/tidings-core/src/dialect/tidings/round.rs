@@ -77,6 +77,7 @@ impl Tidings {
         self.call_former_watcher(knowledge, at);
         self.follow_lead(knowledge, at);
         self.prober(knowledge, at).try_dead();
+        self.prober(knowledge, at).sample_reach();
         self.prober(knowledge, at).try_next_unreachable();
 
         let is_alone =
@@ -256,6 +257,7 @@ impl Tidings {
     /// Runs the work that is due between rounds. `carrier` is the usual one.
     pub(crate) fn wake(&mut self, knowledge: &mut Knowledge, at: Moment, carrier: Carrier) {
         self.prober(knowledge, at).probe();
+        self.prober(knowledge, at).verify_accusations();
         self.prober(knowledge, at).make_last_calls();
         while self.prober(knowledge, at).judge_next() {
             self.follow(knowledge, at);

@@ -60,7 +60,7 @@ impl View<'_> {
         let id = self.membership.table.id_of(hash)?;
         let peer = knowledge.members.get(id)?;
         let seen_ms = millis(peer.silence(at.now));
-        let may_accuse = peer.was_live() && !self.detection.suspects.is_lone(hash);
+        let may_accuse = peer.was_live() && self.detection.may_spread(hash);
         let accusation = if may_accuse { peer.account().standing() } else { None };
         let ages = accusation.map(|accusation| {
             // A silence that starts after the failure would read as a newer accusation, which the refutation would not
@@ -387,8 +387,8 @@ impl View<'_> {
         self.detection.suspects.accused().filter(|hash| self.is_dead(knowledge, *hash))
     }
 
-    /// Returns how many live members this node reaches, and how many formerly live members have died since `then`. An
-    /// isolated node counts all live members among the latter.
+    /// Returns how many live members this node reaches, and how many formerly live members have died since `then`. Live
+    /// members that it does not reach count among the latter.
     pub(crate) fn reach(&self, knowledge: &Knowledge, then: Instant) -> (usize, usize) {
         let live = self.membership.known_live(knowledge).saturating_sub(1);
         let lost = self
@@ -397,7 +397,8 @@ impl View<'_> {
             .filter(|peer| peer.was_live() && peer.liveness() == Liveness::Dead && peer.since() >= then)
             .count();
         // An isolated node reaches no member, even before it has made any verdict.
-        if self.detection.is_isolated { (0, live + lost) } else { (live, lost) }
+        let reached = if self.detection.is_isolated { 0 } else { self.detection.reach.reached(live) };
+        (reached, live - reached + lost)
     }
 }
 

@@ -1,0 +1,170 @@
+//! Keeps a fault from harming the members that it does not touch: verifies accusations, and finds out whether this node
+//! is the one that is cut off.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::basics::time::{Instant, LastSeen};
+use crate::config::Config;
+use crate::knowledge::Knowledge;
+use crate::pacer::Carrier;
+use crate::wire::tidings::NodeHash;
+
+use super::detection::Detection;
+use super::news::Change;
+use super::prober::Prober;
+use super::view::{Among, NEVER, View};
+
+/// Up to this many false accusations are refuted in time, and at little cost.
+const FEW_ACCUSATIONS: usize = 8;
+
+/// Accusations that are older than a refuted one by more than this have another cause.
+const SAME_OUTAGE: Duration = Duration::from_secs(120);
+
+/// A node samples its reach if half of this many next members in hash order are accused. It and the members that it
+/// calls find those first.
+const NEIGHBOURS: usize = 8;
+
+/// The number of members that a sample probes in each round.
+const SAMPLED_PER_ROUND: usize = 16;
+
+/// Among fewer live members, verdicts come as soon as a sample's result.
+const MIN_SAMPLED_CLUSTER: usize = 24;
+
+impl Detection {
+    /// Plans the verification of a new suspect. `has_failed` says whether it has left this node's own dials unanswered.
+    pub(super) fn begin_verification(&mut self, config: &Config, now: Instant, hash: NodeHash, has_failed: bool) {
+        let Some(due) = self.suspects.verdict_due(hash) else { return };
+        if now < self.withholds_until {
+            self.unverified.withhold(now, hash, config);
+        } else if !has_failed {
+            // A refutation usually comes first, and spares the member a probe from every node.
+            let is_among_few = self.suspects.awaiting_verdict_len() <= FEW_ACCUSATIONS;
+            let probe_at = if is_among_few { now.max(due - config.detection.probe_timeout * 2) } else { now };
+            self.unverified.insert(now, hash, probe_at, config);
+        }
+    }
+
+    /// Handles the refutation of an accusation that dates from `failed_at`. If it was one of many, withholds those that
+    /// are unverified. If this node was the one cut off, its own failed dials prove nothing either.
+    ///
+    /// Protocol: `withhold`, `verify-again`.
+    pub(super) fn doubt_accusations(
+        &mut self,
+        knowledge: &Knowledge,
+        now: Instant,
+        hash: NodeHash,
+        failed_at: LastSeen,
+    ) {
+        let config = &knowledge.config;
+        let until = now + config.detection.suspicion_time;
+        if self.unverified.is_withheld(hash) {
+            self.withholds_until = until;
+            return;
+        }
+
+        let alike = || self.suspects.failures().filter(|(_, other)| other.plus(SAME_OUTAGE) >= failed_at);
+        let accused = alike().count();
+        if accused < FEW_ACCUSATIONS {
+            return;
+        }
+
+        let unaccused = knowledge.members.live_len().saturating_sub(self.suspects.awaiting_verdict_len());
+        let doubted: Vec<NodeHash> = if self.reach.is_failing() || accused > unaccused {
+            alike().map(|(member, _)| member).collect()
+        } else if self.busy.is_awaited(now, hash) {
+            // The member was late, and its accusers were right.
+            return;
+        } else {
+            self.unverified.members().collect()
+        };
+
+        self.withholds_until = until;
+        for member in doubted {
+            self.unverified.withhold(now, member, config);
+        }
+    }
+}
+
+impl Prober<'_> {
+    /// Probes the accused members whose turn has come.
+    ///
+    /// Protocol: `verify`.
+    pub(super) fn verify_accusations(&mut self) {
+        let now = self.at.now;
+        while let Some(hash) = self.detection.unverified.next_probe(now) {
+            let Some(id) = self.membership.table.id_of(hash).filter(|_| self.is_worth_verifying(hash)) else {
+                self.confirm_accusation(hash);
+                continue;
+            };
+
+            // Leave a fifth of the budget to cases, and half of a limited allowance to other dials.
+            let config = &self.knowledge.config;
+            let interval = Duration::from_millis(1_250) / config.detection.probe_budget.max(1);
+            let interval = interval.max(self.knowledge.pacer.pause_for(1, Carrier::Datagrams, config));
+            self.detection.unverified.probed(now, hash, interval);
+            self.probe_once(hash, id);
+        }
+    }
+
+    /// Returns whether a probe can refute an accusation, at a cost that both sides can bear.
+    fn is_worth_verifying(&self, hash: NodeHash) -> bool {
+        let Some((id, peer)) = self.membership.member(self.knowledge, hash) else { return false };
+        let unverified = &self.detection.unverified;
+        self.knowledge.config.allows_dial(id.gossip_advertise_addr())
+            && !peer.account().is_replaced()
+            && !unverified.is_expired(self.at.now, hash)
+            && (unverified.is_withheld(hash) || !self.may_be_late(hash))
+    }
+
+    /// Handles a probe that the member has not answered, whoever it was for.
+    pub(super) fn probe_failed(&mut self, hash: NodeHash, sent: Instant) {
+        self.detection.reach.record(hash, false);
+        if self.detection.unverified.is_confirmed_by(hash, sent) {
+            self.confirm_accusation(hash);
+        }
+    }
+
+    /// Lets an accusation take its course: it spreads, and its verdict comes when due.
+    fn confirm_accusation(&mut self, hash: NodeHash) {
+        let Detection { unverified, suspects, .. } = &mut *self.detection;
+        if unverified.is_withheld(hash) && !suspects.has_verdict(hash) && !suspects.is_lone(hash) {
+            self.news.note(self.at, hash, Change::Judged);
+        }
+        if unverified.holds_verdict(hash) {
+            suspects.resume(hash, self.at.now);
+        }
+        unverified.remove(hash);
+    }
+
+    /// Probes random members while this node may be cut off. Called once per round.
+    ///
+    /// Protocol: `reach-sample`.
+    pub(super) fn sample_reach(&mut self) {
+        let has_cause =
+            self.misses_neighbours() || (self.detection.reach.is_running() && self.detection.undecided_len() > 0);
+        // A busy node cannot tell silence from its own lateness.
+        if !self.detection.reach.begin_round(has_cause) || self.knowledge.pacer.is_busy(self.at.now) {
+            return;
+        }
+
+        for _ in 0..SAMPLED_PER_ROUND {
+            let view = View { membership: self.membership, detection: self.detection };
+            let Some((hash, id)) = view.draw(self.knowledge, &[], NEVER, Among::Idle(self.at.now)) else { return };
+            self.detection.reach.probed(hash);
+            self.probe_once(hash, &id);
+        }
+    }
+
+    /// Returns whether the cluster is large, and half of the next members are suspect or lately dead.
+    fn misses_neighbours(&self) -> bool {
+        let table = &self.membership.table;
+        let own = self.membership.own;
+        if table.live() < MIN_SAMPLED_CLUSTER || self.detection.undecided_len() == 0 {
+            return false;
+        }
+        let ring = table.counted(own, NodeHash(u64::MAX)).chain(table.counted(NodeHash(0), own));
+        let neighbours = ring.filter(|(hash, _)| *hash != own).take(NEIGHBOURS);
+        neighbours.filter(|(hash, _)| self.detection.suspects.is_suspected(*hash)).count() * 2 >= NEIGHBOURS
+    }
+}

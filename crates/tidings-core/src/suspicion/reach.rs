@@ -1,0 +1,113 @@
+//! Estimates from probes of random members whether this node reaches under half of them. That takes seconds in a cluster
+//! of any size, while a few nodes need minutes for their verdicts on a thousand.
+//!
+//! It is a sequential test: each failure adds one to a score, and each answer takes one off.
+
+use alloc::collections::BTreeSet;
+
+use crate::basics::id::hash::NodeHash;
+
+/// The score that shows a minority. A node that reaches two thirds gets there with a probability of 2^-24.
+const MINORITY_SCORE: i32 = 24;
+
+/// The score that ends a sample.
+const MAJORITY_SCORE: i32 = -4;
+
+/// A sample that has shown neither ends after this many results.
+const MAX_RESULTS: usize = 128;
+
+/// The number of rounds between two samples.
+const PAUSE_ROUNDS: u8 = 3;
+
+/// The current sample, if there is one.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct ReachSample {
+    is_running: bool,
+    pause_left: u8,
+    /// The members whose results are outstanding.
+    probed: BTreeSet<NodeHash>,
+    score: i32,
+    /// These two stand still once the sample has shown a minority.
+    results: usize,
+    answers: usize,
+    is_minority: bool,
+}
+
+impl ReachSample {
+    /// Evaluates the results, and returns whether to probe more members. Answers come sooner than failures, so only
+    /// whole rounds are evaluated.
+    pub(crate) fn begin_round(&mut self, has_cause: bool) -> bool {
+        self.score = self.score.min(MINORITY_SCORE);
+        self.is_minority |= self.score == MINORITY_SCORE;
+        let is_over = !has_cause || self.score <= MAJORITY_SCORE || (!self.is_minority && self.results >= MAX_RESULTS);
+        if self.is_running && is_over {
+            *self = ReachSample { pause_left: PAUSE_ROUNDS, ..ReachSample::default() };
+        }
+
+        self.is_running = has_cause && self.pause_left == 0;
+        self.pause_left = self.pause_left.saturating_sub(1);
+        self.is_running
+    }
+
+    pub(crate) fn is_running(&self) -> bool {
+        self.is_running
+    }
+
+    /// Returns whether most probes have failed so far.
+    pub(crate) fn is_failing(&self) -> bool {
+        self.is_minority || self.score > 0
+    }
+
+    pub(crate) fn probed(&mut self, member: NodeHash) {
+        self.probed.insert(member);
+    }
+
+    pub(crate) fn forget(&mut self, member: NodeHash) {
+        self.probed.remove(&member);
+    }
+
+    /// Records the result of a probe, if the member is in the sample.
+    pub(crate) fn record(&mut self, member: NodeHash, has_answered: bool) {
+        if !self.probed.remove(&member) {
+            return;
+        }
+        self.score = self.score.saturating_add(if has_answered { -1 } else { 1 });
+        if !self.is_minority {
+            self.results = self.results.saturating_add(1);
+            self.answers = self.answers.saturating_add(usize::from(has_answered));
+        }
+    }
+
+    /// Returns how many of `live` members this node reaches: all, unless the sample has shown a minority.
+    pub(crate) fn reached(&self, live: usize) -> usize {
+        if self.is_minority { (live.saturating_mul(self.answers) / self.results.max(1)).min(live) } else { live }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Runs rounds of twelve probes with this many answers each. Returns the last estimate for 120 members.
+    fn estimate(sample: &mut ReachSample, rounds: u32, answers: u64) -> usize {
+        for _ in 0..rounds {
+            if sample.begin_round(true) {
+                for member in 0..12 {
+                    sample.probed(NodeHash(member));
+                    sample.record(NodeHash(member), member < answers);
+                }
+            }
+        }
+        sample.reached(120)
+    }
+
+    #[test]
+    fn minority_is_found_and_ends_soon_however_long_it_lasted() {
+        let mut sample = ReachSample::default();
+        assert_eq!(estimate(&mut sample, 4, 3), 120);
+        assert_eq!(estimate(&mut sample, 1, 3), 30);
+        assert_eq!(estimate(&mut sample, 100, 0), 30);
+        assert_eq!(estimate(&mut sample, 4, 12), 120);
+    }
+}

@@ -1,6 +1,7 @@
 //! Checks of a run, independent of the network and of the faults.
 
 mod age;
+mod containment;
 mod history;
 mod post;
 mod precedence;
@@ -15,6 +16,7 @@ use std::time::Duration;
 use tidings_core::invariants::{self, Monitor};
 use tidings_core::{Event, EventKind, Instant, Node, NodeId};
 
+pub(crate) use containment::Containment;
 pub(crate) use history::History;
 pub(crate) use precedence::Precedence;
 pub use violation::{Rule, Violation};

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use tidings_core::{Dialect, EventKind, Instant, NodeId};
 
-use crate::check::{Checker, Precedence, Rule, Violation, Words};
+use crate::check::{Checker, Containment, Precedence, Rule, Violation, Words};
 use crate::fault::FaultKind;
 use crate::measure::Measure;
 use crate::outcome::Report;
@@ -106,6 +106,8 @@ struct Simulation<'a> {
     words: Option<Words>,
     /// The checker of the precedence rule. `None` if the rule does not apply to the scenario.
     precedence: Option<Precedence>,
+    /// The checker of the containment rule. `None` if the rule does not apply to the scenario.
+    containment: Option<Containment>,
     days: Days,
     next_write: Instant,
     staleness: Vec<Staleness>,
@@ -145,14 +147,16 @@ impl<'a> Simulation<'a> {
         let mut measure = Measure::default();
         let mut plan = Vec::new();
         let mut touched = BTreeSet::new();
+        let mut targets = Vec::new();
         for (number, fault) in scenario.faults.iter().enumerate() {
             let (who, actions) = fault.plan(scenario.nodes, number, &mut faults);
             if fault.disturbs_running_nodes() {
                 measure.disturb(&who);
             }
             if !matches!(fault.kind, FaultKind::Stranger { .. }) {
-                touched.extend(who);
+                touched.extend(who.iter().copied());
             }
+            targets.push(who);
             plan.extend(actions);
         }
         let mut starved = BTreeSet::new();
@@ -176,6 +180,7 @@ impl<'a> Simulation<'a> {
         let mut simulation = Simulation {
             scenario,
             hosts,
+            containment: Containment::new(scenario, &targets, &starved),
             meter: hosts.map(|hosts| Meter::new(scenario, hosts, starved)),
             world,
             checker,
@@ -337,6 +342,9 @@ impl<'a> Simulation<'a> {
             precedence.settle(self.converged_at.is_some());
             precedence.check(&self.world, |index| measure.live(index), |index| scenario.cluster_of(index))?;
         }
+        if let Some(containment) = &self.containment {
+            containment.check(&self.world, &self.measure)?;
+        }
         self.words()
     }
 
@@ -380,6 +388,9 @@ impl<'a> Simulation<'a> {
             }
             if let Some(precedence) = &self.precedence {
                 precedence.event(&self.world, &self.checker.runs, index, &event.kind)?;
+            }
+            if let Some(containment) = &self.containment {
+                containment.event(&self.world, &self.measure, index, &event.kind)?;
             }
             if self.says_goodbye && matches!(event.kind, EventKind::NodeDied { .. }) {
                 let message = format!("node {index} reports: {}, but nodes only left gracefully", event.kind);
@@ -434,6 +445,14 @@ mod tests {
         .unwrap();
         assert!(ended.is_some_and(|at| at < Instant::from_secs(20)), "{ended:?}");
         assert!(!has_second, "node 2 must crash as soon as it starts");
+    }
+
+    #[test]
+    fn containment_is_checked_in_every_large_seed() {
+        for seed in 0..99 {
+            let Setup { scenario, hosts } = crate::swarm::large(seed);
+            assert!(Simulation::new(&scenario, hosts.as_ref()).unwrap().containment.is_some(), "seed {seed}");
+        }
     }
 
     #[test]

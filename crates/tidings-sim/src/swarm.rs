@@ -3,6 +3,7 @@
 mod connections;
 mod datagrams;
 mod hosts;
+mod large;
 mod life;
 mod writes;
 
@@ -61,6 +62,13 @@ pub fn setup(seed: u64) -> Setup {
 #[must_use]
 pub fn third_edition(seed: u64) -> Setup {
     connections::with_reuse(datagrams::with_strays(writes::with_load(setup(seed))))
+}
+
+/// Generates the fourth edition of a seed: a large cluster in the tidings dialect, from which a node, a pair, a rack or
+/// a zone is cut off. Seeds below 10 have 200 nodes, those that end in 99 have 1,000, and the others 150 to 300.
+#[must_use]
+pub fn large(seed: u64) -> Setup {
+    large::setup(seed)
 }
 
 /// Adds a case that random faults rarely produce: late in a long run, a well-known node restarts with the same
@@ -306,7 +314,7 @@ mod tests {
             scenario.validate().unwrap();
             let text = toml::to_string(&scenario).unwrap();
             assert_eq!(toml::from_str::<Scenario>(&text).unwrap(), scenario, "{text}");
-            for setup in [setup(seed), third_edition(seed)] {
+            for setup in [setup(seed), third_edition(seed), large(seed)] {
                 setup.validate().unwrap();
                 let text = toml::to_string(&setup).unwrap();
                 assert_eq!(toml::from_str::<Setup>(&text).unwrap(), setup, "{text}");

@@ -5,6 +5,7 @@ mod arrival;
 mod carriers;
 mod changeover;
 mod common;
+mod containment;
 mod crowds;
 mod deploy_costs;
 mod detection;

@@ -45,6 +45,9 @@ pub enum Rule {
     Messages,
     /// The code panicked. Only [`swarm::run`](crate::swarm::run) reports this; elsewhere the panic propagates.
     Panic,
+    /// Two thirds of the nodes are healthy, and yet one of them declares another dead, reports isolation, or takes over
+    /// 30 s to find a crash. Or a node that reaches under a quarter does not know that after 15 s.
+    Containment,
 }
 
 impl fmt::Display for Rule {
@@ -65,6 +68,7 @@ impl fmt::Display for Rule {
             Rule::Farewell => f.write_str("farewell"),
             Rule::Growth => f.write_str("growth"),
             Rule::Messages => f.write_str("messages"),
+            Rule::Containment => f.write_str("containment"),
             Rule::Panic => f.write_str("panic"),
         }
     }

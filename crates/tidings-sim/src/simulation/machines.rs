@@ -127,6 +127,9 @@ impl Simulation<'_> {
         if let Some(id) = self.world.node(index).map(|node| node.id().clone()) {
             self.measure.end(self.world.now(), &id);
             self.checker.end(self.world.now(), &id);
+            if let Some(containment) = &mut self.containment {
+                containment.end(self.world.now(), &id);
+            }
         }
         end(&mut self.world, index);
     }

@@ -312,6 +312,8 @@ pub(crate) enum Edition {
     RealisticHosts,
     #[value(name = "3")]
     StrayDatagrams,
+    #[value(name = "4")]
+    LargeClusters,
 }
 
 impl Edition {
@@ -320,7 +322,16 @@ impl Edition {
             Edition::IdealHosts => tidings_sim::swarm::scenario(seed).into(),
             Edition::RealisticHosts => tidings_sim::swarm::setup(seed),
             Edition::StrayDatagrams => tidings_sim::swarm::third_edition(seed),
+            Edition::LargeClusters => tidings_sim::swarm::large(seed),
         }
+    }
+
+    /// Checks that the edition has scenarios in this dialect. `None` stands for both.
+    pub(crate) fn check_dialect(self, dialect: Option<Dialect>) -> Result<(), &'static str> {
+        if self == Edition::LargeClusters && dialect != Some(Dialect::Tidings) {
+            return Err("--edition 4 has no scenarios in aiocluster's dialect; pass --dialect tidings");
+        }
+        Ok(())
     }
 }
 

@@ -29,6 +29,7 @@ fn search(
     setup: &(dyn Fn(u64, Dialect) -> Setup + Sync),
 ) -> Result<ExitCode, Box<dyn Error>> {
     check_folder(&args.save_to)?;
+    args.edition.check_dialect(args.dialect)?;
     let dialects = args.dialect.map_or(vec![Dialect::Tidings, Dialect::Aiocluster], |dialect| vec![dialect]);
     let pool = Pool::new(args.seeds.saturating_mul(dialects.len() as u64), args.jobs, args.run_for);
     // Silence panics: the violation already contains the panic message.

@@ -20,6 +20,7 @@ const SHRINK_RUNS: usize = 400;
 
 pub(crate) fn run(args: &SwarmArgs) -> Result<ExitCode, Box<dyn Error>> {
     check_folder(&args.save_to)?;
+    args.edition.check_dialect(Some(args.dialect))?;
     let setup = |seed| args.edition.setup(seed).speaking(args.dialect);
     let pool = Pool::new(args.seeds, args.jobs, args.run_for);
     let began = Instant::now();
@@ -89,6 +90,7 @@ pub(crate) fn command(seed: u64, edition: Edition, dialect: Dialect) -> String {
         Edition::IdealHosts => "",
         Edition::RealisticHosts => " --edition 2",
         Edition::StrayDatagrams => " --edition 3",
+        Edition::LargeClusters => " --edition 4",
     };
     let dialect = if dialect == Dialect::Tidings { " --dialect tidings" } else { "" };
     format!("tidings-sim run --swarm-seed {seed}{edition}{dialect} --trace")

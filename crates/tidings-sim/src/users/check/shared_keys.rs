@@ -82,7 +82,7 @@ impl History {
 
         let expected = match write.own_stamp {
             Some(stamp) => stamp.max(held.map_or(0, |held| held.stamp)).into(),
-            // "the later of two writes wins, whatever happened to other keys", and "replaces what its writer held"
+            // The later write wins "whatever happened to other keys", and "replaces what its writer held".
             None => write.unix_time.as_millis().max(held.map_or(0, |held| held.stamp + 1).into()),
         };
         if u128::from(entry.stamp) != expected {

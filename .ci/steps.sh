@@ -138,6 +138,7 @@ step_simulation() {
     simulate
     # The tests have built it.
     run "$target/simulation/tidings-sim" users --seeds 50 --jobs 2
+    run "$target/simulation/tidings-sim" swarm --edition 4 --dialect tidings --seeds 3 --jobs 2 --keep-going
 }
 
 # What each library with an api.txt offers, held against that file, so that no change of it goes unnoticed. The tests of

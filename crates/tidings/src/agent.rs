@@ -121,6 +121,7 @@ async fn run_node(
     monitor.attach(&cluster);
 
     let shared_keys = SharedKeys::new(&cluster, data_dir.as_ref());
+    let has_new_seeds = data_dir.as_ref().is_some_and(data_dir::DataDir::has_new_seeds);
     let writer = Writer::new(cluster.clone(), settings, data_dir);
     let failures = Arc::<reload::ReloadFailures>::default();
     let reconfigurer = Arc::new(Reconfigurer {
@@ -135,9 +136,9 @@ async fn run_node(
     let leave = Arc::new(Notify::new());
     let api = api(&cluster, settings, &shared_keys, reconfigurer, dns.clone(), Arc::clone(&leave));
     let mut beside = JoinSet::new();
-    let services_file = api.catalogue().and_then(|catalogue| ServicesFile::new(settings, catalogue));
+    let services_file = api.catalogue().and_then(|catalogue| ServicesFile::new(settings, &cluster, catalogue));
     if let Some(file) = services_file.clone() {
-        beside.spawn(file.restore().await);
+        beside.spawn(file.restore(has_new_seeds).await);
     }
     let http = listener.map(|listener| Server::start(listener, api.standalone(), settings.http.patience()));
     let http = http.transpose().map_err(AgentError::Output)?;

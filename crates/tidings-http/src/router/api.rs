@@ -51,6 +51,7 @@ pub(crate) struct Inner {
     pub(super) writer: Option<SharedWriter>,
     pub(super) shared_map: Option<SharedMap>,
     pub(super) store_shared: Option<StoreShared>,
+    pub(super) is_shared_withheld: bool,
     pub(super) access: Access,
     pub(super) is_writable: bool,
     pub(super) on_reload: Option<OnReload>,
@@ -81,6 +82,7 @@ impl ClusterApi {
             writer,
             shared_map,
             store_shared,
+            is_shared_withheld,
         } = builder;
         let inbox = if receives_messages { Some(Inbox::start(&cluster)) } else { None };
         ClusterApi(Arc::new(Inner {
@@ -97,6 +99,7 @@ impl ClusterApi {
             writer,
             shared_map,
             store_shared,
+            is_shared_withheld,
             access,
             is_writable,
             on_reload,

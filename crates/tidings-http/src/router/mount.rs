@@ -61,6 +61,7 @@ impl Api {
             writer: None,
             shared_map: None,
             store_shared: None,
+            is_shared_withheld: false,
         }
     }
 
@@ -151,6 +152,7 @@ pub struct ApiBuilder {
     pub(super) writer: Option<SharedWriter>,
     pub(super) shared_map: Option<SharedMap>,
     pub(super) store_shared: Option<StoreShared>,
+    pub(super) is_shared_withheld: bool,
 }
 
 impl ApiBuilder {
@@ -265,6 +267,13 @@ impl ApiBuilder {
     #[doc(hidden)]
     pub fn key_writer(mut self, keys: Arc<dyn KeyWriter>) -> ApiBuilder {
         self.writer = Some(SharedWriter::new(keys));
+        self
+    }
+
+    /// Refuses stale reads if the map lacks the agent's stored keys until it opens.
+    #[doc(hidden)]
+    pub fn shared_withheld(mut self, is_withheld: bool) -> ApiBuilder {
+        self.is_shared_withheld = is_withheld;
         self
     }
 

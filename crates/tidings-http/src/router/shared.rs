@@ -162,6 +162,9 @@ impl SharedApi {
     fn require_readable(&self, stale: Option<&str>) -> Result<Option<[(&'static str, &'static str); 1]>, Problem> {
         match require_open(&self.api) {
             Ok(()) => Ok(None),
+            Err(problem) if self.api.is_shared_withheld => {
+                Err(problem.hint("its seeds are new, so it withholds its stored keys until it has reached a cluster"))
+            }
             Err(_) if matches!(stale, Some("" | "true")) => Ok(Some([("tidings-stale", "true")])),
             Err(problem) => Err(problem.hint("with ?stale or --stale, the node answers from what it has stored")),
         }

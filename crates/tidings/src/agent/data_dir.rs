@@ -16,6 +16,7 @@ mod table;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -58,6 +59,7 @@ struct Directory {
     table: Mutex<Table>,
     health: Health,
     map_origin: MapOrigin,
+    has_new_seeds: AtomicBool,
 }
 
 impl DataDir {
@@ -79,8 +81,14 @@ impl DataDir {
         table.configure(settings);
         let health = Health::of_own_keys();
         let map_origin = MapOrigin::read(path);
-        let directory =
-            Arc::new(Directory { path: path.to_owned(), store: store.into(), table: table.into(), health, map_origin });
+        let directory = Arc::new(Directory {
+            path: path.to_owned(),
+            store: store.into(),
+            table: table.into(),
+            health,
+            map_origin,
+            has_new_seeds: false.into(),
+        });
 
         let open_map = || MapStore::open(Arc::clone(&directory), &settings.protocol.cluster_id);
         Ok(DataDir { map_store: settings.has_shared_keys.then(open_map), directory })
@@ -100,11 +108,17 @@ impl DataDir {
     pub(super) fn withhold_rule(&self) -> impl FnOnce(bool) -> bool + use<> {
         let directory = Arc::clone(&self.directory);
         move |has_new_seeds| {
+            directory.has_new_seeds.store(has_new_seeds, Ordering::SeqCst);
             if has_new_seeds {
                 directory.map_origin.mark_unverified();
             }
             directory.map_origin.is_unverified()
         }
+    }
+
+    /// Returns whether the node has started with seeds of which none was a seed or a member before.
+    pub(super) fn has_new_seeds(&self) -> bool {
+        self.directory.has_new_seeds.load(Ordering::SeqCst)
     }
 
     pub(super) fn diagnostics(&self) -> &dyn Diagnostics {

@@ -102,7 +102,9 @@ impl Reconfigurer {
 
     fn plan(&self, configuration: &Configuration) -> Result<Plan, AgentError> {
         let mut plan = configuration.plan(&self.monitor.checks())?;
-        plan.changes.extend(self.tokens.iter().flat_map(|tokens| tokens.read_again()).map(str::to_owned));
+        if let Some(tokens) = &self.tokens {
+            plan.changes.extend(tokens.read_again()?.into_iter().map(str::to_owned));
+        }
         Ok(plan)
     }
 

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use serde::{Deserialize, Serialize};
 use tidings_http::internal::{Catalogue, SavedServices};
+use tidings_tokio::{Cluster, SeedState};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
@@ -35,7 +36,7 @@ struct Contents {
 pub(super) struct ServicesFile {
     path: PathBuf,
     cluster_id: String,
-    seeds: Vec<String>,
+    cluster: Cluster,
     hold: Duration,
     catalogue: Catalogue,
     /// Locked during each write, so that an earlier state never overwrites a later one.
@@ -44,11 +45,11 @@ pub(super) struct ServicesFile {
 
 impl ServicesFile {
     /// Returns `None` unless the agent remembers services.
-    pub(super) fn new(settings: &Settings, catalogue: Catalogue) -> Option<Arc<ServicesFile>> {
+    pub(super) fn new(settings: &Settings, cluster: &Cluster, catalogue: Catalogue) -> Option<Arc<ServicesFile>> {
         Some(Arc::new(ServicesFile {
             path: settings.data_dir.as_ref().filter(|_| settings.remembers_services)?.join(FILE_NAME),
             cluster_id: settings.protocol.cluster_id.clone(),
-            seeds: settings.seeds.clone(),
+            cluster: cluster.clone(),
             hold: settings.service_hold,
             catalogue,
             is_failing: Mutex::new(false),
@@ -56,9 +57,9 @@ impl ServicesFile {
     }
 
     /// Restores the stored instances, and returns the task that keeps them and the file current.
-    pub(super) async fn restore(self: Arc<Self>) -> impl Future<Output = ()> + Send {
+    pub(super) async fn restore(self: Arc<Self>, has_new_seeds: bool) -> impl Future<Output = ()> + Send {
         let file = Arc::clone(&self);
-        let read = spawn_blocking(move || file.read()).await.unwrap_or_else(|panic| Err(panic.into()));
+        let read = spawn_blocking(move || file.read(has_new_seeds)).await.unwrap_or_else(|panic| Err(panic.into()));
         let services = read.unwrap_or_else(|error| {
             if error.kind() != io::ErrorKind::NotFound {
                 warn!(path = %self.path.display(), %error, "cannot read the last instances; the agent starts without them");
@@ -82,11 +83,11 @@ impl ServicesFile {
         let mut stored_at = Instant::now();
         loop {
             sleep(CHECK_INTERVAL).await;
-            let lists = Some(self.catalogue.lists(None));
+            let current = Some((self.catalogue.lists(None), self.seeds()));
             // After a crash, live instances age from the last write. That costs at most a tenth of their hold.
             let is_old = !self.hold.is_zero() && stored_at.elapsed() >= self.hold / 10;
-            if (lists != stored || is_old) && Arc::clone(&self).store().await {
-                (stored, stored_at) = (lists, Instant::now());
+            if (current != stored || is_old) && Arc::clone(&self).store().await {
+                (stored, stored_at) = (current, Instant::now());
             }
         }
     }
@@ -109,13 +110,22 @@ impl ServicesFile {
         spawn_blocking(store).await.unwrap_or(false)
     }
 
-    fn read(&self) -> io::Result<SavedServices> {
+    /// Returns the present seeds. This node's own address says nothing about its cluster.
+    fn seeds(&self) -> Vec<String> {
+        let others = self.cluster.seeds().into_iter().filter(|seed| seed.state != SeedState::ThisNode);
+        others.map(|seed| seed.address.to_string()).collect()
+    }
+
+    fn read(&self, has_new_seeds: bool) -> io::Result<SavedServices> {
         let file = BufReader::new(File::open(&self.path)?.take(MAX_BYTES));
         let Contents { cluster_id, seeds, written_at, mut services } = serde_json::from_reader(file)?;
 
-        let has_new_seeds = !self.seeds.is_empty() && !self.seeds.iter().any(|seed| seeds.contains(seed));
+        // The node remembers the seeds that it started with, and this file those of the last reload.
+        let has_new_seeds = has_new_seeds && !self.seeds().iter().any(|seed| seeds.contains(seed));
         if cluster_id != self.cluster_id || has_new_seeds {
             info!("the agent has another cluster_id or entirely new seeds, so it ignores its last instances");
+            // At the next start, these seeds may no longer be new.
+            let _ = fs::remove_file(&self.path);
             return Ok(SavedServices::new());
         }
 
@@ -128,7 +138,7 @@ impl ServicesFile {
     fn write(&self) -> io::Result<()> {
         let contents = Contents {
             cluster_id: self.cluster_id.clone(),
-            seeds: self.seeds.clone(),
+            seeds: self.seeds(),
             written_at: SystemTime::now(),
             services: self.catalogue.save(),
         };

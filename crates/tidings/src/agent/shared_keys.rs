@@ -16,7 +16,11 @@ pub(super) struct SharedKeys {
 
 impl SharedKeys {
     pub(super) fn new(cluster: &Cluster, data_dir: Option<&DataDir>) -> SharedKeys {
-        SharedKeys { map: cluster.shared_map().ok(), store: data_dir.and_then(DataDir::map_store) }
+        let store = data_dir.and_then(DataDir::map_store);
+        if let Some(store) = &store {
+            store.attach(cluster);
+        }
+        SharedKeys { map: cluster.shared_map().ok(), store }
     }
 
     /// Adds the routes. With a data directory, they answer a write only once it is on the disk.
@@ -25,7 +29,9 @@ impl SharedKeys {
 
         let api = api.shared_map(map.clone());
         match self.store.clone() {
-            Some(store) => api.store_shared(move || Arc::clone(&store).store(map.clone())),
+            Some(store) => {
+                api.shared_withheld(store.is_unverified()).store_shared(move || Arc::clone(&store).store(map.clone()))
+            }
             None => api,
         }
     }

@@ -72,21 +72,29 @@ impl Tokens {
 
     /// Accepts what the files hold now, and returns the settings that then have two tokens. A file without a valid token
     /// changes nothing. Blocks.
-    pub(super) fn read_again(&self) -> Vec<&'static str> {
+    pub(super) fn read_again(&self) -> Result<Vec<&'static str>, ConfigError> {
         let files = lock(&self.files);
         // A pipe cannot be read twice.
         let token_in = |file: &Option<PathBuf>| Token::new(&read(file.as_ref().filter(|it| it.is_file())?).ok()?).ok();
         let [full, read_only] = files.each_ref().map(token_in);
 
+        // Files that were swapped or copied to the wrong place must not let the readers write.
+        let accepted = self.accepted.borrow().clone();
+        let next_full = full.as_ref().or(accepted.full.last());
+        if accepted.read_only.iter().chain(&read_only).any(|token| Some(token) == next_full) {
+            return Err(ConfigError::Value {
+                subject: format!("the token in {FULL}"),
+                value: "one that readers have".to_owned(),
+                advice: "`openssl rand -hex 32` makes another".to_owned(),
+            });
+        }
+
         let mut replaced = Vec::new();
         self.accepted.send_modify(|accepted| {
-            // A file that was copied to the wrong place must not let the readers write.
-            let is_mixed_up =
-                full.as_ref().or(accepted.full.last()) == read_only.as_ref().or(accepted.read_only.last());
             for (setting, tokens, new) in
                 [(FULL, &mut accepted.full, full), (READ_ONLY, &mut accepted.read_only, read_only)]
             {
-                if let Some(new) = new.filter(|new| !is_mixed_up && tokens.last() != Some(new)) {
+                if let Some(new) = new.filter(|new| tokens.last() != Some(new)) {
                     info!("{setting} has a new token; the old one is valid until 'tidings reload --settings'");
                     tokens.truncate(1);
                     tokens.push(new);
@@ -95,7 +103,7 @@ impl Tokens {
                 replaced.extend((tokens.len() > 1).then_some(setting));
             }
         });
-        replaced
+        Ok(replaced)
     }
 
     /// Keeps only the newest token of each kind.

@@ -91,7 +91,7 @@ impl Catalogue {
     }
 
     /// Returns the instances that get requests. The cost does not depend on the other members, and a service that has
-    /// an instance is found without locking the node.
+    /// an instance is found without locking the node, unless it has only restored ones.
     #[must_use]
     pub fn service(&self, name: &str) -> Lookup<Instances> {
         let name = name.to_ascii_lowercase();

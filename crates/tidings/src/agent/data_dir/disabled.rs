@@ -29,6 +29,10 @@ impl DataDir {
         match *self {}
     }
 
+    pub(super) fn has_new_seeds(&self) -> bool {
+        match *self {}
+    }
+
     pub(super) fn restore(&self, _: &mut Vec<(String, String)>) {
         match *self {}
     }
@@ -75,6 +79,14 @@ impl DataDir {
 pub(super) enum MapStore {}
 
 impl MapStore {
+    pub(super) fn attach(&self, _: &Cluster) {
+        match *self {}
+    }
+
+    pub(super) fn is_unverified(&self) -> bool {
+        match *self {}
+    }
+
     pub(super) async fn entries(&self) -> Vec<SharedEntry> {
         match *self {}
     }

@@ -1,7 +1,8 @@
 //! Keeps a host that moves from bringing its shared keys into another cluster with the same id.
 //!
 //! After a start with new seeds, the stored keys are *unverified*, and the map withholds them. A file records that, since
-//! the seeds are no longer new at the next start. Keys that the map then refuses are set aside as *foreign*.
+//! the seeds are no longer new at the next start. Keys that the map then refuses are set aside as *foreign*, unless the
+//! members show that the cluster is the same.
 
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -10,12 +11,15 @@ use std::time::Instant;
 use std::{fs, io};
 
 use tidings_http::internal::Warning;
+use tidings_tokio::{Address, Cluster};
 use tracing::warn;
 
 use super::map_file::{MapFile, SHARED};
+use super::store::MEMBERS;
 use super::{DataError, database};
 use crate::agent::writer::lock;
 
+/// A copy of the members file from before the new seeds.
 const UNVERIFIED: &str = "shared.sqlite.unverified";
 /// A number follows, so that a second move overwrites nothing.
 const FOREIGN: &str = "shared.sqlite.foreign-";
@@ -50,14 +54,34 @@ impl MapOrigin {
 
     /// Records that the stored keys, if there are any, may be another cluster's.
     pub(super) fn mark_unverified(&self) {
-        if matches!(database::exists(&self.directory.join(SHARED)), Ok(false)) {
+        if self.is_unverified() || matches!(database::exists(&self.directory.join(SHARED)), Ok(false)) {
             return;
         }
 
         self.is_unverified.store(true, Ordering::SeqCst);
-        if let Err(error) = database::create_empty(&self.directory.join(UNVERIFIED)) {
+        let path = self.directory.join(UNVERIFIED);
+        let members = fs::read(self.directory.join(MEMBERS)).unwrap_or_default();
+        if let Err(error) = database::create_empty(&path).and_then(|()| fs::write(&path, members)) {
             warn!(%error, "cannot create {UNVERIFIED}; if this host has changed clusters, remove {SHARED} before its next start");
         }
+    }
+
+    /// Returns whether at least half of the live members were together before the seeds changed. One former peer is not
+    /// enough, since hosts may move together. Names prove nothing, since clusters reuse them.
+    pub(super) fn is_former_cluster(&self, cluster: &Cluster) -> bool {
+        let text = fs::read_to_string(self.directory.join(UNVERIFIED)).unwrap_or_default();
+        let former: Vec<Address> = text.lines().filter_map(|line| line.parse().ok()).collect();
+
+        // A cluster may change its port. On this node's host, only the port tells members apart.
+        let snapshot = cluster.snapshot();
+        let own_host = snapshot.self_id.gossip_advertise_addr().host();
+        let is_former = |address: &Address| {
+            former.iter().any(|it| it == address || (it.host() == address.host() && it.host() != own_host))
+        };
+
+        let peers =
+            snapshot.live().filter(|member| member.id != snapshot.self_id && is_former(member.address())).count();
+        peers > 0 && 2 * (peers + 1) >= snapshot.live().count()
     }
 
     /// Records that the file holds the keys of the present cluster.

@@ -3,10 +3,10 @@
 //! The map never waits for the disk, and no trouble with the file stops the agent: other participants have the keys
 //! too. Only the answer to a write waits. Writes that arrive during a commit share the next one.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use tidings_tokio::{SharedChange, SharedChanges, SharedEntry, SharedMap};
+use tidings_tokio::{Cluster, SharedChange, SharedChanges, SharedEntry, SharedMap};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -23,6 +23,7 @@ const MIN_PAUSE: Duration = Duration::from_millis(200);
 pub(in crate::agent) struct MapStore {
     directory: Arc<Directory>,
     cluster_id: String,
+    cluster: OnceLock<Cluster>,
     state: Arc<Mutex<State>>,
     pub(super) health: Health,
 }
@@ -42,7 +43,17 @@ impl MapStore {
         let file = read(&directory, cluster_id, &health).ok();
 
         let state = Arc::new(Mutex::new(State { file, changes: None, last: None }));
-        Arc::new(MapStore { directory, cluster_id: cluster_id.to_owned(), state, health })
+        Arc::new(MapStore { directory, cluster_id: cluster_id.to_owned(), cluster: OnceLock::new(), state, health })
+    }
+
+    /// Names the node whose members tell whether unverified keys belong here.
+    pub(in crate::agent) fn attach(&self, cluster: &Cluster) {
+        self.cluster.get_or_init(|| cluster.clone());
+    }
+
+    /// Returns whether the stored keys may be another cluster's.
+    pub(in crate::agent) fn is_unverified(&self) -> bool {
+        self.directory.map_origin.is_unverified()
     }
 
     /// Returns the stored entries, or none if the file cannot be read.
@@ -62,7 +73,7 @@ impl MapStore {
             let min_pause = if stored.is_ok() { MIN_PAUSE } else { SYNC_INTERVAL };
             sleep(began.elapsed().clamp(min_pause, MAX_PAUSE)).await;
 
-            while stored.is_ok() && !self.health.needs_probe() && !self.directory.map_origin.is_unverified() {
+            while stored.is_ok() && !self.health.needs_probe() && !self.is_unverified() {
                 match timeout(SYNC_INTERVAL, changes.next()).await {
                     Ok(Some(_)) => break,
                     Ok(None) => return,
@@ -117,7 +128,12 @@ impl MapStore {
             Some(changes) => changes,
             None => {
                 if map.has_refused_saved() {
-                    self.write(file, |file| origin.set_aside(file))?;
+                    if self.cluster.get().is_some_and(|cluster| origin.is_former_cluster(cluster)) {
+                        info!("the seeds are new but the members are not, so the agent merges its stored shared keys");
+                        map.restore(&file.entries(), false);
+                    } else {
+                        self.write(file, |file| origin.set_aside(file))?;
+                    }
                 }
                 // The stream begins with all entries, so only the rows that the map lacks are removed.
                 file.entries().into_iter().for_each(|entry| file.stage(entry.key, None));

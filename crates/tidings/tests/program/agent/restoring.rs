@@ -2,6 +2,7 @@
 #![cfg(feature = "data-dir")]
 
 use std::fs;
+use std::net::TcpListener;
 use std::path::Path;
 
 use rustix::process::Signal;
@@ -9,7 +10,7 @@ use serde_json::{Value, json};
 use tempfile::tempdir;
 
 use super::Agent;
-use crate::support::eventually;
+use crate::support::{eventually, field};
 
 const LIST: &str = "/v1/members?having=service.orders&hold_s=3600";
 
@@ -110,4 +111,84 @@ fn damaged_or_unwritable_file_only_warns() {
     waits_for(&agent, &json!([["proxy", "serving"]]));
     let log = stop(agent);
     assert!(log.contains("cannot read the last instances") && log.contains("cannot store the last instances"), "{log}");
+}
+
+/// Returns a seed that never answers, and its address.
+fn silent_seed() -> (TcpListener, String) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    (listener, address)
+}
+
+/// Lets `proxy` store an instance, and stops it. Returns the instance's agent.
+fn stop_with_backend(proxy: Agent, directory: &Path) -> Agent {
+    let backend = Agent::joining("a", &proxy, &["--set", "service.orders=127.0.0.1:80"]);
+    let stored = || fs::read_to_string(directory.join("services.json")).ok();
+    eventually("the stored instance", || stored()?.find("orders"));
+    stop(proxy);
+    backend
+}
+
+#[test]
+#[cfg(feature = "dns")]
+fn own_instance_is_served_beside_the_restored_ones_unless_drained() {
+    let directory = tempdir().unwrap();
+    let (_listener, seed) = silent_seed();
+    drop(stop_with_backend(proxy(directory.path(), &["--seed", &seed]), directory.path()));
+
+    let dns = crate::support::own_address();
+    let agent = proxy(directory.path(), &["--seed", &seed, "--dns", &dns, "--set", "service.orders=127.0.0.2:80"]);
+    let count_addresses = || {
+        let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+        socket.set_read_timeout(Some(std::time::Duration::from_secs(60))).unwrap();
+        let query = b"\0\x01\0\0\0\x01\0\0\0\0\0\0\x06orders\x07service\x07tidings\0\0\x01\0\x01";
+        socket.send_to(query, field(&agent.ready, "dns")).unwrap();
+        let mut answer = [0; 512];
+        socket.recv(&mut answer).unwrap();
+        u16::from_be_bytes([answer[6], answer[7]])
+    };
+    assert_eq!(count_addresses(), 2);
+    agent.set("mode", "maintenance");
+    assert_eq!(count_addresses(), 1);
+}
+
+#[test]
+fn instance_goes_if_its_member_withdrew_it_before_leaving() {
+    let directory = tempdir().unwrap();
+    let seed = Agent::start("seed", &[]);
+    let flags = ["--seed", field(&seed.ready, "address"), "--fetch-ended-within", "1h"];
+    let backend = stop_with_backend(proxy(directory.path(), &flags), directory.path());
+    waits_for(&seed, &json!([["a", "serving"]]));
+    assert_eq!(backend.call("DELETE", "/v1/keys/service.orders", b"").status, 200);
+    waits_for(&seed, &json!([]));
+    stop(backend);
+    seed.waits_for("a", "left");
+
+    waits_for(&proxy(directory.path(), &flags), &json!([]));
+}
+
+#[test]
+fn former_member_as_seed_keeps_the_instances_and_a_stranger_does_not() {
+    let directory = tempdir().unwrap();
+    let backend = stop_with_backend(proxy(directory.path(), &[]), directory.path());
+    backend.process.stall();
+    let with_seed = |seed| instances(&proxy(directory.path(), &["--seed", seed]));
+    assert_eq!(with_seed(field(&backend.ready, "address")), json!([["a", "held"]]));
+
+    let (_listener, stranger) = silent_seed();
+    assert_eq!(with_seed(&stranger), json!([]));
+}
+
+#[test]
+fn reloaded_seeds_keep_the_instances() {
+    let directory = tempdir().unwrap();
+    let settings = tempfile::Builder::new().suffix(".toml").tempfile().unwrap();
+    let flags = ["--config", settings.path().to_str().unwrap()];
+    let first = proxy(directory.path(), &flags);
+
+    let (_listener, seed) = silent_seed();
+    fs::write(&settings, format!("seeds = [{seed:?}]")).unwrap();
+    assert_eq!(first.call("POST", "/v1/reload?settings=true", b"").status, 200);
+    drop(stop_with_backend(first, directory.path()));
+    assert_eq!(instances(&proxy(directory.path(), &flags)), json!([["a", "held"]]));
 }

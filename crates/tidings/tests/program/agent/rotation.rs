@@ -72,3 +72,14 @@ fn reload_ends_only_the_streams_of_the_old_token() {
     eventually("the write's event", || kept.next().unwrap().find("maintenance"));
     assert_eq!(revoked.find(|line| line.contains("maintenance")), None);
 }
+
+#[test]
+fn read_token_never_becomes_the_full_token() {
+    let (agent, files) = start();
+    for read_token in [OLD[0], NEW[1]] {
+        write(&files, [OLD[1], read_token]);
+        assert_eq!([NEW[0], OLD[0], OLD[1]].map(|token| drain(&agent, token)), [401, 200, 403]);
+        assert_eq!(reload(&agent, OLD[0])["code"], "not-reloaded");
+        assert_eq!(OLD.map(|token| drain(&agent, token)), [200, 403]);
+    }
+}

@@ -9,7 +9,7 @@ use tidings_tokio::{Address, Member};
 use tokio::time::{Instant, sleep};
 
 use super::{Catalogue, read, write};
-use crate::router::services::keys::{SERVICE_PREFIX, is_drained, service_name};
+use crate::router::services::keys::{Offer, SERVICE_PREFIX, is_drained, offers, service_name};
 use crate::router::services::service::{Instance, Instances};
 use crate::router::warnings::Warning;
 
@@ -75,13 +75,16 @@ impl Catalogue {
     /// Holds the instances of an earlier run at once. The returned future ends their holds, and must be run.
     pub fn restore(&self, services: SavedServices) -> impl Future<Output = ()> + Send + use<> {
         *write(&self.shared.restored) = Restored { services, since: Some(Instant::now()) };
-        self.review_restored();
+        self.review_restored(false);
 
         let catalogue = self.clone();
         async move {
+            let mut has_fetched_ended = false;
             while !read(&catalogue.shared.restored).services.is_empty() {
                 sleep(REVIEW_INTERVAL).await;
-                catalogue.review_restored();
+                has_fetched_ended =
+                    has_fetched_ended || catalogue.cluster().wait_for_ended_members(REVIEW_INTERVAL).await.is_ok();
+                catalogue.review_restored(has_fetched_ended);
             }
         }
     }
@@ -159,24 +162,32 @@ impl Catalogue {
 
     /// Returns `current` together with the service's restored instances, or `None` if none of those counts.
     pub(super) fn with_restored(&self, name: &str, current: Option<&Instances>) -> Option<Instances> {
-        let current = current.map_or(&[][..], |instances| instances);
-        if self.has_other_member(current) {
+        if current.is_some_and(|current| self.has_other_member(current)) {
             return None;
         }
 
         let held =
             |it: &SavedInstance| Instance { member: it.member.clone(), address: it.address.clone(), is_held: true };
         let mut instances: Vec<_> = read(&self.shared.restored).services.get(name)?.iter().map(held).collect();
-        instances.extend_from_slice(current);
+        match current {
+            Some(current) => instances.extend_from_slice(current),
+            // No service has a group until this node is synced.
+            None => instances.extend(self.own_instance(name)),
+        }
         instances.sort_by(|one, other| one.member.cmp(&other.member));
         Some(instances.into())
+    }
+
+    fn own_instance(&self, service: &str) -> Option<Instance> {
+        let own = self.cluster().member(self.cluster().name()).filter(|own| !is_drained(own))?;
+        Some(Instance { member: own.name().to_owned(), address: offered_address(&own, service)?, is_held: false })
     }
 
     fn has_other_member(&self, instances: &[Instance]) -> bool {
         instances.iter().any(|instance| instance.member != self.cluster().name())
     }
 
-    fn review_restored(&self) {
+    fn review_restored(&self, has_fetched_ended: bool) {
         // This node's own instance says nothing about the others while it is cut off.
         let has_rejoined = self.is_conclusive();
         let mut found = self.services(None);
@@ -193,10 +204,30 @@ impl Catalogue {
         let names: BTreeSet<_> = settled().chain(drained).map(Member::name).collect();
         let addresses: BTreeSet<_> = settled().map(|member| member.address().to_string()).collect();
 
+        // An ended member may be listed without its keys, which says nothing about its offers.
+        let has_last_keys = |member: &&Member| has_fetched_ended && !member.is_live() && member.state.max_version() > 0;
+        let is_withdrawn = |member: &str, service: &str| {
+            snapshot
+                .member(member)
+                .filter(has_last_keys)
+                .is_some_and(|member| offered_address(member, service).is_none())
+        };
+
         let mut restored = write(&self.shared.restored);
         let max_age = self.shared.hold.saturating_sub(restored.elapsed());
         restored.remove(|service, SavedInstance { member, gossip, age, .. }| {
-            *age >= max_age || found.contains_key(service) || names.contains(&**member) || addresses.contains(gossip)
+            *age >= max_age
+                || found.contains_key(service)
+                || names.contains(&**member)
+                || addresses.contains(gossip)
+                || is_withdrawn(member, service)
         });
     }
+}
+
+fn offered_address(member: &Member, service: &str) -> Option<Address> {
+    offers(member, Some(service)).find_map(|(_, offer)| match offer {
+        Offer::Address(address) => Some(address),
+        Offer::Failing(_) | Offer::Invalid(_) => None,
+    })
 }

@@ -120,3 +120,51 @@ fn people_read_what_happened_to_a_shared_key() {
         assert!(line.ends_with(change), "{line}");
     }
 }
+
+#[test]
+fn stale_reads_fail_while_the_stored_keys_are_withheld() {
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let directory = used_in_staging();
+    let agent = directory.agent(&["--shared", "--seed", &silent.local_addr().unwrap().to_string()]);
+    for path in ["/v1/shared?stale", "/v1/shared/flag?stale"] {
+        agent.call("GET", path, b"").is_problem(503, "not-ready", "not open");
+    }
+}
+
+/// Restarts a cluster of two with `seed`. Returns the agent that has stored `flag`, and what must outlive it.
+fn move_pair_to(seed: &Agent) -> (Agent, (Agent, Directory)) {
+    let fellow = Agent::sharing("fellow", &[]);
+    let address = field(&fellow.ready, "address").to_owned();
+    let directory = Directory::new();
+    let agent = join(&directory, &fellow, &["--shared"]);
+    agent.share("flag", "new");
+    leave(agent);
+    leave(fellow);
+
+    let fellow = Agent::joining("fellow", seed, &["--shared", "--listen", &address]).opened();
+    seed.waits_for("fellow", "live");
+    (join(&directory, seed, &["--shared"]), (fellow, directory))
+}
+
+#[test]
+fn former_members_keep_their_writes_with_a_new_seed() {
+    let seed = Agent::sharing("seed", &[]);
+    seed.share("flag?stamp=1", "old");
+    let (agent, _rest) = move_pair_to(&seed);
+
+    // The answer shows that the agent has decided.
+    agent.share("other", "1");
+    assert_eq!((agent.shared(), agent.notice("shared-foreign")), (json!({"flag": "new", "other": "1"}), None));
+    eventually("the merge", || (seed.shared()["flag"] == "new").then_some(()));
+}
+
+#[test]
+fn hosts_that_move_together_bring_no_keys_into_a_larger_cluster() {
+    let seed = Agent::sharing("seed", &[]);
+    seed.share("flag?stamp=1", "old");
+    let _others = ["a", "b"].map(|name| (Agent::joining(name, &seed, &[]), seed.waits_for(name, "live")));
+    let (agent, _rest) = move_pair_to(&seed);
+
+    eventually("the notice", || agent.notice("shared-foreign"));
+    assert_eq!(agent.shared(), json!({"flag": "old"}));
+}

@@ -1,13 +1,13 @@
 //! Tests of a node's log. Each test runs on one thread, so that it captures only its own lines.
 
 use std::io::{Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::sync::{Arc, Mutex};
-use std::thread;
 use std::time::{Duration, Instant};
 
+use futures_lite::{future, io};
 use tidings_conformance::certificates::{Authority, Files};
-use tidings_conformance::real_node;
+use tidings_conformance::{real_node, wait};
 use tidings_sim::runtime::{self, Runtime, Sim, Simulated};
 use tidings_tokio::{Builder, ExchangeOutcome, Tokio};
 use tracing::subscriber::DefaultGuard;
@@ -209,58 +209,53 @@ async fn refused_node_name_is_logged_with_a_remedy() {
     has(&["WARN", "node{id=strict.example-", "strict_node_names requires", "rename the node"]);
 }
 
-/// Starts a TCP relay to the current value of `to`, and returns the relay's address.
-fn relay(to: Arc<Mutex<SocketAddr>>) -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = listener.local_addr().expect("the listener is bound");
-    let pass = |mut from: TcpStream, mut to: TcpStream| {
-        thread::spawn(move || {
-            let _ = std::io::copy(&mut from, &mut to);
-            let _ = to.shutdown(Shutdown::Write);
+/// Relays each new connection to the current value of `to`.
+async fn relay(listener: <Simulated as Runtime>::Listener, to: Arc<Mutex<SocketAddr>>) {
+    while let Ok((near, _)) = Simulated::accept(&listener).await {
+        let to = *to.lock().expect("the lock is not poisoned");
+        Simulated::spawn(async move {
+            let Ok(far) = Simulated::connect(to).await else { return };
+            let ((near_in, near_out), (far_in, far_out)) = (io::split(near), io::split(far));
+            // Either side may end the connection, in any way.
+            let _ = future::or(io::copy(near_in, far_out), io::copy(far_in, near_out)).await;
         });
-    };
-    thread::spawn(move || {
-        for dialling in listener.incoming().flatten() {
-            let Ok(answering) = TcpStream::connect(*to.lock().expect("the lock is not poisoned")) else { continue };
-            pass(
-                dialling.try_clone().expect("a free file descriptor"),
-                answering.try_clone().expect("a free file descriptor"),
-            );
-            pass(answering, dialling);
-        }
-    });
-    address
+    }
 }
 
-#[tokio::test(flavor = "current_thread")]
-async fn wrong_peer_is_logged_again_after_a_correct_answer() {
+#[test]
+fn wrong_peer_is_logged_again_after_a_correct_answer() {
     let (log, _guard) = collect();
-    let member = |name: &str| real_node::<Tokio>(name).gossip_interval(Duration::from_millis(50));
-    let noted = member("noted").start().await.expect("a node starts");
-    let seed = noted.local_addr().to_string();
-    let other = member("other").seed(&seed).start().await.expect("a node starts");
-    let to = Arc::new(Mutex::new(other.local_addr()));
-    let address = relay(Arc::clone(&to));
-    let n1 = member("n1").advertise(address.to_string()).seed(&seed).start().await.expect("a node starts");
+    let address = SocketAddr::from(([127, 0, 0, 1], 7000));
 
-    for (answers, outcome) in
-        [(&other, ExchangeOutcome::Rejected), (&n1, ExchangeOutcome::Completed), (&other, ExchangeOutcome::Rejected)]
-    {
-        *to.lock().expect("the lock is not poisoned") = answers.local_addr();
-        let before = noted.recent_exchanges().last().map_or(0, |exchange| exchange.sequence);
-        until("an exchange through the relay", &log, || {
-            // A busy node dials others than the next member only while there is news.
-            noted.set("round", noted.stats().core.rounds).expect("a short key");
-            noted.recent_exchanges().iter().any(|exchange| {
-                let is_there = exchange.address.to_string() == address.to_string();
-                exchange.sequence > before && is_there && exchange.outcome == outcome
+    Sim::new(1).block_on(Duration::from_secs(600), async move {
+        // A kept connection would still lead to the relay's former target.
+        let member = |name: &str| runtime::Cluster::builder(name).reuse_connections(false);
+        let noted = member("noted").start().await.expect("a node starts");
+        let other = member("other").seed(noted.local_addr()).start().await.expect("a node starts");
+        let to = Arc::new(Mutex::new(other.local_addr()));
+        Simulated::spawn(relay(Simulated::bind(address).await.expect("a free port"), Arc::clone(&to)));
+        let n1 =
+            member("n1").advertise(address.to_string()).seed(noted.local_addr()).start().await.expect("a node starts");
+
+        for (answers, outcome) in [
+            (&other, ExchangeOutcome::Rejected),
+            (&n1, ExchangeOutcome::Completed),
+            (&other, ExchangeOutcome::Rejected),
+        ] {
+            *to.lock().expect("the lock is not poisoned") = answers.local_addr();
+            let before = noted.recent_exchanges().last().map_or(0, |exchange| exchange.sequence);
+            wait::until::<Simulated>("an exchange through the relay", || {
+                // News makes the node dial all members.
+                noted.set("round", noted.stats().core.rounds).expect("a short key");
+                noted.recent_exchanges().iter().any(|exchange| {
+                    let is_there = exchange.address.to_string() == address.to_string();
+                    exchange.sequence > before && is_there && exchange.outcome == outcome
+                })
             })
-        })
-        .await;
-    }
-    for node in [&noted, &other, &n1] {
-        node.shutdown().await;
-    }
+            .await;
+        }
+    });
+
     let lines = log.lines();
     let is_warning = |line: &&String| {
         line.contains("WARN")

@@ -65,7 +65,9 @@ fn runtime_shutdown_closes_open_exchanges_in_the_core() {
     }
     runtime.shutdown_timeout(HOUR);
     let stats = node.stats();
-    assert_eq!((stats.driver.exchanges_open, stats.core.exchanges_opened, stats.core.exchanges_failed), (0, 1, 1));
+    // The node may have dialled again meanwhile.
+    assert_ne!(stats.core.exchanges_opened, 0);
+    assert_eq!((stats.driver.exchanges_open, stats.core.exchanges_failed), (0, stats.core.exchanges_opened));
 }
 
 #[test]

@@ -80,6 +80,24 @@ fn everybody_sees_soon_that_a_node_has_left() {
 }
 
 #[test]
+fn node_that_leaves_before_its_seed_has_answered_is_not_reported_dead() {
+    for (seed, dialect) in (1..=RUNS).flat_map(|seed| [(seed, Dialect::Tidings), (seed, Dialect::Aiocluster)]) {
+        let mut world = cluster(seed, dialect, 1, (1, 20));
+        let mut config = Config::new(NodeId::new("node1", 1, address(1)));
+        config.seeds = vec![address(0)];
+        config.dialect = Some(dialect);
+        world.add(config).expect("a valid config");
+        while world.node(0).is_some_and(|node| node.stats().bytes_received == 0) {
+            world.step(START + Duration::from_secs(5)).expect("the newcomer dials its seed");
+        }
+
+        world.leave(1);
+        assert_eq!(died_until(&mut world, START + Duration::from_secs(60), 1), 0, "seed {seed}, {dialect:?}");
+        assert_eq!(world.node(0).map(|node| node.left_nodes().len()), Some(1), "seed {seed}, {dialect:?}");
+    }
+}
+
+#[test]
 fn leaving_node_hands_over_its_long_writes_first() {
     const STAY: usize = 5;
     let value = "v".repeat(10_000);

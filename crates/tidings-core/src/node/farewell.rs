@@ -14,9 +14,9 @@ use crate::status::event::EventKind;
 
 impl Node {
     /// Starts to leave gracefully, so that peers report this node as left, not dead. The node notifies several live
-    /// nodes itself and then emits [`EventKind::LeaveFinished`]: at once if it knows no other node, and at the latest
-    /// after four rounds or 4 s, whichever is longer. Keep driving the node until then, and stop it afterwards. Further
-    /// calls have no effect.
+    /// nodes itself and then emits [`EventKind::LeaveFinished`]: at once if it knows no other node and awaits no seed's
+    /// answer, and at the latest after four rounds or 4 s, whichever is longer. Keep driving the node until then, and
+    /// stop it afterwards. Further calls have no effect.
     pub fn leave(&mut self, now: Instant) {
         self.input(now, |node, at| {
             if node.knowledge.own.has_left() {
@@ -96,7 +96,18 @@ impl Node {
         }
     }
 
+    /// Returns whether a dial from before the leave may still be answered. A seed lists this node as soon as it has
+    /// read the question, so it has to be notified too.
+    fn awaits_earlier_answer(&self) -> bool {
+        let Some(leaving) = self.leaving.as_ref().filter(|leaving| self.now < leaving.deadline()) else { return false };
+        let patience = self.farewell_patience();
+        self.exchanges.silent().any(|(_, _, sent)| sent <= leaving.began() && self.now < sent + patience)
+    }
+
     pub(super) fn finish_farewell_if_over(&mut self) {
+        if self.knowledge.members.live_len() == 0 && self.awaits_earlier_answer() {
+            return;
+        }
         let Knowledge { members, config, messages, .. } = &self.knowledge;
         let Some(leaving) = self.leaving.as_mut().filter(|leaving| leaving.is_over(self.now, members, config)) else {
             return;

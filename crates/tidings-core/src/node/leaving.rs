@@ -55,6 +55,7 @@ pub(crate) struct Leaving {
     tried: BTreeSet<Address>,
     /// The members that have answered with an earlier version in this round.
     behind: BTreeSet<NodeId>,
+    began: Instant,
     deadline: Instant,
 }
 
@@ -68,6 +69,7 @@ impl Leaving {
             notified: BTreeSet::new(),
             tried: BTreeSet::new(),
             behind: BTreeSet::new(),
+            began: now,
             deadline,
         }
     }
@@ -75,6 +77,10 @@ impl Leaving {
     /// Returns the version of this node's farewell key.
     pub(crate) fn version(&self) -> u64 {
         self.version
+    }
+
+    pub(crate) fn began(&self) -> Instant {
+        self.began
     }
 
     pub(crate) fn deadline(&self) -> Instant {

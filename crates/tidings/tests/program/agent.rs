@@ -157,6 +157,8 @@ fn stopped_agent_leaves_and_returns_as_a_new_generation() {
     let stays = Agent::start("stays", &[]);
     let mut goes = Agent::joining("goes", &stays, &[]);
     stays.waits_for("goes", "live");
+    // A node waits only half a second for its seed's answer before it leaves alone.
+    goes.waits_for("stays", "live");
     goes.process.signal(Signal::TERM);
     let (status, _) = goes.process.wait();
     assert!(status.success(), "{status}: {}", goes.process.log());
@@ -251,6 +253,7 @@ fn a_leave_over_http_ends_the_agent_as_a_signal_does() {
     let stays = Agent::start("stays", &[]);
     let mut goes = Agent::joining("goes", &stays, &[]);
     stays.waits_for("goes", "live");
+    goes.waits_for("stays", "live");
     assert_eq!(goes.get("/healthz"), "ok");
     let answer = goes.call("POST", "/v1/leave", b"");
     assert_eq!((answer.status, &answer.json), (202, &json!({})));

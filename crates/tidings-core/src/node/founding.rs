@@ -4,12 +4,13 @@
 //! it missed no older member.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use super::Node;
 use crate::basics::id::Address;
 use crate::basics::id::hash::NodeHash;
 use crate::basics::time::{Instant, Moment};
-use crate::exchange::Purpose;
+use crate::exchange::{Priority, Purpose};
 use crate::pacer::Dial;
 use crate::status::snapshot::Liveness;
 
@@ -18,6 +19,11 @@ const FOUNDING_ROUNDS: u32 = 2;
 
 /// The most seeds to dial at the start of a round. Up to as many follow, one after each answer.
 const MAX_SEED_DIALS: usize = 4;
+
+/// A node that keeps up gets about this many answers through a name before it founds a cluster. A busy one waits for
+/// them, for at most `BUSY_PATIENCE`.
+const USUAL_ANSWERS: usize = 10;
+const BUSY_PATIENCE: Duration = Duration::from_secs(20);
 
 /// About this many nodes of a cluster dial a seed name again that has led them to the same member twice. If all did,
 /// they would overload the only member behind it.
@@ -96,13 +102,25 @@ impl Node {
         // A seed that hangs may be the only old member.
         let is_patient = at.now < since + 2 * self.knowledge.config.exchange_timeouts.connect;
         let awaits_seed = is_patient && self.exchanges.silent().any(|(_, to, _)| self.seeds.contains(to));
-        if founding.rounds >= FOUNDING_ROUNDS && !awaits_seed {
+        if founding.rounds >= FOUNDING_ROUNDS && !awaits_seed && !self.is_behind_with_names(at.now, since) {
             return self.knowledge.catch_up.set_goal(at.now, &self.knowledge.members);
         }
 
         for _ in 0..MAX_SEED_DIALS.min(self.seeds.len()) {
             self.ask_next_seed(at);
         }
+    }
+
+    /// Returns whether this node is busy, and so has tried few of the addresses behind a seed's name `since` it began.
+    fn is_behind_with_names(&self, now: Instant, since: Instant) -> bool {
+        let is_untried = |seed: &Address| {
+            let is_one_node = seed == self.id().gossip_advertise_addr() || self.peer_at(seed).is_some();
+            seed.to_socket_addr().is_none() && !is_one_node && !self.founding.is_exhausted(seed)
+        };
+        self.knowledge.pacer.is_busy(now)
+            && now < since + BUSY_PATIENCE
+            && self.founding.answers.len() < USUAL_ANSWERS
+            && self.seeds.iter().any(is_untried)
     }
 
     /// Notes a message of `peer` while this node may found a cluster. After a seed's answer, dials the next seed, up to
@@ -136,7 +154,7 @@ impl Node {
             let is_member = knowledge.members.at(seed).any(|(_, peer)| peer.liveness() == Liveness::Live);
             if !is_own && !is_member && (may_repeat || !self.founding.is_exhausted(seed)) {
                 self.founding.turn = Some(position + 1);
-                return knowledge.pacer.want(at.now, Dial::new(seed.clone(), Purpose::Try));
+                return knowledge.pacer.want(at.now, Dial::new(seed.clone(), Purpose::Try).with(Priority::Members));
             }
         }
     }

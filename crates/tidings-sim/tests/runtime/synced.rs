@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use tidings_conformance::key::OLD;
 use tidings_core::Liveness;
+use tidings_driver::Transport;
 use tidings_sim::runtime::{Builder, Sim};
 
 use super::pods::{Pods, names};
@@ -286,4 +288,41 @@ fn sole_seed_asks_remembered_members_before_it_is_synced() {
     }
     sim.restart("seed");
     assert!(sync(&mut sim, &pods, &["seed"], 0) <= SECOND, "all that it remembers refuse");
+}
+
+#[test]
+fn starved_newcomers_try_the_whole_seed_name_before_they_found_a_cluster() {
+    let mut early = Vec::new();
+    for (seed, turn_ms) in (1..=14).flat_map(|seed| [80, 150, 300].map(|turn_ms| (seed, turn_ms))) {
+        let (mut sim, pods) = (Sim::new(seed), Pods::default());
+        let hosts = [names("old", 2), names("new", 7)].concat();
+        let (old, new) = hosts.split_at(2);
+        // As with TLS, each exchange needs a costly handshake. A node's only key-value names its encryption key.
+        let configure = |builder: Builder| {
+            builder.seed("pods:7000").transport(Transport::Tcp).keys(OLD.parse().expect("a valid key"))
+        };
+        old.iter().for_each(|name| pods.start(&mut sim, name, configure));
+        sim.set_name("pods", old.iter().map(String::as_str));
+        sim.run_for(10 * SECOND);
+
+        new.iter().for_each(|name| pods.start(&mut sim, name, configure));
+        sim.set_name("pods", hosts.iter().map(String::as_str));
+        sim.run_for(SECOND / 1_000);
+        hosts.iter().for_each(|name| sim.pause(name));
+
+        // The hosts take turns on one processor.
+        let mut turns = hosts.iter().cycle();
+        while !new.iter().all(|name| pods.is_synced(name)) {
+            assert!(sim.elapsed() < 2 * MINUTE, "seed {seed}, turns of {turn_ms} ms");
+            let name = turns.next().expect("the cycle is endless");
+            sim.resume(name);
+            sim.run_for(Duration::from_millis(turn_ms));
+            sim.pause(name);
+            if pods.is_synced(name) && pods.keys(name, "old") < 2 {
+                early.push((seed, turn_ms));
+                break;
+            }
+        }
+    }
+    assert_eq!(early, []);
 }

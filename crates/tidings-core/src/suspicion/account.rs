@@ -59,6 +59,11 @@ impl Account {
         self.replaced >= Some(self.incarnation) && self.standing().is_some()
     }
 
+    /// Returns whether the node itself has refuted its latest accusation. Unlike a sign of life, that rests on no age.
+    pub(crate) fn has_denied(&self) -> bool {
+        self.accusation.is_some_and(|accusation| accusation.incarnation < self.incarnation)
+    }
+
     /// Returns the accusation, unless the node has refuted it.
     ///
     /// Protocol: `refutation`.

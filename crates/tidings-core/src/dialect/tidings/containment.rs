@@ -8,6 +8,7 @@ use crate::basics::time::{Instant, LastSeen};
 use crate::config::Config;
 use crate::knowledge::Knowledge;
 use crate::pacer::Carrier;
+use crate::suspicion::{Account, time_to_refute};
 use crate::wire::tidings::NodeHash;
 
 use super::detection::Detection;
@@ -54,9 +55,17 @@ impl Detection {
         knowledge: &Knowledge,
         now: Instant,
         hash: NodeHash,
+        account: Account,
         failed_at: LastSeen,
     ) {
         let config = &knowledge.config;
+        // Slow relays date a true accusation so early that the member's last sign of life seems to refute it. A busy node
+        // cannot afford to probe all suspects for that.
+        let is_convincing = account.has_denied() || account.seen.silence(now) < time_to_refute(config);
+        if !is_convincing && knowledge.pacer.is_busy(now) {
+            return;
+        }
+
         let until = now + config.detection.suspicion_time;
         if self.unverified.is_withheld(hash) {
             self.withholds_until = until;

@@ -105,7 +105,7 @@ impl Detection {
             match (failed_at, self.suspects.is_suspected(hash)) {
                 (None, true) => self.begin_verification(config, at.now, hash, has_failed),
                 (Some(failed_at), false) => {
-                    self.doubt_accusations(knowledge, at.now, hash, failed_at);
+                    self.doubt_accusations(knowledge, at.now, hash, peer.account(), failed_at);
                     self.unverified.remove(hash);
                 }
                 _ => {}

@@ -18,7 +18,7 @@ use crate::exchange::{Priority, Purpose};
 use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::pacer::Dial;
-use crate::suspicion::{BATCH, time_to_refute};
+use crate::suspicion::{Account, Accusation, BATCH, time_to_refute};
 use crate::wire::tidings::{NodeHash, Status};
 
 use super::MemberRef;
@@ -55,12 +55,11 @@ impl Prober<'_> {
         }
     }
 
-    /// Returns the hangup of a member if it is recent and the member has not been seen since.
+    /// Returns the hangup of a member if the member has not been seen since.
     fn hangup(&self, member: NodeHash) -> Option<&Hangup> {
         let hangup = self.detection.refusals.hangup_of(member)?;
         let is_silent = self.membership.peer(self.knowledge, member)?.pulse.last_seen() <= LastSeen::at(hangup.at);
-        let is_recent = self.at.now < hangup.at + self.knowledge.config.detection.suspicion_time;
-        if is_silent && is_recent { Some(hangup) } else { None }
+        if is_silent { Some(hangup) } else { None }
     }
 
     /// Returns whether a member refused this node's last dial, and refusals count as evidence.
@@ -85,22 +84,32 @@ impl Prober<'_> {
             return;
         }
         match self.detection.refusals.roles.get(&member) {
-            Some(Role::Watcher { due }) if sent >= *due => self.judge_early(member),
+            Some(Role::Watcher { due }) if sent >= *due => {
+                self.renew_accusation(member, sent);
+                self.judge_early(member);
+            }
             // The member's last message may have closed the earlier case.
             _ => self.open_case(member, self.at.now, false),
         }
     }
 
+    /// Dates the accusation of a member by the dial that it refused at `sent`. The first refusals follow its last sign of
+    /// life so closely that a few slow relays reverse the order.
+    fn renew_accusation(&mut self, hash: NodeHash, sent: Instant) {
+        let Some((id, peer)) = self.membership.member(self.knowledge, hash) else { return };
+        let (id, known) = (id.clone(), peer.account());
+        let Some(standing) = known.standing() else { return };
+        let accusation = Some(Accusation::new(known.incarnation, standing.silent_since, LastSeen::at(sent)));
+        self.hear_account(MemberRef { hash, id: &id }, Account { accusation, ..known }, None, None);
+    }
+
     /// Asks more peers about a case. The watcher asks for the confirmations that it still needs; any other node asks
     /// the peers that the member may call.
     pub(super) fn ask_to_confirm(&mut self, member: NodeHash) {
-        if self.detection.undecided_len() > MAX_CASES {
+        let Some(hangup) = self.hangup(member) else { return self.ask_successors(member) };
+        if self.detection.cases.len() > MAX_CASES {
             return;
         }
-        let Some(hangup) = self.hangup(member) else {
-            self.ask_successors(member);
-            return;
-        };
         let mut asked: Vec<NodeHash> = hangup.confirmed_by.iter().copied().chain([member]).collect();
         while asked.len() <= CONFIRMATIONS {
             let Some(helper) = self.draw_helper(&asked) else { return };
@@ -111,7 +120,9 @@ impl Prober<'_> {
 
     /// Asks the peers that a member may call: several if its port refuses, and otherwise at most its watcher.
     fn ask_successors(&mut self, member: NodeHash) {
-        let count = if self.is_refused_by(member) {
+        let count = if self.detection.undecided_len() > MAX_CASES {
+            return;
+        } else if self.is_refused_by(member) {
             LIKELY_SUCCESSORS
         } else if self.knowledge.detects_refusals && self.detection.cases.is_time_for_watchers(member) {
             1

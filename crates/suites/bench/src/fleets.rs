@@ -1,4 +1,4 @@
-//! `fleet`: real processes through a deploy and losses, one system after the other.
+//! `fleet`: real processes through a deploy, losses and a cut, one system after the other.
 
 use std::time::Duration;
 
@@ -32,11 +32,15 @@ pub(crate) struct FleetArgs {
     /// How long the quiet fleet is measured, and how long it is watched for ghosts at the end.
     #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
     length: Duration,
+
+    /// How long a rack is cut off at the end. It has one node in 25, and at least two.
+    #[arg(long, value_name = "TIME", default_value = "20s", value_parser = humantime::parse_duration)]
+    cut: Duration,
 }
 
 /// Runs every fleet and prints one table. A failed fleet does not stop the others.
 pub(crate) fn run(args: &FleetArgs) -> Result<()> {
-    let FleetArgs { nodes, pause, length, .. } = *args;
+    let FleetArgs { nodes, pause, length, cut, .. } = *args;
     let most = nodes / 2;
     let replacements = args.replacements.unwrap_or(USUAL_REPLACEMENTS.min(most));
     ensure!(
@@ -51,7 +55,7 @@ pub(crate) fn run(args: &FleetArgs) -> Result<()> {
     let mut failures = Vec::new();
     for &system in &args.systems {
         eprintln!("running {nodes} nodes of {system}");
-        let plan = Plan { system, nodes: nodes.into(), pause, length, replacements: replacements.into() };
+        let plan = Plan { system, nodes: nodes.into(), pause, length, replacements: replacements.into(), cut };
         match plan.run() {
             Ok(figures) => {
                 warn_if_used_up(system, &figures);

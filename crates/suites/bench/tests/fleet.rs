@@ -18,7 +18,7 @@ fn complaint(command: &mut Command) -> String {
 #[test]
 #[ignore = "needs root and serf"]
 fn every_system_goes_through_all_phases() {
-    let output = fleet(&["--nodes", "6", "--pause", "1s", "--for", "2s"]).output().unwrap();
+    let output = fleet(&["--nodes", "6", "--pause", "1s", "--for", "2s", "--cut", "2s"]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     let table = String::from_utf8(output.stdout).unwrap();
     assert!(table.starts_with("| system | tidings | kinship | serf |"), "{table}");

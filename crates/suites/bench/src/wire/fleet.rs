@@ -1,10 +1,12 @@
-//! A day in the life of a cluster of encrypted processes: it forms, rests, is deployed, and loses members.
+//! A day in the life of a cluster of encrypted processes: it forms, rests, is deployed, loses members, and has a rack
+//! cut off.
 //!
 //! Each process prints what it learns about the others. The cluster's process knows when each really started and ended,
 //! and compares the two.
 
 mod figures;
 mod history;
+mod rack;
 mod script;
 mod sighting;
 
@@ -45,6 +47,8 @@ pub struct Plan {
     pub length: Duration,
     /// How many members the deploy replaces, one a second; at most half of the nodes.
     pub replacements: usize,
+    /// How long the rack is cut off.
+    pub cut: Duration,
 }
 
 impl Contender {

@@ -116,10 +116,22 @@ impl Start {
 
     /// Starts the process of the node with this index, and waits until it is ready.
     pub(super) fn member(&self, index: usize, role: Role) -> Result<Running> {
+        self.member_through(None, index, role)
+    }
+
+    /// The same, through a `launcher` that executes its arguments.
+    pub(super) fn member_through(&self, launcher: Option<Command>, index: usize, role: Role) -> Result<Running> {
         let Start { setup, nodes, window, .. } = *self;
         let (secrets, parent) = (self.secrets.folder(), Parent::this());
         let member = Member { setup, index, nodes, role, window, secrets, parent };
-        let mut command = Command::new(env::current_exe()?);
+        let program = env::current_exe()?;
+        let mut command = match launcher {
+            Some(mut launcher) => {
+                launcher.arg(program);
+                launcher
+            }
+            None => Command::new(program),
+        };
         command.arg(MEMBER).arg(serde_json::to_string(&member)?);
         Running::start(&mut command, READY).with_context(|| format!("node {index} did not start"))
     }

@@ -13,12 +13,15 @@ use crate::wire::median;
 pub struct Figures {
     pub(super) plan: Plan,
     pub(super) forming: Cost,
+    /// The time from the last start until all lists were complete.
+    pub(super) formed_after: Delays,
     pub(super) quiet: Cost,
     pub(super) deploy: Cost,
     pub(super) joins: Joins,
     pub(super) kill: Loss,
     pub(super) tenth: Loss,
     pub(super) refill: Cost,
+    pub(super) cut: Cut,
     pub(super) mistakes: Mistakes,
 }
 
@@ -30,6 +33,10 @@ pub(super) struct Cost {
     pub(super) bytes: f64,
     /// The median processor time of the nodes that ran throughout.
     pub(super) cpu: Duration,
+    /// The mean processor time of the nodes that ran at the end, including those that started meanwhile.
+    pub(super) mean_cpu: Duration,
+    /// The mean number of TCP connections that a node dialled.
+    pub(super) connections: f64,
     /// The share of the machine's processor time that was in use, by any program.
     pub(super) load: f64,
 }
@@ -39,6 +46,14 @@ pub(super) struct Cost {
 pub(super) struct Loss {
     pub(super) cost: Cost,
     pub(super) is_known: Delays,
+}
+
+/// The phase in which a rack is cut off, and returns.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Cut {
+    pub(super) cost: Cost,
+    /// The time from the end of the cut until all lists were right for good.
+    pub(super) right_after: Delays,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -55,6 +70,8 @@ pub(super) struct Joins {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Mistakes {
     pub(super) false_deaths: usize,
+    /// The number of members that the false deaths were about.
+    pub(super) members_hit: usize,
     pub(super) leaves_as_deaths: usize,
     pub(super) ghosts: usize,
     pub(super) still_listed: usize,
@@ -75,6 +92,11 @@ impl Delays {
         }
     }
 
+    fn longest(&self) -> String {
+        let longest = self.times.iter().max().filter(|_| self.never == 0);
+        longest.map_or("never".to_owned(), |time| format!("{:.2} s", time.as_secs_f64()))
+    }
+
     /// Formats the median and another percentile, from 1 to 100.
     pub(super) fn median_and(&self, percentile: usize) -> String {
         let mut times = self.times.clone();
@@ -92,7 +114,7 @@ impl Cost {
     }
 
     fn percent_of_core(&self) -> String {
-        format!("{:.2}", self.cpu.as_secs_f64() / self.seconds * 100.0)
+        format!("{:.3}", self.cpu.as_secs_f64() / self.seconds * 100.0)
     }
 }
 
@@ -108,7 +130,7 @@ impl Joins {
 impl Figures {
     /// Returns the name of each phase, and the share of the machine's processor time that was in use, from 0 to 1.
     #[must_use]
-    pub fn loads(&self) -> [(&'static str, f64); 6] {
+    pub fn loads(&self) -> [(&'static str, f64); 7] {
         [
             ("forming", self.forming.load),
             ("quiet", self.quiet.load),
@@ -116,6 +138,7 @@ impl Figures {
             ("kill", self.kill.cost.load),
             ("tenth", self.tenth.cost.load),
             ("refill", self.refill.load),
+            ("cut", self.cut.cost.load),
         ]
     }
 }
@@ -129,6 +152,9 @@ pub fn table(fleets: &[Figures]) -> String {
         format!("|---|{}", "---|".repeat(fleets.len())),
         row(fleets, "nodes", |of| of.plan.nodes),
         row(fleets, "forming, kB a node", |of| format!("{:.1}", of.forming.bytes / 1e3)),
+        row(fleets, "forming, ms of CPU a node", |of| of.forming.mean_cpu.as_millis()),
+        row(fleets, "forming, connections a node", |of| format!("{:.1}", of.forming.connections)),
+        row(fleets, "all lists are complete, after the last start", |of| of.formed_after.longest()),
         row(fleets, "quiet, bytes/s a node", |of| of.quiet.bytes_per_second()),
         row(fleets, "quiet, % of a core", |of| of.quiet.percent_of_core()),
         row(fleets, "deploy, bytes/s a node", |of| of.deploy.bytes_per_second()),
@@ -138,7 +164,9 @@ pub fn table(fleets: &[Figures]) -> String {
         row(fleets, "its key-values are there when it joins", |of| of.joins.share_with_keys()),
         row(fleets, "a kill is known, median / last", |of| of.kill.is_known.median_and(100)),
         row(fleets, "the loss of a tenth is known, median / last", |of| of.tenth.is_known.median_and(100)),
+        row(fleets, "all lists are right, after a rack's cut", |of| of.cut.right_after.longest()),
         row(fleets, "running, but reported as ended", |of| of.mistakes.false_deaths),
+        row(fleets, "members hit by that", |of| of.mistakes.members_hit),
         row(fleets, "left, but reported as dead", |of| of.mistakes.leaves_as_deaths),
         row(fleets, &ghosts, |of| of.mistakes.ghosts),
         row(fleets, "ended, but still listed at the end", |of| of.mistakes.still_listed),

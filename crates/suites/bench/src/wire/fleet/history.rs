@@ -19,6 +19,8 @@ pub(super) enum Ending {
 struct Life {
     started: SystemTime,
     ended: Option<(SystemTime, Ending)>,
+    /// When the member was cut off from the others.
+    cut_off: Option<SystemTime>,
     /// What this member reported about each other one, oldest first.
     sightings: BTreeMap<usize, Vec<Sighting>>,
     /// The members that it lists as live, itself included.
@@ -32,12 +34,17 @@ pub(super) struct History(Vec<Life>);
 impl History {
     /// Adds a member, and returns its index.
     pub(super) fn start(&mut self, at: SystemTime) -> usize {
-        self.0.push(Life { started: at, ended: None, sightings: BTreeMap::new(), listed: BTreeSet::new() });
+        let (sightings, listed) = Default::default();
+        self.0.push(Life { started: at, ended: None, cut_off: None, sightings, listed });
         self.0.len() - 1
     }
 
     pub(super) fn end(&mut self, member: usize, at: SystemTime, ending: Ending) {
         self.0[member].ended = Some((at, ending));
+    }
+
+    pub(super) fn cut_off(&mut self, member: usize, at: SystemTime) {
+        self.0[member].cut_off = Some(at);
     }
 
     pub(super) fn record(&mut self, observer: usize, sighting: Sighting) {
@@ -58,6 +65,18 @@ impl History {
     pub(super) fn is_agreed(&self) -> bool {
         let running: BTreeSet<usize> = self.running().map(|(index, _)| index).collect();
         self.running().all(|(_, life)| life.listed == running)
+    }
+
+    /// Measures the time from `since` to the last change of any list, after which all must be right.
+    pub(super) fn agreement(&self, since: SystemTime) -> Delays {
+        let sightings = self.running().flat_map(|(_, life)| life.sightings.values().flatten());
+        let mut delays = Delays::default();
+        delays.add(since, sightings.map(|sighting| sighting.at).max().filter(|_| self.is_agreed()));
+        delays
+    }
+
+    pub(super) fn last_start(&self) -> Option<SystemTime> {
+        self.0.last().map(|life| life.started)
     }
 
     /// Measures the joins of `newcomers`, against the members that started before each and still run.
@@ -97,18 +116,33 @@ impl History {
     /// Counts the reports that contradict what happened.
     pub(super) fn mistakes(&self) -> Mistakes {
         let mut mistakes = Mistakes::default();
-        for sighting in self.0.iter().flat_map(|life| life.sightings.values().flatten()) {
+        let mut hit = BTreeSet::new();
+        for sighting in self.unharmed_sightings() {
             let ended = self.0[sighting.subject].ended.filter(|(end, _)| *end <= sighting.at);
             match (sighting.seen, ended) {
-                (Seen::Died | Seen::Left, None) => mistakes.false_deaths += 1,
+                (Seen::Died | Seen::Left, None) => {
+                    mistakes.false_deaths += 1;
+                    hit.insert(sighting.subject);
+                }
                 (Seen::Died, Some((_, Ending::Leave))) => mistakes.leaves_as_deaths += 1,
                 _ if self.is_ghost(sighting) => mistakes.ghosts += 1,
                 _ => {}
             }
         }
+        mistakes.members_hit = hit.len();
         let listed = self.running().flat_map(|(_, life)| &life.listed);
         mistakes.still_listed = listed.filter(|member| self.0[**member].ended.is_some()).count();
         mistakes
+    }
+
+    /// Returns all reports, except the deaths that a cut explains: those by or of a member that had been cut off.
+    fn unharmed_sightings(&self) -> impl Iterator<Item = &Sighting> {
+        self.0.iter().flat_map(move |observer| {
+            observer.sightings.values().flatten().filter(move |sighting| {
+                let cut_off = observer.cut_off.or(self.0[sighting.subject].cut_off);
+                sighting.seen != Seen::Died || cut_off.is_none_or(|cut_off| sighting.at < cut_off)
+            })
+        })
     }
 
     fn is_ghost(&self, sighting: &Sighting) -> bool {
@@ -137,9 +171,14 @@ impl History {
 
     /// Returns a line for each member that was reported as ended while it ran. Times count from the first such report.
     pub(super) fn describe_false_deaths(&self) -> Vec<String> {
+        let mut by_subject: BTreeMap<usize, Vec<&Sighting>> = BTreeMap::new();
+        for sighting in self.unharmed_sightings() {
+            by_subject.entry(sighting.subject).or_default().push(sighting);
+        }
+
         let mut lines = Vec::new();
         for (subject, life) in self.0.iter().enumerate() {
-            let sightings = self.0.iter().filter_map(|observer| observer.sightings.get(&subject)).flatten();
+            let sightings = by_subject.remove(&subject).unwrap_or_default().into_iter();
             let while_running = sightings.filter(|sighting| life.ended.is_none_or(|(end, _)| sighting.at < end));
             let (joins, deaths): (Vec<&Sighting>, Vec<_>) = while_running.partition(|sighting| sighting.is_join());
             let Some(first) = deaths.iter().map(|death| death.at).min() else { continue };
@@ -236,8 +275,18 @@ mod tests {
             let mut history = history(&reports);
             history.end(2, at(20), Ending::Leave);
             history.end(3, at(20), Ending::Kill);
-            let Mistakes { false_deaths, leaves_as_deaths, ghosts, still_listed } = history.mistakes();
-            assert_eq!([false_deaths, leaves_as_deaths, ghosts, still_listed], [count; 4]);
+            let Mistakes { false_deaths, members_hit, leaves_as_deaths, ghosts, still_listed } = history.mistakes();
+            assert_eq!([false_deaths, members_hit, leaves_as_deaths, ghosts, still_listed], [count; 5]);
         }
+    }
+
+    #[test]
+    fn cut_excuses_only_later_deaths_by_and_of_the_rack() {
+        let excused = [(0, 3, Seen::Died, 25), (3, 0, Seen::Died, 25)];
+        let wrong = [(1, 3, Seen::Died, 19), (0, 2, Seen::Died, 25), (1, 2, Seen::Died, 26)];
+        let mut history = history(&[&excused[..], &wrong].concat());
+        history.cut_off(3, at(20));
+        let Mistakes { false_deaths, members_hit, .. } = history.mistakes();
+        assert_eq!((false_deaths, members_hit), (3, 2));
     }
 }

@@ -7,11 +7,13 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Context as _, Result, bail, ensure};
 use tidings_harness::Running;
 
-use super::figures::{Cost, Figures, Loss};
+use super::figures::{Cost, Cut, Figures, Loss};
 use super::history::{Ending, History};
+use super::rack::Rack;
 use super::sighting::Sighting;
 use super::{Contender, Plan};
-use crate::wire::counters::{Processors, Traffic};
+use crate::system::socket_address;
+use crate::wire::counters::{Processors, Traffic, connections};
 use crate::wire::member::{Role, Start};
 use crate::wire::parent::{allow_many_children, interrupt};
 use crate::wire::{Setup, median};
@@ -23,6 +25,8 @@ const BETWEEN_REPLACEMENTS: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(300);
 /// How often their reports are read meanwhile. Each report has its own time.
 const POLL: Duration = Duration::from_millis(250);
+/// The rack has one in this many nodes, and at least two.
+const RACK_ONE_IN: usize = 25;
 
 struct Fleet {
     plan: Plan,
@@ -38,6 +42,7 @@ struct Fleet {
 struct Meter {
     at: Instant,
     traffic: Traffic,
+    connections: u64,
     processors: Processors,
     cpu: BTreeMap<usize, Duration>,
 }
@@ -48,6 +53,7 @@ pub(in crate::wire) fn run(plan: Plan) -> Result<Figures> {
     let mut fleet = Fleet { plan, start, running: BTreeMap::new(), leaving: Vec::new(), history: History::default() };
 
     let forming = fleet.form()?;
+    let formed_after = fleet.history.agreement(fleet.history.last_start().context("no node has started")?);
     thread::sleep(plan.pause);
     let quiet = fleet.rest()?;
     let (deploy, newcomers) = fleet.deploy()?;
@@ -57,20 +63,24 @@ pub(in crate::wire) fn run(plan: Plan) -> Result<Figures> {
     let kill = fleet.lose(1)?;
     thread::sleep(plan.pause);
     let tenth = fleet.lose(plan.nodes.div_ceil(10))?;
-    let refill = fleet.refill()?;
+    let rack = Rack::new()?;
+    let refill = fleet.refill(&rack)?;
+    thread::sleep(plan.pause);
+    let cut = fleet.cut_off(&rack)?;
 
     for line in [fleet.history.describe_ghosts(), fleet.history.describe_false_deaths()].concat() {
         eprintln!("{line}");
     }
-    Ok(Figures { plan, forming, quiet, deploy, joins, kill, tenth, refill, mistakes: fleet.history.mistakes() })
+    let mistakes = fleet.history.mistakes();
+    Ok(Figures { plan, forming, formed_after, quiet, deploy, joins, kill, tenth, refill, cut, mistakes })
 }
 
 impl Fleet {
     fn form(&mut self) -> Result<Cost> {
-        self.add()?;
+        self.add(None)?;
         ensure!(self.await_agreement()?, "the seed has not started within {PATIENCE:?}");
         let meter = self.meter()?;
-        self.fill(BETWEEN_STARTS)?;
+        self.fill(self.plan.nodes, BETWEEN_STARTS, None)?;
         ensure!(self.await_agreement()?, "the nodes have not found each other within {PATIENCE:?}; lower --nodes");
         self.cost_since(&meter)
     }
@@ -91,7 +101,7 @@ impl Fleet {
             let (_, process) = self.take_oldest(Ending::Leave)?;
             interrupt(process.child())?;
             self.leaving.push(process);
-            newcomers.push(self.add()?);
+            newcomers.push(self.add(None)?);
             next += BETWEEN_REPLACEMENTS;
             sleep_until(next);
         }
@@ -113,29 +123,55 @@ impl Fleet {
     }
 
     /// Replaces the killed members. A newcomer has not seen them die, so it believes any report that they live.
-    fn refill(&mut self) -> Result<Cost> {
+    /// The last newcomers go into the rack, so that its link plays no part in the earlier phases.
+    fn refill(&mut self, rack: &Rack) -> Result<Cost> {
         let meter = self.meter()?;
         let missing = u32::try_from(self.plan.nodes - self.running.len())?;
-        self.fill(self.plan.length / missing)?;
+        let period = self.plan.length / missing;
+        self.fill(self.plan.nodes - self.rack_size(), period, None)?;
+        self.fill(self.plan.nodes, period, Some(rack))?;
         self.await_agreement()?;
         self.cost_since(&meter)
     }
 
-    /// Starts one member per `period`, until the fleet has its size.
-    fn fill(&mut self, period: Duration) -> Result<()> {
+    fn rack_size(&self) -> usize {
+        (self.plan.nodes / RACK_ONE_IN).max(2)
+    }
+
+    /// Cuts the rack off for a while, and watches the lists until they are right and have stayed so for a pause.
+    fn cut_off(&mut self, rack: &Rack) -> Result<Cut> {
+        let meter = self.meter()?;
+        for member in self.running.keys().rev().take(self.rack_size()) {
+            self.history.cut_off(*member, SystemTime::now());
+        }
+        rack.cut_off()?;
+        thread::sleep(self.plan.cut);
+        rack.connect()?;
+        let healed = SystemTime::now();
+
+        self.await_agreement()?;
+        let cost = self.cost_since(&meter)?;
+        thread::sleep(self.plan.pause);
+        self.await_agreement()?;
+        Ok(Cut { cost, right_after: self.history.agreement(healed) })
+    }
+
+    /// Starts one member per `period`, until the fleet has `size` members.
+    fn fill(&mut self, size: usize, period: Duration, rack: Option<&Rack>) -> Result<()> {
         let mut next = Instant::now();
-        while self.running.len() < self.plan.nodes {
-            self.add()?;
+        while self.running.len() < size {
+            self.add(rack)?;
             next += period;
             sleep_until(next);
         }
         Ok(())
     }
 
-    fn add(&mut self) -> Result<usize> {
+    fn add(&mut self, rack: Option<&Rack>) -> Result<usize> {
         let index = self.history.start(SystemTime::now());
         let role = Role { fleet: Some(self.plan.system), ..Role::default() };
-        self.running.insert(index, self.start.member(index, role)?);
+        let launcher = rack.map(|rack| rack.admit(socket_address(index).ip())).transpose()?;
+        self.running.insert(index, self.start.member_through(launcher, index, role)?);
         Ok(index)
     }
 
@@ -183,7 +219,8 @@ impl Fleet {
         self.listen()?;
         let cpu = self.running.iter().map(|(index, process)| Ok((*index, process.cpu_time()?)));
         let cpu = cpu.collect::<Result<_>>()?;
-        Ok(Meter { at: Instant::now(), traffic: Traffic::read()?, processors: Processors::read()?, cpu })
+        let (traffic, connections, processors) = (Traffic::read()?, connections()?, Processors::read()?);
+        Ok(Meter { at: Instant::now(), traffic, connections, processors, cpu })
     }
 
     fn cost_since(&mut self, before: &Meter) -> Result<Cost> {
@@ -191,10 +228,14 @@ impl Fleet {
         let cpu = after.cpu.iter().filter_map(|(index, time)| Some(time.saturating_sub(*before.cpu.get(index)?)));
         let mut cpu: Vec<Duration> = cpu.collect();
         cpu.sort_unstable();
+        let of_newcomers = after.cpu.iter().filter(|(index, _)| !before.cpu.contains_key(index)).map(|(_, time)| time);
+        let nodes = u32::try_from(self.running.len())?;
         Ok(Cost {
             seconds: (after.at - before.at).as_secs_f64(),
-            bytes: (after.traffic.bytes - before.traffic.bytes) as f64 / self.running.len() as f64,
+            bytes: (after.traffic.bytes - before.traffic.bytes) as f64 / f64::from(nodes),
             cpu: median(&cpu).unwrap_or_default(),
+            mean_cpu: cpu.iter().chain(of_newcomers).sum::<Duration>() / nodes,
+            connections: (after.connections - before.connections) as f64 / f64::from(nodes),
             load: after.processors.load_since(before.processors),
         })
     }

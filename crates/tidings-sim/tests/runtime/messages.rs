@@ -275,3 +275,23 @@ fn replacement_gets_a_broadcast_while_its_predecessor_is_still_listed() {
     assert!(hosts.node(0).live_nodes().contains(&predecessor));
     hosts.assert_read(1..2, 1);
 }
+
+#[test]
+fn member_that_stalls_after_a_long_pause_pulls_broadcasts_within_five_seconds() {
+    for cycle in [SECOND / 10, SECOND / 4, SECOND] {
+        Hosts::on_each_transport(8, |mut hosts| {
+            hosts.sim.pause("n7");
+            hosts.sim.run_for(22 * SECOND);
+            (0..2).for_each(|author| hosts.broadcast(author, 90, 1_000));
+            hosts.sim.run_for(3 * SECOND);
+            hosts.sim.resume("n7");
+
+            let end = hosts.sim.elapsed() + 5 * SECOND;
+            while hosts.sim.elapsed() < end {
+                hosts.sim.run_for(cycle * 2 / 5);
+                hosts.stall(7..8, cycle * 3 / 5);
+            }
+            hosts.assert_read(7..8, 180);
+        });
+    }
+}

@@ -12,6 +12,7 @@ mod membership;
 mod messages;
 mod network;
 mod pods;
+mod racks;
 mod remembered;
 mod replication;
 mod resizing;

@@ -33,8 +33,15 @@ struct Figures {
 }
 
 impl Fleet {
-    /// Starts ten encrypted nodes a second on a LAN, and lets them settle.
+    /// Starts a cluster, and lets it settle.
     fn form(nodes: usize, loss: f64) -> Fleet {
+        let mut fleet = Fleet::start(nodes, loss);
+        fleet.run_for(60 * SECOND);
+        Fleet { delays: Vec::new(), joins_without_keys: 0, ..fleet }
+    }
+
+    /// Starts ten encrypted nodes a second on a LAN.
+    fn start(nodes: usize, loss: f64) -> Fleet {
         let mut links = LinkConfig { loss, ..LinkConfig::default() };
         links.latency.min = Duration::from_micros(100);
         links.latency.max = Duration::from_millis(2);
@@ -48,8 +55,7 @@ impl Fleet {
             fleet.add();
             fleet.run_for(SECOND / 10);
         }
-        fleet.run_for(60 * SECOND);
-        Fleet { delays: Vec::new(), joins_without_keys: 0, ..fleet }
+        fleet
     }
 
     fn add(&mut self) -> usize {
@@ -124,6 +130,31 @@ fn deploy_is_cheap_and_joins_come_with_their_keys() {
     assert!(figures.share_with_keys >= 0.99, "{figures:?}");
     assert!(figures.median_delay <= Duration::from_millis(250), "{figures:?}");
     assert!(figures.delay_of_99_percent <= Duration::from_millis(600), "{figures:?}");
+}
+
+#[test]
+fn forming_host_by_host_is_cheap_and_soon_complete() {
+    let mut fleet = Fleet::start(150, 0.0);
+    let bytes = fleet.wire_bytes() / 150;
+    println!("{bytes} bytes a node");
+    assert!(bytes <= 125_000, "{bytes}");
+
+    fleet.run_for(3 * SECOND);
+    let all: Vec<usize> = fleet.world.running().collect();
+    assert!(agree(&fleet.world, &all));
+    assert_eq!(wrong_values(&fleet.world, &all), None);
+}
+
+#[test]
+fn write_during_a_surge_of_joins_arrives_within_three_seconds() {
+    let mut fleet = Fleet::start(60, 0.0);
+    set(&mut fleet.world, 7, "role", "db");
+    for _ in 0..30 {
+        fleet.add();
+        fleet.run_for(SECOND / 10);
+    }
+    let (writer, _) = &fleet.started[7];
+    assert!((0..60).all(|member| value(&fleet.world, member, writer, "role").as_deref() == Some("db")));
 }
 
 #[test]

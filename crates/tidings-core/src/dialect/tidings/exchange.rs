@@ -38,7 +38,7 @@ const CONFIRMATION_MARGIN: Duration = Duration::from_secs(2);
 /// The part of a message that this node had asked for. Entries in it are not passed on as news: other nodes ask for
 /// themselves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Asked {
+pub(super) enum Asked {
     Nothing,
     /// The whole message: it is a piece of the sender's table, or follows the answer.
     All,
@@ -485,14 +485,7 @@ impl Tidings {
 
         for delta in &message.delta.node_deltas {
             let owner = knowledge.hash_of(&delta.node_id);
-            self.hear_delta(
-                knowledge,
-                at,
-                DeltaSource { hash: from.hash, proof: from.proof },
-                owner,
-                delta,
-                asked == Asked::ShortKeys,
-            );
+            self.hear_delta(knowledge, at, DeltaSource { hash: from.hash, proof: from.proof }, owner, delta, asked);
         }
 
         if let Some(target) = message.ask {

@@ -11,6 +11,7 @@ use crate::wire::tidings::{Hint, Kind, Lists, Message, NodeHash, Offer, PieceSiz
 
 use super::Tidings;
 use super::broadcasts::page_request;
+use super::exchange::Asked;
 use super::news::Change;
 use super::replication::{ListsReply, ReplyRoom, Roster, SeenIn, VersionSource, add_short_state};
 use super::sender::Sender;
@@ -212,7 +213,7 @@ impl Tidings {
                 sender_complete_version: Some(update.as_of),
                 run: Some(replica.run),
             };
-            self.hear_delta(knowledge, at, source, replica.hash, &delta, false);
+            self.hear_delta(knowledge, at, source, replica.hash, &delta, Asked::Nothing);
         }
 
         for long in &lists.long {
@@ -249,9 +250,7 @@ impl Tidings {
         }
     }
 
-    /// Applies the delta of one owner, queues what peers should hear of it, and notes what is still lacking. With
-    /// `are_short_keys`, it is the owner's answer to a request for short key-values, and may have skipped longer ones
-    /// before them.
+    /// Applies the delta of one owner, queues what peers should hear of it, and notes what is still lacking.
     pub(super) fn hear_delta(
         &mut self,
         knowledge: &mut Knowledge,
@@ -259,14 +258,14 @@ impl Tidings {
         source: DeltaSource,
         owner: NodeHash,
         delta: &NodeDelta,
-        are_short_keys: bool,
+        asked: Asked,
     ) {
         let id = &delta.node_id;
         let before = knowledge.members.get(id).filter(|peer| !peer.is_other_run(delta.run)).map(|peer| peer.replica());
         let provenance = if owner == source.hash { Provenance::Own(source.proof) } else { Provenance::Relay };
         let mut claim = delta.claim();
         let has_no_gap = before.is_some_and(|before| claim.from <= before.complete_version);
-        if are_short_keys && provenance.is_proved() && !has_no_gap {
+        if asked == Asked::ShortKeys && provenance.is_proved() && !has_no_gap {
             claim.complete_to = None;
         }
 
@@ -300,8 +299,11 @@ impl Tidings {
             self.replication.changes.note(knowledge, at.now, owner, from.min(version));
         } else if knowledge.catch_up.is_synced() {
             // What a joining node fetches is news to nobody else. A synced one passes an owner's first key-values on.
-            let go_with_join = self.news.rumours.carry_keys(owner);
-            if !go_with_join {
+            let is_surge = self.news.is_surge(at.now);
+            let go_with_join = self.news.rumours.carry_keys(owner, is_surge);
+            // In a surge, comparisons often overtake the news, which then brings them to the other members.
+            let have_overtaken = is_surge && asked == Asked::All;
+            if !go_with_join && !have_overtaken {
                 self.replication.changes.note(knowledge, at.now, owner, 0);
             }
         }

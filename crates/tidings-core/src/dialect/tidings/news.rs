@@ -1,6 +1,7 @@
 //! The news that this node passes on, and how it is packed into messages.
 
 mod change;
+pub(super) mod surge;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -10,7 +11,7 @@ use crate::basics::time::{Instant, Moment};
 use crate::exchange::Priority;
 use crate::knowledge::Knowledge;
 use crate::members::Peer;
-use crate::pacer::Carrier;
+use crate::pacer::{Bucket, Carrier};
 use crate::wire::tidings::{Entry, Message, NodeHash, entry_len};
 
 use super::entries::says_the_same;
@@ -33,6 +34,9 @@ const MAX_RUMOURS_SCANNED: usize = 256;
 /// No entry fits in fewer bytes than this.
 const MIN_ENTRY_LEN: usize = 40;
 
+/// A join with a few short key-values needs about this many bytes.
+const USUAL_JOIN_LEN: usize = 200;
+
 /// The news that waits to be passed on.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -42,6 +46,8 @@ pub(crate) struct NewsQueue {
     pub(super) told_own: (u64, u64),
     /// Since when news has waited for a wave, and the priority of its most important piece.
     waiting: Option<(Instant, Priority)>,
+    /// The recent joins; see [`surge`].
+    joins: Bucket,
 }
 
 /// The reader of a message with news.
@@ -108,6 +114,7 @@ impl NewsQueue {
     /// Returns when the next wave is due, if news waits. `carrier` is the usual one.
     pub(super) fn due(&self, knowledge: &Knowledge, carrier: Carrier) -> Option<Instant> {
         let (since, priority) = self.waiting?;
+        let since = if priority != Priority::Vital && self.is_surge(since) { since + surge::DELAY } else { since };
         Some(knowledge.pacer.news_due(since, priority, NEWS_FANOUT, carrier, &knowledge.config))
     }
 
@@ -122,8 +129,8 @@ impl NewsQueue {
     }
 
     /// Adds news to `message`: first the queued rumours, least told first; then recent rumours that the reader may have
-    /// missed; then every suspect without a verdict. Key-values of newcomers take the room that is left. Broadcasts
-    /// have room of their own. Everything that is added counts as told once more.
+    /// missed; then every suspect without a verdict. Key-values of newcomers take the room that is left, except
+    /// in a surge. Broadcasts have room of their own. Everything that is added counts as told once more.
     pub(super) fn fill(
         &mut self,
         view: View<'_>,
@@ -137,6 +144,8 @@ impl NewsQueue {
         let mut packer =
             Packer { view, at, message, heard, room, keys_len: 0, named: Vec::new(), newcomers: Vec::new() };
 
+        let is_surge = self.is_surge(at.now);
+        let carries_keys = self.rumours.are_few(is_surge);
         let mut sent_rumours = Vec::new();
         let missed = self.rumours.recent(at.now).filter(|(hash, rumour)| reader.may_have_missed(*hash, *rumour));
         for (hash, rumour) in self.rumours.iter().take(MAX_RUMOURS_SCANNED).chain(missed) {
@@ -148,8 +157,17 @@ impl NewsQueue {
                 continue;
             }
             // A recent rumour may be in the queue again, and so come up twice.
-            if !sent_rumours.contains(&hash) && packer.add_rumour(knowledge, hash, rumour) {
-                sent_rumours.push(hash);
+            if sent_rumours.iter().all(|(sent, _)| *sent != hash) && packer.add_rumour(knowledge, hash, rumour) {
+                sent_rumours.push((hash, rumour));
+            }
+            // Joins would otherwise fill every message, and all key-values would need offers.
+            if is_surge && carries_keys && packer.newcomers.last() == Some(&hash) {
+                if packer.add_keys(knowledge, hash) {
+                    packer.newcomers.pop();
+                }
+                if packer.room < USUAL_JOIN_LEN {
+                    break;
+                }
             }
         }
         packer.add_suspects(knowledge);
@@ -157,7 +175,7 @@ impl NewsQueue {
 
         let mut keys_to_offer = Vec::new();
         for hash in core::mem::take(&mut packer.newcomers) {
-            let is_carried = self.rumours.are_few() && packer.add_keys(knowledge, hash);
+            let is_carried = carries_keys && packer.add_keys(knowledge, hash);
             if !is_carried && self.rumours.stop_carrying_keys(hash) {
                 keys_to_offer.push(hash);
             }
@@ -165,8 +183,9 @@ impl NewsQueue {
         let bytes = room - packer.room;
 
         let max_transmits = rumours::retransmit_limit(view.membership.table.live());
-        for hash in sent_rumours {
-            self.rumours.count(at.now, hash, 1, max_transmits);
+        for (hash, rumour) in sent_rumours {
+            let limit = if is_surge && rumour.is_join() { surge::TRANSMITS } else { max_transmits };
+            self.rumours.count(at.now, hash, 1, limit);
         }
 
         if reader.max_bytes >= USUAL_MESSAGE

@@ -13,7 +13,7 @@ use crate::wire::tidings::NodeHash;
 
 use super::Tidings;
 use super::membership::is_wanted;
-use super::news::NEWS_FANOUT;
+use super::news::{NEWS_FANOUT, surge};
 use super::view::{Among, NEVER};
 
 /// A seed is tried about once in this many rounds, in case the cluster has split.
@@ -60,6 +60,9 @@ impl Tidings {
         self.broadcast_repair.expire(at.now);
         self.detection.refusals.expire(at.now, knowledge.config.detection.suspicion_time);
         self.membership.agreed = self.membership.agreed.saturating_add(1);
+        if self.detection.loses_much() {
+            self.news.end_surge();
+        }
 
         self.maintain(knowledge, at);
         self.prober(knowledge, at).look_for_missing();
@@ -70,7 +73,7 @@ impl Tidings {
         }
         self.membership.expire_obituaries(knowledge, at.now);
 
-        let count = self.exchanges_of_round(knowledge);
+        let count = self.exchanges_of_round(knowledge, at);
         // If all members are unreachable, the fault is probably this node's, and ends for all of them at once.
         let has_peers = self.call_members(knowledge, at, count, UNREACHABLE_ONE_IN)
             || (self.detection.one_way.has_unreachable() && self.call_members(knowledge, at, 1, 1));
@@ -110,11 +113,12 @@ impl Tidings {
     /// every round. The others are with random members, so that news reaches all nodes; a quiet node needs few of them.
     ///
     /// Protocol: `random-exchanges`.
-    fn exchanges_of_round(&self, knowledge: &mut Knowledge) -> usize {
+    fn exchanges_of_round(&self, knowledge: &mut Knowledge, at: Moment) -> usize {
         let count = knowledge.config.gossip_count;
         // Fingerprints differ for a moment with each join or leave. Further exchanges would find nothing.
         let is_healthy = self.detection.undecided_len() == 0 && !self.detection.loses_much();
-        let has_caught_up = is_healthy && self.membership.is_up_to_date(knowledge);
+        let follows_surge = self.membership.has_joined() && self.news.is_surge(at.now);
+        let has_caught_up = is_healthy && (follows_surge || self.membership.is_up_to_date(knowledge));
         if !self.membership.is_quiet(knowledge) && !has_caught_up {
             return count;
         }
@@ -287,14 +291,21 @@ impl Tidings {
     fn pass_news_on(&mut self, knowledge: &mut Knowledge, at: Moment, priority: Priority) {
         let view = self.view();
         let takes_busy = priority == Priority::Vital || knowledge.pacer.is_busy(at.now);
+        let is_surge = priority != Priority::Vital && self.news.is_surge(at.now);
         // The next member relies on this node for news, however new this node is.
         let knows_order = self.membership.is_settled(knowledge)
-            || (self.membership.has_joined() && !self.news.rumours.has_newcomers());
+            || (self.membership.has_joined() && (is_surge || !self.news.rumours.has_newcomers()));
         let trusts_order = knows_order && !view.is_mostly_unanswered(knowledge);
         let mut next = if trusts_order { view.idle_successor(knowledge, at.now) } else { None };
 
         let mut drawn: Vec<NodeHash> = Vec::new();
-        let count = if self.detection.refusals.is_urgent() { NEWS_FANOUT + 1 } else { NEWS_FANOUT };
+        let count = if self.detection.refusals.is_urgent() {
+            NEWS_FANOUT + 1
+        } else if is_surge {
+            surge::FANOUT
+        } else {
+            NEWS_FANOUT
+        };
         for _ in 0..count {
             let recipient = if next.is_some() {
                 next.take()

@@ -16,7 +16,8 @@ const MAX_RUMOURS: usize = 2_048;
 const MAX_RECENT: usize = 64;
 const RECENT_TTL: Duration = Duration::from_secs(60);
 
-/// With more queued rumours than this, messages have no room for the key-values of all newcomers.
+/// With more queued rumours than this, messages have no room for the key-values of all newcomers. In a surge,
+/// rumours wait about twice as long.
 const MAX_RUMOURS_WITH_KEYS: usize = 8;
 
 /// What is new in a node's entry.
@@ -186,16 +187,16 @@ impl Rumours {
     /// Returns whether there is so little news that joins carry their members' short key-values.
     ///
     /// Protocol: `members-before-keys`.
-    pub(super) fn are_few(&self) -> bool {
-        self.of.len() <= MAX_RUMOURS_WITH_KEYS
+    pub(super) fn are_few(&self, is_surge: bool) -> bool {
+        self.of.len() <= if is_surge { 2 * MAX_RUMOURS_WITH_KEYS } else { MAX_RUMOURS_WITH_KEYS }
     }
 
     /// Leaves a member's first key-values to the news of its join, if that has yet to be passed on. Returns whether it
     /// did.
     ///
     /// Protocol: `keys-with-join`.
-    pub(super) fn carry_keys(&mut self, hash: NodeHash) -> bool {
-        let are_few = self.are_few();
+    pub(super) fn carry_keys(&mut self, hash: NodeHash, is_surge: bool) -> bool {
+        let are_few = self.are_few(is_surge);
         let Some(rumour) = self.of.get_mut(&hash) else { return false };
         rumour.carries_keys = are_few && rumour.is_join() && !rumour.is_passed_on;
         rumour.carries_keys
@@ -204,6 +205,10 @@ impl Rumours {
     /// Takes back [`Rumours::carry_keys`]. Returns whether the key-values had relied on the rumour.
     pub(super) fn stop_carrying_keys(&mut self, hash: NodeHash) -> bool {
         self.of.get_mut(&hash).is_some_and(|rumour| core::mem::take(&mut rumour.carries_keys))
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.of.len()
     }
 
     /// Returns how many queued rumours depend on an exact age.

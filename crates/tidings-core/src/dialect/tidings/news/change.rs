@@ -43,7 +43,10 @@ impl NewsQueue {
         match change {
             // Other nodes ask for themselves. Otherwise each joining node would spread the whole table.
             Change::Appeared(Origin::Asked) | Change::Renumbered(Origin::Asked) => return,
-            Change::Appeared(Origin::Unasked) => self.rumours.add(hash, Topic::Member),
+            Change::Appeared(Origin::Unasked) => {
+                self.count_join(at.now);
+                self.rumours.add(hash, Topic::Member);
+            }
             Change::Renumbered(Origin::Unasked) | Change::OwnRefutation | Change::OwnCollection => {
                 self.rumours.add(hash, Topic::Numbers);
             }

@@ -6,5 +6,6 @@ mod guards;
 mod keys;
 mod link;
 mod net;
+mod readme;
 mod shared_map;
 mod strangers;

@@ -2,6 +2,7 @@
 #![allow(clippy::print_stdout, reason = "the example prints its results")]
 
 use std::error::Error;
+use std::process::ExitCode;
 use std::time::Duration;
 
 use tidings_tokio::{Cluster, Member};
@@ -11,7 +12,16 @@ use tokio::signal::ctrl_c;
 use tokio::time::{sleep, timeout};
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn Error>> {
+async fn main() -> ExitCode {
+    // Returning the error would print it with `Debug`, which hides its advice.
+    if let Err(error) = run().await {
+        eprintln!("error: {error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+async fn run() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().collect();
     let [_, role, name, ip, seeds] = &arguments[..] else {
         return Err("usage: orders server|client NAME IP SEED,SEED".into());

@@ -246,10 +246,18 @@ step_operations() {
     program tidings-operations run --program "$target/debug/tidings"
 }
 
-# The manual's recipe for nginx, through faults of agents, hosts and a service.
+# The operator's tutorial and the recipes that go on from it, on hosts that run systemd. Then the tutorial's nginx
+# through faults of agents, hosts and a service.
 step_nginx() {
+    local interpreter environment=$target/tutorial wheel
+    interpreter=$(python_since 11) || fail "the tutorial needs Python 3.11 or later; install it, or name one with TIDINGS_PYTHON"
     need_nginx
     need_network_tools
+    need_debian_image
+    rm -rf "$environment"
+    run "$interpreter" -m venv "$environment"
+    wheel=$(PATH=$environment/bin:$PATH debug_wheel "$environment")
+    program tidings-operations tutorial --program "$target/debug/tidings" --image "$target/tools/debian" --wheel "$wheel"
     program tidings-operations nginx --program "$target/debug/tidings"
 }
 

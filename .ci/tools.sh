@@ -62,6 +62,26 @@ need_dns_clients() {
     done
 }
 
+# Containers, and in $target/tools/debian a system for them. It has this machine's release, so it can run our programs.
+need_debian_image() {
+    local image=$target/tools/debian
+    local packages=bind9-dnsutils,curl,dbus,gunicorn,haproxy,iproute2,jq,nginx,openssl,passwd,python3-flask,ssh,systemd
+    if ! { command -v systemd-nspawn && command -v mmdebstrap; } >/dev/null; then
+        can_install || fail "the nginx step needs root on Debian, with systemd-container and mmdebstrap"
+        install --no-install-recommends systemd-container mmdebstrap
+    fi
+    if ! grep -sqx "$packages" "$image/packages"; then
+        rm -rf "$image"
+        mkdir -p "$target/tools"
+        run flock "$target/install.lock" apt-get update -qq
+        apt-get indextargets --format 'deb $(REPO_URI) $(RELEASE) $(COMPONENT)' 'Origin: Debian' | sort -u |
+            run mmdebstrap --variant=essential --dpkgopt=force-unsafe-io --include="$packages" \
+                "$(source /etc/os-release && echo "$VERSION_CODENAME")" "$image" -
+        rm "$image/etc/hostname"
+        echo "$packages" >"$image/packages"
+    fi
+}
+
 need_consul() {
     if ! command -v consul >/dev/null; then
         local folder

@@ -19,8 +19,9 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from http.client import HTTPException
 from pathlib import Path
+from typing import Any
 from urllib.error import HTTPError
-from urllib.request import urlopen
+from urllib.request import Request, urlopen
 
 import pytest
 
@@ -94,13 +95,19 @@ class Host:
         key = folder / "key"
         key.touch(0o600)
         key.write_text(secrets.token_hex(32))
+        token = folder / "token"
+        token.touch(0o600)
+        token.write_text(secrets.token_hex(32))
+        self._headers = {"Authorization": f"Bearer {token.read_text()}"}
         self._environment = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
         flags = ["--name=agent", "--listen=127.0.0.1:0", "--http=127.0.0.1:0", f"--key-file={key}"]
+        flags += ["--cluster-id=production", f"--http-token-file={token}"]
         self.agent = self._start("agent", [os.environ["TIDINGS_PROGRAM"], "agent", *flags])
         eventually(lambda: re.search("^event=ready.*\n", self.log("agent"), re.MULTILINE), "the agent's start")
         [(seed, http)] = re.findall(r"^event=ready.* address=(\S+) .*http=(\S+)", self.log("agent"), re.MULTILINE)
         self._agent = f"http://{http}"
         self._environment |= {"SEEDS": seed, "CLUSTER_KEY": key.read_text(), "AGENT": self._agent}
+        self._environment |= {"TOKEN_FILE": str(token)}
         # Reserve the port without listening. SO_REUSEADDR still lets the server bind it.
         reserved = stack.enter_context(socket.socket())
         reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -138,17 +145,21 @@ class Host:
     def run(self, *command: str) -> str:
         return subprocess.check_output(command, cwd=self.folder, env=self._environment, text=True, timeout=PATIENCE)
 
+    def _ask_agent(self, path: str) -> Any:
+        with urlopen(Request(self._agent + path, headers=self._headers), timeout=PATIENCE) as answer:
+            return json.load(answer)
+
     def members(self, *states: str) -> set[str]:
         """Returns the names of the members that the agent sees in `states`, except the agent itself."""
-        with urlopen(f"{self._agent}/v1/members", timeout=PATIENCE) as answer:
-            return {member["name"] for member in json.load(answer)["members"] if member["state"] in states} - {"agent"}
+        members = self._ask_agent("/v1/members")["members"]
+        return {member["name"] for member in members if member["state"] in states} - {"agent"}
 
     def live(self) -> set[str]:
         return self.members("live", "suspect")
 
     def roles(self) -> set[str]:
-        with urlopen(f"{self._agent}/v1/owners/key?count=9&having=role&show=role", timeout=PATIENCE) as answer:
-            return {owner["values"]["role"] for owner in json.load(answer)["owners"]}
+        owners = self._ask_agent("/v1/owners/key?count=9&having=role&show=role")["owners"]
+        return {owner["values"]["role"] for owner in owners}
 
     def start_django_project(self) -> None:
         self.run("django-admin", "startproject", "shop", ".")
@@ -219,7 +230,7 @@ UVICORN_RELOADER = "uvicorn asgi:app --reload"
 FLASK_RELOADER = "flask --app web run --reload"
 RUNSERVER = "python manage.py runserver"
 CELERY = "celery --app tasks worker --concurrency 2"
-BESIDE_AN_AGENT = "gunicorn beside:app --workers 2"
+BESIDE_AN_AGENT = "gunicorn beside:app --workers 2 --bind 127.0.0.1:5000"
 
 
 def test_every_command_of_the_page_is_run() -> None:
@@ -310,7 +321,7 @@ def test_celery_workers_join_and_leave_on_reload(host: Host) -> None:
 def test_workers_using_an_agent_reload_without_membership_changes(host: Host) -> None:
     # Remove the gunicorn hooks, because these workers do not join the cluster.
     (host.folder / "gunicorn.conf.py").unlink()
-    host.serve(BESIDE_AN_AGENT)
+    host.serve(BESIDE_AN_AGENT.replace(":5000", f":{host.port}"))
     with under_requests(host.page):
         host.workers(0, host.page, set())
         host.hang_up()

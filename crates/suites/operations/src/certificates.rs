@@ -8,18 +8,15 @@ use anyhow::{Context, Result, ensure};
 use tidings_operations::read;
 
 use crate::agent::{WAIT, agent};
+use crate::manual::Section;
 
 /// Runs the manual's certificate commands in `folder`, and checks that two agents form a TLS cluster with the result.
 /// Also checks that the unit's reload command refuses a certificate that peers would reject.
 pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
-    let page = read("../operations.md")?;
-    let section = page.split("\n## Certificates\n").nth(1).context("operations.md has no section Certificates")?;
-    let is_run = |block: &&str| block.starts_with("    ") && block.contains("openssl");
-    let blocks: Vec<String> = section.split("\n\n").filter(is_run).map(str::to_owned).collect();
-    let [authority, node, ..] = &blocks[..] else { anyhow::bail!("the section has no commands any more") };
+    let [_settings, _unit, authority, node] = Section::read("operations.md", "Certificates")?.commands()?;
     ensure!(node.contains("name=node1.example\n"), "the commands no longer name node1.example; update this check");
     let second = node.replace("node1.example", "node2.example");
-    let script = [authority.as_str(), node, &second].join("\n");
+    let script = [authority, node, second].join("\n");
     crate::tool::run(Command::new("sh").args(["-euc", &script]).current_dir(folder), "openssl")?;
 
     let file = |name: &str| folder.join(name).display().to_string();

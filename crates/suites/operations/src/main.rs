@@ -18,6 +18,8 @@ mod systemd;
 mod tool;
 #[cfg(unix)]
 mod traffic;
+#[cfg(unix)]
+mod tutorial;
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -44,6 +46,9 @@ struct Cli {
 enum Command {
     /// Run the checks with OpenSSL, systemd and Prometheus; fails if one cannot be run.
     Run,
+    /// Follow the operator's tutorial and then the other recipes, on hosts that run systemd. Needs Linux and root.
+    #[cfg(unix)]
+    Tutorial(tutorial::TutorialArgs),
     /// Run the recipe for nginx, with faults of agents, hosts and a service. Needs Linux and root.
     #[cfg(unix)]
     Nginx(nginx::NginxArgs),
@@ -86,6 +91,8 @@ fn run(Cli { command, program, isolated }: Cli) -> Result<()> {
         Command::Run => check_files(&program, folder.path()),
         #[cfg(unix)]
         _ if !isolated => return host::isolate(),
+        #[cfg(unix)]
+        Command::Tutorial(args) => tutorial::check(&args, &program, folder.path()),
         #[cfg(unix)]
         Command::Nginx(args) => nginx::check(&args, &program, folder.path()),
         #[cfg(unix)]

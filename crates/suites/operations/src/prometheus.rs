@@ -11,7 +11,7 @@ use tidings_harness::Running;
 use tidings_operations::{path, read};
 
 use crate::agent::{DEADLINE, WAIT, agent};
-use crate::manual::{adapted, block};
+use crate::manual::{Section, adapted};
 
 const PACKAGE: &str = "prometheus";
 const TOKEN: &str = "a-token-for-these-checks";
@@ -82,7 +82,8 @@ pub(crate) fn discover(program: &Path, folder: &Path) -> Result<()> {
     for agent in [&one, &two] {
         agent.api.set("metrics.orders", agent.http()?)?;
     }
-    let config = adapted(&block("yaml")?, &[("127.0.0.1:8000", one.http()?), ("15s", "1s")])?;
+    let [config] = Section::read("agent.md", "Prometheus")?.files()?;
+    let config = adapted(&config, &[("127.0.0.1:8000", one.http()?), ("15s", "1s")])?;
     fs::create_dir(folder)?;
     let (_prometheus, url) = start_with(folder, &format!("global: {{scrape_interval: 1s}}\n{config}"))?;
     for target in [r#"up{node="one", zone="a"} == 1"#, r#"up{node="two", zone="b"} == 1"#] {

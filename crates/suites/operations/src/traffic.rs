@@ -29,7 +29,11 @@ pub(crate) fn during<T: Send>(
 
 /// Sends a request on a new connection, and returns the body of a successful answer.
 pub(crate) fn get(url: &str) -> Result<String> {
+    Ok(client().get(url).call()?.body_mut().read_to_string()?)
+}
+
+/// Returns a client that keeps its connections.
+pub(crate) fn client() -> ureq::Agent {
     let config = ureq::Agent::config_builder().proxy(None).timeout_global(Some(DEADLINE));
-    let client = ureq::Agent::from(config.input_buffer_size(4_096).output_buffer_size(4_096).build());
-    Ok(client.get(url).call()?.body_mut().read_to_string()?)
+    config.input_buffer_size(4_096).output_buffer_size(4_096).build().into()
 }

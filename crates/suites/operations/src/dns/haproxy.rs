@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use tidings_harness::Attempt;
 
-use super::site::{BACKENDS, CLIENT, STATS_PORT, Site};
+use super::site::{BACKENDS, CLIENT, PROXY_PORT, STATS_PORT, Site};
 use crate::agent::WAIT;
 use crate::host::{END_DROPPING, dropping};
 use crate::{passed, traffic};
@@ -181,5 +181,5 @@ fn stats<const N: usize>(site: &Site, columns: [&str; N]) -> Result<Vec<[String;
 
 /// Returns the instance that has answered.
 fn get(proxy: Ipv4Addr) -> Result<Ipv4Addr> {
-    Ok(traffic::get(&format!("http://{proxy}/"))?.parse()?)
+    Ok(traffic::get(&format!("http://{proxy}:{PROXY_PORT}/"))?.parse()?)
 }

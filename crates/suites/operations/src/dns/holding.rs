@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 use rustix::process::Signal;
 use tidings_operations::read;
 
-use super::site::{install, restart_agents, start_agent, start_proxy, start_service};
+use super::site::{PROXY_PORT as HAPROXY_PORT, install, restart_agents, start_agent, start_proxy, start_service};
 use crate::agent::{DEADLINE, WAIT};
 use crate::host::{Host, dropping};
 use crate::manual::adapted;
@@ -22,7 +22,6 @@ const SURVIVORS: [usize; 2] = [0, 1];
 const PROXY: usize = 8;
 /// The proxy has two neighbours, with which its agent can sync during a cut.
 const HOSTS: u8 = 11;
-const HAPROXY_PORT: u16 = 80;
 const NGINX_PORT: u16 = 8088;
 
 const AFTER_SCALE_DOWN: Duration = Duration::from_secs(10);

@@ -15,10 +15,12 @@ use tidings_operations::read;
 use super::crowd::{self, Crowd};
 use crate::agent::{DEADLINE, WAIT};
 use crate::host::{CREATE_SWITCH, Host, at_switch};
+use crate::manual::adapted;
 
 pub(super) const BACKENDS: [usize; 3] = [0, 1, 2];
 /// The host that looks up the service.
 pub(super) const CLIENT: usize = 3;
+pub(super) const PROXY_PORT: u16 = 8089;
 pub(super) const STATS_PORT: u16 = 8404;
 
 const SWITCH_IP: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 254);
@@ -161,7 +163,8 @@ pub(super) fn start_service(host: &Host) -> Result<Running> {
 pub(super) fn start_proxy(host: &Host, config: &str) -> Result<Running> {
     let stats =
         format!("global\n maxconn 500\nfrontend stats\n bind :{STATS_PORT}\n stats uri /\n stats show-legends\n");
-    host.write("/run/haproxy.cfg", config)?;
+    // Only HAProxy's package creates that user.
+    host.write("/run/haproxy.cfg", &adapted(config, &[("user haproxy", ""), ("group haproxy", "")])?)?;
     host.write("/run/stats.cfg", &stats)?;
 
     let files = "-f /run/haproxy.cfg -f /run/stats.cfg";

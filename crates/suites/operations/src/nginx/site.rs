@@ -14,7 +14,7 @@ use tidings_operations::read;
 
 use crate::agent::{DEADLINE, WAIT};
 use crate::host::{CREATE_SWITCH, Host, at_switch};
-use crate::manual::{adapted, block};
+use crate::manual::{Section, adapted};
 use crate::tool;
 
 /// The backend with the shipped check.
@@ -89,7 +89,7 @@ impl Site {
     /// Starts a backend's service, or replaces it. It answers with its number, and with the host that was asked for.
     pub(super) fn start_service(&mut self, backend: usize) -> Result<()> {
         let host = &self.hosts[backend];
-        configure_nginx(host, &format!("listen 8080; return 200 '{backend} $host';"))?;
+        configure_nginx(host, &format!("server {{ listen 8080; return 200 '{backend} $host'; }}"))?;
         // A single process, so that one signal stops it.
         let service = host.spawn("nginx", "exec nginx -g 'master_process off;'")?;
         match self.services.get_mut(backend) {
@@ -159,8 +159,9 @@ impl Site {
 pub(crate) fn start_proxy(proxy: &Host, port: u16) -> Result<[Running; 2]> {
     proxy.write("/usr/local/bin/nginx-upstream", &read("nginx-upstream")?)?;
     proxy.run("chmod +x /usr/local/bin/nginx-upstream")?;
-    let no_retries = "proxy_next_upstream off; proxy_read_timeout 3s;";
-    configure_nginx(proxy, &format!("listen {port}; {no_retries} {}", block("nginx")?))?;
+    let [server] = Section::read("for-operators.md", "4. Let nginx follow")?.files()?;
+    let no_retries = format!("listen {port}; proxy_next_upstream off; proxy_read_timeout 3s;");
+    configure_nginx(proxy, &adapted(&server, &[("listen 8088;", &no_retries)])?)?;
 
     let follower = proxy.spawn("follow", &proxy.unit_command("tidings-follow.service", "ExecStart")?)?;
     proxy.wait_for_output(&format!("cat {UPSTREAM}"), "upstream")?;
@@ -188,7 +189,7 @@ fn configure_nginx(host: &Host, server: &str) -> Result<()> {
         ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path /run/nginx;"));
     let text = format!(
         "daemon off; pid /run/nginx.pid; error_log stderr; events {{}}
-         http {{ access_log off; {} include conf.d/*.conf; server {{ {server} }} }}",
+         http {{ access_log off; {} include conf.d/*.conf; {server} }}",
         paths.join(" "),
     );
     host.write("/etc/nginx/nginx.conf", &text)

@@ -306,7 +306,7 @@ step_lowest() {
     local manifest=(--manifest-path "$copy/Cargo.toml") pins=$copy/crates/tidings-pins
     rm -rf "$copy"
     mkdir -p "$copy/crates/suites"
-    cp -r .cargo Cargo.toml LICENSE-* README.md docs proto "$copy"
+    cp -r .cargo Cargo.toml deny.toml LICENSE-* README.md docs proto "$copy"
     cp -rL crates/tidings-{core,driver,http,sim,tokio,smol,async-std} "$copy/crates"
 
     # Only what users depend on is to be lowest, so tests and their dependencies come in afterwards.
@@ -317,6 +317,9 @@ step_lowest() {
     lowest=$(cargo tree --quiet "${manifest[@]}" --all-features --edges normal --depth 1 --no-dedupe --prefix none --format '{p}' |
         grep ' v' | grep -v ^tidings | sort -u | sed -E 's/^([^ ]*) v([0-9]+\.([0-9]+)[^ +]*).*/\1-\3 = { package = "\1", version = "=\2", default-features = false }/' | uniq)
     echo "$lowest"
+    need_cargo_deny
+    run cargo deny "${manifest[@]}" check bans ||
+        fail "a manifest allows a version that deny.toml bans; raise the version there"
     for whole in "$copy"/crates/tidings*/Cargo.toml.whole; do
         mv "$whole" "${whole%.whole}"
     done

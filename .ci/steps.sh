@@ -371,6 +371,8 @@ step_wheel() {
     local interpreter environment=$target/wheel-tools wheel policy=manylinux_2_17
     interpreter=$(python_since 11) || fail "the wheel needs Python 3.11 or later; install it, or name one with TIDINGS_PYTHON"
     rm -rf "$target/wheels"
+    step_notices
+    cp "$target"/notices/python/* crates/tidings-python
     run "$interpreter" -m venv "$environment"
     local -x PATH=$environment/bin:$PATH PIP_DISABLE_PIP_VERSION_CHECK=1 CARGO_TARGET_DIR=$target
     # Zig links against an older glibc than this machine has.
@@ -380,8 +382,23 @@ step_wheel() {
     run auditwheel show "$wheel" | tee "$environment/audit"
     tr '\n' ' ' <"$environment/audit" | grep -q "consistent with the *following platform tag: *\"${policy}_" ||
         fail "auditwheel does not accept the wheel as $policy"
+    python -m zipfile --list "$wheel" | grep /licenses/LICENSE-CRATES || fail "the wheel lacks the notices"
     run pip install --quiet --force-reinstall --constraint crates/tidings-python/tests/requirements.txt "$wheel" pytest trustme
     run pytest --quiet crates/tidings-python/tests/test_{blocking,cluster,forks,groups,process}.py
+}
+
+# The licence notices that go with the agent and with the wheels, in target/notices.
+step_notices() {
+    local product folder
+    need_cargo_about
+    for product in agent:crates/tidings/Cargo.toml "python:$python"; do
+        folder=$target/notices/${product%%:*}
+        mkdir -p "$folder"
+        run cargo fetch --locked --manifest-path "${product#*:}"
+        run cargo about generate --frozen --fail --config .ci/notices/about.toml --manifest-path "${product#*:}" \
+            --output-file "$folder/LICENSE-CRATES.txt" .ci/notices/template.hbs
+        cp "$(rustc --print sysroot)/share/doc/rust/COPYRIGHT-library.html" "$folder/LICENSE-RUST.html"
+    done
 }
 
 # What a new user runs first.
@@ -404,6 +421,7 @@ step_supply() {
     done < <(sed -n 's/.*reason = "until \([0-9-]*\):.*/\1/p' deny.toml)
     run cargo deny --locked check bans licenses sources
     run cargo deny --locked --manifest-path "$python" check bans licenses sources
+    step_notices
     if git ls-remote --exit-code https://github.com/RustSec/advisory-db HEAD >/dev/null 2>&1; then
         run cargo deny --locked check advisories
     else

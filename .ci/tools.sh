@@ -119,6 +119,14 @@ need_cargo_deny() {
     fi
 }
 
+need_cargo_about() {
+    if ! cargo about --version >/dev/null 2>&1; then
+        # Unoptimised, its search for licence texts takes longer than this build.
+        run cargo install --locked --features cli cargo-about@0.9.3 ||
+            fail "cargo-about cannot be installed; is the registry within reach?"
+    fi
+}
+
 need_cargo_fuzz() {
     cargo +nightly --version >/dev/null 2>&1 ||
         fail "fuzzing needs a nightly toolchain; 'rustup toolchain install nightly' gets it"

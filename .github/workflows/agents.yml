@@ -15,7 +15,21 @@ env:
   RUSTUP_TOOLCHAIN: "1.95.0"
 
 jobs:
+  notices:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
+      - run: .ci/run notices
+      - uses: actions/upload-artifact@v4
+        with:
+          name: notices
+          path: target/notices/agent
+          if-no-files-found: error
+
   build:
+    needs: notices
     strategy:
       fail-fast: false
       matrix:
@@ -45,10 +59,14 @@ jobs:
       - run: cargo build --locked --profile dist -p tidings --target "$TARGET"
       - name: Three nodes meet
         run: '"$PROGRAM" demo --plain --for 12s'
+      - uses: actions/download-artifact@v5
+        with:
+          name: notices
+          path: tidings-${{ matrix.target }}
       - name: Pack the agent with its licences
         run: |
-          mkdir "tidings-$TARGET"
           cp "$PROGRAM" LICENSE-APACHE LICENSE-MIT "tidings-$TARGET"
+          [[ $TARGET != *-musl ]] || cp /usr/share/doc/musl/copyright "tidings-$TARGET/LICENSE-MUSL.txt"
           tar -czf "tidings-$TARGET.tar.gz" "tidings-$TARGET"
       - uses: actions/upload-artifact@v4
         with:

@@ -53,7 +53,21 @@ jobs:
           path: target/sdist/*.tar.gz
           if-no-files-found: error
 
+  notices:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
+      - run: .ci/run notices
+      - uses: actions/upload-artifact@v4
+        with:
+          name: notices
+          path: target/notices/python
+          if-no-files-found: error
+
   others:
+    needs: notices
     strategy:
       fail-fast: false
       matrix:
@@ -77,6 +91,10 @@ jobs:
       - run: rustup toolchain install ${{ env.RUSTUP_TOOLCHAIN }} --profile minimal --no-self-update
       - if: runner.os == 'macOS'
         run: rustup target add aarch64-apple-darwin x86_64-apple-darwin
+      - uses: actions/download-artifact@v5
+        with:
+          name: notices
+          path: crates/tidings-python
       - run: pip install "maturin>=1.9,<2"
       - run: >-
           maturin build --locked --release --target ${{ matrix.target }}

@@ -121,7 +121,7 @@ need_cargo_deny() {
 
 need_cargo_about() {
     if ! cargo about --version >/dev/null 2>&1; then
-        # Unoptimised, its search for licence texts takes longer than this build.
+        # Unoptimised, its search for licence texts takes minutes.
         run cargo install --locked --features cli cargo-about@0.9.3 ||
             fail "cargo-about cannot be installed; is the registry within reach?"
     fi

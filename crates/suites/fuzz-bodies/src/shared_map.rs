@@ -26,6 +26,9 @@ pub fn shared_map(mut data: &[u8]) {
         world.step(action % 10, usize::from(node) % NAMES.len(), key, number, &rest[..length]);
     }
 
+    // Gossip corrects the markers that restarts have left behind.
+    (0..NAMES.len()).for_each(|node| world.spread_marker(node));
+
     // Forged messages may have left pulls that must time out, and offers go to random peers.
     for _ in 0..240 {
         world.deliver_all();
@@ -65,7 +68,7 @@ impl World {
 
     fn start(&self, node: usize, saved: &[SharedEntry], is_restart: bool) -> Replica {
         let mut replica = Replica::new(&id(node), saved);
-        // Only the first counts as open, so that two restarted nodes cannot wait for each other.
+        // These markers may be wrong, as those of a process that has just ended are.
         others(node).for_each(|other| replica.insert_participant(&id(other), is_restart && other == 0));
         replica.set_synced(self.now, true);
         replica
@@ -115,12 +118,15 @@ impl World {
                     let to = NAMES.iter().position(|name| *name == to.name()).expect("a known recipient");
                     self.network.push_back((node, to, body));
                 }
-                ReplicaOutput::Opened => {
-                    others(node).for_each(|other| self.replicas[other].insert_participant(&id(node), true));
-                }
+                ReplicaOutput::Opened => self.spread_marker(node),
                 _ => {}
             }
         }
+    }
+
+    fn spread_marker(&mut self, node: usize) {
+        let is_open = self.replicas[node].is_open();
+        others(node).for_each(|other| self.replicas[other].insert_participant(&id(node), is_open));
     }
 
     fn deliver(&mut self) {

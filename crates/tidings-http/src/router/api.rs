@@ -18,7 +18,7 @@ use super::messages::Inbox;
 use super::mount::ApiBuilder;
 use super::runtime::NodeRuntime;
 use super::services::Catalogue;
-use super::shared::StoreShared;
+use super::shared::{StaleObstacle, StoreShared};
 use super::views::Views;
 use super::writer::SharedWriter;
 use crate::Metrics;
@@ -51,7 +51,7 @@ pub(crate) struct Inner {
     pub(super) writer: Option<SharedWriter>,
     pub(super) shared_map: Option<SharedMap>,
     pub(super) store_shared: Option<StoreShared>,
-    pub(super) is_shared_withheld: bool,
+    pub(super) stale_obstacle: Option<StaleObstacle>,
     pub(super) access: Access,
     pub(super) is_writable: bool,
     pub(super) on_reload: Option<OnReload>,
@@ -82,7 +82,7 @@ impl ClusterApi {
             writer,
             shared_map,
             store_shared,
-            is_shared_withheld,
+            stale_obstacle,
         } = builder;
         let inbox = if receives_messages { Some(Inbox::start(&cluster)) } else { None };
         ClusterApi(Arc::new(Inner {
@@ -99,7 +99,7 @@ impl ClusterApi {
             writer,
             shared_map,
             store_shared,
-            is_shared_withheld,
+            stale_obstacle,
             access,
             is_writable,
             on_reload,

@@ -15,7 +15,7 @@ use super::diagnostics::Diagnostics;
 use super::page::{self, PageNode};
 use super::runtime::NodeRuntime;
 use super::services::{self, Catalogue};
-use super::shared::StoreShared;
+use super::shared::{StaleObstacle, StoreShared};
 use super::token::Token;
 use super::views::PORT_KEY;
 use super::writer::{KeyWriter, SharedWriter};
@@ -61,7 +61,7 @@ impl Api {
             writer: None,
             shared_map: None,
             store_shared: None,
-            is_shared_withheld: false,
+            stale_obstacle: None,
         }
     }
 
@@ -152,7 +152,7 @@ pub struct ApiBuilder {
     pub(super) writer: Option<SharedWriter>,
     pub(super) shared_map: Option<SharedMap>,
     pub(super) store_shared: Option<StoreShared>,
-    pub(super) is_shared_withheld: bool,
+    pub(super) stale_obstacle: Option<StaleObstacle>,
 }
 
 impl ApiBuilder {
@@ -270,10 +270,10 @@ impl ApiBuilder {
         self
     }
 
-    /// Refuses stale reads if the map lacks the agent's stored keys until it opens.
+    /// Refuses stale reads while `obstacle` gives a reason why the map lacks the agent's stored keys.
     #[doc(hidden)]
-    pub fn shared_withheld(mut self, is_withheld: bool) -> ApiBuilder {
-        self.is_shared_withheld = is_withheld;
+    pub fn stale_obstacle(mut self, obstacle: impl Fn() -> Option<&'static str> + Send + Sync + 'static) -> ApiBuilder {
+        self.stale_obstacle = Some(Box::new(obstacle));
         self
     }
 

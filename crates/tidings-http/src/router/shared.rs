@@ -29,6 +29,9 @@ const OPENING_TIME: Duration = Duration::from_secs(20);
 /// The agent's callback that returns once its disk has all writes so far, or with the reason why it has not.
 pub(super) type StoreShared = Box<dyn Fn() -> Boxed<Result<(), String>> + Send + Sync>;
 
+/// The agent's callback that says why the map lacks its stored keys, if it does.
+pub(super) type StaleObstacle = Box<dyn Fn() -> Option<&'static str> + Send + Sync>;
+
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Prefix {
@@ -160,13 +163,11 @@ async fn delete(
 impl SharedApi {
     /// Fails while the map is not open, unless the caller accepts a stale answer. Returns the header that marks one.
     fn require_readable(&self, stale: Option<&str>) -> Result<Option<[(&'static str, &'static str); 1]>, Problem> {
-        match require_open(&self.api) {
-            Ok(()) => Ok(None),
-            Err(problem) if self.api.is_shared_withheld => {
-                Err(problem.hint("its seeds are new, so it withholds its stored keys until it has reached a cluster"))
-            }
-            Err(_) if matches!(stale, Some("" | "true")) => Ok(Some([("tidings-stale", "true")])),
-            Err(problem) => Err(problem.hint("with ?stale or --stale, the node answers from what it has stored")),
+        let Err(problem) = require_open(&self.api) else { return Ok(None) };
+        match self.api.stale_obstacle.as_ref().and_then(|obstacle| obstacle()) {
+            Some(obstacle) => Err(problem.hint(obstacle)),
+            None if matches!(stale, Some("" | "true")) => Ok(Some([("tidings-stale", "true")])),
+            None => Err(problem.hint("with ?stale or --stale, the node answers from what it has stored")),
         }
     }
 

@@ -28,12 +28,10 @@ impl SharedKeys {
         let Some(map) = self.map.clone() else { return api };
 
         let api = api.shared_map(map.clone());
-        match self.store.clone() {
-            Some(store) => {
-                api.shared_withheld(store.is_unverified()).store_shared(move || Arc::clone(&store).store(map.clone()))
-            }
-            None => api,
-        }
+        let Some(store) = self.store.clone() else { return api };
+
+        let reader = Arc::clone(&store);
+        api.stale_obstacle(move || reader.stale_obstacle()).store_shared(move || Arc::clone(&store).store(map.clone()))
     }
 
     /// Stores the writes of other participants in the background.

@@ -83,7 +83,7 @@ impl MapStore {
         match *self {}
     }
 
-    pub(super) fn is_unverified(&self) -> bool {
+    pub(super) fn stale_obstacle(&self) -> Option<&'static str> {
         match *self {}
     }
 

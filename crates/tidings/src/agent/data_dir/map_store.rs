@@ -3,6 +3,7 @@
 //! The map never waits for the disk, and no trouble with the file stops the agent: other participants have the keys
 //! too. Only the answer to a write waits. Writes that arrive during a commit share the next one.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -25,6 +26,8 @@ pub(in crate::agent) struct MapStore {
     cluster_id: String,
     cluster: OnceLock<Cluster>,
     state: Arc<Mutex<State>>,
+    /// The file has been read, and no row was damaged.
+    was_read_whole: AtomicBool,
     pub(super) health: Health,
 }
 
@@ -42,8 +45,14 @@ impl MapStore {
         let health = Health::of_shared_keys();
         let file = read(&directory, cluster_id, &health).ok();
 
-        let state = Arc::new(Mutex::new(State { file, changes: None, last: None }));
-        Arc::new(MapStore { directory, cluster_id: cluster_id.to_owned(), cluster: OnceLock::new(), state, health })
+        Arc::new(MapStore {
+            directory,
+            cluster_id: cluster_id.to_owned(),
+            cluster: OnceLock::new(),
+            was_read_whole: file.as_ref().is_some_and(MapFile::is_current).into(),
+            state: Arc::new(Mutex::new(State { file, changes: None, last: None })),
+            health,
+        })
     }
 
     /// Names the node whose members tell whether unverified keys belong here.
@@ -52,8 +61,19 @@ impl MapStore {
     }
 
     /// Returns whether the stored keys may be another cluster's.
-    pub(in crate::agent) fn is_unverified(&self) -> bool {
+    fn is_unverified(&self) -> bool {
         self.directory.map_origin.is_unverified()
+    }
+
+    /// Returns why a map that is not open lacks stored keys, which a reader would take for unset.
+    pub(in crate::agent) fn stale_obstacle(&self) -> Option<&'static str> {
+        if self.is_unverified() {
+            Some("its seeds are new, so it withholds its stored keys until it has reached a cluster")
+        } else if !self.was_read_whole.load(Ordering::SeqCst) {
+            Some("it could not read all of its stored keys, so it gives no stale answer; its log says why")
+        } else {
+            None
+        }
     }
 
     /// Returns the stored entries, or none if the file cannot be read.
@@ -114,6 +134,7 @@ impl MapStore {
             None => {
                 let file = read(&self.directory, &self.cluster_id, &self.health)?;
                 map.restore(&file.entries(), origin.is_unverified());
+                self.was_read_whole.store(file.is_current(), Ordering::SeqCst);
                 info!("{SHARED} can be read again");
                 state.file.insert(file)
             }

@@ -1,6 +1,7 @@
 //! Tests of shared keys in the data directory.
 #![cfg(feature = "data-dir")]
 
+use std::net::TcpListener;
 use std::path::PathBuf;
 use std::time::Duration;
 use std::{fs, thread};
@@ -171,6 +172,31 @@ fn unreadable_file_is_left_alone_and_merged_once_it_can_be_read() {
     directory.connect_to_map().pragma_update(None, "user_version", 1).unwrap();
     eventually("the write on the disk", || directory.has_stored("y").then_some(()));
     assert_eq!(agent.shared(), json!({"stored": "x", "new": "y"}));
+}
+
+#[test]
+fn stale_reads_fail_while_the_file_is_unreadable_or_damaged() {
+    let directory = Directory::new();
+    directory.sharing(&[]).share("flag", "on");
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let start_refusing = || {
+        let agent = directory.agent(&["--shared", "--seed", &silent.local_addr().unwrap().to_string()]);
+        for path in ["/v1/shared?stale", "/v1/shared/flag?stale"] {
+            agent.call("GET", path, b"").is_problem(503, "not-ready", "not open");
+        }
+        agent
+    };
+
+    directory.connect_to_map().pragma_update(None, "user_version", 99).unwrap();
+    let agent = start_refusing();
+    directory.connect_to_map().pragma_update(None, "user_version", 1).unwrap();
+    eventually("a stale answer", || {
+        (agent.call("GET", "/v1/shared/flag?stale", b"").json["value"] == "on").then_some(())
+    });
+    drop(agent);
+
+    fs::write(directory.map_file(), "not a database").unwrap();
+    start_refusing();
 }
 
 #[test]

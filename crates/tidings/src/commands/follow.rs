@@ -2,6 +2,7 @@
 //!
 //! Events only say when to read the list again. So a lost event or a restart of the agent needs no special case.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
@@ -30,9 +31,12 @@ const LONGEST_RETRY: Duration = Duration::from_secs(30);
 
 pub(crate) async fn follow(args: &FollowArgs) -> Result<(), CommandError> {
     let Some(runner) = Runner::new(&args.command, args.kill_after) else { unreachable!("clap requires a command") };
-    let follower = Follower { args, client: Client::new(&args.api)?, runner, stale: Notify::new() };
+    let client = Client::new(&args.api)?;
+    let follower =
+        Follower { args, client, runner, stale: Notify::new(), held_is_stale: Notify::new(), held: Cell::new(None) };
 
-    match follower.runner.until_stopped(follower.read_events(), follower.apply_changes()).await {
+    let reading = async { tokio::try_join!(follower.read_events(), follower.read_holds()).map(|(never, _)| never) };
+    match follower.runner.until_stopped(reading, follower.apply_changes()).await {
         // The flags are valid, so the agent does not know the parameters.
         Err(CommandError::Refused(refusal)) if args.hold.is_some() && refusal.code == "bad-query" => {
             Err(CommandError::CannotHold)
@@ -47,6 +51,10 @@ struct Follower<'a> {
     runner: Runner<'a>,
     /// Notified when the list may have changed.
     stale: Notify,
+    /// The same, for `held`.
+    held_is_stale: Notify,
+    /// The agent's latest list, if it has held members and the command may not have had it.
+    held: Cell<Option<String>>,
 }
 
 #[derive(Deserialize)]
@@ -66,6 +74,23 @@ impl Follower<'_> {
                 continue;
             }
             self.stale.notify_one();
+            self.held_is_stale.notify_one();
+        }
+    }
+
+    /// Reads a hold as soon as it begins. The list before it is often short, and an agent that restarts while it is cut
+    /// off gives no other until gossip is back.
+    async fn read_holds(&self) -> Result<Infallible, CommandError> {
+        let Some(query) = self.group_query() else { return std::future::pending().await };
+        loop {
+            self.held_is_stale.notified().await;
+            let began = Instant::now();
+            if let Ok((_, members)) = self.client.get::<Members<u64>>(&format!("/v1/members?{query}")).await {
+                let is_holding = members.members.iter().any(|member| member.held == Some(true));
+                self.held.set(is_holding.then(|| self.format(&members)));
+            }
+            // Steady changes must not keep the agent busy.
+            sleep((10 * began.elapsed()).min(POLL)).await;
         }
     }
 
@@ -118,11 +143,19 @@ impl Follower<'_> {
                     None => return Err(CommandError::OldAgent),
                     Some(false) => "the agent is not synced yet; 'tidings members' says why".to_owned(),
                     Some(true) if is_leaving(&members) => "the agent is leaving".to_owned(),
-                    Some(true) => return Ok(self.format(&members)),
+                    Some(true) => {
+                        self.held.set(None);
+                        return Ok(self.format(&members));
+                    }
                 },
                 Err(error) if error.is_worth_another_try() => error.to_string(),
                 Err(error) => return Err(error),
             };
+            if let Some(list) = self.held.take() {
+                // The agent may have a later list once it answers.
+                self.stale.notify_one();
+                return Ok(list);
+            }
             if tell_at.is_some_and(|time| time <= Instant::now()) {
                 complain(&format_args!("waiting: {obstacle}"));
                 tell_at = None;

@@ -147,6 +147,22 @@ fn follow_holds_the_same_list_after_its_own_restart() {
 }
 
 #[test]
+#[ignore = "runs alone"]
+fn follow_applies_a_hold_although_its_agent_stops_before_the_list_has_settled() {
+    let consumer = Agent::start("consumer", &[]);
+    let [a, b] = ["a", "b"].map(|name| backend(name, &consumer));
+    stop(a, &consumer);
+    let mut follower = follow(&consumer, &["web", "--hold", "1h", "--settle", "15s"], PRINT);
+    assert_eq!(follower.next_line(), "[b b:80;]");
+
+    stop(b, &consumer);
+    eventually("the hold", || (consumer.metric("tidings_members_held") == 2.0).then_some(()));
+    thread::sleep(QUIET);
+    drop(consumer);
+    assert_eq!(follower.next_line(), "[a a:80;b b:80;]");
+}
+
+#[test]
 fn follow_notices_that_a_hold_has_run_out() {
     let consumer = Agent::start("consumer", &[]);
     let a = backend("a", &consumer);

@@ -203,3 +203,33 @@ fn hold_sends_nothing_after_a_death_beside_live_members() {
     });
     assert_eq!(plain, held);
 }
+
+#[test]
+#[ignore = "takes minutes; the step `swarm` runs it"]
+fn death_among_1000_members_causes_no_burst_at_the_rest_of_its_group() {
+    let mut world = World::new(SIX);
+    let clients: Vec<_> = (7..1_000).map(|number| format!("client-{number}")).collect();
+    for name in &clients {
+        world.start_with(name, |builder| builder);
+        world.sim.run_for(SECOND / 50);
+    }
+    world.run(30);
+    let groups: Vec<_> = clients.iter().map(|name| holding(&world, name)).collect();
+    assert!(groups.iter().all(|group| names(group) == SIX));
+
+    let survivors = ["a", "b", "d", "e", "f"].map(|name| world.node(name));
+    let questions = || survivors.iter().map(|node| node.stats().core.exchanges_accepted).sum::<u64>();
+    let mut questions_in_ten_seconds = |act: fn(&mut World)| {
+        let before = questions();
+        act(&mut world);
+        world.run(10);
+        questions() - before
+    };
+    let quiet = questions_in_ten_seconds(|_| {});
+    let after_death = questions_in_ten_seconds(|world| world.kill("c"));
+    eprintln!("the survivors got {quiet} questions in ten quiet seconds, and {after_death} after the death");
+
+    assert!(groups.iter().all(|group| names(group) == "a b d e f"));
+    // Each member passes the news on a few times, so the survivors get their share of that.
+    assert!(after_death < quiet + clients.len() as u64 / 4);
+}

@@ -12,10 +12,11 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 use tidings_conformance::key::{KeyFile, OLD, STEPS};
-use tidings_tokio::ClusterKeys;
+use tidings_harness::Release;
+use tidings_tokio::{Cluster, ClusterKeys};
 
 use support::agent::Agent;
-use support::{Running, eventually, field, own_address};
+use support::{DEADLINE, Running, eventually, field, own_address};
 
 /// Starts an agent with the example's cluster id and timing, which are the defaults.
 fn start_agent(name: &str, keys: &KeyFile, more: &[&str]) -> Agent {
@@ -94,4 +95,38 @@ fn mio_example_joins_an_encrypted_cluster() {
     example.signal(Signal::TERM);
     assert!(example.wait().0.success());
     one.waits_for("mio", "left");
+}
+
+#[test]
+#[ignore = "builds a release; the step `upgrade-all` runs it"]
+fn mio_example_shares_keys_with_a_tokio_node_and_a_released_agent() {
+    let release = Release::all().find(|release| release.to_string() == "bcde5e7").unwrap();
+    let program = release.program("tidings").unwrap();
+    let keys = KeyFile::new(&[OLD]);
+    let flags = ["--cluster-id", "default-cluster", "--shared", "--key-file", keys.path().to_str().unwrap()];
+    let released = Agent::start_by("released", &flags, |args| {
+        let mut command = Command::new(program.path());
+        command.args(args).env_clear().stdout(Stdio::piped());
+        Running::spawn(command)
+    });
+    let seed = field(&released.ready, "address");
+
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let builder = Cluster::builder("tokio").seed(seed).key_file(keys.path()).shared_map(true);
+    let node = runtime.block_on(builder.start()).unwrap();
+    let map = node.shared_map().unwrap();
+    runtime.block_on(map.wait_until_open(DEADLINE)).unwrap();
+    map.set("by-tokio", "yes").unwrap();
+
+    let mut example = start_example(&keys, seed);
+    let mut example_reads = |change: &str| example.line(change, |line| line == format!("shared key {change}"));
+    example_reads("by-tokio is Some(\"yes\")");
+    wait_for_value(&released, "/v1/shared/by-mio", "yes");
+    eventually("the example's write on tokio", || map.get("by-mio"));
+
+    // Two copies include the example's.
+    assert_eq!(released.call("PUT", "/v1/shared/by-agent?copies=2&timeout_s=25", b"yes").status, 200);
+    example_reads("by-agent is Some(\"yes\")");
+    assert_eq!(released.call("DELETE", "/v1/shared/by-mio", b"").status, 200);
+    example_reads("by-mio is None");
 }

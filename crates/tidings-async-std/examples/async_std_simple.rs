@@ -14,7 +14,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let databases = web.group(|member| member.get("database").is_some()).hold(Duration::from_secs(3600));
         web.wait_until_synced(Duration::from_secs(30)).await?;
 
-        // Do this for each request: it takes no lock.
+        // This is cheap enough to do for each request.
         for member in &databases.load() {
             println!("{} serves the database at {}", member.name(), member.get("database").unwrap_or_default());
         }

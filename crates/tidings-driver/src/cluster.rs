@@ -358,7 +358,7 @@ impl<R: Runtime> Cluster<R> {
     }
 
     /// Returns the live members for which `condition` returns `true`, including this node and suspects. The node keeps the
-    /// group current, and reading it takes no lock.
+    /// group current, and [reading it](Group::load) is cheap.
     ///
     /// ```
     /// # use std::time::Duration;

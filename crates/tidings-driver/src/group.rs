@@ -103,10 +103,10 @@ impl Group {
         Group::new(&self.0.shared, selector)
     }
 
-    /// Returns the current list. This takes no lock and allocates nothing, however large the cluster is.
+    /// Returns the current list. This normally takes no lock and allocates nothing, however large the cluster is.
     ///
-    /// The list includes this node's own writes: a call right after one may run the condition for this node. Changes
-    /// of other members appear a moment after their events, and before a wait for them, such as
+    /// The list includes this node's own writes: a call right after one may take a lock, and run the condition for this
+    /// node. Changes of other members appear a moment after their events, and before a wait for them, such as
     /// [`wait_until_synced`](crate::Cluster::wait_until_synced), returns.
     #[must_use]
     #[inline]

@@ -7,7 +7,7 @@
 //!
 //! Each node runs one task for gossip rounds and incoming connections, and one task per open exchange. The protocol
 //! state sits behind a mutex that is held only briefly and never across an `await`, so keys can be read and set from
-//! any thread without waiting. For a lookup at each request, use a [`Group`], which takes no lock.
+//! any thread without waiting. For a lookup at each request, use a [`Group`], which is cheap to read.
 //!
 //! The feature `key` protects connections with an encryption key that all members share: see `Builder::key_file`. The
 //! feature `tls` does it with certificates, which also prove names: see `Builder::tls`. The feature `record` writes a

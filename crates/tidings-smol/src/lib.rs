@@ -17,7 +17,7 @@
 //! let databases = web.group(|member| member.get("database").is_some()).hold(Duration::from_secs(3600));
 //! web.wait_until_synced(Duration::from_secs(30)).await?;
 //!
-//! // Do this for each request: it takes no lock.
+//! // This is cheap enough to do for each request.
 //! let members = databases.load();
 //! assert_eq!(members[0].get("database"), Some("10.0.0.5:5432"));
 //!

@@ -215,6 +215,8 @@ step_upgrade-all() {
     optimised tidings-released upgrade --program "$target/simulation/tidings"
     optimised tidings-released broadcasts --program "$target/simulation/tidings"
     optimised tidings-released shared-keys --program "$target/simulation/tidings"
+    run cargo build --locked "${workspace[@]}" --examples
+    run cargo test --locked "${workspace[@]}" --test mio -- --ignored
 }
 
 # Some cycles of load and faults, after each of which the agents give back what they took. The cluster is small, to leave the

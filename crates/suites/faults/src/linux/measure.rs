@@ -38,6 +38,9 @@ pub(crate) struct Measurement {
     /// Measure one agent among this many emulated members
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=15_000))]
     crowd: Option<u16>,
+    /// Let each member of the crowd offer a service of its own, in place of its other key-values
+    #[arg(long, requires = "crowd")]
+    services: bool,
     /// How long to measure an idle cluster
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u16).range(1..))]
     seconds: u16,
@@ -67,8 +70,8 @@ pub(crate) fn measure(program: &Program, wanted: &Measurement) -> Result<String>
         }
     }
     if let Some(count) = wanted.crowd {
-        quiet
-            .push(among(program, count, time).with_context(|| format!("one agent among {count} members"))?.to_string());
+        let row = among(program, count, wanted.services, time);
+        quiet.push(row.with_context(|| format!("one agent among {count} members"))?.to_string());
     }
     let tables = [(HEAD, quiet), (kills::HEAD, killed)].into_iter().filter(|(_, rows)| !rows.is_empty());
     let tables: Vec<_> = tables.map(|(head, rows)| format!("{head}\n{}", rows.join("\n"))).collect();
@@ -89,18 +92,23 @@ fn flock(program: &Program, count: u8, encryption: Encryption, time: Duration) -
     Ok(Row { cluster, usage, on_wire: Some(on_wire.of_one(count)) })
 }
 
-fn among(program: &Program, count: u16, time: Duration) -> Result<Row> {
-    let crowd = Crowd::start(count)?;
+fn among(program: &Program, count: u16, has_services: bool, time: Duration) -> Result<Row> {
+    let crowd = Crowd::start(count, has_services)?;
     let agent = flock::start_agent(program, 0, Some(&crowd.seed()), &mut Secrets::None)?;
     flock::wait_for_live(&agent, usize::from(count) + 1, JOINING)?;
     interrupt::sleep(SETTLING)?;
     let held: usize = agent.api.metric("tidings_key_values")?;
-    let all = flock::KEYS * (usize::from(count) + 1);
+    let all = flock::KEYS + crowd.key_values();
     ensure!(held == all, "the agent holds {held} key-values, not {all}");
+    let joining = agent.process.cpu_time()?.as_secs_f64();
+    let services = agent.api.get("/v1/services")?["services"].as_array().map_or(0, Vec::len);
+    ensure!(services == if has_services { count.into() } else { 0 }, "the agent lists {services} services");
+
     let (usage, _) = usage::over(time, [&agent])?;
     // If the agent lost members meanwhile, the measurement was not of a quiet cluster.
     flock::wait_for_live(&agent, usize::from(count) + 1, Duration::ZERO)?;
-    Ok(Row { cluster: format!("1 agent among {count} members"), usage, on_wire: None })
+    let cluster = format!("1 agent among {count} members with {services} services, joined for {joining:.2} s of CPU");
+    Ok(Row { cluster, usage, on_wire: None })
 }
 
 /// Formats a Markdown table row with the medians over the agents.

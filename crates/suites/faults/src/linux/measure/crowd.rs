@@ -39,6 +39,7 @@ const ROUND_MS: u64 = 1_000;
 #[derive(Debug)]
 pub(super) struct Crowd {
     seed: Address,
+    key_values: usize,
     _end: oneshot::Sender<()>,
 }
 
@@ -58,15 +59,17 @@ struct Member {
     run: Run,
     address: SocketAddrV4,
     counter: AtomicU64,
+    key_values: Vec<KeyValueUpdate>,
 }
 
 impl Crowd {
     /// Starts `count` emulated members, each listening on its own address.
-    pub(super) fn start(count: u16) -> Result<Crowd> {
+    pub(super) fn start(count: u16, has_services: bool) -> Result<Crowd> {
         allow_files(u64::from(count) + 1_000)?;
-        let mut members = (0..count).map(Member::new).collect::<Result<Vec<_>>>()?;
+        let mut members = (0..count).map(|number| Member::new(number, has_services)).collect::<Result<Vec<_>>>()?;
         members.sort_by_key(|member| member.hash);
         let seed = members.first().context("the crowd has no members")?.id.gossip_advertise_addr().clone();
+        let key_values = members.iter().map(|member| member.key_values.len()).sum();
         let shared = Arc::new(Shared { members, agent: Mutex::new(None), turn: AtomicU64::new(0) });
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let listeners = runtime.block_on(listen(&shared))?;
@@ -77,7 +80,12 @@ impl Crowd {
             }
             let _ = runtime.block_on(ended);
         });
-        Ok(Crowd { seed, _end: end })
+        Ok(Crowd { seed, key_values, _end: end })
+    }
+
+    /// Returns how many key-values all members have together.
+    pub(super) fn key_values(&self) -> usize {
+        self.key_values
     }
 
     /// Returns one member's gossip address, for use as the agent's seed.
@@ -106,14 +114,27 @@ async fn accept(shared: Arc<Shared>, at: usize, listener: TcpListener) {
 }
 
 impl Member {
-    fn new(number: u16) -> Result<Member> {
+    fn new(number: u16, has_service: bool) -> Result<Member> {
         let [high, low] = number.to_be_bytes();
         let network = u8::try_from(64 + id() % 64)?;
         let host = Ipv4Addr::new(127, network, high, low);
         let id = NodeId::new(format!("member-{number}"), 1, Address::new(host.to_string(), PORT));
         let run = Run::new(u32::from(number) + 1).context("a run")?;
         let (hash, address) = (hash_of(CLUSTER, &id), SocketAddrV4::new(host, PORT));
-        Ok(Member { id, hash, run, address, counter: AtomicU64::new(1) })
+
+        let key_value = |version, key: String, value: String| KeyValueUpdate {
+            key: key.into(),
+            value: value.into(),
+            version,
+            status: ValueStatus::Set,
+        };
+        let usual = |key| key_value(key, format!("key-{key}"), format!("a value of the usual length, {key}"));
+        let key_values = if has_service {
+            vec![key_value(1, format!("service.s{number}"), format!("{host}:8080"))]
+        } else {
+            (1..=KEYS).map(usual).collect()
+        };
+        Ok(Member { id, hash, run, address, counter: AtomicU64::new(1), key_values })
     }
 
     fn entry(&self) -> Entry {
@@ -122,25 +143,20 @@ impl Member {
             run: self.run,
             incarnation: 0,
             status: Status::Live { seen_ms: 500 },
-            max_version: KEYS,
+            max_version: self.key_values.len() as u64,
             last_gc_version: 0,
         }
     }
 
     fn key_values(&self) -> NodeDelta {
-        let key_value = |version| KeyValueUpdate {
-            key: format!("key-{version}").into(),
-            value: format!("a value of the usual length, {version}").into(),
-            version,
-            status: ValueStatus::Set,
-        };
+        let version = Some(self.key_values.len() as u64);
         NodeDelta {
             node_id: self.id.clone(),
             from_version_excluded: 0,
             last_gc_version: 0,
-            key_values: (1..=KEYS).map(key_value).collect(),
-            max_version: Some(KEYS),
-            sender_complete_version: Some(KEYS),
+            key_values: self.key_values.clone(),
+            max_version: version,
+            sender_complete_version: version,
             run: Some(self.run),
         }
     }

@@ -102,6 +102,11 @@ impl Suspects {
         Some(self.suspicions.get(&member)?.failed_at)
     }
 
+    /// Returns whether the accusation of `member` is old.
+    pub(crate) fn is_old(&self, now: Instant, member: NodeHash) -> bool {
+        self.failed_at(member).is_some_and(|failed_at| failed_at.silence(now) > MAX_ACCUSATION_AGE)
+    }
+
     /// Returns the earliest time for the verdict that `member` awaits.
     pub(crate) fn verdict_due(&self, member: NodeHash) -> Option<Instant> {
         self.verdicts.get(&member)
@@ -111,6 +116,13 @@ impl Suspects {
     pub(crate) fn resume(&mut self, member: NodeHash, now: Instant) {
         if self.awaits_verdict(member) {
             self.verdicts.set(member, now);
+        }
+    }
+
+    /// Lets the verdict that `member` awaits come no sooner than `until`.
+    pub(crate) fn postpone(&mut self, member: NodeHash, until: Instant) {
+        if let Some(due) = self.verdicts.get(&member) {
+            self.verdicts.set(member, due.max(until));
         }
     }
 

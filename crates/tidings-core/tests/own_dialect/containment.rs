@@ -54,3 +54,44 @@ fn after_refutations_an_accusation_spreads_only_once_it_is_verified() {
     world.pass(Duration::from_millis(200));
     assert!(is_spread(&mut world));
 }
+
+/// The first peer brings an accusation from a cut of 20 s.
+fn accuse_long_ago(world: &mut World, accused: usize) {
+    world.pass(Duration::from_secs(20));
+    let peer = &world.peers[accused];
+    let status = Status::Suspect { silent_ms: 17_000, failed_ms: 15_000 };
+    world.peers[0].says = vec![entry(&peer.id, peer.run, 0, status)];
+    world.call(0);
+    assert!(world.events().iter().any(|event| matches!(event, EventKind::NodeSuspected { .. })));
+}
+
+#[test]
+fn busy_node_verifies_an_old_accusation() {
+    let mut world = World::new(in_ring_order(200));
+    let stall = |world: &mut World| {
+        world.now += Duration::from_millis(900);
+        world.pass(Duration::from_millis(100));
+    };
+    accuse_long_ago(&mut world, 100);
+    world.node.detect_lateness(world.now, true);
+    (0..8).for_each(|_| stall(&mut world));
+    assert!(world.node.busy_since(world.now).is_some());
+    assert_eq!(deaths(&mut world), []);
+}
+
+#[test]
+fn one_failed_probe_brings_no_verdict_at_once_after_refutations() {
+    let mut world = World::new(in_ring_order(200));
+    world.peers[100].is_silent = true;
+    // So many probes take longer than the usual time to refute.
+    accuse(&mut world, 1..200);
+    let was_probed = |world: &World| !world.peers[100].heard.is_empty();
+    while !was_probed(&world) {
+        world.pass(Duration::from_millis(50));
+    }
+
+    world.pass(Duration::from_secs(1));
+    assert_eq!(deaths(&mut world), []);
+    world.pass(Duration::from_secs(1));
+    assert_eq!(deaths(&mut world), [world.peers[100].id.clone()]);
+}

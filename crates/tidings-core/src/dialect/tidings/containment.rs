@@ -8,7 +8,7 @@ use crate::basics::time::{Instant, LastSeen};
 use crate::config::Config;
 use crate::knowledge::Knowledge;
 use crate::pacer::Carrier;
-use crate::suspicion::{Account, time_to_refute};
+use crate::suspicion::{Account, Accuser, time_to_refute};
 use crate::wire::tidings::NodeHash;
 
 use super::detection::Detection;
@@ -34,9 +34,21 @@ const MIN_SAMPLED_CLUSTER: usize = 24;
 
 impl Detection {
     /// Plans the verification of a new suspect. `has_failed` says whether it has left this node's own dials unanswered.
-    pub(super) fn begin_verification(&mut self, config: &Config, now: Instant, hash: NodeHash, has_failed: bool) {
+    ///
+    /// Protocol: `withhold-old`.
+    pub(super) fn begin_verification(
+        &mut self,
+        config: &Config,
+        now: Instant,
+        hash: NodeHash,
+        by: Option<Accuser<'_>>,
+        has_failed: bool,
+    ) {
         let Some(due) = self.suspects.verdict_due(hash) else { return };
-        if now < self.withholds_until {
+        // Even a busy node has to check this one: its patience counts from the silence, and so is used up.
+        let may_stem_from_cut =
+            !has_failed && self.suspects.is_old(now, hash) && by.is_some_and(|by| !by.port_refuses && !by.is_lone);
+        if now < self.withholds_until || may_stem_from_cut {
             self.unverified.withhold(now, hash, config);
         } else if !has_failed {
             // A refutation usually comes first, and spares the member a probe from every node.
@@ -129,8 +141,15 @@ impl Prober<'_> {
     /// Handles a probe that the member has not answered, whoever it was for.
     pub(super) fn probe_failed(&mut self, hash: NodeHash, sent: Instant) {
         self.detection.reach.record(hash, false);
-        if self.detection.unverified.is_confirmed_by(hash, sent) {
-            self.confirm_accusation(hash);
+        if !self.detection.unverified.is_confirmed_by(hash, sent) {
+            return;
+        }
+
+        let was_withheld = self.detection.unverified.is_withheld(hash);
+        self.confirm_accusation(hash);
+        // The end of a cut loads all members, so the answer may only be late.
+        if was_withheld {
+            self.detection.suspects.postpone(hash, self.at.now + time_to_refute(&self.knowledge.config));
         }
     }
 

@@ -103,7 +103,7 @@ impl Detection {
             is_news = self.suspects.follow(&mut self.cases, at.now, hash, status, by, config);
 
             match (failed_at, self.suspects.is_suspected(hash)) {
-                (None, true) => self.begin_verification(config, at.now, hash, has_failed),
+                (None, true) => self.begin_verification(config, at.now, hash, by, has_failed),
                 (Some(failed_at), false) => {
                     self.doubt_accusations(knowledge, at.now, hash, peer.account(), failed_at);
                     self.unverified.remove(hash);

@@ -498,6 +498,9 @@ impl Tidings {
         heard.receipt = self.messenger(knowledge, at).hear_messages(from, message);
 
         self.follow(knowledge, at);
+        if self.detection.loses_much() {
+            self.news.end_surge();
+        }
         self.hear_of_synced(knowledge, at, from, message);
         heard
     }

@@ -60,9 +60,6 @@ impl Tidings {
         self.broadcast_repair.expire(at.now);
         self.detection.refusals.expire(at.now, knowledge.config.detection.suspicion_time);
         self.membership.agreed = self.membership.agreed.saturating_add(1);
-        if self.detection.loses_much() {
-            self.news.end_surge();
-        }
 
         self.maintain(knowledge, at);
         self.prober(knowledge, at).look_for_missing();

@@ -137,7 +137,7 @@ fn forming_host_by_host_is_cheap_and_soon_complete() {
     let mut fleet = Fleet::start(150, 0.0);
     let bytes = fleet.wire_bytes() / 150;
     println!("{bytes} bytes a node");
-    assert!(bytes <= 125_000, "{bytes}");
+    assert!(bytes <= 115_000, "{bytes}");
 
     fleet.run_for(3 * SECOND);
     let all: Vec<usize> = fleet.world.running().collect();

@@ -215,12 +215,13 @@ impl Node {
             return self.send_pooled(at, transmit, pooled, priority);
         }
 
-        let Some(DatagramPlan { reader, until_fallback, timeouts }) = datagram else {
+        let Some(DatagramPlan { reader, needs_token, until_fallback, timeouts }) = datagram else {
             return self.request_connection(at, transmit, priority);
         };
 
         let exchange = transmit.exchange;
-        if let Err(too_long) = self.datagrams.ask(at.now, transmit, reader, until_fallback.map(|wait| at.now + wait)) {
+        let silent_at = until_fallback.map(|wait| at.now + wait);
+        if let Err(too_long) = self.datagrams.ask(at.now, transmit, reader, needs_token, silent_at) {
             return self.request_connection(at, too_long, priority);
         }
         if matches!(self.exchanges.purpose(exchange), Some((Purpose::Offer { .. } | Purpose::Round(_), _))) {
@@ -279,6 +280,8 @@ pub(super) struct Opening {
 /// How an opening packet is sent in a datagram.
 pub(super) struct DatagramPlan {
     pub(super) reader: NodeHash,
+    /// Whether the reader has never answered this node, and so will ask it to prove its address.
+    pub(super) needs_token: bool,
     /// The wait before the packet is repeated over a connection. `None` if it is not.
     pub(super) until_fallback: Option<Duration>,
     pub(super) timeouts: ExchangeTimeouts,

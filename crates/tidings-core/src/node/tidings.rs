@@ -120,8 +120,9 @@ impl Node {
         // Waiting for a datagram costs nothing, and a starved process can take many seconds to answer.
         let packet = if waits.is_for_busy { timeouts.total } else { timeouts.packet };
         let timeouts_in_datagrams = ExchangeTimeouts { packet, ..timeouts.clone() };
-        let datagram = reader.map(|(reader, _)| DatagramPlan {
+        let datagram = reader.map(|(reader, peer)| DatagramPlan {
             reader,
+            needs_token: peer.round_trip().is_none(),
             until_fallback: waits.until_fallback,
             timeouts: timeouts_in_datagrams,
         });

@@ -91,6 +91,9 @@ const MAX_ENDED: usize = 256;
 /// was established; a datagram only proves that the sender was alive when it sent it.
 pub(crate) const TRANSIT: Duration = Duration::from_secs(1);
 
+/// A question of up to this many bytes is sent whole even if a token is needed: the headers cost about as much.
+const SHORT_QUESTION: usize = 256;
+
 /// An exchange that datagrams carry.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -216,12 +219,15 @@ impl Datagrams {
     }
 
     /// Opens an exchange with a datagram. Without an answer by `silent_at`, if set, it falls back to a connection. Returns
-    /// `transmit` as the error if its packet is too long.
+    /// `transmit` as the error if its packet is too long. With `needs_token`, a long packet waits for the reader's token.
+    ///
+    /// Protocol: `token-first`.
     pub(crate) fn ask(
         &mut self,
         now: Instant,
         transmit: Transmit,
         reader: NodeHash,
+        needs_token: bool,
         silent_at: Option<Instant>,
     ) -> Result<(), Transmit> {
         if !self.fits(&transmit.packet) {
@@ -238,9 +244,15 @@ impl Datagrams {
             self.silent.set(exchange, silent_at);
         }
 
+        let is_long = transmit.packet.len() > SHORT_QUESTION;
+        let origin = if needs_token && is_long { Origin::of(&transmit.packet) } else { None };
         let side = Side::Dialled { transmit, reader, has_proved: false, has_strayed: false };
         self.open.insert(exchange, Open { number, began: now, sent: 0, received: 0, side });
-        self.send_question(now, exchange, reader.into());
+        match origin {
+            // Under a wrong hash, the reader only answers with a token.
+            Some(origin) => self.send_question(now, exchange, NodeHash(!reader.0).into(), Some(origin.bare_packet())),
+            None => self.send_question(now, exchange, reader.into(), None),
+        }
         Ok(())
     }
 
@@ -255,13 +267,15 @@ impl Datagrams {
             if let Some(silent_at) = self.silent.get(&exchange) {
                 self.silent.set(exchange, silent_at + now.saturating_duration_since(*began));
             }
-            self.send_question(now, exchange, Addressee::Token(token));
+            self.send_question(now, exchange, Addressee::Token(token), None);
         }
     }
 
-    fn send_question(&mut self, now: Instant, exchange: ExchangeId, to: Addressee) {
+    /// Sends an exchange's opening packet, or `stand_in` in its place.
+    fn send_question(&mut self, now: Instant, exchange: ExchangeId, to: Addressee, stand_in: Option<Bytes>) {
         if let Some(Open { number, sent, side: Side::Dialled { transmit, .. }, .. }) = self.open.get_mut(&exchange) {
-            let payload = encode(*number, &Body::Question { to, packet: &with_clock(&transmit.packet, now) });
+            let packet = with_clock(stand_in.as_ref().unwrap_or(&transmit.packet), now);
+            let payload = encode(*number, &Body::Question { to, packet: &packet });
             *sent = sent.saturating_add(payload.len() as u64);
             self.waiting.push_back(Datagram { to: Recipient::Node(transmit.to.clone()), payload });
         }

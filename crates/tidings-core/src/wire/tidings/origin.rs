@@ -3,11 +3,13 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use bytes::Bytes;
+
 use crate::basics::id::Run;
 use crate::basics::protobuf::{FIXED32, Sink};
 use crate::basics::time::Instant;
 use crate::wire::reader::{Value, read_fields, uint32};
-use crate::wire::tidings::{NodeHash, tag};
+use crate::wire::tidings::{Kind, Message, NodeHash, Packet, encode, tag};
 
 /// The bytes that [`with_clock`] adds.
 pub(crate) const CLOCK_LEN: usize = 6;
@@ -55,6 +57,12 @@ impl Origin {
         let void_after = Duration::from_millis(void_after_ms.into());
         Some(Origin { sender: sender?, run: run?, counter, void_after, clock_ms })
     }
+
+    /// Returns the shortest packet with this sender and counter.
+    pub(crate) fn bare_packet(self) -> Bytes {
+        let message = Message::new(Kind::Probe, self.sender, self.run, self.counter);
+        encode(&Packet { cluster_id: Default::default(), message })
+    }
 }
 
 /// Returns `packet` with the sender's clock behind it.
@@ -70,7 +78,7 @@ pub(crate) fn with_clock(packet: &[u8], now: Instant) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::tidings::{Kind, Message, OutgoingExtras, Packet, Versions, encode_with};
+    use crate::wire::tidings::{OutgoingExtras, Versions, encode_with};
 
     #[test]
     fn trailing_clock_field_decodes_and_wraps() {

@@ -1,9 +1,10 @@
 //! A peer brings many accusations at once, as one of an older version does after a cut. No refutation arrives as news.
 
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use tidings_core::wire::tidings::Status;
-use tidings_core::{EventKind, NodeId};
+use tidings_core::wire::tidings::{Kind, Status};
+use tidings_core::{EventKind, NodeId, PeerIdentity, Via};
 
 use crate::peers::*;
 
@@ -94,4 +95,24 @@ fn one_failed_probe_brings_no_verdict_at_once_after_refutations() {
     assert_eq!(deaths(&mut world), []);
     world.pass(Duration::from_secs(1));
     assert_eq!(deaths(&mut world), [world.peers[100].id.clone()]);
+}
+
+#[test]
+fn accusation_by_a_busy_member_that_was_dead_is_withheld() {
+    const BUSY_FOR_A_MILLISECOND: &[u8] = &[128, 7, 1];
+    let mut world = World::new(in_ring_order(60));
+    world.peers[40..52].iter_mut().for_each(|peer| peer.is_silent = true);
+    accuse(&mut world, 40..52);
+    world.pass(Duration::from_secs(10));
+    assert_eq!(deaths(&mut world).len(), 12);
+
+    let healthy = world.peers[20].id.clone();
+    world.peers[40].says = vec![entry(&healthy, world.peers[20].run, 0, SUSPECT)];
+    let packet = [&packed(world.peers[40].message(Kind::Open)), BUSY_FOR_A_MILLISECOND].concat();
+    let exchange = world.node.accept(world.now, Ipv4Addr::LOCALHOST.into()).expect("there is room");
+    let reply = world.node.handle_packet(world.now, Via::Accepted(exchange), &packet, &PeerIdentity::default());
+    assert_eq!(reply.rejected, None);
+
+    assert!(world.events().iter().any(|event| matches!(event, EventKind::NodeSuspected { .. })));
+    assert!(world.ask(1, &healthy).iter().all(|it| matches!(it.status, Status::Live { .. })));
 }

@@ -32,6 +32,14 @@ const SAMPLED_PER_ROUND: usize = 16;
 /// Among fewer live members, verdicts come as soon as a sample's result.
 const MIN_SAMPLED_CLUSTER: usize = 24;
 
+/// An accusation that no longer stands.
+#[derive(Clone, Copy)]
+pub(super) struct Refuted {
+    pub(super) failed_at: LastSeen,
+    /// Whether it had led to a verdict. The member may then be back from a cut, however busy it is.
+    pub(super) was_dead: bool,
+}
+
 impl Detection {
     /// Plans the verification of a new suspect. `has_failed` says whether it has left this node's own dials unanswered.
     ///
@@ -58,7 +66,7 @@ impl Detection {
         }
     }
 
-    /// Handles the refutation of an accusation that dates from `failed_at`. If it was one of many, withholds those that
+    /// Handles the refutation of an accusation. If it was one of many, withholds those that
     /// are unverified. If this node was the one cut off, its own failed dials prove nothing either.
     ///
     /// Protocol: `withhold`, `verify-again`.
@@ -68,12 +76,12 @@ impl Detection {
         now: Instant,
         hash: NodeHash,
         account: Account,
-        failed_at: LastSeen,
+        Refuted { failed_at, was_dead }: Refuted,
     ) {
         let config = &knowledge.config;
         // Slow relays date a true accusation so early that the member's last sign of life seems to refute it. A busy node
         // cannot afford to probe all suspects for that.
-        let is_convincing = account.has_denied() || account.seen.silence(now) < time_to_refute(config);
+        let is_convincing = was_dead || account.has_denied() || account.seen.silence(now) < time_to_refute(config);
         if !is_convincing && knowledge.pacer.is_busy(now) {
             return;
         }
@@ -93,7 +101,7 @@ impl Detection {
         let unaccused = knowledge.members.live_len().saturating_sub(self.suspects.awaiting_verdict_len());
         let doubted: Vec<NodeHash> = if self.reach.is_failing() || accused > unaccused {
             alike().map(|(member, _)| member).collect()
-        } else if self.busy.is_awaited(now, hash) {
+        } else if !was_dead && self.busy.is_awaited(now, hash) {
             // The member was late, and its accusers were right.
             return;
         } else {

@@ -10,6 +10,7 @@ use crate::suspicion::{Accuser, Cases, MemberStatus, ReachSample, Stalls, Suspec
 use crate::wire::tidings::{NodeHash, Report};
 
 use super::busy::Busy;
+use super::containment::Refuted;
 use super::one_way::OneWay;
 use super::refusals::Refusals;
 use super::round_trips::RoundTrips;
@@ -99,13 +100,14 @@ impl Detection {
         } else {
             let config = &knowledge.config;
             let failed_at = self.suspects.failed_at(hash);
+            let was_dead = self.suspects.has_verdict(hash);
             let has_failed = by.is_some_and(|by| *by.id == config.node_id || self.cases.unanswered(hash) > 1);
             is_news = self.suspects.follow(&mut self.cases, at.now, hash, status, by, config);
 
             match (failed_at, self.suspects.is_suspected(hash)) {
                 (None, true) => self.begin_verification(config, at.now, hash, by, has_failed),
                 (Some(failed_at), false) => {
-                    self.doubt_accusations(knowledge, at.now, hash, peer.account(), failed_at);
+                    self.doubt_accusations(knowledge, at.now, hash, peer.account(), Refuted { failed_at, was_dead });
                     self.unverified.remove(hash);
                 }
                 _ => {}

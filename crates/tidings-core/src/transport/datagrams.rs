@@ -524,7 +524,7 @@ mod tests {
             let (to, packet, connect_timeout) = (to.clone(), Bytes::from_static(b"packet"), timeouts.connect);
             datagrams.random = random(2);
             let transmit = Transmit { exchange, to, tls_name: None, packet, connect_timeout };
-            assert!(datagrams.ask(NOW, transmit, NodeHash(0), Some(NOW)).is_ok());
+            assert!(datagrams.ask(NOW, transmit, NodeHash(0), false, Some(NOW)).is_ok());
             exchange
         });
         let numbers = opened.map(|exchange| datagrams.open[&exchange].number);

@@ -192,13 +192,11 @@ fn kill_watched(world: &mut World, delay: Duration) -> Duration {
 }
 
 #[test]
-fn closed_connection_hastens_verdict_only_within_suspicion_time() {
-    // The watcher's last dial comes a round after its accusation: here just within the suspicion time of 4 s.
-    let delay = Duration::from_millis(2_950);
-    assert_eq!(kill_watched(&mut ring(6), delay), delay + ROUND);
-    // Here that time is over, so the member has the usual one and a half rounds to refute.
-    let delay = Duration::from_secs(3);
-    assert_eq!(kill_watched(&mut ring(6), delay), delay + ROUND * 3 / 2);
+fn closed_connection_hastens_verdict_also_when_confirmations_are_late() {
+    // The watcher's last dial comes a round after its accusation, within the suspicion time of 4 s or after it.
+    for delay in [Duration::from_millis(2_950), Duration::from_secs(3)] {
+        assert_eq!(kill_watched(&mut ring(6), delay), delay + ROUND);
+    }
 }
 
 #[test]

@@ -4,14 +4,14 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::basics::time::{Instant, LastSeen};
+use crate::basics::time::Instant;
 use crate::config::Config;
 use crate::knowledge::Knowledge;
 use crate::pacer::Carrier;
 use crate::suspicion::{Account, Accuser, time_to_refute};
 use crate::wire::tidings::NodeHash;
 
-use super::detection::Detection;
+use super::detection::{Detection, Refuted};
 use super::news::Change;
 use super::prober::Prober;
 use super::view::{Among, NEVER, View};
@@ -31,14 +31,6 @@ const SAMPLED_PER_ROUND: usize = 16;
 
 /// Among fewer live members, verdicts come as soon as a sample's result.
 const MIN_SAMPLED_CLUSTER: usize = 24;
-
-/// An accusation that no longer stands.
-#[derive(Clone, Copy)]
-pub(super) struct Refuted {
-    pub(super) failed_at: LastSeen,
-    /// Whether it had led to a verdict. The member may then be back from a cut, however busy it is.
-    pub(super) was_dead: bool,
-}
 
 impl Detection {
     /// Plans the verification of a new suspect. `has_failed` says whether it has left this node's own dials unanswered.
@@ -66,8 +58,8 @@ impl Detection {
         }
     }
 
-    /// Handles the refutation of an accusation. If it was one of many, withholds those that
-    /// are unverified. If this node was the one cut off, its own failed dials prove nothing either.
+    /// Handles the refutation of an accusation. If it was one of many, withholds those that are unverified. If this
+    /// node was the one cut off, its own failed dials prove nothing either.
     ///
     /// Protocol: `withhold`, `verify-again`.
     pub(super) fn doubt_accusations(

@@ -2,7 +2,7 @@
 
 use alloc::collections::VecDeque;
 
-use crate::basics::time::{Instant, Moment};
+use crate::basics::time::{Instant, LastSeen, Moment};
 use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::status::snapshot::Liveness;
@@ -10,7 +10,6 @@ use crate::suspicion::{Accuser, Cases, MemberStatus, ReachSample, Stalls, Suspec
 use crate::wire::tidings::{NodeHash, Report};
 
 use super::busy::Busy;
-use super::containment::Refuted;
 use super::one_way::OneWay;
 use super::refusals::Refusals;
 use super::round_trips::RoundTrips;
@@ -50,6 +49,14 @@ pub(super) struct Undelivered {
     pub(super) target: NodeHash,
     pub(super) is_alive: bool,
     pub(super) at: Instant,
+}
+
+/// An accusation that no longer stands.
+#[derive(Clone, Copy)]
+pub(super) struct Refuted {
+    pub(super) failed_at: LastSeen,
+    /// Whether it had led to a verdict. The member may then be back from a cut, however busy it is.
+    pub(super) was_dead: bool,
 }
 
 impl Detection {

@@ -24,7 +24,7 @@ use super::messages::longest_message;
 use super::news::{Missed, NewsRecipient, Origin};
 use super::sender::Sender;
 use super::sizes::{BRIEF_MESSAGE, ENVELOPE, USUAL_MESSAGE};
-use super::step::{Opened, Progress, Step};
+use super::step::{Asked, Opened, Progress, Step};
 use super::table::Scope;
 use super::view::View;
 use super::{Tidings, rumours};
@@ -34,17 +34,6 @@ const SETTINGS_ONE_IN: u64 = 16;
 
 /// A write that no peer has confirmed within a round plus this time may be too long for the path.
 const CONFIRMATION_MARGIN: Duration = Duration::from_secs(2);
-
-/// The part of a message that this node had asked for. Entries in it are not passed on as news: other nodes ask for
-/// themselves.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Asked {
-    Nothing,
-    /// The whole message: it is a piece of the sender's table, or follows the answer.
-    All,
-    /// The sender's own short key-values. The sender may have skipped longer ones before them.
-    ShortKeys,
-}
 
 impl Tidings {
     /// Returns a message with the next counter, and only the fields that every message has.

@@ -11,12 +11,11 @@ use crate::wire::tidings::{Hint, Kind, Lists, Message, NodeHash, Offer, PieceSiz
 
 use super::Tidings;
 use super::broadcasts::page_request;
-use super::exchange::Asked;
 use super::news::Change;
 use super::replication::{ListsReply, ReplyRoom, Roster, SeenIn, VersionSource, add_short_state};
 use super::sender::Sender;
 use super::sizes::{BROADCAST_SUM_LEN, USUAL_MESSAGE};
-use super::step::Step;
+use super::step::{Asked, Step};
 
 /// The most datagrams of one reply.
 pub(crate) const MAX_REPLY_DATAGRAMS: usize = 8;

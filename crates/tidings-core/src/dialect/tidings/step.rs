@@ -33,6 +33,17 @@ pub(crate) struct Progress {
     pub(crate) table_request: Option<NodeHash>,
 }
 
+/// The part of a message that this node had asked for. Entries in it are not passed on as news: other nodes ask for
+/// themselves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Asked {
+    Nothing,
+    /// The whole message: it is a piece of the sender's table, or follows the answer.
+    All,
+    /// The sender's own short key-values. The sender may have skipped longer ones before them.
+    ShortKeys,
+}
+
 /// The next step of an exchange: the message to send, if any, and whether to wait for another.
 pub(crate) struct Step {
     pub(crate) message: Option<Message>,

@@ -90,7 +90,7 @@ fn shared_keys_and_broadcasts_of_both_sides_outlast_a_cut_among_300() {
     map(&inside).delete("doomed").expect("a valid write");
     site.sim.run_for(11 * SECOND);
     for author in [&inside, &outside] {
-        author.broadcast(author.name().to_owned()).expect("within the limits");
+        author.broadcast(author.name()).expect("within the limits");
     }
     site.sim.run_for(2 * SECOND);
 

@@ -33,7 +33,9 @@ pub(super) async fn reload(settings: bool, force: bool, api: &ApiArgs) -> Result
     answer.warnings.iter().for_each(|warning| complain(warning));
     match answer.applied.as_deref() {
         None => output.line("the agent has read its files again; new connections use them")?,
-        Some([]) => output.line("the agent has read its settings again, and found nothing to apply")?,
+        Some([]) => {
+            output.line("the agent has reloaded any keys and certificates; its settings have nothing to apply")?
+        }
         Some(applied) => output.line(&format!("applied: {}", applied.join(", ")))?,
     }
     if !answer.needs_restart.is_empty() {

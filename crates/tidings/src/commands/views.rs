@@ -58,7 +58,7 @@ fn summary(views: &Views) -> String {
             "no other agent has announced its API: start them with --http-announce".to_owned()
         }
         (1, _) => "no other agent has answered".to_owned(),
-        (_, true) => format!("{agents} agents agree on who is live"),
+        (_, true) => format!("{agents} agents agree on who is live, apart from changes in the last ten rounds"),
         (_, false) => format!("{agents} agents disagree on who is live; each column shows what these agents see"),
     }
 }
@@ -97,7 +97,7 @@ mod tests {
     #[test]
     fn split_cluster_prints_as_a_small_table() {
         let agreed = views(&[&["one", "two"]], serde_json::json!([]));
-        assert_eq!(summary(&agreed), "2 agents agree on who is live");
+        assert_eq!(summary(&agreed), "2 agents agree on who is live, apart from changes in the last ten rounds");
         let names = ["a", "b", "c", "d", "e"];
         let split = serde_json::json!([
             {"members": names, "count": 900, "states": ["live", "dead"]},

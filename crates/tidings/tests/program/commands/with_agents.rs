@@ -192,7 +192,7 @@ fn agents_report_whether_their_member_views_agree() {
     let one = Agent::start("one", &announce);
     assert!(one.run(&["views"]).done().contains("--http-announce"));
     let _two = Agent::start("two", &[&announce[..], &["--seed", field(&one.ready, "address")]].concat());
-    let agreed = "2 agents agree on who is live\n";
+    let agreed = "2 agents agree on who is live, apart from changes in the last ten rounds\n";
     eventually("both views", || (one.run(&["views"]).done() == agreed).then_some(()));
 }
 

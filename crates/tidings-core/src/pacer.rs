@@ -35,6 +35,10 @@ const MAX_PASSED_OVER: u8 = 8;
 /// The probes of this much time may be sent at once.
 const PROBE_BURST: Duration = Duration::from_millis(500);
 
+/// Urgent dials are vital up to this fraction of `detection.probe_budget`. Those of `URGENT_BURST` may come at once.
+const URGENT_ONE_IN: u32 = 5;
+const URGENT_BURST: Duration = Duration::from_secs(2);
+
 /// What a connection needs before its first packet. See [`Node::set_handshake`](crate::Node::set_handshake).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -120,6 +124,7 @@ pub(crate) struct Pacer {
     allowance: Allowance,
     /// Holds probes to `detection.probe_budget`.
     probes: Bucket,
+    urgent: Bucket,
     waves: Waves,
     lateness: Lateness,
     pub(crate) handshake: Handshake,
@@ -139,6 +144,19 @@ impl Pacer {
             self.next_expiry = self.next_expiry.min(dial.expiry(now));
             dials.push_back((now, dial));
         }
+    }
+
+    /// Queues a dial as vital, unless too many have been lately. Peers can ask for such dials, and must not crowd out
+    /// this node's own.
+    pub(crate) fn want_urgently(&mut self, now: Instant, dial: Dial, config: &Config) {
+        let burst = if dial.priority == Priority::Relay { URGENT_BURST / 2 } else { URGENT_BURST };
+        if self.urgent.opens_at(burst) > now {
+            return self.want(now, dial);
+        }
+
+        let interval = Duration::from_secs(1) * URGENT_ONE_IN / config.detection.probe_budget.max(1);
+        self.urgent.add(now, interval, URGENT_BURST + interval);
+        self.want(now, dial.with(Priority::Vital));
     }
 
     /// Drops the dials that have waited for too long, and returns their number.
@@ -235,6 +253,12 @@ impl Pacer {
         if allowed_at <= now && probes_at <= now {
             return None;
         }
+        // Vital probes wait for the budget only.
+        let mut vital = self.queues[Priority::Vital as usize].dials.iter();
+        if probes_at > now && vital.any(|(_, dial)| dial.purpose.is_in_probe_budget()) {
+            return Some(probes_at);
+        }
+
         let dials = || self.queues.iter().skip(1).flat_map(|queue| &queue.dials).map(|(_, dial)| dial);
         if allowed_at > now && dials().any(|dial| probes_at <= allowed_at || !dial.purpose.is_in_probe_budget()) {
             Some(allowed_at)

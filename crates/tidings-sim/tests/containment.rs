@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use tidings_core::Config;
-use tidings_core::wire::tidings::hash_of;
 use tidings_sim::{LinkConfig, Report, Setup, World, address};
 
-use crate::common::{id, live, secs};
+use crate::common::{id, secs};
 
 /// Runs a formed cluster with a key on a LAN. `rest` has the other fields of the scenario.
 fn run(rest: &str) -> Report {
@@ -31,38 +30,45 @@ fn pair_that_is_cut_off_reports_isolation() {
     assert_eq!(report.isolated, 2);
 }
 
-/// No two victims are neighbours, since one that is killed with its watcher takes twice as long. So does the verdict of
-/// a node that hears of an accusation late, and has to verify it.
 #[test]
-fn starved_cluster_has_nearly_all_verdicts_on_a_killed_tenth_within_25_s() {
-    const NODES: usize = 300;
-    let mut links = LinkConfig::default();
-    links.latency.min = Duration::from_micros(200);
-    links.latency.max = Duration::from_millis(2);
-    let mut world = World::new(0, links);
-    world.set_max_datagram_bytes(1_160);
-    world.detect_refusals(true);
-    world.use_realistic_hosts(true);
+fn starved_cluster_finds_a_killed_tenth_within_20_s() {
+    let mut setup: Setup = toml::from_str(include_str!("../scenarios/quota-kill-300.toml")).expect("a scenario");
+    setup.scenario.duration = setup.scenario.faults[0].at + Duration::from_secs(20);
+    let report = setup.run().expect("a valid scenario");
+    assert_eq!((report.detection_s.count, report.false_positives), (30 * 270, 0));
+}
 
-    let mut ring = Vec::new();
-    for index in 0..NODES {
+#[test]
+fn starved_node_stays_isolated_although_its_rack_answers() {
+    const RACK: [usize; 4] = [1, 2, 3, 4];
+    let mut world = World::new(0, LinkConfig::default());
+    world.set_max_datagram_bytes(1_160);
+    world.use_realistic_hosts(true);
+    for index in 0..100 {
         let mut config = Config::new(id(index, 1));
         config.seeds = vec![address(0)];
-        ring.push((hash_of(&config.cluster_id, &config.node_id), index));
         world.add(config).expect("a valid config");
     }
-    ring.sort_unstable();
-    let introduction = world.introduction().expect("nodes run");
-    (0..NODES).for_each(|index| world.introduce(index, &introduction));
-    world.run_until(secs(25));
+    let reach = |world: &World| world.node(1).expect("it runs").reachable_ratio();
 
-    // Each node gets 0.13 % of a core.
-    let quota = world.add_quota(Duration::from_millis(39), Duration::from_millis(100));
-    (0..NODES).for_each(|index| world.set_quota(index, Some(quota)));
-    world.run_until(secs(35));
-    ring.iter().step_by(10).for_each(|(_, index)| world.crash(*index));
-    world.run_until(secs(60));
+    world.run_until(secs(20));
+    let quota = world.add_quota(Duration::from_micros(100), Duration::from_millis(100));
+    world.set_quota(1, Some(quota));
+    world.run_until(secs(30));
 
-    let missing: usize = world.running().map(|index| live(&world, index).len().abs_diff(270)).sum();
-    assert!(missing <= 16, "{missing} of 8,100 verdicts are missing");
+    world.network().separate(&[1], 1);
+    while reach(&world) >= 0.5 {
+        assert!(world.now() < secs(120), "it is not isolated");
+        world.run_until(world.now() + Duration::from_secs(1));
+    }
+
+    world.network().separate(&RACK, 1);
+    for second in 0..40 {
+        world.run_until(world.now() + Duration::from_secs(1));
+        assert!(reach(&world) < 0.5, "after {second} s with its rack");
+    }
+
+    world.heal(LinkConfig::default());
+    world.run_until(world.now() + Duration::from_secs(30));
+    assert!(reach(&world) >= 0.5);
 }

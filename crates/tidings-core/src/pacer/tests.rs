@@ -146,6 +146,25 @@ fn probes_stay_within_their_budget_and_own_ones_go_first() {
 }
 
 #[test]
+fn flood_of_urgent_relays_crowds_out_neither_calls_nor_own_probes() {
+    let mut pacer = Pacer::default();
+    let mut released = Vec::new();
+    for step in 0..100_u16 {
+        let (now, target) = (at(u64::from(step) * 100), NodeHash(step.into()));
+        for asked_by in (0..300).map(NodeHash) {
+            let relay = Dial::new(Address::new("peer", 1), Purpose::Relay { target, asked_by });
+            pacer.want_urgently(now, relay, &config("a"));
+        }
+        pacer.want(now, Dial::new(Address::new("peer", 1), Purpose::Probe(target)));
+        pacer.want(now, dial(step, Priority::Vital));
+        released.extend(drain(&mut pacer, now));
+    }
+
+    let own = released.iter().filter(|dial| !matches!(dial.purpose, Purpose::Relay { .. }));
+    assert_eq!(own.count(), 200);
+}
+
+#[test]
 fn blocked_dials_delay_no_others_and_expire_except_deliveries() {
     let mut pacer = Pacer::default();
     (1..=2).for_each(|number| pacer.want(at(0), dial(number, Priority::Data)));

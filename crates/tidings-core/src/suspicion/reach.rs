@@ -13,6 +13,10 @@ const MINORITY_SCORE: i32 = 24;
 /// The score that ends a sample.
 const MAJORITY_SCORE: i32 = -4;
 
+/// The highest score of a minority without fresh signs of a cut, or at a busy node, which can afford few probes. Eight
+/// more answers than failures end it.
+const DOUBTFUL_SCORE: i32 = 4;
+
 /// A sample that has shown neither ends after this many results.
 const MAX_RESULTS: usize = 128;
 
@@ -27,6 +31,8 @@ pub(crate) struct ReachSample {
     pause_left: u8,
     /// The members whose results are outstanding.
     probed: BTreeSet<NodeHash>,
+    /// The members that have failed since the sample has shown a minority. Their answers may only be late.
+    failed: BTreeSet<NodeHash>,
     score: i32,
     /// These two stand still once the sample has shown a minority.
     results: usize,
@@ -36,18 +42,31 @@ pub(crate) struct ReachSample {
 
 impl ReachSample {
     /// Evaluates the results, and returns whether to probe more members. Answers come sooner than failures, so only
-    /// whole rounds are evaluated.
-    pub(crate) fn begin_round(&mut self, has_cause: bool) -> bool {
-        self.score = self.score.min(MINORITY_SCORE);
+    /// whole rounds are evaluated. Only answers end a minority: a node that is paused or starved also loses its cause.
+    pub(crate) fn begin_round(&mut self, has_cause: bool, is_busy: bool) -> bool {
+        let is_doubtful = !has_cause || (is_busy && self.is_minority);
+        self.score = self.score.min(if is_doubtful { DOUBTFUL_SCORE } else { MINORITY_SCORE });
         self.is_minority |= self.score == MINORITY_SCORE;
-        let is_over = !has_cause || self.score <= MAJORITY_SCORE || (!self.is_minority && self.results >= MAX_RESULTS);
-        if self.is_running && is_over {
+        let is_inconclusive = !self.is_minority && (!has_cause || self.results >= MAX_RESULTS);
+        if self.is_running && (is_inconclusive || self.score <= MAJORITY_SCORE) {
             *self = ReachSample { pause_left: PAUSE_ROUNDS, ..ReachSample::default() };
         }
 
-        self.is_running = has_cause && self.pause_left == 0;
+        self.is_running = self.is_minority || (has_cause && self.pause_left == 0);
         self.pause_left = self.pause_left.saturating_sub(1);
         self.is_running
+    }
+
+    /// Records that no member answers. The first one that does may be cut off with this node.
+    pub(crate) fn assume_minority(&mut self) {
+        if !self.is_minority {
+            let score = self.score.max(DOUBTFUL_SCORE);
+            *self = ReachSample { is_running: true, is_minority: true, score, ..ReachSample::default() };
+        }
+    }
+
+    pub(crate) fn is_minority(&self) -> bool {
+        self.is_minority
     }
 
     pub(crate) fn is_running(&self) -> bool {
@@ -65,17 +84,25 @@ impl ReachSample {
 
     pub(crate) fn forget(&mut self, member: NodeHash) {
         self.probed.remove(&member);
+        self.failed.remove(&member);
     }
 
-    /// Records the result of a probe, if the member is in the sample.
+    /// Records the result of a probe, if the member is in the sample. A late answer takes back its failure.
     pub(crate) fn record(&mut self, member: NodeHash, has_answered: bool) {
+        if has_answered && self.failed.remove(&member) {
+            self.score = self.score.saturating_sub(1);
+            self.probed.insert(member);
+        }
         if !self.probed.remove(&member) {
             return;
         }
+
         self.score = self.score.saturating_add(if has_answered { -1 } else { 1 });
         if !self.is_minority {
             self.results = self.results.saturating_add(1);
             self.answers = self.answers.saturating_add(usize::from(has_answered));
+        } else if !has_answered {
+            self.failed.insert(member);
         }
     }
 
@@ -92,7 +119,7 @@ mod tests {
     /// Runs rounds of twelve probes with this many answers each. Returns the last estimate for 120 members.
     fn estimate(sample: &mut ReachSample, rounds: u32, answers: u64) -> usize {
         for _ in 0..rounds {
-            if sample.begin_round(true) {
+            if sample.begin_round(true, false) {
                 for member in 0..12 {
                     sample.probed(NodeHash(member));
                     sample.record(NodeHash(member), member < answers);
@@ -109,5 +136,28 @@ mod tests {
         assert_eq!(estimate(&mut sample, 1, 3), 30);
         assert_eq!(estimate(&mut sample, 100, 0), 30);
         assert_eq!(estimate(&mut sample, 4, 12), 120);
+    }
+
+    #[test]
+    fn late_answers_end_a_minority() {
+        let mut sample = ReachSample::default();
+        sample.assume_minority();
+        for member in (0..8).map(NodeHash) {
+            assert!(sample.begin_round(true, true));
+            sample.probed(member);
+            sample.record(member, false);
+            sample.record(member, true);
+        }
+        sample.begin_round(true, true);
+        assert!(!sample.is_minority());
+    }
+
+    #[test]
+    fn minority_outlasts_its_cause_until_members_answer() {
+        let mut sample = ReachSample::default();
+        assert_eq!(estimate(&mut sample, 5, 3), 30);
+        assert!((0..100).all(|_| sample.begin_round(false, false)));
+        assert_eq!(estimate(&mut sample, 1, 12), 30);
+        assert_eq!(estimate(&mut sample, 1, 12), 120);
     }
 }

@@ -7,17 +7,22 @@ use core::time::Duration;
 use crate::basics::time::Instant;
 use crate::config::Config;
 use crate::knowledge::Knowledge;
+use crate::members::Peer;
 use crate::pacer::Carrier;
-use crate::suspicion::{Account, Accuser, time_to_refute};
+use crate::suspicion::{Account, Accuser, ReachSample, time_to_refute};
 use crate::wire::tidings::NodeHash;
 
 use super::detection::{Detection, Refuted};
+use super::membership::{HashAndId, is_wanted};
 use super::news::Change;
 use super::prober::Prober;
 use super::view::{Among, NEVER, View};
 
 /// Up to this many false accusations are refuted in time, and at little cost.
 const FEW_ACCUSATIONS: usize = 8;
+
+/// The most accusations to examine for their accusers.
+const MAX_ACCUSATIONS_SCANNED: usize = 64;
 
 /// Accusations that are older than a refuted one by more than this have another cause.
 const SAME_OUTAGE: Duration = Duration::from_secs(120);
@@ -28,6 +33,9 @@ const NEIGHBOURS: usize = 8;
 
 /// The number of members that a sample probes in each round.
 const SAMPLED_PER_ROUND: usize = 16;
+
+/// The same for a busy node, which samples only to learn that it is no longer cut off.
+const SAMPLED_WHILE_BUSY: usize = 2;
 
 /// Among fewer live members, verdicts come as soon as a sample's result.
 const MIN_SAMPLED_CLUSTER: usize = 24;
@@ -107,6 +115,42 @@ impl Detection {
     }
 }
 
+impl View<'_> {
+    /// Returns a live member that has accused one of the many whose verdicts this node now doubts. It was probably cut
+    /// off too, and the two can share the results of their probes. Those are no news to other members.
+    ///
+    /// Protocol: `tell-accusers`.
+    pub(super) fn draw_fellow_accuser(
+        &self,
+        knowledge: &mut Knowledge,
+        now: Instant,
+        excluded: &[NodeHash],
+    ) -> Option<HashAndId> {
+        let Detection { unverified, suspects, one_way, busy, .. } = self.detection;
+        let mut accusers = Vec::new();
+        for hash in unverified.members().take(MAX_ACCUSATIONS_SCANNED) {
+            if unverified.is_withheld(hash)
+                && suspects.has_verdict(hash)
+                && let Some(evidence) = self.membership.peer(knowledge, hash).and_then(Peer::evidence)
+                && let Some(accuser) = knowledge.members.get(&evidence.detected_by)
+                && is_wanted(&knowledge.config, &evidence.detected_by, accuser)
+            {
+                accusers.push((knowledge.hash_of(&evidence.detected_by), evidence.detected_by.clone()));
+            }
+        }
+
+        accusers.retain(|(hash, _)| {
+            let answers = !self.detection.is_in_doubt(*hash) && !one_way.is_unreachable(*hash);
+            let is_spared = busy.is_spared(now, *hash) && !knowledge.pacer.is_busy(now);
+            answers && !is_spared && !excluded.contains(hash)
+        });
+        if accusers.len() < FEW_ACCUSATIONS {
+            return None;
+        }
+        Some(accusers.swap_remove(knowledge.random.index(accusers.len())))
+    }
+}
+
 impl Prober<'_> {
     /// Probes the accused members whose turn has come.
     ///
@@ -124,6 +168,10 @@ impl Prober<'_> {
             let interval = Duration::from_millis(1_250) / config.detection.probe_budget.max(1);
             let interval = interval.max(self.knowledge.pacer.pause_for(1, Carrier::Datagrams, config));
             self.detection.unverified.probed(now, hash, interval);
+            // After a cut, these may be all the probes that a busy node can afford.
+            if self.detection.reach.is_minority() {
+                self.detection.reach.probed(hash);
+            }
             self.probe_once(hash, id);
         }
     }
@@ -165,20 +213,41 @@ impl Prober<'_> {
         unverified.remove(hash);
     }
 
+    /// Notes that no peer answers or calls this node.
+    pub(super) fn note_isolation(&mut self) {
+        self.detection.is_isolated = true;
+        if self.membership.table.live() >= MIN_SAMPLED_CLUSTER {
+            self.detection.reach.assume_minority();
+        }
+    }
+
     /// Probes random members while this node may be cut off. Called once per round.
     ///
     /// Protocol: `reach-sample`.
     pub(super) fn sample_reach(&mut self) {
         let has_cause =
             self.misses_neighbours() || (self.detection.reach.is_running() && self.detection.undecided_len() > 0);
-        // A busy node cannot tell silence from its own lateness.
-        if !self.detection.reach.begin_round(has_cause) || self.knowledge.pacer.is_busy(self.at.now) {
+        let is_busy = self.knowledge.pacer.is_busy(self.at.now);
+        if !self.detection.reach.begin_round(has_cause, is_busy) {
             return;
         }
 
-        for _ in 0..SAMPLED_PER_ROUND {
+        // Lateness on either side looks like silence. So busy nodes take part only once a minority has been shown.
+        let (count, among) = match (self.detection.reach.is_minority(), is_busy) {
+            (false, true) => return,
+            (false, false) => (SAMPLED_PER_ROUND, Among::Idle(self.at.now)),
+            (true, true) => (SAMPLED_WHILE_BUSY, Among::All),
+            (true, false) => (SAMPLED_PER_ROUND, Among::All),
+        };
+        for _ in 0..count {
             let view = View { membership: self.membership, detection: self.detection };
-            let Some((hash, id)) = view.draw(self.knowledge, &[], NEVER, Among::Idle(self.at.now)) else { return };
+            let Some((hash, id)) = view.draw(self.knowledge, &[], NEVER, among) else {
+                // With nobody left to ask, the verdicts show the reach.
+                if self.detection.reach.is_minority() {
+                    self.detection.reach = ReachSample::default();
+                }
+                return;
+            };
             self.detection.reach.probed(hash);
             self.probe_once(hash, &id);
         }

@@ -40,6 +40,45 @@ impl Prober<'_> {
     pub(crate) fn hung_up(&mut self, member: NodeHash) {
         self.note_hangup(member);
         self.open_case(member, self.at.now, false);
+        self.call_orphan(member);
+    }
+
+    /// Calls the first of this node's predecessors that is not in doubt, if `watcher` is among those in between. Nobody
+    /// sees the hangup of a member that is killed together with its watcher.
+    ///
+    /// Protocol: `orphan-call`.
+    pub(super) fn call_orphan(&mut self, watcher: NodeHash) {
+        let mut predecessors = self.membership.table.predecessors(self.membership.own, MAX_CASES);
+        let mut in_doubt = predecessors.by_ref().take_while(|(hash, _)| self.detection.is_in_doubt(*hash));
+        if in_doubt.any(|(hash, _)| hash == watcher)
+            && let Some((orphan, id)) = predecessors.find(|(hash, _)| !self.detection.is_in_doubt(*hash))
+            && orphan != self.membership.own
+        {
+            let dial = Dial::to(id, Purpose::Round(orphan)).with(Priority::Vital);
+            self.want(Dial { expects_refusal: true, ..dial });
+        }
+    }
+
+    /// Returns whether a case, this node's or another's, needs no allowance for its dials. A busy node's allowance cannot
+    /// pay for a whole case before it is given up. But refusals cost no handshake, and soon end the case.
+    ///
+    /// Protocol: `urgent-case`.
+    pub(super) fn is_urgent(&self, port_refuses: bool) -> bool {
+        port_refuses && self.knowledge.pacer.is_busy(self.at.now) && self.detection.cases.len() < MAX_CASES
+    }
+
+    /// Returns whether this node has a case on a member that has refused its last dial.
+    pub(super) fn has_refused_case(&self, member: NodeHash) -> bool {
+        self.detection.cases.is_open(member) && self.is_refused_by(member)
+    }
+
+    /// Queues a dial that serves a case.
+    pub(super) fn want_for_case(&mut self, dial: Dial, port_refuses: bool) {
+        if self.is_urgent(port_refuses) {
+            self.knowledge.pacer.want_urgently(self.at.now, dial, &self.knowledge.config);
+        } else {
+            self.want(dial);
+        }
     }
 
     /// Handles the end of the connection that a member has kept to this node. Members close those for many reasons, so the
@@ -48,10 +87,11 @@ impl Prober<'_> {
         self.detection.refusals.hangup = Some(Hangup { member, at: self.at.now, confirmed_by: BTreeSet::new() });
     }
 
-    /// Handles a failed dial for a kept connection: opens a case if the member has hung up and is not in doubt yet.
+    /// Handles a failed dial: opens a case if the member has hung up and is not in doubt yet.
     pub(super) fn confirm_hangup(&mut self, member: NodeHash) {
         if self.hangup(member).is_some() && !self.detection.is_in_doubt(member) {
             self.open_case(member, self.at.now, false);
+            self.call_orphan(member);
         }
     }
 
@@ -89,7 +129,8 @@ impl Prober<'_> {
                 self.judge_early(member);
             }
             // The member's last message may have closed the earlier case.
-            _ => self.open_case(member, self.at.now, false),
+            _ if !self.detection.is_in_doubt(member) => self.confirm_hangup(member),
+            _ => self.accuse_if_complete(member),
         }
     }
 
@@ -106,12 +147,22 @@ impl Prober<'_> {
     /// Asks more peers about a case. The watcher asks for the confirmations that it still needs; any other node asks
     /// the peers that the member may call.
     pub(super) fn ask_to_confirm(&mut self, member: NodeHash) {
-        let Some(hangup) = self.hangup(member) else { return self.ask_successors(member) };
-        if self.detection.cases.len() > MAX_CASES {
-            return;
+        let Some(hangup) = self.hangup(member) else {
+            // Each report takes seconds then, so asking one helper after another would take too long.
+            if self.is_urgent(self.is_refused_by(member)) {
+                self.ask_more(member, self.detection.cases.helpers(member).collect(), 2 * CONFIRMATIONS);
+            }
+            return self.ask_successors(member);
+        };
+        if self.detection.cases.len() <= MAX_CASES {
+            self.ask_more(member, hangup.confirmed_by.iter().copied().collect(), CONFIRMATIONS);
         }
-        let mut asked: Vec<NodeHash> = hangup.confirmed_by.iter().copied().chain([member]).collect();
-        while asked.len() <= CONFIRMATIONS {
+    }
+
+    /// Asks random peers about a member, until there are `count` together with those in `asked`.
+    fn ask_more(&mut self, member: NodeHash, mut asked: Vec<NodeHash>, count: usize) {
+        asked.push(member);
+        while asked.len() <= count {
             let Some(helper) = self.draw_helper(&asked) else { return };
             asked.push(helper.0);
             self.ask_about(member, Some(helper));

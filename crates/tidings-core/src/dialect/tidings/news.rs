@@ -270,7 +270,7 @@ impl Packer<'_> {
             let entry = self.new_entry(knowledge, hash, rumour.is_in_full);
             let replacement = if entry.is_some() { self.view.replacement_of(knowledge, self.at, hash) } else { None };
             let is_join = entry.is_some() && rumour.is_join();
-            is_sent = self.add_entries(hash, [entry, replacement]);
+            is_sent = self.add_entries(knowledge, hash, [entry, replacement]);
             if is_sent && is_join {
                 self.newcomers.push(hash);
             }
@@ -306,7 +306,7 @@ impl Packer<'_> {
                 continue;
             }
             let entries = [self.new_entry(knowledge, hash, false), self.view.replacement_of(knowledge, self.at, hash)];
-            if !self.add_entries(hash, entries) {
+            if !self.add_entries(knowledge, hash, entries) {
                 break;
             }
         }
@@ -323,8 +323,10 @@ impl Packer<'_> {
     }
 
     /// Adds the entries of a node and of the run that replaces it, both or neither. Returns whether they fit.
-    fn add_entries(&mut self, hash: NodeHash, entries: [Option<Entry>; 2]) -> bool {
-        let len: usize = entries.iter().flatten().map(entry_len).sum();
+    fn add_entries(&mut self, knowledge: &Knowledge, hash: NodeHash, entries: [Option<Entry>; 2]) -> bool {
+        let is_flagged = entries[0].as_ref().is_some_and(|entry| self.view.is_refusing(knowledge, hash, entry.status));
+        let flag_len = if is_flagged { size_of::<NodeHash>() } else { 0 };
+        let len = flag_len + entries.iter().flatten().map(entry_len).sum::<usize>();
         if len > self.room {
             return false;
         }

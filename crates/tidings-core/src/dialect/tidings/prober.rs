@@ -132,6 +132,12 @@ impl Prober<'_> {
         if self.detection.cases.links.is_before_waking(sent)
             || matches!(outcome, Some(Outcome::NotOpened | Outcome::Cancelled))
         {
+            // But if only answers counted, those of its own rack would end its isolation.
+            if let Purpose::Probe(hash) = purpose
+                && self.detection.reach.is_minority()
+            {
+                self.detection.reach.record(hash, false);
+            }
             return;
         }
 
@@ -198,6 +204,9 @@ impl Prober<'_> {
         let is_counted = outcome.is_none_or(|outcome| outcome.shows_loss().is_some()) && !self.may_be_late(hash);
         let was_successor = self.view().successor(self.knowledge).is_some_and(|(successor, _)| successor == hash);
         self.open_case(hash, sent, is_counted);
+        if self.is_refused_by(hash) {
+            self.call_orphan(hash);
+        }
 
         // Try the following member at once. If several neighbours end together, each would otherwise take another round
         // to be missed.
@@ -205,7 +214,8 @@ impl Prober<'_> {
             && self.detection.is_in_doubt(hash)
             && let Some((next, id)) = self.view().successor(self.knowledge)
         {
-            self.want(Dial::to(&id, Purpose::Round(next)).with(Priority::Vital));
+            let dial = Dial::to(&id, Purpose::Round(next)).with(Priority::Vital);
+            self.want(Dial { expects_refusal: self.is_refused_by(hash), ..dial });
         }
     }
 
@@ -219,7 +229,8 @@ impl Prober<'_> {
 
     /// Opens a case on a member that did not answer a message sent at `sent`, and accuses it if the evidence is
     /// complete. No case opens if the member was seen since or is accused, or if this node can dial nobody or is behind
-    /// with its probes. `is_counted` says whether the failure belongs in this node's failure ratio.
+    /// with its probes, unless the case is urgent. `is_counted` says whether the failure belongs in this
+    /// node's failure ratio.
     pub(super) fn open_case(&mut self, hash: NodeHash, sent: Instant, is_counted: bool) {
         let peer = self.membership.peer(self.knowledge, hash);
         let Some(seen) = peer.map(|peer| peer.pulse.last_seen()) else { return };
@@ -228,7 +239,9 @@ impl Prober<'_> {
             return;
         }
         if seen <= LastSeen::at(sent) {
-            if !self.knowledge.pacer.holds_back_probes(self.at.now) && !self.detection.suspects.is_suspected(hash) {
+            let has_probes =
+                !self.knowledge.pacer.holds_back_probes(self.at.now) || self.is_urgent(self.is_refused_by(hash));
+            if has_probes && !self.detection.suspects.is_suspected(hash) {
                 self.detection.cases.open(self.at.now, hash, sent, is_counted);
             }
             self.accuse_if_complete(hash);
@@ -247,7 +260,7 @@ impl Prober<'_> {
     /// Accuses a member if the evidence of its case is complete.
     ///
     /// Protocol: `accusation`, `refused-case`.
-    fn accuse_if_complete(&mut self, hash: NodeHash) {
+    pub(super) fn accuse_if_complete(&mut self, hash: NodeHash) {
         let live = self.membership.known_live(self.knowledge);
         let is_called = self.detection.one_way.is_called(self.at.now, self.knowledge.config.gossip_interval);
         let complete = self.detection.cases.complete(self.at.now, hash, live, is_called, &self.knowledge.config);
@@ -267,7 +280,7 @@ impl Prober<'_> {
         let Some(complete) = early.or(complete) else { return };
 
         if complete.is_lone && !is_called {
-            self.detection.is_isolated = true;
+            self.note_isolation();
         }
         self.knowledge.stats.accusations += 1;
 
@@ -347,13 +360,14 @@ impl Prober<'_> {
     pub(super) fn ask_about(&mut self, target: NodeHash, helper: Option<HashAndId>) {
         if let Some((helper, id)) = helper.or_else(|| self.draw_helper(&[target])) {
             self.detection.cases.asked(target, helper);
-            self.want(Dial::to(&id, Purpose::Ask { helper, target }));
+            self.want_for_case(Dial::to(&id, Purpose::Ask { helper, target }), self.has_refused_case(target));
         }
     }
 
     /// Queues one direct probe.
     pub(super) fn probe_once(&mut self, hash: NodeHash, id: &NodeId) {
-        self.want(Dial { expects_refusal: self.expects_refusal(hash), ..Dial::to(id, Purpose::Probe(hash)) });
+        let dial = Dial { expects_refusal: self.expects_refusal(hash), ..Dial::to(id, Purpose::Probe(hash)) };
+        self.want_for_case(dial, self.has_refused_case(hash));
     }
 
     /// Queues a probe of `target` on behalf of the sender, unless it is one of the two. Returns a report, of a failure,
@@ -375,15 +389,25 @@ impl Prober<'_> {
             return Some(Report::of(target, false, self.at.now, self.at.now));
         };
 
+        // The answer carries the accusation, which is all that the sender needs.
+        let is_settled = self.detection.suspects.is_suspected(target)
+            && self.detection.may_spread(target)
+            && self.expects_refusal(target);
+        if is_settled && self.knowledge.pacer.is_busy(self.at.now) {
+            return None;
+        }
+
         let expects_refusal = from.extras.refusing.contains(target);
-        self.want(Dial { expects_refusal, ..Dial::to(id, Purpose::Relay { target, asked_by }) });
+        let dial = Dial { expects_refusal, ..Dial::to(id, Purpose::Relay { target, asked_by }) };
+        self.want_for_case(dial, expects_refusal);
         None
     }
 
     /// Queues a dial that tells `asked_by` the result of the probe that it asked for.
     fn report(&mut self, target: NodeHash, asked_by: NodeHash, is_alive: bool, at: Instant) {
         if let Some(id) = self.membership.table.id_of(asked_by) {
-            self.want(Dial::to(id, Purpose::Report { to: asked_by, target, is_alive, at }));
+            let dial = Dial::to(id, Purpose::Report { to: asked_by, target, is_alive, at });
+            self.want_for_case(dial, self.is_refused_by(target));
         }
     }
 

@@ -306,6 +306,10 @@ impl Tidings {
         for _ in 0..count {
             let recipient = if next.is_some() {
                 next.take()
+            } else if priority != Priority::Vital
+                && let Some(accuser) = view.draw_fellow_accuser(knowledge, at.now, &drawn)
+            {
+                Some(accuser)
             } else if takes_busy {
                 view.draw_any_partner(knowledge, at.now, &drawn, NEVER)
             } else {

@@ -190,7 +190,9 @@ impl View<'_> {
             refusing.push(probed);
         }
 
-        for entry in &message.rumours {
+        let compared = message.ranges.iter().flat_map(|range| &range.entries);
+        for entry in message.rumours.iter().chain(compared.filter(|entry| !matches!(entry.status, Status::Live { .. })))
+        {
             let member = subject_of(knowledge, entry);
             if self.is_refusing(knowledge, member, entry.status) {
                 refusing.push(member);
@@ -200,7 +202,7 @@ impl View<'_> {
     }
 
     /// Returns whether a member that a message lists with `status` is flagged as refusing.
-    fn is_refusing(&self, knowledge: &Knowledge, member: NodeHash, status: Status) -> bool {
+    pub(super) fn is_refusing(&self, knowledge: &Knowledge, member: NodeHash, status: Status) -> bool {
         match status {
             Status::Suspect { .. } | Status::Dead { .. } => {
                 let evidence = self.membership.peer(knowledge, member).and_then(Peer::evidence);

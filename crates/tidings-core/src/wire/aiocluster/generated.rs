@@ -167,7 +167,7 @@ pub struct TidingsPacketPb {
     pub cluster_id: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "110")]
     pub tidings: ::core::option::Option<TidingsPb>,
-    /// Flags up to eight of the nodes that this message accuses, asks about or reports on: their ports refuse connections.
+    /// Flags up to 32 of the nodes that this message accuses, asks about or reports on: their ports refuse connections.
     /// For a live node, the flag means that the sender cannot dial it and waits to be dialled. Each node is an 8-byte
     /// little-endian hash.
     #[prost(bytes = "vec", tag = "111")]

@@ -16,7 +16,7 @@ pub fn encode(packet: &Packet) -> Bytes {
     encode_with(packet, &Versions::NONE, &OutgoingExtras::default(), 0)
 }
 
-/// Encodes a packet like [`encode`], and appends its [`Versions`] and [`Extras`]. `room` limits only the busy members:
+/// Encodes a packet like [`encode`], and appends its [`Versions`] and [`Extras`]. `room` limits only the busy and the refusing members:
 /// they are added while the packet stays within that many bytes.
 pub(crate) fn encode_with(
     Packet { cluster_id, message }: &Packet,

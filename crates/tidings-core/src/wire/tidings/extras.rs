@@ -9,7 +9,10 @@ use crate::wire::reader::{Value, read_fields};
 use crate::wire::tidings::{NodeHash, tag};
 
 /// The maximum number of nodes in [`Refusing`]. Any further nodes are judged by their silence.
-const MAX_REFUSING: usize = 8;
+const MAX_REFUSING: usize = 32;
+
+/// A packet lists this many of them even if it has no room. Older versions read no more.
+const MIN_REFUSING: usize = 8;
 
 /// The maximum number of nodes in [`BusyMembers`].
 pub(crate) const MAX_BUSY_MEMBERS: usize = 16;
@@ -84,9 +87,11 @@ impl<'a> Extras<'a> {
         found
     }
 
-    /// Appends the fields to a packet. Busy members are added only while the packet stays within `room` bytes.
+    /// Appends the fields to a packet. Busy members, and refusing ones beyond the first few, get only what is left of
+    /// `room` bytes.
     pub(super) fn put(packet: &mut Vec<u8>, extras: &OutgoingExtras, room: usize) {
-        packet.packed(tag::REFUSING, extras.refusing.iter().take(MAX_REFUSING).map(|node| node.0.to_le_bytes()));
+        let refusing = MAX_REFUSING.min(MIN_REFUSING + room.saturating_sub(packet.len()) / 8);
+        packet.packed(tag::REFUSING, extras.refusing.iter().take(refusing).map(|node| node.0.to_le_bytes()));
         packet.uint(tag::BUSY_MS, extras.busy_for.map_or(0, |time| millis(time).max(1)));
         if let Some(Unsynced { lead }) = extras.unsynced {
             let lead = lead.map(SyncedMember::encode).unwrap_or_default();
@@ -165,6 +170,17 @@ mod tests {
             let mut packet = Vec::new();
             Extras::put(&mut packet, &OutgoingExtras { unsynced, ..OutgoingExtras::default() }, 0);
             assert_eq!(Extras::of(&packet).unsynced, unsynced);
+        }
+    }
+
+    #[test]
+    fn refusing_nodes_beyond_eight_need_room() {
+        let extras = OutgoingExtras { refusing: (0..40).map(NodeHash).collect(), ..OutgoingExtras::default() };
+        for (room, expected) in [(0, 8), (80, 18), (1_000, 32)] {
+            let mut packet = Vec::new();
+            Extras::put(&mut packet, &extras, room);
+            let read = Extras::of(&packet).refusing;
+            assert_eq!(extras.refusing.iter().filter(|node| read.contains(**node)).count(), expected);
         }
     }
 

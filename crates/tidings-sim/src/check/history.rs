@@ -24,6 +24,8 @@ struct Owner {
     told: BTreeMap<String, Told>,
     /// Whether two runs have used this id, so that peers may for a while hold data that the current run lacks.
     is_doubtful: bool,
+    /// When the current run began to leave, on its clock. It writes nothing after its farewell.
+    left_at: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -31,6 +33,8 @@ struct Told {
     value: String,
     /// The expiry time, on the owner's clock.
     until: Instant,
+    /// Whether the value has a `Lifetime::For`, which only a write of its owner ends.
+    needs_tombstone: bool,
 }
 
 /// Parses the number of the write that produced `value`.
@@ -52,6 +56,7 @@ impl History {
         let is_second = self.owners.contains_key(id);
         let owner = self.owners.entry(id.clone()).or_default();
         owner.told.clear();
+        owner.left_at = None;
         owner.is_doubtful |= is_second;
     }
 
@@ -59,8 +64,13 @@ impl History {
     pub(crate) fn moved(&mut self, old: &NodeId, new: &NodeId) {
         let Some(owner) = self.owners.get_mut(old) else { return };
         let told = std::mem::take(&mut owner.told);
-        let moved = Owner { written: owner.written.clone(), told, is_doubtful: owner.is_doubtful };
+        let moved = Owner { written: owner.written.clone(), told, ..*owner };
         self.owners.insert(new.clone(), moved);
+    }
+
+    /// Records that a run begins to leave, at `now` on its clock.
+    pub(crate) fn leave(&mut self, id: &NodeId, now: Instant) {
+        self.owners.entry(id.clone()).or_default().left_at = Some(now);
     }
 
     /// Records that a node's user has set a key, at `now` on the node's clock.
@@ -79,7 +89,8 @@ impl History {
             Lifetime::For(duration) => now + duration,
         };
         let owner = self.owners.entry(id.clone()).or_default();
-        owner.told.insert(key.to_string(), Told { value: value.to_string(), until });
+        let needs_tombstone = matches!(lifetime, Lifetime::For(_));
+        owner.told.insert(key.to_string(), Told { value: value.to_string(), until, needs_tombstone });
         if let Some(write) = write_of(value) {
             owner.written.insert(write, (key.to_string(), value.to_string()));
         }
@@ -96,6 +107,7 @@ impl History {
     pub(crate) fn delete_after(&mut self, id: &NodeId, key: &str, until: Instant) {
         if let Some(told) = self.owners.get_mut(id).and_then(|owner| owner.told.get_mut(key)) {
             told.until = until;
+            told.needs_tombstone = false;
         }
     }
 
@@ -156,12 +168,15 @@ impl History {
         let shown: BTreeMap<&str, &str> = shown.collect();
         let empty = BTreeMap::new();
         let told = self.owners.get(id).map_or(&empty, |owner| &owner.told);
+        let left_at = self.owners.get(id).and_then(|owner| owner.left_at);
         for (key, told) in told {
             let shown = shown.get(key.as_str());
             if told.until > now + slack && shown != Some(&told.value.as_str()) {
                 return Err(format!("key {key:?} of {id} is {shown:?} and should be {:?}", told.value));
             }
-            if let Some(shown) = shown.filter(|_| told.until + slack <= now) {
+            // Guarantee 5 does not promise "that `Lifetime::For` ends [...] after it has died or left".
+            let expires_until = left_at.filter(|_| told.needs_tombstone).unwrap_or(now);
+            if let Some(shown) = shown.filter(|_| told.until + slack <= expires_until) {
                 return Err(format!("key {key:?} of {id} is {shown:?} but expired at {:?}", told.until));
             }
         }

@@ -67,6 +67,9 @@ impl Simulation<'_> {
             Action::Leave(index) => {
                 if self.world.running().any(|running| running == index) && self.leaving.insert(index) {
                     self.world.leave(index);
+                    if let Some(node) = self.world.node(index) {
+                        self.checker.history.leave(node.id(), self.world.local_now(index));
+                    }
                 }
             }
             Action::Move(index) => self.move_host(index),

@@ -54,7 +54,12 @@ pub fn play(steps: &[Step], program: &Program) -> Result<()> {
     let mut path = program.path().parent().unwrap_or(Path::new("/")).as_os_str().to_owned();
     path.push(":");
     path.push(env::var_os("PATH").unwrap_or_default());
+    // Cargo has set these for this program. The build script of ring watches them, so the page's `cargo run` would compile
+    // all that depends on it again, and so would the next build.
+    let describes_xtask = |name: &str| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
     let mut shell = Command::new("bash")
+        .env_clear()
+        .envs(env::vars_os().filter(|(name, _)| !name.to_str().is_some_and(describes_xtask)))
         .env("PATH", path)
         .env("CHECKOUT", repository())
         .current_dir(folder.path())

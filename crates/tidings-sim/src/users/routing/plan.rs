@@ -78,7 +78,8 @@ impl Plan {
         let at = random.between(5, 150);
         let later = at + random.between(20, 150);
         let gap = one_of(random, [0, 1, 3, 10]);
-        let end = one_of(random, [Action::Retire, Action::Crash, Action::PowerOff]);
+        let ends: [fn(usize) -> Action; 3] = [Action::Retire, Action::Crash, Action::PowerOff];
+        let end = one_of(random, ends);
 
         match random.below(11) {
             kind @ 0..=2 => {

@@ -611,8 +611,8 @@ step_fleet() {
     run cargo test --locked --manifest-path "$bench" --test fleet -- --ignored
 }
 
-# The oldest Rust that we promise: no dependency in Cargo.lock may say that it needs more. It builds all that is
-# published.
+# The oldest Rust that we promise: no dependency in Cargo.lock may say that it needs more. It checks all that is
+# published, with the tests and the Python package. An older compiler infers fewer types, which no lint shows.
 step_oldest() {
     local stated highest folder
     stated=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
@@ -623,8 +623,10 @@ step_oldest() {
     [[ $(printf '%s\n' "$stated" "$highest" | sort -V | tail -n 1) == "$stated" ]] ||
         fail "a package in Cargo.lock needs Rust $highest; hold it back, or raise rust-version and say so in CHANGELOG.md"
     folder=$(other_rust "$stated.0")
-    PATH=$folder:$PATH run rustc --version
-    PATH=$folder:$PATH CARGO_TARGET_DIR=$target/oldest run cargo build --locked --all-features $(published | sed 's/^/--package=/')
+    local -x PATH=$folder:$PATH CARGO_TARGET_DIR=$target/oldest
+    run rustc --version
+    run cargo check --locked --all-features --all-targets --keep-going $(published | sed 's/^/--package=/')
+    PYO3_NO_PYTHON=1 run cargo check --locked --manifest-path "$python"
 }
 
 ### What the steps share

@@ -325,7 +325,7 @@ step_lowest() {
     for whole in "$copy"/crates/tidings*/Cargo.toml.whole; do
         mv "$whole" "${whole%.whole}"
     done
-    cp -r crates/suites/{conformance,harness} "$copy/crates/suites"
+    cp -r crates/suites/{conformance,harness,released} "$copy/crates/suites"
     # Only an example needs it, and it needs a later futures-core.
     sed -i '/^axum = /d' "$copy/crates/tidings-tokio/Cargo.toml"
     # One more member asks for exactly these versions, so that the dependencies of the tests cannot raise them.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings_core::Config;
 use tidings_sim::{LinkConfig, Report, Setup, World, address};
 
-use crate::common::{id, secs};
+use crate::common::{id, live, secs};
 
 /// Runs a formed cluster with a key on a LAN. `rest` has the other fields of the scenario.
 fn run(rest: &str) -> Report {
@@ -16,12 +16,51 @@ fn run(rest: &str) -> Report {
     report
 }
 
+/// Starts nodes with a key on realistic hosts. The first one is the seed.
+fn cluster(seed: u64, nodes: usize) -> World {
+    let mut world = World::new(seed, LinkConfig::default());
+    world.set_max_datagram_bytes(1_160);
+    world.use_realistic_hosts(true);
+    for index in 0..nodes {
+        let mut config = Config::new(id(index, 1));
+        config.seeds = vec![address(0)];
+        world.add(config).expect("a valid config");
+    }
+    world
+}
+
 #[test]
 fn returning_rack_causes_few_suspicions_and_catches_up_soon() {
     let report = run("nodes = 200\nfor = '33s'\nheal = true\n\
                       fault = [{ kind = 'partition', at = '25s', who = '20', for = '8s' }]");
     assert!(report.suspected_among_healthy < 1_000, "{}", report.suspected_among_healthy);
     assert!(report.rounds_to_heal.is_some_and(|rounds| rounds <= 5.0), "{:?}", report.rounds_to_heal);
+}
+
+/// Busy members can verify few of their verdicts. Without `tell-accusers`, over 5 % of these verdicts still stand.
+#[test]
+#[ignore = "takes a quarter of a minute"]
+fn busy_rack_shares_the_results_of_its_probes() {
+    const NODES: usize = 200;
+    let rack: Vec<usize> = (1..=10).collect();
+    let missing = |world: &World| rack.iter().map(|index| NODES - live(world, *index).len()).sum::<usize>();
+
+    let (mut verdicts, mut standing) = (0, 0);
+    for seed in 0..3 {
+        let mut world = cluster(seed, NODES);
+        world.run_until(secs(20));
+        world.network().separate(&rack, 1);
+        world.run_until(secs(40));
+        verdicts += missing(&world);
+
+        // Each node gets 0.2 % of a core.
+        let quota = world.add_quota(Duration::from_millis(40), Duration::from_millis(100));
+        (0..NODES).for_each(|index| world.set_quota(index, Some(quota)));
+        world.network().separate(&rack, 0);
+        world.run_until(secs(48));
+        standing += missing(&world);
+    }
+    assert!(standing < verdicts / 50, "{standing} of {verdicts} verdicts still stand");
 }
 
 #[test]
@@ -41,14 +80,7 @@ fn starved_cluster_finds_a_killed_tenth_within_20_s() {
 #[test]
 fn starved_node_stays_isolated_although_its_rack_answers() {
     const RACK: [usize; 4] = [1, 2, 3, 4];
-    let mut world = World::new(0, LinkConfig::default());
-    world.set_max_datagram_bytes(1_160);
-    world.use_realistic_hosts(true);
-    for index in 0..100 {
-        let mut config = Config::new(id(index, 1));
-        config.seeds = vec![address(0)];
-        world.add(config).expect("a valid config");
-    }
+    let mut world = cluster(0, 100);
     let reach = |world: &World| world.node(1).expect("it runs").reachable_ratio();
 
     world.run_until(secs(20));
@@ -63,7 +95,7 @@ fn starved_node_stays_isolated_although_its_rack_answers() {
     }
 
     world.network().separate(&RACK, 1);
-    for second in 0..40 {
+    for second in 0..120 {
         world.run_until(world.now() + Duration::from_secs(1));
         assert!(reach(&world) < 0.5, "after {second} s with its rack");
     }

@@ -17,7 +17,7 @@ fn run(rest: &str) -> Report {
 }
 
 /// Starts nodes with a key on realistic hosts. The first one is the seed.
-fn cluster(seed: u64, nodes: usize) -> World {
+fn realistic_cluster(seed: u64, nodes: usize) -> World {
     let mut world = World::new(seed, LinkConfig::default());
     world.set_max_datagram_bytes(1_160);
     world.use_realistic_hosts(true);
@@ -47,7 +47,7 @@ fn busy_rack_shares_the_results_of_its_probes() {
 
     let (mut verdicts, mut standing) = (0, 0);
     for seed in 0..3 {
-        let mut world = cluster(seed, NODES);
+        let mut world = realistic_cluster(seed, NODES);
         world.run_until(secs(20));
         world.network().separate(&rack, 1);
         world.run_until(secs(40));
@@ -80,7 +80,7 @@ fn starved_cluster_finds_a_killed_tenth_within_20_s() {
 #[test]
 fn starved_node_stays_isolated_although_its_rack_answers() {
     const RACK: [usize; 4] = [1, 2, 3, 4];
-    let mut world = cluster(0, 100);
+    let mut world = realistic_cluster(0, 100);
     let reach = |world: &World| world.node(1).expect("it runs").reachable_ratio();
 
     world.run_until(secs(20));

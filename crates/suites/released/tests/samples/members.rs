@@ -1,17 +1,24 @@
 //! `members/1` has the files of `remember_members` as bcde5e7 wrote them, while `peer.example` still resolved.
+//! f7c3bb0 wrote `members/1-dead` after five of its six peers had been killed.
 
 use std::fs;
 
-use tidings_sim::runtime::{Cluster, Sim};
+use tempfile::TempDir;
+use tidings_driver::Runtime;
+use tidings_sim::runtime::{Cluster, Sim, Simulated};
 
 use crate::{LIMIT, sample};
 
-fn rejoins_with(files: &[&str]) -> bool {
+fn copy(from: &str, files: &[&str]) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     for name in files {
-        fs::write(folder.path().join(name), sample(&format!("members/1/{name}"))).unwrap();
+        fs::write(folder.path().join(name), sample(&format!("members/{from}/{name}"))).unwrap();
     }
+    folder
+}
 
+fn rejoins_with(files: &[&str]) -> bool {
+    let folder = copy("1", files);
     let mut sim = Sim::new(1);
     sim.host("peer", || async {
         let peer = Cluster::builder("peer").listen("peer:7000").advertise("peer.example:7000");
@@ -26,4 +33,27 @@ fn rejoins_with(files: &[&str]) -> bool {
 fn released_hosts_file_leads_to_the_cluster_while_dns_fails() {
     assert!(rejoins_with(&["members", "members.seeds", "members.hosts"]));
     assert!(!rejoins_with(&["members", "members.seeds"]));
+}
+
+fn expects_more_members_with(files: &[&str]) -> bool {
+    let folder = copy("1-dead", files);
+    let mut sim = Sim::new(1);
+    sim.host("peer", || async {
+        Cluster::builder("peer").listen("peer:7000").start().await.unwrap().wait_until_stopped().await;
+    });
+
+    let node = Cluster::builder("one").listen("test:7000").seed("10.0.0.2:7000");
+    let node = node.remember_members(folder.path().join("members"));
+    sim.block_on(2 * LIMIT, async {
+        let node = node.start().await.unwrap();
+        let nobody = node.group(|_| false).hold(10 * LIMIT);
+        Simulated::sleep(LIMIT).await;
+        nobody.load().is_inconclusive()
+    })
+}
+
+#[test]
+fn released_file_of_the_dead_keeps_a_node_from_waiting_for_them() {
+    assert!(!expects_more_members_with(&["members", "members.seeds", "members.dead"]));
+    assert!(expects_more_members_with(&["members", "members.seeds"]));
 }

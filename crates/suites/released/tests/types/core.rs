@@ -328,6 +328,7 @@ fn types_have_the_traits_that_they_had() {
         each::<tidings_core::ParseDialRuleError>();
         each::<tidings_core::Rejected>();
         each::<tidings_core::Reply>();
+        each::<tidings_core::MapError>();
         each::<tidings_core::SetError>();
         each::<tidings_core::invariants::Violation>();
         each::<tidings_core::reconcile::NodeDelta>();
@@ -592,5 +593,10 @@ fn types_have_the_traits_that_they_had() {
     {
         fn each<T: Debug + Send + Sync + Unpin + UnwindSafe + RefUnwindSafe>() {}
         each::<tidings_core::wire::frame::FrameDecoder>();
+        each::<tidings_core::MapParticipant>();
+    }
+    {
+        fn each<T: Copy + Debug + Ord + Hash + Send + Sync + Unpin + UnwindSafe + RefUnwindSafe>() {}
+        each::<tidings_core::CopiesId>();
     }
 }

@@ -75,6 +75,15 @@ fn killed_agent_holds_its_last_instances_until_it_knows_better() {
     waits_for(&proxy, &json!([["new", "drained"]]));
 }
 
+/// `tests/data-dirs/README.md` says how the sample was made.
+#[test]
+fn sample_with_services_loads_completely() {
+    let directory = super::data_dir::Directory::from_sample("1-services");
+    let agent = directory.agent(&["--remember-services", "--service-hold", "100years"]);
+    assert_eq!(instances(&agent), json!([["a", "held"], ["b", "held"]]));
+    assert_eq!(agent.get("/v1/services/mail")["instances"][0]["address"], "[::1]:25");
+}
+
 #[test]
 fn hold_runs_on_through_restarts() {
     let directory = tempdir().unwrap();

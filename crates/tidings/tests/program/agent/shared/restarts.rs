@@ -58,6 +58,24 @@ fn moved_host_sets_its_keys_aside_until_the_operator_merges_them() {
     assert_eq!(merged.notice("shared-foreign"), None);
 }
 
+/// `tests/data-dirs/README.md` says how the sample was made.
+#[test]
+fn sample_of_a_moved_host_keeps_its_marks() {
+    let third = Agent::sharing("third", &["--cluster-id", "default-cluster"]);
+    third.share("limit", "7");
+    let directory = Directory::from_sample("1-moved");
+
+    let moved = join(&directory, &third, &["--shared"]);
+    eventually("the second file", || moved.notice("shared-foreign").filter(|text| text.contains("foreign-2")));
+    assert_eq!(moved.shared(), json!({"limit": "7"}));
+    moved.share("limit", "7");
+    leave(moved);
+
+    let folder = Path::new(directory.path());
+    fs::rename(folder.join("shared.sqlite.foreign-1"), folder.join("shared.sqlite")).unwrap();
+    assert_eq!(join(&directory, &third, &["--shared"]).shared(), json!({"flag": "first", "limit": "7"}));
+}
+
 #[test]
 fn cluster_with_new_seeds_keeps_its_keys() {
     let seed = Agent::sharing("seed", &[]);

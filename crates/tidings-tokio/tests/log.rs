@@ -306,6 +306,31 @@ fn cpu_starvation_and_recovery_are_each_logged_once() {
 }
 
 #[test]
+fn pause_is_logged_with_its_length_and_only_accusers_count_probes() {
+    let (log, _guard) = collect();
+    let mut sim = Sim::new(1);
+    for name in ["a", "b", "c", "d", "e", "f", "g", "h", "paused"] {
+        sim.host(name, move || async move {
+            let builder = runtime::Cluster::builder(name).listen(format!("{name}:7000")).seed("a:7000");
+            builder.start().await.unwrap().wait_until_stopped().await;
+        });
+    }
+    sim.run_for(Duration::from_secs(20));
+    sim.pause("paused");
+    sim.run_for(Duration::from_secs(22));
+    sim.resume("paused");
+    sim.run_for(Duration::from_secs(20));
+
+    let lines = log.lines();
+    assert!(warning_about(&lines, "this node was paused for 2").contains("node{id=paused-"));
+    assert!(!lines.iter().any(|line| line.contains("CPU-starved")), "{lines:#?}");
+
+    let deaths = |words| lines.iter().filter(|line| line.contains("paused died: ") && line.contains(words)).count();
+    let (accusers, others) = (deaths(" members failed"), deaths(", heard from "));
+    assert!(accusers > 0 && others > 0 && accusers + others == 8, "{lines:#?}");
+}
+
+#[test]
 fn unresolvable_advertised_name_causes_a_warning() {
     let (log, _guard) = collect();
     let mut sim = Sim::new(1);

@@ -3,7 +3,7 @@
 use crate::basics::id::NodeId;
 use crate::members::peer::Finding;
 use crate::members::{Env, Members};
-use crate::suspicion::evidence::Evidence;
+use crate::suspicion::evidence::{Evidence, Grounds};
 use crate::suspicion::{Account, Accuser};
 
 impl Members {
@@ -33,10 +33,13 @@ impl Members {
             let Some(by) = by else { return };
 
             let silent_for = accusation.silent_since.silence(env.now);
+            let (strength, grounds) = by.strength.unzip();
+            let is_own = *by.id == env.config.node_id;
             let evidence = Evidence {
                 silent_for,
                 detected_by: by.id.clone(),
-                strength: by.strength,
+                strength,
+                grounds: grounds.unwrap_or(if is_own { Grounds::Silence } else { Grounds::Hearsay }),
                 port_refuses: by.port_refuses,
             };
             peer.conclude(env, id, Finding::Accused(evidence));

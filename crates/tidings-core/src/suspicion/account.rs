@@ -4,6 +4,7 @@ use core::time::Duration;
 
 use crate::basics::id::NodeId;
 use crate::basics::time::LastSeen;
+use crate::suspicion::evidence::Grounds;
 
 /// Instants that differ by no more than this count as equal. An instant sent as an age comes out earlier by the time in
 /// transit.
@@ -38,8 +39,8 @@ pub(crate) struct Accusation {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Accuser<'a> {
     pub(crate) id: &'a NodeId,
-    /// How strong the evidence is, if it is this node's own.
-    pub(crate) strength: Option<f64>,
+    /// How strong the evidence is and what it rests on, if it is this node's own.
+    pub(crate) strength: Option<(f64, Grounds)>,
     /// Whether the accuser is this node and no peer answers it. Such an accusation is not spread.
     pub(crate) is_lone: bool,
     /// The accused node's port refuses connections.

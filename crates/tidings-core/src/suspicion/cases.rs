@@ -13,6 +13,7 @@ use core::time::Duration;
 use crate::basics::id::hash::NodeHash;
 use crate::basics::time::{Instant, LastSeen, Timers};
 use crate::config::Config;
+use crate::suspicion::evidence::Grounds;
 use crate::suspicion::links::Links;
 
 /// The length of a *batch*: the probes of a case that count as sent at the same instant.
@@ -48,6 +49,9 @@ struct Case {
     start: Instant,
     failed_at: Instant,
     evidence: f64,
+    /// The number of failed probes, for the log.
+    #[cfg_attr(feature = "record", serde(skip))]
+    failures: u16,
     /// The nodes whose probes have failed. The default hash stands for this node.
     paths: BTreeSet<NodeHash>,
     /// The instants at which any node's probes failed, as a bit set.
@@ -61,6 +65,14 @@ struct Case {
     helpers: BTreeSet<NodeHash>,
     /// Whether the member cannot be dialled, and the case was opened because it stopped calling.
     is_missing: bool,
+}
+
+impl Case {
+    fn evidence(&self, is_lone: bool) -> CaseEvidence {
+        let Case { start, failed_at, evidence, failures, .. } = *self;
+        let grounds = Grounds::Probes { failed: failures, members: self.paths.len().try_into().unwrap_or(u16::MAX) };
+        CaseEvidence { start, failed_at, evidence, grounds, is_lone }
+    }
 }
 
 /// What a case does beside a direct probe.
@@ -79,6 +91,7 @@ pub(crate) struct CaseEvidence {
     pub(crate) start: Instant,
     pub(crate) failed_at: Instant,
     pub(crate) evidence: f64,
+    pub(crate) grounds: Grounds,
     /// Whether no other peer answers this node either.
     pub(crate) is_lone: bool,
 }
@@ -145,6 +158,7 @@ impl Cases {
             start: sent,
             failed_at: sent,
             evidence: 0.0,
+            failures: 0,
             paths: BTreeSet::new(),
             instants: 0,
             own_instants: 0,
@@ -189,6 +203,7 @@ impl Cases {
         let worth = self.links.worth();
         let Some(case) = self.open.get_mut(&member).filter(|case| sent >= case.start) else { return };
         case.evidence += worth;
+        case.failures = case.failures.saturating_add(1);
         case.failed_at = case.failed_at.max(sent);
         if case.paths.len() < MAX_HELPERS {
             case.paths.insert(relay.unwrap_or_default());
@@ -232,17 +247,15 @@ impl Cases {
             return None;
         }
 
-        let Case { start, failed_at, evidence, .. } = *case;
         // A lack of answers does not mean isolation if the other nodes cannot be dialled either.
         let has_only_callers = case.is_missing && is_called;
         let is_lone = others == 0 && live > 2 && !has_only_callers;
-        Some(CaseEvidence { start, failed_at, evidence, is_lone })
+        Some(case.evidence(is_lone))
     }
 
     /// Returns the case's evidence so far, for a caller that accuses on other grounds.
     pub(crate) fn so_far(&self, member: NodeHash) -> Option<CaseEvidence> {
-        let Case { start, failed_at, evidence, .. } = *self.open.get(&member)?;
-        Some(CaseEvidence { start, failed_at, evidence, is_lone: false })
+        Some(self.open.get(&member)?.evidence(false))
     }
 
     /// Closes a case, whatever its outcome. Returns whether its failure counts in the failure ratio.

@@ -14,30 +14,61 @@ use crate::basics::id::NodeId;
 pub struct Evidence {
     /// How long the member had been silent.
     pub silent_for: Duration,
-    /// The node that determined this: this node, or the member that reported it.
+    /// This node if it determined this, or else the member from which it heard. That one may only have passed it on.
     pub detected_by: NodeId,
     /// The strength of the evidence if this node determined it. In [`Dialect::Aiocluster`](crate::Dialect) it is phi.
     /// In [`Dialect::Tidings`](crate::Dialect) it is -log10 of the probability that a live node shows such failures.
     pub strength: Option<f64>,
     /// Whether the member's port refuses connections: its host is up, and its process has probably ended.
     pub port_refuses: bool,
+    pub(crate) grounds: Grounds,
+}
+
+/// What an accusation rests on. It only words the log: recordings cannot hold it, so all values compare and
+/// print alike, or a replay would differ from its original.
+#[derive(Clone, Copy, Default)]
+pub(crate) enum Grounds {
+    /// Another member's word, or unknown.
+    #[default]
+    Hearsay,
+    /// This node has heard nothing of the member.
+    Silence,
+    /// So many probes have failed, sent by so many members.
+    Probes { failed: u16, members: u16 },
+}
+
+impl fmt::Debug for Grounds {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("..")
+    }
+}
+
+impl PartialEq for Grounds {
+    fn eq(&self, _: &Grounds) -> bool {
+        true
+    }
 }
 
 impl Evidence {
     /// Creates the evidence found by `detected_by`.
     #[must_use]
     pub const fn new(silent_for: Duration, detected_by: NodeId, strength: Option<f64>) -> Evidence {
-        Evidence { silent_for, detected_by, strength, port_refuses: false }
+        Evidence { silent_for, detected_by, strength, port_refuses: false, grounds: Grounds::Hearsay }
     }
 }
 
-/// For example `silent for 8.2s, evidence 6.1`, or `silent for 8.2s, reported by three; its port refuses connections`.
+/// For example `silent for 8.2s, 12 probes by 5 members failed`, or `silent for 8.2s, heard from three`.
 impl fmt::Display for Evidence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "silent for {:.1?}", self.silent_for)?;
-        match self.strength {
-            Some(strength) => write!(f, ", evidence {strength:.1}"),
-            None => write!(f, ", reported by {}", self.detected_by.name()),
+        match (self.grounds, self.strength) {
+            (Grounds::Probes { failed, members }, _) => {
+                let plural = |count| if count == 1 { "" } else { "s" };
+                write!(f, ", {failed} probe{} by {members} member{} failed", plural(failed), plural(members))
+            }
+            (_, Some(strength)) => write!(f, ", evidence {strength:.1}"),
+            (Grounds::Silence, None) => Ok(()),
+            (Grounds::Hearsay, None) => write!(f, ", heard from {}", self.detected_by.name()),
         }?;
         f.write_str(if self.port_refuses { "; its port refuses connections" } else { "" })
     }

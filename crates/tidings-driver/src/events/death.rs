@@ -40,7 +40,7 @@ impl Death {
     }
 }
 
-/// Formats the cause, for example `silent for 8.2s, evidence 6.1; connection refused`, or `restarted`.
+/// Formats the cause, for example `silent for 8.2s, heard from three; connection refused`, or `restarted`.
 impl fmt::Display for Death {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (&self.restarted_as, &self.evidence) {

@@ -122,7 +122,7 @@ async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
             exchange::dial::<R>(shared, dial);
         }
 
-        busy_log.note(R::now(), is_busy);
+        busy_log.note(R::now(), is_busy, deadline);
         limit_log.check(R::now(), shared);
 
         has_slept = false;

@@ -71,9 +71,9 @@ impl View {
             Liveness::Suspect | Liveness::Dead => Some(match (failure, teller) {
                 (Some(failure), _) => why_silent(failure.outcome, port_refuses),
                 (None, Some(teller)) if port_refuses => {
-                    format!("its port refuses connections, reported by {}", teller.name())
+                    format!("its port refuses connections, heard from {}", teller.name())
                 }
-                (None, Some(teller)) => format!("silent, reported by {}", teller.name()),
+                (None, Some(teller)) => format!("silent, heard from {}", teller.name()),
                 (None, None) => "silent".to_string(),
             }),
         }

@@ -78,7 +78,7 @@ fn for_people(event: &Event) -> Result<String, serde_json::Error> {
         line.push_str(&format!("; another process runs under this name at {}", visible(&other.address)));
     }
     if let (Some(silent_for), Some(by)) = (data.silent_for, &data.detected_by) {
-        line.push_str(&format!("; silent for {silent_for:.1} s, reported by {}", visible(by)));
+        line.push_str(&format!("; silent for {silent_for:.1} s, according to {}", visible(by)));
     }
     if data.port_refuses == Some(true) {
         line.push_str("; its port refuses connections");

@@ -464,7 +464,7 @@ mod tests {
         let hosts = ["host-1", "host-10"].map(str::to_owned);
         let line = |event| format!("2026-01-01T00:00:00.000Z  WARN {event}");
         assert_eq!(death(&line("host-10 died: silent for 8.2s, evidence 6.1"), &hosts), Some("host-10"));
-        assert_eq!(death(&line("host-1 died: silent for 8.2s, reported by host-2"), &hosts), Some("host-1"));
+        assert_eq!(death(&line("host-1 died: silent for 8.2s, heard from host-2"), &hosts), Some("host-1"));
         assert_eq!(death(&line("host-1 joined at 10.77.0.1:7000"), &hosts), None);
     }
 }

@@ -290,7 +290,8 @@ impl Prober<'_> {
         let silent_since = self.silent_since(hash, complete.start);
         let failed_at = LastSeen::at(complete.failed_at);
         let accusation = Some(Accusation::new(known.incarnation, silent_since, failed_at));
-        let by = Accuser { id: &own, strength: Some(complete.evidence), is_lone: complete.is_lone, port_refuses };
+        let strength = Some((complete.evidence, complete.grounds));
+        let by = Accuser { id: &own, strength, is_lone: complete.is_lone, port_refuses };
         self.hear_account(MemberRef { hash, id: &id }, Account { accusation, ..known }, None, Some(by));
         self.detection.cases.close(hash);
 

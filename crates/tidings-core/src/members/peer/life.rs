@@ -4,7 +4,7 @@ use crate::basics::id::NodeId;
 use crate::members::{Env, Peer};
 use crate::status::event::EventKind;
 use crate::status::snapshot::Liveness;
-use crate::suspicion::evidence::Evidence;
+use crate::suspicion::evidence::{Evidence, Grounds};
 use crate::suspicion::{Account, Accusation};
 
 /// Whether a member is alive, as far as this node knows.
@@ -138,6 +138,7 @@ impl Peer {
             (_, Liveness::Dead) => {
                 let strength = self.pulse.phi(env.active, &env.detector);
                 let own = Evidence::new(self.silence(env.now), env.config.node_id.clone(), strength);
+                let own = Evidence { grounds: Grounds::Silence, ..own };
                 Some(EventKind::NodeDied { node, evidence: self.cold_mut().evidence.get_or_insert(own).clone() })
             }
         }

@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::Evidence;
+use super::{Evidence, Grounds};
 use crate::basics::id::NodeId;
 
 #[derive(Serialize, Deserialize)]
@@ -20,6 +20,8 @@ struct Readable {
     strength: Option<f64>,
     #[serde(default)]
     port_refuses: bool,
+    #[serde(skip)]
+    grounds: Grounds,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -35,7 +37,7 @@ impl Serialize for Evidence {
         if serializer.is_human_readable() {
             return Readable::serialize(self, serializer);
         }
-        let Evidence { silent_for, detected_by, strength, port_refuses } = self.clone();
+        let Evidence { silent_for, detected_by, strength, port_refuses, grounds: _ } = self.clone();
         let strength = if port_refuses { Some(-strength.unwrap_or(f64::INFINITY)) } else { strength };
         Binary { silent_for, detected_by, strength }.serialize(serializer)
     }
@@ -49,6 +51,6 @@ impl<'de> Deserialize<'de> for Evidence {
         let Binary { silent_for, detected_by, strength } = Binary::deserialize(deserializer)?;
         let port_refuses = strength.is_some_and(f64::is_sign_negative);
         let strength = strength.filter(|strength| *strength != f64::NEG_INFINITY).map(f64::abs);
-        Ok(Evidence { silent_for, detected_by, strength, port_refuses })
+        Ok(Evidence { port_refuses, ..Evidence::new(silent_for, detected_by, strength) })
     }
 }

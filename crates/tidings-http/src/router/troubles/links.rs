@@ -40,12 +40,13 @@ pub(super) fn unreachable(reporters: &[Reporter<'_>], now: u64) -> Vec<Warning> 
 
 /// Returns the warnings about members that answer only over TCP.
 pub(super) fn without_udp(reporters: &[Reporter<'_>], now: u64) -> Vec<Warning> {
-    const ADVICE: &str = "open the gossip port for UDP in both directions, or set transport to tcp; if it is open, look \
-                          for packet loss";
+    const ADVICE: &str = "look for packet loss; if there is none, open the gossip port for UDP in both directions, or set \
+                          transport to tcp";
 
     let links = links(reporters, |report| report.no_udp.as_ref());
     let warnings = stars(&links).into_iter().map(|star| {
-        let text = format!("UDP is blocked between {} and {}, so they use TCP", name(star.host), star.other_names());
+        let text =
+            format!("UDP is lossy or blocked between {} and {}, so they use TCP", name(star.host), star.other_names());
         Warning::new("udp-blocked", text, star.lasted(now), ADVICE)
     });
     warnings.collect()

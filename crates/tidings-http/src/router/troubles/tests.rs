@@ -48,9 +48,9 @@ fn broken_links_are_traced_to_their_host_and_direction() {
         ),
         (
             &["no-udp=1,0000003", "no-udp=1,0000003", "no-udp=1,0000001,0000004", ""],
-            "UDP is blocked between h3 and each of h1, h2 and h4, so they use TCP",
+            "UDP is lossy or blocked between h3 and each of h1, h2 and h4, so they use TCP",
         ),
-        (&["no-udp=1,0000002", ""], "UDP is blocked between h1 and h2, so they use TCP"),
+        (&["no-udp=1,0000002", ""], "UDP is lossy or blocked between h1 and h2, so they use TCP"),
     ];
     for (reports, expected) in cases {
         assert_eq!(texts(&cluster(reports)), [expected]);

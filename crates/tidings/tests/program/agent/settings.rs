@@ -198,7 +198,7 @@ fn log_shows_the_chosen_advertise_address() {
     let loopback = if cfg!(target_os = "linux") { "lo" } else { "lo0" };
     let log = logged(&format!("interface:{loopback}"));
     assert!(log.contains(&format!("interface:{loopback} chose 127.0.0.1:")), "{log}");
-    assert!(log.lines().all(|line| !line.contains("WARN") || line.contains("CPU-starved")), "{log}");
+    assert!(log.lines().all(|line| !line.contains("WARN") || line.contains("CPU limit")), "{log}");
     let log = logged(&format!("{loopback}:7000"));
     assert!(log.contains("WARN") && log.contains(&format!("write interface:{loopback}")), "{log}");
     assert!(logged("auto:7000").contains("write auto without a port"));

@@ -39,7 +39,7 @@ pub(super) fn blocked_udp(cluster: &mut Cluster<'_>) -> Result<()> {
     all_have_reported(cluster)?;
     let firewall = Rule::OnlyTcp { between: &["host-5"], and: &["host-1", "host-2", "host-3", "host-4"] };
     cluster.break_network("all UDP of host-5 is dropped", &[firewall])?;
-    warns_of(cluster, &["UDP is blocked between host-5 and each of"])?;
+    warns_of(cluster, &["UDP is lossy or blocked between host-5 and each of"])?;
     cluster.heal().map(drop)
 }
 

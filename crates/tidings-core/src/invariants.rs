@@ -410,6 +410,7 @@ impl Monitor {
     /// Returns what decreased or came back.
     pub fn observe(&mut self, now: Instant, node: &Node) -> Result<(), Violation> {
         let snapshot = node.snapshot(now);
+        let now = snapshot.at;
         let observer = node.id();
         let members = &snapshot.members;
         // The tidings dialect relays no heartbeats, only how long ago a member was alive.

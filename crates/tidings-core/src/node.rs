@@ -19,6 +19,7 @@ use crate::dialect::tidings::Tidings;
 use crate::exchange::{Abort, Closed, ExchangeId, Exchanges, Outcome, Pending, Purpose, Stage, Timing, Transmit};
 use crate::knowledge::Knowledge;
 use crate::members::ForgetError;
+use crate::node::caller_clock::CallerClock;
 use crate::node::founding::Founding;
 use crate::node::isolation::Isolation;
 use crate::node::leaving::Leaving;
@@ -62,6 +63,7 @@ pub struct Node {
     backoff: Backoff,
     /// The foreign cluster ids that were reported to the user.
     other_clusters: BTreeSet<Arc<str>>,
+    caller_clock: CallerClock,
     now: Instant,
     clock: ActiveClock,
     input_gaps: InputGaps,
@@ -104,6 +106,7 @@ impl Node {
             isolation: Isolation::default(),
             backoff: Backoff::default(),
             other_clusters: BTreeSet::new(),
+            caller_clock: CallerClock::new(now),
             now,
             clock: ActiveClock::default(),
             input_gaps: InputGaps::default(),
@@ -171,7 +174,8 @@ impl Node {
 
     /// Call this at the time that [`Node::poll_timeout`] returned. Earlier calls have no effect.
     pub fn handle_timeout(&mut self, now: Instant) {
-        let deadline = self.poll_timeout().unwrap_or(Instant::FAR_FUTURE);
+        self.caller_clock.observe_timer(now);
+        let deadline = self.next_deadline(self.now).unwrap_or(Instant::FAR_FUTURE);
         self.input(now, |node, at| {
             node.clock.timer_came(at.now, deadline, node.knowledge.config.shortest_suspicion() / 4);
 
@@ -216,10 +220,10 @@ impl Node {
     /// When to call [`Node::handle_timeout`] next. Currently always `Some`. This changes with every input and command.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.next_deadline(self.now)
+        self.next_deadline(self.now).map(|deadline| self.caller_clock.timer_for(deadline))
     }
 
-    /// Returns the earliest deadline, as of an input at `last_input`.
+    /// Returns the earliest deadline in the node's time, as of an input at `last_input`.
     fn next_deadline(&self, last_input: Instant) -> Option<Instant> {
         let when = |active| self.clock.when(active);
         let deadlines = [
@@ -380,6 +384,7 @@ impl Node {
     /// Advances the time to `now`, and runs `act`. Afterwards, the fingerprint and the news follow all changes, and the
     /// queued dials are opened as far as the pacer allows.
     fn input<T>(&mut self, now: Instant, act: impl FnOnce(&mut Node, Moment) -> T) -> T {
+        let now = self.caller_clock.observe(now);
         let at = self.advance_time(now);
         let done = act(self, at);
         self.follow_and_dial();
@@ -427,6 +432,11 @@ impl Node {
                 tidings.woke(&self.knowledge, at, before);
             }
         }
+    }
+
+    /// Returns the node's time for a read at the caller's `now`. It is never before the last input.
+    fn time_of_read(&self, now: Instant) -> Instant {
+        self.caller_clock.node_time(now).max(self.now)
     }
 
     /// Returns the time of the last input.
@@ -582,6 +592,7 @@ fn timing(config: &Config, at: Moment) -> Timing<'_> {
 mod admission;
 mod agreement;
 mod aiocluster;
+mod caller_clock;
 mod datagrams;
 mod dial;
 pub(crate) mod endpoint;

@@ -17,7 +17,7 @@ pub(crate) use timers::Timers;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Instant(u64);
 
-/// The time of an input on two clocks: `now` is the caller's, and `active` leaves out the pauses of this process.
+/// The time of an input on two clocks: `now` is the node's time, and `active` leaves out the pauses of this process.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Moment {
     pub(crate) now: Instant,

@@ -21,6 +21,16 @@ pub struct Message {
     pub kind: MessageKind,
 }
 
+impl Message {
+    /// Converts the deadline of a query to another clock.
+    pub(crate) fn map_deadline(mut self, convert: impl FnOnce(Instant) -> Instant) -> Message {
+        if let MessageKind::Query { until, .. } = &mut self.kind {
+            *until = convert(*until);
+        }
+        self
+    }
+}
+
 /// How a message was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]

@@ -6,6 +6,7 @@ mod io;
 mod key;
 mod map;
 mod own_seeds;
+mod polling;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -29,6 +30,7 @@ use connection::{Connection, Context, Stage};
 use key::Encryption;
 use map::EndpointMap;
 use own_seeds::OwnSeeds;
+use polling::Polling;
 
 /// An endpoint reads one datagram in this time on average, so that a flood takes only part of the processor time.
 const DATAGRAM_INTERVAL: Duration = Duration::from_micros(100);
@@ -42,6 +44,20 @@ const DATAGRAM_BURST: Duration = Duration::from_millis(100);
 /// limits, keeps and reuses connections, and detects killed processes and its own lateness.
 ///
 /// Calls that name a connection which has been closed do nothing, so late results of I/O need no special care.
+///
+/// # Time
+///
+/// Pass the time of one monotonic clock to all calls. If it steps back, the endpoint stands still for 2 s, then counts on
+/// from the new time, and reports [`Warning::ClockSteppedBack`].
+///
+/// A loop that runs at a fixed rate, as in a game, serves the timers late. The node would take itself for CPU-starved, find
+/// dead members later, and report [`Warning::FixedRate`]. In such a loop, turn that detection off:
+///
+/// ```
+/// # fn start(endpoint: &mut tidings_core::Endpoint, now: tidings_core::Instant) {
+/// endpoint.node_mut().detect_lateness(now, false);
+/// # }
+/// ```
 pub struct Endpoint {
     node: Node,
     encryption: Encryption,
@@ -50,9 +66,10 @@ pub struct Endpoint {
     connections: BTreeMap<ConnectionId, Connection>,
     /// The connections that may be able to take a step.
     ready: BTreeSet<ConnectionId>,
-    /// The outputs about connections. All others wait in the node.
+    /// The outputs about connections, and the warnings. All others wait in the node.
     outputs: VecDeque<Output>,
     own_seeds: OwnSeeds,
+    polling: Polling,
     map: Option<Box<EndpointMap>>,
     datagrams_read: Bucket,
     datagrams_refused: u64,
@@ -91,6 +108,7 @@ impl Endpoint {
             ready: BTreeSet::new(),
             outputs: VecDeque::new(),
             own_seeds: OwnSeeds::default(),
+            polling: Polling::default(),
             map: None,
             datagrams_read: Bucket::default(),
             datagrams_refused: 0,
@@ -110,11 +128,16 @@ impl Endpoint {
     ///
     /// A call that comes late tells the node that it is CPU-starved; see [`Node::detect_lateness`].
     pub fn handle_timeout(&mut self, now: Instant) {
-        if self.node.poll_timeout().is_some_and(|due| due <= now) {
+        let time = self.node.caller_clock.observe_timer(now);
+        if self.node.next_deadline(self.node.now).is_some_and(|due| due <= time) {
             self.node.handle_timeout(now);
         }
+        if let Some(interval) = self.polling.note(time, self.node.stats().timers_late) {
+            self.warn(Warning::FixedRate(interval));
+        }
+
         for (id, connection) in &self.connections {
-            if connection.deadline().is_some_and(|due| due <= now) {
+            if connection.deadline().is_some_and(|due| due <= time) {
                 self.ready.insert(*id);
             }
         }
@@ -232,6 +255,10 @@ impl Endpoint {
 
     fn poll_node(&mut self, now: Instant) -> Option<Output> {
         self.settle(now);
+        if let Some(step) = self.node.caller_clock.take_step() {
+            self.warn(Warning::ClockSteppedBack(step));
+        }
+
         if let Some(Datagram { to, payload }) = self.node.poll_datagram() {
             return Some(Output::Datagram { to, bytes: self.encryption.seal(self.node.config(), payload) });
         }
@@ -240,7 +267,7 @@ impl Endpoint {
         }
         if let Some(event) = self.node.poll_event() {
             if let Some(map) = &mut self.map {
-                map.handle_event(&self.node, now, &event);
+                map.handle_event(&mut self.node, now, &event);
             }
             return Some(Output::Event(event));
         }
@@ -258,7 +285,8 @@ impl Endpoint {
     pub fn poll_timeout(&self) -> Instant {
         let lingering = self.connections.values().filter_map(Connection::deadline);
         let of_map = self.map.as_ref().map(|map| map.poll_timeout());
-        lingering.chain(self.node.poll_timeout()).chain(of_map).min().unwrap_or(Instant::FAR_FUTURE)
+        let deadline = lingering.chain(self.node.next_deadline(self.node.now)).chain(of_map).min();
+        self.node.caller_clock.timer_for(deadline.unwrap_or(Instant::FAR_FUTURE))
     }
 
     // ---- the node ----
@@ -292,11 +320,18 @@ impl Endpoint {
 
     /// Counts a datagram against the rate limit, and returns whether it may be read.
     fn admit_datagram(&mut self, now: Instant) -> bool {
+        self.node.caller_clock.observe(now);
+        let now = self.node.caller_clock.latest();
         let is_admitted = self.datagrams_read.opens_at(DATAGRAM_BURST) <= now;
         if is_admitted {
             self.datagrams_read.add(now, DATAGRAM_INTERVAL, DATAGRAM_BURST + DATAGRAM_INTERVAL);
         }
         is_admitted
+    }
+
+    /// Queues a warning that concerns no peer.
+    fn warn(&mut self, reason: Warning) {
+        self.outputs.push_back(Output::Warning { peer: self.node.id().gossip_advertise_addr().clone(), reason });
     }
 
     fn handshake(&self) -> Handshake {

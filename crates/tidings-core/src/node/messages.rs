@@ -75,13 +75,15 @@ impl Node {
     /// Returns an error if the message is not a query, if its deadline has passed, or for the same reasons as
     /// [`send`](Node::send).
     pub fn answer(&mut self, now: Instant, query: &Message, body: &[u8]) -> Result<(), MessageError> {
-        self.with_messages(now, |messenger| messenger.answer_query(query, body))
+        let query = query.clone().map_deadline(|until| self.caller_clock.node_time(until));
+        self.with_messages(now, |messenger| messenger.answer_query(&query, body))
     }
 
     /// Takes the next message out of the inbox. [`max_queued_message_bytes`](crate::Limits::max_queued_message_bytes)
     /// limits the size of the inbox. While it is full, senders get an error.
     pub fn receive(&mut self, now: Instant) -> Option<Message> {
-        self.input(now, |node, _| node.knowledge.messages.receive())
+        let message = self.input(now, |node, _| node.knowledge.messages.receive())?;
+        Some(message.map_deadline(|until| self.caller_clock.caller_time(until)))
     }
 
     /// The number of messages that wait for [`receive`](Node::receive).

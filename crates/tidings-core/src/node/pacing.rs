@@ -48,7 +48,7 @@ impl Node {
     /// also tells its peers, which spare it and wait longer for it.
     #[must_use]
     pub fn busy_since(&self, now: Instant) -> Option<Instant> {
-        self.knowledge.pacer.busy_since(now.max(self.now))
+        self.knowledge.pacer.busy_since(self.time_of_read(now)).map(|since| self.caller_clock.caller_time(since))
     }
 
     /// Handles an input that comes `late` after the node's timer was due: peers get that much longer to answer, and

@@ -30,7 +30,7 @@ impl Node {
 
         Snapshot {
             sequence: self.knowledge.events.last_sequence(),
-            at: now,
+            at: view.now,
             cluster_id: self.knowledge.config.cluster_id.as_str().into(),
             self_id: self.id().clone(),
             members,
@@ -62,7 +62,7 @@ impl Node {
     /// values do not arrive, for example because of the path's MTU.
     #[must_use]
     pub fn missing_key_values(&self, now: Instant) -> Option<(NodeId, Duration)> {
-        let at = Moment { now: now.max(self.now), active: self.clock.at(self.now) };
+        let at = Moment { now: self.time_of_read(now), active: self.clock.at(self.now) };
         let (id, missing_for) =
             self.tidings.as_ref().and_then(|tidings| tidings.replication.missing(&tidings.membership, at))?;
         Some((id.clone(), missing_for))
@@ -132,7 +132,7 @@ impl Node {
     /// nodes.
     #[must_use]
     pub fn phi(&self, now: Instant, id: &NodeId) -> Option<f64> {
-        let active = self.clock.at(now.max(self.now));
+        let active = self.clock.at(self.time_of_read(now));
         self.knowledge.members.get(id)?.phi(active, &self.knowledge.detector())
     }
 
@@ -164,14 +164,14 @@ impl Node {
     /// [`EventKind::NodeConflict`](crate::EventKind::NodeConflict) reports when a conflict starts.
     #[must_use]
     pub fn conflicts(&self, now: Instant) -> Vec<Conflict> {
-        self.knowledge.members.conflicts(self.id(), self.clock.at(now.max(self.now))).collect()
+        self.knowledge.members.conflicts(self.id(), self.clock.at(self.time_of_read(now))).collect()
     }
 
     /// How long this node's oldest unconfirmed write has been waiting for another node to confirm it. `None` if there
     /// is none.
     #[must_use]
     pub fn unconfirmed_for(&self, now: Instant) -> Option<Duration> {
-        self.knowledge.confirmation.waits_for(now.max(self.now))
+        self.knowledge.confirmation.waits_for(self.time_of_read(now))
     }
 
     /// The peer of an open exchange, once a packet from it has been accepted. Call this before
@@ -182,6 +182,8 @@ impl Node {
     }
 
     fn as_member(&self, now: Instant) -> Member {
+        let busy_since = self.knowledge.pacer.busy_since(self.time_of_read(now));
+        let now = self.caller_clock.node_time(now);
         let state = self.knowledge.own.state();
         let left_at = state.get_versioned(LEFT_KEY).map(|value| value.changed_at);
         Member {
@@ -195,13 +197,14 @@ impl Node {
             run: Some(self.knowledge.run),
             heartbeat: self.knowledge.own.heartbeat,
             settings: Some(self.knowledge.settings()),
-            busy_for: self.busy_since(now).map(|since| now.saturating_duration_since(since)),
+            busy_for: busy_since.map(|since| now.saturating_duration_since(since)),
             state: state.clone(),
         }
     }
 
     fn view(&self, now: Instant) -> View<'_> {
-        View { node: self, now, active: self.clock.at(now.max(self.now)), detector: self.knowledge.detector() }
+        let active = self.clock.at(self.time_of_read(now));
+        View { node: self, now: self.caller_clock.node_time(now), active, detector: self.knowledge.detector() }
     }
 }
 

@@ -138,7 +138,7 @@ impl Node {
     /// id.
     #[must_use]
     pub fn kept_out(&self, now: Instant) -> Vec<KeptOut> {
-        self.knowledge.members.kept_out(now.max(self.now)).collect()
+        self.knowledge.members.kept_out(self.time_of_read(now)).collect()
     }
 
     /// The number of versions that live members have reportedly written and this node does not hold yet. Takes time in

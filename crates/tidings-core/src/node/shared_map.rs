@@ -216,7 +216,7 @@ impl MapParticipant {
     }
 
     fn update_member(&mut self, node: &Node, now: Instant, name: &str) {
-        let member = node.member(now, name).filter(Member::is_live);
+        let member = node.member(node.caller_clock.caller_time(now), name).filter(Member::is_live);
         let is_open = member.as_ref().and_then(|member| parse_marker(member.get(MARKER_KEY)?));
 
         if name == node.id().name() {

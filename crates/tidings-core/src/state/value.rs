@@ -38,7 +38,8 @@ pub struct VersionedValue {
     pub version: u64,
     /// Whether the key is set, deleted, or set until the grace period ends.
     pub status: ValueStatus,
-    /// When this node learned of the change. The grace period starts here.
+    /// When this node learned of the change, on the clock of [`Snapshot::at`](crate::Snapshot::at). The grace period
+    /// starts here.
     pub changed_at: Instant,
 }
 

@@ -37,7 +37,7 @@ pub struct Snapshot {
     /// The sequence number of the last event included in this snapshot. The next event continues from here without a
     /// gap.
     pub sequence: u64,
-    /// The time of the snapshot on this node's clock.
+    /// The time of the snapshot on this node's clock, which is the caller's unless that has stepped back.
     pub at: Instant,
     /// The cluster's id.
     pub cluster_id: Arc<str>,

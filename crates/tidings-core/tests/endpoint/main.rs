@@ -1,6 +1,7 @@
 //! Tests of `Endpoint`, `Link` and `Keys`, through their public calls.
 #![cfg(test)]
 
+mod clocks;
 mod cluster;
 mod guards;
 mod keys;

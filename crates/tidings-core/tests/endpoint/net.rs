@@ -51,6 +51,8 @@ pub(crate) struct Member {
     pub(crate) connections: BTreeMap<ConnectionId, Socket>,
     used_ids: BTreeSet<ConnectionId>,
     channels: Channels,
+    /// How far the member's clock is behind the network's.
+    pub(crate) lag: Duration,
     is_killed: bool,
 }
 
@@ -109,6 +111,7 @@ impl Net {
             connections: BTreeMap::new(),
             used_ids: BTreeSet::new(),
             channels,
+            lag: Duration::ZERO,
             is_killed: false,
         });
     }
@@ -129,6 +132,11 @@ impl Net {
         self.members.iter().map(|member| member.endpoint.node().live_nodes().len()).collect()
     }
 
+    /// The time on a member's clock.
+    pub(crate) fn clock(&self, index: usize) -> Instant {
+        self.now - self.members[index].lag
+    }
+
     pub(crate) fn kill(&mut self, index: usize) {
         self.members[index].is_killed = true;
         for socket in std::mem::take(&mut self.members[index].connections).into_values() {
@@ -138,7 +146,8 @@ impl Net {
 
     /// Connects to a member from outside.
     pub(crate) fn accept(&mut self, index: usize) -> Option<ConnectionId> {
-        let id = self.members[index].endpoint.accept(self.now, address(99))?;
+        let now = self.clock(index);
+        let id = self.members[index].endpoint.accept(now, address(99))?;
         self.members[index].open(id, None);
         Some(id)
     }
@@ -160,22 +169,24 @@ impl Net {
     /// Advances to the next timer, or to `latest`.
     pub(crate) fn tick(&mut self, latest: Instant) {
         let running = self.members.iter().filter(|member| !member.is_killed);
-        self.now = running.map(|member| member.endpoint.poll_timeout()).fold(latest, Instant::min).max(self.now);
+        self.now =
+            running.map(|member| member.endpoint.poll_timeout() + member.lag).fold(latest, Instant::min).max(self.now);
         for member in self.members.iter_mut().filter(|member| !member.is_killed) {
-            member.endpoint.handle_timeout(self.now);
+            member.endpoint.handle_timeout(self.now - member.lag);
         }
         self.collect();
     }
 
     pub(crate) fn deliver(&mut self, index: usize, input: Input) {
+        let now = self.clock(index);
         let member = &mut self.members[index];
         match input {
             _ if member.is_killed => {}
-            Input::Datagram(from, bytes) => member.endpoint.handle_datagram(self.now, from, &mut bytes.to_vec()),
+            Input::Datagram(from, bytes) => member.endpoint.handle_datagram(now, from, &mut bytes.to_vec()),
             Input::Dialled(id, to) => self.connect(index, id, to),
             Input::Read(id, mut bytes) => loop {
                 self.cuts.rotate_left(1);
-                member.endpoint.handle_read(self.now, id, &bytes.split_to(self.cuts[0].min(bytes.len())));
+                member.endpoint.handle_read(now, id, &bytes.split_to(self.cuts[0].min(bytes.len())));
                 if bytes.is_empty() {
                     break;
                 }
@@ -184,18 +195,20 @@ impl Net {
                 if let Some(socket) = member.connections.get_mut(&id) {
                     socket.is_writing = false;
                 }
-                member.endpoint.handle_written(self.now, id);
+                member.endpoint.handle_written(now, id);
             }
         }
         self.collect();
     }
 
     fn connect(&mut self, from: usize, dialled: ConnectionId, to: Option<usize>) {
+        let now = self.clock(from);
         let Some(to) = to.filter(|to| !self.members[*to].is_killed) else {
-            return self.members[from].endpoint.handle_failed(self.now, dialled, Outcome::Refused);
+            return self.members[from].endpoint.handle_failed(now, dialled, Outcome::Refused);
         };
-        self.members[from].endpoint.handle_connected(self.now, dialled);
-        let Some(accepted) = self.members[to].endpoint.accept(self.now, address(from)) else {
+        self.members[from].endpoint.handle_connected(now, dialled);
+        let now = self.clock(to);
+        let Some(accepted) = self.members[to].endpoint.accept(now, address(from)) else {
             return self.send(Some((from, dialled)), Bytes::new());
         };
         self.members[to].open(accepted, Some((from, dialled)));
@@ -205,7 +218,8 @@ impl Net {
         for (this, id, other) in [(from, dialled, to), (to, accepted, from)] {
             if self.members[this].channels == Channels::SecuredStreams {
                 let identity = self.members[other].identity.clone();
-                self.members[this].endpoint.handle_secured(self.now, id, identity);
+                let now = self.clock(this);
+                self.members[this].endpoint.handle_secured(now, id, identity);
             }
         }
     }
@@ -213,7 +227,10 @@ impl Net {
     /// Turns all outputs into pending inputs.
     pub(crate) fn collect(&mut self) {
         for index in 0..self.members.len() {
-            while let Some(output) = self.members[index].endpoint.poll_output(self.now) {
+            let now = self.clock(index);
+            while !self.members[index].is_killed
+                && let Some(output) = self.members[index].endpoint.poll_output(now)
+            {
                 self.carry_out(index, output);
             }
         }

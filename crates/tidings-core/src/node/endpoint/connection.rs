@@ -23,6 +23,7 @@ const MAX_UNREAD_PACKETS: usize = 3;
 
 /// What a connection acts on.
 pub(super) struct Context<'a> {
+    /// The time on the caller's clock.
     pub(super) now: Instant,
     pub(super) node: &'a mut Node,
     pub(super) outputs: &'a mut VecDeque<Output>,
@@ -40,6 +41,7 @@ pub(super) enum Stage {
     Finishing(Outcome),
     /// The peer has yet to close its side. `unreported` is the outcome that the node gets then.
     Lingering {
+        /// In the node's time.
         until: Instant,
         unreported: Option<Outcome>,
     },
@@ -161,7 +163,9 @@ impl Connection {
                 Err(error) => self.fail(cx, error),
             },
             Stage::Finishing(outcome) => self.finish(cx, outcome),
-            Stage::Lingering { until, .. } if self.is_at_end || cx.now >= until => self.close(cx, Outcome::Done),
+            Stage::Lingering { until, .. } if self.is_at_end || cx.node.caller_clock.node_time(cx.now) >= until => {
+                self.close(cx, Outcome::Done)
+            }
             _ => return false,
         }
         true
@@ -243,7 +247,7 @@ impl Connection {
             // The connection counts against the node's limits until it is closed.
             Via::Accepted(_) => Some(outcome),
         };
-        self.stage = Stage::Lingering { until: cx.now + LINGER, unreported };
+        self.stage = Stage::Lingering { until: cx.node.caller_clock.observe(cx.now) + LINGER, unreported };
         cx.outputs.push_back(Output::Finish { connection: self.id() });
     }
 

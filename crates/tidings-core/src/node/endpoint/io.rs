@@ -3,6 +3,7 @@
 use alloc::string::String;
 use core::fmt;
 use core::ops::RangeInclusive;
+use core::time::Duration;
 
 use bytes::Bytes;
 
@@ -134,10 +135,10 @@ pub enum Output {
     Event(Event),
     /// A message was delivered or lost, or a query has an answer or has ended.
     Response(Response),
-    /// A connection has ended for a reason that an operator should see, such as a refused key. There is at most one
+    /// Something has happened that an operator should see, such as a refused key or a wrong clock. There is at most one
     /// warning per connection, but anybody can connect, so limit the rate at which you log them.
     Warning {
-        /// The address that was dialled, or from which the peer connected.
+        /// The address that was dialled, or from which the peer connected. In a warning about time, this node's own.
         peer: Address,
         /// What went wrong.
         reason: Warning,
@@ -167,6 +168,12 @@ pub enum Warning {
     /// times in a row, the node begins a cluster. For a host name that takes about 7 s; for an IP address, which may be
     /// a load balancer's, about 100 s. If you know it sooner, call [`Node::set_first`](crate::Node::set_first).
     OwnSeed,
+    /// The time that you pass has stepped back by about this much, or one call passed a time this far ahead. The node
+    /// counts on from the new time.
+    ClockSteppedBack(Duration),
+    /// Timers keep running late, and [`handle_timeout`](crate::Endpoint::handle_timeout) is called at about this interval.
+    /// See [Time](crate::Endpoint#time). It is reported once.
+    FixedRate(Duration),
 }
 
 impl fmt::Display for Warning {
@@ -179,6 +186,14 @@ impl fmt::Display for Warning {
                 "the seed leads back to this node; dial its other addresses, or call set_first if it has none",
             ),
             Warning::Misuse(problem) => f.write_str(problem),
+            Warning::ClockSteppedBack(step) => {
+                write!(f, "the time has stepped back by {step:.0?}; pass the time of one monotonic clock to all calls")
+            }
+            Warning::FixedRate(interval) => write!(
+                f,
+                "handle_timeout is called every {interval:.0?} and timers run late, so dead members are found slowly; \
+                 call it at the time of poll_timeout, or call node_mut().detect_lateness(now, false)"
+            ),
         }
     }
 }

@@ -1,4 +1,6 @@
 //! An endpoint's part in the shared map.
+//!
+//! The functions here take the caller's time, and give the participant the node's.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -49,7 +51,7 @@ impl Endpoint {
 
         let mut participant = MapParticipant::new(&self.node);
         participant.replica.restore(saved);
-        participant.catch_up(&self.node, now);
+        participant.catch_up(&self.node, self.node.now);
         self.map = Some(Box::new(EndpointMap {
             participant,
             sending: BTreeSet::new(),
@@ -119,7 +121,8 @@ impl Endpoint {
         entry: &SharedEntry,
         count: usize,
     ) -> Result<CopiesId, MapError> {
-        self.map.as_mut().ok_or(MapError::Disabled)?.participant.ask_for_copies(now, entry, count)
+        let map = self.map.as_mut().ok_or(MapError::Disabled)?;
+        map.participant.ask_for_copies(self.node.caller_clock.observe(now), entry, count)
     }
 
     /// Ends a request for copies without an output. The write stands. Does nothing if the request has ended.
@@ -138,6 +141,7 @@ impl Endpoint {
         stamp: Option<u64>,
     ) -> Result<SharedEntry, MapError> {
         let map = self.map.as_mut().ok_or(MapError::Disabled)?;
+        let now = self.node.caller_clock.observe(now);
         let mut host = EndpointHost { node: &mut self.node, sending: &mut map.sending };
         map.participant.write(&mut host, now, unix_time, key, value, stamp)
     }
@@ -171,7 +175,8 @@ pub(super) struct EndpointMap {
 }
 
 impl EndpointMap {
-    pub(super) fn handle_event(&mut self, node: &Node, now: Instant, event: &Event) {
+    pub(super) fn handle_event(&mut self, node: &mut Node, now: Instant, event: &Event) {
+        let now = node.caller_clock.observe(now);
         if mem::replace(&mut self.last_event, event.sequence) + 1 != event.sequence {
             self.participant.catch_up(node, now);
         }
@@ -180,7 +185,7 @@ impl EndpointMap {
 
     pub(super) fn read_messages(&mut self, node: &mut Node, now: Instant) {
         for message in take_messages(node, now) {
-            self.participant.replica.handle_message(now, &message.from, &message.body);
+            self.participant.replica.handle_message(node.now, &message.from, &message.body);
         }
     }
 
@@ -191,6 +196,7 @@ impl EndpointMap {
 
     /// Does what is due, once the node's events are drained. Returns whether the node may have new outputs.
     pub(super) fn advance(&mut self, node: &mut Node, now: Instant) -> bool {
+        let now = node.caller_clock.observe(now);
         self.participant.handle_timeout(now, MapParticipant::can_open(node));
         let needs_flush = self.participant.needs_flush();
         self.participant.flush(&mut EndpointHost { node, sending: &mut self.sending }, now);
@@ -215,11 +221,13 @@ impl EndpointMap {
         Some(Output::SharedCopied(request))
     }
 
+    /// Returns the next deadline in the node's time.
     pub(super) fn poll_timeout(&self) -> Instant {
         self.participant.replica.poll_timeout()
     }
 }
 
+/// Gives the node the caller's time again, in place of the participant's.
 struct EndpointHost<'a> {
     node: &'a mut Node,
     sending: &'a mut BTreeSet<MessageId>,
@@ -230,20 +238,20 @@ impl MapHost for EndpointHost<'_> {
         self.node
     }
 
-    fn set(&mut self, now: Instant, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, SetError> {
+    fn set(&mut self, _: Instant, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, SetError> {
         self.node.knowledge.own.reserves_map_keys = false;
-        let version = self.node.set(now, key, value, lifetime);
+        let version = self.node.set(self.node.caller_clock.reading(), key, value, lifetime);
         self.node.knowledge.own.reserves_map_keys = true;
         version
     }
 
-    fn send(&mut self, now: Instant, to: &NodeId, body: &[u8]) -> Result<MessageId, MessageError> {
-        let message = self.node.send(now, to, body)?;
+    fn send(&mut self, _: Instant, to: &NodeId, body: &[u8]) -> Result<MessageId, MessageError> {
+        let message = self.node.send(self.node.caller_clock.reading(), to, body)?;
         self.sending.insert(message);
         Ok(message)
     }
 
-    fn receive(&mut self, now: Instant) -> Option<Message> {
-        self.node.receive(now)
+    fn receive(&mut self, _: Instant) -> Option<Message> {
+        self.node.receive(self.node.caller_clock.reading())
     }
 }

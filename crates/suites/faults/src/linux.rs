@@ -17,6 +17,7 @@ mod requirements;
 mod scenario;
 mod soak;
 mod tool;
+mod trunk;
 mod view;
 
 pub(crate) use command_line::obey;

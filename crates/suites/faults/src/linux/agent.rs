@@ -47,6 +47,12 @@ pub(crate) fn view(host: &Host) -> Result<View> {
         .with_context(|| format!("{} returned a state that cannot be parsed: {answer}", host.name()))
 }
 
+/// Returns how many members the host's agent lists as dead. This costs the agent far less than a [`view`].
+pub(crate) fn dead_count(host: &Host) -> Result<usize> {
+    let answer = with_api(host, |api| api.get("/v1/members?state=dead"))?;
+    Ok(answer["members"].as_array().with_context(|| format!("{} lists no members: {answer}", host.name()))?.len())
+}
+
 /// Reads one metric of the host's agent. `sample` is the metric's name, with its labels if it has any.
 pub(crate) fn metric(host: &Host, sample: &str) -> Result<f64> {
     with_api(host, |api| api.metric(sample))

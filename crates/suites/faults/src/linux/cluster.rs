@@ -399,6 +399,16 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
+    /// Returns whether each agent in `at` lists `count` dead members. It asks in turn, so that asking starves no agent.
+    pub(crate) fn all_list_dead(&self, at: &[&str], count: usize) -> Result<bool> {
+        for name in at {
+            if agent::dead_count(self.host(name)?)? != count {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     /// Fetches the view of every running agent.
     pub(crate) fn views(&self) -> Result<Vec<View>> {
         self.views_at(&self.others(&[]))

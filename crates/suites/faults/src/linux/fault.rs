@@ -20,6 +20,8 @@ pub(crate) enum Rule<'a> {
     OneWayIp { from: &'a str, to: &'a str },
     /// Every frame that the host sends.
     Mute(&'a str),
+    /// All IP packets to the host, as with a firewall that drops all input.
+    Deaf(&'a str),
     /// All IP packets from and to the host. Its hardware address still resolves, so senders get no error.
     Blackhole(&'a str),
     /// Packets from and to `host` that are longer than `bytes`, as on a path with a small MTU that sends no ICMP
@@ -60,7 +62,7 @@ pub(crate) fn remove(switch: &Namespace) -> Result<Drops> {
     drops(&listed).with_context(|| format!("the counters are missing from nft's output: {listed}"))
 }
 
-fn nft() -> PathBuf {
+pub(crate) fn nft() -> PathBuf {
     requirements::find("nft").unwrap_or_else(|| "nft".into())
 }
 
@@ -87,6 +89,7 @@ impl Rule<'_> {
                 vec![format!("ether type {{ ip, ip6 }} iifname {} oifname {}", set(&[from]), set(&[to]))]
             }
             Rule::Mute(host) => vec![format!("iifname {}", set(&[host]))],
+            Rule::Deaf(host) => vec![format!("ether type {{ ip, ip6 }} oifname {}", set(&[host]))],
             Rule::Blackhole(host) => {
                 ["iifname", "oifname"].map(|side| format!("ether type {{ ip, ip6 }} {side} {}", set(&[host]))).to_vec()
             }

@@ -109,6 +109,11 @@ impl Network {
         self.hosts.iter().try_for_each(install)
     }
 
+    /// Returns the namespace of the bridge `lan`, whose ports are named after the hosts.
+    pub(crate) const fn switch(&self) -> &Namespace {
+        &self.switch
+    }
+
     /// All hosts, in the order of their numbers.
     pub(crate) fn hosts(&self) -> &[Host] {
         &self.hosts

@@ -5,6 +5,7 @@ mod arrival;
 mod certificates;
 mod checks;
 mod cuts;
+mod deaf;
 mod diagnosis;
 mod forming;
 mod leaving;
@@ -18,7 +19,9 @@ mod shared_keys;
 mod simulated;
 mod slow;
 mod small_mtu;
+mod stalls;
 mod syncing;
+mod thin_link;
 
 use std::time::Duration;
 
@@ -286,6 +289,36 @@ pub(crate) const ALL: &[Scenario] = &[
         play: slow::stopped,
     },
     Scenario {
+        name: "stalls",
+        about: "a host vanishes while both survivors stall for 2 s in every 6: it is dead within 40 s",
+        setup: || timed(3),
+        play: stalls::short,
+    },
+    Scenario {
+        name: "long-stalls",
+        about: "the same with stalls of up to 10 s, and survivors that run a third of the time: within 60 s",
+        setup: || timed(3),
+        play: stalls::long,
+    },
+    Scenario {
+        name: "deaf",
+        about: "one of 20 hosts hears nothing: it dies once, within 8 s, and is back 3 s after it hears again",
+        setup: || timed(20),
+        play: deaf::dies_once,
+    },
+    Scenario {
+        name: "thin-link",
+        about: "two sites of 15 share 64 kbit/s: after a cut of 5 s, lists are right within 30 s, and traffic is calm within 50 s",
+        setup: || timed(30),
+        play: thin_link::short_cut::<200>,
+    },
+    Scenario {
+        name: "thin-link-long-queue",
+        about: "the same on a link that queues packets for 2 s",
+        setup: || timed(30),
+        play: thin_link::short_cut::<2_000>,
+    },
+    Scenario {
         name: "starved",
         about: "an agent has 5 % of a core for 60 s while its API is read all the time: the others do not suffer",
         setup: slow::usual_interval,
@@ -367,6 +400,11 @@ pub(crate) const ALL: &[Scenario] = &[
 
 fn with_key() -> Setup {
     Setup { encryption: Encryption::Key, ..Setup::default() }
+}
+
+/// Returns a setup with a key and the default settings, for scenarios that bound a time.
+fn timed(hosts: u8) -> Setup {
+    Setup { hosts, encryption: Encryption::Key, has_priority: true, ..slow::usual_interval() }
 }
 
 impl Scenario {

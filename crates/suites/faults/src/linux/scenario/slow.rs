@@ -153,20 +153,20 @@ impl Drop for RaiseOnDrop<'_> {
 }
 
 /// An agent paused with SIGSTOP. Dropping the guard resumes the agent, so that it answers after a failure too.
-struct Stop<'a> {
+pub(super) struct Stop<'a> {
     cluster: &'a Cluster<'a>,
     name: &'a str,
     begin: Instant,
 }
 
 impl<'a> Stop<'a> {
-    fn of(cluster: &'a Cluster<'a>, name: &'a str) -> Result<Stop<'a>> {
+    pub(super) fn of(cluster: &'a Cluster<'a>, name: &'a str) -> Result<Stop<'a>> {
         cluster.signal(name, Signal::STOP)?;
         Ok(Stop { cluster, name, begin: Instant::now() })
     }
 
     /// Resumes the agent and returns how long it was paused. Fails if the kernel does not report it as stopped.
-    fn end(self) -> Result<Duration> {
+    pub(super) fn end(self) -> Result<Duration> {
         ensure!(self.cluster.is_stopped(self.name)?, "{} was not stopped", self.name);
         self.cluster.signal(self.name, Signal::CONT)?;
         Ok(self.begin.elapsed())

@@ -1,0 +1,78 @@
+//! A short cut of a link that has little room beyond the cluster's quiet traffic.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use tidings_harness::interrupt;
+
+use crate::linux::cluster::Cluster;
+use crate::linux::fault::Rule;
+use crate::linux::trunk;
+
+const KBITS: u32 = 64;
+/// How long the traffic of forming takes to end, and how long the quiet traffic is then measured.
+const SETTLING: Duration = Duration::from_secs(20);
+const CUT: Duration = Duration::from_secs(5);
+/// How long the cluster is watched after the cut. A relapse within this time counts.
+const WATCHED: Duration = Duration::from_secs(90);
+/// The time over which traffic is averaged.
+const WINDOW: Duration = Duration::from_secs(5);
+
+const RIGHT_WITHIN: Duration = Duration::from_secs(30);
+const CALM_WITHIN: Duration = Duration::from_secs(50);
+
+pub(super) fn short_cut<const QUEUE_MS: u32>(cluster: &mut Cluster<'_>) -> Result<()> {
+    cluster.everyone_is_live()?;
+    cluster.live_together_for(SETTLING)?;
+    trunk::install(cluster.network(), KBITS, QUEUE_MS)?;
+    let quiet = offered_kbits(cluster, || interrupt::sleep(SETTLING))?;
+    cluster.tell(format_args!("the quiet cluster uses {quiet:.1} of {KBITS} kbit/s in each direction"));
+    ensure!(quiet > 0.0 && quiet < f64::from(KBITS) / 2.0, "expected some traffic, and less than half of the link");
+    cluster.nobody_was_declared_dead()?;
+
+    cluster.break_network("the link is cut", &trunk::ENDS.map(Rule::Mute))?;
+    interrupt::sleep(CUT)?;
+    cluster.heal()?;
+
+    let healed = Instant::now();
+    let mut wrong_until = Duration::ZERO;
+    let mut loud_until = Duration::ZERO;
+    while healed.elapsed() < WATCHED {
+        let offered = offered_kbits(cluster, || {
+            let began = Instant::now();
+            while began.elapsed() < WINDOW {
+                let are_right = cluster.all_list_dead(&cluster.others(&[]), 0)?;
+                interrupt::sleep(Duration::from_secs(1))?;
+                if !are_right {
+                    wrong_until = healed.elapsed();
+                }
+            }
+            Ok(())
+        })?;
+        if offered >= 2.0 * quiet {
+            loud_until = healed.elapsed();
+        }
+        cluster.tell(format_args!("after {:.0?}: {offered:.0} kbit/s offered", healed.elapsed()));
+    }
+
+    let mut deaths = 0;
+    for name in cluster.others(&[]) {
+        deaths += cluster.deaths_told_by(name)?.len();
+    }
+    cluster.tell(format_args!(
+        "lists were wrong until {wrong_until:.0?}, and traffic was over twice the quiet level until {loud_until:.0?}; \
+         {deaths} deaths were logged"
+    ));
+    ensure!(wrong_until <= RIGHT_WITHIN, "lists were wrong until {wrong_until:.1?}, allowed: {RIGHT_WITHIN:?}");
+    ensure!(loud_until <= CALM_WITHIN, "traffic was high until {loud_until:.1?}, allowed: {CALM_WITHIN:?}");
+    cluster.everyone_is_live()
+}
+
+/// Returns the kbit/s that are offered to the link during `wait`, as the mean of both directions.
+fn offered_kbits(cluster: &Cluster<'_>, wait: impl FnOnce() -> Result<()>) -> Result<f64> {
+    let before = trunk::offered_bytes(cluster.network())?;
+    let began = Instant::now();
+    wait()?;
+    let bytes = (trunk::offered_bytes(cluster.network())? - before) / 2;
+    Ok(bytes as f64 * 8.0 / 1e3 / began.elapsed().as_secs_f64())
+}

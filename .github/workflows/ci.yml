@@ -58,9 +58,6 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 60
     steps:
-      # Tests compare files byte for byte, and the crates link to the licences.
-      - run: git config --global core.autocrlf false
-      - run: git config --global core.symlinks true
       - uses: actions/checkout@v5
       - run: rustup toolchain install ${{ env.RUSTUP_TOOLCHAIN }} --profile minimal --no-self-update
       - uses: Swatinem/rust-cache@v2

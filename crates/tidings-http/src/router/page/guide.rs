@@ -9,7 +9,11 @@ use crate::router::Problem;
 
 static GUIDE: LazyLock<String> = LazyLock::new(|| {
     let document = include_str!("guide.html").replace("{{style}}", include_str!("style.css"));
-    let pages = [include_str!("../../../troubleshooting.md"), include_str!("../../../operations.md")].join("\n");
+    let pages = [
+        include_str!(concat!("../../../", env!("TROUBLESHOOTING_PAGE"))),
+        include_str!(concat!("../../../", env!("OPERATIONS_PAGE"))),
+    ]
+    .join("\n");
     let pages = pages.replace("](troubleshooting.md#", "](#").replace("](operations.md#", "](#");
     document.replace("{{text}}", &rendered(&pages))
 });

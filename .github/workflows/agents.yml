@@ -22,7 +22,7 @@ jobs:
       - uses: actions/checkout@v5
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
       - run: .ci/run notices
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: notices
           path: target/notices/agent
@@ -59,7 +59,7 @@ jobs:
       - run: cargo build --locked --profile dist -p tidings --target "$TARGET"
       - name: Three nodes meet
         run: '"$PROGRAM" demo --plain --for 12s'
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: notices
           path: tidings-${{ matrix.target }}
@@ -68,7 +68,7 @@ jobs:
           cp "$PROGRAM" LICENSE-APACHE LICENSE-MIT "tidings-$TARGET"
           [[ $TARGET != *-musl ]] || cp /usr/share/doc/musl/copyright "tidings-$TARGET/LICENSE-MUSL.txt"
           tar -czf "tidings-$TARGET.tar.gz" "tidings-$TARGET"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: agent-${{ matrix.target }}
           path: tidings-*.tar.gz
@@ -82,7 +82,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           pattern: agent-*
           merge-multiple: true

@@ -192,6 +192,9 @@ impl<R: Runtime> Cluster<R> {
     /// were forgotten do not count, nor does this node. It is 1 if no other member was known. Below 0.5, this node is
     /// cut off from most of its cluster, or most of the cluster is down;
     /// [`EventKind::Isolated`](tidings_core::EventKind::Isolated) reports this.
+    ///
+    /// A dead member counts only for a minute (60 rounds, if that is longer), and for as long as the value is below 0.5.
+    /// **Do not use this as a quorum:** after a partition, both sides can return to 1.
     #[must_use]
     pub fn reachable_ratio(&self) -> f64 {
         self.shared().read(|node, _| node.reachable_ratio())

@@ -3,6 +3,9 @@
 //! A [`Cluster`] is a handle to one member. Members gossip over UDP and TCP, detect which of them are live, and replicate
 //! each member's key-values to all others. A member can also join a cluster of Python aiocluster nodes.
 //!
+//! **Start here:** the overviews of [`Builder`](tidings_driver::Builder#start-here) and
+//! [`Cluster`](tidings_driver::Cluster#start-here) list the methods that most programs need, and the others by task.
+//!
 //! ```
 //! use std::time::Duration;
 //!

@@ -15,6 +15,7 @@ use tracing::{info, warn};
 
 use self::hosts::Hosts;
 use self::origin::Origin;
+use super::SeedState;
 use crate::cluster::join::dial_all;
 use crate::cluster::live;
 use crate::node::Shared;
@@ -228,13 +229,14 @@ impl Remembered {
             shared.expect_members(false);
         }
 
+        let seeds = self.proven_seeds(shared, !is_last && !is_alone);
         let mut new = self.stored.clone();
         let has_left = shared.leaving.is_raised();
         if !is_alone {
             new.addresses = worth_remembering(&snapshot, &self.missing);
             new.dead = self.believed_dead(&snapshot, &new.addresses);
             new.hosts = Hosts::cached(&shared.names, &new.addresses);
-            new.origin = Some(Origin { seeds: self.seeds.clone(), has_left });
+            new.origin = Some(Origin { seeds, has_left });
         } else if let Some(origin) = &mut new.origin {
             // The addresses stay, because they are needed to find the cluster again.
             origin.has_left |= has_left;
@@ -245,6 +247,23 @@ impl Remembered {
             self.checks_since_write = 0;
             self.stored.replace::<R>(new).await;
         }
+    }
+
+    /// Returns the seeds of the start, and those of the later ones that have answered. A node that has peers seldom needs
+    /// a seed, so this dials each new one once if `may_dial`.
+    fn proven_seeds(&self, shared: &Shared, may_dial: bool) -> Vec<String> {
+        let mut proven = self.seeds.clone();
+        for seed in shared.read(|node, _| shared.seeds_of(node)) {
+            let address = seed.address.to_string();
+            match seed.state {
+                _ if proven.contains(&address) => {}
+                _ if seed.answered.is_some() => proven.push(address),
+                // If this node cannot dial now, the next check does.
+                SeedState::Untried if may_dial => _ = shared.dial(&seed.address),
+                _ => {}
+            }
+        }
+        proven
     }
 
     /// Returns those of `addresses` at which no member is live, held, or still expected from the previous run.

@@ -133,15 +133,21 @@ impl Replica {
         }
     }
 
-    /// Withholds saved entries until the map is open. Merges them then, if the map is empty or has one of them. Otherwise
-    /// they are taken for another cluster's.
+    /// Withholds saved entries until the map is open. Merges them then, if the map is empty, has all of them, or has
+    /// one with a stamp from a clock. Otherwise they are taken for another cluster's.
     pub fn restore_if_related(&mut self, saved: &[SharedEntry]) {
+        /// Lower stamps are chosen by users, as for the defaults that all their clusters have.
+        const MIN_CLOCK_STAMP: u64 = 1_000_000_000_000;
+
+        let is_held = |entry: &SharedEntry| self.table.view.get(&entry.key) == Some(entry);
+        let is_related =
+            saved.iter().all(is_held) || saved.iter().any(|entry| entry.stamp >= MIN_CLOCK_STAMP && is_held(entry));
         if let Some(opening) = &mut self.opening {
             opening.withheld = saved.to_vec();
-        } else if self.table.is_empty() || saved.iter().any(|entry| self.table.view.get(&entry.key) == Some(entry)) {
+        } else if self.table.is_empty() || is_related {
             self.restore(saved);
         } else {
-            self.has_refused_saved = !saved.is_empty();
+            self.has_refused_saved = true;
         }
     }
 

@@ -13,7 +13,7 @@ const FIRST_LINE: &str = "tidings seeds 1";
 /// The run of the node that wrote a members file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Origin {
-    /// The seeds that it started with, except its own address.
+    /// The seeds that it started with, except its own address, and later ones that answered.
     pub(super) seeds: Vec<String>,
     pub(super) has_left: bool,
 }

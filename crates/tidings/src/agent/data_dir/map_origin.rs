@@ -66,7 +66,7 @@ impl MapOrigin {
         }
     }
 
-    /// Returns whether at least half of the live members were together before the seeds changed. One former peer is not
+    /// Returns whether more than half of the live members were together before the seeds changed. One former peer is not
     /// enough, since hosts may move together. Names prove nothing, since clusters reuse them.
     pub(super) fn is_former_cluster(&self, cluster: &Cluster) -> bool {
         let text = fs::read_to_string(self.directory.join(UNVERIFIED)).unwrap_or_default();
@@ -81,7 +81,7 @@ impl MapOrigin {
 
         let peers =
             snapshot.live().filter(|member| member.id != snapshot.self_id && is_former(member.address())).count();
-        peers > 0 && 2 * (peers + 1) >= snapshot.live().count()
+        peers > 0 && 2 * (peers + 1) > snapshot.live().count()
     }
 
     /// Records that the file holds the keys of the present cluster.

@@ -265,7 +265,7 @@ fn lone_participant_takes_the_last_writes_of_an_ended_one() {
 
 #[test]
 fn withheld_entries_join_only_an_empty_or_related_map() {
-    let saved = [entry("common", None, 1), entry("flag", Some("ours"), 9)];
+    let saved = [entry("common", None, 1_700_000_000_000), entry("flag", Some("ours"), 9)];
     let theirs = entry("flag", Some("theirs"), 2);
     for (cluster, is_merged) in [(vec![], true), (vec![saved[0].clone(), theirs.clone()], true), (vec![theirs], false)]
     {

@@ -177,12 +177,50 @@ fn former_members_keep_their_writes_with_a_new_seed() {
 }
 
 #[test]
-fn hosts_that_move_together_bring_no_keys_into_a_larger_cluster() {
+fn hosts_that_move_together_bring_no_keys_into_a_cluster_of_their_size() {
     let seed = Agent::sharing("seed", &[]);
     seed.share("flag?stamp=1", "old");
-    let _others = ["a", "b"].map(|name| (Agent::joining(name, &seed, &[]), seed.waits_for(name, "live")));
+    let _other = Agent::joining("other", &seed, &[]);
+    seed.waits_for("other", "live");
     let (agent, _rest) = move_pair_to(&seed);
 
     eventually("the notice", || agent.notice("shared-foreign"));
     assert_eq!(agent.shared(), json!({"flag": "old"}));
+}
+
+#[test]
+fn common_default_does_not_make_two_clusters_one() {
+    let [staging, production] = ["staging", "production"].map(|name| Agent::sharing(name, &[]));
+    let directory = Directory::new();
+    let agent = join(&directory, &staging, &["--shared"]);
+    agent.share("flag", "staging");
+    agent.share("limit?stamp=1", "7");
+    production.share("limit?stamp=1", "7");
+    leave(agent);
+
+    let moved = join(&directory, &production, &["--shared"]);
+    assert_eq!(moved.shared(), json!({"limit": "7"}));
+    eventually("the notice", || moved.notice("shared-foreign"));
+}
+
+#[test]
+fn reloaded_seed_that_has_answered_is_not_new_at_the_next_start() {
+    let peer = Agent::sharing("peer", &[]);
+    let seed = Agent::joining("seed", &peer, &[]);
+    let settings = tempfile::Builder::new().suffix(".toml").tempfile().unwrap();
+    let flags = ["--shared", "--config", settings.path().to_str().unwrap()];
+    let set_seed = |seed: &str| fs::write(&settings, format!("seeds = [{seed:?}]")).unwrap();
+
+    let directory = Directory::new();
+    set_seed(field(&peer.ready, "address"));
+    let agent = directory.agent(&flags).opened();
+    agent.share("flag", "on");
+    set_seed(&field(&seed.ready, "address").replace("127.0.0.1", "localhost"));
+    assert_eq!(agent.call("POST", "/v1/reload?settings=true", b"").status, 200);
+    let stored = || fs::read_to_string(Path::new(directory.path()).join("members.seeds")).ok();
+    eventually("the stored seed", || stored()?.find("localhost"));
+    leave(agent);
+    leave(seed);
+
+    assert_eq!(directory.agent(&flags).opened().shared(), json!({"flag": "on"}));
 }

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_lite::future::or;
+use tidings_core::{Instant, Member};
 
 pub use self::list::{MemberIter, MemberList};
 use self::selector::Selector;
@@ -79,7 +80,7 @@ impl Group {
     /// | a member stops satisfying the condition | loses it at once, even if it is the last. That starts no hold |
     /// | a member dies or leaves, and another answers | loses it, as without this option |
     /// | the last live member ends | keeps it, and regains those that ended up to a minute before. Those that another member outlived by 5 s come back only if none returns within 10 s |
-    /// | this node is [isolated](tidings_core::EventKind::Isolated), or has lost all other hosts | keeps the dead of other hosts until a member there answers. That takes at least two members on other hosts |
+    /// | this node is [isolated](tidings_core::EventKind::Isolated), or has lost all other hosts | keeps the dead of other hosts until a member there answers. That takes at least two members on other hosts. One whose port refuses does not count once any other host has answered |
     /// | held members return | keeps the others for 60 s after the latest restart, or 15 s if the same process answers again |
     /// | a member joins the group | is the plain list again |
     /// | a held member is [forgotten](crate::Cluster::forget), or another member takes its gossip address | loses it |
@@ -112,6 +113,13 @@ impl Group {
     #[inline]
     pub fn load(&self) -> MemberList {
         self.0.load()
+    }
+
+    /// Returns the members whose holds have yet to begin, each with that time. For tidings-http, which stores them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn upcoming_holds(&self) -> Vec<(Arc<Member>, Instant)> {
+        self.0.upcoming_holds()
     }
 
     /// Lets the node run the condition again for all members. Call this when something else that the condition reads

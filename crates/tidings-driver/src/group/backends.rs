@@ -1,5 +1,6 @@
 //! What a group that holds knows about its present and former members. [`super::hold`] decides from that.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +16,8 @@ use crate::events::stale::Interest;
 const TIME_FOR_KEYS: Duration = Duration::from_secs(3);
 /// The time between two decisions while a member is held.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
+/// The number of other hosts' members whose signs of life are read, to tell a kill from a firewall.
+const MAX_BYSTANDERS: usize = 32;
 
 struct Backend {
     /// Its last state that satisfied the condition.
@@ -68,6 +71,8 @@ impl Backend {
 pub(super) struct Decision {
     /// In order of name.
     pub(super) held: Vec<Arc<Member>>,
+    /// The members whose holds have yet to begin, each with that time.
+    pub(super) upcoming: Vec<(Arc<Member>, Instant)>,
     /// This node has restarted, and has not found its cluster again.
     pub(super) is_rejoining: bool,
     /// A live backend whose answer would confirm deaths.
@@ -119,7 +124,8 @@ impl Backends {
             _ if self.has_decided && member.is_live() => now,
             _ => timeline.joined,
         };
-        let membership = Membership { timeline: timeline.clone(), joined: joined.max(timeline.joined), withdrew: None };
+        let membership =
+            Membership { timeline: timeline.clone(), joined: joined.max(timeline.joined), ..Membership::default() };
         self.by_name.insert(
             Arc::clone(&sighting.name),
             Backend { member: Arc::clone(member), membership, gone: None, is_displaced: false },
@@ -129,17 +135,24 @@ impl Backends {
 
     /// Adds the members that seem to have withdrawn after the last backend ended. A new group has not seen them do
     /// so, and would take that ending for an outage.
-    pub(super) fn infer_withdrawals(&mut self, chosen: &Interest, survey: &Survey) {
+    pub(super) fn infer_withdrawals(&mut self, chosen: &Interest, survey: &Survey, own: Option<&Member>) {
         let endings = self.by_name.values().filter_map(|backend| Some((backend.ended(survey.now)?, &backend.member)));
         let Some((ended, model)) = endings.max_by_key(|(ended, _)| *ended) else { return };
         let model = Arc::clone(model);
+        if let Some(withdrew) = own.and_then(|own| withdrawal(own, &model, ended, chosen)) {
+            self.served_until = self.served_until.max(withdrew);
+        }
 
         for sighting in survey.others.iter().filter(|sighting| !sighting.is_match) {
             if let (Some(member), Some(timeline)) = (&sighting.member, &sighting.timeline)
                 && let Some(withdrew) = withdrawal(member, &model, ended, chosen)
             {
-                let membership =
-                    Membership { timeline: timeline.clone(), joined: timeline.joined, withdrew: Some(withdrew) };
+                let membership = Membership {
+                    timeline: timeline.clone(),
+                    joined: timeline.joined,
+                    withdrew: Some(withdrew),
+                    was_killed: false,
+                };
                 let backend =
                     Backend { member: Arc::clone(member), membership, gone: Some(withdrew), is_displaced: false };
                 self.by_name.insert(Arc::clone(&sighting.name), backend);
@@ -150,10 +163,18 @@ impl Backends {
     /// Reads what no event about a backend reports.
     pub(super) fn read_node(&mut self, node: &Node, now: Instant, is_cut_off: bool) {
         let last_seen = |member: Member| now - member.silent_for.unwrap_or_default();
+        let other_host_seen = LazyCell::new(|| {
+            let own_host = node.id().gossip_advertise_addr().host();
+            let remote = node.live_nodes().into_iter().filter(|id| id.gossip_advertise_addr().host() != own_host);
+            remote.take(MAX_BYSTANDERS).filter_map(|id| node.member(now, id.name())).map(last_seen).max()
+        });
+        let refuses = |name: &str| node.member(now, name).and_then(|it| it.evidence).is_some_and(|it| it.port_refuses);
+
         for (name, Backend { member, membership, is_displaced, .. }) in &mut self.by_name {
             if let Some(absence) = membership.timeline.absence() {
                 let other = node.member_at(now, member.address()).filter(|it| it.is_live() && *it.name() != **name);
                 *is_displaced |= other.map(last_seen) > Some(absence.last_seen);
+                membership.was_killed |= is_cut_off && refuses(name) && *other_host_seen > Some(absence.since);
             }
             if is_cut_off && membership.timeline.is_remote {
                 self.last_answer = self.last_answer.max(node.member(now, name).map_or(Instant::ZERO, last_seen));
@@ -183,6 +204,8 @@ impl Backends {
             if time.contains(&now) {
                 decision.held.push(Arc::clone(&backend.member));
                 needs_answer |= ended > self.last_answer;
+            } else if now < time.start && !time.is_empty() {
+                decision.upcoming.push((Arc::clone(&backend.member), time.start));
             }
             changes_at.extend([time.start, time.end].into_iter().filter(|at| now < *at));
         }

@@ -29,6 +29,8 @@ pub(super) struct Membership {
     pub(super) joined: Instant,
     /// When it stopped satisfying it.
     pub(super) withdrew: Option<Instant>,
+    /// It is dead, its port refuses, and another host has answered since. So no cut explains its absence.
+    pub(super) was_killed: bool,
 }
 
 /// The time in which each ended backend is held, by its position. That time may be over, or still to come.
@@ -42,7 +44,7 @@ pub(super) fn holds(backends: &[&Membership], cut: Option<Cut>, last_answer: Ins
     // This host's backends answer even while it is cut off, so the others are judged without them.
     let remote = || backends.iter().copied().enumerate().filter(|(_, backend)| backend.timeline.is_remote);
     let may_be_cut_off = |absence: &Absence| !absence.has_left && absence.since >= cut.since - COMMON_CAUSE_WINDOW;
-    let present = || remote().filter(|(_, backend)| backend.withdrew.is_none());
+    let present = || remote().filter(|(_, backend)| backend.withdrew.is_none() && !backend.was_killed);
 
     // With one other backend, a kill and a rejecting firewall look the same, and this host can do without it.
     if present().filter(|(_, backend)| backend.timeline.absence().is_none_or(may_be_cut_off)).count() < 2 {
@@ -52,7 +54,7 @@ pub(super) fn holds(backends: &[&Membership], cut: Option<Cut>, last_answer: Ins
     let mut remote_outage = last_outage(remote());
     let is_finding_out = cut.is_open() && present().any(|(_, backend)| backend.timeline.absence().is_none());
     let last_contact = remote().map(|(_, backend)| backend.joined).fold(last_answer, Instant::max);
-    for (position, backend) in remote() {
+    for (position, backend) in remote().filter(|(_, backend)| !backend.was_killed) {
         let Some(death) = backend.timeline.absence().filter(|absence| may_be_cut_off(absence)) else { continue };
         if is_finding_out && death.since > last_contact {
             holds.insert(position, death.since..Instant::FAR_FUTURE);
@@ -120,7 +122,7 @@ fn last_outage<'a>(backends: impl Iterator<Item = (usize, &'a Membership)>) -> H
 /// Returns all that happened to the backends while they were in the group, in order.
 fn steps<'a>(backends: impl Iterator<Item = (usize, &'a Membership)>) -> Vec<(Instant, usize, Step)> {
     let mut steps = Vec::new();
-    for (position, Membership { timeline, joined, withdrew }) in backends {
+    for (position, Membership { timeline, joined, withdrew, .. }) in backends {
         let mut push = |at: Instant, step| steps.push((at.max(*joined), position, step));
         let until = withdrew.unwrap_or(Instant::FAR_FUTURE);
         let mut was_live = true;
@@ -154,7 +156,7 @@ mod tests {
         let backend = |joined, absences| Membership {
             timeline: Timeline { joined, absences, is_remote: true },
             joined,
-            withdrew: None,
+            ..Membership::default()
         };
         let death = Absence { since: at(84), last_seen: at(80), onset: at(84), has_left: false, returned: None };
         let dead = backend(at(0), vec![death]);

@@ -124,6 +124,10 @@ impl Tracker {
         if self.alarm.has_rung() { Some(Instant::ZERO) } else { self.roster().decision.review_at }
     }
 
+    pub(super) fn upcoming_holds(&self) -> Vec<(Arc<Member>, Instant)> {
+        self.roster().decision.upcoming.clone()
+    }
+
     /// Brings this node's own entry up to date. Any number of threads may do so at once.
     #[cold]
     fn refresh_own(&self) {
@@ -208,7 +212,8 @@ impl Tracker {
         if !roster.backends.has_decided
             && let Some(chosen) = &self.selector.chosen
         {
-            roster.backends.infer_withdrawals(chosen, survey);
+            let own = self.shared.read(|node, now| node.member(now, self.shared.id.name()));
+            roster.backends.infer_withdrawals(chosen, survey, own.as_ref());
         }
 
         self.shared.read(|node, now| roster.backends.read_node(node, now, survey.cut.is_some()));

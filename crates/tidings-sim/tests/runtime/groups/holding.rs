@@ -67,12 +67,14 @@ fn two_consumers_that_reach_only_each_other_keep_all_backends() {
 
 #[test]
 fn consumer_that_is_a_backend_keeps_the_others() {
-    let mut world = World::new(SIX);
-    let group = holding(&world, "c");
-    world.cut("c", Rule::Drop);
-    world.run(25);
-    world.keeps(90, &group, SIX);
-    assert_eq!(group.load().held().len(), 5);
+    for rule in [Rule::Drop, Rule::Reject] {
+        let mut world = World::new(SIX);
+        let group = holding(&world, "c");
+        world.cut("c", rule);
+        world.run(25);
+        world.keeps(90, &group, SIX);
+        assert_eq!(group.load().held().len(), 5);
+    }
 }
 
 #[test]
@@ -284,7 +286,7 @@ fn consumer_that_serves_holds_only_two_or_more_others() {
     for (all, others, expected) in [("a b", "b", "a"), ("a b c", "b c", "a b c")] {
         let mut world = World::new(all);
         let group = holding(&world, "a");
-        others.split(' ').for_each(|name| world.kill(name));
+        others.split(' ').for_each(|name| world.vanish(name));
         world.run(20);
         world.keeps(20, &group, expected);
     }

@@ -84,6 +84,27 @@ fn survivor_lists_only_itself_while_it_reaches_the_cluster() {
 }
 
 #[test]
+fn isolated_survivor_lists_only_itself_once_another_host_answers() {
+    let mut world = World::new("a b c");
+    let group = holding(&world, "a");
+    world.kill("b");
+    world.kill("c");
+    world.run(8);
+    world.keeps(70, &group, "a");
+    assert_eq!(names(&holding(&world, "a")), "a", "a new group has the same list");
+}
+
+#[test]
+fn new_group_infers_that_this_node_has_withdrawn() {
+    let mut world = World::new("a b");
+    world.leave("b");
+    world.run(10);
+    world.set("a", "mode", "maintenance");
+    world.run(1);
+    assert_eq!(names(&holding(&world, "a")), "");
+}
+
+#[test]
 fn restarted_node_misses_only_the_dead_that_it_held() {
     for (killed, is_in_doubt) in [("b c d e f", false), (SIX, true)] {
         let folder = env::temp_dir().join(format!("tidings-truth-{}", process::id()));

@@ -436,6 +436,7 @@ step_swarm() {
     local dialect edition
     simulate --ignored
     run cargo test --locked "${workspace[@]}" --lib -- --ignored long_histories
+    run cargo test --locked "${workspace[@]}" --test restarts -- --ignored --nocapture
     for dialect in aiocluster tidings; do
         # The tests above have built it.
         for edition in 1 2 3; do

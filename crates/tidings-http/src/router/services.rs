@@ -15,7 +15,7 @@ use axum::routing::get;
 use axum::{Json, Router};
 use serde::Serialize;
 
-pub use self::catalogue::restored::{SavedInstance, SavedServices};
+pub use self::catalogue::saved::{Saved, SavedServices};
 pub use self::catalogue::{Catalogue, Lookup};
 use self::health::{InstanceHealth, ServiceHealth, State, survey};
 pub use self::keys::MODE_KEY;
@@ -84,10 +84,11 @@ async fn one(
     Extract((api, catalogue)): Extract<(ClusterApi, Catalogue)>,
     OwnPath([name]): OwnPath<1>,
 ) -> Result<Response, Problem> {
-    if !api.cluster.is_synced() && !catalogue.restored_services().contains(&name.to_ascii_lowercase()) {
+    let has_answer = catalogue.service(&name) != Lookup::NoAnswer;
+    if !api.cluster.is_synced() && !has_answer {
         return Err(Problem::not_synced());
     }
-    let is_conclusive = is_current(&api, &catalogue).await;
+    let is_conclusive = is_current(&api, &catalogue).await || has_answer;
     let service = survey(&catalogue, Some(&name.to_ascii_lowercase())).pop();
 
     // A caller may route by this answer, so it is refused when a list with a hold would be.

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
 use serde::{Deserialize, Serialize};
-use tidings_http::internal::{Catalogue, SavedServices};
+use tidings_http::internal::{Catalogue, Saved, SavedServices};
 use tidings_tokio::{Cluster, SeedState};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -30,6 +30,9 @@ struct Contents {
     cluster_id: String,
     seeds: Vec<String>,
     written_at: SystemTime,
+    /// When an agent last knew that there were no other instances.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    complete_at: Option<SystemTime>,
     services: SavedServices,
 }
 
@@ -56,19 +59,19 @@ impl ServicesFile {
         }))
     }
 
-    /// Restores the stored instances, and returns the task that keeps them and the file current.
+    /// Restores the stored instances, and returns the task that keeps the file current.
     pub(super) async fn restore(self: Arc<Self>, has_new_seeds: bool) -> impl Future<Output = ()> + Send {
         let file = Arc::clone(&self);
         let read = spawn_blocking(move || file.read(has_new_seeds)).await.unwrap_or_else(|panic| Err(panic.into()));
-        let services = read.unwrap_or_else(|error| {
+        let saved = read.unwrap_or_else(|error| {
             if error.kind() != io::ErrorKind::NotFound {
                 warn!(path = %self.path.display(), %error, "cannot read the last instances; the agent starts without them");
             }
-            SavedServices::new()
+            Saved::default()
         });
 
-        let holding = self.catalogue.restore(services);
-        async move { _ = tokio::join!(holding, self.keep_stored()) }
+        self.catalogue.restore(saved);
+        self.keep_stored()
     }
 
     /// Stores the present lists, unless the disk is too slow.
@@ -83,7 +86,7 @@ impl ServicesFile {
         let mut stored_at = Instant::now();
         loop {
             sleep(CHECK_INTERVAL).await;
-            let current = Some((self.catalogue.lists(None), self.seeds()));
+            let current = Some((self.catalogue.save().ageless(), self.seeds()));
             // After a crash, live instances age from the last write. That costs at most a tenth of their hold.
             let is_old = !self.hold.is_zero() && stored_at.elapsed() >= self.hold / 10;
             if (current != stored || is_old) && Arc::clone(&self).store().await {
@@ -116,31 +119,35 @@ impl ServicesFile {
         others.map(|seed| seed.address.to_string()).collect()
     }
 
-    fn read(&self, has_new_seeds: bool) -> io::Result<SavedServices> {
+    fn read(&self, has_new_seeds: bool) -> io::Result<Saved> {
         let file = BufReader::new(File::open(&self.path)?.take(MAX_BYTES));
-        let Contents { cluster_id, seeds, written_at, mut services } = serde_json::from_reader(file)?;
+        let Contents { cluster_id, seeds, written_at, complete_at, services } = serde_json::from_reader(file)?;
 
-        // The node remembers the seeds that it started with, and this file those of the last reload.
+        // Of the seeds of a reload, the node remembers only those that answered.
         let has_new_seeds = has_new_seeds && !self.seeds().iter().any(|seed| seeds.contains(seed));
         if cluster_id != self.cluster_id || has_new_seeds {
             info!("the agent has another cluster_id or entirely new seeds, so it ignores its last instances");
             // At the next start, these seeds may no longer be new.
             let _ = fs::remove_file(&self.path);
-            return Ok(SavedServices::new());
+            return Ok(Saved::default());
         }
 
+        let complete_ago = complete_at.map(|at| written_at.duration_since(at).unwrap_or_default());
+        let mut saved = Saved { services, complete_ago };
         // If the clock was set back, only the time between the two runs is lost.
-        let downtime = written_at.elapsed().unwrap_or_default();
-        services.values_mut().flatten().for_each(|instance| instance.age = instance.age.saturating_add(downtime));
-        Ok(services)
+        saved.add_age(written_at.elapsed().unwrap_or_default());
+        Ok(saved)
     }
 
     fn write(&self) -> io::Result<()> {
+        let Saved { services, complete_ago } = self.catalogue.save();
+        let written_at = SystemTime::now();
         let contents = Contents {
             cluster_id: self.cluster_id.clone(),
             seeds: self.seeds(),
-            written_at: SystemTime::now(),
-            services: self.catalogue.save(),
+            written_at,
+            complete_at: complete_ago.and_then(|ago| written_at.checked_sub(ago)),
+            services,
         };
         let new = self.path.with_extension("new");
         let mut file = File::create(&new)?;

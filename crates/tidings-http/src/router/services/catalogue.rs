@@ -3,21 +3,24 @@
 //! Each service has a group of its own, so that it is held on its own. A task follows the members' keys to create and
 //! drop these groups. Lookups create nothing.
 
-pub(super) mod restored;
+mod contradiction;
+mod restored;
+pub(super) mod saved;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use std::time::Duration;
+use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::time::{Duration, SystemTime};
 
-use futures_lite::future::yield_now;
-use tidings_driver::pooled;
-use tidings_tokio::{Change, Cluster, Group, Member, Tokio};
-use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout_at};
+use futures_lite::future::{or, yield_now, zip};
+use tidings_driver::{Runtime, pooled};
+use tidings_tokio::core::Instant;
+use tidings_tokio::{Change, Cluster, Group, Member, Snapshot};
+use tokio::sync::Notify;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
-use self::restored::Restored;
+use self::restored::{Restored, keep_reviewed};
 use super::keys::{Offer, offer_prefixes, offers, service_name};
 use super::service::{Instances, Service};
 
@@ -42,7 +45,7 @@ pub enum Lookup<T> {
 pub struct Catalogue {
     shared: Arc<Shared>,
     /// Dropping the last clone ends the task.
-    _task: Arc<JoinSet<()>>,
+    _task: Arc<DropGuard>,
 }
 
 struct Shared {
@@ -50,15 +53,18 @@ struct Shared {
     hold: Duration,
     /// By name in lower case. Only the task writes.
     services: RwLock<BTreeMap<String, Arc<Service>>>,
+    /// Locked before `services`.
     restored: RwLock<Restored>,
+    has_restored: Notify,
+    wall_clock: fn() -> SystemTime,
     /// The members' names that have capitals, by their lower case.
     spellings: RwLock<BTreeMap<String, String>>,
     /// What follows each dot in a member's name, in lower case.
     domains: RwLock<BTreeSet<String>>,
     /// A group that is always empty, and so tells whether an empty list is an answer.
     nobody: Group,
-    /// The node has been synced, and `services` has what it knew then.
-    is_ready: AtomicBool,
+    /// When the node was synced, and `services` had what it knew then. It is set while `restored` is locked.
+    ready_at: OnceLock<Instant>,
     /// Some service keys are not followed.
     is_full: AtomicBool,
     is_leaving: AtomicBool,
@@ -69,44 +75,49 @@ impl Catalogue {
     ///
     /// # Panics
     ///
-    /// Panics outside a tokio runtime.
+    /// Panics outside the runtime.
     #[must_use]
-    pub fn start(cluster: &Cluster, hold: Duration) -> Catalogue {
+    pub fn start<R: Runtime>(cluster: &tidings_driver::Cluster<R>, hold: Duration) -> Catalogue {
         let shared = Arc::new(Shared {
-            cluster: cluster.clone(),
+            cluster: cluster.retyped(),
             hold,
             services: RwLock::default(),
             restored: RwLock::default(),
+            has_restored: Notify::new(),
+            wall_clock: R::wall_clock,
             spellings: RwLock::default(),
             domains: RwLock::default(),
             nobody: cluster.group(|_| false).keys([""; 0]).ignore_other_keys().hold(hold),
-            is_ready: AtomicBool::new(false),
+            ready_at: OnceLock::new(),
             is_full: AtomicBool::new(false),
             is_leaving: AtomicBool::new(false),
         });
 
-        let mut task = JoinSet::new();
-        task.spawn(follow(Arc::clone(&shared)));
-        Catalogue { shared, _task: Arc::new(task) }
+        let dropped = CancellationToken::new();
+        let task = {
+            let shared = Arc::clone(&shared);
+            async move { _ = zip(follow::<R>(Arc::clone(&shared)), keep_reviewed::<R>(&shared)).await }
+        };
+        R::spawn(or(dropped.clone().cancelled_owned(), task));
+        Catalogue { shared, _task: Arc::new(dropped.drop_guard()) }
     }
 
     /// Returns the instances that get requests. The cost does not depend on the other members, and a service that has
-    /// an instance is found without locking the node, unless it has only restored ones.
+    /// an instance is found without locking the node, once that is synced.
     #[must_use]
     pub fn service(&self, name: &str) -> Lookup<Instances> {
         let name = name.to_ascii_lowercase();
-        let service = read(&self.shared.services).get(&name).cloned();
-        let instances = service.map(|service| service.instances());
-        if let Some(held) = self.with_restored(&name, instances.as_ref())
-            && !self.shared.is_leaving.load(Ordering::SeqCst)
-        {
-            return Lookup::Found(held);
-        }
+        let restored = read(&self.shared.restored);
+        let instances = self.shared.answer(&restored, &name);
 
         // Each list is read before the flags, because a node that leaves drops out of its own lists.
+        let is_answering = self.is_answering();
         match instances {
-            Some(instances) if !instances.is_empty() && self.is_answering() => Lookup::Found(instances),
-            _ if !self.is_conclusive() => Lookup::NoAnswer,
+            _ if self.shared.is_leaving.load(Ordering::SeqCst) => Lookup::NoAnswer,
+            Some(instances) if !instances.is_empty() && (is_answering || restored.covers(&name)) => {
+                Lookup::Found(instances)
+            }
+            _ if !(is_answering && (restored.is_complete() || self.shared.knows_cluster())) => Lookup::NoAnswer,
             Some(instances) => Lookup::Found(instances),
             None if self.is_full() => Lookup::NoAnswer,
             None => Lookup::Unknown,
@@ -131,10 +142,14 @@ impl Catalogue {
     #[must_use]
     pub fn has_service_below(&self, name: &str) -> bool {
         let suffix = format!(".{}", name.to_ascii_lowercase());
-        read(&self.shared.services)
-            .iter()
-            .any(|(name, service)| name.ends_with(&suffix) && !service.instances().is_empty())
-            || read(&self.shared.restored).services.keys().any(|name| name.ends_with(&suffix))
+        self.lists(|name| name.ends_with(&suffix)).values().any(|instances| !instances.is_empty())
+    }
+
+    /// Returns the instances that get requests, of the services whose names in lower case are `wanted`.
+    pub(super) fn lists(&self, wanted: impl Fn(&str) -> bool) -> BTreeMap<String, Instances> {
+        let restored = read(&self.shared.restored);
+        let names = self.names(&wanted).into_iter().chain(restored.names().filter(|name| wanted(name)).cloned());
+        names.filter_map(|name| self.shared.answer(&restored, &name).map(|instances| (name, instances))).collect()
     }
 
     /// Returns the names of the services that are `wanted`, in lower case and in order.
@@ -152,7 +167,7 @@ impl Catalogue {
     /// Returns whether what this node lacks can be taken not to exist.
     #[must_use]
     pub fn is_conclusive(&self) -> bool {
-        self.is_answering() && !self.is_rejoining() && self.shared.cluster.is_synced()
+        self.is_answering() && self.shared.knows_cluster()
     }
 
     /// Returns whether this node has restarted, and has yet to find most of the members that it remembers.
@@ -161,8 +176,8 @@ impl Catalogue {
     }
 
     fn is_answering(&self) -> bool {
-        let Shared { cluster, is_ready, is_leaving, .. } = &*self.shared;
-        is_ready.load(Ordering::SeqCst) && !is_leaving.load(Ordering::SeqCst) && cluster.is_running()
+        let Shared { cluster, ready_at, is_leaving, .. } = &*self.shared;
+        ready_at.get().is_some() && !is_leaving.load(Ordering::SeqCst) && cluster.is_running()
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -194,7 +209,7 @@ impl fmt::Debug for Catalogue {
 }
 
 /// Keeps the catalogue current until the node stops.
-async fn follow(shared: Arc<Shared>) {
+async fn follow<R: Runtime>(shared: Arc<Shared>) {
     // While the node fetches its cluster, each group would build its list again and again.
     if shared.cluster.wait_until_synced(Duration::MAX).await.is_err() {
         return;
@@ -205,15 +220,14 @@ async fn follow(shared: Arc<Shared>) {
     let mut changes = changes.key_prefix(published).key_prefix(failing).ignore_other_keys();
 
     loop {
-        blocking(&shared, Shared::sweep).await;
-        shared.is_ready.store(true, Ordering::SeqCst);
+        blocking::<R>(&shared, Shared::sweep).await;
 
-        let next_sweep = Instant::now() + SWEEP_INTERVAL;
-        while Instant::now() < next_sweep {
-            let member = match timeout_at(next_sweep, changes.next()).await {
-                Ok(Some(Change::Added(member) | Change::Updated { new: member, .. })) => member,
-                Ok(Some(Change::Removed(_))) | Err(_) => continue,
-                Ok(None) => return,
+        let next_sweep = R::now() + SWEEP_INTERVAL;
+        while R::now() < next_sweep {
+            let member = match R::timeout(next_sweep.saturating_duration_since(R::now()), changes.next()).await {
+                Some(Some(Change::Added(member) | Change::Updated { new: member, .. })) => member,
+                Some(Some(Change::Removed(_))) | None => continue,
+                Some(None) => return,
             };
 
             write(&shared.domains).extend(domains(&member));
@@ -221,7 +235,7 @@ async fn follow(shared: Arc<Shared>) {
                 write(&shared.spellings).extend([spelling(&member)]);
             }
             if !service_keys(&member).all(|key| shared.follows(key)) {
-                blocking(&shared, move |shared| _ = shared.add(service_keys(&member))).await;
+                blocking::<R>(&shared, move |shared| _ = shared.add(service_keys(&member))).await;
             }
             yield_now().await;
         }
@@ -229,20 +243,24 @@ async fn follow(shared: Arc<Shared>) {
 }
 
 /// Runs `work` on another thread, because it may read all members and create many groups.
-async fn blocking(shared: &Arc<Shared>, work: impl FnOnce(&Shared) + Send + 'static) {
+async fn blocking<R: Runtime>(shared: &Arc<Shared>, work: impl FnOnce(&Shared) + Send + 'static) {
     let shared = Arc::clone(shared);
     // A panic has been reported already.
-    let _ = pooled::<Tokio, _>(move || work(&shared)).await;
+    let _ = pooled::<R, _>(move || work(&shared)).await;
 }
 
 impl Shared {
+    fn knows_cluster(&self) -> bool {
+        self.ready_at.get().is_some() && !self.nobody.load().is_inconclusive() && self.cluster.is_synced()
+    }
+
     fn follows(&self, key: &str) -> bool {
         read(&self.services).get(&service_name(key)).is_some_and(|service| service.keys().contains(key))
     }
 
     /// Makes the catalogue match all members, including those that have ended.
     fn sweep(&self) {
-        let members = self.cluster.snapshot().members;
+        let Snapshot { members, at, .. } = self.cluster.snapshot();
         let offered: BTreeSet<&str> = members.iter().flat_map(service_keys).collect();
 
         let spellings = members.iter().filter(|member| has_capitals(member)).map(spelling).collect();
@@ -260,6 +278,11 @@ impl Shared {
 
         if self.add(offered.iter().copied()) {
             self.is_full.store(false, Ordering::SeqCst);
+        }
+
+        let mut restored = write(&self.restored);
+        if self.ready_at.set(at).is_ok() {
+            self.review(&mut restored);
         }
     }
 

@@ -117,7 +117,7 @@ pub(super) fn survey(catalogue: &Catalogue, only: Option<&str>) -> Vec<ServiceHe
         }
     }
 
-    for (name, instances) in catalogue.lists(only) {
+    for (name, instances) in catalogue.lists(|name| only.is_none_or(|only| only == name)) {
         for held in instances.iter().filter(|instance| instance.is_held) {
             let address = Some(held.address.to_string());
             let health = InstanceHealth { member: held.member.clone(), state: State::Held, address, why: None };

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use tidings_tokio::core::Instant;
 use tidings_tokio::{Address, Cluster, Group, Member, MemberList};
 
-use super::keys::{MODE_KEY, SERVICE_PREFIX, is_drained};
+use super::keys::{MODE_KEY, Offer, SERVICE_PREFIX, is_drained, offers};
 use crate::router::targets::parse_target;
 
 /// A member that serves, or is held.
@@ -58,14 +59,29 @@ impl Service {
         }
         Arc::clone(&parsed.1)
     }
+
+    /// Returns the instances whose holds have yet to begin, each with that time.
+    pub(super) fn upcoming(&self) -> Vec<(Instance, Instant)> {
+        let holds = self.group.upcoming_holds().into_iter();
+        holds.filter_map(|(member, from)| Some((instance(&member, address(&member, &self.keys)?), from))).collect()
+    }
+}
+
+/// Returns the instances of a service that get requests while their member is listed.
+pub(super) fn serving(member: &Member, service: &str) -> Vec<Instance> {
+    let address = offers(member, Some(service)).find_map(|(_, offer)| match offer {
+        Offer::Address(address) if !is_drained(member) => Some(address),
+        _ => None,
+    });
+    Vec::from_iter(address.map(|address| instance(member, address)))
 }
 
 fn parse(list: &MemberList, keys: &BTreeSet<String>) -> (MemberList, Instances) {
-    let instance = |member: &Member| {
-        let address = address(member, keys)?;
-        Some(Instance { member: member.name().to_owned(), address, is_held: !member.is_live() })
-    };
-    (list.clone(), list.iter().filter_map(instance).collect())
+    (list.clone(), list.iter().filter_map(|member| Some(instance(member, address(member, keys)?))).collect())
+}
+
+fn instance(member: &Member, address: Address) -> Instance {
+    Instance { member: member.name().to_owned(), address, is_held: !member.is_live() }
 }
 
 fn address(member: &Member, keys: &BTreeSet<String>) -> Option<Address> {

@@ -201,3 +201,22 @@ fn reloaded_seeds_keep_the_instances() {
     drop(stop_with_backend(first, directory.path()));
     assert_eq!(instances(&proxy(directory.path(), &flags)), json!([["a", "held"]]));
 }
+
+#[test]
+fn only_server_answers_for_itself_through_restarts_without_its_seed() {
+    let directory = tempdir().unwrap();
+    let seed = Agent::start("seed", &[]);
+    let flags = ["--seed", field(&seed.ready, "address"), "--set", "service.orders=127.0.0.1:80"];
+    let mut agent = proxy(directory.path(), &flags);
+    eventually("a complete file", || {
+        fs::read_to_string(directory.path().join("services.json")).ok()?.find("complete_at")
+    });
+    seed.process.stall();
+
+    for _ in 0..2 {
+        stop(agent);
+        agent = proxy(directory.path(), &flags);
+        assert_eq!(instances(&agent), json!([["proxy", "serving"]]));
+        assert_eq!(agent.call("GET", "/v1/services/mail", b"").status, 503);
+    }
+}

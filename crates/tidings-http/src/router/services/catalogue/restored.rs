@@ -1,140 +1,113 @@
-//! The instances of an earlier run. They are held until this run knows better, so that a restart during a cut does not
-//! empty the services.
+//! The instances of an earlier run, which keep a restart during a cut from emptying the services. An answer is what this
+//! run knows, plus the stored instances that [nothing contradicts](super::contradiction).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use tidings_tokio::{Address, Member};
-use tokio::time::{Instant, sleep};
+use tidings_driver::Runtime;
+use tidings_tokio::core::Instant;
+use tidings_tokio::{Run, Snapshot};
 
-use super::{Catalogue, read, write};
-use crate::router::services::keys::{Offer, SERVICE_PREFIX, is_drained, offers, service_name};
-use crate::router::services::service::{Instance, Instances};
+use super::contradiction::{Case, Known};
+use super::saved::{Saved, SavedInstance};
+use super::{Catalogue, Shared, blocking, read, service_keys, write};
+use crate::router::services::keys::{SERVICE_PREFIX, service_name};
+use crate::router::services::service::{Instance, Instances, serving};
 use crate::router::warnings::Warning;
 
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a member's keys may take to follow its join.
-const TIME_FOR_KEYS: Duration = Duration::from_secs(3);
-
-/// What the next run needs to know of an instance.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SavedInstance {
-    /// The member's name.
-    pub member: String,
-    /// Where the member gossips. It is never parsed, so that no member can spoil the file by what it advertises.
-    pub gossip: String,
-    /// Where the service listens.
-    #[serde(with = "as_text")]
-    pub address: Address,
-    /// How long ago the member was last live.
-    pub age: Duration,
-}
-
-/// `Address` has these implementations only with a feature that this crate does not need otherwise.
-mod as_text {
-    use serde::{Deserialize, Deserializer, Serializer, de};
-    use tidings_tokio::Address;
-
-    pub(super) fn serialize<S: Serializer>(address: &Address, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(address)
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Address, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(de::Error::custom)
-    }
-}
-
-/// The instances of other members, by the name of their service.
-pub type SavedServices = BTreeMap<String, Vec<SavedInstance>>;
 
 #[derive(Default)]
 pub(super) struct Restored {
-    /// No list is empty. The ages are those at `since`.
-    pub(super) services: SavedServices,
-    since: Option<Instant>,
+    /// Its ages are those at `reviewed_at`. A service stays whole until all of its instances have gone.
+    file: Saved,
+    reviewed_at: Instant,
+    verdicts: BTreeMap<String, Verdict>,
+    /// The instances of the other live members, while this node is not synced and so has no groups.
+    early: BTreeMap<String, Vec<Instance>>,
+    has_fetched_ended: bool,
+}
+
+/// What has become of the stored members of one service.
+#[derive(Default)]
+struct Verdict {
+    gone: BTreeSet<String>,
+    /// Contradicted by what a node knows that is not synced.
+    hidden: BTreeSet<String>,
+    has_served: bool,
 }
 
 impl Restored {
-    fn elapsed(&self) -> Duration {
-        self.since.map_or(Duration::ZERO, |since| since.elapsed())
+    /// Returns whether the file had all instances of all services, and is younger than the hold.
+    pub(super) fn is_complete(&self) -> bool {
+        self.file.complete_ago.is_some()
     }
 
-    /// Returns whether any instance was removed.
-    fn remove(&mut self, is_over: impl Fn(&str, &SavedInstance) -> bool) -> bool {
-        let mut count = 0;
-        self.services.retain(|name, instances| {
-            count += instances.extract_if(.., |instance| is_over(name, instance)).count();
-            !instances.is_empty()
-        });
-        count > 0
+    /// Returns whether a service's list is an answer even before this node is synced, unless it is empty.
+    pub(super) fn covers(&self, name: &str) -> bool {
+        self.is_complete() || self.file.services.contains_key(name)
+    }
+
+    /// Returns the names of the services that may have instances without a group.
+    pub(super) fn names(&self) -> impl Iterator<Item = &String> {
+        self.file.services.keys().chain(self.early.keys())
+    }
+
+    /// Returns a service's stored instances that still count beside the `known` ones, which are in order.
+    fn remaining<'a>(&'a self, name: &str, known: &'a [Instance]) -> impl Iterator<Item = &'a SavedInstance> + use<'a> {
+        let verdict = self.verdicts.get(name);
+        self.file.services.get(name).into_iter().flatten().filter(move |SavedInstance { member, .. }| {
+            verdict.is_none_or(|verdict| !verdict.gone.contains(member) && !verdict.hidden.contains(member))
+                && known.binary_search_by(|instance| instance.member.cmp(member)).is_err()
+        })
+    }
+
+    fn held_services(&self) -> impl Iterator<Item = &String> {
+        self.file.services.keys().filter(|name| self.remaining(name, &[]).next().is_some())
+    }
+
+    fn is_over(&self) -> bool {
+        self.file == Saved::default()
     }
 }
 
 impl Catalogue {
-    /// Holds the instances of an earlier run at once. The returned future ends their holds, and must be run.
-    pub fn restore(&self, services: SavedServices) -> impl Future<Output = ()> + Send + use<> {
-        *write(&self.shared.restored) = Restored { services, since: Some(Instant::now()) };
-        self.review_restored(false);
-
-        let catalogue = self.clone();
-        async move {
-            let mut has_fetched_ended = false;
-            while !read(&catalogue.shared.restored).services.is_empty() {
-                sleep(REVIEW_INTERVAL).await;
-                has_fetched_ended =
-                    has_fetched_ended || catalogue.cluster().wait_for_ended_members(REVIEW_INTERVAL).await.is_ok();
-                catalogue.review_restored(has_fetched_ended);
-            }
-        }
+    /// Holds the instances of an earlier run. Call it once, right after the start.
+    pub fn restore(&self, file: Saved) {
+        let mut restored = write(&self.shared.restored);
+        *restored = Restored { file, reviewed_at: self.cluster().snapshot().at, ..Restored::default() };
+        self.shared.review(&mut restored);
+        self.shared.has_restored.notify_one();
     }
 
     /// Returns what the next run should [`restore`](Catalogue::restore).
     #[must_use]
-    pub fn save(&self) -> SavedServices {
+    pub fn save(&self) -> Saved {
         let restored = read(&self.shared.restored);
-        let mut saved = restored.services.clone();
-        saved
-            .values_mut()
-            .flatten()
-            .for_each(|instance| instance.age = instance.age.saturating_add(restored.elapsed()));
-        drop(restored);
-
         let snapshot = self.cluster().snapshot();
-        let save = |instance: &Instance| {
-            let member = snapshot.member(&instance.member).filter(|member| member.id != snapshot.self_id)?;
-            Some(SavedInstance {
-                member: instance.member.clone(),
-                gossip: member.address().to_string(),
-                address: instance.address.clone(),
-                age: if instance.is_held { member.unchanged_for } else { Duration::ZERO },
-            })
-        };
-        for (name, service) in self.services(None) {
-            let instances: Vec<_> = service.instances().iter().filter_map(save).collect();
+        let groups = self.services(None);
+        let unreviewed = snapshot.at.saturating_duration_since(restored.reviewed_at);
+
+        let mut saved = Saved { complete_ago: restored.file.complete_ago, ..Saved::default() };
+        saved.add_age(unreviewed);
+        if self.shared.knows_cluster() && !self.is_full() {
+            saved.complete_ago = Some(Duration::ZERO);
+        }
+
+        for name in BTreeSet::from_iter(groups.keys().chain(restored.names())) {
+            let known = self.shared.known(&restored, name).unwrap_or_default();
+            let mut instances = Vec::from_iter(restored.remaining(name, &known).cloned());
+            instances.iter_mut().for_each(|instance| instance.add_age(unreviewed));
+
+            let upcoming = groups.get(name).map(|service| service.upcoming()).unwrap_or_default();
+            let current = known.iter().map(|instance| (instance.clone(), snapshot.at)).chain(upcoming);
+            instances.extend(current.filter_map(|(instance, from)| to_saved(instance, from, &snapshot)));
             if !instances.is_empty() {
-                saved.insert(name, instances);
+                saved.services.insert(name.clone(), instances);
             }
         }
         saved
-    }
-
-    /// Returns the instances of each service that get requests: of all, or `only` of the one with this name in lower case.
-    #[must_use]
-    pub fn lists(&self, only: Option<&str>) -> BTreeMap<String, Instances> {
-        let services = self.services(only).into_iter();
-        let mut lists: BTreeMap<_, _> = services.map(|(name, service)| (name, service.instances())).collect();
-        for name in self.restored_services().into_iter().filter(|name| only.is_none_or(|only| only == name)) {
-            if let Some(instances) = self.with_restored(&name, lists.get(&name)) {
-                lists.insert(name, instances);
-            }
-        }
-        lists
-    }
-
-    /// Returns the names of the services that have restored instances.
-    pub(crate) fn restored_services(&self) -> Vec<String> {
-        read(&self.shared.restored).services.keys().cloned().collect()
     }
 
     /// Returns whether a list by these keys may lack members that are known only as restored instances. Their other
@@ -142,92 +115,147 @@ impl Catalogue {
     pub(crate) fn may_have_restored(&self, keys: &BTreeSet<String>) -> bool {
         let names: Vec<_> =
             keys.iter().filter(|key| key.starts_with(SERVICE_PREFIX)).map(|key| service_name(key)).collect();
-        read(&self.shared.restored).services.keys().any(|name| names.is_empty() || names.contains(name))
+        read(&self.shared.restored).held_services().any(|name| names.is_empty() || names.contains(name))
     }
 
     pub(crate) fn restored_notice(&self) -> Option<Warning> {
         let restored = read(&self.shared.restored);
-        let (first, count) = (restored.services.keys().next()?, restored.services.len());
-        let more = if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
+        let mut names = restored.held_services();
+        let (first, others) = (names.next()?, names.count());
+        let more = if others > 0 { format!(" and {others} more") } else { String::new() };
         let text =
             format!("instances from before this agent's restart are held, and still get requests: {first}{more}");
         let advice = "restore gossip to this agent; if an instance is gone for good, run 'tidings forget NODE' here";
-        Some(Warning::new("instances-restored", text, restored.elapsed(), advice))
+        // The node's clock starts at zero.
+        let uptime = restored.reviewed_at.saturating_duration_since(Instant::ZERO);
+        Some(Warning::new("instances-restored", text, uptime, advice))
     }
 
     /// Drops the restored instances of a member, and returns whether it had any.
     pub(crate) fn forget(&self, member: &str) -> bool {
-        write(&self.shared.restored).remove(|_, instance| instance.member == member)
-    }
-
-    /// Returns `current` together with the service's restored instances, or `None` if none of those counts.
-    pub(super) fn with_restored(&self, name: &str, current: Option<&Instances>) -> Option<Instances> {
-        if current.is_some_and(|current| self.has_other_member(current)) {
-            return None;
+        let Restored { file, verdicts, .. } = &mut *write(&self.shared.restored);
+        let mut had_any = false;
+        for (name, stored) in &file.services {
+            if stored.iter().any(|instance| instance.member == member) {
+                had_any |= verdicts.entry(name.clone()).or_default().gone.insert(member.to_owned());
+            }
         }
-
-        let held =
-            |it: &SavedInstance| Instance { member: it.member.clone(), address: it.address.clone(), is_held: true };
-        let mut instances: Vec<_> = read(&self.shared.restored).services.get(name)?.iter().map(held).collect();
-        match current {
-            Some(current) => instances.extend_from_slice(current),
-            // No service has a group until this node is synced.
-            None => instances.extend(self.own_instance(name)),
-        }
-        instances.sort_by(|one, other| one.member.cmp(&other.member));
-        Some(instances.into())
-    }
-
-    fn own_instance(&self, service: &str) -> Option<Instance> {
-        let own = self.cluster().member(self.cluster().name()).filter(|own| !is_drained(own))?;
-        Some(Instance { member: own.name().to_owned(), address: offered_address(&own, service)?, is_held: false })
-    }
-
-    fn has_other_member(&self, instances: &[Instance]) -> bool {
-        instances.iter().any(|instance| instance.member != self.cluster().name())
-    }
-
-    fn review_restored(&self, has_fetched_ended: bool) {
-        // This node's own instance says nothing about the others while it is cut off.
-        let has_rejoined = self.is_conclusive();
-        let mut found = self.services(None);
-        found.retain(|_, service| {
-            let instances = service.instances();
-            self.has_other_member(&instances) || (has_rejoined && !instances.is_empty())
-        });
-
-        // Once the groups have a live member's keys, they decide about its name and its address.
-        let snapshot = self.cluster().snapshot();
-        let is_answering = self.is_answering();
-        let settled = || snapshot.live().filter(|member| is_answering && member.unchanged_for >= TIME_FOR_KEYS);
-        let drained = snapshot.members.iter().filter(|member| is_drained(member));
-        let names: BTreeSet<_> = settled().chain(drained).map(Member::name).collect();
-        let addresses: BTreeSet<_> = settled().map(|member| member.address().to_string()).collect();
-
-        // An ended member may be listed without its keys, which says nothing about its offers.
-        let has_last_keys = |member: &&Member| has_fetched_ended && !member.is_live() && member.state.max_version() > 0;
-        let is_withdrawn = |member: &str, service: &str| {
-            snapshot
-                .member(member)
-                .filter(has_last_keys)
-                .is_some_and(|member| offered_address(member, service).is_none())
-        };
-
-        let mut restored = write(&self.shared.restored);
-        let max_age = self.shared.hold.saturating_sub(restored.elapsed());
-        restored.remove(|service, SavedInstance { member, gossip, age, .. }| {
-            *age >= max_age
-                || found.contains_key(service)
-                || names.contains(&**member)
-                || addresses.contains(gossip)
-                || is_withdrawn(member, service)
-        });
+        had_any
     }
 }
 
-fn offered_address(member: &Member, service: &str) -> Option<Address> {
-    offers(member, Some(service)).find_map(|(_, offer)| match offer {
-        Offer::Address(address) => Some(address),
-        Offer::Failing(_) | Offer::Invalid(_) => None,
+/// Reviews the restored instances for as long as they matter.
+pub(super) async fn keep_reviewed<R: Runtime>(shared: &Arc<Shared>) {
+    shared.has_restored.notified().await;
+    while !read(&shared.restored).is_over() {
+        let next = R::now() + REVIEW_INTERVAL;
+        let had_fetched_ended = read(&shared.restored).has_fetched_ended;
+        if !had_fetched_ended && shared.cluster.wait_for_ended_members(REVIEW_INTERVAL).await.is_ok() {
+            write(&shared.restored).has_fetched_ended = true;
+        } else {
+            R::sleep_until(next).await;
+        }
+        blocking::<R>(shared, |shared| shared.review(&mut write(&shared.restored))).await;
+    }
+}
+
+impl Shared {
+    /// Returns the instances of a service that get requests, or `None` if nothing is known of it.
+    pub(super) fn answer(&self, restored: &Restored, name: &str) -> Option<Instances> {
+        let known = self.known(restored, name);
+        let listed = known.as_deref().unwrap_or_default();
+        let held = restored.remaining(name, listed).filter(|stored| stored.held_in.is_zero());
+        let mut instances: Vec<_> =
+            held.map(|it| Instance { member: it.member.clone(), address: it.address.clone(), is_held: true }).collect();
+        if instances.is_empty() {
+            return known;
+        }
+
+        instances.extend_from_slice(listed);
+        Some(in_order(instances))
+    }
+
+    /// Like [`answer`](Shared::answer), without the file.
+    fn known(&self, restored: &Restored, name: &str) -> Option<Instances> {
+        if self.ready_at.get().is_some() {
+            let service = read(&self.services).get(name).cloned();
+            return service.map(|service| service.instances());
+        }
+
+        // This node's own writes count at once.
+        let mut instances = serving(&self.cluster.member(self.cluster.name())?, name);
+        instances.extend(restored.early.get(name).into_iter().flatten().cloned());
+        Some(in_order(instances))
+    }
+
+    pub(super) fn review(&self, restored: &mut Restored) {
+        if restored.is_over() {
+            return;
+        }
+        let snapshot = self.cluster.snapshot();
+        let synced_for = self.ready_at.get().map(|at| snapshot.at.saturating_duration_since(*at));
+        restored.early = if synced_for.is_some() { BTreeMap::new() } else { live_instances(&snapshot) };
+        restored.file.add_age(snapshot.at.saturating_duration_since(restored.reviewed_at));
+        restored.file.complete_ago.take_if(|ago| *ago >= self.hold || self.knows_cluster());
+        restored.reviewed_at = snapshot.at;
+
+        let known = Known {
+            snapshot: &snapshot,
+            wall_clock: (self.wall_clock)(),
+            synced_for,
+            has_fetched_ended: restored.has_fetched_ended,
+            is_cut_off: !self.knows_cluster(),
+        };
+        let in_use = known.addresses_in_use();
+
+        for (name, stored) in std::mem::take(&mut restored.file.services) {
+            let listed = self.known(restored, &name).unwrap_or_default();
+            let mut verdict = restored.verdicts.remove(&name).unwrap_or_default();
+            verdict.has_served |= listed.iter().any(|instance| instance.member == self.cluster.name());
+            verdict.gone.extend(stored.iter().filter(|it| it.age >= self.hold).map(|it| it.member.clone()));
+
+            let case = Case { name: &name, stored: &stored, listed: &listed, has_served: verdict.has_served };
+            verdict.hidden = known.contradicted(&case, &in_use);
+            if synced_for.is_some() {
+                verdict.gone.append(&mut verdict.hidden);
+            }
+
+            if stored.iter().any(|instance| !verdict.gone.contains(&instance.member)) {
+                restored.verdicts.insert(name.clone(), verdict);
+                restored.file.services.insert(name, stored);
+            }
+        }
+        if restored.is_over() {
+            restored.early.clear();
+        }
+    }
+}
+
+fn live_instances(snapshot: &Snapshot) -> BTreeMap<String, Vec<Instance>> {
+    let mut services = BTreeMap::<_, Vec<_>>::new();
+    for member in snapshot.live().filter(|member| member.id != snapshot.self_id) {
+        for name in BTreeSet::from_iter(service_keys(member).map(service_name)) {
+            let instances = serving(member, &name);
+            services.entry(name).or_default().extend(instances);
+        }
+    }
+    services
+}
+
+fn in_order(mut instances: Vec<Instance>) -> Instances {
+    instances.sort_by(|one, other| one.member.cmp(&other.member));
+    instances.into()
+}
+
+/// Returns `None` for this node's own instances.
+fn to_saved(instance: Instance, listed_from: Instant, snapshot: &Snapshot) -> Option<SavedInstance> {
+    let member = snapshot.member(&instance.member).filter(|member| member.id != snapshot.self_id)?;
+    Some(SavedInstance {
+        member: instance.member,
+        run: member.run.map(Run::number),
+        gossip: member.address().to_string(),
+        address: instance.address,
+        age: if instance.is_held { member.unchanged_for } else { Duration::ZERO },
+        held_in: listed_from.saturating_duration_since(snapshot.at),
     })
 }

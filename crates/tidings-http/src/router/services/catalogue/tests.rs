@@ -174,12 +174,13 @@ async fn restored_instance_is_found_until_its_time_is_over() {
     let (_cluster, catalogue) = observer().await;
     let address = "127.0.0.1:80".parse().unwrap();
     let age = HOUR - Duration::from_millis(900);
-    let saved = restored::SavedInstance { member: "a".into(), gossip: "127.0.0.1:1".into(), address, age };
+    let (member, gossip) = ("a".into(), "127.0.0.1:1".into());
+    let instance = saved::SavedInstance { member, run: None, gossip, address, age, held_in: Duration::ZERO };
 
-    let holding = catalogue.restore([("eu.orders".to_owned(), vec![saved])].into());
+    catalogue.restore(saved::Saved { services: [("eu.orders".to_owned(), vec![instance])].into(), complete_ago: None });
     lists(&catalogue, "EU.orders", &["a=127.0.0.1:80 (held)"]).await;
     assert!(catalogue.has_service_below("orders"));
 
-    timeout(PATIENCE, holding).await.unwrap();
-    assert_eq!((catalogue.service("eu.orders"), catalogue.has_service_below("orders")), (Lookup::Unknown, false));
+    eventually("its end", || catalogue.service("eu.orders") == Lookup::Unknown).await;
+    assert!(!catalogue.has_service_below("orders"));
 }

@@ -63,7 +63,7 @@ step_matrix() {
 
         # These assert "never" or "within", or flood an agent.
         run "${tests[@]}" --test busy --test mio -- --test-threads 1
-        run "${tests[@]}" --test program -- --test-threads 1 --ignored --skip two_hundred_kills --skip agent::renewal
+        run "${tests[@]}" --test program -- --test-threads 1 --ignored --skip hundred_kills --skip agent::renewal
     )
 }
 
@@ -285,9 +285,9 @@ step_dns-cost() {
     operations_in_release dns-cost
 }
 
-# An agent with a data directory is killed 200 times while it writes.
+# An agent with a data directory is killed 200 times while it writes, and 100 times among drains.
 step_kills() {
-    run cargo test --locked "${workspace[@]}" --test program -- --ignored two_hundred_kills
+    run cargo test --locked "${workspace[@]}" --test program -- --ignored hundred_kills
 }
 
 # The runtime for turmoil, and the examples with tonic: under turmoil, and as real processes.

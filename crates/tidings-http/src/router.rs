@@ -47,7 +47,9 @@ pub mod internal {
     pub use super::groups::MAX_HOLD;
     pub use super::page::{PageNode, router as page};
     pub use super::problem::Problem;
-    pub use super::services::{Catalogue, Instance, Instances, Lookup, MODE_KEY, Saved, SavedServices};
+    pub use super::services::{
+        Catalogue, Instance, Instances, Lookup, MAINTENANCE, MODE_KEY, Saved, SavedServices, registration,
+    };
     pub use super::slow_links::slow_links;
     pub use super::warnings::{Warning, open_to_all};
     pub use super::writer::KeyWriter;

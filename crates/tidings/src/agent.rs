@@ -12,6 +12,7 @@ mod monitor;
 mod open_files;
 mod print_config;
 mod reconfigure;
+mod registrations;
 mod reload;
 mod report;
 mod resolver;
@@ -117,17 +118,18 @@ async fn run_node(
         results = monitor.first_results() => results,
         () = stop.asked() => return Ok(ExitCode::SUCCESS),
     };
-    let cluster = start::start(&loaded, data_dir.as_ref(), check_results).await?;
-    monitor.attach(&cluster);
+    let (cluster, registrations) = start::start(&loaded, data_dir.as_ref(), check_results).await?;
+    monitor.attach(&cluster, &registrations);
 
     let shared_keys = SharedKeys::new(&cluster, data_dir.as_ref());
     let has_new_seeds = data_dir.as_ref().is_some_and(data_dir::DataDir::has_new_seeds);
-    let writer = Writer::new(cluster.clone(), settings, data_dir);
+    let writer = Writer::new(cluster.clone(), Arc::clone(&registrations), Arc::clone(&monitor), settings, data_dir);
     let failures = Arc::<reload::ReloadFailures>::default();
     let reconfigurer = Arc::new(Reconfigurer {
         configuration: Arc::new(Mutex::new(configuration)),
         cluster: cluster.clone(),
         monitor,
+        registrations: Arc::clone(&registrations),
         writer: Arc::clone(&writer),
         log_filter: log.filter.clone(),
         tokens: token.map(Arc::new),
@@ -136,6 +138,7 @@ async fn run_node(
     let leave = Arc::new(Notify::new());
     let api = api(&cluster, settings, &shared_keys, reconfigurer, dns.clone(), Arc::clone(&leave));
     let mut beside = JoinSet::new();
+    beside.spawn(registrations.keep_expiring());
     let services_file = api.catalogue().and_then(|catalogue| ServicesFile::new(settings, &cluster, catalogue));
     if let Some(file) = services_file.clone() {
         beside.spawn(file.restore(has_new_seeds).await);
@@ -149,6 +152,7 @@ async fn run_node(
     beside.spawn(report::publish(cluster.clone(), vec![writer.clone(), failures.clone()]));
     beside.spawn(slow_links::log(cluster.clone()));
     beside.spawn(Arc::clone(&writer).keep_stored());
+    beside.spawn(Arc::clone(&writer).keep_expiring_drains());
     if let Some((dns, catalogue)) = dns.clone().zip(api.catalogue()) {
         beside.spawn(dns.serve(catalogue));
     }

@@ -4,6 +4,7 @@ mod address;
 mod answers;
 mod args;
 mod client;
+mod drain;
 mod error;
 mod feed;
 mod follow;
@@ -57,6 +58,8 @@ async fn carry_out(command: AgentCommand) -> Result<(), CommandError> {
     match command {
         AgentCommand::Members(args) => members::members(&args).await,
         AgentCommand::Services { name, api } => services::services(name.as_deref(), &api).await,
+        AgentCommand::Drain { target, reason, force } => drain::drain(&target, reason, force).await,
+        AgentCommand::Undrain { target, wait } => drain::undrain(&target, wait).await,
         AgentCommand::Keys { node, api } | AgentCommand::State { node, api } => keys::keys(node.as_deref(), &api).await,
         AgentCommand::Key { key, api } => keys::key(&key, &api).await,
         AgentCommand::Get { words, api } => keys::get(&words, &api).await,

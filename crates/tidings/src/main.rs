@@ -9,6 +9,7 @@ mod help;
 #[cfg(feature = "key")]
 mod keygen;
 mod logfmt;
+mod mode;
 mod shell;
 mod stop;
 mod words;

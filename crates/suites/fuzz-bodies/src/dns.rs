@@ -24,7 +24,7 @@ impl Directory for Lengths {
     fn service(&self, name: &str) -> Lookup<Instances> {
         let instance = |(position, byte)| {
             let host = if byte < b'a' { "h".repeat(usize::from(byte % 4)) } else { format!("10.0.{position}.{byte}") };
-            Instance { member: String::new(), address: Address::new(host, 80), is_held: false }
+            Instance { member: String::new(), id: String::new(), address: Address::new(host, 80), is_held: false }
         };
         if name == "unsure" {
             Lookup::NoAnswer

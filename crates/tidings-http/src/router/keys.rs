@@ -1,6 +1,7 @@
 //! `/v1/keys`: reads and changes this node's own key-values.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
@@ -10,11 +11,11 @@ use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
-use tidings_tokio::{Lifetime, VersionedValue};
+use tidings_tokio::{Lifetime, NodeState};
 
 use super::api::ClusterApi;
 use super::copies::Copies;
-use super::json::{self, ValueJson};
+use super::json::ValueJson;
 use super::path::OwnPath;
 use super::problem::Problem;
 use super::shared::refuse_internal_key;
@@ -28,6 +29,27 @@ pub(crate) struct Parameters {
     ttl_s: Option<String>,
     copies: Option<String>,
     timeout_s: Option<String>,
+}
+
+/// This node's keys as they were written. An agent may publish another instance in `service.NAME`, or none.
+struct Written {
+    published: Arc<NodeState>,
+    shadowed: BTreeMap<String, Option<String>>,
+}
+
+impl Written {
+    fn read(api: &ClusterApi) -> Written {
+        let published = api.cluster.member(api.cluster.name()).map(|own| own.state).unwrap_or_default();
+        Written { published, shadowed: api.key_writer().map(|writer| writer.shadowed()).unwrap_or_default() }
+    }
+
+    fn get(&self, key: &str) -> Option<ValueJson<'_>> {
+        let published = self.published.get_versioned(key);
+        let Some(written) = self.shadowed.get(key) else {
+            return published.filter(|held| held.is_readable()).map(ValueJson::of);
+        };
+        Some(ValueJson { value: written.as_ref()?, version: self.published.max_version(), status: "set" })
+    }
 }
 
 pub(crate) async fn set(
@@ -48,23 +70,22 @@ pub(crate) async fn set(
     refuse_internal_key(&api, &key)?;
     not_leaving(&api)?;
     let version = api.set_key(&key, value, lifetime).await?;
-    // The key may change or expire during the wait.
-    let response = held(&api, &key)?;
     if let Some(copies) = copies {
         copies.wait(&api.cluster, version).await?;
     }
-    Ok(response)
+    Ok(changed(&key, ValueJson { value, version, status: "set" }))
 }
 
 /// `GET /v1/keys`: returns this node's key-values.
 pub(crate) async fn all(State(api): State<ClusterApi>) -> Response {
-    let own = api.cluster.node_state(&api.cluster.id()).unwrap_or_default();
-    Json(json::keys(&own)).into_response()
+    let written = Written::read(&api);
+    let keys = written.published.iter().map(|(key, _)| key).chain(written.shadowed.keys().map(String::as_str));
+    Json(BTreeMap::from_iter(keys.filter_map(|key| Some((key, written.get(key)?))))).into_response()
 }
 
 pub(crate) async fn get(State(api): State<ClusterApi>, OwnPath([key]): OwnPath<1>) -> Result<Response, Problem> {
-    match api.cluster.get_versioned(&key).filter(VersionedValue::is_readable) {
-        Some(held) => Ok(Json(ValueJson::of(&held)).into_response()),
+    match Written::read(&api).get(&key) {
+        Some(held) => Ok(Json(held).into_response()),
         None => {
             let detail = format!("this node has no key {key:?}");
             Err(Problem::new(StatusCode::NOT_FOUND, "unknown-key", detail).hint("GET /v1/keys lists its keys"))
@@ -76,10 +97,9 @@ pub(crate) async fn delete(State(api): State<ClusterApi>, OwnPath([key]): OwnPat
     refuse_internal_key(&api, &key)?;
     not_leaving(&api)?;
     match api.delete_key(&key).await? {
-        Some(_) => held(&api, &key),
+        Some(version) => Ok(changed(&key, ValueJson { value: "", version, status: "deleted" })),
         // The node keeps `cluster.key`. A script that deletes all keys must not fail for that.
-        None if api.cluster.get(&key).is_some() => held(&api, &key),
-        None => Err(unknown_own_key(&key)),
+        None => Ok(changed(&key, Written::read(&api).get(&key).ok_or_else(|| unknown_own_key(&key))?)),
     }
 }
 
@@ -106,10 +126,8 @@ fn lifetime(seconds: &str) -> Result<Lifetime, Problem> {
     }
 }
 
-/// Responds with the key's current value, version and status, even if the key is deleted.
-fn held(api: &ClusterApi, key: &str) -> Result<Response, Problem> {
-    let held: VersionedValue = api.cluster.get_versioned(key).ok_or_else(|| unknown_own_key(key))?;
-    Ok(Json(BTreeMap::from([(key, ValueJson::of(&held))])).into_response())
+fn changed(key: &str, value: ValueJson<'_>) -> Response {
+    Json(BTreeMap::from([(key, value)])).into_response()
 }
 
 fn unknown_own_key(key: &str) -> Problem {

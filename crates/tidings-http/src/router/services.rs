@@ -2,24 +2,27 @@
 
 mod catalogue;
 mod diagnostics;
+mod drain;
 mod health;
 mod keys;
+pub mod registration;
 mod service;
 
 use std::collections::BTreeMap;
 
-use axum::extract::State as Extract;
+use axum::extract::rejection::QueryRejection;
+use axum::extract::{Query, State as Extract};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 pub use self::catalogue::saved::{Saved, SavedServices};
 pub use self::catalogue::{Catalogue, Lookup};
 use self::health::{InstanceHealth, ServiceHealth, State, survey};
-pub use self::keys::MODE_KEY;
-pub(super) use self::keys::is_drained;
+pub use self::keys::{MAINTENANCE, MODE_KEY};
+pub(super) use self::keys::{SERVICE_PREFIX, drain_reason, is_drained};
 pub use self::service::{Instance, Instances};
 use super::api::ClusterApi;
 use super::path::OwnPath;
@@ -43,9 +46,29 @@ struct ServiceJson<'a> {
     #[serde(flatten)]
     counts: BTreeMap<&'static str, usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    not_serving: Option<&'a [InstanceHealth]>,
+    not_serving: Option<Vec<InstanceJson<'a>>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    instances: Option<&'a [InstanceHealth]>,
+    instances: Option<Vec<InstanceJson<'a>>>,
+}
+
+#[derive(Serialize)]
+struct InstanceJson<'a> {
+    #[serde(flatten)]
+    health: &'a InstanceHealth,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    id: Option<&'a str>,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+struct Parameters {
+    #[serde(default)]
+    ids: bool,
+}
+
+impl Parameters {
+    fn describe(self, instances: &[InstanceHealth]) -> Vec<InstanceJson<'_>> {
+        instances.iter().map(|health| InstanceJson { health, id: self.ids.then_some(&health.id) }).collect()
+    }
 }
 
 impl<'a> ServiceJson<'a> {
@@ -54,14 +77,14 @@ impl<'a> ServiceJson<'a> {
         ServiceJson { name: &service.name, total: service.total(), counts, not_serving: None, instances: None }
     }
 
-    fn brief(service: &'a ServiceHealth) -> ServiceJson<'a> {
+    fn brief(service: &'a ServiceHealth, parameters: Parameters) -> ServiceJson<'a> {
         let count = service.instances.partition_point(|instance| instance.state < State::Serving);
-        let not_serving = Some(&service.instances[..count.min(MAX_NOT_SERVING)]);
+        let not_serving = Some(parameters.describe(&service.instances[..count.min(MAX_NOT_SERVING)]));
         ServiceJson { not_serving, ..ServiceJson::counts(service) }
     }
 
-    fn full(service: &'a ServiceHealth) -> ServiceJson<'a> {
-        ServiceJson { instances: Some(&service.instances), ..ServiceJson::counts(service) }
+    fn full(service: &'a ServiceHealth, parameters: Parameters) -> ServiceJson<'a> {
+        ServiceJson { instances: Some(parameters.describe(&service.instances)), ..ServiceJson::counts(service) }
     }
 }
 
@@ -72,18 +95,26 @@ pub(super) fn routes(api: &ClusterApi) -> Router {
         .route("/v1/services", get(all))
         .route("/v1/services/{*name}", get(one))
         .with_state((api.clone(), catalogue.clone()))
+        .merge(drain::routes(api, catalogue))
 }
 
-async fn all(Extract((api, catalogue)): Extract<(ClusterApi, Catalogue)>) -> Response {
+async fn all(
+    Extract((api, catalogue)): Extract<(ClusterApi, Catalogue)>,
+    parameters: Result<Query<Parameters>, QueryRejection>,
+) -> Result<Response, Problem> {
+    let Query(parameters) = parameters?;
     let synced = is_current(&api, &catalogue).await;
     let services = survey(&catalogue, None);
-    Json(ServicesJson { synced, services: services.iter().map(ServiceJson::brief).collect() }).into_response()
+    let services = services.iter().map(|service| ServiceJson::brief(service, parameters)).collect();
+    Ok(Json(ServicesJson { synced, services }).into_response())
 }
 
 async fn one(
     Extract((api, catalogue)): Extract<(ClusterApi, Catalogue)>,
     OwnPath([name]): OwnPath<1>,
+    parameters: Result<Query<Parameters>, QueryRejection>,
 ) -> Result<Response, Problem> {
+    let Query(parameters) = parameters?;
     let has_answer = catalogue.service(&name) != Lookup::NoAnswer;
     if !api.cluster.is_synced() && !has_answer {
         return Err(Problem::not_synced());
@@ -105,7 +136,7 @@ async fn one(
         let problem = Problem::new(StatusCode::NOT_FOUND, "unknown-service", detail);
         return Err(problem.hint("GET /v1/services lists all services"));
     };
-    Ok(Json(ServiceJson::full(&service)).into_response())
+    Ok(Json(ServiceJson::full(&service, parameters)).into_response())
 }
 
 /// Lets the groups catch up, and returns whether a survey will now be complete.

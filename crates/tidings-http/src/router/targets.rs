@@ -15,11 +15,12 @@ use super::filter::MemberFilter;
 use super::groups::{GroupQuery, parse_hold};
 use super::path::OwnPath;
 use super::problem::Problem;
+use super::services::{Instances, Lookup, SERVICE_PREFIX};
 
-/// The targets of one member.
+/// The targets of one member, or one instance.
 #[derive(Serialize)]
 struct TargetGroup<'a> {
-    targets: Vec<&'a str>,
+    targets: Vec<String>,
     labels: BTreeMap<String, &'a str>,
 }
 
@@ -31,18 +32,31 @@ pub(crate) async fn targets(
     let mut filter = MemberFilter::default();
     let mut show = Vec::new();
     let mut hold = None;
+    let mut lists_instances = false;
     for (name, value) in form_urlencoded::parse(query.unwrap_or_default().as_bytes()) {
         match &*name {
             "having" => filter.add_condition(&value),
             "state" => filter.add_states(&value)?,
             "show" => show.push(value.into_owned()),
             "hold_s" => hold = Some(parse_hold(&value)?),
+            "instances" => {
+                let refuse = |_| bad_instances(format!("instances is {value:?}; write true or false"));
+                lists_instances = value.parse().map_err(refuse)?;
+            }
             _ => {
-                let known = "?having=FILTER, ?state=STATE, ?hold_s=SECONDS or ?show=KEY";
+                let known = "?having=FILTER, ?state=STATE, ?hold_s=SECONDS, ?instances=true or ?show=KEY";
                 let detail = format!("unknown parameter {name:?}; use {known}");
                 return Err(Problem::new(StatusCode::BAD_REQUEST, "bad-query", detail));
             }
         }
+    }
+    if lists_instances {
+        if filter != MemberFilter::default() || hold.is_some() {
+            return Err(bad_instances(
+                "instances lists what serves or is held; leave out having, state and hold_s".into(),
+            ));
+        }
+        return instance_targets(&api, &key, &show).await;
     }
     filter.require_key(&key);
     let query = GroupQuery::new(&filter, &show, hold)?;
@@ -63,8 +77,13 @@ pub(crate) async fn targets(
 }
 
 fn target_group<'a>(member: &'a Member, key: &str, show: &[String], has_hold: bool) -> Option<TargetGroup<'a>> {
-    let targets: Vec<_> =
-        member.get(key)?.split(',').map(str::trim).filter(|text| parse_target(text).is_ok()).collect();
+    let targets: Vec<_> = member
+        .get(key)?
+        .split(',')
+        .map(str::trim)
+        .filter(|text| parse_target(text).is_ok())
+        .map(str::to_owned)
+        .collect();
     if targets.is_empty() {
         return None;
     }
@@ -73,17 +92,49 @@ fn target_group<'a>(member: &'a Member, key: &str, show: &[String], has_hold: bo
     if has_hold {
         labels.insert("__meta_tidings_held".to_owned(), if member.is_live() { "false" } else { "true" });
     }
-    for key in show {
-        if let Some(value) = member.get(key) {
-            let name = key.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
-            labels.insert(format!("__meta_tidings_key_{name}"), value);
-        }
-    }
+    labels.extend(key_labels(member, show));
     Some(TargetGroup { targets, labels })
 }
 
+async fn instance_targets(api: &ClusterApi, key: &str, show: &[String]) -> Result<Response, Problem> {
+    let Some(name) = key.strip_prefix(SERVICE_PREFIX) else {
+        return Err(bad_instances(format!("the key {key:?} has no instances; name one of the form service.NAME")));
+    };
+    let Some(catalogue) = &api.catalogue else {
+        return Err(bad_instances("this node follows no services; ask an agent".into()));
+    };
+
+    api.catch_up().await;
+    let instances = match catalogue.service(name) {
+        Lookup::Found(instances) => instances,
+        Lookup::Unknown => Instances::default(),
+        Lookup::NoAnswer if api.is_leaving() => return Err(Problem::leaving()),
+        Lookup::NoAnswer if api.cluster.is_synced() => return Err(Problem::inconclusive()),
+        Lookup::NoAnswer => return Err(Problem::not_synced()),
+    };
+
+    let snapshot = api.cluster.snapshot();
+    let groups = instances.iter().map(|instance| {
+        let held = if instance.is_held { "true" } else { "false" };
+        let own = [("name", &*instance.member), ("id", &instance.id), ("held", held)];
+        let mut labels = BTreeMap::from(own.map(|(label, value)| (format!("__meta_tidings_{label}"), value)));
+        labels.extend(snapshot.member(&instance.member).into_iter().flat_map(|member| key_labels(member, show)));
+        TargetGroup { targets: vec![instance.address.to_string()], labels }
+    });
+    Ok(Json(Vec::from_iter(groups)).into_response())
+}
+
+fn key_labels<'a>(member: &'a Member, show: &[String]) -> impl Iterator<Item = (String, &'a str)> {
+    let label = |key: &str| format!("__meta_tidings_key_{}", key.replace(|c: char| !c.is_ascii_alphanumeric(), "_"));
+    show.iter().filter_map(move |key| Some((label(key), member.get(key)?)))
+}
+
+fn bad_instances(detail: String) -> Problem {
+    Problem::new(StatusCode::BAD_REQUEST, "bad-query", detail).field("instances")
+}
+
 /// Parses a `host:port` that others can call, or says why not. Refuses anything that would change another part of a URL.
-pub(super) fn parse_target(text: &str) -> Result<Address, &'static str> {
+pub fn parse_target(text: &str) -> Result<Address, &'static str> {
     let text = text.trim();
     let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || ".-_:[]".contains(c));
     let address = text.parse().ok().filter(|address: &Address| is_plain && address.port() != 0);

@@ -7,6 +7,7 @@ use tidings_tokio::{Liveness, Member, Outcome, Seed, Snapshot};
 use super::api::ClusterApi;
 use super::events::now_ms;
 use super::report::Report;
+use super::services::drain_reason;
 use super::troubles;
 use super::warnings::{Warning, notices, warnings};
 use crate::checks;
@@ -50,6 +51,7 @@ impl View {
             let failing = checks::failing(&member.state).take(MOST_CHECKS);
             reasons.extend(failing.map(|(key, reason)| format!("check {key:.200} fails: {reason:.200}")));
         }
+        reasons.extend(drain_reason(member).map(|reason| format!("drained: {reason:.200}")));
         if reasons.is_empty() { None } else { Some(reasons.join("; ")) }
     }
 

@@ -1,6 +1,6 @@
 //! Lets the agent take over the API's writes, in order to store or refuse them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
 
 use axum::http::StatusCode;
@@ -29,6 +29,16 @@ pub trait KeyWriter: Send + Sync + 'static {
     ///
     /// Returns the answer for the caller. Nothing has changed.
     fn delete(&self, key: &str) -> Result<Option<u64>, Problem>;
+
+    /// Returns the keys that are published otherwise than they were written, each with what was written.
+    fn shadowed(&self) -> BTreeMap<String, Option<String>> {
+        BTreeMap::new()
+    }
+
+    /// Returns the ids of this node's instances of a service, whatever their state.
+    fn registered_ids(&self, _service: &str) -> BTreeSet<String> {
+        BTreeSet::new()
+    }
 }
 
 pub(super) struct SharedWriter {
@@ -54,6 +64,10 @@ impl SharedWriter {
 }
 
 impl ClusterApi {
+    pub(super) fn key_writer(&self) -> Option<&Arc<dyn KeyWriter>> {
+        self.writer.as_ref().map(|writer| &writer.keys)
+    }
+
     pub(super) async fn set_key(&self, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, Problem> {
         let Some(writer) = &self.writer else { return Ok(self.cluster.set_with(key, value, lifetime)?) };
         let key_lock = writer.lock_key(key).await;

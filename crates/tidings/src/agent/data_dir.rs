@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use tidings_http::internal::{Diagnostics, MetricsOutput, Warning};
-use tidings_tokio::{Cluster, Lifetime};
+use tidings_tokio::Lifetime;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
@@ -33,6 +33,7 @@ pub(super) use self::map_store::MapStore;
 use self::store::{Changes, Owner, Store};
 use self::table::{Now, Table};
 use super::Settings;
+use super::registrations::Registrations;
 use super::writer::lock;
 
 /// How often the store catches up, unless a key expires sooner.
@@ -137,12 +138,12 @@ impl DataDir {
     }
 
     /// Gives the restored keys what is left of their lifetimes.
-    pub(super) fn resume(&self, cluster: &Cluster) {
+    pub(super) fn resume(&self, registrations: &Registrations) {
         for (key, deadline) in lock(&self.directory.table).deadlines() {
-            let Some(value) = cluster.get(key) else { continue };
+            let Some(value) = registrations.get(key) else { continue };
             // The key may have expired since `restore`, and a lifetime cannot be zero.
             let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
-            if let Err(error) = cluster.set_with(key, value, Lifetime::For(left)) {
+            if let Err(error) = registrations.set(key, &value, Lifetime::For(left)) {
                 warn!(key, %error, "cannot restore the TTL of a key");
             }
         }

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use tidings_tokio::{Batch, Cluster, WriteError};
+use tidings_tokio::{Cluster, Lifetime, WriteError};
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -31,6 +31,7 @@ use self::schedule::Schedule;
 use self::tls::Connector;
 use super::checks::Check;
 use super::config::{ConfigError, Loaded, Settings};
+use super::registrations::Registrations;
 use super::resolver::Resolver;
 
 /// How long the agent's start waits for first results. Slower checks publish when they pass.
@@ -62,6 +63,7 @@ pub(super) struct Monitor {
     entries: Mutex<BTreeMap<String, Entry>>,
     /// Empty until the node has started, since the first probes run before that.
     cluster: Arc<OnceLock<Cluster>>,
+    registrations: OnceLock<Arc<Registrations>>,
     resolver: Arc<Resolver>,
     host_ip: HostIp,
     started: Instant,
@@ -87,6 +89,7 @@ impl Monitor {
             host_ip: HostIp::new(settings, Arc::clone(&cluster), Arc::clone(&resolver)),
             cluster,
             resolver,
+            registrations: OnceLock::new(),
             started: Instant::now(),
             new_result: Notify::new(),
         });
@@ -107,15 +110,16 @@ impl Monitor {
         self.entries().values().filter_map(Entry::key_value).collect()
     }
 
-    /// Publishes results to `cluster` from now on, beginning with those that came while it started.
-    pub(super) fn attach(&self, cluster: &Cluster) {
+    /// Publishes results from now on, beginning with those that came while it started.
+    pub(super) fn attach(&self, cluster: &Cluster, registrations: &Arc<Registrations>) {
         let mut entries = self.entries();
-        let cluster = self.cluster.get_or_init(|| cluster.clone());
+        self.cluster.get_or_init(|| cluster.clone());
+        self.registrations.get_or_init(|| Arc::clone(registrations));
         for (key, entry) in entries.iter_mut() {
             if *entry.health.status() == Status::Unknown {
                 warn!(key, "the agent has started without this check's result, and publishes the key once it passes");
             }
-            if let Err(impairment) = entry.publish(cluster) {
+            if let Err(impairment) = entry.publish(registrations) {
                 entry.set_impairment(Some(impairment));
             }
         }
@@ -132,6 +136,18 @@ impl Monitor {
         write()?;
         self.adopt(&mut entries, checks);
         Ok(())
+    }
+
+    /// Withdraws the `chosen` keys of passing checks until a new probe, which begins now, has passed.
+    pub(super) fn start_afresh(self: &Arc<Self>, chosen: impl Fn(&str) -> bool) {
+        let Some(registrations) = self.registrations.get() else { return };
+        for (key, entry) in self.entries().iter_mut().filter(|(key, _)| chosen(key)) {
+            entry.task.abort();
+            entry.task = tokio::spawn(Arc::clone(self).run(entry.prepared.clone())).abort_handle();
+            if let Ok(Some(_)) = registrations.delete(key) {
+                (entry.health, entry.added) = (Health::new(None), Instant::now());
+            }
+        }
     }
 
     /// Returns the checks that run.
@@ -151,7 +167,7 @@ impl Monitor {
                     let health = match old.inspect(|old| old.task.abort()) {
                         // Earlier results still count if the service is asked the same question.
                         Some(old) if old.prepared.check.probe == prepared.check.probe => old.health,
-                        _ => Health::new(self.cluster.get().and_then(|node| Some(node.get(key)?.to_string()))),
+                        _ => Health::new(self.registrations.get().and_then(|keys| keys.get(key))),
                     };
                     let task = tokio::spawn(Arc::clone(self).run(prepared.clone())).abort_handle();
                     Entry {
@@ -201,7 +217,7 @@ impl Monitor {
         }
 
         // An unchanged result causes no gossip, and one that was over a limit gets another try.
-        let unpublished = self.cluster.get().and_then(|cluster| entry.publish(cluster).err());
+        let unpublished = self.registrations.get().and_then(|keys| entry.publish(keys).err());
         entry.set_impairment(unpublished.or(report.impairment));
         self.new_result.notify_one();
 
@@ -224,16 +240,16 @@ impl Entry {
         }
     }
 
-    fn publish(&self, cluster: &Cluster) -> Result<(), Impairment> {
+    fn publish(&self, registrations: &Registrations) -> Result<(), Impairment> {
         let Some((key, value)) = self.key_value() else { return Ok(()) };
         let check = &self.prepared.check;
         let outdated = if key == check.key { check.failing_key() } else { check.key.clone() };
 
-        match cluster.write(Batch::new().delete(&outdated).set(key, value)) {
+        match registrations.write(&[(&outdated, None), (&key, Some((&value, Lifetime::Forever)))]) {
             Ok(_) | Err(WriteError::Stopped) => Ok(()),
             Err(error) => {
                 // Withdraw a failing service even if there is no room for the reason.
-                let _ = cluster.delete(outdated);
+                let _ = registrations.delete(&outdated);
                 Err(Impairment::new(Cause::Limits, format!("its result cannot be published: {error}")))
             }
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 use tidings_http::internal::ReloadRequest;
-use tidings_tokio::{Batch, Cluster, Lifetime};
+use tidings_tokio::{Cluster, Lifetime};
 use tokio::sync::Mutex;
 use tracing::{error, info, warn};
 use tracing_subscriber::EnvFilter;
@@ -13,6 +13,7 @@ use tracing_subscriber::EnvFilter;
 use super::config::{AgentArgs, ConfigError, Environment, Loaded, Settings, environment};
 use super::log::{self, FilterHandle};
 use super::monitor::{Monitor, Prepared};
+use super::registrations::Registrations;
 use super::reload::ReloadFailures;
 use super::writer::Writer;
 use super::{AgentError, Tokens, reload, start};
@@ -30,6 +31,7 @@ pub(super) struct Reconfigurer {
     pub(super) configuration: Arc<Mutex<Configuration>>,
     pub(super) cluster: Cluster,
     pub(super) monitor: Arc<Monitor>,
+    pub(super) registrations: Arc<Registrations>,
     pub(super) writer: Arc<Writer>,
     pub(super) log_filter: FilterHandle,
     pub(super) tokens: Option<Arc<Tokens>>,
@@ -156,20 +158,22 @@ impl Reconfigurer {
             fits.map_err(|source| ConfigError::Part { subject, source })?;
         }
 
-        // A key that moves between `key_values` and `checks` is never deleted on the way.
         let (before, after) = (pairs(old), pairs(new));
+        let mut from_api = self.registrations.keys(None);
+        from_api.retain(|key| !before.contains_key(&**key) && !is_checked(old, key));
+        start::check_instances(&plan.next, &from_api)?;
+
+        // A key that moves between `key_values` and `checks` is never deleted on the way.
         let checked = old.checks.iter().flat_map(|check| [check.key.clone(), check.failing_key()]);
-        let mut batch = Batch::new();
-        for key in checked.chain(before.keys().map(ToString::to_string)) {
-            if !after.contains_key(&*key) && !new.checks.iter().any(|check| check.writes(&key)) {
-                batch = batch.delete(key);
-            }
-        }
+        let mut removed: Vec<_> = checked.chain(before.keys().map(ToString::to_string)).collect();
+        removed.retain(|key| !after.contains_key(&**key) && !new.checks.iter().any(|check| check.writes(key)));
+
+        let mut changes: Vec<_> = removed.iter().map(|key| (&**key, None)).collect();
         for (key, value) in after.iter().filter(|(key, value)| before.get(*key) != Some(value)) {
-            batch = batch.set(*key, value);
+            changes.push((key, Some((*value, Lifetime::Forever))));
         }
 
-        let publish = || self.monitor.replace(&plan.checks, || self.cluster.write(batch).map(drop));
+        let publish = || self.monitor.replace(&plan.checks, || self.registrations.write(&changes).map(drop));
         let refusal = |error: tidings_tokio::WriteError| {
             plan.next.wrong("key_values", "not accepted".to_owned(), error.to_string()).into()
         };

@@ -1,6 +1,9 @@
 //! Starts a node from the agent's settings.
 
+use std::sync::Arc;
+
 use tidings_http::internal::MODE_KEY;
+use tidings_http::internal::registration::{check_instance, classify};
 #[cfg(not(all(feature = "key", feature = "tls")))]
 use tidings_tokio::text::shown_path;
 use tidings_tokio::{Builder, Cluster, StartError};
@@ -8,6 +11,7 @@ use tidings_tokio::{Builder, Cluster, StartError};
 use super::AgentError;
 use super::config::{ConfigError, Loaded, Settings};
 use super::data_dir::DataDir;
+use super::registrations::{self, Registrations, Services};
 
 /// Opens the data directory, if there is one. Validates the settings first, so that invalid ones neither claim a
 /// directory nor go unnoticed until a check passes.
@@ -15,6 +19,8 @@ pub(super) fn prepare(loaded: &Loaded) -> Result<Option<DataDir>, AgentError> {
     let settings = &loaded.settings;
     if settings.data_dir.is_some() || !settings.checks.is_empty() {
         check(loaded)?;
+    } else {
+        check_instances(loaded, &[])?;
     }
     let Some(path) = &settings.data_dir else { return Ok(None) };
     DataDir::open(path, settings).map(Some).map_err(|source| AgentError::DataDir { path: path.clone(), source })
@@ -25,7 +31,7 @@ pub(super) async fn start(
     loaded: &Loaded,
     data_dir: Option<&DataDir>,
     check_results: Vec<(String, String)>,
-) -> Result<Cluster, AgentError> {
+) -> Result<(Cluster, Arc<Registrations>), AgentError> {
     let mut builder = protected(loaded)?;
     let mut key_values = loaded.settings.key_values.clone();
     key_values.extend(check_results);
@@ -37,6 +43,8 @@ pub(super) async fn start(
         builder = builder.restore_shared_map(store.entries().await);
     }
 
+    let fit = |all: &[(String, String)]| protected(loaded).is_ok_and(|it| it.key_values(all.to_vec()).check().is_ok());
+    let (services, mut key_values) = Services::at_start(&key_values, fit);
     // Members receive keys in the order of their writes, and must never see the services of a drained host alone.
     key_values.sort_by_key(|(key, _)| key != MODE_KEY);
 
@@ -47,18 +55,40 @@ pub(super) async fn start(
         }
         error => refusal(loaded, error),
     })?;
+    let registrations = Registrations::new(&cluster, services);
     if let Some(data_dir) = data_dir {
-        data_dir.resume(&cluster);
+        data_dir.resume(&registrations);
     }
-    Ok(cluster)
+    Ok((cluster, registrations))
 }
 
 /// Runs the startup validation without opening a socket or the data directory.
 pub(super) fn check(loaded: &Loaded) -> Result<(), AgentError> {
+    check_instances(loaded, &[])?;
     let Settings { key_values, checks, .. } = &loaded.settings;
     let checked = checks.iter().map(|check| (check.key.clone(), check.value.clone()));
     let builder = protected(loaded)?.key_values(key_values.iter().cloned().chain(checked));
     builder.check().map_err(|error| refusal(loaded, error))
+}
+
+/// Validates the instances in the settings, beside those of the keys `others`.
+pub(super) fn check_instances(loaded: &Loaded, others: &[String]) -> Result<(), ConfigError> {
+    let Settings { key_values, checks, .. } = &loaded.settings;
+    let fixed = key_values.iter().map(|(key, value)| ("key_values", key, Some(&**value)));
+    let all = fixed.chain(checks.iter().map(|it| ("checks", &it.key, (!it.is_template).then_some(&*it.value))));
+    let ids = registrations::ids(all.clone().map(|(_, key, _)| key).chain(others));
+
+    for (setting, key, value) in all {
+        let refuse = |advice| {
+            let subject = format!("{}: the key {key:?}", loaded.subject_of_key(setting, key));
+            ConfigError::Value { subject, value: "not valid".to_owned(), advice }
+        };
+        check_instance(key, value).map_err(refuse)?;
+        if let Some((service, ids)) = classify(key).and_then(|(service, _)| ids.get_key_value(&service)) {
+            registrations::check_count(service, ids.len()).map_err(refuse)?;
+        }
+    }
+    Ok(())
 }
 
 fn protected(loaded: &Loaded) -> Result<Builder, ConfigError> {

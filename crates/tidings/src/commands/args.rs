@@ -29,14 +29,39 @@ pub(crate) enum AgentCommand {
     Members(MembersArgs),
     /// List the services and their health, or the instances of one service.
     ///
-    /// A member offers a service with the key service.NAME and the value HOST:PORT. 'tidings set mode maintenance'
-    /// drains all services of a member.
+    /// A member offers a service with the key service.NAME and the value HOST:PORT, and further instances
+    /// with agent.instance.NAME/ID.
     Services {
         /// Show the instances of this service.
         #[arg(value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
         name: Option<String>,
         #[command(flatten)]
         api: ApiArgs,
+    },
+    /// Stop new requests to the agent's host, to one of its services, or to one instance.
+    ///
+    /// Give the proxies a few seconds before you stop anything. With a data directory, a drain outlasts restarts.
+    #[command(after_help = "Examples:\n  \
+        tidings drain --reason 'new kernel'\n  \
+        tidings drain orders blue --reason deploy")]
+    Drain {
+        /// Why, in up to 200 characters. Every agent shows it.
+        #[arg(long, value_name = "TEXT")]
+        reason: Option<String>,
+        /// Drain even the cluster's last serving instance, or a host that has another mode.
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        target: DrainArgs,
+    },
+    /// End the drain of the agent's host, of one of its services, or of one instance.
+    #[command(after_help = "Example:\n  tidings undrain orders green --wait 30s")]
+    Undrain {
+        /// Wait until the instance serves, and fail after this time. It need not have been drained.
+        #[arg(long, value_name = "TIME", value_parser = some_time, requires = "id")]
+        wait: Option<Duration>,
+        #[command(flatten)]
+        target: DrainArgs,
     },
     /// List all key-values, or those of one node.
     Keys {
@@ -80,7 +105,7 @@ pub(crate) enum AgentCommand {
     },
     /// Set a key on the agent's own node.
     #[command(after_help = "Examples:\n  \
-        tidings set mode maintenance\n  \
+        tidings set role web\n  \
         tidings set load 0.7 --ttl 30s")]
     Set {
         /// The key to set, or KEY=VALUE as one argument.
@@ -119,8 +144,9 @@ pub(crate) enum AgentCommand {
     /// The command reads a line for each member on its standard input: the name, the gossip address and the values of
     /// the listed keys, separated by tabs. Unusual characters are percent-encoded, and a missing or empty value is
     /// "-". With --json, it reads one document. A command that fails is run again.
-    #[command(after_help = "Example:\n  \
-        tidings follow service.orders 'mode!=maintenance' --hold 1h -- nginx-upstream")]
+    #[command(after_help = "Examples:\n  \
+        tidings follow --service orders -- nginx-upstream\n  \
+        tidings follow grpc 'mode!=maintenance' --hold 1h -- cat")]
     Follow(FollowArgs),
     /// Send a message to all live members, and to this agent's listeners.
     Broadcast {
@@ -192,6 +218,20 @@ pub(crate) enum AgentCommand {
     },
     /// Make the agent leave the cluster and stop.
     Leave(ApiArgs),
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct DrainArgs {
+    /// The service. The default is the whole host.
+    #[arg(value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) name: Option<String>,
+
+    /// The instance. That of the key service.NAME is called default.
+    #[arg(value_name = "ID")]
+    pub(crate) id: Option<String>,
+
+    #[command(flatten)]
+    pub(crate) api: ApiArgs,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -316,6 +356,11 @@ pub(crate) struct FollowArgs {
     /// member that stops matching the filters is always removed at once. With --json, each member has the field "held".
     #[arg(long, value_name = "TIME", value_parser = hold, conflicts_with = "state")]
     pub(crate) hold: Option<Duration>,
+
+    /// List the instances of this service that get requests, instead of members: the member, the id and the address.
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(conflicts_with_all = ["having", "state", "show", "hold"])]
+    pub(crate) service: Option<String>,
 
     /// After a change, wait this long for further ones.
     #[arg(long, default_value = "200ms", value_name = "TIME", value_parser = some_time)]

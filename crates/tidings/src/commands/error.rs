@@ -5,6 +5,7 @@ use std::fmt;
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use serde::Deserialize;
 
@@ -35,6 +36,10 @@ pub(crate) enum CommandError {
     CannotHold,
     /// The agent does not have `/v1/services`.
     NoServices,
+    /// The agent does not have `/v1/drain`.
+    CannotDrain,
+    /// An instance is no longer drained, but has not begun to serve.
+    NotServing { waited: Duration, obstacle: String },
     /// The agent has no routes for shared keys.
     NoSharedKeys,
     /// Connecting to the agent failed.
@@ -63,6 +68,8 @@ impl CommandError {
             | CommandError::OldAgent
             | CommandError::SettingsIgnored
             | CommandError::NoServices
+            | CommandError::CannotDrain
+            | CommandError::NotServing { .. }
             | CommandError::NoSharedKeys
             | CommandError::CannotHold => 1.into(),
             CommandError::TokenFile { .. }
@@ -132,6 +139,14 @@ impl fmt::Display for CommandError {
             CommandError::SettingsIgnored => f.write_str("the running agent is too old to reload its settings; restart it"),
             CommandError::CannotHold => f.write_str("the agent is too old for --hold; upgrade it, or leave the flag out"),
             CommandError::NoServices => f.write_str("the agent is too old to list services; upgrade it"),
+            CommandError::CannotDrain => f.write_str(
+                "the agent is too old for this command; upgrade it, or use 'tidings set mode maintenance' and 'tidings \
+                 delete mode' for the whole host",
+            ),
+            CommandError::NotServing { waited, obstacle } => write!(
+                f,
+                "the instance does not serve after {waited:?}: {obstacle}. It may still begin to; drain it to prevent that"
+            ),
             CommandError::NoSharedKeys => f.write_str("the agent has no shared keys; start it with --shared"),
             CommandError::NoValue(advice) => write!(f, "set: {advice}, or KEY VALUE"),
             CommandError::Input(error) => {

@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::json;
+use tidings_http::internal::registration::{list_key, plain_key};
+use tidings_http::internal::{MAINTENANCE, MODE_KEY};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -20,12 +22,15 @@ use super::feed::{Feed, Item};
 use super::members::members_path;
 use super::output::complain;
 use super::runner::{Job, Outcome, Runner};
+use super::services::{Instance, instances};
 use super::text::word;
 
 /// How often to ask an agent that has no usable list. No event says that it has become synced.
 const POLL: Duration = Duration::from_millis(200);
 /// After this time without a usable list, the user is told why.
 const SILENT_WAIT: Duration = Duration::from_secs(3);
+/// How often to read a service without an event. None tells of holds, or of other spellings of its key.
+const SERVICE_POLL: Duration = Duration::from_secs(2);
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 const LONGEST_RETRY: Duration = Duration::from_secs(30);
 
@@ -35,11 +40,17 @@ pub(crate) async fn follow(args: &FollowArgs) -> Result<(), CommandError> {
     let follower =
         Follower { args, client, runner, stale: Notify::new(), held_is_stale: Notify::new(), held: Cell::new(None) };
 
-    let reading = async { tokio::try_join!(follower.read_events(), follower.read_holds()).map(|(never, _)| never) };
+    let reading = async {
+        tokio::try_join!(follower.read_events(), follower.read_holds(), follower.poll_service())
+            .map(|(never, ..)| never)
+    };
     match follower.runner.until_stopped(reading, follower.apply_changes()).await {
         // The flags are valid, so the agent does not know the parameters.
         Err(CommandError::Refused(refusal)) if args.hold.is_some() && refusal.code == "bad-query" => {
             Err(CommandError::CannotHold)
+        }
+        Err(CommandError::Refused(refusal)) if args.service.is_some() && refusal.code == "bad-query" => {
+            Err(CommandError::NoServices)
         }
         result => result,
     }
@@ -64,7 +75,8 @@ struct KeyEvent {
 
 impl Follower<'_> {
     async fn read_events(&self) -> Result<Infallible, CommandError> {
-        let query = self.group_query().unwrap_or_else(|| format!("key_prefix={}", segment(common_prefix(self.keys()))));
+        let query = self.args.service.as_deref().map(service_query).or_else(|| self.group_query());
+        let query = query.unwrap_or_else(|| format!("key_prefix={}", segment(common_prefix(self.keys()))));
         let mut feed = Feed::new(&self.client, format!("/v1/events?{query}"));
         loop {
             if let Item::Event(event) = feed.next().await?
@@ -92,6 +104,14 @@ impl Follower<'_> {
             // Steady changes must not keep the agent busy.
             sleep((10 * began.elapsed()).min(POLL)).await;
         }
+    }
+
+    async fn poll_service(&self) -> Result<Infallible, CommandError> {
+        while self.args.service.is_some() {
+            sleep(SERVICE_POLL).await;
+            self.stale.notify_one();
+        }
+        std::future::pending().await
     }
 
     async fn apply_changes(&self) -> Result<Infallible, CommandError> {
@@ -131,23 +151,14 @@ impl Follower<'_> {
 
     /// Returns the command's input, as soon as the agent has a complete list.
     async fn list(&self) -> Result<String, CommandError> {
-        let path = match self.group_query() {
-            Some(query) => format!("/v1/members?{query}"),
-            None => members_path(&self.args.show, &self.args.having),
-        };
-
         let mut tell_at = Some(Instant::now() + SILENT_WAIT);
         loop {
-            let obstacle = match self.client.get::<Members<u64>>(&path).await {
-                Ok((_, members)) => match members.synced {
-                    None => return Err(CommandError::OldAgent),
-                    Some(false) => "the agent is not synced yet; 'tidings members' says why".to_owned(),
-                    Some(true) if is_leaving(&members) => "the agent is leaving".to_owned(),
-                    Some(true) => {
-                        self.held.set(None);
-                        return Ok(self.format(&members));
-                    }
-                },
+            let obstacle = match self.read().await {
+                Ok(Ok(list)) => {
+                    self.held.set(None);
+                    return Ok(list);
+                }
+                Ok(Err(obstacle)) => obstacle.to_owned(),
                 Err(error) if error.is_worth_another_try() => error.to_string(),
                 Err(error) => return Err(error),
             };
@@ -162,6 +173,24 @@ impl Follower<'_> {
             }
             sleep(POLL).await;
         }
+    }
+
+    /// Returns the command's input, or why the agent's answer is none.
+    async fn read(&self) -> Result<Result<String, &'static str>, CommandError> {
+        if let Some(name) = &self.args.service {
+            return Ok(Ok(format_instances(instances(&self.client, name).await?, self.args.api.json)));
+        }
+
+        let path = match self.group_query() {
+            Some(query) => format!("/v1/members?{query}"),
+            None => members_path(&self.args.show, &self.args.having),
+        };
+        let (_, members) = self.client.get::<Members<u64>>(&path).await?;
+        Ok(match members.synced.ok_or(CommandError::OldAgent)? {
+            false => Err("the agent is not synced yet; 'tidings members' says why"),
+            true if is_leaving(&members) => Err("the agent is leaving"),
+            true => Ok(self.format(&members)),
+        })
     }
 
     /// With `--hold`, returns the query for the agent's group, which then chooses the members.
@@ -199,6 +228,26 @@ impl Follower<'_> {
         let bare = self.args.having.iter().filter(|condition| condition.value.is_none() && !condition.is_negated);
         bare.map(|condition| condition.key.as_str()).collect()
     }
+}
+
+/// Returns the query for a group that changes when a service does.
+fn service_query(name: &str) -> String {
+    let name = name.to_ascii_lowercase();
+    let [offers, is_in, list] = [plain_key(&name), format!("{MODE_KEY}!={MAINTENANCE}"), list_key(&name)]
+        .map(|text| segment(&text).to_string());
+    format!("hold_s=0&having={offers}&having={is_in}&show={list}")
+}
+
+fn format_instances(mut instances: Vec<Instance>, as_json: bool) -> String {
+    instances.retain(|instance| matches!(&*instance.state, "serving" | "held"));
+    instances.sort_by(|one, other| (&one.member, one.id()).cmp(&(&other.member, other.id())));
+    if as_json {
+        let object = |it: &Instance| json!({"member": it.member, "id": it.id(), "address": it.address, "held": it.state == "held"});
+        return format!("{}\n", json!({"instances": Vec::from_iter(instances.iter().map(object))}));
+    }
+    let line =
+        |it: &Instance| [&it.member, it.id(), it.address.as_deref().unwrap_or_default()].map(word).join("\t") + "\n";
+    instances.iter().map(line).collect()
 }
 
 fn common_prefix<'a>(keys: impl Iterator<Item = &'a str>) -> &'a str {

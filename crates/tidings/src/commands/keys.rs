@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::http::Method;
+use tidings_http::internal::MODE_KEY;
 
 use super::answers::{Keys, Members, Value};
 use super::args::ApiArgs;
@@ -15,6 +16,7 @@ use super::members::summary;
 use super::output::{Output, complain};
 use super::table::{Table, number, text};
 use super::text::visible;
+use crate::mode::misspelt_drain;
 use crate::words::key_value;
 
 /// The value argument that makes `set` read standard input.
@@ -111,7 +113,12 @@ pub(crate) async fn set(
     let (key, value) = key_and_value(key, value)?;
     let query = ttl.map(|ttl| format!("?ttl_s={}", ttl.as_secs_f64())).unwrap_or_default();
     let path = format!("/v1/keys/{}{query}", segment(&key));
-    wrote(&client, Method::PUT, &path, Bytes::from(value), "set", api).await
+    let doubt = if key == MODE_KEY { misspelt_drain(&value) } else { None };
+    wrote(&client, Method::PUT, &path, Bytes::from(value), "set", api).await?;
+    if let Some(doubt) = doubt {
+        complain(&doubt);
+    }
+    Ok(())
 }
 
 pub(crate) async fn delete(key: &str, api: &ApiArgs) -> Result<(), CommandError> {

@@ -148,7 +148,8 @@ impl<K> Member<K> {
             Some((before, checks)) => format!("{before}{BUSY}{busy_for}{checks}"),
             None => format!("{why}{busy_for}"),
         });
-        let drained = self.drained.then(|| "drained".to_owned());
+        let has_reason = self.why.as_ref().is_some_and(|why| why.contains("drained: "));
+        let drained = (self.drained && !has_reason).then(|| "drained".to_owned());
         why.into_iter().chain(drained).reduce(|why, drained| format!("{why}; {drained}"))
     }
 

@@ -2,6 +2,7 @@
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use tidings_http::internal::registration::DEFAULT_ID;
 
 use super::args::ApiArgs;
 use super::client::{Client, segment};
@@ -33,10 +34,11 @@ struct Service {
 }
 
 #[derive(Deserialize)]
-struct Instance {
-    member: String,
-    state: String,
-    address: Option<String>,
+pub(super) struct Instance {
+    pub(super) member: String,
+    id: Option<String>,
+    pub(super) state: String,
+    pub(super) address: Option<String>,
     why: Option<String>,
 }
 
@@ -83,18 +85,49 @@ async fn one(name: &str, api: &ApiArgs) -> Result<(), CommandError> {
     }
 
     let mut table = Table::new([text("NODE"), text("STATE"), address("ADDRESS"), text("WHY")]);
-    for Instance { member, state, address, why } in &service.instances {
-        table.row([member, state, address.as_deref().unwrap_or("-"), why.as_deref().unwrap_or("-")]);
+    for instance @ Instance { state, address, why, .. } in &service.instances {
+        table.row([&instance.name(), state, address.as_deref().unwrap_or("-"), why.as_deref().unwrap_or("-")]);
     }
     output.line(&format!("{}: {} serving", visible(&service.name), service.share()))?;
     output.table(&table)
 }
 
+/// Returns the instances of a service, in any state.
+pub(super) async fn instances(client: &Client, name: &str) -> Result<Vec<Instance>, CommandError> {
+    match client.get::<Service>(&format!("/v1/services/{}?ids=true", segment(name))).await {
+        Ok((_, service)) => Ok(service.instances),
+        Err(CommandError::Refused(refusal)) if refusal.code == "unknown-service" => Ok(Vec::new()),
+        Err(error) => Err(explain(error)),
+    }
+}
+
+/// With `--json`, the document stays as scripts know it, without ids.
 async fn get<T: DeserializeOwned>(path: &str, api: &ApiArgs) -> Result<(String, T), CommandError> {
-    Client::new(api)?.get(path).await.map_err(|error| match error {
+    Client::new(api)?.get(&format!("{path}?ids={}", !api.json)).await.map_err(explain)
+}
+
+fn explain(error: CommandError) -> CommandError {
+    match error {
         CommandError::Refused(refusal) if refusal.code == "unknown-path" => CommandError::NoServices,
         error => error,
-    })
+    }
+}
+
+impl Instance {
+    pub(super) fn id(&self) -> &str {
+        self.id.as_deref().unwrap_or(DEFAULT_ID)
+    }
+
+    fn name(&self) -> String {
+        if self.id() == DEFAULT_ID { self.member.clone() } else { format!("{}/{}", self.member, self.id()) }
+    }
+
+    pub(super) fn describe(&self) -> String {
+        match &self.why {
+            Some(why) => format!("{} {} ({why})", self.name(), self.state),
+            None => format!("{} {}", self.name(), self.state),
+        }
+    }
 }
 
 impl Service {
@@ -104,11 +137,7 @@ impl Service {
 
     /// Names the instances that do not serve, each with its state and reason, and counts those that have left.
     fn not_serving(&self) -> String {
-        let describe = |Instance { member, state, why, .. }: &Instance| match why {
-            Some(why) => format!("{member} {state} ({why})"),
-            None => format!("{member} {state}"),
-        };
-        let mut parts: Vec<_> = self.instances.iter().map(describe).collect();
+        let mut parts: Vec<_> = self.instances.iter().map(Instance::describe).collect();
 
         let unnamed = (self.total + self.invalid).saturating_sub(self.serving + parts.len());
         if unnamed > 0 {

@@ -4,10 +4,12 @@ mod checks;
 mod data_dir;
 #[cfg(feature = "dns")]
 mod dns;
+mod drains;
 mod errors;
 mod events;
 mod finding;
 pub(crate) mod holding;
+mod instances;
 mod key;
 mod limits;
 mod log;

@@ -105,8 +105,8 @@ fn embedded_api_is_read_only_by_default() {
     let document: Value = serde_json::from_str(&service.call("GET", "/cluster/v1/openapi.json").1).unwrap();
     let mut refused = 0;
     let paths = document["paths"].as_object().unwrap().iter();
-    // Those routes need an option, and have a test of their own.
-    for (path, operations) in paths.filter(|(path, _)| !path.starts_with("/v1/shared")) {
+    // Those routes need an option or an agent, and have tests of their own.
+    for (path, operations) in paths.filter(|(path, _)| !path.starts_with("/v1/shared") && *path != "/v1/drain") {
         for (method, operation) in operations.as_object().unwrap().iter().filter(|(method, _)| *method != "get") {
             let path = format!("/cluster{}", path.replace("{name}", "shop").replace("{key}", "role"));
             let (status, body) = service.call(&method.to_uppercase(), &path);

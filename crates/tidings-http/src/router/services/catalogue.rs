@@ -296,7 +296,7 @@ impl Shared {
             let name = service_name(key);
             let mut keys = read(&self.services).get(&name).map(|known| known.keys().clone()).unwrap_or_default();
             keys.insert(key.to_owned());
-            let service = Arc::new(Service::new(&self.cluster, keys, self.hold));
+            let service = Arc::new(Service::new(&self.cluster, name.clone(), keys, self.hold));
             write(&self.services).insert(name, service);
         }
 

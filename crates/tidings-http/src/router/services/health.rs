@@ -6,10 +6,11 @@ use serde::{Serialize, Serializer};
 use tidings_tokio::{Liveness, Member};
 
 use super::catalogue::Catalogue;
-use super::keys::{Offer, is_drained, offers, service_name};
+use super::keys::{Offer, drain_reason, instance_offers, is_drained};
+use super::service::Instance;
 
 /// Reasons come from other members, so they are cut to this many characters.
-const MAX_REASON_CHARS: usize = 200;
+pub(super) const MAX_REASON_CHARS: usize = 200;
 
 /// The state of an instance. The order is that of lists: what needs attention comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,9 +32,10 @@ impl State {
     fn of(member: &Member, offer: &Offer<'_>) -> State {
         match (offer, member.liveness) {
             (Offer::Invalid(_), _) => State::Invalid,
-            (_, Liveness::Left) => State::Left,
+            (Offer::Left(_), _) | (_, Liveness::Left) => State::Left,
             // A drained host may be switched off, and its services stopped.
             _ if is_drained(member) => State::Drained,
+            (Offer::Drained(..), _) => State::Drained,
             (_, Liveness::Dead) => State::Dead,
             (Offer::Failing(_), _) => State::Failing,
             (Offer::Address(_), _) => State::Serving,
@@ -64,29 +66,45 @@ impl Serialize for State {
     }
 }
 
-/// One member's part in a service.
+/// One instance of a service.
 #[derive(Debug, Serialize)]
 pub(super) struct InstanceHealth {
     pub(super) member: String,
+    /// Answers have it only on request.
+    #[serde(skip)]
+    pub(super) id: String,
     pub(super) state: State,
     /// `None` while the check fails, and for an invalid value.
     address: Option<String>,
-    /// What is wrong with the check or the value.
+    /// The reason of a drain, or else what is wrong with the check or the value.
     why: Option<String>,
 }
 
 impl InstanceHealth {
-    fn new(member: &Member, offer: &Offer<'_>) -> InstanceHealth {
+    fn new(member: &Member, id: &str, offer: &Offer<'_>) -> InstanceHealth {
+        let still_drained;
         let (address, why) = match offer {
-            Offer::Address(address) => (Some(address.to_string()), None),
-            Offer::Failing(reason) => (None, Some(format!("{reason:.MAX_REASON_CHARS$}"))),
-            Offer::Invalid(reason) => (None, Some((*reason).to_owned())),
+            Offer::Address(address) => (Some(address), drain_reason(member)),
+            Offer::Drained(address, "") => (address.as_ref(), drain_reason(member)),
+            Offer::Failing(reason) => (None, drain_reason(member).or(Some(reason))),
+            Offer::Drained(address, reason) => (address.as_ref(), Some(*reason)),
+            Offer::Left(reason) => {
+                still_drained = format!("still drained: {reason}");
+                (None, Some(still_drained.trim_end_matches(": ")))
+            }
+            Offer::Invalid(reason) => (None, Some(*reason)),
         };
-        InstanceHealth { member: member.name().to_owned(), state: State::of(member, offer), address, why }
+        InstanceHealth {
+            member: member.name().to_owned(),
+            id: id.to_owned(),
+            state: State::of(member, offer),
+            address: address.map(ToString::to_string),
+            why: why.map(|reason| format!("{reason:.MAX_REASON_CHARS$}")),
+        }
     }
 }
 
-/// All instances of one service, in order of state and then of name.
+/// All instances of one service, in order of state, member and id.
 #[derive(Debug)]
 pub(super) struct ServiceHealth {
     pub(super) name: String,
@@ -105,28 +123,25 @@ impl ServiceHealth {
 
 /// Reads all members, and returns their services in order of name: all, or `only` the one with this name in lower case.
 pub(super) fn survey(catalogue: &Catalogue, only: Option<&str>) -> Vec<ServiceHealth> {
-    let mut services = BTreeMap::<String, BTreeMap<String, InstanceHealth>>::new();
-
-    for member in &catalogue.cluster().snapshot().members {
-        for (key, offer) in offers(member, only) {
-            let instances = services.entry(service_name(key)).or_default();
-            // Of two spellings at one member, the first that has an address counts, as in the group.
-            if instances.get(member.name()).is_none_or(|known| known.address.is_none()) {
-                instances.insert(member.name().to_owned(), InstanceHealth::new(member, &offer));
-            }
-        }
-    }
+    let mut services = BTreeMap::<String, Vec<InstanceHealth>>::new();
+    let snapshot = catalogue.cluster().snapshot();
 
     for (name, instances) in catalogue.lists(|name| only.is_none_or(|only| only == name)) {
-        for held in instances.iter().filter(|instance| instance.is_held) {
-            let address = Some(held.address.to_string());
-            let health = InstanceHealth { member: held.member.clone(), state: State::Held, address, why: None };
-            services.entry(name.clone()).or_default().insert(held.member.clone(), health);
+        for Instance { member, id, address, .. } in instances.iter().filter(|instance| instance.is_held).cloned() {
+            let held = InstanceHealth { member, id, state: State::Held, address: Some(address.to_string()), why: None };
+            services.entry(name.clone()).or_default().push(held);
+        }
+    }
+    for member in &snapshot.members {
+        for ((name, id), offer) in instance_offers(member, only) {
+            services.entry(name).or_default().push(InstanceHealth::new(member, id, &offer));
         }
     }
 
-    let sorted = services.into_iter().map(|(name, instances)| {
-        let mut instances = Vec::from_iter(instances.into_values());
+    let sorted = services.into_iter().map(|(name, mut instances)| {
+        // The sort is stable, so an instance that is held keeps that state.
+        instances.sort_by(|one, other| (&one.member, &one.id).cmp(&(&other.member, &other.id)));
+        instances.dedup_by(|one, other| one.member == other.member && one.id == other.id);
         instances.sort_by_key(|instance| instance.state);
         ServiceHealth { name, instances }
     });

@@ -1,23 +1,34 @@
 //! The key-values with which a member offers a service, or is drained.
 
+use std::collections::BTreeMap;
+
 use tidings_tokio::{Address, Member};
 
+use super::registration::{
+    ALL_IDS, DEFAULT_ID, HOST_DRAIN_KEY, LIST_PREFIX, List, Listed, Role, classify, drain_key, failing_key,
+};
 use crate::checks::FAILING_PREFIX;
 use crate::router::targets::parse_target;
 
 /// A member offers the service `NAME` by publishing `HOST:PORT` under this prefix followed by `NAME`.
-pub(super) const SERVICE_PREFIX: &str = "service.";
-/// The key that drains a member while it has the value `maintenance`.
+pub(crate) const SERVICE_PREFIX: &str = "service.";
+/// The key that drains a member while it has the value [`MAINTENANCE`].
 pub const MODE_KEY: &str = "mode";
+/// The [mode](MODE_KEY) of a drained member.
+pub const MAINTENANCE: &str = "maintenance";
 /// That of a whole DNS name.
-const MAX_NAME_BYTES: usize = 253;
+pub(super) const MAX_NAME_BYTES: usize = 253;
 
-/// What a member says about one of its services.
+/// What a member says about one of its instances.
 #[derive(Debug)]
 pub(super) enum Offer<'a> {
     Address(Address),
     /// The service's check fails, for this reason.
     Failing(&'a str),
+    /// The instance or its service is drained, for this reason.
+    Drained(Option<Address>, &'a str),
+    /// It is no longer registered, but still drained for this reason.
+    Left(&'a str),
     /// The name or the value cannot be used, for this reason.
     Invalid(&'static str),
 }
@@ -28,7 +39,47 @@ impl Offer<'_> {
     }
 }
 
-/// Returns the member's keys for all services or `only` one, each with what the member says about it.
+/// Returns what a member says about each instance of all services or `only` one, by the service's name and the id.
+pub(super) fn instance_offers<'a>(member: &'a Member, only: Option<&str>) -> BTreeMap<(String, &'a str), Offer<'a>> {
+    let mut instances = BTreeMap::new();
+    for (key, offer) in offers(member, only) {
+        // Of two spellings, the first that has an address counts.
+        let instance = (service_name(key), DEFAULT_ID);
+        if !matches!(instances.get(&instance), Some(Offer::Address(_))) {
+            instances.insert(instance, offer);
+        }
+    }
+
+    let is_wanted = |key: &str| only.is_none_or(|only| key[LIST_PREFIX.len()..] == *only);
+    for (key, held) in member.state.iter_prefix(LIST_PREFIX).filter(|(key, _)| is_wanted(key)) {
+        let (Some((name, _)), Some(List(list))) = (classify(key), List::parse(&held.value)) else { continue };
+        let has_plain_key = matches!(instances.remove(&(name.clone(), DEFAULT_ID)), Some(Offer::Address(_)));
+        for (id, listed) in list {
+            let reason =
+                || [id, ALL_IDS].into_iter().find_map(|id| member.get(&drain_key(&name, id))).unwrap_or_default();
+            let offer = match listed {
+                Listed::Serving(address) if has_plain_key => Offer::Address(address),
+                Listed::Serving(_) => Offer::Invalid("a list counts only beside an address in service.NAME; set that"),
+                Listed::Drained(address) => Offer::Drained(address, reason()),
+                Listed::Left => Offer::Left(reason()),
+                Listed::Failing => Offer::Failing(failure(member, &name, id).unwrap_or("its member gives no reason")),
+                Listed::Invalid => Offer::Invalid("the address is not HOST:PORT, or the state is unknown"),
+            };
+            instances.insert((name.clone(), id), offer);
+        }
+    }
+    instances
+}
+
+fn failure<'a>(member: &'a Member, service: &str, id: &str) -> Option<&'a str> {
+    if id != DEFAULT_ID {
+        return member.get(&failing_key(service, id));
+    }
+    let is_default = |key| classify(key).is_some_and(|(name, role)| name == service && role == Role::Address(id));
+    crate::checks::failing(&member.state).find_map(|(key, reason)| is_default(key).then_some(reason))
+}
+
+/// Returns the member's plain keys for all services or `only` one, each with what the member says about it.
 pub(super) fn offers<'a>(member: &'a Member, only: Option<&str>) -> impl Iterator<Item = (&'a str, Offer<'a>)> {
     let is_wanted = move |key: &str| {
         let name = key.strip_prefix(SERVICE_PREFIX).unwrap_or_default();
@@ -56,5 +107,10 @@ pub(super) fn service_name(key: &str) -> String {
 }
 
 pub(crate) fn is_drained(member: &Member) -> bool {
-    member.get(MODE_KEY) == Some("maintenance")
+    member.get(MODE_KEY) == Some(MAINTENANCE)
+}
+
+/// Returns why a whole member is drained, if it is and says so.
+pub(crate) fn drain_reason(member: &Member) -> Option<&str> {
+    member.get(HOST_DRAIN_KEY).filter(|reason| is_drained(member) && !reason.is_empty())
 }

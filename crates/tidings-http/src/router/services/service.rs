@@ -7,14 +7,17 @@ use std::time::Duration;
 use tidings_tokio::core::Instant;
 use tidings_tokio::{Address, Cluster, Group, Member, MemberList};
 
-use super::keys::{MODE_KEY, Offer, SERVICE_PREFIX, is_drained, offers};
+use super::keys::{MODE_KEY, Offer, SERVICE_PREFIX, instance_offers, is_drained};
+use super::registration::list_key;
 use crate::router::targets::parse_target;
 
-/// A member that serves, or is held.
+/// An instance that serves, or is held.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Instance {
     /// The member's name.
     pub member: String,
+    /// Tells it from the member's other instances of the service.
+    pub id: String,
     /// Where the service listens. The port is not 0.
     pub address: Address,
     /// Whether the member has ended, and is listed only because the service holds it.
@@ -26,6 +29,8 @@ pub type Instances = Arc<[Instance]>;
 
 /// The group of a service.
 pub(super) struct Service {
+    /// In lower case.
+    name: String,
     /// The spellings of its key, of which there is usually one.
     keys: BTreeSet<String>,
     group: Group,
@@ -34,16 +39,20 @@ pub(super) struct Service {
 }
 
 impl Service {
-    pub(super) fn new(cluster: &Cluster, keys: BTreeSet<String>, hold: Duration) -> Service {
+    pub(super) fn new(cluster: &Cluster, name: String, keys: BTreeSet<String>, hold: Duration) -> Service {
         let serves = {
             let keys = keys.clone();
-            move |member: &Member| address(member, &keys).is_some() && !is_drained(member)
+            move |member: &Member| {
+                keys.iter().filter_map(|key| member.get(key)).any(|value| parse_target(value).is_ok())
+                    && !is_drained(member)
+            }
         };
-        let chosen = keys.iter().map(String::as_str).chain([MODE_KEY]);
+        let list = list_key(&name);
+        let chosen = keys.iter().map(String::as_str).chain([MODE_KEY, &list]);
         let group = cluster.indexed_group(SERVICE_PREFIX, chosen, hold, serves);
 
-        let parsed = Mutex::new(parse(&group.load(), &keys));
-        Service { keys, group, parsed }
+        let parsed = Mutex::new(parse(&group.load(), &name));
+        Service { name, keys, group, parsed }
     }
 
     pub(super) fn keys(&self) -> &BTreeSet<String> {
@@ -55,7 +64,7 @@ impl Service {
 
         let mut parsed = self.parsed.lock().unwrap_or_else(PoisonError::into_inner);
         if !parsed.0.is_same(&list) {
-            *parsed = parse(&list, &self.keys);
+            *parsed = parse(&list, &self.name);
         }
         Arc::clone(&parsed.1)
     }
@@ -63,27 +72,21 @@ impl Service {
     /// Returns the instances whose holds have yet to begin, each with that time.
     pub(super) fn upcoming(&self) -> Vec<(Instance, Instant)> {
         let holds = self.group.upcoming_holds().into_iter();
-        holds.filter_map(|(member, from)| Some((instance(&member, address(&member, &self.keys)?), from))).collect()
+        holds.flat_map(|(member, from)| serving(&member, &self.name).into_iter().map(move |it| (it, from))).collect()
     }
 }
 
 /// Returns the instances of a service that get requests while their member is listed.
 pub(super) fn serving(member: &Member, service: &str) -> Vec<Instance> {
-    let address = offers(member, Some(service)).find_map(|(_, offer)| match offer {
-        Offer::Address(address) if !is_drained(member) => Some(address),
+    let instance = |((_, id), offer): ((String, &str), Offer<'_>)| match offer {
+        Offer::Address(address) if !is_drained(member) => {
+            Some(Instance { member: member.name().to_owned(), id: id.to_owned(), address, is_held: !member.is_live() })
+        }
         _ => None,
-    });
-    Vec::from_iter(address.map(|address| instance(member, address)))
+    };
+    instance_offers(member, Some(service)).into_iter().filter_map(instance).collect()
 }
 
-fn parse(list: &MemberList, keys: &BTreeSet<String>) -> (MemberList, Instances) {
-    (list.clone(), list.iter().filter_map(|member| Some(instance(member, address(member, keys)?))).collect())
-}
-
-fn instance(member: &Member, address: Address) -> Instance {
-    Instance { member: member.name().to_owned(), address, is_held: !member.is_live() }
-}
-
-fn address(member: &Member, keys: &BTreeSet<String>) -> Option<Address> {
-    keys.iter().find_map(|key| parse_target(member.get(key)?).ok())
+fn parse(list: &MemberList, service: &str) -> (MemberList, Instances) {
+    (list.clone(), list.iter().flat_map(|member| serving(member, service)).collect())
 }

@@ -7,6 +7,7 @@ use tidings_http::internal::Diagnostics;
 use tidings_tokio::{Cluster, Lifetime, SharedEntry, SharedMap};
 
 use super::Settings;
+use super::registrations::Registrations;
 
 pub(crate) type DataError = &'static str;
 
@@ -37,7 +38,7 @@ impl DataDir {
         match *self {}
     }
 
-    pub(super) fn resume(&self, _: &Cluster) {
+    pub(super) fn resume(&self, _: &Registrations) {
         match *self {}
     }
 

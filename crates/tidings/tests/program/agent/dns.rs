@@ -171,3 +171,16 @@ fn dns_is_off_by_default_and_its_settings_are_checked() {
     let (code, _, error) = run(&["agent", "--name", "one", "--listen", "127.0.0.1:0", "--dns", &address]);
     assert!(code == Some(1) && error.contains(&format!("--dns: cannot listen on {address}")), "{error}");
 }
+
+#[test]
+fn each_instance_has_an_srv_record_and_each_host_one_address() {
+    let agent = Agent::start("one", &[&DNS[..], &super::instances::TWO].concat());
+    let [blue, green] = [81, 82].map(|port| format!("1 1 {port} 7f000001.addr.tidings."));
+    waits_for(&agent, "orders.service.tidings.", SRV, NoError, &[&blue, &green]);
+    waits_for(&agent, "orders.service.tidings.", A, NoError, &["127.0.0.1"]);
+
+    agent.run(&["drain", "orders", "green"]).done();
+    waits_for(&agent, "orders.service.tidings.", SRV, NoError, &[&blue]);
+    agent.run(&["drain", "orders", "--force"]).done();
+    waits_for(&agent, "orders.service.tidings.", SRV, NXDomain, &[]);
+}

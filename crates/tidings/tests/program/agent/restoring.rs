@@ -220,3 +220,15 @@ fn only_server_answers_for_itself_through_restarts_without_its_seed() {
         assert_eq!(agent.call("GET", "/v1/services/mail", b"").status, 503);
     }
 }
+
+#[test]
+fn named_instances_are_stored_with_their_ids() {
+    let directory = tempdir().unwrap();
+    let first = proxy(directory.path(), &[]);
+    let backend = Agent::joining("a", &first, &super::instances::TWO);
+    eventually("the stored instances", || {
+        fs::read_to_string(directory.path().join("services.json")).ok()?.find("green")
+    });
+    drop((first, backend));
+    assert_eq!(super::instances::states(&proxy(directory.path(), &[])), "blue held, green held");
+}

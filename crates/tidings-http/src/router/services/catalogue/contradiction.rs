@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use tidings_tokio::{Address, Liveness, Member, Snapshot};
 
 use super::saved::SavedInstance;
-use crate::router::services::keys::{is_drained, offers};
+use crate::router::services::keys::{instance_offers, is_drained};
 use crate::router::services::service::{Instance, serving};
 
 /// How long a member's keys may take to follow its join.
@@ -85,7 +85,7 @@ impl Known<'_> {
     fn has_spoken(&self, member: &Member, service: &str) -> bool {
         // A member may be known without its keys, which says nothing about its offers.
         let has_last_keys = self.has_fetched_ended && !member.is_live() && member.state.max_version() > 0;
-        let has_keys = has_last_keys || is_drained(member) || offers(member, Some(service)).next().is_some();
+        let has_keys = has_last_keys || is_drained(member) || !instance_offers(member, Some(service)).is_empty();
         self.is_settled(member) || (has_keys && serving(member, service).is_empty())
     }
 

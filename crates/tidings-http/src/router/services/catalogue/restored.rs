@@ -165,8 +165,14 @@ impl Shared {
         let known = self.known(restored, name);
         let listed = known.as_deref().unwrap_or_default();
         let held = restored.remaining(name, listed).filter(|stored| stored.held_in.is_zero());
-        let mut instances: Vec<_> =
-            held.map(|it| Instance { member: it.member.clone(), address: it.address.clone(), is_held: true }).collect();
+        let mut instances: Vec<_> = held
+            .map(|it| Instance {
+                member: it.member.clone(),
+                id: it.id.clone(),
+                address: it.address.clone(),
+                is_held: true,
+            })
+            .collect();
         if instances.is_empty() {
             return known;
         }
@@ -252,6 +258,7 @@ fn to_saved(instance: Instance, listed_from: Instant, snapshot: &Snapshot) -> Op
     let member = snapshot.member(&instance.member).filter(|member| member.id != snapshot.self_id)?;
     Some(SavedInstance {
         member: instance.member,
+        id: instance.id,
         run: member.run.map(Run::number),
         gossip: member.address().to_string(),
         address: instance.address,

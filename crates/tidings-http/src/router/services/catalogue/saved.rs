@@ -6,6 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tidings_tokio::Address;
 
+use crate::router::services::registration::DEFAULT_ID;
+
 /// The instances of other members, by the name of their service.
 pub type SavedServices = BTreeMap<String, Vec<SavedInstance>>;
 
@@ -23,6 +25,9 @@ pub struct Saved {
 pub struct SavedInstance {
     /// The member's name.
     pub member: String,
+    /// The instance's id.
+    #[serde(default = "default_id")]
+    pub id: String,
     /// The number of the member's process, if it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub run: Option<u32>,
@@ -59,6 +64,10 @@ impl SavedInstance {
         self.age = self.age.saturating_add(time);
         self.held_in = self.held_in.saturating_sub(time);
     }
+}
+
+fn default_id() -> String {
+    DEFAULT_ID.to_owned()
 }
 
 /// `Address` has these implementations only with a feature that this crate does not need otherwise.

@@ -175,7 +175,8 @@ async fn restored_instance_is_found_until_its_time_is_over() {
     let address = "127.0.0.1:80".parse().unwrap();
     let age = HOUR - Duration::from_millis(900);
     let (member, gossip) = ("a".into(), "127.0.0.1:1".into());
-    let instance = saved::SavedInstance { member, run: None, gossip, address, age, held_in: Duration::ZERO };
+    let instance =
+        saved::SavedInstance { member, id: "blue".into(), run: None, gossip, address, age, held_in: Duration::ZERO };
 
     catalogue.restore(saved::Saved { services: [("eu.orders".to_owned(), vec![instance])].into(), complete_ago: None });
     lists(&catalogue, "EU.orders", &["a=127.0.0.1:80 (held)"]).await;

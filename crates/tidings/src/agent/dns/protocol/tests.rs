@@ -47,8 +47,12 @@ impl Directory for World {
 
 impl World {
     fn with(name: &'static str, addresses: impl IntoIterator<Item = impl AsRef<str>>) -> World {
-        let instance =
-            |address: &str| Instance { member: "any name".into(), address: address.parse().unwrap(), is_held: false };
+        let instance = |address: &str| Instance {
+            member: "any name".into(),
+            id: String::new(),
+            address: address.parse().unwrap(),
+            is_held: false,
+        };
         let instances = addresses.into_iter().map(|address| instance(address.as_ref())).collect();
         World { services: [(name, instances)].into(), ..World::default() }
     }

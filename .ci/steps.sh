@@ -263,6 +263,13 @@ step_nginx() {
     program tidings-operations nginx --program "$target/debug/tidings"
 }
 
+# The tutorial's deploys, under requests through HAProxy and nginx without retries.
+step_deploys() {
+    need_network_tools
+    need_debian_image
+    program tidings-operations deploys --program "$target/debug/tidings" --image "$target/tools/debian"
+}
+
 # The manual's recipes for DNS: dig, three resolvers and HAProxy, with 3 and 200 instances.
 step_dns() {
     need_dns_clients

@@ -49,6 +49,9 @@ enum Command {
     /// Follow the operator's tutorial and then the other recipes, on hosts that run systemd. Needs Linux and root.
     #[cfg(unix)]
     Tutorial(tutorial::TutorialArgs),
+    /// Follow the tutorial, and deploy under requests through HAProxy and nginx. Needs Linux and root.
+    #[cfg(unix)]
+    Deploys(tutorial::deploys::DeploysArgs),
     /// Run the recipe for nginx, with faults of agents, hosts and a service. Needs Linux and root.
     #[cfg(unix)]
     Nginx(nginx::NginxArgs),
@@ -93,6 +96,8 @@ fn run(Cli { command, program, isolated }: Cli) -> Result<()> {
         _ if !isolated => return host::isolate(),
         #[cfg(unix)]
         Command::Tutorial(args) => tutorial::check(&args, &program, folder.path()),
+        #[cfg(unix)]
+        Command::Deploys(args) => tutorial::deploys::check(&args, &program, folder.path()),
         #[cfg(unix)]
         Command::Nginx(args) => nginx::check(&args, &program, folder.path()),
         #[cfg(unix)]

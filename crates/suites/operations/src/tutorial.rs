@@ -1,10 +1,12 @@
 //! The operator's tutorial, and then the other pages' recipes in the same cluster, with the commands that the pages show.
 
+pub(crate) mod deploys;
 mod machine;
 mod recipes;
 mod site;
 mod steps;
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -29,7 +31,8 @@ pub(crate) struct TutorialArgs {
 }
 
 pub(crate) fn check(args: &TutorialArgs, program: &Path, folder: &Path) -> Result<()> {
-    let site = &Site::boot(args, program, folder)?;
+    fs::copy(&args.wheel, folder.join("tidings.whl")).context("cannot read the wheel")?;
+    let site = &Site::boot(&args.image, program, folder)?;
     steps::follow(site)?;
     passed("the tutorial")?;
     recipes::dns_and_haproxy(site)?;
@@ -49,7 +52,7 @@ pub(crate) fn check(args: &TutorialArgs, program: &Path, folder: &Path) -> Resul
 }
 
 /// Follows a recipe under requests through both proxies.
-fn none_fails(site: &Site, what: &str, recipe: fn(&Site) -> Result<()>) -> Result<()> {
+fn none_fails(site: &Site, what: &str, recipe: impl FnOnce(&Site) -> Result<()> + Send) -> Result<()> {
     let through_both = || traffic::get(&site.url(NGINX)).and(traffic::get(&site.url(HAPROXY)));
     let answers = traffic::during(through_both, || recipe(site)).context(what.to_owned())?;
 

@@ -5,9 +5,8 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::path::Path;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
-use super::TutorialArgs;
 use super::machine::{Machine, SHARE};
 use crate::agent::WAIT;
 use crate::host::{CREATE_SWITCH, at_switch};
@@ -24,13 +23,12 @@ pub(super) struct Site {
 }
 
 impl Site {
-    pub(super) fn boot(args: &TutorialArgs, program: &Path, folder: &Path) -> Result<Site> {
+    pub(super) fn boot(image: &Path, program: &Path, folder: &Path) -> Result<Site> {
         at_switch(&format!("{CREATE_SWITCH}; ip address add 10.0.0.254/24 dev switch"))?;
         at_switch(&format!("cp -r '{}' '{}'", tidings_operations::path("").display(), folder.display()))?;
         fs::copy(program, folder.join("tidings"))?;
-        fs::copy(&args.wheel, folder.join("tidings.whl")).context("cannot read the wheel")?;
 
-        let boot = |name, number| Machine::boot(name, Ipv4Addr::new(10, 0, 0, number), &args.image, folder);
+        let boot = |name, number| Machine::boot(name, Ipv4Addr::new(10, 0, 0, number), image, folder);
         let site = Site {
             backends: [boot("node1", 1)?, boot("node2", 2)?, boot("node3", 3)?],
             proxy: boot("proxy", 4)?,

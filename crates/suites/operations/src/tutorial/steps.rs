@@ -1,11 +1,11 @@
-//! The five steps of docs/for-operators.md.
+//! The first five steps of docs/for-operators.md.
 
 use anyhow::{Context, Result};
 
 use super::site::{NGINX, Site};
 use crate::manual::{Section, adapted};
 
-const PAGE: &str = "for-operators.md";
+pub(super) const PAGE: &str = "for-operators.md";
 
 pub(super) fn follow(site: &Site) -> Result<()> {
     make_secrets(site)?;
@@ -71,7 +71,7 @@ fn let_nginx_follow(site: &Site) -> Result<()> {
 fn take_backend_out(site: &Site, start_service: &str) -> Result<()> {
     let section = Section::read(PAGE, "5. Take a backend out")?;
     for (command, state, undo) in [
-        (section.inline("tidings set")?, "node2 drained", section.inline("tidings delete")?),
+        (section.inline("tidings drain")?, "node2 drained", section.inline("tidings undrain")?),
         (section.inline("systemctl stop")?, "node2 failing", start_service),
     ] {
         site.backends[1].run(command)?;

@@ -1,0 +1,112 @@
+//! The last step of docs/for-operators.md. The proxies neither retry nor check, so each wrong address fails a request.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+
+use super::machine::Machine;
+use super::site::{HAPROXY, NGINX, Site};
+use super::{none_fails, recipes, steps};
+use crate::manual::{Section, adapted};
+
+#[derive(Debug, Args)]
+pub(crate) struct DeploysArgs {
+    /// A Debian system with the packages that .ci/tools.sh lists. It is not changed.
+    #[arg(long, value_name = "DIRECTORY")]
+    image: PathBuf,
+    /// How often to switch to blue and then to green.
+    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..))]
+    rounds: u16,
+}
+
+pub(crate) fn check(args: &DeploysArgs, program: &Path, folder: &Path) -> Result<()> {
+    let site = &Site::boot(&args.image, program, folder)?;
+    steps::follow(site)?;
+    recipes::dns_and_haproxy(site)?;
+    turn_retries_off(site)?;
+
+    let [install, switch, add_workers, restart] =
+        Section::read(steps::PAGE, "6. Deploy without a failed request")?.commands()?;
+    let [first, others @ ..] = &site.backends;
+    on_each(&site.backends, &install)?;
+
+    let what = format!("{} blue/green switches on the only host that serves", 2 * u32::from(args.rounds));
+    none_fails(site, &what, |site| {
+        on_each(others, "tidings drain orders")?;
+        [NGINX, HAPROXY].into_iter().try_for_each(|proxy| site.wait_until_served_by(proxy, &[first.name]))?;
+        on_each([first], &switch)?;
+        let again = adapted(&switch, &[("default", "green")])?;
+        (1..args.rounds).try_for_each(|_| on_each([first], &again))?;
+        on_each(others, "tidings undrain orders")
+    })?;
+
+    let (to_blue, to_green) = switch.split_once('\n').context("the recipe no longer has two switches")?;
+    none_fails(site, "a green that never starts", |_| {
+        on_each(others, to_blue)?;
+        fail_to_start(&others[0], to_green)
+    })?;
+
+    none_fails(site, "the start of twelve workers", |site| {
+        on_each(others, to_green)?;
+        on_each(&site.backends, &add_workers)
+    })?;
+    none_fails(site, "their rolling restart", |site| {
+        site.backends.iter().try_for_each(|host| restart_workers(host, &restart))
+    })?;
+    site.wait_on_all("tidings services", "12 of 12")
+}
+
+/// Runs each line by itself, since a shell goes on after a failure before `&&`. The hosts work side by side.
+fn on_each<'a>(hosts: impl IntoIterator<Item = &'a Machine>, script: &str) -> Result<()> {
+    std::thread::scope(|scope| {
+        let run = |host: &'a Machine| scope.spawn(move || script.lines().try_for_each(|line| host.run(line).map(drop)));
+        let runs: Vec<_> = hosts.into_iter().map(run).collect();
+        runs.into_iter().try_for_each(|run| run.join().ok().context("a command's thread panicked")?)
+    })
+}
+
+fn turn_retries_off(site: &Site) -> Result<()> {
+    let edit = |path: &str, changes: &[(&str, &str)]| {
+        site.proxy.write(path, &adapted(&site.proxy.run(&format!("cat {path}"))?, changes)?)
+    };
+    edit(
+        "/etc/haproxy/haproxy.cfg",
+        &[("retries 3", "retries 0"), ("default-server check", "default-server no-check")],
+    )?;
+    edit("/etc/nginx/conf.d/orders.conf", &[("proxy_pass", "proxy_next_upstream off; proxy_pass")])?;
+    site.proxy.run("systemctl restart haproxy nginx")?;
+    [NGINX, HAPROXY].into_iter().try_for_each(|proxy| site.wait_until_all_serve(proxy))
+}
+
+fn fail_to_start(host: &Machine, to_green: &str) -> Result<()> {
+    host.run("ln -s /bin/false /usr/local/bin/python3")?;
+    let error = format!("{:#}", host.run(to_green).err().context("the switch has succeeded")?);
+    host.run("rm /usr/local/bin/python3")?;
+    ensure!(error.contains("does not serve"), "the switch has failed for another reason: {error}");
+
+    let table = host.run(&format!("tidings services orders | grep ^{}", host.name))?;
+    ensure!(
+        table.lines().count() == 1 && table.contains("/blue") && table.contains("serving"),
+        "blue is not alone:\n{table}"
+    );
+    Ok(())
+}
+
+/// Also checks that each worker is a new process, and that both proxies use it. Only nginx speaks HTTP/1.0.
+fn restart_workers(host: &Machine, restart: &str) -> Result<()> {
+    let runs = || host.run("systemctl show -P InvocationID orders-w1 orders-w2 orders-w3 orders-w4");
+    let before = runs()?;
+    host.run(restart)?;
+
+    let after = runs()?;
+    let new: Vec<_> = after.split_whitespace().filter(|run| !before.contains(run)).collect();
+    ensure!(new.len() == 4, "{} workers of {} have restarted", new.len(), host.name);
+    for (run, version) in new.into_iter().flat_map(|run| [(run, "1.0"), (run, "1.1")]) {
+        host.wait_for_output(
+            &format!("journalctl -o cat _SYSTEMD_INVOCATION_ID={run}"),
+            &format!("GET / HTTP/{version}"),
+        )?;
+    }
+    Ok(())
+}

@@ -184,6 +184,22 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: []
+  - name: "TidingsServiceLost: unless one agent has forgotten the members, or sees an instance serve"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_lost{job="tidings", instance="a", service="orders"}', values: '1x10'}
+      - {series: 'tidings_service_lost{job="tidings", instance="a", service="retired"}', values: '1x10'}
+      - {series: 'tidings_service_lost{job="tidings", instance="b", service="retired"}', values: '1x2 0x8'}
+      - {series: 'tidings_service_lost{job="tidings", instance="a", service="far"}', values: '1x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="b", service="far", state="serving"}', values: '2x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsServiceLost"}', value: 1}]
+      - expr: count by (service) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{service="orders"}', value: 1}]
   - name: "TidingsServiceHeld: all instances are killed"
     # Values from real agents, with each phase stretched.
     interval: 1m

@@ -73,8 +73,21 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No instance of {{ $labels.service }} is known to serve, and {{ $value }} are held"
-          why: "Their members are dead or have left, so callers get addresses that nobody checks. When the hold runs out, the service vanishes, and this alert with it."
+          why: "Their members are dead or have left, so callers get addresses that nobody checks. When the hold runs out, the service vanishes, and `TidingsServiceLost` takes over."
           action: "`tidings services` names them. Start their hosts or agents. If the service is retired, run `tidings forget NODE` at each agent."
+
+      - alert: TidingsServiceLost
+        # It does not wait, because it continues one of the two alerts above.
+        expr: >
+          min by (service) (label_replace(tidings_service_lost{job="tidings"},
+          "service", "$1", "exported_service", "(.+)")) == 1
+          unless max by (service) (label_replace(tidings_service_instances{job="tidings", state="serving"},
+          "service", "$1", "exported_service", "(.+)")) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.service }} has vanished with its last members"
+          why: "They died or left without withdrawing or draining it, so its callers get no address. This alert lasts for 72 hours."
+          action: "`tidings history --service NAME` has the causes. If the service is retired, run `tidings forget NODE` for each of its last members, at one agent."
 
       - alert: TidingsServiceDegraded
         # Only the agents that see the most instances serve count. One is enough: a restarted agent may not know the dead.
@@ -126,7 +139,7 @@ groups:
         annotations:
           summary: "Half of the agents saw {{ printf \"%.0f\" $value }} immediate restarts of members in 30 minutes"
           why: "A member that crashes soon after each start is back before anybody declares it dead, so no other alert fires. Without a data directory, it loses the keys that were set at run time."
-          action: "`tidings watch` names it. Look at the end of its log, and at `systemctl status tidings` on its host. A rollout that restarts many agents within half a second raises this alert too."
+          action: "`tidings history` names it. Look at the end of its log, and at `systemctl status tidings` on its host. A rollout that restarts many agents within half a second raises this alert too."
 
       - alert: TidingsPhiHigh
         expr: >

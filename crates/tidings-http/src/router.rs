@@ -12,6 +12,7 @@ mod events;
 mod exchanges;
 mod filter;
 mod groups;
+mod history;
 mod join;
 mod json;
 mod keys;
@@ -56,6 +57,11 @@ pub mod internal {
     pub use super::{ReloadRequest, unknown_path, wrong_method};
     pub use crate::checks::FAILING_PREFIX;
     pub use crate::metrics::output::Output as MetricsOutput;
+
+    /// The history, as far as the agent stores it.
+    pub mod history {
+        pub use crate::router::history::{History, Key, Record};
+    }
 
     /// An agent's report on itself.
     pub mod report {
@@ -169,12 +175,13 @@ async fn forget(State(api): State<ClusterApi>, OwnPath([name]): OwnPath<1>) -> R
         .member(&name)
         .map_or_else(|| NodeId::new(&*name, 0, api.cluster.id().gossip_advertise_addr().clone()), |member| member.id);
     let was_restored = api.catalogue.as_ref().is_some_and(|catalogue| catalogue.forget(&name));
+    let was_away = api.history.as_ref().is_some_and(|history| history.record().forget(&name));
     match api.cluster.forget(&id) {
         Ok(()) => Ok(Json(json!({})).into_response()),
         Err(error @ ForgetError::Live { .. }) => {
             Err(Problem::new(StatusCode::CONFLICT, "still-live", error.to_string()))
         }
-        Err(_) if was_restored => Ok(Json(json!({})).into_response()),
+        Err(_) if was_restored || was_away => Ok(Json(json!({})).into_response()),
         Err(_) => Err(Problem::unknown_node(&name)),
     }
 }

@@ -30,11 +30,11 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use tidings_http::Api;
 use tidings_http::internal::{is_this_machine, open_to_all};
+use tidings_http::{Api, ApiBuilder};
 use tidings_tokio::Cluster;
 use tokio::net::TcpListener;
-use tokio::sync::{Mutex, Notify};
+use tokio::sync::{Mutex, Notify, oneshot};
 use tokio::task::JoinSet;
 use tracing::{error, info, warn};
 
@@ -123,6 +123,7 @@ async fn run_node(
 
     let shared_keys = SharedKeys::new(&cluster, data_dir.as_ref());
     let has_new_seeds = data_dir.as_ref().is_some_and(data_dir::DataDir::has_new_seeds);
+    let history_file = data_dir.as_ref().map(|data_dir| data_dir.history_file(settings));
     let writer = Writer::new(cluster.clone(), Arc::clone(&registrations), Arc::clone(&monitor), settings, data_dir);
     let failures = Arc::<reload::ReloadFailures>::default();
     let reconfigurer = Arc::new(Reconfigurer {
@@ -137,8 +138,15 @@ async fn run_node(
     });
     let leave = Arc::new(Notify::new());
     let api = api(&cluster, settings, &shared_keys, reconfigurer, dns.clone(), Arc::clone(&leave));
+    let (restored_history, stored_history) = oneshot::channel();
+    let api = api.stored_history(stored_history).build();
     let mut beside = JoinSet::new();
     beside.spawn(registrations.keep_expiring());
+    let history_file = history_file.zip(api.history());
+    match history_file.clone() {
+        Some((file, history)) => _ = beside.spawn(file.keep_stored(history, restored_history)),
+        None => drop(restored_history),
+    }
     let services_file = api.catalogue().and_then(|catalogue| ServicesFile::new(settings, &cluster, catalogue));
     if let Some(file) = services_file.clone() {
         beside.spawn(file.restore(has_new_seeds).await);
@@ -185,8 +193,14 @@ async fn run_node(
             file.flush().await;
         }
     };
+    let flush_history = async {
+        if let Some((file, history)) = history_file {
+            file.flush(history).await;
+        }
+    };
+    let flush = async { tokio::join!(writer.flush(), shared_keys.flush(), flush_services, flush_history) };
     let all_know = tokio::select! {
-        (report, ..) = async { tokio::join!(cluster.leave(), writer.flush(), shared_keys.flush(), flush_services) } => {
+        (report, ..) = async { tokio::join!(cluster.leave(), flush) } => {
             if report.timed_out {
                 warn!("could not notify enough peers; they will report this node as dead");
             }
@@ -249,7 +263,7 @@ async fn listen_http(address: SocketAddr) -> Result<TcpListener, AgentError> {
     TcpListener::bind(address).await.map_err(|source| AgentError::Http { address, source })
 }
 
-/// Builds the HTTP API for the agent's node. `POST /v1/leave` notifies `leave`.
+/// Configures the HTTP API for the agent's node. `POST /v1/leave` notifies `leave`.
 fn api(
     cluster: &Cluster,
     settings: &Settings,
@@ -257,7 +271,7 @@ fn api(
     reconfigurer: Arc<Reconfigurer>,
     dns: Option<Arc<Dns>>,
     leave: Arc<Notify>,
-) -> Api {
+) -> ApiBuilder {
     let tokens = reconfigurer.tokens.clone();
     let mut builder = Api::builder(cluster)
         .writable()
@@ -276,7 +290,7 @@ fn api(
     }
     let builder = shared_keys.serve(builder);
     match tokens {
-        Some(tokens) => builder.token_source(tokens).build(),
-        None => builder.loopback_only().build(),
+        Some(tokens) => builder.token_source(tokens),
+        None => builder.loopback_only(),
     }
 }

@@ -8,6 +8,7 @@ mod drain;
 mod error;
 mod feed;
 mod follow;
+mod history;
 mod join;
 mod keys;
 mod listen;
@@ -66,6 +67,7 @@ async fn carry_out(command: AgentCommand) -> Result<(), CommandError> {
         AgentCommand::Set { key, value, ttl, api } => keys::set(key, value, ttl, &api).await,
         AgentCommand::Delete { key, api } => keys::delete(&key, &api).await,
         AgentCommand::Shared(command) => shared::run(command).await,
+        AgentCommand::History(args) => history::history(&args).await,
         AgentCommand::Owners(args) => owners::owners(&args).await,
         AgentCommand::Watch(args) => watch::watch(&args).await,
         AgentCommand::Follow(args) => follow::follow(&args).await,

@@ -9,7 +9,10 @@ use clap::Command;
 /// Each heading ends in "commands", which is how the suite `tidings-released` finds the commands of a release.
 const GROUPS: [(&str, &[&str]); 5] = [
     ("Agent commands", &["agent", "join", "reload", "leave"]),
-    ("Cluster commands", &["members", "services", "drain", "undrain", "owners", "views", "watch", "follow", "forget"]),
+    (
+        "Cluster commands",
+        &["members", "services", "history", "drain", "undrain", "owners", "views", "watch", "follow", "forget"],
+    ),
     ("Key-value commands", &["keys", "key", "get", "set", "delete", "shared"]),
     ("Messaging commands", &["broadcast", "send", "query", "listen"]),
     (

@@ -11,8 +11,9 @@ use tokio::time::Instant;
 use super::ReloadRequest;
 use super::access::Access;
 use super::diagnostics::Diagnostics;
-use super::events::EventLog;
+use super::events::{EventLog, now_ms};
 use super::groups::GroupCache;
+use super::history::History;
 use super::large::LargeAnswers;
 use super::messages::Inbox;
 use super::mount::ApiBuilder;
@@ -46,6 +47,8 @@ pub(crate) struct Inner {
     pub(super) groups: Arc<GroupCache>,
     /// `None` unless the builder has asked for services.
     pub(super) catalogue: Option<Catalogue>,
+    /// `None` unless the builder has asked for it.
+    pub(super) history: Option<History>,
     /// `None` if the service reads its messages itself.
     pub(super) inbox: Option<Inbox>,
     pub(super) writer: Option<SharedWriter>,
@@ -66,6 +69,10 @@ impl ClusterApi {
         if let Some(catalogue) = &catalogue {
             builder = builder.diagnostics(Arc::new(catalogue.clone()));
         }
+        let history = builder.history.take().map(|stored| History::start(&builder.cluster, catalogue.clone(), stored));
+        if let Some(history) = &history {
+            builder = builder.diagnostics(Arc::new(history.clone()));
+        }
 
         let ApiBuilder {
             cluster,
@@ -76,6 +83,7 @@ impl ClusterApi {
             max_streams,
             diagnostics,
             service_hold: _,
+            history: _,
             on_leave,
             on_reload,
             receives_messages,
@@ -95,6 +103,7 @@ impl ClusterApi {
             views: Views::default(),
             groups: GroupCache::start(),
             catalogue,
+            history,
             inbox,
             writer,
             shared_map,
@@ -115,6 +124,9 @@ impl ClusterApi {
         self.leaving.store(true, Ordering::SeqCst);
         if let Some(catalogue) = &self.catalogue {
             catalogue.set_leaving();
+        }
+        if let Some(history) = &self.history {
+            history.record().stop(now_ms());
         }
     }
 

@@ -8,10 +8,12 @@ use axum::Router;
 use axum::middleware::from_fn_with_state;
 use tidings_driver::Runtime;
 use tidings_tokio::{Cluster, SharedMap, WriteError};
+use tokio::sync::oneshot;
 
 use super::access::{self, Access, TokenSource};
 use super::api::{ClusterApi, OnLeave, OnReload};
 use super::diagnostics::Diagnostics;
+use super::history::{History, Record};
 use super::page::{self, PageNode};
 use super::runtime::NodeRuntime;
 use super::services::{self, Catalogue};
@@ -55,6 +57,7 @@ impl Api {
             max_streams: ApiBuilder::DEFAULT_MAX_STREAMS,
             diagnostics: Vec::new(),
             service_hold: None,
+            history: None,
             on_leave: None,
             on_reload: None,
             receives_messages: false,
@@ -95,8 +98,14 @@ impl Api {
             read_only: !self.0.is_writable,
             services: self.0.catalogue.is_some(),
             shared: self.0.shared_map.is_some(),
+            history: self.0.history.is_some(),
         }]);
-        routes(self.0.clone()).merge(services::routes(&self.0)).merge(page).method_not_allowed_fallback(wrong_method)
+        let history = self.history().map(History::routes).unwrap_or_default();
+        routes(self.0.clone())
+            .merge(services::routes(&self.0))
+            .merge(history)
+            .merge(page)
+            .method_not_allowed_fallback(wrong_method)
     }
 
     /// Returns the metrics that `/metrics` serves, including this API's requests and event streams.
@@ -110,6 +119,13 @@ impl Api {
     #[must_use]
     pub fn catalogue(&self) -> Option<Catalogue> {
         self.0.catalogue.clone()
+    }
+
+    /// Returns the history, for the agent's data directory.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn history(&self) -> Option<History> {
+        self.0.history.clone()
     }
 
     /// Publishes the API's port as the key `agent.http`, so that `tidings views` on other members includes this node.
@@ -146,6 +162,7 @@ pub struct ApiBuilder {
     pub(super) max_streams: usize,
     pub(super) diagnostics: Vec<Arc<dyn Diagnostics>>,
     pub(super) service_hold: Option<Duration>,
+    pub(super) history: Option<oneshot::Receiver<Record>>,
     pub(super) on_leave: Option<OnLeave>,
     pub(super) on_reload: Option<OnReload>,
     pub(super) receives_messages: bool,
@@ -204,6 +221,20 @@ impl ApiBuilder {
     /// Default: the API knows nothing of services.
     pub fn services(mut self, hold: Duration) -> ApiBuilder {
         self.service_hold = Some(hold);
+        self
+    }
+
+    /// Adds `/v1/history` and the web UI's timeline: which members were away, when, and why. With
+    /// [`services`](ApiBuilder::services), it also covers instances and lost services. It takes under 10 MB of memory, and
+    /// ends with the process. Default: the API keeps no history.
+    pub fn history(self) -> ApiBuilder {
+        self.stored_history(oneshot::channel().1)
+    }
+
+    /// Adds a history that continues the agent's `stored` one, or begins anew if the sender is dropped.
+    #[doc(hidden)]
+    pub fn stored_history(mut self, stored: oneshot::Receiver<Record>) -> ApiBuilder {
+        self.history = Some(stored);
         self
     }
 

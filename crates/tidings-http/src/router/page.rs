@@ -7,6 +7,7 @@ mod guide;
 
 use std::sync::LazyLock;
 
+use axum::extract::RawQuery;
 use axum::http::{HeaderName, StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
@@ -56,15 +57,22 @@ pub struct PageNode {
     /// Whether the node has `/v1/shared`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub shared: bool,
+    /// Whether the node has `/v1/history`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub history: bool,
 }
 
 /// Returns the routes of the page: `/`, `/guide`, and `/page.json`, which lists `nodes`.
 pub fn router(nodes: Vec<PageNode>) -> Router {
-    let nodes = json!({"nodes": nodes});
+    let list = async move |RawQuery(query): RawQuery| {
+        let is_asked = query.is_some_and(|query| query.split('&').any(|pair| pair == "history=true"));
+        let nodes = nodes.into_iter().map(|node| PageNode { history: node.history && is_asked, ..node });
+        Json(json!({"nodes": Vec::from_iter(nodes)}))
+    };
     // When nested at `/cluster`, the page is not served at `/cluster/`, so the guide links to `index.html`.
     let router =
         Router::new().route("/", get(document)).route("/index.html", get(document)).route("/guide", get(guide::guide));
-    router.route("/page.json", get(async move || Json(nodes)))
+    router.route("/page.json", get(list))
 }
 
 /// Serves the page. Its content security policy allows only the style and script that carry a fresh nonce, so a key or

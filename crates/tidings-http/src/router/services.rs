@@ -20,7 +20,8 @@ use serde::{Deserialize, Serialize};
 
 pub use self::catalogue::saved::{Saved, SavedServices};
 pub use self::catalogue::{Catalogue, Lookup};
-use self::health::{InstanceHealth, ServiceHealth, State, survey};
+use self::health::{InstanceHealth, ServiceHealth};
+pub(super) use self::health::{State, survey};
 pub use self::keys::{MAINTENANCE, MODE_KEY};
 pub(super) use self::keys::{SERVICE_PREFIX, drain_reason, is_drained};
 pub use self::service::{Instance, Instances};

@@ -150,7 +150,7 @@ const ISOLATED: Kind = Kind {
     of: |report| report.isolated,
     code: "was-isolated",
     what: "was cut off from the cluster",
-    advice: "check that host's link and the network around it; 'tidings watch --since 1h' shows the effects",
+    advice: "check that host's link and the network around it; 'tidings history' shows the effects",
 };
 
 const PAUSED: Kind = Kind {

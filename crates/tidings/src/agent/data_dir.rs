@@ -7,6 +7,7 @@
 mod database;
 mod error;
 mod health;
+mod history_file;
 mod journal;
 mod map_file;
 mod map_origin;
@@ -28,6 +29,7 @@ use tracing::{info, warn};
 
 pub(crate) use self::error::DataError;
 use self::health::Health;
+use self::history_file::HistoryFile;
 use self::map_origin::MapOrigin;
 pub(super) use self::map_store::MapStore;
 use self::store::{Changes, Owner, Store};
@@ -63,11 +65,14 @@ struct Directory {
     has_new_seeds: AtomicBool,
 }
 
+fn owner(settings: &Settings) -> Owner {
+    Owner { name: settings.name.clone(), cluster_id: settings.protocol.cluster_id.clone() }
+}
+
 impl DataDir {
     /// Opens the directory and reads it. Changes no stored key.
     pub(super) fn open(path: &Path, settings: &Settings) -> Result<DataDir, DataError> {
-        let owner = Owner { name: settings.name.clone(), cluster_id: settings.protocol.cluster_id.clone() };
-        let (store, rows) = Store::open(path, owner)?;
+        let (store, rows) = Store::open(path, owner(settings))?;
         let now = Now::read();
         let mut table = Table::new(rows, now);
 
@@ -98,6 +103,10 @@ impl DataDir {
     /// Returns the file in which the node remembers its members.
     pub(super) fn members_file(&self) -> PathBuf {
         self.directory.path.join(store::MEMBERS)
+    }
+
+    pub(super) fn history_file(&self, settings: &Settings) -> Arc<HistoryFile> {
+        HistoryFile::new(Arc::clone(&self.directory), owner(settings))
     }
 
     pub(super) fn map_store(&self) -> Option<Arc<MapStore>> {

@@ -12,6 +12,7 @@ use tidings_tokio::Address;
 use tidings_tokio::core::ParseAddressError;
 
 use super::address::ApiAddress;
+use super::history::HistoryArgs;
 use super::shared::SharedCommand;
 use crate::words::{duration, key_value, plain};
 
@@ -131,6 +132,13 @@ pub(crate) enum AgentCommand {
     /// Read and write the keys that the whole cluster shares. The agent needs --shared.
     #[command(subcommand)]
     Shared(SharedCommand),
+    /// List which members and instances were away, when, and why.
+    ///
+    /// This is what one agent saw, with the latest at the bottom. With a data directory, it outlasts restarts.
+    #[command(after_help = "Examples:\n  \
+        tidings history --since 12h\n  \
+        tidings history --service orders")]
+    History(HistoryArgs),
     /// List the live members that own a shard key, with the primary owner first.
     ///
     /// The result is the same as that of 'owners' in the library.

@@ -42,6 +42,8 @@ pub(crate) enum CommandError {
     NotServing { waited: Duration, obstacle: String },
     /// The agent has no routes for shared keys.
     NoSharedKeys,
+    /// The agent has no route for the history.
+    NoHistory,
     /// Connecting to the agent failed.
     NotReached { api: ApiAddress, problem: String },
     /// The connection broke or timed out before the response was complete. A write may have been applied.
@@ -71,6 +73,7 @@ impl CommandError {
             | CommandError::CannotDrain
             | CommandError::NotServing { .. }
             | CommandError::NoSharedKeys
+            | CommandError::NoHistory
             | CommandError::CannotHold => 1.into(),
             CommandError::TokenFile { .. }
             | CommandError::TokenVariable
@@ -148,6 +151,7 @@ impl fmt::Display for CommandError {
                 "the instance does not serve after {waited:?}: {obstacle}. It may still begin to; drain it to prevent that"
             ),
             CommandError::NoSharedKeys => f.write_str("the agent has no shared keys; start it with --shared"),
+            CommandError::NoHistory => f.write_str("the agent keeps no history; upgrade it, or ask another"),
             CommandError::NoValue(advice) => write!(f, "set: {advice}, or KEY VALUE"),
             CommandError::Input(error) => {
                 write!(f, "cannot read the value from standard input: {error}; it must be UTF-8")

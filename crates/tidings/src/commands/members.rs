@@ -12,6 +12,7 @@ use super::answers::{Member, Members, Warning};
 use super::args::{ApiArgs, MembersArgs, Order, State};
 use super::client::{Client, segment};
 use super::error::CommandError;
+use super::history::History;
 use super::output::{NOT_SYNCED, Output, complain};
 use super::table::{Table, address, number, text};
 use super::text::{visible, wrapped};
@@ -36,6 +37,7 @@ pub(crate) async fn members(args: &MembersArgs) -> Result<(), CommandError> {
     }
     let chosen: Vec<_> = chosen.iter().map(|&at| &members.members[at]).collect();
     output.table(&member_table(&chosen, args))?;
+    History::losses(&client).await.lost_members().iter().try_for_each(|line| output.line(line))?;
 
     if chosen.is_empty() {
         args.having.iter().filter_map(|filter| hint(filter, &members.members)).for_each(|hint| complain(&hint));
@@ -184,7 +186,7 @@ fn with_members(document: &str, chosen: &[usize]) -> Result<String, serde_json::
 }
 
 /// Formats a duration in whole seconds, keeping only its two largest units.
-fn time(seconds: f64) -> String {
+pub(super) fn time(seconds: f64) -> String {
     let seconds = Duration::try_from_secs_f64(seconds.trunc()).unwrap_or_default();
     let text = humantime::format_duration(seconds).to_string();
     text.split(' ').take(2).collect::<Vec<_>>().join(" ")

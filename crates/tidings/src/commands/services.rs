@@ -7,6 +7,7 @@ use tidings_http::internal::registration::DEFAULT_ID;
 use super::args::ApiArgs;
 use super::client::{Client, segment};
 use super::error::CommandError;
+use super::history::History;
 use super::output::{NOT_SYNCED, Output, complain};
 use super::table::{Table, address, number, text};
 use super::text::visible;
@@ -44,14 +45,22 @@ pub(super) struct Instance {
 
 /// Prints all services, or the instances of one.
 pub(crate) async fn services(name: Option<&str>, api: &ApiArgs) -> Result<(), CommandError> {
-    match name {
-        Some(name) => one(name, api).await,
-        None => all(api).await,
+    let client = Client::new(api)?;
+    let listed = match name {
+        Some(name) => one(name, &client, api).await,
+        None => all(&client, api).await,
+    };
+
+    if !api.json && matches!(listed, Ok(()) | Err(CommandError::Refused(_))) {
+        for line in History::losses(&client).await.lost_services(name) {
+            if listed.is_ok() { Output::new().line(&line)? } else { complain(&line.trim_start_matches("! ")) }
+        }
     }
+    listed
 }
 
-async fn all(api: &ApiArgs) -> Result<(), CommandError> {
-    let (document, Services { synced, services }) = get("/v1/services", api).await?;
+async fn all(client: &Client, api: &ApiArgs) -> Result<(), CommandError> {
+    let (document, Services { synced, services }) = get("/v1/services", client, api).await?;
     let mut output = Output::new();
     if api.json {
         return output.document(&document);
@@ -77,8 +86,8 @@ async fn all(api: &ApiArgs) -> Result<(), CommandError> {
     Ok(())
 }
 
-async fn one(name: &str, api: &ApiArgs) -> Result<(), CommandError> {
-    let (document, service) = get::<Service>(&format!("/v1/services/{}", segment(name)), api).await?;
+async fn one(name: &str, client: &Client, api: &ApiArgs) -> Result<(), CommandError> {
+    let (document, service) = get::<Service>(&format!("/v1/services/{}", segment(name)), client, api).await?;
     let mut output = Output::new();
     if api.json {
         return output.document(&document);
@@ -102,8 +111,8 @@ pub(super) async fn instances(client: &Client, name: &str) -> Result<Vec<Instanc
 }
 
 /// With `--json`, the document stays as scripts know it, without ids.
-async fn get<T: DeserializeOwned>(path: &str, api: &ApiArgs) -> Result<(String, T), CommandError> {
-    Client::new(api)?.get(&format!("{path}?ids={}", !api.json)).await.map_err(explain)
+async fn get<T: DeserializeOwned>(path: &str, client: &Client, api: &ApiArgs) -> Result<(String, T), CommandError> {
+    client.get(&format!("{path}?ids={}", !api.json)).await.map_err(explain)
 }
 
 fn explain(error: CommandError) -> CommandError {

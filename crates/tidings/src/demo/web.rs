@@ -41,6 +41,7 @@ impl Web {
                 read_only: false,
                 services: true,
                 shared: false,
+                history: true,
             })
             .collect();
         let mut router = page(pages).fallback(unknown_path).method_not_allowed_fallback(wrong_method);
@@ -81,7 +82,7 @@ impl Web {
 }
 
 fn router(cluster: &Cluster) -> Router {
-    Api::builder(cluster).writable().services(Settings::default().service_hold).build().standalone()
+    Api::builder(cluster).writable().services(Settings::default().service_hold).history().build().standalone()
 }
 
 impl Door {

@@ -55,10 +55,13 @@ fn operations_files_reference_only_existing_metrics_and_labels() {
         (process, ready)
     };
     let directory = tempfile::tempdir().unwrap();
-    let flags = ["--shared", "--data-dir", directory.path().to_str().unwrap()];
-    let (_one, ready) = start("one", if cfg!(feature = "data-dir") { &flags } else { &flags[..1] });
+    let flags = ["--shared", "--service-hold=0s", "--data-dir", directory.path().to_str().unwrap()];
+    let (_one, ready) = start("one", if cfg!(feature = "data-dir") { &flags } else { &flags[..2] });
     let (_two, _) = start("two", &["--seed", field(&ready, "address"), "--set", "service.orders=two:80"]);
-    let is_complete = |text: &String| text.contains("tidings_member_phi{") && text.contains("_instances{");
+    let (three, _) = start("three", &["--seed", field(&ready, "address"), "--set", "service.mail=three:25"]);
+    eventually("the service that gets lost", || metrics_of(&ready).find("\"mail\""));
+    three.signal(rustix::process::Signal::TERM);
+    let is_complete = |text: &String| ["_member_phi{", "_instances{", "_lost{"].iter().all(|name| text.contains(name));
     let served = eventually("series for the member and its service", || Some(metrics_of(&ready)).filter(is_complete));
 
     let samples: BTreeSet<&str> = served.lines().filter(|line| !line.starts_with('#')).collect();

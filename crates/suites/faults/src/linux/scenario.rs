@@ -10,6 +10,7 @@ mod diagnosis;
 mod forming;
 mod leaving;
 mod lost_openings;
+mod morning;
 mod moving;
 mod name_servers;
 mod narrow_links;
@@ -365,6 +366,12 @@ pub(crate) const ALL: &[Scenario] = &[
         about: "it names the member that was paused, and does not blame its link",
         setup: diagnosis::shipped,
         play: diagnosis::pause,
+    },
+    Scenario {
+        name: "trace-morning",
+        about: "`tidings history` names eight kinds of incident, after the grace period, 10,000 writes and a restart",
+        setup: morning::setup,
+        play: morning::morning,
     },
     Scenario {
         name: "reports-deploy",

@@ -14,7 +14,7 @@ pub(super) const MAX_REASON_CHARS: usize = 200;
 
 /// The state of an instance. The order is that of lists: what needs attention comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum State {
+pub(crate) enum State {
     Failing,
     Dead,
     Held,
@@ -68,16 +68,19 @@ impl Serialize for State {
 
 /// One instance of a service.
 #[derive(Debug, Serialize)]
-pub(super) struct InstanceHealth {
-    pub(super) member: String,
+pub(crate) struct InstanceHealth {
+    pub(crate) member: String,
     /// Answers have it only on request.
     #[serde(skip)]
-    pub(super) id: String,
-    pub(super) state: State,
+    pub(crate) id: String,
+    pub(crate) state: State,
     /// `None` while the check fails, and for an invalid value.
     address: Option<String>,
     /// The reason of a drain, or else what is wrong with the check or the value.
-    why: Option<String>,
+    pub(crate) why: Option<String>,
+    /// The state does not show this once the member has left.
+    #[serde(skip)]
+    pub(crate) is_drained: bool,
 }
 
 impl InstanceHealth {
@@ -100,15 +103,16 @@ impl InstanceHealth {
             state: State::of(member, offer),
             address: address.map(ToString::to_string),
             why: why.map(|reason| format!("{reason:.MAX_REASON_CHARS$}")),
+            is_drained: is_drained(member) || matches!(offer, Offer::Drained(..) | Offer::Left(_)),
         }
     }
 }
 
 /// All instances of one service, in order of state, member and id.
 #[derive(Debug)]
-pub(super) struct ServiceHealth {
-    pub(super) name: String,
-    pub(super) instances: Vec<InstanceHealth>,
+pub(crate) struct ServiceHealth {
+    pub(crate) name: String,
+    pub(crate) instances: Vec<InstanceHealth>,
 }
 
 impl ServiceHealth {
@@ -116,19 +120,20 @@ impl ServiceHealth {
         self.instances.iter().filter(|instance| instance.state == state).count()
     }
 
-    pub(super) fn total(&self) -> usize {
+    pub(crate) fn total(&self) -> usize {
         self.instances.iter().filter(|instance| instance.state.is_counted()).count()
     }
 }
 
 /// Reads all members, and returns their services in order of name: all, or `only` the one with this name in lower case.
-pub(super) fn survey(catalogue: &Catalogue, only: Option<&str>) -> Vec<ServiceHealth> {
+pub(crate) fn survey(catalogue: &Catalogue, only: Option<&str>) -> Vec<ServiceHealth> {
     let mut services = BTreeMap::<String, Vec<InstanceHealth>>::new();
     let snapshot = catalogue.cluster().snapshot();
 
     for (name, instances) in catalogue.lists(|name| only.is_none_or(|only| only == name)) {
         for Instance { member, id, address, .. } in instances.iter().filter(|instance| instance.is_held).cloned() {
-            let held = InstanceHealth { member, id, state: State::Held, address: Some(address.to_string()), why: None };
+            let address = Some(address.to_string());
+            let held = InstanceHealth { member, id, state: State::Held, address, why: None, is_drained: false };
             services.entry(name.clone()).or_default().push(held);
         }
     }

@@ -4,7 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tidings_http::internal::Diagnostics;
+use tidings_http::internal::history::{History, Record};
 use tidings_tokio::{Cluster, Lifetime, SharedEntry, SharedMap};
+use tokio::sync::oneshot;
 
 use super::Settings;
 use super::registrations::Registrations;
@@ -19,6 +21,10 @@ impl DataDir {
     }
 
     pub(super) fn members_file(&self) -> PathBuf {
+        match *self {}
+    }
+
+    pub(super) fn history_file(&self, _: &Settings) -> Arc<HistoryFile> {
         match *self {}
     }
 
@@ -101,6 +107,18 @@ impl MapStore {
     }
 
     pub(super) async fn flush(self: Arc<Self>, _: SharedMap) {
+        match *self {}
+    }
+}
+
+pub(super) enum HistoryFile {}
+
+impl HistoryFile {
+    pub(super) async fn keep_stored(self: Arc<Self>, _: History, _: oneshot::Sender<Record>) {
+        match *self {}
+    }
+
+    pub(super) async fn flush(self: Arc<Self>, _: History) {
         match *self {}
     }
 }

@@ -144,10 +144,16 @@ impl Store {
         self.keys.take().map_or_else(|| self.open_for_writing(), Ok)
     }
 
-    fn open_for_writing(&mut self) -> Result<Connection, DataError> {
+    /// Like `claim`, but leaves the keys alone.
+    pub(super) fn lock_directory(&mut self) -> Result<(), DataError> {
         if self.lock.is_none() {
             self.lock = Some(lock(&self.directory)?);
         }
+        Ok(())
+    }
+
+    fn open_for_writing(&mut self) -> Result<Connection, DataError> {
+        self.lock_directory()?;
         let path = self.directory.join(KEYS);
         if !exists(&path)? {
             database::create(&path, |keys| {

@@ -1,0 +1,174 @@
+//! Tests of the history. The scenario `trace-morning` of tidings-faults adds cuts and a loss of power.
+#![cfg(feature = "data-dir")]
+
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{fs, thread};
+
+use rusqlite::Connection;
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::Agent;
+use super::data_dir::{Directory, FULL};
+use crate::support::{eventually, own_address};
+
+const ORDERS: [&str; 2] = ["--set", "service.orders=127.0.0.1:80"];
+const FORGETFUL: [&str; 4] = ["--service-hold", "0s", "--failure-detector-dead-node-grace-period", "10s"];
+
+fn stop(mut agent: Agent) -> String {
+    agent.process.signal(Signal::TERM);
+    agent.process.wait();
+    agent.process.log()
+}
+
+fn file(directory: &Directory) -> PathBuf {
+    directory.store().with_file_name("history.sqlite")
+}
+
+fn watching(agent: Agent) -> Agent {
+    eventually("a synced history", || (agent.get("/v1/history")["synced"] == true).then_some(()));
+    agent
+}
+
+/// Waits for an absence with this cause.
+fn absence(agent: &Agent, member: &str, cause: &str) -> Value {
+    eventually(&format!("{member} with the cause {cause}"), || {
+        let history = agent.get(&format!("/v1/history?member={member}"));
+        let mut absences = history["incidents"].as_array()?.iter().flat_map(|it| it["absences"].as_array().unwrap());
+        absences.find(|absence| absence["cause"] == cause).cloned()
+    })
+}
+
+fn join(name: &str, observer: &Agent, more: &[&str]) -> Agent {
+    let agent = Agent::joining(name, observer, more);
+    let run = agent.waits_for(name, "live")["run"].take();
+    observer.waits_for_member(name, |member| member["run"] == run && member["state"] == "live");
+    agent
+}
+
+#[test]
+fn lost_service_outlasts_the_grace_period_and_a_restart_until_it_is_forgotten() {
+    const METRIC: &str = r#"tidings_service_lost{service="orders"}"#;
+    let directory = Directory::new();
+    let one = watching(directory.agent(&FORGETFUL));
+    let killed = join("killed", &one, &ORDERS);
+    let retired = join("retired", &one, &["--set", "service.mail=127.0.0.1:25"]);
+    retired.set("mode", "maintenance");
+    stop(retired);
+    drop(killed);
+    eventually("the end of the grace period", || (one.get("/v1/history")["lost_members"] == 1).then_some(()));
+    stop(one);
+
+    let one = watching(directory.agent(&FORGETFUL));
+    assert_eq!(absence(&one, "killed", "port-refused")["services"], json!(["orders"]));
+    assert_eq!(absence(&one, "retired", "stopped")["ongoing"], true);
+    assert_eq!(absence(&one, "one", "stopped")["ongoing"], false);
+    assert_eq!((one.metric(METRIC), one.get("/v1/services")["services"].take()), (1.0, json!([])));
+
+    let services = one.run(&["services"]).out;
+    assert!(services.contains("orders is lost: it ended with killed") && !services.contains("mail"), "{services}");
+    one.run(&["services", "orders"]).failed(1, &["orders is lost"]);
+    assert!(one.run(&["members"]).out.contains("1 more member died and never returned"));
+    for filter in [&["--lost"][..], &["--service", "Orders"], &["killed", "--since", "1h"]] {
+        let lines = one.run(&[&["history"], filter].concat()).done();
+        assert!(lines.contains("port refused: ") && !lines.contains("stopped: "), "{lines}");
+    }
+
+    one.run(&["forget", "killed"]).done();
+    assert_eq!((one.metric(METRIC), one.get("/v1/history")["lost_members"].take()), (0.0, json!(0)));
+    one.call("GET", "/v1/history?since_s=soon", b"").is_problem(400, "bad-query", "since_s");
+}
+
+#[test]
+fn crashes_raise_a_notice_and_clean_restarts_do_not() {
+    let one = watching(Agent::start("one", &[]));
+    let address = own_address();
+    let start = || join("two", &one, &[ORDERS, ["--listen", &address]].concat());
+    for _ in 0..4 {
+        stop(start());
+        one.waits_for("two", "left");
+    }
+    assert_eq!((one.notice("crash-loop"), one.get("/v1/history")["lost_services"].take()), (None, json!([])));
+
+    eventually("the notice", || {
+        let _killed = start();
+        one.notice("crash-loop").filter(|text| text.starts_with("two is in a crash loop"))
+    });
+}
+
+#[test]
+fn failing_check_is_recorded_with_its_reason() {
+    let address = own_address();
+    let one = Agent::start(
+        "one",
+        &["--checks", &format!("{{ 'service.orders' = {{ value = '{address}', tcp = '{address}' }} }}")],
+    );
+    assert!(absence(&one, "one", "failing")["text"].as_str().unwrap().contains("refused"));
+
+    let _service = std::net::TcpListener::bind(&address).unwrap();
+    eventually("the recovery", || (absence(&one, "one", "failing")["ongoing"] == false).then_some(()));
+}
+
+#[test]
+fn named_instance_is_recorded_with_its_drain_and_is_not_lost() {
+    let one = watching(Agent::start("one", &FORGETFUL));
+    let flags = ["--set", "agent.instance.orders/blue=127.0.0.1:80", "--set", "agent.instance.mail/a=127.0.0.1:25"];
+    let two = watching(join("two", &one, &flags));
+    assert_eq!(two.run(&["drain", "orders", "blue", "--reason", "deploy 7", "--force"]).code, Some(0));
+    absence(&one, "two", "drained");
+    let lines = one.run(&["history"]).done();
+    assert!(lines.contains("orders/blue at two") && lines.contains("(deploy 7)"), "{lines}");
+
+    stop(two);
+    let lost =
+        eventually("a loss", || Some(one.get("/v1/history")["lost_services"].take()).filter(|it| !it[0].is_null()));
+    assert!(lost[0]["name"] == "mail" && lost[1].is_null(), "{lost}");
+}
+
+#[test]
+fn file_follows_a_change_without_a_stop_and_then_rests() {
+    let directory = Directory::new();
+    let one = watching(directory.agent(&[]));
+    stop(join("two", &one, &[]));
+    let contents = || fs::read(file(&directory)).unwrap_or_default();
+    eventually("the row on the disk", || String::from_utf8_lossy(&contents()).find(r#""stopped""#));
+
+    eventually("a rest", || {
+        let before = contents();
+        one.set("load", &format!("{:?}", std::time::Instant::now()));
+        thread::sleep(Duration::from_secs(4));
+        (contents() == before).then_some(())
+    });
+    drop(one);
+
+    let one = directory.agent(&[]);
+    absence(&one, "two", "stopped");
+    absence(&one, "one", "restarted");
+}
+
+#[test]
+fn full_disk_damage_and_a_later_format_only_warn() {
+    let directory = Directory::new();
+    let survives = |agent: Agent, warning: &str| {
+        let agent = watching(agent);
+        absence(&agent, "one", "started");
+        let log = stop(agent);
+        assert!(log.lines().any(|line| line.contains("WARN") && line.contains(warning)), "{log}");
+    };
+    survives(directory.limited_agent(FULL, &[]), "cannot write history.sqlite");
+
+    fs::write(file(&directory), "not a database").unwrap();
+    survives(directory.agent(&[]), "it is damaged");
+    assert_eq!(fs::read(file(&directory).with_extension("sqlite.old")).unwrap(), b"not a database");
+
+    let change = |sql| Connection::open(file(&directory)).unwrap().execute_batch(sql).unwrap();
+    change("UPDATE entries SET checksum = 0 WHERE key LIKE 'present/%'");
+    survives(directory.agent(&[]), "wrong checksum");
+    survives(directory.agent(&["--cluster-id", "other"]), "it is that of one in the cluster");
+
+    change("PRAGMA user_version = 99");
+    let before = fs::read(file(&directory)).unwrap();
+    survives(directory.agent(&[]), "format 99");
+    assert!(fs::read(file(&directory)).unwrap() == before);
+}

@@ -3,7 +3,7 @@
 //! Events only say when to read the list again. So a lost event or a restart of the agent needs no special case.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -37,8 +37,15 @@ const LONGEST_RETRY: Duration = Duration::from_secs(30);
 pub(crate) async fn follow(args: &FollowArgs) -> Result<(), CommandError> {
     let Some(runner) = Runner::new(&args.command, args.kill_after) else { unreachable!("clap requires a command") };
     let client = Client::new(&args.api)?;
-    let follower =
-        Follower { args, client, runner, stale: Notify::new(), held_is_stale: Notify::new(), held: Cell::new(None) };
+    let follower = Follower {
+        args,
+        client,
+        runner,
+        stale: Notify::new(),
+        held_is_stale: Notify::new(),
+        held: Cell::new(None),
+        withdrawn: Cell::default(),
+    };
 
     let reading = async {
         tokio::try_join!(follower.read_events(), follower.read_holds(), follower.poll_service())
@@ -66,6 +73,8 @@ struct Follower<'a> {
     held_is_stale: Notify,
     /// The agent's latest list, if it has held members and the command may not have had it.
     held: Cell<Option<String>>,
+    /// The members and ids of the instances that were last known to be drained or failing.
+    withdrawn: Cell<BTreeSet<(String, String)>>,
 }
 
 #[derive(Deserialize)]
@@ -178,7 +187,8 @@ impl Follower<'_> {
     /// Returns the command's input, or why the agent's answer is none.
     async fn read(&self) -> Result<Result<String, &'static str>, CommandError> {
         if let Some(name) = &self.args.service {
-            return Ok(Ok(format_instances(instances(&self.client, name).await?, self.args.api.json)));
+            let instances = self.routable(instances(&self.client, name).await?);
+            return Ok(Ok(format_instances(instances, self.args.api.json)));
         }
 
         let path = match self.group_query() {
@@ -191,6 +201,21 @@ impl Follower<'_> {
             true if is_leaving(&members) => Err("the agent is leaving"),
             true => Ok(self.format(&members)),
         })
+    }
+
+    /// Keeps the instances that get requests. An agent that has crashed may hold some that were withdrawn just before.
+    fn routable(&self, mut instances: Vec<Instance>) -> Vec<Instance> {
+        let key = |instance: &Instance| (instance.member.clone(), instance.id().to_owned());
+        let before = self.withdrawn.take();
+        let is_withdrawn = |instance: &Instance| match &*instance.state {
+            "drained" | "failing" => true,
+            "held" => before.contains(&key(instance)),
+            _ => false,
+        };
+        self.withdrawn.set(instances.iter().filter(|instance| is_withdrawn(instance)).map(key).collect());
+
+        instances.retain(|instance| matches!(&*instance.state, "serving" | "held") && !is_withdrawn(instance));
+        instances
     }
 
     /// With `--hold`, returns the query for the agent's group, which then chooses the members.
@@ -239,7 +264,6 @@ fn service_query(name: &str) -> String {
 }
 
 fn format_instances(mut instances: Vec<Instance>, as_json: bool) -> String {
-    instances.retain(|instance| matches!(&*instance.state, "serving" | "held"));
     instances.sort_by(|one, other| (&one.member, one.id()).cmp(&(&other.member, other.id())));
     if as_json {
         let object = |it: &Instance| json!({"member": it.member, "id": it.id(), "address": it.address, "held": it.state == "held"});

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tempfile::tempdir;
 
 use super::Agent;
-use crate::support::{eventually, field};
+use crate::support::{Running, eventually, field};
 
 const LIST: &str = "/v1/members?having=service.orders&hold_s=3600";
 
@@ -231,4 +231,23 @@ fn named_instances_are_stored_with_their_ids() {
     });
     drop((first, backend));
     assert_eq!(super::instances::states(&proxy(directory.path(), &[])), "blue held, green held");
+}
+
+#[test]
+fn follower_does_not_take_a_drained_instance_back_from_an_outdated_file() {
+    let directory = tempdir().unwrap();
+    let first = proxy(directory.path(), &["--cluster-id", "outdated"]);
+    let drained = ["--cluster-id", "outdated", "--set", "service.orders=127.0.0.1:80", "--set", "mode=maintenance"];
+    let backend = Agent::joining("a", &first, &drained);
+    waits_for(&first, &json!([["a", "drained"]]));
+
+    let api = first.http();
+    let mut follower =
+        Running::start(&["follow", "--service", "orders", "--api", &api, "--", "sh", "-c", "echo list $(cut -f 1)"]);
+    assert_eq!(follower.next_line(), "list");
+    drop((first, backend));
+
+    write_file(directory.path(), "outdated", 0, &[("a", 0), ("b", 0)]);
+    let _second = proxy(directory.path(), &["--cluster-id", "outdated", "--http", &api]);
+    assert_eq!(follower.next_line(), "list b");
 }

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod demo;
+mod history;
 mod hostile;
 mod looks;
 mod many;
@@ -57,6 +58,11 @@ pub(crate) const ALL: &[Scenario] = &[
         name: "services",
         about: "services come first, with their failing, drained and held instances; a drained host is marked",
         play: services::services,
+    },
+    Scenario {
+        name: "history",
+        about: "a lost zone: effects come first, and members and services have URLs",
+        play: history::history,
     },
     Scenario { name: "death", about: "a killed agent is shown and announced as dead", play: cluster::death },
     Scenario {

@@ -23,6 +23,8 @@ const SCRIPTS: &[&str] = &[
     include_str!("page/script/session.js"),
     include_str!("page/script/picture.js"),
     include_str!("page/script/troubles.js"),
+    include_str!("page/script/subject.js"),
+    include_str!("page/script/timeline.js"),
     include_str!("page/script/views.js"),
     include_str!("page/script/services.js"),
     include_str!("page/script/members.js"),

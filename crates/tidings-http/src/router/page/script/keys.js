@@ -33,7 +33,7 @@ class Keys {
     if (!member) return;
     this.#isWritable = member.name === self && !this.#session.node.read_only;
     byId("setter").hidden = !this.#isWritable;
-    tell(byId("keys-of"), brief(member.name));
+    rebuild(byId("keys-of"), member.name, () => [linkTo("member", member.name, 120)]);
     this.#facts(member);
     const version = `${member.name} ${member.generation_id} ${member.max_version} ${member.last_gc_version} ${member.keys}`;
     if (version !== this.#loaded && !this.#busy) this.#load(member.name, version);

@@ -5,7 +5,12 @@ const page = { nodes: [], session: null, seen: null, foremost: new Map(), chosen
 const picture = new Picture(byId("picture"), byId("tip"), choose);
 const members = new Members(choose, () => page.session?.hurry());
 const services = new Services(choose);
-const troubles = new Troubles(choose);
+const troubles = new Troubles();
+const subject = new Subject(() => {
+  timeline.turnTo(null);
+  if (page.seen) showSubject();
+});
+const timeline = new Timeline(subject);
 const views = new Views();
 const keys = new Keys();
 const sharedKeys = new SharedKeys();
@@ -41,6 +46,11 @@ function showChosen() {
   keys.show(page.foremost.get(page.chosen), { self: page.seen.self });
 }
 
+function showSubject() {
+  if (subject.kind === "member" && page.chosen !== subject.name && page.foremost.has(subject.name)) choose(subject.name);
+  subject.show(page.session, page.seen, page.foremost, timeline.latest.lost_services);
+}
+
 const hears = {
   saw(seen) {
     // Phi decides about deaths only in aiocluster's dialect.
@@ -55,7 +65,9 @@ const hears = {
     if (seen.common_keys) members.setCommon(seen.common_keys);
     services.show(seen.services);
     members.show(sorted, shared);
-    troubles.show(sorted, seen.warnings, seen.notices);
+    troubles.show(sorted, seen, timeline.latest);
+    timeline.refresh();
+    showSubject();
     showAbout(seen);
     picture.show(sorted, shared);
     picture.exchanged(exchangesOf(seen), page.session.pace);
@@ -128,7 +140,7 @@ function showHead({ cluster_id, self, warnings }) {
   tell(byId("cluster"), brief(cluster_id));
   tell(byId("self"), page.nodes.length > 1 ? "" : brief(self));
   const dead = [...page.foremost.values()].filter(({ state }) => state === "dead").length;
-  document.title = `${dead ? `(${count(dead)} dead) ` : warnings.length ? "(!) " : ""}${brief(cluster_id, 40)} · tidings`;
+  document.title = `${dead ? `(${count(dead)} dead) ` : warnings.length ? "(!) " : ""}${subject.kind ? `${brief(subject.name, 40)} · ` : ""}${brief(cluster_id, 40)} · tidings`;
   for (const option of byId("node").options) {
     const state = page.foremost.get(option.value)?.state;
     tell(option, `${brief(option.value, 60)}${state && state !== "live" ? ` (${state})` : ""}`);
@@ -217,6 +229,7 @@ function observe(node) {
   keys.select(page.chosen);
   sharedKeys.observe(page.session);
   views.observe(page.session);
+  timeline.observe(page.session);
   page.session.start();
   if (page.nodes.length > 1) history.replaceState(null, "", `#${segment(node.name)}`);
 }
@@ -253,7 +266,7 @@ async function start() {
   byId("guide").href = address(byId("guide").getAttribute("href"));
   for (let tries = 0; !page.nodes.length; tries += 1) {
     try {
-      page.nodes = (await request("page.json")).nodes;
+      page.nodes = (await request("page.json?history=true")).nodes;
     } catch (error) {
       byId("alarm").hidden = false;
       tell(byId("alarm"), `The agent does not list its nodes (${error.message}). Retrying.`);

@@ -14,7 +14,29 @@ const MAX_IN_RING = 24;
 /** Maximum number of dead or suspect members that a dense grid labels. */
 const MAX_NAMED_IN_GRID = 12;
 
+/** Splits a name before each separator. */
+const partsOf = (name) => name.split(/(?=[-._])/);
+
+/** Returns the parts that most names have, such as `prod` or `.example`. They tell no members apart. */
+function commonParts(names) {
+  const counts = new Map();
+  for (const name of names) for (const part of new Set(partsOf(name))) counts.set(part, (counts.get(part) ?? 0) + 1);
+  return new Set([...counts].filter(([, times]) => times > Math.max(1, names.length * 0.75)).map(([part]) => part));
+}
+
+/** Shortens a name until it `fits`: first by its `common` parts, and then in the middle, since names end in numbers. */
+function shortened(name, common, fits) {
+  if (fits(brief(name, 300))) return brief(name, 300);
+  const rest = brief(partsOf(name).filter((part) => !common.has(part)).join("").replace(/^[-._]/, "") || name, 300);
+  let label = rest;
+  for (let kept = Math.min(rest.length - 1, 40); kept > 1 && !fits(label); kept -= 1) {
+    label = `${rest.slice(0, Math.floor(kept / 2))}…${rest.slice(-Math.ceil(kept / 2))}`;
+  }
+  return label;
+}
+
 class Picture {
+  #common = new Set();
   #members = [];
   #places = [];
   #columns = 0;
@@ -54,7 +76,10 @@ class Picture {
     this.#members = members;
     this.self = self;
     this.threshold = threshold;
-    if (moved) this.#place();
+    if (moved) {
+      this.#common = commonParts(members.map(({ name }) => name));
+      this.#place();
+    }
     this.#draw();
   }
 
@@ -109,7 +134,8 @@ class Picture {
   #resize() {
     const { width, height } = this.canvas.getBoundingClientRect();
     const scale = Math.min(devicePixelRatio || 1, 2);
-    this.size = { width, height, scale };
+    // The view of a member or a service hides the picture.
+    this.size = width && height ? { width, height, scale } : null;
     for (const canvas of [this.canvas, this.sheet]) {
       canvas.width = Math.round(width * scale);
       canvas.height = Math.round(height * scale);
@@ -280,7 +306,7 @@ class Picture {
   }
 
   #drawName(context, member, { x, y, angle }) {
-    const text = brief(member.name, 40);
+    const text = member.name;
     const isChosen = member.name === this.chosen;
     context.fillStyle = isChosen || member.state === "dead" ? this.colours.ink : this.colours.quiet;
     if (this.isGrid) {
@@ -319,7 +345,7 @@ class Picture {
     context.textBaseline = "top";
     context.fillStyle = this.colours.ink;
     for (const { member, place } of troubled.slice(0, MAX_NAMED_IN_GRID)) {
-      const text = brief(member.name, 20);
+      const text = shortened(member.name, this.#common, (label) => label.length <= 20);
       const wide = context.measureText(text).width + 4;
       const x = Math.max(4, Math.min(place.x - wide / 2, this.size.width - wide - 4));
       const box = [place.y + this.#radius + 3, place.y - this.#radius - 16].map((y) => ({ x, y, wide })).find(isFree);
@@ -330,10 +356,7 @@ class Picture {
   }
 
   #fit(context, text, x, y, room) {
-    let shown = text;
-    while (shown.length > 1 && context.measureText(shown).width > room) {
-      shown = `${shown.slice(0, Math.min(shown.length - 2, Math.ceil(shown.length * 0.9)))}…`.replace(/……$/, "…");
-    }
+    const shown = shortened(text, this.#common, (label) => context.measureText(label).width <= room);
     // Outline the text, so that it stays legible over lines.
     context.strokeStyle = this.colours.card;
     context.lineWidth = 3;

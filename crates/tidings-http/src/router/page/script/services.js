@@ -28,13 +28,7 @@ class Services {
     const sorted = all.toSorted((a, b) => serviceRank(a) - serviceRank(b) || collator.compare(a.name, b.name));
     const shown = sorted.slice(0, MAX_SERVICE_ROWS);
     this.#rows = new Map(shown.map((service) => [service.name, this.#row(service)]));
-
-    // Touch only the rows that differ, so that the others keep the focus.
-    const rows = [...this.#rows.values()].map(({ element }) => element);
-    for (const row of [...this.body.rows]) if (!rows.includes(row)) row.remove();
-    rows.forEach((row, i) => {
-      if (this.body.rows[i] !== row) this.body.insertBefore(row, this.body.rows[i] ?? null);
-    });
+    arrange(this.body, [...this.#rows.values()].map(({ element }) => element));
 
     const part = shown.length < all.length ? `the first ${count(shown.length)} of ` : "";
     tell(byId("services-count"), `${part}${count(all.length)}${answer?.synced === false ? ", not synced yet" : ""}`);
@@ -49,7 +43,7 @@ class Services {
     const mark = make("i", `mark ${service.total && service.drained === service.total ? "drained" : SERVICE_MARKS[serviceRank(service)]}`);
     mark.setAttribute("aria-hidden", "true");
     const element = make("tr", "",
-      make("td", "name", make("bdi", "", brief(service.name, 60))),
+      make("td", "name", linkTo("service", service.name)),
       make("td", "share", make("span", "badge", mark, `${count(service.serving)} of ${count(service.total)}`)),
       ...SERVICE_COLUMNS.map((state) => make("td", `number less${service[state] ? "" : " quiet"}`, count(service[state]))),
       make("td", "not-serving", ...this.#notServing(service)));

@@ -18,6 +18,14 @@ function tell(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
+/** Gives `parent` these children. It touches only those that differ, so that the others keep the focus. */
+function arrange(parent, children) {
+  for (const child of [...parent.children]) if (!children.includes(child)) child.remove();
+  children.forEach((child, i) => {
+    if (parent.children[i] !== child) parent.insertBefore(child, parent.children[i] ?? null);
+  });
+}
+
 // Invisible and text-direction characters, which are escaped because names, keys and values come from other nodes.
 const UNSEEN = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u00ad\u061c\u180e\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff\ufff9-\ufffb]/g;
 
@@ -59,5 +67,6 @@ function duration(ms) {
 }
 
 const clock = (ms) => new Date(ms).toLocaleTimeString("en-GB");
+const dayAndTime = (ms) => `${new Date(ms).toLocaleDateString("en-GB", { day: "numeric", month: "short" })} ${clock(ms)}`;
 
 const plural = (number, one, many = `${one}s`) => `${count(number)} ${number === 1 ? one : many}`;

@@ -2,6 +2,8 @@
 
 /** Maximum number of members in the list. The table shows all of them in the same order. */
 const MAX_NAMED = 3;
+/** Maximum number of services that are down, and of those that are lost. */
+const MAX_EFFECTS = 5;
 /** The sort rank of each state, most severe first. */
 const GRAVITY = { dead: 0, suspect: 1, live: 3, left: 4 };
 
@@ -18,17 +20,24 @@ function byTrouble(a, b) {
 }
 
 class Troubles {
-  constructor(choose) {
-    this.choose = choose;
+  constructor() {
     this.list = byId("troubles-list");
   }
 
-  /** Lists severe warnings, then members with problems, then notices and minor warnings. */
-  show(members, warnings, notices) {
-    const inTrouble = members.filter((member) => gravity(member) < 3).sort(byTrouble);
+  /** Lists the effects on services, then severe warnings, members with problems, notices and minor warnings. */
+  show(members, { services, warnings, notices }, { incidents, lost_services: lost }) {
+    const dead = new Set(members.filter(({ state }) => state === "dead").map(({ name }) => name));
+    const stillDead = ({ absences }) => absences.filter((it) => it.ongoing && it.instance === null && dead.has(it.member)).map((it) => it.member);
+    const together = incidents.filter((incident) => stillDead(incident).length > 1).slice(0, MAX_NAMED);
+    const covered = new Set(together.flatMap(stillDead));
+
+    const inTrouble = members.filter((member) => gravity(member) < 3 && !covered.has(member.name)).sort(byTrouble);
     const named = inTrouble.slice(0, MAX_NAMED);
     const isGrave = ({ code }) => code !== "settings-differ";
-    const entries = [...warnings.filter(isGrave).map(warningSaid), ...named.map((member) => this.#memberSaid(member))];
+    const entries = [
+      ...effects(services?.services ?? [], lost), ...warnings.filter(isGrave).map(warningSaid),
+      ...together.map((incident) => incidentSaid(incident, stillDead(incident))), ...named.map((member) => this.#memberSaid(member)),
+    ];
     const more = inTrouble.length - named.length;
     if (more > 0) entries.push({ mark: "none", said: [`and ${count(more)} more; the table lists them first`] });
     entries.push(...[...notices, ...warnings.filter((warning) => !isGrave(warning))].map(warningSaid));
@@ -54,22 +63,41 @@ class Troubles {
   }
 
   #memberSaid({ name, state, since, why, busy_for: busyFor }) {
-    const button = make("button", "", make("bdi", "", brief(name, 60)));
-    button.type = "button";
-    button.addEventListener("click", () => this.choose(name));
-    if (why === BUSY) return { of: name, mark: "live warm", said: [button, ` has been ${BUSY}`], since: busyFor, more: "" };
+    const link = linkTo("member", name);
+    if (why === BUSY) return { of: name, mark: "live warm", said: [link, ` has been ${BUSY}`], since: busyFor, more: "" };
     const isLive = state === "live";
     return {
-      of: name, mark: isLive ? "live warm" : state, said: [button, isLive ? " is live but has a problem" : ` has been ${state}`],
+      of: name, mark: isLive ? "live warm" : state, said: [link, isLive ? " is live but has a problem" : ` has been ${state}`],
       since: isLive ? null : since, more: why ? `: ${brief(why, 200)}` : "",
     };
   }
 }
 
+/** Returns the entries for services that nothing serves. One that is wholly drained is meant to be so. */
+function effects(services, lost) {
+  const down = services.filter(({ total, serving, drained }) => serving === 0 && total > drained).map((service) => ({
+    mark: "dead", said: ["The service ", linkTo("service", service.name), " has no instance that is known to serve"],
+    more: `: ${SERVICE_COLUMNS.filter((state) => service[state]).map((state) => `${count(service[state])} ${state}`).join(", ")}`,
+  }));
+  const gone = lost.map((loss) => ({ mark: "dead", said: ["The service ", linkTo("service", loss.name), ...lossSaid(loss)] }));
+
+  const firstOf = (entries, rest) => entries.length <= MAX_EFFECTS ? entries
+    : [...entries.slice(0, MAX_EFFECTS), { mark: "none", said: [`and ${count(entries.length - MAX_EFFECTS)} more; ${rest}`] }];
+  return [...firstOf(down, "the table lists them first"), ...firstOf(gone, "'tidings services' lists them")];
+}
+
+const incidentSaid = ({ total, zone, at_ms: at }, names) => ({
+  mark: "dead",
+  said: [
+    `${plural(total, "member")}${zone === null ? "" : ` of zone ${brief(zone)}`} went away together on ${dayAndTime(at)}. Still dead: `,
+    ...withCommas(names.slice(0, MAX_NAMED).map((name) => linkTo("member", name))), names.length > MAX_NAMED ? " and others" : "",
+  ],
+});
+
 const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
 /** The notices that may begin with a name, which must keep its case. */
-const NAME_FIRST = new Set(["unreachable", "was-isolated", "was-paused", "wrong-key"]);
+const NAME_FIRST = new Set(["crash-loop", "unreachable", "was-isolated", "was-paused", "wrong-key"]);
 
 const warningSaid = ({ code, text, since, advice }) => ({
   mark: "warning", said: [brief(NAME_FIRST.has(code) ? text : sentence(text), 600)], since, more: `. ${sentence(brief(advice, 300))}.`,

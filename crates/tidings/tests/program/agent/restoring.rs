@@ -211,7 +211,7 @@ fn only_server_answers_for_itself_through_restarts_without_its_seed() {
     eventually("a complete file", || {
         fs::read_to_string(directory.path().join("services.json")).ok()?.find("complete_at")
     });
-    seed.process.stall();
+    seed.process.signal(Signal::STOP);
 
     for _ in 0..2 {
         stop(agent);

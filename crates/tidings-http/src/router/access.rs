@@ -111,7 +111,15 @@ pub(super) async fn guard(State(api): State<ClusterApi>, request: Request, next:
         return Ok(next.run(request).await);
     }
     let headers = request.headers().clone();
-    Ok(until_revoked(next.run(request).await, access.tokens.subscribe(), headers))
+    let needs_full = needs_full_token(&request);
+    let is_allowed = move |tokens: &AcceptedTokens| {
+        if needs_full { shown(&tokens.full, &headers) == Some(true) } else { tokens.is_shown(&headers) }
+    };
+    Ok(until_revoked(next.run(request).await, access.tokens.subscribe(), is_allowed))
+}
+
+fn needs_full_token(request: &Request) -> bool {
+    !request.method().is_safe() || request.uri().path() == MESSAGES
 }
 
 fn has_unknown_token(name: &str, tokens: &AcceptedTokens, request: &Request) -> bool {
@@ -120,14 +128,18 @@ fn has_unknown_token(name: &str, tokens: &AcceptedTokens, request: &Request) -> 
         && !(OPEN.contains(&request.uri().path()) || tokens.is_shown(headers) || tokens.is_proved(name, headers))
 }
 
-/// Makes an event stream end once the token in the request's `headers` is no longer valid.
-fn until_revoked(response: Response, mut tokens: watch::Receiver<AcceptedTokens>, headers: HeaderMap) -> Response {
+/// Makes an event stream end once the tokens no longer allow its request.
+fn until_revoked(
+    response: Response,
+    mut tokens: watch::Receiver<AcceptedTokens>,
+    is_allowed: impl Fn(&AcceptedTokens) -> bool + Send + Sync + 'static,
+) -> Response {
     if response.headers().get(header::CONTENT_TYPE).is_none_or(|kind| kind != "text/event-stream") {
         return response;
     }
 
     let revoked = Box::pin(async move {
-        let _ = tokens.wait_for(|tokens| !tokens.is_shown(&headers)).await;
+        let _ = tokens.wait_for(|tokens| !is_allowed(tokens)).await;
         None
     });
     response.map(|body| {
@@ -154,7 +166,7 @@ fn authorized(name: &str, tokens: &AcceptedTokens, request: &Request) -> Result<
     let path = request.uri().path();
     let (full, read_only) = (shown(&tokens.full, request.headers()), shown(&tokens.read_only, request.headers()));
 
-    if full != Some(true) && read_only == Some(true) && (!request.method().is_safe() || path == MESSAGES) {
+    if full != Some(true) && read_only == Some(true) && needs_full_token(request) {
         let detail = "this token can only read; changes and messages need the other token";
         return Err(Problem::new(StatusCode::FORBIDDEN, "read-only", detail));
     }

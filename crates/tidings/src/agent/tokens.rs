@@ -11,9 +11,9 @@ use std::time::Duration;
 use tidings_http::Token;
 use tidings_http::internal::{AcceptedTokens, TokenSource};
 use tidings_tokio::text::shown_path;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout_at};
 use tracing::info;
 
 use super::config::{ConfigError, Loaded, environment};
@@ -25,9 +25,8 @@ const READ_ONLY: &str = "http.read_token_file";
 
 /// The least time between two reads for unknown tokens. A request waits for the next read, or one caller with a wrong
 /// token would get those with the new one refused.
-const READ_INTERVAL: Duration = Duration::from_secs(1);
-/// How many requests may wait, and how long. Strangers must not occupy the API's connections.
-const MAX_WAITING: usize = 8;
+const READ_INTERVAL: Duration = Duration::from_millis(20);
+/// How long a read may take. After that no request waits, so that strangers cannot occupy the API's connections.
 const MAX_WAIT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
@@ -38,7 +37,8 @@ pub(super) struct Tokens {
     files: Mutex<[Option<PathBuf>; 2]>,
     /// When the last read for an unknown token began.
     last_read: Arc<tokio::sync::Mutex<Option<Instant>>>,
-    waiting: Semaphore,
+    /// Until when requests wait for that read, unless it has ended.
+    read_deadline: Mutex<Option<Instant>>,
 }
 
 impl Tokens {
@@ -66,7 +66,7 @@ impl Tokens {
             accepted: watch::Sender::new(accepted),
             files: [full_file, http.read_token_file.clone()].into(),
             last_read: Arc::default(),
-            waiting: Semaphore::new(MAX_WAITING),
+            read_deadline: Mutex::default(),
         }))
     }
 
@@ -127,7 +127,13 @@ impl Tokens {
 
         // The lock moves along, so that a hung disk occupies one thread.
         *last_read = Some(Instant::now());
-        let _ = spawn_blocking(move || (self.read_again(), last_read)).await;
+        *lock(&self.read_deadline) = Some(Instant::now() + MAX_WAIT);
+        let read = move || {
+            let _ = self.read_again();
+            *lock(&self.read_deadline) = None;
+            drop(last_read);
+        };
+        let _ = spawn_blocking(read).await;
     }
 }
 
@@ -138,9 +144,8 @@ impl TokenSource for Tokens {
 
     fn refresh(self: Arc<Self>) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         Box::pin(async move {
-            if let Ok(_place) = self.waiting.try_acquire() {
-                let _ = timeout(MAX_WAIT, Arc::clone(&self).next_read()).await;
-            }
+            let deadline = lock(&self.read_deadline).unwrap_or_else(|| Instant::now() + MAX_WAIT);
+            let _ = timeout_at(deadline, self.next_read()).await;
         })
     }
 }

@@ -83,3 +83,33 @@ fn read_token_never_becomes_the_full_token() {
         assert_eq!(OLD.map(|token| drain(&agent, token)), [200, 403]);
     }
 }
+
+#[test]
+fn wrong_token_gets_no_caller_with_a_new_one_refused() {
+    let (agent, files) = start();
+    assert_eq!(drain(&agent, "a-token-that-is-wrong"), 401);
+
+    write(&files, NEW);
+    let request = format!("GET /v1/keys HTTP/1.0\r\nauthorization: Bearer {}\r\n\r\n", NEW[0]);
+    let callers = [(); 20].map(|()| agent.send(&request));
+    assert_eq!(callers.map(|mut caller| head(&mut caller).0), [200; 20]);
+}
+
+#[test]
+fn full_token_that_becomes_the_read_token_keeps_events_and_loses_messages() {
+    let (agent, files) = start();
+    let [mut events, messages] = ["events", "messages"].map(|path| {
+        let mut stream = agent.send(&format!("GET /v1/{path} HTTP/1.0\r\nauthorization: Bearer {}\r\n\r\n", OLD[0]));
+        assert_eq!(head(&mut stream).0, 200);
+        stream.lines().map(Result::unwrap)
+    });
+
+    write(&files, [NEW[0], OLD[0]]);
+    reload(&agent, NEW[0]);
+    let full = format!("Bearer {}", NEW[0]);
+    assert!(agent.call_with("POST", "/v1/nodes/one/send", b"secret", &[("authorization", &full)]).status < 300);
+    messages.for_each(|line| assert!(!line.contains("secret"), "{line}"));
+
+    drain(&agent, NEW[0]);
+    eventually("the write's event", || events.next().unwrap().find("maintenance"));
+}

@@ -282,6 +282,59 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: []
+  - name: "TidingsServiceDown: the targets have a label service of their own"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="tidings", exported_service="orders", state="serving"}', values: '0x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="tidings", exported_service="orders", state="failing"}', values: '2x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="tidings", exported_service="users", state="serving"}', values: '3x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsServiceDown"}', value: 1}]
+      - expr: count by (service) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{service="orders"}', value: 1}]
+  - name: "TidingsServiceHeld: the targets have a label service of their own"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="tidings", exported_service="orders", state="serving"}', values: '0x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="tidings", exported_service="orders", state="held"}', values: '2x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="tidings", exported_service="users", state="serving"}', values: '3x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsServiceHeld"}', value: 1}]
+      - expr: count by (service) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{service="orders"}', value: 1}]
+  - name: "TidingsServiceDegraded: the targets have a label service of their own"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="tidings", exported_service="orders", state="serving"}', values: '1x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="tidings", exported_service="orders", state="dead"}', values: '2x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="tidings", exported_service="users", state="serving"}', values: '3x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsServiceDegraded"}', value: 1}]
+      - expr: count by (service) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{service="orders"}', value: 1}]
+  - name: "TidingsServiceHeld: gossip is cut, and only its own host sees it serve"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '1x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="serving"}', values: '0x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="held"}', values: '1x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
   - name: "TidingsMembersHeld: gossip stays blocked"
     interval: 1m
     input_series:

@@ -3,6 +3,9 @@
 #
 # Agents are scraped at different moments, and a restart removes a member for a second. So rules that compare agents
 # use a window of two minutes, and a rolling restart does not trigger them.
+#
+# If targets have a label `service`, as with a ServiceMonitor, Prometheus renames the agents' to `exported_service`.
+# Each label_replace undoes that.
 groups:
   - name: tidings
     rules:
@@ -57,7 +60,9 @@ groups:
 
       - alert: TidingsServiceDown
         # The best view counts, so that one agent that is cut off does not trigger this.
-        expr: max by (service) (sum by (service, instance) (tidings_service_instances{job="tidings", state=~"serving|held"})) == 0
+        expr: >
+          max by (service) (label_replace(tidings_service_instances{job="tidings", state=~"serving|held"},
+          "service", "$1", "exported_service", "(.+)")) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -67,8 +72,10 @@ groups:
 
       - alert: TidingsServiceHeld
         expr: >
-          max by (service) (tidings_service_instances{job="tidings", state="held"}) > 0
-          and max by (service) (tidings_service_instances{job="tidings", state="serving"}) == 0
+          max by (service) (label_replace(tidings_service_instances{job="tidings", state="held"},
+          "service", "$1", "exported_service", "(.+)")) > 0
+          and max by (service) (label_replace(tidings_service_instances{job="tidings", state="serving"},
+          "service", "$1", "exported_service", "(.+)")) == 0
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -92,10 +99,12 @@ groups:
       - alert: TidingsServiceDegraded
         # Only the agents that see the most instances serve count. One is enough: a restarted agent may not know the dead.
         expr: >
-          max by (service) (
+          max by (service) (label_replace(
             (tidings_service_instances{job="tidings", state="serving"} > 0)
-            <= ignoring (state) sum without (state) (tidings_service_instances{job="tidings", state=~"failing|dead"})
-          ) == max by (service) (tidings_service_instances{job="tidings", state="serving"})
+            <= ignoring (state) sum without (state) (tidings_service_instances{job="tidings", state=~"failing|dead"}),
+          "service", "$1", "exported_service", "(.+)"))
+          == max by (service) (label_replace(tidings_service_instances{job="tidings", state="serving"},
+          "service", "$1", "exported_service", "(.+)"))
         for: 5m
         labels: {severity: warning}
         annotations:

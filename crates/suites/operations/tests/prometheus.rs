@@ -90,7 +90,7 @@ fn dashboard() -> Value {
 
 #[test]
 fn every_panel_filters_by_agent_and_has_a_description() {
-    let variables = ["$__rate_interval", "$job", "$instance"];
+    let variables = ["$__rate_interval", "$job", "$instance", "\"$1\""];
     let mut ids = BTreeSet::new();
     for panel in panels() {
         let title = panel["title"].as_str().expect("a title").to_string();

@@ -8,7 +8,7 @@ use crate::metrics::output::Output;
 use crate::router::diagnostics::Diagnostics;
 use crate::router::warnings::Warning;
 
-/// The most services that get series of their own. Every node exports all of them.
+/// The most services that get series of their own, besides those that this node serves.
 const MAX_SERVICES_IN_METRICS: usize = 100;
 
 impl Diagnostics for Catalogue {
@@ -29,13 +29,17 @@ impl Diagnostics for Catalogue {
 
         // Past the limit, the alerts must still see the services with the smallest share of serving instances.
         services.sort_by_cached_key(|service| 1_000 * service.count(State::Serving) / service.total());
-        services.truncate(MAX_SERVICES_IN_METRICS);
+        let rest = services.split_off(services.len().min(MAX_SERVICES_IN_METRICS));
+        // The alerts go by the best view. Without it, a service that only others hold would seem to have no instance.
+        services.extend(rest.into_iter().filter(|service| service.is_served_by(self.cluster().name())));
 
         let rows = services.iter().flat_map(|service| {
             let states = State::ALL.into_iter().filter(|state| state.is_counted());
             states.map(|state| ([("service", &*service.name), ("state", state.name())], service.count(state) as u64))
         });
-        let help = format!("Instances by state, of the {MAX_SERVICES_IN_METRICS} services that are worst off");
+        let help = format!(
+            "Instances by state, of the services that this node serves and the {MAX_SERVICES_IN_METRICS} that are worst off"
+        );
         out.gauges("service_instances", &help, rows)
     }
 }

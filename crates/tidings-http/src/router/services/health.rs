@@ -120,6 +120,10 @@ impl ServiceHealth {
         self.instances.iter().filter(|instance| instance.state == state).count()
     }
 
+    pub(super) fn is_served_by(&self, member: &str) -> bool {
+        self.instances.iter().any(|instance| instance.member == member && instance.state == State::Serving)
+    }
+
     pub(crate) fn total(&self) -> usize {
         self.instances.iter().filter(|instance| instance.state.is_counted()).count()
     }

@@ -111,12 +111,14 @@ fn unsynced_agent_says_so() {
 }
 
 #[test]
-fn metrics_cover_a_hundred_services_and_prefer_those_in_trouble() {
+fn metrics_cover_the_own_services_and_the_hundred_that_are_worst_off() {
     let healthy = (0..120).map(|number| format!("service.s{number}=a:80"));
     let pairs: Vec<_> = healthy.chain(["agent.failing.service.z\"\u{1b}[2J=refused".to_owned()]).collect();
-    let agent = Agent::start("a", &Vec::from_iter(pairs.iter().flat_map(|pair| ["--set", pair])));
+    let host = Agent::start("a", &Vec::from_iter(pairs.iter().flat_map(|pair| ["--set", pair])));
+    assert_eq!(host.get("/metrics").as_str().unwrap().matches("state=\"serving\"} 1\n").count(), 120);
 
-    assert_eq!(agent.metric("tidings_services"), 121.0);
+    let agent = Agent::joining("b", &host, &[]);
+    eventually("all services", || (agent.metric("tidings_services") == 121.0).then_some(()));
     assert_eq!(instances_metric(&agent, "z\\\"\u{1b}[2j", "failing"), 1.0);
     let metrics = agent.get("/metrics");
     assert_eq!(metrics.as_str().unwrap().matches("\ntidings_service_instances{").count(), 500);

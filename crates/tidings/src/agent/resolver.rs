@@ -55,6 +55,9 @@ pub(super) enum Failure {
 pub(super) struct Host {
     /// The result of the last lookup that succeeded, however old.
     pub(super) last_addresses: Arc<[IpAddr]>,
+    /// The last addresses of an IP version that lookups no longer yield, and since when. If the name servers fail for
+    /// one version, the system's resolver reports success with the other.
+    missing: Option<(Arc<[IpAddr]>, Instant)>,
     /// Why the last lookup failed, and since when lookups have failed.
     pub(super) failure: Option<(Failure, Instant)>,
     /// The first denial since the last success.
@@ -73,6 +76,11 @@ impl Host {
         }
     }
 
+    /// Returns the last addresses of an IP version that is missing, each with whether it is still recent enough to trust.
+    pub(super) fn missing_addresses(&self, now: Instant) -> impl Iterator<Item = (IpAddr, bool)> {
+        self.missing.iter().flat_map(move |(ips, since)| ips.iter().map(move |ip| (*ip, now < *since + KEEP_DENIED)))
+    }
+
     pub(super) fn has_address(&self, now: Instant) -> bool {
         self.addresses(now).is_some_and(|addresses| !addresses.is_empty())
     }
@@ -89,7 +97,13 @@ impl Host {
 
     pub(super) fn record(&mut self, result: Result<Vec<IpAddr>, Failure>, now: Instant) {
         match result {
-            Ok(addresses) => *self = Host { last_addresses: addresses.into(), ..Host::default() },
+            Ok(addresses) => {
+                let is_missing = |old: &IpAddr| addresses.iter().all(|new| new.is_ipv4() != old.is_ipv4());
+                let lost: Arc<[IpAddr]> = self.last_addresses.iter().copied().filter(is_missing).collect();
+                let earlier = self.missing.take().filter(|(earlier, _)| earlier.iter().all(is_missing));
+                let missing = if lost.is_empty() { earlier } else { Some((lost, now)) };
+                *self = Host { last_addresses: addresses.into(), missing, ..Host::default() };
+            }
             Err(failure) => {
                 if failure == Failure::Denied {
                     self.denied_since.get_or_insert(now);

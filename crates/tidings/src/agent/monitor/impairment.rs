@@ -88,7 +88,8 @@ impl Diagnostics for Monitor {
             };
             Some(Warning::new("check-impaired", text, *since, cause.advice()))
         };
-        Cause::ALL.into_iter().filter_map(notice).collect()
+        let needs_host_ip = self.entries().values().any(|entry| entry.prepared.check.needs_host_ip());
+        Cause::ALL.into_iter().filter_map(notice).chain(self.host_ip.notice().filter(|_| needs_host_ip)).collect()
     }
 
     fn metrics(&self, out: &mut MetricsOutput<'_>) -> fmt::Result {

@@ -71,11 +71,11 @@ impl<'a> Prober<'a> {
 
     async fn value_if_healthy(&mut self, is_down: bool) -> Result<String, Fault> {
         let check = self.check_on_this_host().await?;
-        let addresses = self.addresses(&check, is_down).await?;
+        let resolved = self.resolve(&check, is_down).await?;
 
         tokio::select! {
             biased;
-            answer = self.ask(&check, &addresses) => answer?,
+            answer = self.ask(&check, &resolved) => answer?,
             () = sleep_while_running(check.timeout) => {
                 return Err(Fault::Service(format!("no answer within {}", humantime::format_duration(check.timeout))));
             }
@@ -88,7 +88,7 @@ impl<'a> Prober<'a> {
             let Some(host_ip) = &mut self.host_ip else { return Ok(self.prepared.check.clone()) };
             let found = host_ip.borrow_and_update().clone();
             match found {
-                Found { ip: Some(ip), impairment } => {
+                Found { ip: Some(ip), impairment, .. } => {
                     self.impairment = impairment;
                     return Ok(self.prepared.check.on_host(ip));
                 }
@@ -98,23 +98,29 @@ impl<'a> Prober<'a> {
         }
     }
 
-    async fn addresses(&mut self, check: &Check, is_down: bool) -> Result<Vec<SocketAddr>, Fault> {
+    async fn resolve(&mut self, check: &Check, is_down: bool) -> Result<Resolved, Fault> {
         let address = &check.probe.address;
-        if let Some(address) = address.to_socket_addr() {
-            return Ok(vec![address]);
+        if address.to_socket_addr().is_some() {
+            return Ok(Resolved::default());
         }
 
         let resolved = Resolved::new(&self.resolver.resolve(address.host()).await, is_down);
-        match resolved.impairment {
+        match resolved.impairment.clone() {
             Some(impairment) if resolved.addresses.is_empty() => return Err(Fault::Agent(impairment)),
             Some(impairment) => self.impairment = Some(impairment),
             None => {}
         }
-        Ok(resolved.addresses.into_iter().map(|ip| SocketAddr::new(ip, address.port())).collect())
+        Ok(resolved)
     }
 
-    async fn ask(&mut self, check: &Check, addresses: &[SocketAddr]) -> Result<(), Fault> {
-        let stream = connect_to_any(addresses, check.timeout).await?;
+    async fn ask(&mut self, check: &Check, resolved: &Resolved) -> Result<(), Fault> {
+        let address = &check.probe.address;
+        let addresses = resolved.all().map(|ip| SocketAddr::new(ip, address.port())).chain(address.to_socket_addr());
+        let stream = connect_to_any(&Vec::from_iter(addresses), check.timeout).await?;
+        if let Some(impairment) = stream.peer_addr().ok().and_then(|peer| resolved.impairment_at(peer.ip())) {
+            self.impairment = Some(impairment);
+        }
+
         let Some(request) = &check.probe.request else { return Ok(()) };
 
         match &self.prepared.tls {

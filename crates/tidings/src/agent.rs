@@ -57,7 +57,7 @@ use crate::stop::Stop;
 
 /// The exit code for invalid settings, the same as for invalid flags.
 const USAGE: u8 = 2;
-/// The exit code if the agent stopped before it had notified enough peers, which will then report it as dead.
+/// The exit code if the agent stopped before it had notified enough peers, which may then report it as dead.
 const NO_GOODBYE: u8 = 3;
 
 /// Runs the agent until a signal or the API stops it, then leaves the cluster.
@@ -202,7 +202,7 @@ async fn run_node(
     let all_know = tokio::select! {
         (report, ..) = async { tokio::join!(cluster.leave(), flush) } => {
             if report.timed_out {
-                warn!("could not notify enough peers; they will report this node as dead");
+                warn!("could not notify enough peers; they may report this node as dead");
             }
             !report.timed_out
         }

@@ -86,6 +86,15 @@ pub(crate) fn read(path: &Path) -> io::Result<String> {
     }
 }
 
+/// The key-value in which a node publishes the ids of its encryption keys, with that for sending first.
+pub(crate) const KEY_IDS: &str = "cluster.key";
+
+/// Puts the value of [`KEY_IDS`] into a sentence.
+pub(crate) fn keys_in_use(ids: &str) -> String {
+    let first = ids.split(' ').next().unwrap_or_default();
+    format!("encryption keys: the agent sends with {first}, and accepts {}", ids.replace(' ', ", "))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

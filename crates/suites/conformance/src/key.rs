@@ -161,7 +161,7 @@ pub async fn bytes_without_the_key_are_refused<R: Runtime>() {
         // A node that is short of processor time skips the handshake with a peer that has gone.
         let counted = || {
             let stats = victim.stats().driver;
-            stats.key_refused + stats.failed + stats.accepted_outcomes.cancelled
+            stats.key_refused + stats.frames_rejected + stats.failed + stats.accepted_outcomes.cancelled
         };
         until::<R>("the refusal is counted", || counted() > count as u64).await;
     }

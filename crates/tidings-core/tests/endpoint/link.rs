@@ -129,3 +129,25 @@ fn foreign_protocol_is_distinguished_from_an_oversized_frame() {
         }
     }
 }
+
+#[test]
+fn foreign_protocol_is_distinguished_from_a_wrong_key() {
+    for (beginning, expected, outcome) in [
+        (b"GET ", "speaks HTTP", Outcome::Rejected),
+        (b"HTTP", "speaks HTTP", Outcome::Rejected),
+        (b"PRI ", "speaks HTTP", Outcome::Rejected),
+        (&[0x16, 3, 1, 2], "speaks TLS", Outcome::Rejected),
+        (b"SSH-", "another protocol", Outcome::Rejected),
+        (&[0, 0, 0, 80], "key", Outcome::KeyRefused),
+    ] {
+        for mut link in [Link::accepted(LIMIT), Link::dialled(LIMIT)] {
+            let Ok(()) = link.use_keys(&keys("1"), "c", &mut random(1));
+            let read = |byte| {
+                link.receive(byte);
+                link.handshake()
+            };
+            let error = beginning.chunks(1).try_for_each(read).unwrap_err();
+            assert!(error.to_string().contains(expected) && error.outcome() == outcome, "{beginning:x?}: {error}");
+        }
+    }
+}

@@ -1,11 +1,11 @@
 //! Problems with a node's view as a whole: what is wrong, for how long, and what to do.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use tidings_tokio::{Cluster, Liveness, Member, Seed, SeedState, Settings, Snapshot};
+use tidings_tokio::{Cluster, Direction, Liveness, Member, NodeId, Seed, SeedState, Settings, Snapshot};
 
 use super::api::ClusterApi;
 use super::json::seconds;
@@ -82,10 +82,16 @@ fn conflicts(api: &ClusterApi) -> Vec<Warning> {
     let conflicts = api.cluster.conflicts().into_iter().map(|conflict| {
         let name = conflict.node.name();
         let [here, there] = [&conflict.node, &conflict.other].map(|id| id.gossip_advertise_addr().to_string());
-        let text = match name == own.name() {
+        let mut text = match name == own.name() {
             true => format!("another process runs under this node's name, {name:?}, at {there}"),
+            false if here == there => format!("two processes run under the name {name:?}, both at {here}"),
             false => format!("two processes run under the name {name:?}, at {here} and at {there}"),
         };
+
+        // A clone advertises the address of its original.
+        if here == there {
+            text.push_str(&callers(&api.cluster, [&conflict.node, &conflict.other]));
+        }
         Warning {
             code: "name-conflict",
             text,
@@ -94,6 +100,19 @@ fn conflicts(api: &ClusterApi) -> Vec<Warning> {
         }
     });
     conflicts.collect()
+}
+
+/// Says from which IP addresses these processes have lately called, as the end of a sentence.
+fn callers(cluster: &Cluster, ids: [&NodeId; 2]) -> String {
+    let mut calls = cluster.recent_exchanges();
+    calls
+        .retain(|call| call.direction == Direction::Accepted && call.peer.as_ref().is_some_and(|id| ids.contains(&id)));
+
+    let hosts = BTreeSet::from_iter(calls.iter().map(|call| call.address.host()));
+    if hosts.is_empty() {
+        return "; other members may show their IP addresses".to_owned();
+    }
+    format!("; calls come from {}", Vec::from_iter(hosts.into_iter().take(4)).join(" and "))
 }
 
 fn isolated(api: &ClusterApi) -> Option<Warning> {

@@ -126,6 +126,7 @@ impl Loaded {
         loaded.doubt_hidden_files();
         loaded.doubt_literal_placeholders();
         loaded.doubt_public_dns();
+        loaded.doubt_idle_settings();
         Ok(loaded)
     }
 
@@ -142,6 +143,28 @@ impl Loaded {
         }
         loaded.named_files().iter().try_for_each(|(_, path)| paths::require_regular(path))?;
         Ok(loaded)
+    }
+
+    /// Warns of settings that do nothing without another. A file without a node name is completed elsewhere.
+    fn doubt_idle_settings(&mut self) {
+        const NEEDS: [(&str, &str); 6] = [
+            ("remember_services", "data_dir"),
+            ("allow_world_readable_key", "key_file"),
+            ("tls.watch", "tls.certificates"),
+            ("http.token_file", "http.listen"),
+            ("dns.domain", "dns.listen"),
+            ("dns.ttl", "dns.listen"),
+        ];
+        if self.lacks_a_name() {
+            return;
+        }
+
+        let changed: Vec<_> = self.settings.differences(&Settings::default()).collect();
+        for (name, needed) in NEEDS {
+            if changed.contains(&name) && !changed.contains(&needed) {
+                self.doubts.push(format!("{} has no effect without {needed}; set that too", self.subject(name)));
+            }
+        }
     }
 
     fn doubt_literal_placeholders(&mut self) {

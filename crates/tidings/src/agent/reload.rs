@@ -12,6 +12,7 @@ use tracing::{error, info};
 
 pub(super) use self::failures::ReloadFailures;
 use super::Settings;
+use crate::words::{KEY_IDS, keys_in_use};
 
 /// Reloads the key file or the TLS files and logs the outcome. On error, the node keeps its current credentials.
 /// `is_forced` accepts new files even if they cut off live members. Returns `false` if the node has neither. Blocks.
@@ -19,6 +20,9 @@ pub(crate) fn credentials(cluster: &Cluster, is_forced: bool) -> Result<bool, St
     match read_again(cluster, is_forced) {
         Ok(true) => {
             info!("the key or certificate files were read again; new connections use them");
+            if let Some(ids) = cluster.get(KEY_IDS) {
+                info!("{}", keys_in_use(&ids));
+            }
             Ok(true)
         }
         Ok(false) => Ok(false),

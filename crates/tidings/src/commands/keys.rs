@@ -17,7 +17,7 @@ use super::output::{Output, complain};
 use super::table::{Table, number, text};
 use super::text::visible;
 use crate::mode::misspelt_drain;
-use crate::words::key_value;
+use crate::words::{KEY_IDS, key_value};
 
 /// The value argument that makes `set` read standard input.
 const STDIN: &str = "-";
@@ -135,8 +135,6 @@ async fn wrote(
     done: &str,
     api: &ApiArgs,
 ) -> Result<(), CommandError> {
-    const KEY_IDS: &str = "cluster.key";
-
     let is_deletion = method == Method::DELETE;
     let (document, mut keys) = client.call::<Keys>(method, path, body).await?;
     if is_deletion && keys.get(KEY_IDS).is_some_and(|held| held.status != "deleted") {

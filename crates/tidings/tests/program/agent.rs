@@ -41,6 +41,15 @@ pub(crate) use crate::support::agent::{Agent, specification};
 use crate::support::agent::{head, stream};
 use crate::support::{eventually, field, run};
 
+/// Asks for the metrics at the wrong port, and waits until the agent has named that mistake.
+#[cfg(any(feature = "key", feature = "tls"))]
+fn scrape_gossip_port(agent: &Agent) {
+    let url = format!("http://{}/metrics", field(&agent.ready, "address"));
+    assert!(crate::support::http_client().get(url).call().is_err());
+    agent.process.logs("the peer speaks HTTP");
+    eventually("the count", || (agent.get("/v1/stats")["driver"]["frames_rejected"] == 1).then_some(()));
+}
+
 #[test]
 fn a_key_set_at_one_agent_is_read_at_the_other() {
     let one = Agent::start("one", &["--cluster-id", "test", "--set", "role=web", "--set", "zone=a=b"]);

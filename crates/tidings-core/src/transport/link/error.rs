@@ -75,7 +75,10 @@ impl core::error::Error for LinkError {}
 impl From<FrameError> for LinkError {
     fn from(error: FrameError) -> LinkError {
         match error {
-            FrameError::TooLong { len, .. } => foreign(len).map_or(LinkError::Frame(error), LinkError::Foreign),
+            FrameError::TooLong { len, .. } => u32::try_from(len)
+                .ok()
+                .and_then(|len| foreign(len.to_be_bytes()))
+                .map_or(LinkError::Frame(error), LinkError::Foreign),
             FrameError::Empty => LinkError::Frame(error),
         }
     }
@@ -83,12 +86,12 @@ impl From<FrameError> for LinkError {
 
 /// Recognises a frame length that is really the start of another protocol, and returns the error text. As a real
 /// length, each of these would exceed 320 MB, far above any accepted frame.
-fn foreign(len: usize) -> Option<&'static str> {
-    match &u32::try_from(len).ok()?.to_be_bytes() {
+pub(super) fn foreign(start: [u8; 4]) -> Option<&'static str> {
+    match &start {
         // A TLS record header: the content type, version 3.x, and the high byte of the length.
         [0x14..=0x17, 3, 0..=4, _] => Some("the peer speaks TLS, and this node does not"),
         &GREETING => Some("the peer uses an encryption key, and this node has none; set key_file"),
-        b"HTTP" | b"GET " | b"HEAD" | b"PUT " | b"POST" | b"DELE" | b"OPTI" => {
+        b"HTTP" | b"GET " | b"HEAD" | b"PUT " | b"POST" | b"DELE" | b"OPTI" | b"PATC" | b"CONN" | b"PRI " => {
             Some("the peer speaks HTTP, and this is gossip; HTTP and gossip use different ports")
         }
         _ => None,

@@ -19,6 +19,7 @@ use snow::types::{Cipher, Dh, Hash, Random};
 use snow::{Builder, HandshakeState, TransportState};
 use zeroize::Zeroizing;
 
+use super::error::foreign;
 use super::{Buffer, GREETING, Layer, Link, LinkError};
 use crate::transport::keys::{Key, Keys};
 
@@ -87,8 +88,10 @@ fn greet(key: &Key, cluster_id: &str, ephemeral: Ephemeral, outgoing: &mut Vec<u
 /// Reads whether the acceptor has the dialler's key, and returns the next layer: still the greeting if bytes are
 /// missing.
 fn read_verdict(mut noise: Box<HandshakeState>, incoming: &mut Buffer) -> Result<Layer, LinkError> {
-    if incoming.bytes().first().is_some_and(|verdict| *verdict != WELCOME) {
-        return Err(LinkError::KeyRefused);
+    if incoming.bytes().first().is_some_and(|verdict| *verdict != WELCOME)
+        && let Some(error) = mismatch(incoming.bytes(), LinkError::KeyRefused)
+    {
+        return Err(error);
     }
     let Some(message) = incoming.bytes().get(1..=HANDSHAKE_LEN) else {
         return Ok(Layer::Greeting(Greeting::Dialler(noise)));
@@ -96,6 +99,20 @@ fn read_verdict(mut noise: Box<HandshakeState>, incoming: &mut Buffer) -> Result
     noise.read_message(message, &mut []).map_err(corrupt)?;
     incoming.consume(1 + HANDSHAKE_LEN);
     sealed(*noise)
+}
+
+/// Returns the error for a peer whose first bytes are no handshake: `of_node`, unless they show another protocol. Returns
+/// `None` while they are too few to tell.
+fn mismatch(bytes: &[u8], of_node: LinkError) -> Option<LinkError> {
+    // A refusal is a zero, and so is the first byte of a frame's length.
+    if bytes.first() == Some(&0) {
+        return Some(of_node);
+    }
+
+    let start = *bytes.first_chunk()?;
+    let is_text = start.iter().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace());
+    let other = is_text.then_some("the peer speaks another protocol, and this is gossip");
+    Some(foreign(start).filter(|_| start != GREETING).or(other).map_or(of_node, LinkError::Foreign))
 }
 
 pub(super) struct Acceptor {
@@ -109,7 +126,12 @@ impl Acceptor {
     /// the greeting if bytes are missing. A peer that begins no handshake gets plaintext, if the keys allow that.
     fn read_hello(self, incoming: &mut Buffer, outgoing: &mut Vec<u8>) -> Result<Layer, LinkError> {
         if incoming.bytes().first().is_some_and(|first| *first != GREETING[0]) {
-            return if self.keys.accepts_plaintext() { Ok(Layer::Plaintext) } else { Err(LinkError::KeyMissing) };
+            if self.keys.accepts_plaintext() {
+                return Ok(Layer::Plaintext);
+            }
+            if let Some(error) = mismatch(incoming.bytes(), LinkError::KeyMissing) {
+                return Err(error);
+            }
         }
         let Some(hello) = incoming.bytes().get(..GREETING.len() + HANDSHAKE_LEN) else {
             return Ok(Layer::Greeting(Greeting::Acceptor(self)));

@@ -16,11 +16,18 @@ pub(super) struct Coalescing<S> {
     buffered: Vec<u8>,
     /// Reads do not flush the buffer, because the peer does not need its contents before the next write.
     is_corked: bool,
+    /// The first four bytes that were read.
+    start: Vec<u8>,
 }
 
 impl<S> Coalescing<S> {
     pub(super) fn new(stream: S) -> Coalescing<S> {
-        Coalescing { stream, buffered: Vec::new(), is_corked: false }
+        Coalescing { stream, buffered: Vec::new(), is_corked: false, start: Vec::new() }
+    }
+
+    /// The peer's first bytes, which show its protocol.
+    pub(super) fn start(&self) -> &[u8] {
+        &self.start
     }
 
     /// Holds back the buffered bytes until more is written.
@@ -45,6 +52,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Coalescing<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
         let sent = if self.is_corked { Poll::Pending } else { self.poll_send(cx) };
         let read = Pin::new(&mut self.stream).poll_read(cx, buffer);
+        if let Poll::Ready(Ok(count)) = read {
+            let missing = 4 - self.start.len();
+            self.start.extend(buffer.iter().take(count.min(missing)));
+        }
+
         match (sent, read) {
             // Report a write error only if there is nothing to read, because the peer may have sent an alert with the
             // cause.

@@ -7,7 +7,7 @@ use futures_io::{AsyncRead, AsyncWrite};
 use futures_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 use rustls::pki_types::ServerName;
 use rustls::{CommonState, HandshakeKind, ProtocolVersion};
-use tidings_core::{Address, PeerIdentity};
+use tidings_core::{Address, Link, LinkError, PeerIdentity};
 use tracing::warn;
 use x509_cert::der::Error;
 
@@ -213,7 +213,7 @@ impl Endpoint {
             Err((error, stream)) => {
                 // A dialled peer should speak TLS, so even a close without an alert counts as a refusal.
                 let refusal = Refusal::within(&error).unwrap_or(Refusal::Ended(error));
-                Err((Failure::Tls(refusal), Some(Box::new(stream))))
+                Err((as_http(stream.start()).unwrap_or(Failure::Tls(refusal)), Some(Box::new(stream))))
             }
         }
     }
@@ -234,7 +234,9 @@ impl Endpoint {
                 }
                 self.proved(TlsStream::Server(stream))
             }
-            Err((error, stream)) => Err((error.into(), Some(Box::new(stream)))),
+            Err((error, stream)) => {
+                Err((as_http(stream.start()).unwrap_or_else(|| error.into()), Some(Box::new(stream))))
+            }
         }
     }
 
@@ -400,4 +402,13 @@ mod tests {
         assert_eq!(at(3_650 * DAY, 3_600 * DAY), "");
         assert!(at(3_650 * DAY, 3_621 * DAY).contains("in 29 days"));
     }
+}
+
+/// Returns the failure for a peer whose first bytes are HTTP, so that a scraper does not pass for a node without TLS.
+fn as_http(start: &[u8]) -> Option<Failure> {
+    // Of the protocols that a link recognises, only HTTP begins with a capital letter.
+    start.first().filter(|first| first.is_ascii_uppercase())?;
+    let mut link = Link::accepted(0);
+    link.receive(start);
+    link.poll_packet().err().filter(|error| matches!(error, LinkError::Foreign(_))).map(Failure::Link)
 }

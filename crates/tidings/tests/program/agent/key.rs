@@ -83,6 +83,37 @@ fn keyed_agents_form_a_cluster_and_rotate_on_sighup() {
 }
 
 #[test]
+fn each_step_of_a_rotation_names_the_keys_in_use() {
+    let folder = Folder::new("steps");
+    let key = folder.key("key");
+    let agent = Agent::start("one", &["--key-file", &key]);
+    let (old, new) = (fs::read_to_string(&key).unwrap(), run(&["keygen"]).1);
+
+    for (keys, flags) in
+        [(&[&*old, &*new][..], &["--settings"][..]), (&[&*new, &*old], &[]), (&[&*new], &["--settings"])]
+    {
+        fs::write(&key, keys.join("\n")).unwrap();
+        let ids = Vec::from_iter(keys.iter().map(|key| key.parse::<tidings_tokio::core::Keys>().unwrap().ids()));
+        let expected = format!("sends with {}, and accepts {}", ids[0], ids.join(", "));
+
+        let (_, out, _) = run(&[&["reload", "--api", &agent.http()], flags].concat());
+        assert!(out.trim_end().ends_with(&expected), "{out}");
+        agent.process.logs(&expected);
+    }
+}
+
+#[test]
+fn scrape_of_the_gossip_port_is_no_wrong_key() {
+    let folder = Folder::new("scrape");
+    let agent = Agent::start("one", &["--key-file", &folder.key("key")]);
+    super::scrape_gossip_port(&agent);
+    assert_eq!(agent.get("/v1/stats")["driver"]["key_refused"], 0);
+
+    let _keyless = Agent::joining("keyless", &agent, &[]);
+    eventually("the refusal", || (agent.get("/v1/stats")["driver"]["key_refused"] != 0).then_some(()));
+}
+
+#[test]
 fn world_readable_key_file_is_refused() {
     let folder = Folder::new("public");
     let key = folder.key("key");

@@ -119,6 +119,7 @@ fn agent_exits_with_failure_when_its_leave_times_out() {
     goes.waits_for("stays", "live");
     stays.process.signal(Signal::STOP);
     goes.process.signal(Signal::TERM);
+    goes.process.logs("they may report this node as dead");
     assert_eq!(goes.process.wait().0.code(), Some(3), "{}", goes.process.log());
     stays.process.signal(Signal::CONT);
 }

@@ -46,6 +46,15 @@ fn tls_agents_form_a_cluster_and_exclude_strangers() {
 }
 
 #[test]
+fn scrape_of_the_gossip_port_is_no_failed_handshake() {
+    let authority = Authority::new("agents");
+    let files = Files::new(&authority.certify(&["node1.example"]), &[&authority]);
+    let agent = Agent::start("one", &flags(&paths(&files), "node1.example"));
+    super::scrape_gossip_port(&agent);
+    assert_eq!(agent.get("/v1/stats")["driver"]["tls_refused"], 0);
+}
+
+#[test]
 fn name_theft_is_refused_and_reported_until_holder_is_forgotten() {
     let authority = Authority::new("agents");
     let certified = |name: &str| Files::new(&authority.certify(&[name, "127.0.0.1"]), &[&authority]);

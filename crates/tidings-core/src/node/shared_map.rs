@@ -21,7 +21,7 @@ use crate::basics::time::Instant;
 use crate::knowledge::confirmation::MAX_COPIES;
 use crate::state::Lifetime;
 use crate::status::event::EventKind;
-use crate::status::snapshot::Member;
+use crate::status::snapshot::{Liveness, Member};
 use host::{MapHost, check_dialect};
 use replica::{Output, REUSE_AFTER, Replica};
 
@@ -136,6 +136,17 @@ impl MapParticipant {
     pub fn handle_timeout(&mut self, now: Instant, can_open: bool) {
         self.replica.set_synced(now, can_open);
         self.replica.handle_timeout(now);
+    }
+
+    /// Stops waiting for keepers that are live, but have failed every dial of this node. Call it after `handle_timeout`.
+    pub fn skip_unreachable(&mut self, node: &Node, now: Instant) {
+        self.replica.skip_keepers(now, |keeper| {
+            node.member(node.caller_clock.caller_time(now), keeper.name()).is_some_and(
+                |Member { liveness, contact, .. }| {
+                    liveness == Liveness::Live && contact.round_trip.is_none() && contact.failure.is_some()
+                },
+            )
+        });
     }
 
     /// Writes a value or a deletion. It is published at once, so that it precedes a leave.

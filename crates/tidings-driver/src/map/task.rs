@@ -70,6 +70,9 @@ impl Task {
         }
 
         state.map.handle_timeout(node.clock.now(), can_open);
+        if !state.map.is_open() {
+            node.read(|node, now| state.map.skip_unreachable(node, now));
+        }
         state.armed = state.map.replica.poll_timeout();
         participation.flush(node, &mut state);
         self.warnings.check(node, &state.map, participation.unix_time());

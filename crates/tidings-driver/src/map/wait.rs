@@ -18,8 +18,8 @@ impl SharedMap {
     /// Waits until this node has fetched the map. A service should not report itself ready before.
     ///
     /// The node first has to be [synced](crate::Cluster::wait_until_synced). It then asks a few participants, among them
-    /// those that hold confirmed writes. It waits up to 15 s for one that is silent, and for as long as open participants
-    /// are live but none answers.
+    /// those that hold confirmed writes. It waits up to 15 s for one that is silent, 3 s for one that it cannot dial, and
+    /// for as long as open participants are live but none answers.
     ///
     /// # Errors
     ///

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::shared_map::HARD_CAP_FACTOR;
-use tidings_core::{Config, Instant, MapParticipant, Node};
+use tidings_core::{Config, Instant, MapParticipant, Node, NodeId};
 
 use crate::builder::advertise::loopback::is_loopback;
 use crate::encryption::Protection;
@@ -22,6 +22,10 @@ const FUTURE_DELETION: Topic = Topic {
     code: "shared-future-deletion",
     advice: "correct the members' clocks, and give such keys a value again instead of deleting them",
 };
+const SILENT_PARTICIPANT: Topic = Topic {
+    code: "shared-silent-participant",
+    advice: "check the firewall and the advertised address there, since each start waits for that answer",
+};
 
 /// How far a deletion's stamp may be ahead of the wall clock without a warning.
 const MAX_LEAD: Duration = Duration::from_secs(3_600);
@@ -37,12 +41,13 @@ pub(super) struct Warnings {
     has_memory: bool,
     next_check: Instant,
     refusals: Recent,
+    skipped_keepers: Recent,
 }
 
 impl Warnings {
     pub(super) fn new(has_memory: bool) -> Warnings {
         let never = Recent { count: 0, until: Instant::ZERO };
-        Warnings { has_memory, next_check: Instant::ZERO, refusals: never }
+        Warnings { has_memory, next_check: Instant::ZERO, refusals: never, skipped_keepers: never }
     }
 
     pub(super) fn check(&mut self, node: &Shared, map: &MapParticipant, unix_time: Duration) {
@@ -57,6 +62,13 @@ impl Warnings {
         let text =
             "this node has no seed but itself, so after a restart its shared map opens before it has the others' keys";
         set(SOLE_SEED, is_alone.then(|| text.to_owned()));
+
+        let skipped = map.replica.skipped_keepers();
+        let text = || {
+            let names = Vec::from_iter(skipped.iter().map(NodeId::name)).join(", ");
+            format!("the shared map has opened late, and without an answer from {names}")
+        };
+        set(SILENT_PARTICIPANT, self.skipped_keepers.has_risen(now, skipped.len() as u64).then(text));
 
         let is_refusing = self.refusals.has_risen(now, map.stats().entries_refused);
         let text = || format!("the shared map is at {HARD_CAP_FACTOR} times its limits, and refuses peers' entries");

@@ -285,8 +285,12 @@ fn broken_link_does_not_block_a_start() {
         fleet.add("newcomer", |builder| builder.shared_map(true));
         fleet.sim.partition(["newcomer"], ["node-0"]);
         let took = fleet.await_open();
-        assert!(took < 25 * SECOND, "{took:?}");
+        assert!(took < 8 * SECOND, "{took:?}");
         fleet.assert_complete("newcomer");
+
+        fleet.sim.run_for(10 * SECOND);
+        let notices = fleet.pods.node("newcomer").notices();
+        assert!(notices.iter().any(|notice| notice.text.ends_with("without an answer from node-0")), "{notices:?}");
     }
 }
 

@@ -198,6 +198,7 @@ impl EndpointMap {
     pub(super) fn advance(&mut self, node: &mut Node, now: Instant) -> bool {
         let now = node.caller_clock.observe(now);
         self.participant.handle_timeout(now, MapParticipant::can_open(node));
+        self.participant.skip_unreachable(node, now);
         let needs_flush = self.participant.needs_flush();
         self.participant.flush(&mut EndpointHost { node, sending: &mut self.sending }, now);
         needs_flush

@@ -88,6 +88,7 @@ pub struct Replica {
     opening: Option<Opening>,
     /// Whether the whole table of an open participant has been merged.
     has_open_answer: bool,
+    skipped_keepers: Vec<NodeId>,
     has_refused_saved: bool,
     deferred: Option<DeferredValues>,
     pulls: Vec<Pull>,
@@ -111,6 +112,7 @@ impl Replica {
             slots: Slots::default(),
             opening: Some(Opening::default()),
             has_open_answer: false,
+            skipped_keepers: Vec::new(),
             has_refused_saved: false,
             deferred: None,
             pulls: Vec::new(),

@@ -15,6 +15,10 @@ use crate::basics::time::Instant;
 /// broken link block a start.
 const KEEPER_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// The same for keepers that others hear and this node cannot dial, once another participant has answered. They have
+/// passed their writes on by then.
+const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// How long a random participant has to answer before another is asked.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -69,6 +73,23 @@ impl Replica {
         keepers.iter().filter(|keeper| opening.answer_of(keeper).is_none()).map(|keeper| keeper.id.clone()).collect()
     }
 
+    /// Returns the keepers without whose answers the map has opened.
+    #[must_use]
+    pub fn skipped_keepers(&self) -> &[NodeId] {
+        &self.skipped_keepers
+    }
+
+    /// Opens the map early if it waits only for keepers that cannot be dialled.
+    pub(crate) fn skip_keepers(&mut self, now: Instant, is_unreachable: impl Fn(&NodeId) -> bool) {
+        let Some(synced_at) = self.opening.as_ref().and_then(|opening| opening.synced_at) else { return };
+        if self.has_open_answer
+            && synced_at + UNREACHABLE_TIMEOUT <= now
+            && self.silent_keepers().iter().all(is_unreachable)
+        {
+            self.open();
+        }
+    }
+
     /// Pulls from a random open participant, so that the keepers do not serve every newcomer the whole map. Then pulls
     /// from the keepers, and opens.
     pub(super) fn advance_opening(&mut self, now: Instant) {
@@ -102,6 +123,7 @@ impl Replica {
 
     /// Opens the map, and offers its table to the keepers that lack some of it.
     fn open(&mut self) {
+        self.skipped_keepers = self.silent_keepers();
         let Some(opening) = self.opening.take() else { return };
         self.restore_if_related(&opening.withheld);
         self.merge_deferred();

@@ -108,6 +108,8 @@ struct Exchange {
     wait: Wait,
     /// Whether no node has answered at the dialled address yet.
     is_silent: bool,
+    /// Whether the dial has led back to this node.
+    has_returned: bool,
     /// When this node last sent a packet. Round trips are measured from here.
     asked_at: Instant,
     /// Whether the peer may already have written its answer, so that the connection only fetches it.
@@ -122,6 +124,7 @@ pub(crate) struct Closed {
     pub(crate) stage: Stage,
     pub(crate) measures_reach: bool,
     pub(crate) unanswered: Option<Address>,
+    pub(crate) has_returned: bool,
     pub(crate) pending: Option<Pending>,
     /// Whether this node ran late while it waited, so that the peer has not had its full time.
     pub(crate) was_postponed: bool,
@@ -180,6 +183,7 @@ impl Exchange {
             is_established: false,
             wait: Wait::Over,
             is_silent: false,
+            has_returned: false,
             asked_at: timing.now,
             only_fetches: false,
             peer: None,
@@ -584,6 +588,13 @@ impl Exchanges {
         self.open.get(&via.exchange())?.accepted_from
     }
 
+    /// Records that a dial has led back to this node.
+    pub(crate) fn returned(&mut self, id: ExchangeId) {
+        if let Some(exchange) = self.open.get_mut(&id) {
+            exchange.has_returned = true;
+        }
+    }
+
     /// Returns the host at the other end of an exchange.
     pub(crate) fn source(&self, via: Via, seed: u64) -> Source {
         match self.open.get(&via.exchange()) {
@@ -602,9 +613,9 @@ impl Exchanges {
     pub(crate) fn close(&mut self, id: ExchangeId) -> Option<Closed> {
         let was_postponed = self.open.get(&id)?.wait == Wait::Postponed;
         let pending = self.take_pending(id);
-        let Exchange { stage, measures_reach, to, is_silent, .. } = self.remove(id)?;
+        let Exchange { stage, measures_reach, to, is_silent, has_returned, .. } = self.remove(id)?;
         let unanswered = if is_silent { to } else { None };
-        Some(Closed { stage, measures_reach, unanswered, pending, was_postponed })
+        Some(Closed { stage, measures_reach, unanswered, has_returned, pending, was_postponed })
     }
 
     fn remove(&mut self, id: ExchangeId) -> Option<Exchange> {

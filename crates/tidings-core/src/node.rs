@@ -24,6 +24,7 @@ use crate::node::founding::Founding;
 use crate::node::isolation::Isolation;
 use crate::node::leaving::Leaving;
 use crate::node::own_addresses::OwnAddresses;
+use crate::node::own_seeds::OwnSeeds;
 use crate::node::seed_search::SeedSearch;
 use crate::pacer::backoff::Backoff;
 use crate::pacer::{Carrier, LATE};
@@ -59,6 +60,7 @@ pub struct Node {
     seed_search: SeedSearch,
     founding: Founding,
     own_addresses: OwnAddresses,
+    own_seeds: OwnSeeds,
     isolation: Isolation,
     backoff: Backoff,
     /// The foreign cluster ids that were reported to the user.
@@ -103,6 +105,7 @@ impl Node {
             seed_search: SeedSearch::default(),
             founding: Founding::default(),
             own_addresses: OwnAddresses::default(),
+            own_seeds: OwnSeeds::default(),
             isolation: Isolation::default(),
             backoff: Backoff::default(),
             other_clusters: BTreeSet::new(),
@@ -194,6 +197,7 @@ impl Node {
             }
 
             node.search_seeds(at);
+            node.redial_seeds(at);
             node.wake_tidings(at);
             node.finish_farewell_if_over();
         });
@@ -238,6 +242,7 @@ impl Node {
             self.tidings.as_ref().and_then(|tidings| tidings.next_due(&self.knowledge, self.usual_carrier())),
             self.knowledge.pacer.due(last_input),
             self.seed_search.due(),
+            self.own_seeds.due(),
             self.leaving.as_ref().map(Leaving::deadline),
             self.next_hanging_at(last_input),
         ];
@@ -255,6 +260,7 @@ impl Node {
         let is_first = seeds.iter().all(|seed| seed == self.id().gossip_advertise_addr());
         self.knowledge.catch_up.set_first(is_first);
         self.seed_search.keep(&seeds);
+        self.own_seeds.keep(&seeds);
         self.seeds = seeds;
         Ok(())
     }
@@ -482,7 +488,7 @@ impl Node {
         let carrier = self.datagrams.carrier(exchange);
         self.datagrams.close(exchange, self.exchanges.peer(exchange), outcome);
         let Some(closed) = self.exchanges.close(exchange) else { return };
-        let Closed { stage, measures_reach, unanswered, pending, was_postponed } = closed;
+        let Closed { stage, measures_reach, unanswered, has_returned, pending, was_postponed } = closed;
 
         // The peer is not to blame if this node ran late for much of the time that the exchange had.
         let blamed = if was_postponed && outcome == Outcome::TimedOut { Outcome::Cancelled } else { outcome };
@@ -490,6 +496,9 @@ impl Node {
             let was_counted = pending.is_some_and(|pending| pending.is_late && !pending.purpose.is_worth_waiting());
             if !(was_counted && outcome == Outcome::TimedOut) {
                 self.miss_answer(address, blamed, carrier);
+            }
+            if !has_returned {
+                self.own_seeds.failed(self.now, address, outcome);
             }
             self.seed_search.hurry(self.now);
         }
@@ -603,6 +612,7 @@ mod kept;
 mod leaving;
 mod messages;
 mod own_addresses;
+mod own_seeds;
 mod pacing;
 mod packet;
 mod pool;

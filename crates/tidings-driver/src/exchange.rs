@@ -186,7 +186,7 @@ async fn run_dialled<R: Runtime>(
     let rejected = send_request(open, secured, transmit, leftover).await?;
 
     match rejected {
-        Some(Rejected::OwnPacket) => shared.names.reached_itself(address),
+        Some(Rejected::OwnPacket) => shared.reached_itself::<R>(&transmit.to, address),
         Some(_) => shared.names.distrust(&transmit.to),
         None => {
             shared.names.reached_another(address);

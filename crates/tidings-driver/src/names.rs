@@ -29,7 +29,7 @@ const MAX_ADDRESSES: usize = 256;
 /// The maximum number of addresses at which this node was found to reach itself.
 const MAX_OWN_ADDRESSES: usize = 256;
 /// After this node has reached itself at an address, it skips the address for this long, and twice as long each
-/// further time, up to a maximum. The address may be a virtual one that also leads to other nodes.
+/// further time, up to a maximum. The address may be a virtual one that other nodes join later.
 const MIN_OWN_BACKOFF: Duration = Duration::from_secs(8);
 const MAX_OWN_BACKOFF: Duration = Duration::from_secs(64);
 
@@ -192,9 +192,9 @@ impl Names {
         }
     }
 
-    /// Expires the cached addresses of `to` after a failed dial, so that the next dial resolves the name again.
+    /// Counts a failed dial of `to`. Once there were enough to try all its addresses, the next dial resolves it again.
     pub(crate) fn distrust(&self, to: &Address) {
-        self.cache().trust(to, self.clock.system_now());
+        self.cache().distrust(self.clock.system_now(), to);
     }
 
     /// Records that this node now advertises `new`. `old` stops counting as its own address, unless it equals
@@ -215,12 +215,16 @@ impl Names {
         matches!(self.cache().own.get(&canonical(address)), Some(OwnAddress::Always))
     }
 
-    /// Returns whether `name` has an address that is not known to lead to this node.
-    pub(crate) fn has_other_addresses(&self, name: &Address) -> bool {
-        !self.cache().others(self.clock.system_now(), name).is_empty()
+    /// Returns whether `to` is, or resolves to, an address that is not known to lead only to this node.
+    pub(crate) fn may_lead_elsewhere(&self, to: &Address) -> bool {
+        let now = self.clock.system_now();
+        match to.to_socket_addr() {
+            Some(address) => !self.cache().counts_as_own(now, address),
+            None => !self.cache().others(now, to).is_empty(),
+        }
     }
 
-    /// Records that a dial to `address` reached this node, so that the address is skipped for a while.
+    /// Records that `address` leads only to this node, so that it is skipped for a while.
     pub(crate) fn reached_itself(&self, address: SocketAddr) {
         self.cache().reached_itself(self.clock.system_now(), address);
     }
@@ -259,6 +263,8 @@ struct Name {
     addresses: Vec<SocketAddr>,
     fresh_until: Instant,
     rotation: usize,
+    /// The number of failed dials since the last lookup.
+    failures: usize,
 }
 
 impl Cache {
@@ -283,12 +289,7 @@ impl Cache {
         let Some(name) = self.names.get(name) else { return Vec::new() };
         let mut addresses = name.addresses.clone();
         addresses.retain(|address| !self.counts_as_own(now, *address));
-        if !addresses.is_empty() {
-            let first = name.rotation % addresses.len();
-            addresses.rotate_left(first);
-            addresses.truncate(MAX_ADDRESSES_PER_DIAL);
-        }
-        addresses
+        spread(&addresses, name.rotation, MAX_ADDRESSES_PER_DIAL)
     }
 
     fn counts_as_own(&self, now: Instant, address: SocketAddr) -> bool {
@@ -306,9 +307,7 @@ impl Cache {
 
         if addresses.len() > MAX_ADDRESSES {
             // Each node keeps other ones, or nobody would dial the last.
-            let first = self.first_rotation % addresses.len();
-            addresses.rotate_left(first);
-            addresses.truncate(MAX_ADDRESSES);
+            addresses = spread(&addresses, self.first_rotation, MAX_ADDRESSES);
         }
 
         let rotation = self.names.get(name).map_or(self.first_rotation, |cached| cached.rotation);
@@ -318,12 +317,20 @@ impl Cache {
                 self.names.remove(&oldest);
             }
         }
-        self.names.insert(name.clone(), Name { addresses, fresh_until, rotation });
+        self.names.insert(name.clone(), Name { addresses, fresh_until, rotation, failures: 0 });
     }
 
     fn trust(&mut self, name: &Address, fresh_until: Instant) {
         if let Some(name) = self.names.get_mut(name) {
             name.fresh_until = fresh_until;
+        }
+    }
+
+    fn distrust(&mut self, now: Instant, name: &Address) {
+        let Some(name) = self.names.get_mut(name) else { return };
+        name.failures = name.failures.saturating_add(1);
+        if name.failures >= name.addresses.len().div_ceil(MAX_ADDRESSES_PER_DIAL) {
+            name.fresh_until = now;
         }
     }
 
@@ -350,6 +357,14 @@ impl Cache {
             self.own.remove(&address);
         }
     }
+}
+
+/// Picks up to `count` of the sorted addresses at even distances, from the one at `first` on. Neighbours often share a
+/// zone, and fail together.
+fn spread(addresses: &[SocketAddr], first: usize, count: usize) -> Vec<SocketAddr> {
+    let len = addresses.len();
+    let count = count.min(len);
+    (0..count).map(|step| addresses[(first % len + step * len / count) % len]).collect()
 }
 
 /// The interface of a link-local address.
@@ -405,6 +420,24 @@ mod tests {
         assert_eq!(cache.next(Instant::now(), &service()), [1, 2, 3, 4, 5, 6, 7, 8].map(node));
         assert_eq!(cache.next(Instant::now(), &service()), [2, 3, 4, 5, 6, 7, 8, 9].map(node));
         assert_eq!(firsts(&mut cache, 7), [3, 4, 5, 6, 7, 8, 9].map(|number| Some(node(number))));
+    }
+
+    #[test]
+    fn name_is_resolved_again_once_all_its_addresses_have_failed() {
+        for count in [1, 8, 9, 100, 250] {
+            let mut cache = cache(7);
+            let now = Instant::now();
+            let mut untried: Vec<_> = (1..=count).map(node).collect();
+            cache.learn(&service(), untried.clone(), now + HOUR);
+
+            while !untried.is_empty() {
+                assert_eq!(cache.fresh_until(&service()), Some(now + HOUR), "{count} addresses");
+                let tried = cache.next(now, &service());
+                untried.retain(|address| !tried.contains(address));
+                cache.distrust(now, &service());
+            }
+            assert_eq!(cache.fresh_until(&service()), Some(now), "{count} addresses");
+        }
     }
 
     #[test]

@@ -496,8 +496,8 @@ impl Shared {
     /// Records how a dial of a seed ended, and logs repeated failures and recoveries.
     pub(crate) fn note_seed(&self, seed: &Address, dialled: DialResult<'_>) {
         let is_this_node = matches!(dialled, DialResult::ThisNode);
-        // A name that stands for all members leads to this node too.
-        if is_this_node && self.names.has_other_addresses(seed) {
+        // A name or a load balancer that stands for all members leads to this node too.
+        if is_this_node && self.names.may_lead_elsewhere(seed) {
             return;
         }
 

@@ -239,7 +239,8 @@ async fn ready(State(api): State<ClusterApi>, RawQuery(query): RawQuery) -> Resp
     let mut seeds = api.cluster.seeds();
     // Ignore a seed that is this node: with a shared seed list, the first node may have no other.
     seeds.retain(|seed| seed.state != SeedState::ThisNode);
-    if !seeds.is_empty() && api.cluster.stats().core.exchanges_completed == 0 {
+    // That node stays ready when the seed begins to lead to one that is still starting, or has a wrong key.
+    if !seeds.is_empty() && !api.cluster.is_synced() && api.cluster.stats().core.exchanges_completed == 0 {
         return Problem::not_ready().into_response();
     }
     let wants_synced = query.iter().flat_map(|query| query.split('&')).any(|pair| {

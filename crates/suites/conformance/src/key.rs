@@ -14,7 +14,8 @@ use crate::{assert_no_deaths, node, sees, start, value_at};
 
 /// The cluster key that scenarios start with.
 pub const OLD: &str = "1f0e1d0c1b0a190817061504130211000f0e0d0c0b0a09080706050403020100";
-const NEW: &str = "a3d5f7092b4d6f8193b5d7f91b3d5f7193b5d7f91b3d5f7193b5d7f91b3d5f71";
+/// A second valid key.
+pub const NEW: &str = "a3d5f7092b4d6f8193b5d7f91b3d5f7193b5d7f91b3d5f7193b5d7f91b3d5f71";
 
 /// The contents of the key file at each step from plaintext to a first key, and on to a second key.
 pub const STEPS: [&[&str]; 6] = [&["plaintext", OLD], &[OLD, "plaintext"], &[OLD], &[OLD, NEW], &[NEW, OLD], &[NEW]];

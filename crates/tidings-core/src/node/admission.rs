@@ -52,6 +52,7 @@ impl Node {
                 return Err(Rejected::WrongPeer { dialled: to.clone(), got: id.clone() });
             }
             self.own_addresses.reached_another(to);
+            self.own_seeds.reached_another(self.now, to);
         }
         if is_certified {
             self.knowledge.members.bind(id, self.knowledge.config.limits.max_nodes);
@@ -62,12 +63,12 @@ impl Node {
     }
 
     /// Handles a peer that uses this node's own id: either this node has dialled itself, or another process has its id.
-    pub(super) fn hear_itself(&mut self, at: Moment, dialled: Option<&Address>, said: &NodeReport<'_>) {
+    pub(super) fn hear_itself(&mut self, at: Moment, via: Via, dialled: Option<&Address>, said: &NodeReport<'_>) {
         if Run::differ(said.run, Some(self.knowledge.run)) {
             let (members, mut env) = self.knowledge.members(at);
             members.hear_of_namesake(&mut env, said);
         } else if let Some(to) = dialled {
-            self.own_addresses.reached_itself(at.now, to, self.knowledge.config.gossip_interval);
+            self.reached_itself(at, via.exchange(), to);
         }
     }
 

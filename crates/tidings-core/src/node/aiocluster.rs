@@ -67,7 +67,7 @@ impl Node {
                 let transit = Duration::ZERO;
                 let proof = Proof::Presence;
                 let sender = Sender { id: &entry.node_id, source, protocol_revision, proof, written, transit };
-                self.hear_itself(at, dialled, &entry.report(sender));
+                self.hear_itself(at, via, dialled, &entry.report(sender));
             }
             // Answer anyway, so that the dialler learns which node it has reached.
             let answer = if is_opening { Some(self.aiocluster.introduction(&mut self.knowledge, at)) } else { None };

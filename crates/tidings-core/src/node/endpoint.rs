@@ -5,7 +5,6 @@ mod io;
 #[cfg_attr(not(feature = "key"), path = "endpoint/disabled.rs")]
 mod key;
 mod map;
-mod own_seeds;
 mod polling;
 
 use alloc::boxed::Box;
@@ -29,7 +28,6 @@ use crate::transport::link::Link;
 use connection::{Connection, Context, Stage};
 use key::Encryption;
 use map::EndpointMap;
-use own_seeds::OwnSeeds;
 use polling::Polling;
 
 /// An endpoint reads one datagram in this time on average, so that a flood takes only part of the processor time.
@@ -68,7 +66,6 @@ pub struct Endpoint {
     ready: BTreeSet<ConnectionId>,
     /// The outputs about connections, and the warnings. All others wait in the node.
     outputs: VecDeque<Output>,
-    own_seeds: OwnSeeds,
     polling: Polling,
     map: Option<Box<EndpointMap>>,
     datagrams_read: Bucket,
@@ -107,7 +104,6 @@ impl Endpoint {
             connections: BTreeMap::new(),
             ready: BTreeSet::new(),
             outputs: VecDeque::new(),
-            own_seeds: OwnSeeds::default(),
             polling: Polling::default(),
             map: None,
             datagrams_read: Bucket::default(),
@@ -358,7 +354,7 @@ impl Endpoint {
         if let Some(connection) = self.connections.get_mut(&id) {
             input(
                 connection,
-                &mut Context { now, node: &mut self.node, outputs: &mut self.outputs, own_seeds: &mut self.own_seeds },
+                &mut Context { now, node: &mut self.node, outputs: &mut self.outputs },
                 &mut self.encryption,
             );
             self.ready.insert(id);
@@ -380,27 +376,15 @@ impl Endpoint {
             while let Some(abort) = self.node.poll_abort() {
                 let id = ConnectionId::of(abort.exchange);
                 if let Some(connection) = self.connections.get_mut(&id) {
-                    connection.abort(
-                        &mut Context {
-                            now,
-                            node: &mut self.node,
-                            outputs: &mut self.outputs,
-                            own_seeds: &mut self.own_seeds,
-                        },
-                        abort.deadline,
-                    );
+                    connection
+                        .abort(&mut Context { now, node: &mut self.node, outputs: &mut self.outputs }, abort.deadline);
                 }
                 self.remove(id);
             }
 
             let Some(id) = self.ready.pop_first() else { return };
             let Some(connection) = self.connections.get_mut(&id) else { continue };
-            if connection.step(&mut Context {
-                now,
-                node: &mut self.node,
-                outputs: &mut self.outputs,
-                own_seeds: &mut self.own_seeds,
-            }) {
+            if connection.step(&mut Context { now, node: &mut self.node, outputs: &mut self.outputs }) {
                 self.ready.insert(id);
             } else if connection.stage == Stage::Closed {
                 self.remove(id);
@@ -425,11 +409,9 @@ impl Endpoint {
     }
 
     fn remove(&mut self, connection: ConnectionId) {
-        let Some(removed) = self.connections.remove(&connection) else { return };
-        if let Some(address) = removed.dialled_elsewhere() {
-            self.own_seeds.led_elsewhere(address);
+        if self.connections.remove(&connection).is_some() {
+            self.outputs.push_back(Output::Close { connection });
         }
-        self.outputs.push_back(Output::Close { connection });
     }
 }
 

@@ -111,11 +111,13 @@ impl Node {
         }
     }
 
-    /// Returns whether this node is busy, and so has tried few of the addresses behind a seed's name `since` it began.
+    /// Returns whether this node is busy, and so has tried few of the nodes behind a seed `since` it began.
     fn is_behind_with_names(&self, now: Instant, since: Instant) -> bool {
         let is_untried = |seed: &Address| {
             let is_one_node = seed == self.id().gossip_advertise_addr() || self.peer_at(seed).is_some();
-            seed.to_socket_addr().is_none() && !is_one_node && !self.founding.is_exhausted(seed)
+            // An IP address at which a member has answered, and that none advertises, may be a load balancer's.
+            let may_be_many = seed.to_socket_addr().is_none() || self.founding.answers.iter().any(|(at, _)| at == seed);
+            may_be_many && !is_one_node && !self.founding.is_exhausted(seed)
         };
         self.knowledge.pacer.is_busy(now)
             && now < since + BUSY_PATIENCE

@@ -230,7 +230,7 @@ impl Node {
         let is_certified = self.identify(at, id, peer)?;
         let is_first = matches!(stage, Stage::Syn { .. });
         if id == self.id() {
-            self.hear_own_message(at, dialled, message);
+            self.hear_own_message(at, via, dialled, message);
             // Answer anyway, so that the dialler learns which node it has reached.
             let answer = if is_first { self.who_are_you(Kind::Answer) } else { None };
             return Ok(Reply::rejecting(Rejected::OwnPacket, answer));
@@ -429,7 +429,7 @@ impl Node {
     }
 
     /// Handles a message that carries this node's own id.
-    fn hear_own_message(&mut self, at: Moment, dialled: Option<&Address>, message: &Message) {
+    fn hear_own_message(&mut self, at: Moment, via: Via, dialled: Option<&Address>, message: &Message) {
         let id = self.id().clone();
         let report = NodeReport {
             id: &id,
@@ -445,7 +445,7 @@ impl Node {
             last_gc_version: 0,
             released_version: None,
         };
-        self.hear_itself(at, dialled, &report);
+        self.hear_itself(at, via, dialled, &report);
     }
 }
 

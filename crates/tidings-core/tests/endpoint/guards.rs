@@ -78,7 +78,7 @@ fn node_whose_seed_name_leads_only_to_itself_warns_and_begins_a_cluster() {
 
 #[test]
 fn node_whose_seed_name_has_another_address_stays_unsynced() {
-    let targets = [[Some(0); 5].as_slice(), &[None]].concat();
+    let targets = [[Some(0); 19].as_slice(), &[None]].concat();
     assert!(!with_seed_name(&targets).members[0].endpoint.node().is_synced());
 }
 

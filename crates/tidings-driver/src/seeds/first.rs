@@ -1,13 +1,37 @@
 //! Decides whether this node is the first of its cluster: whether it has no other node to join.
 
+use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 
-use tidings_core::Node;
+use tidings_core::{Address, Node};
 
 use crate::node::Shared;
+use crate::runtime::Runtime;
 use crate::seeds::{Seed, SeedState};
 
+/// The interface on which kube-proxy puts the virtual addresses of all services.
+const VIRTUAL_INTERFACE: &str = "kube-ipvs0";
+
 impl Shared {
+    /// Handles a dial of `to` that has reached this node at `address`. A seed's address may be a load balancer's, so it
+    /// counts as this node's own only if it is local, or once the core has dialled it often enough.
+    pub(crate) fn reached_itself<R: Runtime>(&self, to: &Address, address: SocketAddr) {
+        if self.read(|node, _| node.is_alone_at(to) || !node.seeds().contains(to)) || self.listens_at::<R>(address) {
+            self.names.reached_itself(address);
+        }
+    }
+
+    /// Returns whether this node listens on all addresses of its host, and `address` is one of them.
+    fn listens_at<R: Runtime>(&self, address: SocketAddr) -> bool {
+        let ip = address.ip().to_canonical();
+        let is_on_interface =
+            || R::interfaces().is_ok_and(|all| all.iter().any(|(name, own)| *own == ip && name != VIRTUAL_INTERFACE));
+
+        self.local_addr.ip().is_unspecified()
+            && self.local_addr.port() == address.port()
+            && (ip.is_loopback() || is_on_interface())
+    }
+
     /// Returns the seeds of `node` with their states.
     pub(crate) fn seeds_of(&self, node: &Node) -> Vec<Seed> {
         let mut seeds = self.seeds.read(self.clock.system_now(), node.seeds());

@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tidings_core::Instant;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::tcp::{Connection, Flight, Host};
+use super::tcp::{Balancer, Connection, Flight, Host};
 use super::udp::Datagram;
 use crate::link::{Delivery, LinkConfig, Network};
 use crate::queue::Queue;
@@ -50,13 +50,15 @@ pub(super) struct Engine {
     /// The host whose code is currently running.
     pub(super) host: usize,
     spawned: Vec<(usize, Program)>,
-    random: Random,
+    pub(super) random: Random,
     pub(super) network: Network,
     /// The links that drop one carrier, with their sender and receiver.
     pub(super) blocked: BTreeSet<(Carrier, usize, usize)>,
     pub(super) hosts: Vec<Host>,
     /// The names that stand for any number of hosts.
     pub(super) names: BTreeMap<String, Vec<usize>>,
+    /// The hosts that pass their connections on.
+    pub(super) balancers: BTreeMap<usize, Balancer>,
     /// For the hosts whose wall clock was set, what it would have shown at the start.
     pub(super) wall_clocks: BTreeMap<usize, SystemTime>,
     pub(super) connections: BTreeMap<u64, Connection>,
@@ -151,6 +153,7 @@ impl Engine {
                 blocked: BTreeSet::new(),
                 hosts: Vec::new(),
                 names: BTreeMap::new(),
+                balancers: BTreeMap::new(),
                 wall_clocks: BTreeMap::new(),
                 connections: BTreeMap::new(),
                 flights: 0,

@@ -14,6 +14,7 @@ use tidings_core::Instant;
 
 use super::engine::{self, Carrier, Engine, Program};
 use super::executor::{Crash, Delay, Executor};
+use super::tcp::Balancer;
 use crate::link::{Latency, LinkConfig};
 use crate::random::Random;
 
@@ -99,6 +100,14 @@ impl Sim {
                 engine.names.insert(name.to_owned(), hosts);
             }
         });
+    }
+
+    /// Makes each connection to the host `name` go to one of `backends`, in turn or at random.
+    #[doc(hidden)]
+    pub fn set_balancer<'a>(&mut self, name: &str, backends: impl IntoIterator<Item = &'a str>, is_round_robin: bool) {
+        let host = self.index(name);
+        let backends = backends.into_iter().map(|backend| self.index(backend)).collect();
+        engine::existing(|engine| engine.balancers.insert(host, Balancer { backends, is_round_robin }));
     }
 
     /// Gives a host a new address, and returns it. The host's name resolves to it from now on. Packets to the old address

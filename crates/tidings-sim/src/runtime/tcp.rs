@@ -43,6 +43,12 @@ impl Host {
     }
 }
 
+/// A virtual address.
+pub(super) struct Balancer {
+    pub(super) backends: Vec<usize>,
+    pub(super) is_round_robin: bool,
+}
+
 struct Listening {
     address: SocketAddr,
     backlog: VecDeque<u64>,
@@ -200,6 +206,15 @@ impl Engine {
         if ip.is_loopback() { Some(self.host) } else { self.host_with(ip) }
     }
 
+    /// Returns the address of the next backend if `to` is that of a balancer.
+    fn balanced(&mut self, to: SocketAddr) -> Option<SocketAddr> {
+        let host = self.host_with(to.ip())?;
+        let balancer = self.balancers.get_mut(&host).filter(|balancer| !balancer.backends.is_empty())?;
+        let steps = if balancer.is_round_robin { 1 } else { self.random.index(balancer.backends.len()) };
+        balancer.backends.rotate_left(steps);
+        Some((self.hosts[balancer.backends[0]].ip, to.port()).into())
+    }
+
     pub(super) fn host_with(&self, ip: IpAddr) -> Option<usize> {
         self.hosts.iter().position(|host| host.ip == ip)
     }
@@ -258,6 +273,7 @@ impl Engine {
 impl Engine {
     /// Starts to connect from the current host to `to`, and returns the connection's id.
     pub(super) fn dial(&mut self, to: SocketAddr) -> u64 {
+        let to = self.balanced(to).unwrap_or(to);
         let id = self.next_id();
         let host = &mut self.hosts[self.host];
         host.last_port = host.last_port.checked_add(1).unwrap_or(FIRST_FREE_PORT);

@@ -1,6 +1,7 @@
 //! Starts and stops processes, and causes faults. What it draws never depends on what the nodes do.
 
 use std::cell::RefCell;
+use std::future::pending;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -26,6 +27,8 @@ pub(super) struct Operator {
     settings: Settings,
     hosts: Vec<String>,
     vanished: Vec<String>,
+    /// The hosts behind the seed's name that never answer.
+    silent: Vec<String>,
     /// The current fault, and the hosts that it sets apart.
     fault: Option<(Fault, Vec<String>)>,
     /// When the current fault ends.
@@ -57,6 +60,15 @@ impl Operator {
         let mut sim = Sim::new(seed);
         sim.set_links(settings.links());
         history.lock().trace(format_args!("operator: {settings:?}"));
+
+        let mut silent = Vec::new();
+        match settings.seeds {
+            Seeds::Service { silent: count } => silent.extend((0..count).map(|number| format!("silent{number}"))),
+            Seeds::Balancer { .. } => sim.host(SERVICE, pending::<()>),
+            Seeds::Hosts(_) => {}
+        }
+        silent.iter().for_each(|host| sim.host(host, pending::<()>));
+
         Operator {
             sim,
             random,
@@ -64,6 +76,7 @@ impl Operator {
             settings,
             hosts: Vec::new(),
             vanished: Vec::new(),
+            silent,
             fault: None,
             heal_at: Duration::ZERO,
         }
@@ -127,7 +140,7 @@ impl Operator {
 
     /// Returns whether the seeds name the host of this process, which therefore has to stay.
     fn is_pinned(&self, process: usize) -> bool {
-        self.settings.seeds != Seeds::Service && self.settings.is_seed(self.host_of(process))
+        matches!(self.settings.seeds, Seeds::Hosts(_)) && self.settings.is_seed(self.host_of(process))
     }
 
     /// Returns a client through which the operator writes in a process.
@@ -262,7 +275,11 @@ impl Operator {
 
     fn update_service(&mut self) {
         let history = self.history.lock();
-        self.sim.set_name(SERVICE, history.running().map(|(_, process)| self.hosts[process.host].as_str()));
+        let running = history.running().map(|(_, process)| self.hosts[process.host].as_str());
+        match self.settings.seeds {
+            Seeds::Balancer { is_round_robin } => self.sim.set_balancer(SERVICE, running, is_round_robin),
+            _ => self.sim.set_name(SERVICE, running.chain(self.silent.iter().map(String::as_str))),
+        }
     }
 }
 
@@ -415,7 +432,7 @@ impl Operator {
     /// Cuts the links of vanished hosts and of the current fault, including those to hosts that are new.
     fn cut_links(&mut self) {
         let all = self.hosts.iter().map(String::as_str);
-        self.sim.partition(self.vanished.iter().map(String::as_str), all.clone());
+        self.sim.partition(self.vanished.iter().chain(&self.silent).map(String::as_str), all.clone());
         let Some((fault, victims)) = &self.fault else { return };
         let others = all.filter(|host| !victims.iter().any(|victim| victim == host));
         let victims = victims.iter().map(String::as_str);

@@ -10,7 +10,7 @@ use crate::link::{Latency, LinkConfig};
 use crate::random::Random;
 use crate::runtime::{Builder, Cluster};
 
-/// The name that resolves to all running members.
+/// The name that leads to all running members.
 pub(super) const SERVICE: &str = "members";
 /// The bandwidth of a thin link in bytes per second, which is 400 kbit/s.
 pub(super) const THIN: u64 = 50_000;
@@ -40,8 +40,10 @@ pub(super) struct Settings {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Seeds {
-    /// One name for all members.
-    Service,
+    /// One name for all members, and for this many neighbouring addresses at which nothing answers.
+    Service { silent: usize },
+    /// One address that leads to any member, the caller included.
+    Balancer { is_round_robin: bool },
     /// The first hosts, by their own names.
     Hosts(usize),
 }
@@ -71,9 +73,16 @@ impl Settings {
             Shortage::RoomForEnded | Shortage::RoomForLive => one_of(random, [2, 3, 4]),
             Shortage::Bandwidth => 2,
         };
+        let seeds = match random.below(8) {
+            0 => Seeds::Service { silent: 0 },
+            1 => Seeds::Service { silent: one_of(random, [1, 6, 20]) },
+            kind @ (2 | 3) => Seeds::Balancer { is_round_robin: kind == 2 },
+            4 | 5 => Seeds::Hosts(1),
+            _ => Seeds::Hosts(2),
+        };
         Settings {
             members,
-            seeds: one_of(random, [Seeds::Service, Seeds::Service, Seeds::Hosts(1), Seeds::Hosts(2)]),
+            seeds,
             shortage,
             tombstone_grace: secs(one_of(random, [20, 60, 7_200])),
             dead_grace: secs(one_of(random, [30, 90, 3_600, 3_600])),
@@ -128,7 +137,7 @@ impl Settings {
 
     pub(super) fn is_seed(&self, host: usize) -> bool {
         match self.seeds {
-            Seeds::Service => true,
+            Seeds::Service { .. } | Seeds::Balancer { .. } => true,
             Seeds::Hosts(count) => host < count,
         }
     }
@@ -157,7 +166,7 @@ impl Settings {
 
     fn seed_names(&self) -> Vec<String> {
         match self.seeds {
-            Seeds::Service => vec![SERVICE.to_owned()],
+            Seeds::Service { .. } | Seeds::Balancer { .. } => vec![SERVICE.to_owned()],
             Seeds::Hosts(count) => (0..count).map(host_name).collect(),
         }
     }

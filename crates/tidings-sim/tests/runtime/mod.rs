@@ -16,6 +16,7 @@ mod racks;
 mod remembered;
 mod replication;
 mod resizing;
+mod seeds;
 mod shared_map;
 mod synced;
 mod tcp;

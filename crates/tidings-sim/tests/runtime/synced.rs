@@ -20,7 +20,7 @@ fn slow_owner(builder: Builder) -> Builder {
 
 /// Runs until all `readers` are synced, and returns how long that took. Each must then hold `keys` keys of old members.
 #[track_caller]
-fn sync(sim: &mut Sim, pods: &Pods, readers: &[impl AsRef<str>], keys: usize) -> Duration {
+pub(super) fn sync(sim: &mut Sim, pods: &Pods, readers: &[impl AsRef<str>], keys: usize) -> Duration {
     let start = sim.elapsed();
     let mut waiting: Vec<&str> = readers.iter().map(AsRef::as_ref).collect();
     while !waiting.is_empty() {

@@ -6,7 +6,6 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::io::{ConnectionId, Output, Warning};
-use super::own_seeds::OwnSeeds;
 use crate::basics::id::Address;
 use crate::basics::identity::PeerIdentity;
 use crate::basics::time::Instant;
@@ -27,7 +26,6 @@ pub(super) struct Context<'a> {
     pub(super) now: Instant,
     pub(super) node: &'a mut Node,
     pub(super) outputs: &'a mut VecDeque<Output>,
-    pub(super) own_seeds: &'a mut OwnSeeds,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +61,6 @@ pub(super) struct Connection {
     /// The keys have changed since the handshake began, so no further exchange may begin.
     pub(super) closes_when_idle: bool,
     has_warned: bool,
-    has_reached_itself: bool,
 }
 
 impl Connection {
@@ -79,17 +76,11 @@ impl Connection {
             is_at_end: false,
             closes_when_idle: false,
             has_warned: false,
-            has_reached_itself: false,
         }
     }
 
     pub(super) fn via(&self) -> Via {
         self.via
-    }
-
-    /// Returns the address that was dialled, unless it has led back to this node.
-    pub(super) fn dialled_elsewhere(&self) -> Option<&Address> {
-        (matches!(self.via, Via::Dialled(_)) && !self.has_reached_itself).then_some(&self.peer)
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -207,16 +198,26 @@ impl Connection {
         }
 
         match reply.rejected {
-            Some(Rejected::OwnPacket) if matches!(self.via, Via::Dialled(_)) => {
-                self.has_reached_itself = true;
-                if cx.own_seeds.reached_itself(cx.now, cx.node, &self.peer) {
-                    self.warn(cx, Warning::OwnSeed);
-                }
-            }
+            Some(Rejected::OwnPacket) if matches!(self.via, Via::Dialled(_)) => self.reached_itself(cx),
             None | Some(Rejected::OwnPacket) => {}
             Some(rejected) => self.warn(cx, Warning::Packet(rejected)),
         }
         Ok(())
+    }
+
+    /// Makes the node the first of its cluster if all its seeds lead only to itself.
+    fn reached_itself(&mut self, cx: &mut Context<'_>) {
+        let node = &mut *cx.node;
+        if node.is_synced() || !node.seeds().contains(&self.peer) {
+            return;
+        }
+
+        if node.seeds().iter().all(|seed| seed == node.id().gossip_advertise_addr() || node.is_alone_at(seed)) {
+            node.set_first(cx.now, true);
+        } else if node.own_seeds.returns(&self.peer) == 2 && node.knowledge().members.len() == 0 {
+            // Once is normal for a name that stands for all members.
+            self.warn(cx, Warning::OwnSeed);
+        }
     }
 
     /// Ends the connection after an error of its link. Warns, unless it was idle or the hangup is routine.

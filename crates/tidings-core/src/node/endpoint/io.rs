@@ -107,6 +107,7 @@ pub enum Output {
         connection: ConnectionId,
         /// Where to connect. If the host is a name, resolve it without blocking, and skip the addresses that
         /// [`Config::allows_dial_to`] refuses. If that leaves none, report [`Outcome::Skipped`]. Take the others in turn.
+        /// While one is silent, dial a further one every 150 ms, and not its neighbour: a whole zone may be down.
         to: Address,
         /// With [`Channels::SecuredStreams`], the name that the peer's certificate must contain. `None` for a seed, whose
         /// name is not known yet.
@@ -164,9 +165,9 @@ pub enum Warning {
     Seed(Outcome),
     /// The driver has a bug, which the text describes.
     Misuse(&'static str),
-    /// A seed keeps leading back to this node, which knows no member and is not synced. Once all seeds have done so eight
-    /// times in a row, the node begins a cluster. For a host name that takes about 7 s; for an IP address, which may be
-    /// a load balancer's, about 100 s. If you know it sooner, call [`Node::set_first`](crate::Node::set_first).
+    /// A seed keeps leading back to this node, which knows no member and is not synced. Once all seeds have done so 20
+    /// times in a row, which takes about 3 s, the node begins a cluster. If you know it sooner, call
+    /// [`Node::set_first`](crate::Node::set_first).
     OwnSeed,
     /// The time that you pass has stepped back by about this much, or one call passed a time this far ahead. The node
     /// counts on from the new time.

@@ -295,15 +295,14 @@ fn reaches_itself(host: &str) -> Node {
 }
 
 #[test]
-fn sole_seed_leading_to_self_is_retried_next_round() {
+fn sole_seed_leading_to_self_is_retried_before_the_next_round() {
     for host in ["10.0.0.7", "fd00::7"] {
         let mut node = reaches_itself(host);
-        node.handle_timeout(secs(2));
-        assert_eq!(node.poll_transmit(), None);
-        node.handle_timeout(secs(3));
+        let soon = secs(1) + core::time::Duration::from_millis(220);
+        node.handle_timeout(soon);
         let dialled = node.poll_transmit().expect("others may be reached there too");
         let via = Via::Dialled(dialled.exchange);
-        let reply = node.handle_packet(secs(3), via, &syn_ack_from("b"), &PeerIdentity::Plaintext);
+        let reply = node.handle_packet(soon, via, &syn_ack_from("b"), &PeerIdentity::Plaintext);
         assert_eq!((reply.next, reply.rejected), (Next::Close, None));
     }
 }

@@ -165,7 +165,7 @@ impl History {
             participant.opened_at = Some(elapsed());
         }
 
-        // "A node with no seed but itself opens at once"
+        // "A node with no seed but itself opens once it is"
         if self.is_sole_seed(me) {
             return;
         }

@@ -52,6 +52,13 @@ impl History {
         if self.is_sole_seed(me) && !newcomer.goal.remembered.iter().any(|other| self.processes[*other].is_running()) {
             return;
         }
+
+        // "A node is not synced alone while one of its seeds leads to an older running member, even during a fault."
+        let older = self.running().find(|(other, seed)| *other < me && self.settings.is_seed(seed.host));
+        if let Some((_, older)) = older.filter(|_| newcomer.ever_held.keys().all(|met| *met == me)) {
+            self.violate(Guarantee::Synced, me, format_args!("is synced alone, but its seeds lead to {older}"));
+        }
+
         for (owner, version) in &newcomer.goal.versions {
             let held = newcomer.holds(*owner);
             if held < *version && self.must_await(me, *owner) {

@@ -1,6 +1,7 @@
 //! Drives an endpoint on the simulated sockets, as the README of tidings-core tells users to.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
@@ -13,6 +14,7 @@ use tidings_driver::DatagramSocket;
 
 use crate::runtime::{Listener, Runtime, Simulated, Stream};
 use crate::users::handle::now;
+use crate::users::millis;
 
 pub(super) struct Sockets {
     address: SocketAddr,
@@ -129,5 +131,21 @@ async fn dial(own: SocketAddr, to: Address, turn: usize) -> io::Result<Stream> {
         None => Simulated::resolve(to.host(), to.port()).await?,
     };
     addresses.retain(|address| *address != own);
-    Simulated::connect(turn.checked_rem(addresses.len()).map_or(own, |index| addresses[index])).await
+    if addresses.len() <= 1 {
+        return Simulated::connect(addresses.pop().unwrap_or(own)).await;
+    }
+
+    // A prime step visits all addresses, but not one neighbour after the other.
+    let attempts = (0..).zip(0..addresses.len()).map(|(delays, step)| {
+        let address = addresses[(turn + step * 97) % addresses.len()];
+        Box::pin(async move {
+            Simulated::sleep(millis(150 * delays)).await;
+            Simulated::connect(address).await
+        })
+    });
+    let mut attempts = Vec::from_iter(attempts);
+    poll_fn(|context| {
+        attempts.iter_mut().map(|it| it.as_mut().poll(context)).find(Poll::is_ready).unwrap_or(Poll::Pending)
+    })
+    .await
 }

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod arrival;
+mod balancer;
 mod certificates;
 mod checks;
 mod cuts;
@@ -82,6 +83,18 @@ pub(crate) const ALL: &[Scenario] = &[
         play: syncing::cold_start,
     },
     Scenario {
+        name: "balancer-random",
+        about: "the seed is a load balancer: no start is ready alone, nor is a wrong key, and rollouts keep the shared keys",
+        setup: balancer::setup,
+        play: |cluster| balancer::play(cluster, "random"),
+    },
+    Scenario {
+        name: "balancer-round-robin",
+        about: "the same if the balancer takes the pods in turn",
+        setup: balancer::setup,
+        play: |cluster| balancer::play(cluster, "inc"),
+    },
+    Scenario {
         name: "silent-member",
         about: "one of 6 agents has just gone silent: another still stops within 2 s, and exits with 0",
         setup: || Setup { hosts: 6, gossip_interval: Duration::from_secs(1), ..Setup::default() },
@@ -134,6 +147,18 @@ pub(crate) const ALL: &[Scenario] = &[
         about: "a check passes although the first address of its name is silent; {ip} is the address of a named host",
         setup: || Setup { hosts: 2, addressing: Addressing::Names, ..Setup::default() },
         play: checks::addresses,
+    },
+    Scenario {
+        name: "check-ip-version",
+        about: "a check's host name stops resolving for IPv4 alone: its service stays listed",
+        setup: || Setup { hosts: 2, addressing: Addressing::Names, ..Setup::default() },
+        play: checks::missing_ip_version,
+    },
+    Scenario {
+        name: "check-stale-name",
+        about: "the advertised name leads to another host: a notice says that {ip} does too",
+        setup: || Setup { hosts: 2, addressing: Addressing::Names, ..Setup::default() },
+        play: checks::stale_name,
     },
     Scenario {
         name: "ipv6",
@@ -200,6 +225,12 @@ pub(crate) const ALL: &[Scenario] = &[
         about: "all agents are killed after writes of shared keys, and again in a partition: no acknowledged one is lost",
         setup: || Setup { gossip_interval: Duration::from_secs(1), ..Setup::default() },
         play: shared_keys::kill_all,
+    },
+    Scenario {
+        name: "shared-undialable",
+        about: "one participant cannot be dialled: the others still restart within 8 s",
+        setup: || Setup { hosts: 3, ..diagnosis::shipped() },
+        play: shared_keys::undialable,
     },
     Scenario {
         name: "one-way",
@@ -342,6 +373,12 @@ pub(crate) const ALL: &[Scenario] = &[
         about: "it names the member that has restarted with a wrong key",
         setup: diagnosis::shipped,
         play: diagnosis::wrong_key,
+    },
+    Scenario {
+        name: "trace-clone",
+        about: "it gives the IP addresses of a host and its clone",
+        setup: || Setup { hosts: 3, addressing: Addressing::Names, ..diagnosis::shipped() },
+        play: diagnosis::clone,
     },
     Scenario {
         name: "trace-settings",

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use tidings_harness::{NameServer, Zone};
 
 use crate::linux::agent;
-use crate::linux::cluster::Cluster;
+use crate::linux::cluster::{Cluster, SOON};
 use crate::linux::network::DOMAIN;
 use crate::linux::view::View;
 
@@ -53,10 +53,7 @@ pub(super) fn addresses(cluster: &mut Cluster<'_>) -> Result<()> {
 
     // Debian's installer gives the host's own name the address 127.0.1.1.
     for (key, own) in [("resolved", ADDRESS), ("chosen", Ipv4Addr::new(127, 0, 1, 1))] {
-        cluster
-            .host(HOST)?
-            .namespace()
-            .write_file("hosts", &format!("10.77.0.1 {OBSERVER}.{DOMAIN}\n{own} {HOST}.{DOMAIN}\n"))?;
+        write_hosts(cluster, own, "")?;
         restart(
             cluster,
             &["--checks", &format!("{{ {key} = {{ value_template = '{{ip}}:80', tcp = '{{ip}}:8080' }} }}")],
@@ -64,6 +61,45 @@ pub(super) fn addresses(cluster: &mut Cluster<'_>) -> Result<()> {
         cluster.reads(&[OBSERVER], HOST, key, "10.77.0.2:80")?;
     }
     Ok(())
+}
+
+pub(super) fn missing_ip_version(cluster: &mut Cluster<'_>) -> Result<()> {
+    let _serving = serve(cluster, &[])?;
+    write_hosts(cluster, ADDRESS, &format!("::1 orders.example\n{ADDRESS} orders.example\n"))?;
+    restart(cluster, &["--checks", BY_NAME])?;
+    cluster.reads(&[OBSERVER], HOST, "orders", "up")?;
+
+    // The system's resolver gives the same answer if the name servers fail for A records.
+    write_hosts(cluster, ADDRESS, "::1 orders.example\n")?;
+    cluster.hold("the service stays listed", Duration::from_secs(6), |view| view.reads(HOST, "orders", "up"))?;
+    has_notice(cluster, "no longer resolves for IPv4", true)
+}
+
+pub(super) fn stale_name(cluster: &mut Cluster<'_>) -> Result<()> {
+    let _serving = serve(cluster, &[])?;
+    let former = Ipv4Addr::new(10, 77, 0, 1);
+    write_hosts(cluster, former, "")?;
+    restart(cluster, &["--checks", "{ orders = { value_template = '{ip}:80', tcp = '{ip}:8080' } }"])?;
+    has_notice(cluster, "10.77.0.1, which is on no interface", true)?;
+
+    // Of an old and a new record, the host's own counts.
+    write_hosts(cluster, former, &format!("{ADDRESS} {HOST}.{DOMAIN}\n"))?;
+    cluster.reads(&[OBSERVER], HOST, "orders", "10.77.0.2:80")?;
+    has_notice(cluster, "on no interface", false)
+}
+
+/// Makes the host resolve its own name to `own`.
+fn write_hosts(cluster: &Cluster<'_>, own: Ipv4Addr, more: &str) -> Result<()> {
+    let namespace = cluster.host(HOST)?.namespace();
+    namespace.write_file("host.conf", "multi on\n")?;
+    namespace.write_file("hosts", &format!("10.77.0.1 {OBSERVER}.{DOMAIN}\n{own} {HOST}.{DOMAIN}\n{more}")).map(drop)
+}
+
+fn has_notice(cluster: &Cluster<'_>, words: &str, is_expected: bool) -> Result<()> {
+    let what = format!("{}{words:?}", if is_expected { "" } else { "nothing like " });
+    cluster.says(&what, HOST, SOON, |host| {
+        Ok(agent::notices(host)?.iter().any(|(_, text)| text.contains(words)) == is_expected)
+    })
 }
 
 /// Starts a service, and a name server that gives its name these addresses.

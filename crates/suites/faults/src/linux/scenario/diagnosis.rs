@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use tidings_harness::{Attempt, Wait, interrupt};
 
 use crate::linux::agent;
-use crate::linux::cluster::{Cluster, Setup};
+use crate::linux::cluster::{Cluster, SOON, Setup};
 use crate::linux::cpu::Share;
 use crate::linux::encryption::Encryption;
 use crate::linux::fault::Rule;
@@ -52,6 +52,15 @@ pub(super) fn wrong_key(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.kill("host-4")?;
     cluster.start_agent("host-4")?;
     cluster.everyone_is_live()
+}
+
+pub(super) fn clone(cluster: &mut Cluster<'_>) -> Result<()> {
+    cluster.everyone_is_live()?;
+    cluster.leave("host-3")?;
+    let _clone = cluster.start_clone("host-1", "host-3", OBSERVER)?;
+    cluster.says("where both run", OBSERVER, 2 * SOON, |_| {
+        Ok(cluster.members(OBSERVER)?.contains("10.77.0.1 and 10.77.0.3"))
+    })
 }
 
 pub(super) fn settings(cluster: &mut Cluster<'_>) -> Result<()> {

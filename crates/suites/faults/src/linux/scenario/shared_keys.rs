@@ -1,4 +1,4 @@
-//! Scenarios with shared keys. Every agent has a data directory.
+//! Scenarios with shared keys.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -77,6 +77,31 @@ pub(super) fn kill_all(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.heal()?;
     start(cluster, disks.path())?;
     agree(cluster, &ALL, &json!(expected), AGREEMENT)
+}
+
+pub(super) fn undialable(cluster: &mut Cluster<'_>) -> Result<()> {
+    let restart = |cluster: &mut Cluster<'_>, name, within| {
+        cluster.kill(name)?;
+        cluster.start_agent_with(name, &["--shared"])?;
+        cluster.says("that it is ready", name, within, |host| Ok(agent::unready(host)?.is_none()))?;
+        cluster.everyone_is_live()
+    };
+    cluster.everyone_is_live()?;
+    ALL[..3].iter().try_for_each(|name| restart(cluster, *name, SOON))?;
+    write(cluster, "host-1", "key?copies=2", Some("x"))?;
+
+    let rules = "add table ip firewall; add chain ip firewall in { type filter hook input priority 0; }; \
+                 add rule ip firewall in meta l4proto { tcp, udp } th dport 7000 drop";
+    ensure!(cluster.host("host-3")?.namespace().command("nft").arg(rules).status()?.success(), "nft refused the rules");
+    for _ in 0..5 {
+        restart(cluster, "host-2", Duration::from_secs(8))?;
+        agree(cluster, &TWO, &json!({"key": "x"}), Duration::ZERO)?;
+    }
+    cluster.says("whom it has waited for", "host-2", SOON, |host| {
+        Ok(agent::notices(host)?
+            .iter()
+            .any(|(code, text)| code == "shared-silent-participant" && text.contains("host-3")))
+    })
 }
 
 fn restart_all(cluster: &mut Cluster<'_>, disks: &Path) -> Result<()> {

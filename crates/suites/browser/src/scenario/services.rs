@@ -57,6 +57,11 @@ pub(super) fn services(stage: &Stage) -> Result<()> {
     let why = why.as_str().context("no reason")?;
     reads(&tab, "orders", &format!("orders|1 of 3|1|1|0|0|web-3 failing: {why} web-2 drained"))?;
 
+    agents[1].api.set("agent.instance.mail/blue", "10.0.0.1:25")?;
+    agents[1].api.set("agent.instance.mail/green", "10.0.0.1:26")?;
+    agents[1].api.set("agent.drain.mail/blue", "<b>deploy</b>")?;
+    reads(&tab, "mail", "mail|1 of 2|0|1|0|0|web-1/blue drained: <b>deploy</b>")?;
+
     for (name, look) in [("services", DESKTOP), ("services-phone", Look { is_dark: true, ..PHONE })] {
         tab.look(look)?;
         tab.until("the window has the requested width", &format!("innerWidth === {}", look.width))?;

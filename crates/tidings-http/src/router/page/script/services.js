@@ -52,11 +52,11 @@ class Services {
   }
 
   #notServing({ total, serving, left, invalid, not_serving: named }) {
-    const parts = named.map(({ member, state, why }) => {
+    const parts = named.map(({ member, id = "default", state, why }) => {
       const button = make("button", "", make("bdi", "", brief(member, 60)));
       button.type = "button";
       button.addEventListener("click", () => this.choose(member));
-      return make("span", "", button, ` ${state}`, ...(why ? [make("span", "quiet", ": ", make("bdi", "", brief(why, 80)))] : []));
+      return make("span", "", button, id === "default" ? "" : `/${id}`, ` ${state}`, ...(why ? [make("span", "quiet", ": ", make("bdi", "", brief(why, 80)))] : []));
     });
 
     const more = total + invalid - serving - named.length;

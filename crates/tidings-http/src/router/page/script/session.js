@@ -83,7 +83,7 @@ class Session {
   async #look() {
     const others = this.witnesses.slice(1).filter(({ name }) => !this.#absent.has(name)).map((node) => this.#exchanges(node).catch(() => []));
     const [services, members, stats, exchanges, ...more] = await Promise.all([
-      this.node.services ? this.request("/v1/services") : null,
+      this.node.services ? this.request("/v1/services?ids=true") : null,
       this.request(`/v1/members${this.query()}`), this.request("/v1/stats"), this.#exchanges(this.node), ...others,
     ]);
     this.pace = members.members.length > MANY_MEMBERS ? 2 * PACE_MS : PACE_MS;

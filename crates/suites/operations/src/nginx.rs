@@ -226,7 +226,9 @@ fn silent_backend(site: &Site) -> Result<()> {
 fn invalid_values(site: &Site) -> Result<()> {
     let proxy = &site.hosts[PROXY];
     let upstream = site.upstream()?;
-    for value in ["10.0.0.1:1; } #", "x\nx x 10.0.0.1:1", "10.0.0.1:65536", "10.0.0.256:1", "localhost:1", "*", ""] {
+    let values = ["10.0.0.1:1; } #", "x\nx x 10.0.0.1:1", "10.0.0.1:65536", "10.0.0.256:1", "localhost:1", "*", ""];
+    // The agent lists most of these as invalid. So each follows an address that only the script rejects.
+    for value in values.into_iter().flat_map(|value| ["127.0.0.1:1", value]) {
         let written = site.upstream_written()?;
         proxy.run(&format!("tidings set service.orders '{value}'"))?;
         WAIT.until("a run of the script", || Ok(site.upstream_written()? != written))?;

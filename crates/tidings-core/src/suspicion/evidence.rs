@@ -62,10 +62,9 @@ impl fmt::Display for Evidence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "silent for {:.1?}", self.silent_for)?;
         match (self.grounds, self.strength) {
-            (Grounds::Probes { failed, members }, _) => {
-                let plural = |count| if count == 1 { "" } else { "s" };
-                write!(f, ", {failed} probe{} by {members} member{} failed", plural(failed), plural(members))
-            }
+            (Grounds::Probes { failed: 1, .. }, _) => f.write_str(", a probe failed"),
+            (Grounds::Probes { failed, members: 1 }, _) => write!(f, ", {failed} probes failed"),
+            (Grounds::Probes { failed, members }, _) => write!(f, ", {failed} probes by {members} members failed"),
             (_, Some(strength)) => write!(f, ", evidence {strength:.1}"),
             (Grounds::Silence, None) => Ok(()),
             (Grounds::Hearsay, None) => write!(f, ", heard from {}", self.detected_by.name()),

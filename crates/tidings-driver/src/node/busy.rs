@@ -28,9 +28,7 @@ impl BusyLog {
         let late = self.expected_at.map_or(Duration::ZERO, |expected| now.saturating_duration_since(expected));
         self.expected_at = deadline.map(|deadline| deadline.max(now));
         if late >= MIN_PAUSE {
-            warn!(
-                "this node was paused for {late:.1?}; check for a frozen process or machine, swapping and CPU limits"
-            );
+            warn!("this node was paused for {late:.1?}; check its CPU limit, swap and hypervisor");
             self.resumed_at = Some(now);
         }
         if is_busy && self.resumed_at.is_some_and(|at| now < at + AFTERMATH) {

@@ -1,12 +1,15 @@
 //! Checks of a run, independent of the network and of the faults.
 
 mod age;
+mod calm;
 mod containment;
+mod departure;
 mod history;
 mod post;
 mod precedence;
 mod replay;
 mod runs;
+mod troubles;
 mod violation;
 mod word;
 
@@ -16,12 +19,16 @@ use std::time::Duration;
 use tidings_core::invariants::{self, Monitor};
 use tidings_core::{Event, EventKind, Instant, Node, NodeId};
 
+pub(crate) use calm::Calm;
 pub(crate) use containment::Containment;
+pub(crate) use departure::Departure;
 pub(crate) use history::History;
 pub(crate) use precedence::Precedence;
+pub(crate) use troubles::Trouble;
 pub use violation::{Rule, Violation};
 
 use crate::fault::FaultKind;
+use crate::host_fault::HostFault;
 use crate::random::Random;
 use crate::scenario::{Checks, Scenario};
 use crate::world::World;
@@ -68,7 +75,7 @@ struct Watched {
 }
 
 impl Checker {
-    pub(crate) fn new(scenario: &Scenario, mut random: Random) -> Checker {
+    pub(crate) fn new(scenario: &Scenario, host_faults: &[HostFault], mut random: Random) -> Checker {
         let watched = match scenario.checks {
             Checks::Off => Vec::new(),
             Checks::Sampled => random.sample(scenario.nodes, MAX_WATCHED),
@@ -82,7 +89,7 @@ impl Checker {
             present: Vec::new(),
             remains: BTreeMap::new(),
             runs: Runs::default(),
-            ages: Ages::new(scenario),
+            ages: Ages::new(scenario, host_faults),
             has_liars: scenario.faults.iter().any(|fault| match &fault.kind {
                 FaultKind::Stranger { .. } => true,
                 FaultKind::Forge { claim, .. } => claim.raises_numbers(),

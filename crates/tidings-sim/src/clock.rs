@@ -1,4 +1,4 @@
-//! A host's clock, which may run fast or slow and jump ahead.
+//! A host's clock, which may run fast or slow and jump.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::random::nanos;
 
 const MILLION: i128 = 1_000_000;
 
-/// A process's monotonic clock, as a function of the world's time.
+/// A process's clock, as a function of the world's time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Clock {
     world: Instant,
@@ -47,7 +47,12 @@ impl Clock {
         *self = Clock { world, local: self.read(world), rate_ppm: rate_ppm.clamp(-MAX, MAX) };
     }
 
-    /// Moves the clock ahead. A monotonic clock never jumps back.
+    /// Moves the clock back, at most to zero.
+    pub(crate) fn step_back(&mut self, world: Instant, by: Duration) {
+        *self = Clock { world, local: self.read(world) - by, rate_ppm: self.rate_ppm };
+    }
+
+    /// Moves the clock ahead.
     pub(crate) fn jump(&mut self, world: Instant, by: Duration) {
         *self = Clock { world, local: self.read(world) + by, rate_ppm: self.rate_ppm };
     }

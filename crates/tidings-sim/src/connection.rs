@@ -225,6 +225,13 @@ impl Connections {
         }
     }
 
+    /// Drops all further packets on the connections of `node`, whose address has gone.
+    pub(crate) fn forget_all_of(&mut self, node: usize) {
+        for connection in self.open.values_mut() {
+            connection.is_forgotten |= connection.dialler.node == node || connection.acceptor.node == node;
+        }
+    }
+
     /// Returns the open connection ends at `node`.
     pub(crate) fn at(&self, node: usize) -> Vec<(ConnectionId, Side)> {
         let ends = self

@@ -11,6 +11,7 @@ use tidings_core::Instant;
 
 use crate::random::Random;
 use crate::text::parse_duration;
+use crate::uplink::Bottleneck;
 
 /// The latency of a packet, evenly distributed between `min` and `max`. With the probability `tail`, it doubles, then
 /// doubles again with the same probability, and so on, up to a factor of 64.
@@ -159,6 +160,9 @@ pub struct Network {
     late: Option<(f64, RangeInclusive<Duration>)>,
     /// When each node will have finished sending its queued packets.
     free_at: BTreeMap<usize, Instant>,
+    /// The nodes behind a firewall that rejects all packets between them and the others.
+    fenced: BTreeSet<usize>,
+    pub(crate) uplink: Option<Bottleneck>,
 }
 
 impl Network {
@@ -179,6 +183,8 @@ impl Network {
             detours: BTreeMap::new(),
             late: None,
             free_at: BTreeMap::new(),
+            fenced: BTreeSet::new(),
+            uplink: None,
         }
     }
 
@@ -278,6 +284,19 @@ impl Network {
         }
     }
 
+    pub(crate) fn set_fenced(&mut self, node: usize, is_fenced: bool) {
+        if is_fenced {
+            self.fenced.insert(node);
+        } else {
+            self.fenced.remove(&node);
+        }
+    }
+
+    /// Whether a firewall between two nodes answers TCP with resets.
+    pub(crate) fn rejects(&self, from: usize, to: usize) -> bool {
+        self.fenced.contains(&from) != self.fenced.contains(&to)
+    }
+
     /// Whether connections from one node to the other can be opened.
     pub(crate) fn can_connect(&self, from: usize, to: usize) -> bool {
         !self.walled_in.contains(&from) && !self.is_cut(from, to)
@@ -287,6 +306,7 @@ impl Network {
     pub fn heal(&mut self) {
         self.cuts.clear();
         self.deaf.clear();
+        self.fenced.clear();
         self.sides.clear();
         self.silence = (0.0, 0);
         self.losses.clear();
@@ -314,6 +334,7 @@ impl Network {
         self.cuts.contains(&(from, to))
             || self.deaf.contains(&to)
             || side(&from) != side(&to)
+            || self.rejects(from, to)
             || self.is_silent(from, to)
     }
 
@@ -324,6 +345,18 @@ impl Network {
 
     /// Sends a packet of `bytes` bytes at `now`.
     pub fn carry(&mut self, now: Instant, from: usize, to: usize, bytes: usize) -> Delivery {
+        self.carry_framed(now, from, to, bytes, 0)
+    }
+
+    /// Like `carry`, for a packet that takes `framing` more bytes on the uplink.
+    pub(crate) fn carry_framed(
+        &mut self,
+        now: Instant,
+        from: usize,
+        to: usize,
+        bytes: usize,
+        framing: usize,
+    ) -> Delivery {
         let sent = self.sent_at(now, from, bytes);
         let worse = |node| self.losses.get(node).copied().unwrap_or(0.0);
         let loss = self.config.loss.max(worse(&from)).max(worse(&to));
@@ -331,6 +364,7 @@ impl Network {
         if self.random.chance(loss) || self.is_cut(from, to) || is_too_long(&from) || is_too_long(&to) {
             return Delivery::Lost;
         }
+        let Some(sent) = self.pass_uplink(sent, from, to, bytes + framing) else { return Delivery::Lost };
         let mut latency = self.latency();
         if self.random.chance(self.config.reorder) {
             latency *= 10;
@@ -338,6 +372,11 @@ impl Network {
         let again = self.random.chance(self.config.duplicate);
         let again = again.then(|| sent + latency + self.latency() * 2);
         Delivery::Arrives { at: sent + latency, again }
+    }
+
+    /// Returns when a packet has passed the uplink, if that is on its way. Returns `None` if it is dropped there.
+    pub(crate) fn pass_uplink(&mut self, now: Instant, from: usize, to: usize, bytes: usize) -> Option<Instant> {
+        self.uplink.as_mut().map_or(Some(now), |uplink| uplink.pass(now, from, to, bytes))
     }
 
     /// Queues a packet on the sender's link, and returns when its last byte has been sent.

@@ -218,6 +218,10 @@ impl Measure {
         self.written.range((node.clone(), version + 1)..=(node.clone(), u64::MAX)).next().map(|(_, at)| *at)
     }
 
+    pub(crate) fn has_ended(&self, id: &NodeId) -> bool {
+        self.ended.contains_key(id)
+    }
+
     pub(crate) fn index_of(&self, id: &NodeId) -> Option<usize> {
         self.indexes.get(id).copied()
     }

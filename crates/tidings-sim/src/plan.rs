@@ -44,7 +44,12 @@ pub(crate) enum Action {
     Forge(usize, Vec<usize>, Forgery),
     Loss(usize, f64),
     ClockJump(usize, Duration),
+    ClockBack(usize, Duration),
     ClockSkew(usize, i32),
+    /// Puts a node behind the firewall that rejects, or takes it out.
+    Fence(usize, bool),
+    /// Restarts a node at a new address. That adds a host, as a guest does.
+    Replace(usize),
     /// Starts or restarts a guest. The flag is set if its name will not be reused.
     Arrive(Guest, bool),
     /// Ends a guest. The flag is set if it leaves gracefully.
@@ -75,11 +80,16 @@ impl Action {
             | Action::Slow(node, _)
             | Action::Forge(node, ..)
             | Action::ClockJump(node, _)
+            | Action::ClockBack(node, _)
+            | Action::Fence(node, _)
             | Action::ClockSkew(node, _) => node,
             Action::Separate(..) | Action::Deaf(..) | Action::Cut(..) | Action::Silence(..) | Action::Loss(..) => 0,
-            Action::Arrive(..) | Action::Depart(..) | Action::Clone(..) | Action::Rival(..) | Action::Lie(..) => {
-                usize::MAX
-            }
+            Action::Arrive(..)
+            | Action::Depart(..)
+            | Action::Clone(..)
+            | Action::Rival(..)
+            | Action::Lie(..)
+            | Action::Replace(_) => usize::MAX,
         }
     }
 }

@@ -361,6 +361,13 @@ impl Scenario {
         is_quick && loss == 0.0 && reorder == 0.0 && duplicate == 0.0 && bandwidth == 0
     }
 
+    /// Returns whether the time bounds of the guarantees are checked: in a formed cluster with default settings and clean
+    /// links.
+    pub(crate) fn has_time_bounds(&self) -> bool {
+        let has_defaults = self.protocol == Protocol { dialect: Dialect::Tidings, ..Protocol::default() };
+        has_defaults && self.formed && self.is_clean() && self.checks != Checks::Off
+    }
+
     /// Whether there are nodes that nobody can dial.
     pub(crate) fn has_undialable(&self) -> bool {
         self.faults.iter().any(|fault| matches!(fault.kind, FaultKind::Undialable {}))

@@ -7,10 +7,12 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tidings_core::Dialect;
 
+use crate::host_fault::HostFault;
 use crate::outcome::Report;
 use crate::scenario::{Scenario, ScenarioError};
 use crate::simulation::{RunOptions, run_on};
 use crate::text::{Who, duration, optional_duration};
+use crate::uplink::Uplink;
 
 /// A [`Scenario`] and the [`Hosts`] that it runs on.
 ///
@@ -82,6 +84,12 @@ pub struct Hosts {
     /// Limits on processor time. A host without one has a core to itself.
     #[serde(rename = "quota", skip_serializing_if = "Vec::is_empty")]
     pub quotas: Vec<Quota>,
+    /// A link of limited rate between a zone and the other nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub uplink: Option<Uplink>,
+    /// Cuts that reject, clocks that step back, and restarts at new addresses.
+    #[serde(rename = "fault", skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<HostFault>,
 }
 
 /// The rate of writes from some time on.
@@ -138,6 +146,8 @@ impl Default for Hosts {
             steady_writes: false,
             write_rates: Vec::new(),
             quotas: Vec::new(),
+            uplink: None,
+            faults: Vec::new(),
         }
     }
 }
@@ -188,6 +198,14 @@ impl Setup {
                 quota.who.keep_below(scenario.nodes);
                 quota.validate(&scenario).is_ok()
             });
+            hosts.faults.retain_mut(|fault| {
+                fault.who.keep_below(scenario.nodes);
+                fault.validate(&scenario).is_ok()
+            });
+            hosts.uplink.take_if(|uplink| {
+                uplink.who.keep_below(scenario.nodes);
+                uplink.validate(scenario.nodes).is_err()
+            });
         }
         Setup { scenario: scenario.without_impossible_faults(), hosts }
     }
@@ -219,6 +237,12 @@ impl Hosts {
         }
         if self.idle_timeout.is_zero() {
             return Err(ScenarioError::new("hosts.idle_timeout is 0s, allowed: above 0".to_string()));
+        }
+        if let Some(uplink) = &self.uplink {
+            uplink.validate(scenario.nodes).map_err(|error| ScenarioError::new(format!("hosts.uplink: {error}")))?;
+        }
+        for (number, fault) in (1..).zip(&self.faults) {
+            fault.validate(scenario).map_err(|error| ScenarioError::new(format!("hosts.fault {number}: {error}")))?;
         }
         (1..).zip(&self.quotas).try_for_each(|(number, quota)| {
             quota.validate(scenario).map_err(|error| ScenarioError::new(format!("quota {number}: {error}")))

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use tidings_core::{Dialect, EventKind, Instant, NodeId};
 
-use crate::check::{Checker, Containment, Precedence, Rule, Violation, Words};
+use crate::check::{Calm, Checker, Containment, Departure, Precedence, Rule, Trouble, Violation, Words};
 use crate::fault::FaultKind;
 use crate::measure::Measure;
 use crate::outcome::Report;
@@ -26,6 +26,7 @@ use crate::random::Random;
 use crate::scenario::{Checks, Scenario, ScenarioError};
 use crate::setup::{Hosts, Setup};
 use crate::staleness::Staleness;
+use crate::uplink::Bottleneck;
 use crate::usage::Meter;
 use crate::world::World;
 use days::Days;
@@ -108,6 +109,9 @@ struct Simulation<'a> {
     precedence: Option<Precedence>,
     /// The checker of the containment rule. `None` if the rule does not apply to the scenario.
     containment: Option<Containment>,
+    /// The checkers of the rules that the dead go, and that calm returns. `None` if they do not apply.
+    departure: Option<Departure>,
+    calm: Option<Calm>,
     days: Days,
     next_write: Instant,
     staleness: Vec<Staleness>,
@@ -142,12 +146,14 @@ impl<'a> Simulation<'a> {
         let mut world = World::new(random.below(u64::MAX), scenario.link);
         equip(&mut world, scenario, hosts);
         world.detect_refusals(true);
-        let checker = Checker::new(scenario, random.fork());
+        let host_faults = hosts.map_or(&[][..], |hosts| &hosts.faults);
+        let checker = Checker::new(scenario, host_faults, random.fork());
         let mut faults = random.fork();
         let mut measure = Measure::default();
         let mut plan = Vec::new();
         let mut touched = BTreeSet::new();
         let mut targets = Vec::new();
+        let mut troubles = Vec::new();
         for (number, fault) in scenario.faults.iter().enumerate() {
             let (who, actions) = fault.plan(scenario.nodes, number, &mut faults);
             if fault.disturbs_running_nodes() {
@@ -156,6 +162,7 @@ impl<'a> Simulation<'a> {
             if !matches!(fault.kind, FaultKind::Stranger { .. }) {
                 touched.extend(who.iter().copied());
             }
+            troubles.push(Trouble::of(fault, &who));
             targets.push(who);
             plan.extend(actions);
         }
@@ -167,20 +174,40 @@ impl<'a> Simulation<'a> {
             starved.extend(who);
         }
         touched.extend(&starved);
+        for fault in host_faults {
+            let who = fault.who.among(scenario.nodes, &mut faults);
+            plan.extend(fault.plan(&who));
+            measure.disturb(&who);
+            troubles.push(Some(Trouble::of_hosts(fault, &who)));
+        }
+        let uplink = hosts.and_then(|hosts| hosts.uplink.as_ref());
+        if let Some(uplink) = uplink {
+            let zone = uplink.who.among(scenario.nodes, &mut faults);
+            measure.disturb(&zone);
+            world.network().uplink = Some(Bottleneck::new(uplink.clone(), zone));
+        }
         plan.extend(refusals::plan(scenario));
         plan.sort_by_key(|(at, _)| *at);
         for (at, action) in &mut plan {
             *at = (*at).max(scenario.starts_at(action.needs().min(scenario.nodes - 1)));
         }
         plan.sort_by_key(|(at, _)| *at);
-        let is_watched = scenario.checks != Checks::Off;
-        let is_fed = starved.is_empty();
+        let troubles: Option<Vec<Trouble>> = troubles.into_iter().collect();
+        let troubles = troubles.filter(|_| scenario.has_time_bounds() && hosts.is_some() && starved.is_empty());
+        let is_idle = scenario.workload.writes_per_s + scenario.workload.messages_per_s == 0.0
+            && hosts.is_none_or(|hosts| hosts.write_rates.is_empty());
+        // The remaining rules know only the scenario's own faults, and quotas.
+        let has_sound_hosts = host_faults.is_empty() && uplink.is_none();
+        let is_watched = scenario.checks != Checks::Off && has_sound_hosts;
+        let is_fed = starved.is_empty() && has_sound_hosts;
         // Heartbeats are relayed by other nodes, so most nodes must be able to forward them in time.
         let are_few_starved = scenario.protocol.dialect == Dialect::Tidings || starved.len() * 3 <= scenario.nodes;
         let mut simulation = Simulation {
             scenario,
             hosts,
-            containment: Containment::new(scenario, &targets, &starved),
+            containment: Containment::new(scenario, &targets, &starved).filter(|_| has_sound_hosts),
+            departure: troubles.clone().map(Departure::new),
+            calm: troubles.filter(|_| is_idle).map(Calm::new),
             meter: hosts.map(|hosts| Meter::new(scenario, hosts, starved)),
             world,
             checker,
@@ -345,6 +372,13 @@ impl<'a> Simulation<'a> {
         if let Some(containment) = &self.containment {
             containment.check(&self.world, &self.measure)?;
         }
+        if let Some(departure) = &self.departure {
+            departure.check(&self.world, &self.measure)?;
+        }
+        // After the scenario's own time, the users write once more.
+        if let Some(calm) = self.calm.as_mut().filter(|_| self.world.now() <= Instant::ZERO + self.scenario.duration) {
+            calm.check(&self.world)?;
+        }
         self.words()
     }
 
@@ -452,6 +486,15 @@ mod tests {
         for seed in 0..99 {
             let Setup { scenario, hosts } = crate::swarm::large(seed);
             assert!(Simulation::new(&scenario, hosts.as_ref()).unwrap().containment.is_some(), "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn departure_and_calm_are_checked_in_every_recovery_seed() {
+        for seed in 0..99 {
+            let Setup { scenario, hosts } = crate::swarm::recovery(seed);
+            let simulation = Simulation::new(&scenario, hosts.as_ref()).unwrap();
+            assert!(simulation.departure.is_some() && simulation.calm.is_some(), "seed {seed}");
         }
     }
 

@@ -5,6 +5,7 @@ mod datagrams;
 mod hosts;
 mod large;
 mod life;
+mod recovery;
 mod writes;
 
 use std::time::Duration;
@@ -71,6 +72,13 @@ pub fn large(seed: u64) -> Setup {
     large::setup(seed)
 }
 
+/// Generates the fifth edition of a seed: 2 to 200 nodes in the tidings dialect, of which some crash during stalls,
+/// cuts, deafness, loss, steps of a clock or restarts at new addresses, perhaps behind a thin link.
+#[must_use]
+pub fn recovery(seed: u64) -> Setup {
+    recovery::setup(seed)
+}
+
 /// Adds a case that random faults rarely produce: late in a long run, a well-known node restarts with the same
 /// generation. For half of the seeds there are no writes, so that both runs have the same versions.
 fn with_repeated_generation(mut scenario: Scenario) -> Scenario {
@@ -96,6 +104,10 @@ fn with_repeated_generation(mut scenario: Scenario) -> Scenario {
 fn count(random: &mut Random, ranges: &[(u64, u64)]) -> usize {
     let (low, high) = random.choose(ranges).copied().unwrap_or((1, 1));
     usize::try_from(random.between(low, high)).unwrap_or(usize::MAX)
+}
+
+fn once(at: Duration, who: Vec<usize>, kind: FaultKind) -> Fault {
+    Fault { at, who: Who::Nodes(who), stagger: Duration::ZERO, times: 0, every: Duration::ZERO, kind }
 }
 
 fn workload(random: &mut Random) -> Workload {

@@ -3,8 +3,8 @@
 use tidings_core::Dialect;
 use tidings_sim::{Checks, Setup, run, swarm};
 
-/// Seeds that once failed, one per line: the seed, then the bug that it found. The optional prefixes `edition 2` or
-/// `edition 3`, and then `tidings`, select the edition of the swarm and the dialect.
+/// Seeds that once failed, one per line: the seed, then the bug that it found. The optional prefixes `edition N`,
+/// and then `tidings`, select the edition of the swarm and the dialect.
 const REGRESSIONS: &str = include_str!("regressions.txt");
 
 #[test]
@@ -16,6 +16,7 @@ fn saved_regression_cases_still_pass() {
         let (line, setup, edition): (_, fn(u64) -> Setup, _) = match line.split_at_checked("edition N ".len()) {
             Some(("edition 2 ", line)) => (line, swarm::setup, " --edition 2"),
             Some(("edition 3 ", line)) => (line, swarm::third_edition, " --edition 3"),
+            Some(("edition 5 ", line)) => (line, swarm::recovery, " --edition 5"),
             _ => (line, |seed| swarm::scenario(seed).into(), ""),
         };
         let (line, dialect, flag) = match line.strip_prefix("tidings ") {

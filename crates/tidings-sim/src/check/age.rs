@@ -8,6 +8,7 @@ use tidings_core::{Instant, Liveness, NodeId};
 
 use super::runs::Runs;
 use crate::fault::FaultKind;
+use crate::host_fault::{HostFault, HostFaultKind};
 use crate::scenario::Scenario;
 use crate::world::World;
 
@@ -28,7 +29,7 @@ pub(crate) struct Ages {
 impl Ages {
     /// Allows a grace period, plus a few rounds and failed exchanges for the last news to spread. Returns `None` if the
     /// scenario has strangers, who may invent runs.
-    pub(crate) fn new(scenario: &Scenario) -> Option<Ages> {
+    pub(crate) fn new(scenario: &Scenario, host_faults: &[HostFault]) -> Option<Ages> {
         const TRANSIT_ROUNDS: u32 = 10;
         const BROKEN_EXCHANGES: Duration = Duration::from_secs(30);
         const MOST_LOSS: f64 = 0.5;
@@ -39,7 +40,10 @@ impl Ages {
         let grace = scenario.protocol.dead_grace.mul_f64(if has_slow_clocks { 1.6 } else { 1.0 });
         let news = scenario.protocol.interval * TRANSIT_ROUNDS + BROKEN_EXCHANGES;
         let longest = (scenario.link.loss <= MOST_LOSS).then_some(grace + news);
-        (!makes_up_runs).then_some(Ages { longest, news, is_exact: !has_slow_clocks, undetected: BTreeMap::new() })
+        // A node cannot know how much time has passed between its inputs before and after such a step.
+        let loses_time = host_faults.iter().any(|fault| matches!(fault.kind, HostFaultKind::ClockBack { .. }));
+        let is_exact = !has_slow_clocks && !loses_time;
+        (!makes_up_runs).then_some(Ages { longest, news, is_exact, undetected: BTreeMap::new() })
     }
 
     /// Checks the runs that the node `index` knows.

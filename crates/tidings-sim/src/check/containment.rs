@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use tidings_core::{Dialect, EventKind, Instant, NodeId};
+use tidings_core::{EventKind, Instant, NodeId};
 
 use super::{Rule, Violation};
 use crate::fault::{Fault, FaultKind};
 use crate::measure::Measure;
-use crate::scenario::{Checks, Protocol, Scenario};
+use crate::scenario::Scenario;
 use crate::text::Who;
 use crate::world::World;
 
@@ -34,8 +34,7 @@ impl Containment {
     /// Returns `None` unless two thirds of the nodes run and reach each other throughout. `targets` has the nodes of
     /// each of the scenario's faults.
     pub(crate) fn new(scenario: &Scenario, targets: &[Vec<usize>], starved: &BTreeSet<usize>) -> Option<Containment> {
-        let has_defaults = scenario.protocol == Protocol { dialect: Dialect::Tidings, ..Protocol::default() };
-        if !has_defaults || !scenario.formed || !scenario.is_clean() || scenario.checks == Checks::Off {
+        if !scenario.has_time_bounds() {
             return None;
         }
 

@@ -48,6 +48,10 @@ pub enum Rule {
     /// Two thirds of the nodes are healthy, and yet one of them declares another dead, reports isolation, or takes over
     /// 30 s to find a crash. Or a node that reaches under a quarter does not know that after 15 s.
     Containment,
+    /// A node lists a member long after it has stopped or gone deaf.
+    Departure,
+    /// Traffic is over twice the quiet level long after the last fault.
+    Calm,
 }
 
 impl fmt::Display for Rule {
@@ -69,6 +73,8 @@ impl fmt::Display for Rule {
             Rule::Growth => f.write_str("growth"),
             Rule::Messages => f.write_str("messages"),
             Rule::Containment => f.write_str("containment"),
+            Rule::Departure => f.write_str("the dead go"),
+            Rule::Calm => f.write_str("calm returns"),
             Rule::Panic => f.write_str("panic"),
         }
     }

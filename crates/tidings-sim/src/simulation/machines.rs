@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidings_core::{CertificateNames, Instant, Lifetime, Node, NodeId, PeerIdentity};
+use tidings_core::{Address, CertificateNames, Instant, Lifetime, Node, NodeId, PeerIdentity};
 
 use super::Simulation;
 use crate::check::Violation;
@@ -97,6 +97,9 @@ impl Simulation<'_> {
             Action::Forge(index, about, claim) => self.forge(index, &about, &claim),
             Action::Loss(index, loss) => self.world.network().set_loss(index, loss),
             Action::ClockJump(index, by) => self.world.jump_clock(index, by),
+            Action::ClockBack(index, by) => self.world.step_clock_back(index, by),
+            Action::Fence(index, is_fenced) => self.world.network().set_fenced(index, is_fenced),
+            Action::Replace(index) => self.replace(index)?,
             Action::ClockSkew(index, rate_ppm) => self.world.skew_clock(index, rate_ppm),
             Action::Arrive(guest, is_once) => self.arrive(guest, is_once)?,
             Action::Depart(guest, leaves) => self.depart(guest, leaves)?,
@@ -133,6 +136,9 @@ impl Simulation<'_> {
             if let Some(containment) = &mut self.containment {
                 containment.end(self.world.now(), &id);
             }
+            if let Some(departure) = &mut self.departure {
+                departure.end(self.world.now(), &id);
+            }
         }
         end(&mut self.world, index);
     }
@@ -141,12 +147,27 @@ impl Simulation<'_> {
     fn move_host(&mut self, index: usize) {
         let is_running = self.world.running().any(|running| running == index);
         let Some(before) = self.world.node(index).cloned().filter(|_| is_running) else { return };
-        self.moves += 1;
-        let place = FIRST_NEW_PLACE + self.moves;
+        let address = self.unused_address();
         let old = before.id().clone();
-        let Some(Ok(new)) = self.world.set_advertise_addr(index, address(place)) else { return };
+        let Some(Ok(new)) = self.world.set_advertise_addr(index, address) else { return };
         self.checker.moved(self.world.now(), index, before, &new);
         self.measure.moved(self.world.now(), index, &old, &new);
+    }
+
+    fn unused_address(&mut self) -> Address {
+        self.moves += 1;
+        address(FIRST_NEW_PLACE + self.moves)
+    }
+
+    /// Restarts a node at an address that has never been used.
+    fn replace(&mut self, index: usize) -> Result<(), Violation> {
+        let Some(before) = self.world.last_node(index).cloned() else { return Ok(()) };
+        self.end(index, World::power_off);
+        let old = before.id();
+        let generation = self.generation(Generation::New, old.generation_id());
+        let id =
+            NodeId::with_tls_name(old.name(), generation, self.unused_address(), old.tls_name().map(str::to_string));
+        self.start_again(index, id, before)
     }
 
     pub(super) fn restart(&mut self, index: usize, generation: Generation) -> Result<(), Violation> {
@@ -157,9 +178,12 @@ impl Simulation<'_> {
             Generation::Same if !self.is_earlier_run_known(before.id()) => self.generation(Generation::New, old),
             _ => self.generation(generation, old),
         };
-        let id = with_generation(before.id(), generation);
+        self.start_again(index, with_generation(before.id(), generation), before)
+    }
+
+    fn start_again(&mut self, index: usize, id: NodeId, before: Node) -> Result<(), Violation> {
         self.begin(index, &id, Some(before));
-        if self.world.restart(index, generation).is_err() {
+        if self.world.restart_as(index, id).is_err() {
             return Ok(());
         }
         self.set_first_keys(index)

@@ -68,6 +68,12 @@ pub(super) fn simpler(hosts: &Hosts) -> Vec<Option<Hosts>> {
         other.quotas.remove(index);
         all.push(Some(other));
     }
+    for index in 0..hosts.faults.len() {
+        let mut other = hosts.clone();
+        other.faults.remove(index);
+        all.push(Some(other));
+    }
+    all.push(Some(Hosts { uplink: None, ..hosts.clone() }));
     all.push(Some(Hosts { key: false, ..hosts.clone() }));
     all.push(Some(Hosts { tcp_only_links: 0.0, ..hosts.clone() }));
     all.push(Some(Hosts { misdirected_hosts: 0.0, ..hosts.clone() }));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tidings_core::Dialect;
 
-use super::count;
+use super::{count, once};
 use crate::fault::{Fault, FaultKind, Generation};
 use crate::link::{Latency, LinkConfig};
 use crate::random::Random;
@@ -106,8 +106,4 @@ fn outage(random: &mut Random, nodes: usize, cut_off: Vec<usize>) -> (Fault, Dur
     }
     let end = START + fault.every * fault.times.saturating_sub(1) + duration;
     (fault, end)
-}
-
-fn once(at: Duration, who: Vec<usize>, kind: FaultKind) -> Fault {
-    Fault { at, who: Who::Nodes(who), stagger: Duration::ZERO, times: 0, every: Duration::ZERO, kind }
 }

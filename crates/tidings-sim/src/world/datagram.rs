@@ -12,8 +12,10 @@ use crate::host::Program;
 use crate::link::{Delivery, Detour};
 use crate::queue::SimEvent;
 use crate::trace::{Note, PART, header_len};
+use crate::uplink::Bottleneck;
 
-/// A datagram that would take longer is lost, unless the network [holds it back](crate::Network::delay_datagrams).
+/// A datagram that would take longer is lost, unless an uplink queues it or the network
+/// [holds it back](crate::Network::delay_datagrams).
 const LONGEST_WAY: Duration = Duration::from_secs(1);
 
 /// A datagram on its way to a node.
@@ -56,17 +58,19 @@ impl World {
         }
         let payload = self.dress(from, payload);
         self.count_sent(from, payload.len());
-        self.count_on_wire(from, self.framing(from).datagram + payload.len());
+        let framing = self.framing(from).datagram;
+        self.count_on_wire(from, framing + payload.len());
         self.spend(from, costs::SEND_DATAGRAM + costs::bytes(payload.len()));
         let is_let_in = is_answer || !self.hosts[to].is_walled_from(from);
         let fate = match is_let_in && self.network.carries_datagrams(from, to) {
-            true => self.network.carry(self.hosts[from].passes(self.now), from, to, payload.len()),
+            true => self.network.carry_framed(self.hosts[from].passes(self.now), from, to, payload.len(), framing),
             false => Delivery::Lost,
         };
         self.trace.note(self.now, from, Note::Posted { to, payload: &payload, lost: fate == Delivery::Lost });
         let Delivery::Arrives { at, again } = fate else { return };
+        let queued = self.network.uplink.as_ref().map_or(Duration::ZERO, Bottleneck::longest_wait);
         for (at, is_copy) in [(Some(at), false), (again, true)] {
-            let at = at.map(|at| self.hosts[to].passes(at)).filter(|at| *at <= self.now + LONGEST_WAY);
+            let at = at.map(|at| self.hosts[to].passes(at)).filter(|at| *at <= self.now + LONGEST_WAY + queued);
             let Some(at) = at else { continue };
             let delay = self.network.datagram_delay();
             let run = delay.is_none().then_some(self.hosts[to].run);

@@ -169,12 +169,31 @@ impl World {
     /// Returns an error if the config is invalid.
     pub fn restart(&mut self, index: usize, generation: u64) -> Result<(), ConfigError> {
         self.crash(index);
-        let Some(host) = self.hosts.get_mut(index) else { return Ok(()) };
-        let Some(recorder) = host.node_mut() else { return Ok(()) };
-        let mut config = recorder.config().clone();
-        let old = &config.node_id;
-        let (name, address) = (old.name().to_string(), old.gossip_advertise_addr().clone());
-        config.node_id = NodeId::with_tls_name(name, generation, address, old.tls_name().map(str::to_string));
+        let Some(old) = self.last_node(index).map(Node::id) else { return Ok(()) };
+        let address = old.gossip_advertise_addr().clone();
+        self.restart_as(
+            index,
+            NodeId::with_tls_name(old.name(), generation, address, old.tls_name().map(str::to_string)),
+        )
+    }
+
+    /// Restarts a process that has ended, with only its config and this id. If the id has a new address, the old one stays
+    /// silent.
+    pub(crate) fn restart_as(&mut self, index: usize, id: NodeId) -> Result<(), ConfigError> {
+        let Some(mut config) = self.last_node(index).map(|node| node.config().clone()) else { return Ok(()) };
+        let (old, new) = (config.node_id.gossip_advertise_addr(), id.gossip_advertise_addr());
+        if old != new {
+            self.listeners.move_to(new.clone(), index);
+            self.listeners.add(old.clone(), self.hosts.len(), Listens::TakesOver);
+            let old_ip = self.hosts[index].ip;
+            self.hosts[index].ip = new.host().parse().unwrap_or(old_ip);
+            self.hosts.push(Host { process: Process::Gone, ..Host::new(self.now, Program::Nothing, old_ip) });
+            self.connections.forget_all_of(index);
+        }
+
+        let generation = id.generation_id();
+        config.node_id = id;
+        let host = &mut self.hosts[index];
         let mut recorder = Recorder::new(Node::new(config, Instant::ZERO, self.random.seed())?);
         host.recording = host.recording.take().and_then(|_| recorder.begin(usize::MAX).encode());
         host.program = Program::Node(Box::new(recorder));
@@ -251,6 +270,13 @@ impl World {
         if let Some(host) = self.hosts.get_mut(index) {
             host.clock.jump(now, by);
             self.arm(index);
+        }
+    }
+
+    /// Makes a node's clock step back. Its timer still fires after the wait for which it was set.
+    pub(crate) fn step_clock_back(&mut self, index: usize, by: Duration) {
+        if let Some(host) = self.hosts.get_mut(index) {
+            host.clock.step_back(self.now, by);
         }
     }
 

@@ -104,6 +104,11 @@ impl World {
             self.queue.push(self.now + SYN_DELAY * (1 << repeats), SimEvent::Tcp { connection: id, side, event });
         }
         match side {
+            Side::Dialler if self.network.rejects(from, to) => {
+                self.count_on_wire(from, SYN_HEADERS);
+                let event = SimEvent::Tcp { connection: id, side, event: Tcp::Reset };
+                self.queue.push(self.now + self.network.latency(), event);
+            }
             Side::Dialler if !self.network.can_connect(from, to) => self.count_on_wire(from, SYN_HEADERS),
             Side::Dialler => self.signal(id, side, SYN_HEADERS, Tcp::Syn)?,
             Side::Acceptor => self.signal(id, side, SYN_HEADERS, Tcp::SynAck)?,
@@ -207,6 +212,11 @@ impl World {
             let is_ack_delayed = side == Side::Dialler && connection.is_reused;
             let (is_forgotten, end) = (connection.is_forgotten, connection.end_mut(side));
             let (Flight { content, bytes }, mut arrives) = (end.unsent.pop_front()?, end.sent_until);
+            if self.network.rejects(from, to) {
+                end.unsent.clear();
+                self.queue.push(self.now + self.network.latency(), SimEvent::PeerClosed { connection: id, side });
+                return Some(());
+            }
             let segments = bytes.div_ceil(SEGMENT_BYTES).max(1);
             let (mut lost, mut is_last_lost) = (0, false);
             for number in 0..segments {
@@ -218,6 +228,7 @@ impl World {
                 // A FIN or a handshake is acknowledged with the peer's next segment.
                 if !is_last_lost && number % 2 == 0 && matches!(content, Content::Packet(_)) && !is_ack_delayed {
                     self.count_on_wire(to, HEADERS);
+                    self.network.pass_uplink(self.now, to, from, HEADERS);
                 }
             }
             let connection = self.connections.get_mut(id)?;

@@ -314,6 +314,8 @@ pub(crate) enum Edition {
     StrayDatagrams,
     #[value(name = "4")]
     LargeClusters,
+    #[value(name = "5")]
+    Recovery,
 }
 
 impl Edition {
@@ -323,13 +325,14 @@ impl Edition {
             Edition::RealisticHosts => tidings_sim::swarm::setup(seed),
             Edition::StrayDatagrams => tidings_sim::swarm::third_edition(seed),
             Edition::LargeClusters => tidings_sim::swarm::large(seed),
+            Edition::Recovery => tidings_sim::swarm::recovery(seed),
         }
     }
 
     /// Checks that the edition has scenarios in this dialect. `None` stands for both.
     pub(crate) fn check_dialect(self, dialect: Option<Dialect>) -> Result<(), &'static str> {
-        if self == Edition::LargeClusters && dialect != Some(Dialect::Tidings) {
-            return Err("--edition 4 has no scenarios in aiocluster's dialect; pass --dialect tidings");
+        if matches!(self, Edition::LargeClusters | Edition::Recovery) && dialect != Some(Dialect::Tidings) {
+            return Err("--edition 4 and 5 have no scenarios in aiocluster's dialect; pass --dialect tidings");
         }
         Ok(())
     }

@@ -91,6 +91,7 @@ pub(crate) fn command(seed: u64, edition: Edition, dialect: Dialect) -> String {
         Edition::RealisticHosts => " --edition 2",
         Edition::StrayDatagrams => " --edition 3",
         Edition::LargeClusters => " --edition 4",
+        Edition::Recovery => " --edition 5",
     };
     let dialect = if dialect == Dialect::Tidings { " --dialect tidings" } else { "" };
     format!("tidings-sim run --swarm-seed {seed}{edition}{dialect} --trace")

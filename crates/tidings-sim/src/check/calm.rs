@@ -1,0 +1,59 @@
+//! The guarantee that calm returns: after a fault, traffic falls below twice the quiet level.
+
+use std::time::Duration;
+
+use tidings_core::Instant;
+
+use super::troubles::Trouble;
+use super::{Rule, Violation};
+use crate::world::World;
+
+/// The time after the end of the last fault from which traffic must be low.
+const CALM_BOUND: Duration = Duration::from_secs(60);
+
+/// Traffic is averaged over this many samples, which are a second apart.
+const WINDOW: usize = 30;
+
+/// A formed cluster is quiet once its nodes have had their first 20 rounds.
+const QUIET_FROM: Instant = Instant::from_secs(22);
+
+#[derive(Debug)]
+pub(crate) struct Calm {
+    troubles: Vec<Trouble>,
+    /// The bytes that all hosts had put on the wire by each sample, since the cluster last had to become calm.
+    totals: Vec<u64>,
+    /// The bytes of the last window before the first fault. `None` if the cluster was not quiet for that long.
+    quiet: Option<u64>,
+}
+
+impl Calm {
+    pub(crate) fn new(troubles: Vec<Trouble>) -> Calm {
+        Calm { troubles, totals: Vec::new(), quiet: None }
+    }
+
+    /// Takes a sample. Fails if the traffic of the last window is too high.
+    pub(crate) fn check(&mut self, world: &World) -> Result<(), Violation> {
+        let now = world.now();
+        if now < QUIET_FROM || self.troubles.iter().any(|trouble| trouble.is_within(CALM_BOUND, now)) {
+            self.totals.clear();
+            return Ok(());
+        }
+
+        let total: u64 = (0..world.len()).map(|index| world.wire_bytes(index)).sum();
+        self.totals.push(total);
+        let Some(bytes) = self.totals.iter().rev().nth(WINDOW).map(|before| total - before) else { return Ok(()) };
+        if self.troubles.iter().all(|trouble| now < *trouble.period.start()) {
+            self.quiet = Some(bytes);
+        }
+
+        match self.quiet {
+            Some(quiet) if bytes > 2 * quiet => {
+                let times = bytes as f64 / quiet as f64;
+                let message =
+                    format!("traffic is {times:.1} times the quiet level, over {CALM_BOUND:?} after the last fault");
+                Err(Violation { at: now, rule: Rule::Calm, message })
+            }
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! A link between two zones, whose rate all their packets share.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tidings_core::Instant;
+
+use crate::text::{Who, duration};
+
+/// The bytes that Ethernet adds to each packet.
+const FRAME_BYTES: u64 = 14;
+
+/// The link between a zone and all other nodes. Each direction has a queue, which drops new packets while it is full.
+/// Healing does not remove the link.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Uplink {
+    /// The nodes of the zone.
+    pub who: Who,
+    /// The rate of each direction in bytes per second, with all headers.
+    pub rate: u64,
+    /// The longest time that a packet waits in the queue.
+    #[serde(with = "duration")]
+    pub queue: Duration,
+    /// The latency that the link adds. By default, none.
+    #[serde(default, with = "duration")]
+    pub delay: Duration,
+}
+
+impl Uplink {
+    pub(crate) fn validate(&self, nodes: usize) -> Result<(), String> {
+        if self.rate == 0 {
+            return Err("rate is 0, allowed: 1 byte per second or more".to_string());
+        }
+        self.who.check("who", nodes, false)
+    }
+}
+
+/// An [`Uplink`] with its queues.
+#[derive(Debug)]
+pub(crate) struct Bottleneck {
+    uplink: Uplink,
+    zone: BTreeSet<usize>,
+    /// When the queues into the zone and out of it will be empty.
+    free_at: [Instant; 2],
+}
+
+impl Bottleneck {
+    pub(crate) fn new(uplink: Uplink, zone: Vec<usize>) -> Bottleneck {
+        Bottleneck { uplink, zone: zone.into_iter().collect(), free_at: [Instant::ZERO; 2] }
+    }
+
+    /// Returns when an IP packet that is sent at `now` has passed the link, or `None` if the queue is full.
+    pub(crate) fn pass(&mut self, now: Instant, from: usize, to: usize, bytes: usize) -> Option<Instant> {
+        let leaves_zone = self.zone.contains(&from);
+        if leaves_zone == self.zone.contains(&to) {
+            return Some(now);
+        }
+
+        let free_at = &mut self.free_at[usize::from(leaves_zone)];
+        if *free_at > now + self.uplink.queue {
+            return None;
+        }
+        let takes = Duration::from_nanos((bytes as u64 + FRAME_BYTES) * 1_000_000_000 / self.uplink.rate);
+        *free_at = now.max(*free_at) + takes;
+        Some(*free_at + self.uplink.delay)
+    }
+
+    /// Returns the longest time for which the link holds a packet, apart from sending it.
+    pub(crate) fn longest_wait(&self) -> Duration {
+        self.uplink.queue.saturating_add(self.uplink.delay)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hosts_share_the_rate_and_the_queue_of_each_direction() {
+        let uplink = toml::from_str("who = [0, 1]\nrate = 1000\nqueue = '1s'\ndelay = '50ms'").unwrap();
+        let mut link = Bottleneck::new(uplink, vec![0, 1]);
+        let mut pass = |from, to| link.pass(Instant::ZERO, from, to, 986).map(Instant::as_millis);
+
+        assert_eq!([pass(0, 2), pass(1, 3), pass(0, 3)], [Some(1_050), Some(2_050), None]);
+        assert_eq!([pass(2, 0), pass(0, 1), pass(2, 3)], [Some(1_050), Some(0), Some(0)]);
+    }
+}

@@ -36,7 +36,7 @@ use crate::transport::datagrams::Datagrams;
 /// The shortest delay that counts as a pause of this process. Shorter ones are normal scheduler jitter.
 const MIN_PAUSE: Duration = Duration::from_millis(250);
 
-/// The longest pause after which a node that detects its lateness keeps the evidence that it has gathered.
+/// The longest pause after which a node that detects its lateness may make a verdict at once.
 const MAX_STALL: Duration = Duration::from_secs(1);
 
 /// The protocol state of one member. It takes in the time and packets, and puts out packets and events.
@@ -432,7 +432,7 @@ impl Node {
             // Delay exchange timeouts: answers may be waiting in sockets, which are read only after the timers run.
             self.exchanges.spare_until(self.clock.at(self.now) + MIN_PAUSE);
             let at = self.last_moment();
-            // A node that detects its lateness allows for short stalls anyway. If each dropped its cases, none would end.
+            // A node that detects its lateness allows for short stalls anyway.
             let is_short_stall = self.knowledge.pacer.detects_lateness && !is_long;
             if !is_short_stall && let Some(tidings) = &mut self.tidings {
                 tidings.woke(&self.knowledge, at, before);

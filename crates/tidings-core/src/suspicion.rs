@@ -5,6 +5,7 @@
 mod account;
 mod cases;
 mod clock;
+mod congestion;
 mod coverage;
 pub(crate) mod evidence;
 mod health;

@@ -190,6 +190,20 @@ impl<'a> Simulation<'a> {
         plan.sort_by_key(|(at, _)| *at);
         for (at, action) in &mut plan {
             *at = (*at).max(scenario.starts_at(action.needs().min(scenario.nodes - 1)));
+            // The nodes of a formed cluster have seen each other in their first rounds, so none can end before those.
+            if scenario.formed
+                && matches!(
+                    action,
+                    Action::Crash(_)
+                        | Action::PowerOff(_)
+                        | Action::Restart(..)
+                        | Action::Replace(_)
+                        | Action::Leave(_)
+                        | Action::Move(_)
+                )
+            {
+                *at = (*at).max(Instant::ZERO + scenario.protocol.interval);
+            }
         }
         plan.sort_by_key(|(at, _)| *at);
         let troubles: Option<Vec<Trouble>> = troubles.into_iter().collect();

@@ -19,6 +19,9 @@ const FRAME_BYTES: u64 = 14;
 pub struct Uplink {
     /// The nodes of the zone.
     pub who: Who,
+    /// When the link becomes as narrow as this. By default, from the start.
+    #[serde(default, with = "duration")]
+    pub at: Duration,
     /// The rate of each direction in bytes per second, with all headers.
     pub rate: u64,
     /// The longest time that a packet waits in the queue.
@@ -55,7 +58,7 @@ impl Bottleneck {
     /// Returns when an IP packet that is sent at `now` has passed the link, or `None` if the queue is full.
     pub(crate) fn pass(&mut self, now: Instant, from: usize, to: usize, bytes: usize) -> Option<Instant> {
         let leaves_zone = self.zone.contains(&from);
-        if leaves_zone == self.zone.contains(&to) {
+        if leaves_zone == self.zone.contains(&to) || now < Instant::ZERO + self.uplink.at {
             return Some(now);
         }
 

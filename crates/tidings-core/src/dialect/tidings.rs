@@ -47,6 +47,8 @@ mod view;
 mod waits;
 mod watch;
 
+use core::time::Duration;
+
 use crate::basics::id::NodeId;
 use crate::basics::time::{Instant, Moment};
 use crate::exchange::{Priority, Purpose};
@@ -72,6 +74,9 @@ use view::View;
 /// The minimum `max_payload_size`: a normal message, the Syn that precedes it when the peer is unknown, and room for
 /// key-values.
 pub(crate) const MIN_PAYLOAD_SIZE: usize = 4_096;
+
+/// A node keeps its evidence through shorter pauses, or a node that keeps stalling would finish no case.
+const LONG_PAUSE: Duration = Duration::from_secs(17);
 
 /// The state that the tidings dialect keeps in addition to `Knowledge`.
 #[derive(Clone, Debug, Default)]
@@ -276,7 +281,17 @@ impl Tidings {
     ///
     /// Protocol: `own-pause`.
     pub(crate) fn woke(&mut self, knowledge: &Knowledge, at: Moment, stopped_at: Instant) {
-        self.detection.cases.wake(at.now);
+        let is_long = at.now > stopped_at + LONG_PAUSE;
+        if is_long {
+            self.detection.cases.clear();
+        }
+        // Only a node that detects its lateness has given its dials in flight more time.
+        if is_long || !knowledge.pacer.detects_lateness {
+            self.detection.cases.links.woke_at = Some(at.now);
+        }
+        if is_long || self.detection.suspects.rests_until <= at.active {
+            self.detection.suspects.rests_until = at.active + crate::suspicion::time_to_refute(&knowledge.config);
+        }
         self.detection.refusals = Refusals::default();
         self.last_writes.hurry();
         if at.now >= stopped_at + knowledge.config.failure_detector.dead_node_grace_period {

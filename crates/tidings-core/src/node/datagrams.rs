@@ -133,13 +133,15 @@ impl Node {
             return None;
         }
 
-        let last = self.tidings.as_ref()?.membership.last_counter(&self.knowledge, origin.sender, origin.run);
+        let tidings = self.tidings.as_ref()?;
+        let last = tidings.membership.last_counter(&self.knowledge, origin.sender, origin.run);
         if last.is_some_and(|last| origin.counter <= last) || self.datagrams.accepted(number, from.ip()).is_some() {
             return None;
         }
 
         let age = match to {
             Addressee::Token(token) => self.datagrams.age(at.now, from, origin, Some(token)),
+            Addressee::Hash(_) if tidings.detection.may_be_deaf(&self.knowledge, at.now, origin.sender) => None,
             // The counter rules out a replay only if this node knows an earlier counter of the sender's run, and the
             // question is addressed to this node.
             Addressee::Hash(_) if last.is_some() && to == own.into() => self.datagrams.age(at.now, from, origin, None),

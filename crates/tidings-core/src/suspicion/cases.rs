@@ -132,16 +132,16 @@ impl Cases {
 
     /// Closes the case against `member` if the member was `seen` after its start.
     pub(super) fn see(&mut self, member: NodeHash, seen: LastSeen) {
-        if self.open.get(&member).is_some_and(|case| seen > LastSeen::at(case.start)) {
+        if let Some(case) = self.open.get(&member).filter(|case| seen > LastSeen::at(case.start)) {
+            self.links.congestion.lost(case.start);
             self.close(member);
         }
     }
 
     /// Handles the end of a pause of this process. Drops all open cases, because the silence was this node's own.
-    pub(crate) fn wake(&mut self, now: Instant) {
+    pub(crate) fn clear(&mut self) {
         self.open.clear();
         self.probes = Timers::default();
-        self.links.woke_at = Some(now);
     }
 
     /// Opens a case for a failed exchange that was sent at `sent`. If `is_counted`, it counts in the failure ratio.

@@ -6,6 +6,7 @@ use core::time::Duration;
 
 use crate::basics::id::hash::NodeHash;
 use crate::basics::time::Instant;
+use crate::suspicion::congestion::Congestion;
 
 /// How long a peer counts as answering after its last answer.
 const ANSWER_TTL: Duration = Duration::from_secs(2);
@@ -26,13 +27,20 @@ pub(crate) struct Links {
     succeeded: f64,
     failed: f64,
     answers: VecDeque<(Instant, NodeHash)>,
+    pub(crate) congestion: Congestion,
     /// The end of this process's last pause.
-    pub(super) woke_at: Option<Instant>,
+    pub(crate) woke_at: Option<Instant>,
 }
 
 impl Default for Links {
     fn default() -> Links {
-        Links { succeeded: 10.0, failed: 0.1, answers: VecDeque::new(), woke_at: None }
+        Links {
+            succeeded: 10.0,
+            failed: 0.1,
+            answers: VecDeque::new(),
+            congestion: Congestion::default(),
+            woke_at: None,
+        }
     }
 }
 

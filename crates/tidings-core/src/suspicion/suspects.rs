@@ -7,7 +7,7 @@ use alloc::collections::BTreeMap;
 use core::time::Duration;
 
 use crate::basics::id::hash::NodeHash;
-use crate::basics::time::{Instant, LastSeen, Timers};
+use crate::basics::time::{Instant, LastSeen, Moment, Timers};
 use crate::config::Config;
 use crate::suspicion::cases::{BATCH, BUSY_SLOWDOWN, MAX_CASES_WITH_EXTRA_PROBES};
 use crate::suspicion::links::Links;
@@ -63,6 +63,10 @@ pub(crate) struct Suspects {
     last_calls: Timers<NodeHash>,
     /// The members that were wrongly declared dead: how often, and until when they get extra time.
     false_verdicts: BTreeMap<NodeHash, (u32, Instant)>,
+    /// When this node last found that it had been cut off.
+    pub(crate) cut_off_until: Instant,
+    /// After a pause, no verdict comes before this active time.
+    pub(crate) rests_until: Instant,
 }
 
 impl Suspects {
@@ -215,7 +219,7 @@ impl Suspects {
     fn refute(&mut self, links: &mut Links, member: NodeHash, seen: Instant) -> bool {
         // An isolated node declares all members dead, which says nothing about them.
         let verdict = self.suspicions.get(&member).filter(|suspicion| !suspicion.is_lone).and_then(|of| of.verdict_at);
-        if verdict.is_some_and(|at| seen < at + FALSE_VERDICT_WINDOW) {
+        if verdict.is_some_and(|at| at > self.cut_off_until && seen < at + FALSE_VERDICT_WINDOW) {
             let times = self.patience(seen, member, false);
             self.false_verdicts.retain(|_, (_, until)| seen < *until);
             self.false_verdicts.insert(member, (times, seen + FLAP_DAMPING_PERIOD));
@@ -253,17 +257,16 @@ impl Suspects {
     /// Protocol: `verdict`.
     pub(crate) fn next_verdict(
         &mut self,
-        links: &Links,
-        now: Instant,
+        Moment { now, active }: Moment,
         config: &Config,
         seen: impl Fn(NodeHash) -> Option<LastSeen>,
         awaited_since: impl Fn(NodeHash) -> Option<LastSeen>,
-        mut hold: impl FnMut(NodeHash) -> Option<Instant>,
+        mut hold: impl FnMut(NodeHash, bool) -> Option<Instant>,
     ) -> Option<NodeHash> {
         while let Some((due, member)) = self.verdicts.pop(now) {
             let Some(seen) = seen(member) else { continue };
             let usual = due_of(Instant::ZERO, seen, self.patience(now, member, self.is_lone(member)), config);
-            let rested = links.woke_at.map_or(Instant::ZERO, |at| at + time_to_refute(config));
+            let rested = now + self.rests_until.saturating_duration_since(active);
             let awaited = match awaited_since(member) {
                 Some(since) => {
                     let longest = since.plus(config.detection.suspicion_time * MAX_SUSPICION_MULTIPLIER).instant();
@@ -277,7 +280,7 @@ impl Suspects {
                 self.verdicts.set(member, later);
                 continue;
             }
-            if let Some(until) = hold(member) {
+            if let Some(until) = hold(member, awaited_since(member).is_some()) {
                 self.verdicts.set(member, until);
                 continue;
             }

@@ -81,12 +81,11 @@ impl Suspect {
 
     fn is_dead(&mut self, now: u64) -> bool {
         self.suspects.next_verdict(
-            &self.cases.links,
-            at(now),
+            crate::basics::time::Moment { now: at(now), active: at(now) },
             &self.config,
             |_| Some(self.account.seen),
             |_| self.is_busy.then_some(self.account.seen),
-            |_| None,
+            |_, _| None,
         ) == Some(X)
     }
 }
@@ -188,7 +187,7 @@ fn verdict_never_immediately_follows_an_accusation_or_pause() {
     let mut suspect = Suspect::seen_at(9_000);
     suspect.is_accused(20_000, 10_000, 12_000, false);
     assert!(!suspect.is_dead(21_499));
-    suspect.cases.wake(at(21_400));
+    suspect.suspects.rests_until = at(22_900);
     assert!(!suspect.is_dead(22_899) && suspect.is_dead(22_900));
 }
 

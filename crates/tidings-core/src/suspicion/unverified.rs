@@ -23,7 +23,7 @@ const BURST: Duration = Duration::from_millis(250);
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Entry {
-    /// When the accusation counts as confirmed anyway.
+    /// When the verdict stops waiting for a probe.
     deadline: Instant,
     /// Since when it is withheld. Only a dial from then on confirms it.
     withheld_since: Option<Instant>,
@@ -70,6 +70,10 @@ impl Unverified {
         self.entries.keys().copied()
     }
 
+    pub(crate) fn contains(&self, member: NodeHash) -> bool {
+        self.entries.contains_key(&member)
+    }
+
     pub(crate) fn is_withheld(&self, member: NodeHash) -> bool {
         self.entries.get(&member).is_some_and(|entry| entry.withheld_since.is_some())
     }
@@ -84,8 +88,11 @@ impl Unverified {
     }
 
     /// Notes that a verdict is due, and returns until when it has to wait at most, if at all.
-    pub(crate) fn hold_verdict(&mut self, now: Instant, member: NodeHash) -> Option<Instant> {
+    pub(crate) fn hold_verdict(&mut self, now: Instant, member: NodeHash, has_waited: bool) -> Option<Instant> {
         let entry = self.entries.get_mut(&member).filter(|entry| now < entry.deadline)?;
+        if has_waited && entry.withheld_since.is_none() {
+            return None;
+        }
         entry.holds_verdict = true;
         Some(entry.deadline)
     }
@@ -104,6 +111,11 @@ impl Unverified {
             return None;
         }
         self.probes.pop(now).map(|(_, member)| member)
+    }
+
+    /// Puts off a probe that is not needed now.
+    pub(crate) fn defer(&mut self, now: Instant, member: NodeHash) {
+        self.probes.set(member, now + RETRY_INTERVAL / 2);
     }
 
     /// Records a probe. Probes are `interval` apart on average.

@@ -96,6 +96,7 @@ impl Draw {
         let handshakes = if self.hosts.key { 1 } else { 2 };
         self.hosts.uplink = Some(Uplink {
             who: Who::Nodes(zone.clone()),
+            at: START,
             rate: QUIET_BYTES * handshakes * crossing * self.random.between(3, 8),
             queue: Duration::from_millis([50, 200, 200, 500, 2_000][self.random.index(5)]),
             delay: Duration::from_millis(self.random.between(0, 18)),

@@ -21,6 +21,9 @@ use super::view::{Among, NEVER, View};
 /// Up to this many false accusations are refuted in time, and at little cost.
 const FEW_ACCUSATIONS: usize = 8;
 
+/// A busy node checks refused ports this far apart, whatever its allowance.
+const URGENT_INTERVAL: Duration = Duration::from_millis(200);
+
 /// The most accusations to examine for their accusers.
 const MAX_ACCUSATIONS_SCANNED: usize = 64;
 
@@ -64,6 +67,13 @@ impl Detection {
             let probe_at = if is_among_few { now.max(due - config.detection.probe_timeout * 2) } else { now };
             self.unverified.insert(now, hash, probe_at, config);
         }
+    }
+
+    /// Returns whether so many members are in doubt that the fault is probably on this node's side.
+    pub(super) fn seems_cut_off(&self, knowledge: &Knowledge, now: Instant) -> bool {
+        let accused = self.suspects.failures().filter(|(_, failed_at)| failed_at.silence(now) <= SAME_OUTAGE).count();
+        let trusted = knowledge.members.live_len().saturating_sub(self.undecided_len());
+        self.reach.is_failing() || accused + self.cases.len() > trusted.max(1)
     }
 
     /// Handles the refutation of an accusation. If it was one of many, withholds those that are unverified. If this
@@ -158,15 +168,31 @@ impl Prober<'_> {
     pub(super) fn verify_accusations(&mut self) {
         let now = self.at.now;
         while let Some(hash) = self.detection.unverified.next_probe(now) {
-            let Some(id) = self.membership.table.id_of(hash).filter(|_| self.is_worth_verifying(hash)) else {
+            let Some(id) = self.membership.table.id_of(hash).filter(|_| self.can_verify(hash)) else {
                 self.confirm_accusation(hash);
                 continue;
             };
+            let is_withheld = self.detection.unverified.is_withheld(hash);
+            if self.detection.suspects.has_verdict(hash) && !is_withheld {
+                self.detection.unverified.remove(hash);
+                continue;
+            }
+            if self.detection.unverified.is_expired(now, hash) {
+                continue;
+            }
+            if !is_withheld && self.may_be_late(hash) && !self.is_said_to_refuse(hash) {
+                self.detection.unverified.defer(now, hash);
+                continue;
+            }
 
             // Leave a fifth of the budget to cases, and half of a limited allowance to other dials.
             let config = &self.knowledge.config;
             let interval = Duration::from_millis(1_250) / config.detection.probe_budget.max(1);
-            let interval = interval.max(self.knowledge.pacer.pause_for(1, Carrier::Datagrams, config));
+            let interval = interval.max(if self.is_urgent(self.is_said_to_refuse(hash)) {
+                URGENT_INTERVAL
+            } else {
+                self.knowledge.pacer.pause_for(1, Carrier::Datagrams, config)
+            });
             self.detection.unverified.probed(now, hash, interval);
             // After a cut, these may be all the probes that a busy node can afford.
             if self.detection.reach.is_minority() {
@@ -176,14 +202,10 @@ impl Prober<'_> {
         }
     }
 
-    /// Returns whether a probe can refute an accusation, at a cost that both sides can bear.
-    fn is_worth_verifying(&self, hash: NodeHash) -> bool {
+    /// Returns whether a probe can refute an accusation.
+    fn can_verify(&self, hash: NodeHash) -> bool {
         let Some((id, peer)) = self.membership.member(self.knowledge, hash) else { return false };
-        let unverified = &self.detection.unverified;
-        self.knowledge.config.allows_dial(id.gossip_advertise_addr())
-            && !peer.account().is_replaced()
-            && !unverified.is_expired(self.at.now, hash)
-            && (unverified.is_withheld(hash) || !self.may_be_late(hash))
+        self.knowledge.config.allows_dial(id.gossip_advertise_addr()) && !peer.account().is_replaced()
     }
 
     /// Handles a probe that the member has not answered, whoever it was for.

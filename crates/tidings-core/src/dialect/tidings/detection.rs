@@ -77,6 +77,18 @@ impl Detection {
         self.reach.forget(hash);
     }
 
+    /// Returns whether a member's questions count only with a fresh token, which shows that it also hears. A suspect is
+    /// spared that round trip while loss or lateness may explain its silence. A busy node would read the token too late.
+    ///
+    /// Protocol: `deaf-member`.
+    pub(crate) fn may_be_deaf(&self, knowledge: &Knowledge, now: Instant, hash: NodeHash) -> bool {
+        if !self.suspects.is_suspected(hash) || knowledge.pacer.is_busy(now) {
+            return false;
+        }
+        let is_excused = self.loses_much() || self.busy.is_awaited(now, hash) || self.unverified.contains(hash);
+        self.suspects.has_verdict(hash) || !is_excused
+    }
+
     /// Returns whether this node may tell its peers of an accusation against a member.
     pub(super) fn may_spread(&self, hash: NodeHash) -> bool {
         !self.suspects.is_lone(hash) && !self.unverified.is_withheld(hash)
@@ -109,6 +121,17 @@ impl Detection {
             let failed_at = self.suspects.failed_at(hash);
             let was_dead = self.suspects.has_verdict(hash);
             let has_failed = by.is_some_and(|by| *by.id == config.node_id || self.cases.unanswered(hash) > 1);
+            if failed_at.is_some() && status.account.standing().is_none() {
+                self.cases.links.congestion.refuted(at.now);
+                if let Some(failed_at) = failed_at
+                    && !self.unverified.contains(hash)
+                {
+                    self.cases.links.congestion.lost(failed_at.instant());
+                }
+                if self.seems_cut_off(knowledge, at.now) {
+                    self.suspects.cut_off_until = at.now;
+                }
+            }
             is_news = self.suspects.follow(&mut self.cases, at.now, hash, status, by, config);
 
             match (failed_at, self.suspects.is_suspected(hash)) {
@@ -130,6 +153,11 @@ impl Detection {
     pub(crate) fn loses_much(&self) -> bool {
         const HEAVY_LOSS: f64 = 0.2;
         self.cases.links.failure_ratio() > HEAVY_LOSS
+    }
+
+    /// Returns whether gossip seems to overfill a link.
+    pub(super) fn is_congested(&self, now: Instant) -> bool {
+        self.cases.links.congestion.is_present(now)
     }
 
     /// Returns whether no peer answers this node.

@@ -110,9 +110,13 @@ impl Prober<'_> {
 
     /// Returns whether there are signs that a member's process has ended.
     pub(super) fn expects_refusal(&self, member: NodeHash) -> bool {
+        self.is_said_to_refuse(member) || self.is_refused_by(member) || self.hangup(member).is_some()
+    }
+
+    /// Returns whether the accusation of a member says that its port refuses connections.
+    pub(super) fn is_said_to_refuse(&self, member: NodeHash) -> bool {
         let evidence = self.membership.peer(self.knowledge, member).and_then(Peer::evidence);
-        let is_reported = evidence.is_some_and(|evidence| evidence.port_refuses);
-        is_reported || self.is_refused_by(member) || self.hangup(member).is_some()
+        evidence.is_some_and(|evidence| evidence.port_refuses)
     }
 
     /// Handles a member's refusal of a dial that started at `sent`. It counts only after a hangup. If the watcher's

@@ -329,7 +329,12 @@ impl Tidings {
         let mut more = self.blank(knowledge, Kind::More);
         let follow_up = message.follow_up_of_acceptor();
         match follow_up {
-            FollowUp::Introduction => return self.introduce_and_repeat(knowledge, at, from, message, more),
+            FollowUp::Introduction => {
+                if purpose.is_none_or(Purpose::reconciles) {
+                    more.known = u32::try_from(self.membership.table.live()).unwrap_or(u32::MAX);
+                }
+                return self.introduce_and_repeat(knowledge, at, from, message, more);
+            }
             FollowUp::Ranges if from.is_synced() && knowledge.catch_up.seeks_goal() && !knowledge.own.has_left() => {
                 // A comparison may be cut short, so only the table gives this node its goal.
                 return Step::new(Message { cursor: knowledge.catch_up.cursor(), ..more }, true);
@@ -373,7 +378,6 @@ impl Tidings {
         mut more: Message,
     ) -> Step {
         more.own = Some(self.membership.own_entry(knowledge, true));
-        more.known = u32::try_from(self.membership.table.live()).unwrap_or(u32::MAX);
         more.cursor = self.membership.cursor;
         self.add_own_keys(knowledge, &mut more);
         self.add_news(knowledge, at, NewsRecipient::of(knowledge, from, message, USUAL_MESSAGE), &mut more);

@@ -8,7 +8,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::basics::time::Instant;
+use crate::basics::time::{Instant, LastSeen};
 use crate::wire::tidings::NodeHash;
 
 /// A live member counts as unreachable after this many unanswered exchanges in a row.
@@ -50,6 +50,7 @@ pub(super) struct OneWay {
 struct Caller {
     /// The number of regular exchanges that the member has not answered.
     misses: u8,
+    first_miss: Instant,
     /// The number of calls since then. The next fields hold the time of the last call, and the mean and deviation of
     /// the gaps.
     calls: u8,
@@ -148,10 +149,17 @@ impl OneWay {
         }
     }
 
-    /// Records that a live member has not answered a regular exchange.
-    pub(super) fn missed(&mut self, hash: NodeHash) {
+    /// Records that a member has not answered a regular exchange. It counts as unreachable only if it was `seen` since
+    /// its first miss, or this node can dial nobody. Otherwise it may have ended, and needs a case.
+    pub(super) fn missed(&mut self, now: Instant, hash: NodeHash, seen: LastSeen, interval: Duration) {
+        let cannot_dial_out = self.cannot_dial_out(now, interval);
         let caller = self.callers.entry(hash).or_default();
-        caller.misses = caller.misses.saturating_add(1);
+        if caller.misses == 0 {
+            caller.first_miss = now;
+        }
+        if caller.misses < UNREACHABLE_AFTER - 1 || seen > LastSeen::at(caller.first_miss) || cannot_dial_out {
+            caller.misses = caller.misses.saturating_add(1);
+        }
     }
 
     /// Marks a live member as unreachable. Returns how many regular exchanges it had left unanswered.

@@ -191,8 +191,15 @@ impl Prober<'_> {
             return;
         }
 
-        if let Some(id) = self.membership.table.id_of(hash) {
-            self.detection.one_way.missed(hash);
+        if let Some(id) = self.membership.table.id_of(hash)
+            && let Some(peer) = self.knowledge.members.get(id)
+        {
+            self.detection.one_way.missed(
+                self.at.now,
+                hash,
+                peer.pulse.last_seen(),
+                self.knowledge.config.gossip_interval,
+            );
             if self.detection.one_way.is_unreachable(hash) {
                 let failures = self.detection.one_way.mark_unreachable(hash);
                 self.discount(id, failures.saturating_sub(1));
@@ -318,7 +325,8 @@ impl Prober<'_> {
                 self.detection.dismiss(hash);
                 continue;
             };
-            let is_slow = self.may_be_late(hash) && !self.expects_refusal(hash);
+            let is_slow =
+                (self.may_be_late(hash) || self.detection.is_congested(self.at.now)) && !self.expects_refusal(hash);
             let Some(plan) = self.detection.cases.plan_probe(self.at.now, hash, is_slow, &self.knowledge.config) else {
                 continue;
             };
@@ -368,7 +376,7 @@ impl Prober<'_> {
     /// Queues one direct probe.
     pub(super) fn probe_once(&mut self, hash: NodeHash, id: &NodeId) {
         let dial = Dial { expects_refusal: self.expects_refusal(hash), ..Dial::to(id, Purpose::Probe(hash)) };
-        self.want_for_case(dial, self.has_refused_case(hash));
+        self.want_for_case(dial, self.has_refused_case(hash) || self.is_said_to_refuse(hash));
     }
 
     /// Queues a probe of `target` on behalf of the sender, unless it is one of the two. Returns a report, of a failure,
@@ -475,17 +483,23 @@ impl Prober<'_> {
     pub(super) fn judge_next(&mut self) -> bool {
         let knowledge = &*self.knowledge;
         let now = self.at.now;
-        let Detection { suspects, cases, busy, unverified, .. } = &mut *self.detection;
+        let is_congested = self.detection.is_congested(now);
+        let Detection { suspects, busy, unverified, .. } = &mut *self.detection;
         let next = suspects.next_verdict(
-            &cases.links,
-            now,
+            self.at,
             &knowledge.config,
             |hash| Some(self.membership.peer(knowledge, hash)?.pulse.last_seen()),
             |hash| {
-                let is_busy = busy.is_awaited(now, hash) || knowledge.pacer.is_busy(now);
+                let is_busy = busy.is_awaited(now, hash) || knowledge.pacer.is_busy(now) || is_congested;
                 if is_busy { awaited_since(self.membership.peer(knowledge, hash)?) } else { None }
             },
-            |hash| unverified.hold_verdict(now, hash),
+            |hash, has_waited| {
+                unverified.hold_verdict(
+                    now,
+                    hash,
+                    has_waited && (busy.is_awaited(now, hash) || knowledge.pacer.is_busy(now)),
+                )
+            },
         );
 
         let Some(hash) = next else {

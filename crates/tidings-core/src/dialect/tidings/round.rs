@@ -116,7 +116,7 @@ impl Tidings {
         let is_healthy = self.detection.undecided_len() == 0 && !self.detection.loses_much();
         let follows_surge = self.membership.has_joined() && self.news.is_surge(at.now);
         let has_caught_up = is_healthy && (follows_surge || self.membership.is_up_to_date(knowledge));
-        if !self.membership.is_quiet(knowledge) && !has_caught_up {
+        if !self.membership.is_quiet(knowledge) && !has_caught_up && !self.detection.is_congested(at.now) {
             return count;
         }
         let random = count.saturating_sub(1).max(1);
@@ -212,7 +212,10 @@ impl Tidings {
     /// Protocol: `successor-call`.
     fn call_members(&mut self, knowledge: &mut Knowledge, at: Moment, count: usize, one_in: usize) -> bool {
         let view = self.view();
-        let trusts_order = self.membership.is_settled(knowledge) && !view.is_mostly_unanswered(knowledge);
+        // If this node cannot be dialled, only these calls keep it from being accused again and again.
+        let knows_order = self.membership.is_settled(knowledge)
+            || (self.membership.has_joined() && !self.news.rumours.has_newcomers());
+        let trusts_order = knows_order && !view.is_mostly_unanswered(knowledge);
         let next = if trusts_order { view.successor(knowledge) } else { None };
         let Some((first, id)) = next.or_else(|| view.draw_any_partner(knowledge, at.now, &[], one_in)) else {
             return false;

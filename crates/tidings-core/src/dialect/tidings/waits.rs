@@ -56,7 +56,8 @@ impl Detection {
         carrier: Carrier,
     ) -> Waits {
         let is_peer_busy = peer.is_some_and(|(hash, _)| self.busy.is_awaited(now, hash));
-        let is_for_busy = (is_peer_busy || knowledge.pacer.is_busy(now)) && !dial.expects_refusal;
+        let is_for_busy =
+            (is_peer_busy || knowledge.pacer.is_busy(now) || self.is_congested(now)) && !dial.expects_refusal;
         let timeout = self.timeout(knowledge, carrier);
 
         if carrier == Carrier::Reused {

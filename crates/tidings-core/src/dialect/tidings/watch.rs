@@ -160,7 +160,10 @@ impl Prober<'_> {
     /// Protocol: `repair-dials`.
     pub(super) fn try_dead(&mut self) {
         let dead: Vec<NodeHash> = self.view().dead(self.knowledge).collect();
-        if dead.is_empty() || !self.knowledge.random.chance(4 * dead.len(), self.membership.table.live().max(1)) {
+        let live = self.membership.table.live().max(1);
+        // One answer ends a partition. If each node dialled in each round, the handshakes alone could fill a thin link.
+        let diallers = (4 * dead.len()).min(live / 4).max(4);
+        if dead.is_empty() || !self.knowledge.random.chance(diallers, live) {
             return;
         }
         let hash = dead[self.knowledge.random.index(dead.len())];

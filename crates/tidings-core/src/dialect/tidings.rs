@@ -11,15 +11,12 @@
 //! ```
 //!
 //! Heartbeats are not relayed. Each exchange is a sign of life of both sides; if a peer does not answer, a suspicion
-//! starts (see [`suspicion`](crate::suspicion)). News is passed on to three nodes at once. Its age is only updated
+//! starts (see [`detector`]). News is passed on to three nodes at once. Its age is only updated
 //! where the message's time in transit is known exactly: in answers and the messages after them, but never in the
 //! message that opens an exchange.
 
 mod broadcasts;
-mod busy;
-mod containment;
-mod detection;
-mod early_verdicts;
+mod detector;
 mod ended_fetch;
 mod entries;
 mod exchange;
@@ -29,14 +26,10 @@ mod last_writes;
 mod membership;
 mod messages;
 mod news;
-mod one_way;
 mod partners;
-mod prober;
 mod reconcile;
-mod refusals;
 mod replication;
 mod round;
-mod round_trips;
 mod rumours;
 mod sender;
 mod sizes;
@@ -44,10 +37,6 @@ mod step;
 mod syncing;
 mod table;
 mod view;
-mod waits;
-mod watch;
-
-use core::time::Duration;
 
 use crate::basics::id::NodeId;
 use crate::basics::time::{Instant, Moment};
@@ -57,15 +46,13 @@ use crate::pacer::Carrier;
 use crate::wire::tidings::NodeHash;
 
 use broadcasts::BroadcastRepair;
-use detection::Detection;
+use detector::{Detection, Prober};
 use ended_fetch::EndedFetch;
 pub(crate) use key_values::MAX_REPLY_DATAGRAMS;
 use last_writes::LastWrites;
 use membership::{Membership, Moved};
 pub(crate) use messages::Messenger;
 use news::{Change, NewsQueue, Origin};
-use prober::Prober;
-use refusals::Refusals;
 use replication::{Replication, Replicator};
 pub(crate) use sender::Sender;
 pub(crate) use step::{Opened, Progress, Step};
@@ -74,9 +61,6 @@ use view::View;
 /// The minimum `max_payload_size`: a normal message, the Syn that precedes it when the peer is unknown, and room for
 /// key-values.
 pub(crate) const MIN_PAYLOAD_SIZE: usize = 4_096;
-
-/// A node keeps its evidence through shorter pauses, or a node that keeps stalling would finish no case.
-const LONG_PAUSE: Duration = Duration::from_secs(17);
 
 /// The state that the tidings dialect keeps in addition to `Knowledge`.
 #[derive(Clone, Debug, Default)]
@@ -94,7 +78,7 @@ pub(crate) struct Tidings {
 
 /// A member's hash together with its id.
 #[derive(Clone, Copy, Debug)]
-struct MemberRef<'a> {
+pub(crate) struct MemberRef<'a> {
     hash: NodeHash,
     id: &'a NodeId,
 }
@@ -112,6 +96,7 @@ impl Tidings {
         if !self.news.rumours.is_consistent() {
             return Err("the count of aged rumours is wrong");
         }
+        self.detection.doubts.check()?;
         self.membership.check(knowledge)
     }
 
@@ -153,17 +138,13 @@ impl Tidings {
 
     /// Returns the next deadline, apart from rounds. `carrier` is the usual one.
     pub(crate) fn next_due(&self, knowledge: &Knowledge, carrier: Carrier) -> Option<Instant> {
-        let Detection { cases, suspects, unverified, refusals, .. } = &self.detection;
         [
             self.news.due(knowledge, carrier),
             self.replication.changes.due(knowledge, carrier),
             self.replication.next_transfer(),
             self.replication.copies_due(),
             self.broadcast_repair.due(),
-            cases.next_due(),
-            suspects.next_due(),
-            unverified.next_due(),
-            refusals.next_due(),
+            self.detection.doubts.next_due(),
             self.membership.table.next_due(),
         ]
         .into_iter()
@@ -208,7 +189,7 @@ impl Tidings {
         match knowledge.members.get(id) {
             Some(peer) => {
                 self.membership.obituaries.remove(&hash);
-                if self.detection.follow_account(knowledge, at, hash, peer, None) {
+                if self.detection.follow_account(knowledge, at.now, hash, peer, None) {
                     self.news.note(at, hash, Change::Judged);
                 }
                 let counted = self.membership.counted(at, peer);
@@ -223,7 +204,7 @@ impl Tidings {
                 if was_known {
                     self.broadcast_repair.note_former_member(at.now, hash, id);
                 }
-                let may_report = was_known && !self.detection.suspects.is_lone(hash);
+                let may_report = was_known && !self.detection.doubts.is_lone(hash);
 
                 self.replication.forget(hash);
                 self.last_writes.forget(hash);
@@ -231,7 +212,6 @@ impl Tidings {
                 self.detection.dismiss(hash);
                 self.detection.one_way.forget(hash);
                 self.detection.busy.forget(hash);
-                self.detection.refusals.forget(hash);
 
                 if may_report && self.membership.add_obituary(knowledge, at.now, hash, id) {
                     self.news.note(at, hash, Change::Judged);
@@ -273,26 +253,13 @@ impl Tidings {
 
     /// Returns whether this node has news that an opening message cannot carry, and will send it after the answer.
     pub(crate) fn has_more(&self, purpose: Purpose) -> bool {
-        purpose.carries_news() && (self.news.rumours.aged() > 0 || self.detection.suspects.awaiting_verdict_len() > 0)
+        purpose.carries_news() && (self.news.rumours.aged() > 0 || self.detection.doubts.suspects_len() > 0)
     }
 
     /// Handles the end of a pause of this process that began at `stopped_at`. After a pause of a whole grace period,
     /// live members leave the fingerprint until they are heard of again.
-    ///
-    /// Protocol: `own-pause`.
     pub(crate) fn woke(&mut self, knowledge: &Knowledge, at: Moment, stopped_at: Instant) {
-        let is_long = at.now > stopped_at + LONG_PAUSE;
-        if is_long {
-            self.detection.cases.clear();
-        }
-        // Only a node that detects its lateness has given its dials in flight more time.
-        if is_long || !knowledge.pacer.detects_lateness {
-            self.detection.cases.links.woke_at = Some(at.now);
-        }
-        if is_long || self.detection.suspects.rests_until <= at.active {
-            self.detection.suspects.rests_until = at.active + crate::suspicion::time_to_refute(&knowledge.config);
-        }
-        self.detection.refusals = Refusals::default();
+        self.detection.woke(knowledge, at, stopped_at);
         self.last_writes.hurry();
         if at.now >= stopped_at + knowledge.config.failure_detector.dead_node_grace_period {
             self.membership.stopped_at = Some(stopped_at);

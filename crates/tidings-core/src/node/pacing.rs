@@ -114,7 +114,7 @@ impl Node {
 
     /// Returns whether many of this node's exchanges fail. Always false in aiocluster's dialect.
     pub(super) fn loses_much(&self) -> bool {
-        self.tidings.as_ref().is_some_and(|tidings| tidings.detection.loses_much())
+        self.tidings.as_ref().is_some_and(|tidings| tidings.detection.links.loses_much())
     }
 
     /// Opens an exchange that the user asks for. It is vital, so it need not wait.
@@ -264,7 +264,7 @@ impl Node {
 
     fn probes_member_in_doubt(&self, purpose: Purpose) -> bool {
         let Purpose::Probe(member) = purpose else { return false };
-        self.tidings.as_ref().is_some_and(|tidings| tidings.detection.is_in_doubt(member))
+        self.tidings.as_ref().is_some_and(|tidings| tidings.detection.doubts.contains(member))
     }
 }
 

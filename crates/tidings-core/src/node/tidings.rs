@@ -75,7 +75,10 @@ impl Node {
             tidings.wake(&mut self.knowledge, at, carrier);
         }
         self.follow_and_dial();
-        if self.tidings.as_ref().is_some_and(|tidings| tidings.detection.is_isolated() && !self.isolation.is_isolated())
+        if self
+            .tidings
+            .as_ref()
+            .is_some_and(|tidings| tidings.detection.reach.is_alone() && !self.isolation.is_isolated())
         {
             self.update_isolation();
         }
@@ -115,10 +118,10 @@ impl Node {
         };
 
         let waits = tidings.detection.waits(&self.knowledge, at.now, &dial, hashed, carrier);
-        let patience = tidings.detection.patience(&self.knowledge, waits.is_for_busy);
+        let patience = tidings.detection.redial_delay(&self.knowledge, waits.is_slow);
         let pooled = route.zip(member).map(|(route, peer)| Pooled { route, peer: peer.clone(), patience });
         // Waiting for a datagram costs nothing, and a starved process can take many seconds to answer.
-        let packet = if waits.is_for_busy { timeouts.total } else { timeouts.packet };
+        let packet = if waits.is_slow { timeouts.total } else { timeouts.packet };
         let timeouts_in_datagrams = ExchangeTimeouts { packet, ..timeouts.clone() };
         let datagram = reader.map(|(reader, peer)| DatagramPlan {
             reader,
@@ -135,7 +138,7 @@ impl Node {
             is_known: is_live && tidings.membership.is_known() && !purpose.needs_introduction(),
             void_after: fresh_for + timeouts.packet,
             // Comparing tables often needs a connection, which a busy node cannot afford in every round.
-            is_brief: waits.is_for_busy && carrier == Carrier::Datagrams && priority == Priority::Vital,
+            is_brief: waits.is_slow && carrier == Carrier::Datagrams && priority == Priority::Vital,
             listed_since: peer.and_then(|(_, peer)| peer.listed_since()),
         };
 

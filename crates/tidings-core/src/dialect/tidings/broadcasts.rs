@@ -188,7 +188,7 @@ impl Tidings {
         let mut room = knowledge.config.max_payload_size / 4;
         let mut ended = Ended::default();
         for hash in authors {
-            let has_ended = !self.membership.table.is_live(hash) || self.detection.suspects.is_suspected(hash);
+            let has_ended = !self.membership.table.is_live(hash) || self.detection.doubts.is_accused(hash);
             let Some(id) = self.author(knowledge, hash).filter(|_| has_ended) else { continue };
 
             // The reader uses only the id.

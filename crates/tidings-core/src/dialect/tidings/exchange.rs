@@ -148,7 +148,8 @@ impl Tidings {
     fn missed_by(&self, knowledge: &Knowledge, at: Moment, from: Sender<'_>, message: &Message) -> Missed<'static> {
         if self.membership.agrees(from, message) {
             Missed::None
-        } else if self.detection.loses_much() || from.extras.busy_for.is_some() || knowledge.pacer.is_busy(at.now) {
+        } else if self.detection.links.loses_much() || from.extras.busy_for.is_some() || knowledge.pacer.is_busy(at.now)
+        {
             // Comparisons are rare, or seldom complete.
             Missed::All
         } else {
@@ -167,9 +168,7 @@ impl Tidings {
         let heard = self.take(knowledge, at, from, message, Asked::Nothing);
         self.membership.note_agreement(from, message);
         if knowledge.members.is_live(from.id) {
-            self.detection.one_way.called(at.now, from.hash, knowledge.config.gossip_interval);
-            self.detection.refusals.called(at.now, from.hash);
-            self.detection.is_isolated = false;
+            self.prober(knowledge, at).called(from.hash);
         }
 
         let mut answer = self.blank(knowledge, Kind::Answer);
@@ -200,7 +199,7 @@ impl Tidings {
         // seen.
         answer.rumours.extend(message.ask.and_then(|target| self.view().entry(knowledge, at, target, false)));
         answer.rumours.extend(self.view().namesake_of(knowledge, at, from.id));
-        answer.report = heard.report.or_else(|| self.detection.take_undelivered(from.hash, at.now));
+        answer.report = heard.report.or_else(|| self.prober(knowledge, at).take_undelivered(from.hash));
         match request {
             Request::Table { from: cursor } => self.serve_table(knowledge, at, from, cursor, &mut answer),
             Request::Sums if !self.membership.agrees(from, message) => {
@@ -272,7 +271,7 @@ impl Tidings {
         // An opening message may be a second old. If the sender is unreachable, only a reply shows that it is alive
         // now.
         let is_unreached = knowledge.members.get(from.id).is_some_and(|peer| peer.has_failed());
-        answer.more = is_unreached || self.detection.is_in_doubt(from.hash);
+        answer.more = is_unreached || self.detection.doubts.contains(from.hash);
         let reads_on = message.more || answer.more || !answer.sums.is_empty() || answer.next.is_some();
         Step::new(answer, reads_on)
     }
@@ -491,7 +490,7 @@ impl Tidings {
         heard.receipt = self.messenger(knowledge, at).hear_messages(from, message);
 
         self.follow(knowledge, at);
-        if self.detection.loses_much() {
+        if self.detection.links.loses_much() {
             self.news.end_surge();
         }
         self.hear_of_synced(knowledge, at, from, message);
@@ -510,7 +509,7 @@ impl Tidings {
             let view = View { membership: &self.membership, detection: &self.detection };
             let max_transmits = rumours::retransmit_limit(self.membership.table.live());
             // An early verdict has to reach the nodes that wait for it, however many know it already.
-            let is_urgent = self.detection.refusals.is_urgent();
+            let is_urgent = self.detection.doubts.has_early_verdict();
             self.news.rumours.count_as_known(at.now, max_transmits, |hash| !is_urgent && view.is_dead(knowledge, hash));
         }
     }

@@ -316,7 +316,8 @@ impl Tidings {
                 self.prober(knowledge, at).open_case(hash, at.now, false);
             }
             // Otherwise the grace period would begin here only with the case, long after the member has left.
-            self.detection.cases.backdate(hash, known.seen.plus(knowledge.config.longest_farewell()).instant());
+            let ended_by = known.seen.plus(knowledge.config.longest_farewell()).instant();
+            self.prober(knowledge, at).backdate_case(hash, ended_by);
         }
 
         if !was_known {
@@ -330,8 +331,7 @@ impl Tidings {
     ///
     /// Protocol: `stay-dead`.
     fn is_outdated_by_verdict(&self, knowledge: &Knowledge, from: Sender<'_>, hash: NodeHash, entry: &Entry) -> bool {
-        let suspects = &self.detection.suspects;
-        if !suspects.has_verdict(hash) {
+        if self.detection.doubts.verdict_at(hash).is_none() {
             return false;
         }
         let Some(peer) = self.membership.peer(knowledge, hash) else { return false };
@@ -342,7 +342,7 @@ impl Tidings {
         match entry.status {
             Status::Live { seen_ms } => {
                 entry.incarnation <= peer.incarnation
-                    && suspects.predates_verdict(hash, from.instant(seen_ms), knowledge.config.gossip_interval)
+                    && self.detection.predates_verdict(hash, from.instant(seen_ms), knowledge.config.gossip_interval)
             }
             Status::Left { .. } => true,
             Status::Suspect { .. } | Status::Dead { .. } | Status::Replaced { .. } => false,

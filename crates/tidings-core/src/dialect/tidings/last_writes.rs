@@ -164,7 +164,7 @@ impl Tidings {
                 self.last_writes.hurry();
             }
         }
-        if self.detection.is_isolated {
+        if self.detection.reach.is_alone() {
             self.last_writes.hurry();
         }
 
@@ -221,7 +221,7 @@ impl Tidings {
         };
         let (member, _) = self.membership.table.successors(after, MAX_NEIGHBOURS_SCANNED).find(|(member, id)| {
             has_question(*member)
-                && !self.detection.is_in_doubt(*member)
+                && !self.detection.doubts.contains(*member)
                 && !self.detection.one_way.is_unreachable(*member)
                 && knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer))
         })?;

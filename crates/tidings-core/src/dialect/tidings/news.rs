@@ -301,8 +301,8 @@ impl Packer<'_> {
         if self.heard.is_none() {
             return;
         }
-        for hash in self.view.detection.suspects.awaiting_verdict() {
-            if self.named.contains(&hash) || !self.view.detection.may_spread(hash) {
+        for hash in self.view.detection.doubts.suspects() {
+            if self.named.contains(&hash) || !self.view.detection.doubts.may_spread(hash) {
                 continue;
             }
             let entries = [self.new_entry(knowledge, hash, false), self.view.replacement_of(knowledge, self.at, hash)];

@@ -79,7 +79,7 @@ impl View<'_> {
     /// Returns whether a member is a gossip peer that is not in doubt, and has not failed to answer the last dial.
     fn answers(&self, knowledge: &Knowledge, member: NodeHash) -> bool {
         let Some((id, peer)) = self.membership.member(knowledge, member) else { return false };
-        is_wanted(&knowledge.config, id, peer) && !peer.has_failed() && !self.detection.is_in_doubt(member)
+        is_wanted(&knowledge.config, id, peer) && !peer.has_failed() && !self.detection.doubts.contains(member)
     }
 
     /// Returns this node's successor: the member that it calls in each round.

@@ -238,7 +238,7 @@ impl Tidings {
     ) {
         let mut silent: Vec<(NodeHash, &NodeId)> = Vec::new();
         for hash in unknown {
-            if !self.detection.is_in_doubt(hash)
+            if !self.detection.doubts.contains(hash)
                 && let Some(id) = self.membership.table.id_of(hash)
                 && let Some(peer) = knowledge.members.get(id)
                 && (peer.silence(at.now) > FADE_TIME

@@ -58,7 +58,7 @@ impl Tidings {
         self.detection.one_way.begin_round();
         self.detection.busy.expire(at.now);
         self.broadcast_repair.expire(at.now);
-        self.detection.refusals.expire(at.now, knowledge.config.detection.suspicion_time);
+        self.prober(knowledge, at).expire_roles();
         self.membership.agreed = self.membership.agreed.saturating_add(1);
 
         self.maintain(knowledge, at);
@@ -113,10 +113,10 @@ impl Tidings {
     fn exchanges_of_round(&self, knowledge: &mut Knowledge, at: Moment) -> usize {
         let count = knowledge.config.gossip_count;
         // Fingerprints differ for a moment with each join or leave. Further exchanges would find nothing.
-        let is_healthy = self.detection.undecided_len() == 0 && !self.detection.loses_much();
+        let is_healthy = self.detection.doubts.undecided_len() == 0 && !self.detection.links.loses_much();
         let follows_surge = self.membership.has_joined() && self.news.is_surge(at.now);
         let has_caught_up = is_healthy && (follows_surge || self.membership.is_up_to_date(knowledge));
-        if !self.membership.is_quiet(knowledge) && !has_caught_up && !self.detection.is_congested(at.now) {
+        if !self.membership.is_quiet(knowledge) && !has_caught_up && !self.detection.congestion.is_present(at.now) {
             return count;
         }
         let random = count.saturating_sub(1).max(1);
@@ -181,7 +181,7 @@ impl Tidings {
             // Only the member can confirm an implausible version, and kept connections may never lead to it.
             // Nor does any call lead to a member that is out of date, and peers may have forgotten its end.
             let is_unchecked = self.membership.is_out_of_date(peer)
-                && !self.detection.is_in_doubt(hash)
+                && !self.detection.doubts.contains(hash)
                 && !self.detection.one_way.is_unreachable(hash);
             if (peer.is_doubted || is_unchecked)
                 && is_wanted(&knowledge.config, &id, peer)
@@ -247,7 +247,7 @@ impl Tidings {
         }
 
         // The call to a busy member may compare no tables either.
-        let is_brief = self.detection.busy.is_awaited(at.now, first);
+        let is_brief = self.detection.busy.may_be_busy(at.now, first);
         let count = if is_brief && differs { count.max(2) } else { count };
         let mut drawn = vec![first];
         for _ in 1..count {
@@ -299,7 +299,7 @@ impl Tidings {
         let mut next = if trusts_order { view.idle_successor(knowledge, at.now) } else { None };
 
         let mut drawn: Vec<NodeHash> = Vec::new();
-        let count = if self.detection.refusals.is_urgent() {
+        let count = if self.detection.doubts.has_early_verdict() {
             NEWS_FANOUT + 1
         } else if is_surge {
             surge::FANOUT

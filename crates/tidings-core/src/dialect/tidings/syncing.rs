@@ -89,7 +89,9 @@ impl Tidings {
         let age = lead.seen.silence(at.now);
         let rounds = knowledge.config.gossip_interval * ROUNDS_FOR_UNKNOWN;
         match self.membership.peer(knowledge, lead.member) {
-            Some(peer) => age < GOAL_TIMEOUT.max(rounds) && may_be_running(peer, at.now, self.detection.is_isolated),
+            Some(peer) => {
+                age < GOAL_TIMEOUT.max(rounds) && may_be_running(peer, at.now, self.detection.reach.is_alone())
+            }
             None => age < rounds && lead.member != self.membership.own,
         }
     }

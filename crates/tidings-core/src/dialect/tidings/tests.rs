@@ -56,7 +56,7 @@ struct World {
 }
 
 /// Returns a proved node's first report about itself.
-fn first_report(id: &NodeId, run: Run, now: Instant) -> NodeReport<'_> {
+pub(super) fn first_report(id: &NodeId, run: Run, now: Instant) -> NodeReport<'_> {
     NodeReport {
         id,
         run: Some(run),

@@ -12,7 +12,7 @@ use crate::wire::tidings::{
     Entry, Kind, MAX_BUSY_MEMBERS, Message, Named, NodeHash, OutgoingExtras, ProbeOutcome, Status, Unsynced,
 };
 
-use super::detection::Detection;
+use super::detector::Detection;
 use super::membership::{HashAndId, MAX_NEIGHBOURS_SCANNED, Membership, is_wanted};
 
 /// Excludes unreachable members from a draw. Used to pick a peer for news or for a question.
@@ -60,7 +60,7 @@ impl View<'_> {
         let id = self.membership.table.id_of(hash)?;
         let peer = knowledge.members.get(id)?;
         let seen_ms = millis(peer.silence(at.now));
-        let may_accuse = peer.was_live() && self.detection.may_spread(hash);
+        let may_accuse = peer.was_live() && self.detection.doubts.may_spread(hash);
         let accusation = if may_accuse { peer.account().standing() } else { None };
         let ages = accusation.map(|accusation| {
             // A silence that starts after the failure would read as a newer accusation, which the refutation would not
@@ -145,7 +145,7 @@ impl View<'_> {
         if let Some(RunId { id, .. }) = self.membership.obituaries.get(&hash) {
             return self.namesake_of(knowledge, at, id);
         }
-        if !self.detection.suspects.is_suspected(hash) {
+        if !self.detection.doubts.is_accused(hash) {
             return None;
         }
         let accused = self.membership.table.id_of(hash)?;
@@ -210,8 +210,8 @@ impl View<'_> {
             }
             Status::Live { .. } => {
                 knowledge.detects_refusals
-                    && self.detection.one_way.is_awaited(member)
-                    && !self.detection.is_in_doubt(member)
+                    && self.detection.one_way.is_expected_caller(member)
+                    && !self.detection.doubts.contains(member)
             }
             Status::Left { .. } | Status::Replaced { .. } => false,
         }
@@ -226,7 +226,7 @@ impl View<'_> {
     fn answering_successors(&self, knowledge: &Knowledge, of: NodeHash) -> impl Iterator<Item = (NodeHash, &NodeId)> {
         self.membership.table.successors(of, MAX_NEIGHBOURS_SCANNED).filter(move |(hash, id)| {
             let is_other = ![self.membership.own, of].contains(hash) && !self.detection.one_way.is_unreachable(*hash);
-            let answers = is_other && !self.detection.is_in_doubt(*hash);
+            let answers = is_other && !self.detection.doubts.contains(*hash);
             answers && knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer))
         })
     }
@@ -344,7 +344,7 @@ impl View<'_> {
     ) -> Option<HashAndId> {
         let table = &self.membership.table;
         let mut answerers = Vec::new();
-        for hash in self.detection.cases.links.answerers(at.now) {
+        for hash in self.detection.links.answerers(at.now) {
             if !excluded.contains(&hash) && table.is_live(hash) && !self.detection.busy.is_spared(at.now, hash) {
                 answerers.push(hash);
             }
@@ -380,13 +380,13 @@ impl View<'_> {
 
     /// Returns whether a run is accused and has ended: it is dead, or has just left or been replaced.
     pub(super) fn is_dead(&self, knowledge: &Knowledge, hash: NodeHash) -> bool {
-        self.detection.suspects.is_suspected(hash)
+        self.detection.doubts.is_accused(hash)
             && self.membership.peer(knowledge, hash).is_none_or(|peer| peer.liveness() != Liveness::Live)
     }
 
     /// Returns the accused runs that have ended.
     pub(super) fn dead(&self, knowledge: &Knowledge) -> impl Iterator<Item = NodeHash> {
-        self.detection.suspects.accused().filter(|hash| self.is_dead(knowledge, *hash))
+        self.detection.doubts.accused().filter(|hash| self.is_dead(knowledge, *hash))
     }
 
     /// Returns how many live members this node reaches, and how many formerly live members have died since `then`. Live
@@ -398,8 +398,7 @@ impl View<'_> {
             .filter_map(|hash| self.membership.peer(knowledge, hash))
             .filter(|peer| peer.was_live() && peer.liveness() == Liveness::Dead && peer.since() >= then)
             .count();
-        // An isolated node reaches no member, even before it has made any verdict.
-        let reached = if self.detection.is_isolated { 0 } else { self.detection.reach.reached(live) };
+        let reached = self.detection.reach.reached(live);
         (reached, live - reached + lost)
     }
 }

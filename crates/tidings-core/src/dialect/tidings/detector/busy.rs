@@ -35,14 +35,14 @@ pub(crate) struct Busy(BTreeMap<NodeHash, BusyReport>);
 
 impl Busy {
     /// Records a member's own word: for how long it has been busy, or `None` if it is not.
-    pub(super) fn hear_own(&mut self, now: Instant, member: NodeHash, busy_for: Option<Duration>) {
+    pub(crate) fn hear_own(&mut self, now: Instant, member: NodeHash, busy_for: Option<Duration>) {
         if busy_for.is_some() || self.0.contains_key(&member) {
             self.0.insert(member, BusyReport { since: busy_for.map(|time| now - time), said_at: LastSeen::at(now) });
         }
     }
 
     /// Records hearsay from a message that was written no earlier than `written`.
-    pub(super) fn hear_of(&mut self, written: Instant, BusyMember { member, age, busy_for }: BusyMember) {
+    pub(crate) fn hear_of(&mut self, written: Instant, BusyMember { member, age, busy_for }: BusyMember) {
         let said_at = LastSeen::reported(written, age);
         if self.0.get(&member).is_none_or(|known| known.said_at < said_at) {
             self.0.insert(member, BusyReport { since: Some(written - busy_for), said_at });
@@ -59,19 +59,19 @@ impl Busy {
         !self.0.is_empty()
     }
 
-    pub(super) fn is_spared(&self, now: Instant, member: NodeHash) -> bool {
+    pub(crate) fn is_spared(&self, now: Instant, member: NodeHash) -> bool {
         self.since(now, member).is_some()
     }
 
     /// Returns whether a member may still be busy, and so gets more time to answer.
-    pub(super) fn is_awaited(&self, now: Instant, member: NodeHash) -> bool {
+    pub(crate) fn may_be_busy(&self, now: Instant, member: NodeHash) -> bool {
         self.0
             .get(&member)
             .is_some_and(|report| report.since.is_some() && report.said_at.silence(now) < EXTRA_TIME_PERIOD)
     }
 
     /// Returns the spared members among the first `max_count` records from `first` on, wrapping around at the end.
-    pub(super) fn spared(&self, now: Instant, first: NodeHash, max_count: usize) -> impl Iterator<Item = BusyMember> {
+    pub(crate) fn spared(&self, now: Instant, first: NodeHash, max_count: usize) -> impl Iterator<Item = BusyMember> {
         self.0.range(first..).chain(self.0.range(..first)).take(max_count).filter_map(move |(member, report)| {
             let busy_for = now.saturating_duration_since(self.since(now, *member)?);
             Some(BusyMember { member: *member, age: report.said_at.silence(now), busy_for })
@@ -79,14 +79,14 @@ impl Busy {
     }
 
     /// Drops the words that no longer have any effect.
-    pub(super) fn expire(&mut self, now: Instant) {
+    pub(crate) fn expire(&mut self, now: Instant) {
         self.0.retain(|_, report| {
             let lifetime = if report.since.is_some() { EXTRA_TIME_PERIOD } else { SPARE_PERIOD };
             report.said_at.silence(now) < lifetime
         });
     }
 
-    pub(super) fn forget(&mut self, member: NodeHash) {
+    pub(crate) fn forget(&mut self, member: NodeHash) {
         self.0.remove(&member);
     }
 }
@@ -110,7 +110,7 @@ mod tests {
         }
         for busy in [first, second] {
             assert_eq!([109, 110].map(|now| busy.since(secs(now), MEMBER)), [Some(secs(95)), None]);
-            assert_eq!([129, 130].map(|now| busy.is_awaited(secs(now), MEMBER)), [true, false]);
+            assert_eq!([129, 130].map(|now| busy.may_be_busy(secs(now), MEMBER)), [true, false]);
         }
     }
 
@@ -120,7 +120,7 @@ mod tests {
         busy.hear_of(secs(1), BusyMember { member: MEMBER, age: SECOND * 8, busy_for: SECOND * 9 });
         assert_eq!(busy.spared(secs(2), MEMBER, 1).next().map(|told| told.age), Some(SECOND * 9));
         assert!(!busy.is_spared(secs(3), MEMBER));
-        assert_eq!([22, 23].map(|now| busy.is_awaited(secs(now), MEMBER)), [true, false]);
+        assert_eq!([22, 23].map(|now| busy.may_be_busy(secs(now), MEMBER)), [true, false]);
     }
 
     #[test]
@@ -130,7 +130,7 @@ mod tests {
         busy.hear_own(secs(103), MEMBER, None);
         let told = |age| BusyMember { member: MEMBER, age: SECOND * age, busy_for: SECOND * 9 };
         busy.hear_of(secs(105), told(3));
-        assert!(!busy.is_awaited(secs(105), MEMBER));
+        assert!(!busy.may_be_busy(secs(105), MEMBER));
         busy.hear_of(secs(105), told(1));
         assert!(busy.is_spared(secs(105), MEMBER));
         busy.expire(secs(134));

@@ -7,24 +7,29 @@
 //! it dead if no call arrives. Other nodes follow that verdict: *witnesses* if their own dial was refused, *bystanders*
 //! after the time to refute.
 //!
-//! All of this only brings forward what [`Suspects`](crate::suspicion::Suspects) would do by silence alone.
+//! All of this only brings forward the [verdict](super::verdict) that silence alone would bring.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::basics::time::{Instant, LastSeen};
+use crate::dialect::tidings::{MemberRef, news::Change};
 use crate::exchange::{Priority, Purpose};
 use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::pacer::Dial;
-use crate::suspicion::{Account, Accusation, BATCH, time_to_refute};
+use crate::suspicion::{Account, Accusation};
 use crate::wire::tidings::{NodeHash, Status};
 
-use super::MemberRef;
-use super::news::Change;
-use super::prober::Prober;
-use super::refusals::{CONFIRMATIONS, Hangup, Role};
+use super::Prober;
+use super::case::{BATCH, Case};
+use super::doubt::{Input, Role};
+use super::doubts::Timer;
+use super::verdict::time_to_refute;
+
+/// The number of other nodes that must be refused before the watcher accuses. If fewer answer, all of them must be.
+const CONFIRMATIONS: usize = 4;
 
 /// The approximate number of nodes that dial an accused member, whatever the size of the cluster.
 const WITNESSES: usize = 100;
@@ -34,6 +39,16 @@ const LIKELY_SUCCESSORS: usize = 3;
 
 /// If more members than this do not answer, their cases need the whole probe budget.
 const MAX_CASES: usize = 8;
+
+/// The end of the connection to the watched member.
+#[derive(Clone, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Hangup {
+    pub(super) member: NodeHash,
+    pub(super) at: Instant,
+    /// The other nodes that the member has refused since.
+    confirmed_by: BTreeSet<NodeHash>,
+}
 
 impl Prober<'_> {
     /// Handles the end of the connection that was kept to a member.
@@ -49,9 +64,9 @@ impl Prober<'_> {
     /// Protocol: `orphan-call`.
     pub(super) fn call_orphan(&mut self, watcher: NodeHash) {
         let mut predecessors = self.membership.table.predecessors(self.membership.own, MAX_CASES);
-        let mut in_doubt = predecessors.by_ref().take_while(|(hash, _)| self.detection.is_in_doubt(*hash));
+        let mut in_doubt = predecessors.by_ref().take_while(|(hash, _)| self.detection.doubts.contains(*hash));
         if in_doubt.any(|(hash, _)| hash == watcher)
-            && let Some((orphan, id)) = predecessors.find(|(hash, _)| !self.detection.is_in_doubt(*hash))
+            && let Some((orphan, id)) = predecessors.find(|(hash, _)| !self.detection.doubts.contains(*hash))
             && orphan != self.membership.own
         {
             let dial = Dial::to(id, Purpose::Round(orphan)).with(Priority::Vital);
@@ -64,12 +79,12 @@ impl Prober<'_> {
     ///
     /// Protocol: `urgent-case`.
     pub(super) fn is_urgent(&self, port_refuses: bool) -> bool {
-        port_refuses && self.knowledge.pacer.is_busy(self.at.now) && self.detection.cases.len() < MAX_CASES
+        port_refuses && self.pace(None).is_frugal && self.detection.doubts.cases_len() < MAX_CASES
     }
 
     /// Returns whether this node has a case on a member that has refused its last dial.
     pub(super) fn has_refused_case(&self, member: NodeHash) -> bool {
-        self.detection.cases.is_open(member) && self.is_refused_by(member)
+        self.detection.doubts.case(member).is_some() && self.is_refused_by(member)
     }
 
     /// Queues a dial that serves a case.
@@ -84,12 +99,12 @@ impl Prober<'_> {
     /// Handles the end of the connection that a member has kept to this node. Members close those for many reasons, so the
     /// case waits until a dial has failed.
     pub(crate) fn note_hangup(&mut self, member: NodeHash) {
-        self.detection.refusals.hangup = Some(Hangup { member, at: self.at.now, confirmed_by: BTreeSet::new() });
+        self.detection.hangup = Some(Hangup { member, at: self.at.now, confirmed_by: BTreeSet::new() });
     }
 
     /// Handles a failed dial: opens a case if the member has hung up and is not in doubt yet.
     pub(super) fn confirm_hangup(&mut self, member: NodeHash) {
-        if self.hangup(member).is_some() && !self.detection.is_in_doubt(member) {
+        if self.hangup(member).is_some() && !self.detection.doubts.contains(member) {
             self.open_case(member, self.at.now, false);
             self.call_orphan(member);
         }
@@ -97,15 +112,14 @@ impl Prober<'_> {
 
     /// Returns the hangup of a member if the member has not been seen since.
     fn hangup(&self, member: NodeHash) -> Option<&Hangup> {
-        let hangup = self.detection.refusals.hangup_of(member)?;
-        let is_silent = self.membership.peer(self.knowledge, member)?.pulse.last_seen() <= LastSeen::at(hangup.at);
+        let hangup = self.detection.hangup.as_ref().filter(|hangup| hangup.member == member)?;
+        let is_silent = self.peer(member)?.pulse.last_seen() <= LastSeen::at(hangup.at);
         if is_silent { Some(hangup) } else { None }
     }
 
     /// Returns whether a member refused this node's last dial, and refusals count as evidence.
     pub(super) fn is_refused_by(&self, member: NodeHash) -> bool {
-        self.knowledge.detects_refusals
-            && self.membership.peer(self.knowledge, member).and_then(Peer::refused_at).is_some()
+        self.knowledge.detects_refusals && self.peer(member).and_then(Peer::refused_at).is_some()
     }
 
     /// Returns whether there are signs that a member's process has ended.
@@ -115,7 +129,7 @@ impl Prober<'_> {
 
     /// Returns whether the accusation of a member says that its port refuses connections.
     pub(super) fn is_said_to_refuse(&self, member: NodeHash) -> bool {
-        let evidence = self.membership.peer(self.knowledge, member).and_then(Peer::evidence);
+        let evidence = self.peer(member).and_then(Peer::evidence);
         evidence.is_some_and(|evidence| evidence.port_refuses)
     }
 
@@ -127,13 +141,13 @@ impl Prober<'_> {
         if self.hangup(member).is_none() {
             return;
         }
-        match self.detection.refusals.roles.get(&member) {
-            Some(Role::Watcher { due }) if sent >= *due => {
+        match self.role(member) {
+            Some(Role::Watcher { due }) if sent >= due => {
                 self.renew_accusation(member, sent);
                 self.judge_early(member);
             }
             // The member's last message may have closed the earlier case.
-            _ if !self.detection.is_in_doubt(member) => self.confirm_hangup(member),
+            _ if !self.detection.doubts.contains(member) => self.confirm_hangup(member),
             _ => self.accuse_if_complete(member),
         }
     }
@@ -154,11 +168,11 @@ impl Prober<'_> {
         let Some(hangup) = self.hangup(member) else {
             // Each report takes seconds then, so asking one helper after another would take too long.
             if self.is_urgent(self.is_refused_by(member)) {
-                self.ask_more(member, self.detection.cases.helpers(member).collect(), 2 * CONFIRMATIONS);
+                self.ask_more(member, self.helpers(member).collect(), 2 * CONFIRMATIONS);
             }
             return self.ask_successors(member);
         };
-        if self.detection.cases.len() <= MAX_CASES {
+        if self.detection.doubts.cases_len() <= MAX_CASES {
             self.ask_more(member, hangup.confirmed_by.iter().copied().collect(), CONFIRMATIONS);
         }
     }
@@ -175,11 +189,13 @@ impl Prober<'_> {
 
     /// Asks the peers that a member may call: several if its port refuses, and otherwise at most its watcher.
     fn ask_successors(&mut self, member: NodeHash) {
-        let count = if self.detection.undecided_len() > MAX_CASES {
+        let count = if self.detection.doubts.undecided_len() > MAX_CASES {
             return;
         } else if self.is_refused_by(member) {
             LIKELY_SUCCESSORS
-        } else if self.knowledge.detects_refusals && self.detection.cases.is_time_for_watchers(member) {
+        } else if self.knowledge.detects_refusals
+            && self.detection.doubts.case(member).is_some_and(Case::is_time_for_watchers)
+        {
             1
         } else {
             return;
@@ -196,10 +212,10 @@ impl Prober<'_> {
     /// Protocol: `refusal-accusation`.
     pub(super) fn early_verdict_at(&self, member: NodeHash) -> Option<Instant> {
         let hangup = self.hangup(member)?;
-        let peer = self.membership.peer(self.knowledge, member)?;
+        let peer = self.peer(member)?;
 
         let live = self.membership.table.live();
-        let answering = live.saturating_sub(1 + self.detection.undecided_len());
+        let answering = live.saturating_sub(1 + self.detection.doubts.undecided_len());
         // In a cluster of two, nobody can confirm.
         let fewest = if live > 2 { 1 } else { 0 };
         let is_confirmed = hangup.confirmed_by.len() >= answering.clamp(fewest, CONFIRMATIONS);
@@ -212,16 +228,40 @@ impl Prober<'_> {
         let usual = self.knowledge.config.detection.suspicion_time;
         let silence = time_to_refute(&self.knowledge.config).max(round * 3 / 2).max(usual * 3 / 8);
         // On a lossy network, the member's call may need several tries.
-        let due = hangup.at + silence + usual.mul_f64(self.detection.cases.links.failure_ratio());
+        let due = hangup.at + silence + usual.mul_f64(self.detection.links.failure_ratio());
         Some(due.max(self.at.now + round))
     }
 
-    /// Starts the wait for a call from the watched member, which this node has just accused.
-    pub(super) fn await_call(&mut self, member: NodeHash, due: Instant) {
-        if self.detection.suspects.is_suspected(member) {
-            self.detection.refusals.roles.insert(member, Role::Watcher { due });
-            self.detection.refusals.verdicts.set(member, due);
+    /// Records that `member` refused a probe that `by` sent at `sent`. `by` dialled this node to report it, so a live
+    /// `member` could call this node too.
+    pub(super) fn confirm_refusal(&mut self, member: NodeHash, by: NodeHash, sent: Instant) {
+        let hangup = self.detection.hangup.as_mut().filter(|hangup| hangup.member == member && sent >= hangup.at);
+        if let Some(hangup) = hangup.filter(|hangup| hangup.confirmed_by.len() < CONFIRMATIONS) {
+            hangup.confirmed_by.insert(by);
         }
+    }
+
+    fn role(&self, member: NodeHash) -> Option<Role> {
+        self.detection.doubts.suspicion(member)?.role
+    }
+
+    /// Ends the roles that silence alone would have settled by now.
+    pub(crate) fn expire_roles(&mut self) {
+        let roles = self.detection.doubts.suspicions().filter_map(|(member, it)| Some((member, it.role?)));
+        for (member, role) in roles.collect::<Vec<_>>() {
+            let (Role::Watcher { due: at } | Role::Witness { heard_at: at } | Role::Bystander { heard_at: at }) = role;
+            if at + self.knowledge.config.detection.suspicion_time <= self.at.now {
+                self.detection.doubts.apply(member, Input::Role(None));
+            }
+        }
+    }
+
+    /// Returns whether a suspect may be declared dead early: the accusation is fresh, and the suspect gets no extra time.
+    fn may_hurry(&self, member: NodeHash) -> bool {
+        let Some(suspicion) = self.detection.doubts.suspicion(member) else { return false };
+        let is_fresh = suspicion.failed_at.silence(self.at.now) < self.knowledge.config.detection.suspicion_time;
+        let has_extra_time = suspicion.is_lone || self.detection.damping.multiplier(self.at.now, member) > 1;
+        is_fresh && !has_extra_time && self.detection.doubts.verdict_at(member).is_none()
     }
 
     /// Handles a peer's report that a member's port refuses connections. If `status` is live, this node may drop its
@@ -229,33 +269,32 @@ impl Prober<'_> {
     /// bystander. If `status` is dead, either one schedules its own verdict.
     ///
     /// Protocol: `witnesses`.
-    pub(super) fn hear_of_refusal(&mut self, MemberRef { hash: member, id }: MemberRef<'_>, status: Status) {
+    pub(crate) fn hear_of_refusal(&mut self, MemberRef { hash: member, id }: MemberRef<'_>, status: Status) {
         if let Status::Live { .. } = status {
             // The member is unreachable but calls the sender, which will notice if the calls stop.
-            if self.detection.cases.unanswered(member) > 0
+            if self.detection.doubts.case(member).is_some_and(|case| case.unanswered() > 0)
                 && self.hangup(member).is_none()
                 && !self.detection.one_way.is_unreachable(member)
             {
-                self.detection.cases.close(member);
+                self.detection.doubts.apply(member, Input::CaseDropped);
                 self.detection.one_way.mark_unreachable(member);
             }
             return;
         }
 
-        let may_hurry = self.knowledge.detects_refusals
-            && self.detection.suspects.may_hurry(self.at.now, member, &self.knowledge.config);
+        let may_hurry = self.knowledge.detects_refusals && self.may_hurry(member);
         if !may_hurry || self.detection.one_way.is_unreachable(member) {
             return;
         }
 
-        if !self.detection.refusals.roles.contains_key(&member) && self.detection.undecided_len() <= MAX_CASES {
+        if self.role(member).is_none() && self.detection.doubts.undecided_len() <= MAX_CASES {
             let heard_at = self.at.now;
             let is_witness = self.knowledge.random.chance(WITNESSES, self.membership.table.live().max(WITNESSES));
             if is_witness {
                 self.probe_once(member, id);
             }
             let role = if is_witness { Role::Witness { heard_at } } else { Role::Bystander { heard_at } };
-            self.detection.refusals.roles.insert(member, role);
+            self.detection.doubts.apply(member, Input::Role(Some(role)));
         }
 
         if matches!(status, Status::Dead { .. }) {
@@ -265,32 +304,32 @@ impl Prober<'_> {
 
     /// Sets the time at which a witness or a bystander follows the watcher's verdict on a member.
     fn follow_early_verdict(&mut self, member: NodeHash) {
-        let Some(peer) = self.membership.peer(self.knowledge, member) else { return };
+        let Some(peer) = self.peer(member) else { return };
         let round = round_of(self.knowledge, peer);
         let time_to_refute = time_to_refute(&self.knowledge.config);
-        let due = match self.detection.refusals.roles.get(&member) {
-            Some(Role::Witness { heard_at }) => *heard_at + round.max(time_to_refute * 2 / 3),
-            Some(Role::Bystander { heard_at }) => *heard_at + round.max(time_to_refute),
+        let due = match self.role(member) {
+            Some(Role::Witness { heard_at }) => heard_at + round.max(time_to_refute * 2 / 3),
+            Some(Role::Bystander { heard_at }) => heard_at + round.max(time_to_refute),
             _ => return,
         };
-        self.detection.refusals.verdicts.set(member, due.max(self.at.now));
+        self.detection.doubts.set(Timer::EarlyVerdict, member, due.max(self.at.now));
     }
 
     /// Acts on the early verdicts that are due. The watcher dials once more, and leaves the verdict to that refusal. A
     /// witness judges only if it was refused since it heard the report; a bystander needs no refusal.
     ///
     /// Protocol: `early-verdict`.
-    pub(super) fn judge_refusing(&mut self) {
-        while let Some((_, member)) = self.detection.refusals.verdicts.pop(self.at.now) {
+    pub(crate) fn judge_refusing(&mut self) {
+        while let Some((_, member)) = self.detection.doubts.pop(Timer::EarlyVerdict, self.at.now) {
             let Some(id) = self.membership.table.id_of(member).cloned() else { continue };
             let refused_at = self.knowledge.members.get(&id).and_then(Peer::refused_at);
-            match self.detection.refusals.roles.get(&member) {
+            match self.role(member) {
                 Some(Role::Watcher { .. }) => {
                     let dial = Dial::to(&id, Purpose::Keep(member)).with(Priority::Vital);
                     self.want(Dial { expects_refusal: true, ..dial });
                 }
-                Some(Role::Witness { heard_at }) if refused_at < Some(*heard_at) => {}
-                Some(Role::Bystander { .. }) if self.detection.unverified.is_withheld(member) => {}
+                Some(Role::Witness { heard_at }) if refused_at < Some(heard_at) => {}
+                Some(Role::Bystander { .. }) if !self.detection.doubts.may_spread(member) => {}
                 Some(_) => self.judge_early(member),
                 None => {}
             }
@@ -301,14 +340,9 @@ impl Prober<'_> {
     /// challenger, or its verdict may not be hurried.
     fn judge_early(&mut self, member: NodeHash) {
         // A challenger for the member's name may be the same process at another port.
-        let is_unclaimed = self.membership.peer(self.knowledge, member).is_some_and(|peer| peer.challenger().is_none());
-        if is_unclaimed
-            && self.detection.suspects.may_hurry(self.at.now, member, &self.knowledge.config)
-            && let Some(id) = self.membership.table.id_of(member).cloned()
-        {
-            self.detection.suspects.decide(member, self.at.now);
-            self.declare_dead(&id);
-
+        let is_unclaimed = self.peer(member).is_some_and(|peer| peer.challenger().is_none());
+        if is_unclaimed && self.may_hurry(member) {
+            self.judge(member, self.at.now, self.basis(member));
             self.news.note(self.at, member, Change::Judged);
         }
     }

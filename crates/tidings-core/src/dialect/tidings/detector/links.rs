@@ -1,12 +1,10 @@
-//! What this node knows of its own links: how often its exchanges fail, who has answered lately, and when it was
-//! paused.
+//! What this node knows of its own links: how often its exchanges fail, and who has answered lately.
 
 use alloc::collections::VecDeque;
 use core::time::Duration;
 
 use crate::basics::id::hash::NodeHash;
 use crate::basics::time::Instant;
-use crate::suspicion::congestion::Congestion;
 
 /// How long a peer counts as answering after its last answer.
 const ANSWER_TTL: Duration = Duration::from_secs(2);
@@ -20,6 +18,9 @@ const DECAY: f64 = 0.99;
 /// The failure ratio above which this node may miss the news of a refutation.
 const LOSSY: f64 = 0.08;
 
+/// The failure ratio above which a connection that hangs has more likely lost a packet than its peer.
+const HEAVY_LOSS: f64 = 0.2;
+
 /// The state of this node's links, which decides how much a failed probe proves.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -27,43 +28,34 @@ pub(crate) struct Links {
     succeeded: f64,
     failed: f64,
     answers: VecDeque<(Instant, NodeHash)>,
-    pub(crate) congestion: Congestion,
-    /// The end of this process's last pause.
-    pub(crate) woke_at: Option<Instant>,
 }
 
 impl Default for Links {
     fn default() -> Links {
-        Links {
-            succeeded: 10.0,
-            failed: 0.1,
-            answers: VecDeque::new(),
-            congestion: Congestion::default(),
-            woke_at: None,
-        }
+        Links { succeeded: 10.0, failed: 0.1, answers: VecDeque::new() }
     }
 }
 
 impl Links {
     /// Records an answered regular exchange.
-    pub(crate) fn exchange_succeeded(&mut self) {
+    pub(super) fn exchange_succeeded(&mut self) {
         self.succeeded = self.succeeded * DECAY + 1.0;
         self.failed *= DECAY;
     }
 
     /// Records a failed regular exchange with a member that is not suspected.
-    pub(crate) fn exchange_failed(&mut self) {
+    pub(super) fn exchange_failed(&mut self) {
         self.failed = self.failed * DECAY + 1.0;
         self.succeeded *= DECAY;
     }
 
     /// Takes failures that say nothing about the network out of the failure ratio.
-    pub(crate) fn discount(&mut self, failures: u8) {
+    pub(super) fn discount(&mut self, failures: u8) {
         self.failed = (self.failed - f64::from(failures)).max(0.0);
     }
 
     /// Returns the share of this node's own regular exchanges that fail, plus a margin for its uncertainty.
-    pub(crate) fn failure_ratio(&self) -> f64 {
+    pub(super) fn failure_ratio(&self) -> f64 {
         let all = self.succeeded + self.failed;
         let share = self.failed / all;
         let ratio = share + sqrt(share * (1.0 - share) / all) + 0.01;
@@ -74,6 +66,11 @@ impl Links {
     /// Returns whether so many exchanges fail that this node may miss news.
     pub(super) fn is_lossy(&self) -> bool {
         self.failure_ratio() > LOSSY
+    }
+
+    /// Returns whether many of this node's exchanges with members that are not busy fail.
+    pub(crate) fn loses_much(&self) -> bool {
+        self.failure_ratio() > HEAVY_LOSS
     }
 
     /// Returns the evidence that one failure is worth.
@@ -93,11 +90,6 @@ impl Links {
     /// Returns the peers that have answered recently.
     pub(crate) fn answerers(&self, now: Instant) -> impl Iterator<Item = NodeHash> {
         self.answers.iter().filter(move |(at, _)| *at + ANSWER_TTL > now).map(|(_, member)| *member)
-    }
-
-    /// Returns whether `sent` is before the end of this process's last pause.
-    pub(crate) fn is_before_waking(&self, sent: Instant) -> bool {
-        self.woke_at.is_some_and(|woke_at| sent < woke_at)
     }
 }
 

@@ -5,6 +5,8 @@ use core::time::Duration;
 
 use crate::basics::id::NodeId;
 use crate::basics::time::LastSeen;
+use crate::dialect::tidings::MemberRef;
+use crate::dialect::tidings::round::{RANDOM_ROUNDS, UNREACHABLE_ONE_IN};
 use crate::exchange::{Priority, Purpose};
 use crate::members::Peer;
 use crate::pacer::Dial;
@@ -13,10 +15,9 @@ use crate::suspicion::{Account, Accusation, Accuser};
 use crate::transport::pool::Partners;
 use crate::wire::tidings::NodeHash;
 
-use super::MemberRef;
+use super::Prober;
 use super::one_way::Missing;
-use super::prober::Prober;
-use super::round::{RANDOM_ROUNDS, UNREACHABLE_ONE_IN};
+use super::verdict::Basis;
 
 /// This node asks about an unreachable member after this many silent rounds per member. So the questions about all of
 /// them cost about half an exchange per round at most.
@@ -35,7 +36,7 @@ impl Prober<'_> {
     /// without one, which is all that a node can do that can ask nobody.
     ///
     /// Protocol: `ask-about-unreachable`, `verdict-without-dials`.
-    pub(super) fn look_after_unreachable(&mut self, hash: NodeHash, id: &NodeId) {
+    pub(crate) fn look_after_unreachable(&mut self, hash: NodeHash, id: &NodeId) {
         let Some(peer) = self.knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live) else {
             return;
         };
@@ -53,7 +54,7 @@ impl Prober<'_> {
             self.declare_dead(id);
         } else if silence > until_asked && can_ask {
             if is_missed {
-                self.detection.open_missing(self.at.now, hash, seen.instant());
+                self.begin_case(hash, seen.instant(), false, true);
             }
             // The member most likely calls its successor, but it may be unable to.
             let asks_successor = self.knowledge.random.chance(1, 2);
@@ -66,7 +67,7 @@ impl Prober<'_> {
     fn is_missed_for(&self, peer: &Peer, time: Duration) -> bool {
         let known_for = self.at.active.saturating_duration_since(peer.pulse.first_heard());
         let silence = peer.pulse.last_seen().silence(self.at.now);
-        silence.min(known_for) > time && !self.detection.cases.links.is_before_waking(self.at.now - time)
+        silence.min(known_for) > time && self.detection.woke_at <= self.at.now - time
     }
 
     /// Returns the mean time until a given quiet member chooses this node for a random exchange.
@@ -90,7 +91,7 @@ impl Prober<'_> {
     /// list the member for ever. It has no evidence either, so it tells no peer.
     ///
     /// Protocol: `stalled-verdict`.
-    pub(super) fn give_up_while_stalled(&mut self, hash: NodeHash, id: &NodeId) {
+    pub(crate) fn give_up_while_stalled(&mut self, hash: NodeHash, id: &NodeId) {
         let grace = self.knowledge.config.failure_detector.dead_node_grace_period;
         if self.detection.stalls.lasted(self.at.now) < grace / 2 {
             return;
@@ -109,15 +110,14 @@ impl Prober<'_> {
             self.hear_account(MemberRef { hash, id }, Account { accusation, ..known }, None, Some(by));
         }
 
-        self.detection.suspects.decide(hash, self.at.now);
-        self.declare_dead(id);
+        self.judge(hash, self.at.now, Some(Basis::Stalled));
     }
 
     /// Updates which members should call this node, and handles those that have stopped. One that was seen well after
     /// its last call is excused. About any other, this node asks a peer, or opens a case once the silence is long.
     ///
     /// Protocol: `missing-calls`.
-    pub(super) fn look_for_missing(&mut self) {
+    pub(crate) fn look_for_missing(&mut self) {
         let interval = self.knowledge.config.gossip_interval;
         let expected = if self.membership.is_settled(self.knowledge) {
             self.view().expected_callers(self.knowledge)
@@ -127,14 +127,14 @@ impl Prober<'_> {
         self.detection.one_way.expect(self.at.now, &expected);
 
         for Missing { hash, called_at, is_long } in self.detection.one_way.missing(self.at.now, interval) {
-            let peer = self.membership.peer(self.knowledge, hash);
+            let peer = self.peer(hash);
             let Some(peer) = peer.filter(|peer| peer.liveness() == Liveness::Live) else { continue };
             let seen = peer.pulse.last_seen();
             // A member that ended may have called others last, but not for whole rounds without calling this node.
             if seen > LastSeen::at(called_at + interval * 2) {
                 self.detection.one_way.excuse(self.at.now, hash);
             } else if is_long {
-                self.detection.open_missing(self.at.now, hash, seen.instant());
+                self.begin_case(hash, seen.instant(), false, true);
             } else {
                 let next = self.view().answering_successor(self.knowledge, hash, 0);
                 self.ask_about(hash, next);
@@ -144,8 +144,8 @@ impl Prober<'_> {
 
     /// Occasionally dials the next member in hash order if it is unreachable. Once it answers, it has to be asked in
     /// each round again. Under heavy loss it is dialled every time, because it may only have been unlucky.
-    pub(super) fn try_next_unreachable(&mut self) {
-        let one_in = if self.detection.loses_much() { 1 } else { UNREACHABLE_ONE_IN };
+    pub(crate) fn try_next_unreachable(&mut self) {
+        let one_in = if self.detection.links.loses_much() { 1 } else { UNREACHABLE_ONE_IN };
         if !self.detection.one_way.has_unreachable() || !self.knowledge.random.chance(1, one_in) {
             return;
         }
@@ -158,7 +158,7 @@ impl Prober<'_> {
     /// Occasionally dials a dead member in case it is back. The more dead members there are, the more often.
     ///
     /// Protocol: `repair-dials`.
-    pub(super) fn try_dead(&mut self) {
+    pub(crate) fn try_dead(&mut self) {
         let dead: Vec<NodeHash> = self.view().dead(self.knowledge).collect();
         let live = self.membership.table.live().max(1);
         // One answer ends a partition. If each node dialled in each round, the handshakes alone could fill a thin link.

@@ -36,7 +36,7 @@ const SMOOTHING_DIVISOR: u32 = 8;
 /// The state of the links that work in only one direction.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(super) struct OneWay {
+pub(crate) struct OneWay {
     /// The live members that have not answered lately, or that are expected to call.
     callers: BTreeMap<NodeHash, Caller>,
     /// When a member last called.
@@ -102,7 +102,7 @@ impl Caller {
     /// Returns the silence after which the member is missed.
     ///
     /// Protocol: `irregular-caller`.
-    fn patience(&self, interval: Duration) -> Duration {
+    fn max_silence(&self, interval: Duration) -> Duration {
         if self.is_regular(interval) {
             (self.mean + self.deviation * DEVIATIONS).max(interval * MIN_SILENT_ROUNDS)
         } else {
@@ -112,7 +112,7 @@ impl Caller {
 }
 
 impl OneWay {
-    pub(super) fn begin_round(&mut self) {
+    pub(crate) fn begin_round(&mut self) {
         self.unanswered_rounds = self.unanswered_rounds.saturating_add(1);
     }
 
@@ -167,36 +167,36 @@ impl OneWay {
         core::mem::replace(&mut self.callers.entry(hash).or_default().misses, UNREACHABLE_AFTER)
     }
 
-    pub(super) fn forget(&mut self, hash: NodeHash) {
+    pub(crate) fn forget(&mut self, hash: NodeHash) {
         self.callers.remove(&hash);
     }
 
     /// Returns whether no member is tracked, in which case none is unreachable.
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.callers.is_empty()
     }
 
     /// Returns whether a member is alive but unreachable from this node.
-    pub(super) fn is_unreachable(&self, hash: NodeHash) -> bool {
+    pub(crate) fn is_unreachable(&self, hash: NodeHash) -> bool {
         self.callers.get(&hash).is_some_and(Caller::is_unreachable)
     }
 
     /// Returns whether a member is unreachable, is expected to call in each round, and has called.
-    pub(super) fn is_awaited(&self, hash: NodeHash) -> bool {
+    pub(crate) fn is_expected_caller(&self, hash: NodeHash) -> bool {
         self.callers.get(&hash).is_some_and(|caller| caller.is_unreachable() && caller.is_expected && caller.calls > 0)
     }
 
     /// Returns whether an expected caller was unreachable and is now reachable again.
-    pub(super) fn has_reopened(&self, hash: NodeHash) -> bool {
+    pub(crate) fn has_reopened(&self, hash: NodeHash) -> bool {
         self.callers.get(&hash).is_some_and(|caller| caller.has_reopened)
     }
 
     /// Returns the unreachable members.
-    pub(super) fn unreachable(&self) -> impl Iterator<Item = NodeHash> {
+    pub(crate) fn unreachable(&self) -> impl Iterator<Item = NodeHash> {
         self.callers.iter().filter(|(_, caller)| caller.is_unreachable()).map(|(hash, _)| *hash)
     }
 
-    pub(super) fn has_unreachable(&self) -> bool {
+    pub(crate) fn has_unreachable(&self) -> bool {
         self.unreachable().next().is_some()
     }
 
@@ -207,7 +207,7 @@ impl OneWay {
     }
 
     /// Returns whether peers can dial this node although it can dial none of them.
-    pub(super) fn cannot_dial_out(&self, now: Instant, interval: Duration) -> bool {
+    pub(crate) fn cannot_dial_out(&self, now: Instant, interval: Duration) -> bool {
         self.unanswered_rounds >= MAX_UNANSWERED_ROUNDS && self.is_called(now, interval)
     }
 
@@ -222,10 +222,10 @@ impl OneWay {
                 continue;
             }
             let should_call = caller.is_expected || (caller.is_unreachable() && is_regular);
-            let patience = caller.patience(interval);
+            let max_silence = caller.max_silence(interval);
             let silence = now.saturating_duration_since(caller.called_at);
-            if should_call && silence > patience {
-                let is_long = is_regular || silence > patience * 3 / 2;
+            if should_call && silence > max_silence {
+                let is_long = is_regular || silence > max_silence * 3 / 2;
                 missing.push(Missing { hash: *hash, called_at: caller.called_at, is_long });
             }
         }

@@ -9,13 +9,13 @@ use crate::members::Peer;
 use crate::pacer::{Carrier, Dial};
 use crate::wire::tidings::NodeHash;
 
-use super::detection::Detection;
+use super::Detection;
 
 /// The minimum wait for the answer to a datagram before the question is repeated over a connection.
 const MIN_FALLBACK_DELAY: Duration = Duration::from_millis(100);
 
-/// If either side is busy, a dial waits this many times `probe_timeout` before it counts as failed.
-const BUSY_TIMEOUT_FACTOR: u32 = 6;
+/// At a slow pace, a dial waits this many times `probe_timeout` before it counts as failed.
+const SLOW_TIMEOUT_FACTOR: u32 = 6;
 
 /// The waits of one dial, from the moment when it is opened.
 #[derive(Clone, Copy, Debug)]
@@ -24,8 +24,8 @@ pub(crate) struct Waits {
     pub(crate) until_fallback: Option<Duration>,
     /// The wait until the exchange counts as failed.
     pub(crate) until_late: Duration,
-    /// Whether the waits are longer because this node or the peer is busy.
-    pub(crate) is_for_busy: bool,
+    /// Whether the waits are longer because the pace is slow.
+    pub(crate) is_slow: bool,
 }
 
 impl Detection {
@@ -39,14 +39,14 @@ impl Detection {
     }
 
     /// Returns how long an exchange on a kept connection may take before this node turns to a new one.
-    pub(crate) fn patience(&self, knowledge: &Knowledge, is_for_busy: bool) -> Duration {
+    pub(crate) fn redial_delay(&self, knowledge: &Knowledge, is_slow: bool) -> Duration {
         let timeout = knowledge.config.detection.probe_timeout;
-        self.over_reused.timeout(if is_for_busy { timeout * BUSY_TIMEOUT_FACTOR } else { timeout / 2 })
+        self.over_reused.timeout(if is_slow { timeout * SLOW_TIMEOUT_FACTOR } else { timeout / 2 })
     }
 
     /// Returns the waits of a dial to `peer` that begins on `carrier`.
     ///
-    /// Protocol: `tcp-fallback`, `busy-patience`.
+    /// Protocol: `tcp-fallback`.
     pub(crate) fn waits(
         &self,
         knowledge: &Knowledge,
@@ -55,40 +55,39 @@ impl Detection {
         peer: Option<(NodeHash, &Peer)>,
         carrier: Carrier,
     ) -> Waits {
-        let is_peer_busy = peer.is_some_and(|(hash, _)| self.busy.is_awaited(now, hash));
-        let is_for_busy =
-            (is_peer_busy || knowledge.pacer.is_busy(now) || self.is_congested(now)) && !dial.expects_refusal;
+        let pace = self.pace(knowledge, now, peer.map(|(hash, _)| hash));
+        let is_slow = pace.is_slow && !dial.expects_refusal;
         let timeout = self.timeout(knowledge, carrier);
 
         if carrier == Carrier::Reused {
             // The exchange fails only when the new connection has had its time too.
-            let patience = self.patience(knowledge, is_for_busy);
-            let least = if is_for_busy { patience } else { knowledge.config.detection.probe_timeout / 2 };
-            let until_late = patience + self.over_connections.timeout(least);
-            return Waits { until_fallback: Some(patience), until_late, is_for_busy };
+            let delay = self.redial_delay(knowledge, is_slow);
+            let least = if is_slow { delay } else { knowledge.config.detection.probe_timeout / 2 };
+            let until_late = delay + self.over_connections.timeout(least);
+            return Waits { until_fallback: Some(delay), until_late, is_slow };
         }
 
-        if is_for_busy {
+        if is_slow {
             // The answer is most likely late, not lost. A connection costs several times as much as a datagram, so only
             // this node's own probes try one, and its proof of life if the peer should have answered by now.
-            let until_late = timeout.max(knowledge.config.detection.probe_timeout * BUSY_TIMEOUT_FACTOR);
+            let until_late = timeout.max(knowledge.config.detection.probe_timeout * SLOW_TIMEOUT_FACTOR);
             let is_worth_it =
-                matches!(dial.purpose, Purpose::Probe(_)) || (dial.priority == Priority::Vital && !is_peer_busy);
+                matches!(dial.purpose, Purpose::Probe(_)) || (dial.priority == Priority::Vital && !pace.spares_member);
             let falls_back = carrier == Carrier::Datagrams && is_worth_it;
             let until_fallback = if falls_back { Some(until_late * 3 / 4) } else { None };
-            return Waits { until_fallback, until_late, is_for_busy };
+            return Waits { until_fallback, until_late, is_slow };
         }
 
         if carrier != Carrier::Datagrams || !dial.purpose.is_repeated() {
-            return Waits { until_fallback: None, until_late: timeout, is_for_busy };
+            return Waits { until_fallback: None, until_late: timeout, is_slow };
         }
 
         let until_fallback = match peer.and_then(|(_, peer)| peer.round_trip()) {
-            Some(round_trip) if !is_peer_busy => MIN_FALLBACK_DELAY.max(round_trip * 5 / 4),
+            Some(round_trip) if !pace.spares_member => MIN_FALLBACK_DELAY.max(round_trip * 5 / 4),
             _ => self.in_datagrams.timeout(MIN_FALLBACK_DELAY),
         };
         // A connection takes twice as many round trips as the datagram before it.
         let until_late = timeout.max(until_fallback * 8 / 3);
-        Waits { until_fallback: Some(until_fallback), until_late, is_for_busy }
+        Waits { until_fallback: Some(until_fallback), until_late, is_slow }
     }
 }

@@ -4,7 +4,8 @@ use core::time::Duration;
 
 use crate::basics::time::Instant;
 use crate::config::Config;
-use crate::suspicion::time_to_refute;
+
+use super::verdict::time_to_refute;
 
 /// The latest series of long stalls. Each stall drops the open cases and postpones the verdicts, so a process that never
 /// runs for long between two of them concludes nothing.
@@ -29,7 +30,7 @@ impl Stalls {
     }
 
     /// Returns for how long stalls have prevented all verdicts.
-    pub(crate) fn lasted(&self, now: Instant) -> Duration {
+    pub(super) fn lasted(&self, now: Instant) -> Duration {
         let series = self.0.filter(|series| now < series.until);
         series.map_or(Duration::ZERO, |series| now.saturating_duration_since(series.since))
     }

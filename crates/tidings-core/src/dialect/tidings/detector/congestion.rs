@@ -37,7 +37,7 @@ pub(crate) struct Congestion {
 
 impl Congestion {
     /// Records the refutation of an accusation.
-    pub(crate) fn refuted(&mut self, now: Instant) {
+    pub(super) fn refuted(&mut self, now: Instant) {
         let [first, second] = self.signs;
         if second.is_some_and(|second| now < second + SIGN_SPACING) {
             return;
@@ -52,7 +52,7 @@ impl Congestion {
     }
 
     /// Records that a member is alive, although it did not answer an exchange that was sent at `sent`.
-    pub(crate) fn lost(&mut self, sent: Instant) {
+    pub(super) fn lost(&mut self, sent: Instant) {
         self.lost_at = self.lost_at.max(sent);
     }
 

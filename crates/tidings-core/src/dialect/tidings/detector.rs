@@ -1,0 +1,153 @@
+//! The failure detector of this dialect. It decides when a member is suspected, and when it is dead.
+//!
+//! No heartbeats are relayed. In each round, a node calls its successor in hash order, so every member is called. A
+//! member that answers is trusted, and has no record here. Any other member has one [`Doubt`](doubt::Doubt):
+//!
+//! ```text
+//!           a call fails             enough probes fail              the verdict is due
+//! trusted ---------------> Probing ----------------------> Accused ----------------------> Dead
+//!    |                                                        ^
+//!    +----------------- a peer's accusation ------------------+
+//!
+//! A sign of life from after the failure leads from each state back to trusted.
+//! ```
+//!
+//! With the defaults, a vanished host misses a call within 1 s. That call fails after 0.5 s, and the probes take another
+//! 1.5 s. The accusation then reaches all nodes as news, and each makes its own verdict: after 4 s of silence, and at
+//! least 1.5 s after it heard of the accusation.
+//!
+//! | question | module |
+//! |---|---|
+//! | What does this node hold against a member, and what changes that? | [`doubt`], in the table [`doubts`] |
+//! | What does an answer mean, and what a failure? | [`outcomes`], after the time in [`waits`] |
+//! | When is a member accused? | [`case`] adds up the evidence that [`probing`] and [`relay`] collect |
+//! | What do accusations and refutations change? | [`accounts`] |
+//! | When is a suspect dead? | [`verdict`], after this node's own probe in [`verification`] |
+//! | When is a killed process dead? | [`early_verdict`] |
+//! | What if a node is busy, or a link is full? | [`pace`], from [`busy`] and [`congestion`] |
+//! | Is the fault this node's own? | [`links`] for packet loss, [`reach`] for a cut |
+//! | What about members that cannot be dialled? | [`one_way`] and [`watch`] |
+//!
+//! What nodes tell each other about a member is its [`Account`](crate::suspicion::Account).
+
+mod accounts;
+mod busy;
+mod case;
+mod congestion;
+mod damping;
+mod doubt;
+mod doubts;
+mod early_verdict;
+mod links;
+mod one_way;
+mod outcomes;
+mod pace;
+mod probing;
+mod reach;
+mod relay;
+mod round_trips;
+mod stalls;
+mod verdict;
+mod verification;
+mod waits;
+mod watch;
+
+use alloc::collections::VecDeque;
+use core::time::Duration;
+
+use crate::basics::time::{Instant, Moment};
+use crate::knowledge::Knowledge;
+use crate::members::Peer;
+use crate::pacer::Dial;
+use crate::wire::tidings::NodeHash;
+
+use super::membership::Membership;
+use super::news::NewsQueue;
+use super::view::View;
+use doubt::Input;
+
+/// A node keeps its evidence through shorter pauses, or a node that keeps stalling would finish no case.
+const LONG_PAUSE: Duration = Duration::from_secs(17);
+
+/// The evidence against members, and what this node knows of itself.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Detection {
+    pub(crate) doubts: doubts::Doubts,
+    pub(crate) links: links::Links,
+    pub(crate) reach: reach::Reach,
+    pub(crate) busy: busy::Busy,
+    pub(crate) stalls: stalls::Stalls,
+    pub(super) congestion: congestion::Congestion,
+    pub(super) one_way: one_way::OneWay,
+    damping: damping::Damping,
+    hangup: Option<early_verdict::Hangup>,
+    /// How long answers take on each carrier. They are measured apart, because TCP's retransmissions say nothing about the
+    /// time that a datagram needs.
+    in_datagrams: round_trips::RoundTrips,
+    over_connections: round_trips::RoundTrips,
+    over_reused: round_trips::RoundTrips,
+    /// The count of unanswered round and news exchanges. Each answer halves it.
+    pub(super) unanswered: u8,
+    undelivered: VecDeque<relay::Undelivered>,
+    /// A dial from before this time is no evidence, because this process was paused.
+    woke_at: Instant,
+    /// After a pause, no verdict comes before this active time.
+    rests_until: Instant,
+}
+
+/// The detector during one input: its state, and all that it reads and changes.
+pub(crate) struct Prober<'a> {
+    pub(super) detection: &'a mut Detection,
+    pub(super) membership: &'a Membership,
+    pub(super) news: &'a mut NewsQueue,
+    pub(super) knowledge: &'a mut Knowledge,
+    pub(super) at: Moment,
+}
+
+impl Detection {
+    /// Drops all evidence against a run that has ended.
+    pub(super) fn dismiss(&mut self, member: NodeHash) {
+        self.trust(member);
+        self.damping.forget(member);
+        self.reach.forget(member);
+    }
+
+    /// Handles the end of a pause of this process that began at `stopped_at`.
+    ///
+    /// Protocol: `own-pause`.
+    pub(super) fn woke(&mut self, knowledge: &Knowledge, at: Moment, stopped_at: Instant) {
+        let is_long = at.now > stopped_at + LONG_PAUSE;
+        self.doubts.apply_to_all(|| Input::Paused { is_long });
+        self.hangup = None;
+
+        // Only a node that detects its lateness has given its dials in flight more time.
+        if is_long || !knowledge.pacer.detects_lateness {
+            self.woke_at = at.now;
+        }
+        if is_long || self.rests_until <= at.active {
+            self.rests_until = at.active + verdict::time_to_refute(&knowledge.config);
+        }
+    }
+}
+
+impl Prober<'_> {
+    fn view(&self) -> View<'_> {
+        View { membership: self.membership, detection: self.detection }
+    }
+
+    fn peer(&self, member: NodeHash) -> Option<&Peer> {
+        self.membership.peer(self.knowledge, member)
+    }
+
+    fn pace(&self, member: Option<NodeHash>) -> pace::Pace {
+        self.detection.pace(self.knowledge, self.at.now, member)
+    }
+
+    fn want(&mut self, dial: Dial) {
+        self.knowledge.pacer.want(self.at.now, dial);
+    }
+}
+
+#[cfg(test)]
+mod tests;

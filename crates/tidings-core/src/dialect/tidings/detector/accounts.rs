@@ -1,0 +1,237 @@
+//! Follows a member's [`Account`]: an accusation begins a suspicion, and a later sign of life ends it.
+
+use core::time::Duration;
+
+use crate::basics::time::{Instant, LastSeen};
+use crate::dialect::tidings::{MemberRef, Sender, news::Change};
+use crate::knowledge::Knowledge;
+use crate::members::Peer;
+use crate::status::snapshot::Liveness;
+use crate::suspicion::{Account, Accusation, Accuser};
+use crate::wire::tidings::NodeHash;
+
+use super::case::{Case, MAX_CASES_WITH_EXTRA_PROBES};
+use super::doubt::{Input, OwnProbe, Role, Suspicion};
+use super::doubts::Timer;
+use super::verdict::{Basis, MIN_TIME_TO_REFUTE, time_to_refute};
+use super::{Detection, Prober};
+
+/// An accusation is old if its last failure is longer ago than this. A node that hears it only then was paused or cut
+/// off.
+const MAX_ACCUSATION_AGE: Duration = Duration::from_secs(10);
+
+/// A live member counts as unreachable once probes at this many instants have gone unanswered.
+const UNREACHABLE_AFTER: u32 = 3;
+
+impl Detection {
+    /// Updates a member's record from its account, and returns whether that is news. `by` is the accuser, if the account
+    /// brings a new accusation.
+    #[must_use]
+    pub(crate) fn follow_account(
+        &mut self,
+        knowledge: &Knowledge,
+        now: Instant,
+        member: NodeHash,
+        peer: &Peer,
+        by: Option<Accuser<'_>>,
+    ) -> bool {
+        if peer.liveness() == Liveness::Left || peer.is_fetched() {
+            self.dismiss(member);
+            return false;
+        }
+
+        let account = peer.account();
+        let case = self.doubts.case(member);
+        let has_failed =
+            by.is_some_and(|by| *by.id == knowledge.config.node_id || case.map_or(0, Case::unanswered) > 1);
+        if let Some(case) = case.filter(|case| account.seen > LastSeen::at(case.start)) {
+            self.congestion.lost(case.start);
+            self.doubts.apply(member, Input::CaseDropped);
+        }
+
+        match (self.doubts.suspicion(member), account.standing()) {
+            (None, None) => false,
+            (None, Some(accusation)) => {
+                self.suspect(knowledge, now, member, accusation, by, has_failed);
+                if peer.liveness() == Liveness::Dead {
+                    self.doubts.apply(member, Input::Cleared);
+                    let suspicion = Suspicion {
+                        failed_at: accusation.failed_at,
+                        is_lone: by.is_some_and(|by| by.is_lone),
+                        is_discounted: false,
+                        own_probe: OwnProbe::Skipped,
+                        role: None,
+                    };
+                    self.doubts.apply(member, Input::Accused(suspicion));
+                    self.doubts.apply(member, Input::Verdict { at: now, basis: Some(Basis::AlreadyDead) });
+                }
+                self.doubts.may_spread(member)
+            }
+            (Some(known), Some(accusation)) => {
+                let is_news = accusation.failed_at.is_later_than(known.failed_at);
+                let failed_at = if is_news { accusation.failed_at } else { known.failed_at };
+                let is_lone = known.is_lone && by.is_none_or(|by| by.is_lone);
+                self.doubts.apply(member, Input::Accused(Suspicion { failed_at, is_lone, ..known }));
+                if is_lone != known.is_lone {
+                    let due = self.silence_ends(&knowledge.config, now, member, accusation.silent_since);
+                    self.doubts.set(Timer::Verdict, member, due.max(now + time_to_refute(&knowledge.config)));
+                }
+                is_news && !known.is_withheld()
+            }
+            (Some(refuted), None) => {
+                self.refute(knowledge, now, member, account, refuted);
+                true
+            }
+        }
+    }
+
+    /// Begins a suspicion. `has_failed` says whether the member has left this node's own probes unanswered.
+    ///
+    /// Protocol: `lone-accuser`, `old-accusation`, `withhold-old`, `death-is-no-loss`.
+    fn suspect(
+        &mut self,
+        knowledge: &Knowledge,
+        now: Instant,
+        member: NodeHash,
+        accusation: Accusation,
+        by: Option<Accuser<'_>>,
+        has_failed: bool,
+    ) {
+        let config = &knowledge.config;
+        // A dead member's silence says nothing about the network. If it counted, a node that sees many members vanish
+        // at once would take all links for bad, and need many times the evidence.
+        let is_discounted = self.doubts.case(member).is_some_and(|case| case.is_counted);
+        self.links.discount(u8::from(is_discounted));
+
+        let is_lone = by.is_some_and(|by| by.is_lone);
+        let own_probe = if has_failed { OwnProbe::Failed } else { OwnProbe::pending(now, None, config) };
+        let suspicion = Suspicion { failed_at: accusation.failed_at, is_lone, is_discounted, own_probe, role: None };
+        self.doubts.apply(member, Input::Accused(suspicion));
+
+        let is_old = accusation.failed_at.silence(now) > MAX_ACCUSATION_AGE;
+        let mut due = self.silence_ends(config, now, member, accusation.silent_since).max(now + time_to_refute(config));
+        if is_old {
+            due = due.max(now + config.detection.suspicion_time);
+        }
+        self.doubts.set(Timer::Verdict, member, due);
+        if self.doubts.suspects_len() <= MAX_CASES_WITH_EXTRA_PROBES {
+            self.doubts.set(Timer::LastCall, member, due - MIN_TIME_TO_REFUTE / 3);
+        }
+
+        // Even a busy node has to verify this one: its long suspicion counts from the silence, and so is used up.
+        let may_stem_from_cut = !has_failed && is_old && by.is_some_and(|by| !by.port_refuses && !by.is_lone);
+        self.plan_verification(config, now, member, due, may_stem_from_cut);
+    }
+
+    /// Ends the suspicion of a member that is alive, and learns from the mistake.
+    fn refute(&mut self, knowledge: &Knowledge, now: Instant, member: NodeHash, account: Account, refuted: Suspicion) {
+        self.congestion.refuted(now);
+        if !refuted.is_unverified() {
+            self.congestion.lost(refuted.failed_at.instant());
+        }
+        if refuted.is_discounted {
+            self.links.exchange_failed();
+        }
+
+        // A node that is cut off declares all members dead, which says nothing about them.
+        if self.seems_cut_off(knowledge, now) {
+            self.reach.was_cut_off_at = now;
+        }
+        let verdict_at = self.doubts.verdict_at(member);
+        if let Some(verdict_at) = verdict_at.filter(|at| !refuted.is_lone && *at > self.reach.was_cut_off_at) {
+            self.damping.returned(member, verdict_at, account.seen.instant());
+        }
+
+        self.trust(member);
+        self.doubt_accusations(knowledge, now, member, account, refuted, verdict_at.is_some());
+    }
+
+    /// Removes a member's record. A hangup is good for only one early verdict.
+    pub(super) fn trust(&mut self, member: NodeHash) {
+        if let Some(Suspicion { role: Some(Role::Watcher { .. }), .. }) = self.doubts.suspicion(member) {
+            self.hangup.take_if(|hangup| hangup.member == member);
+        }
+        self.doubts.apply(member, Input::Cleared);
+    }
+
+    /// Returns whether a relayed sign of life is too old to overturn a verdict on `member`.
+    ///
+    /// Each slow relay dates an accusation earlier, until the member's real last sign of life seems to refute it. But the
+    /// failure came before this node heard of it, and every verdict waits at least a `round` from then.
+    ///
+    /// Protocol: `stay-dead`.
+    pub(crate) fn predates_verdict(&self, member: NodeHash, seen: LastSeen, round: Duration) -> bool {
+        self.doubts.verdict_at(member).is_some_and(|verdict_at| seen.silence(verdict_at) >= round)
+    }
+
+    /// Returns whether a member's questions count only with a fresh token, which shows that it also hears. A suspect is
+    /// spared that round trip while loss or lateness may explain its silence. A busy node would read the token too late.
+    ///
+    /// Protocol: `deaf-member`.
+    pub(crate) fn may_be_deaf(&self, knowledge: &Knowledge, now: Instant, member: NodeHash) -> bool {
+        let Some(suspicion) = self.doubts.suspicion(member) else { return false };
+        let pace = self.pace(knowledge, now, Some(member));
+        let is_excused = self.links.loses_much() || pace.spares_member || suspicion.is_unverified();
+        !pace.is_frugal && (self.doubts.verdict_at(member).is_some() || !is_excused)
+    }
+}
+
+impl Prober<'_> {
+    /// Records that a member was alive at `seen`, according to `from`.
+    pub(crate) fn hear_alive(&mut self, from: Sender<'_>, member: MemberRef<'_>, seen: LastSeen) {
+        if let Some(peer) = self.knowledge.members.get(member.id) {
+            let reported = Account { seen, ..peer.account() };
+            self.hear_account(member, reported, Some(from), None);
+        }
+    }
+
+    /// Merges an account of a member, which is this node's own unless it comes `from` a peer. `by` is the accuser, if
+    /// the account brings a new accusation. Queues any news that results. A member that is now out of doubt, although
+    /// this node's dials have failed, is marked as unreachable and probed once more.
+    pub(crate) fn hear_account(
+        &mut self,
+        MemberRef { hash, id }: MemberRef<'_>,
+        reported: Account,
+        from: Option<Sender<'_>>,
+        by: Option<Accuser<'_>>,
+    ) {
+        let unanswered = self.detection.doubts.case(hash).map_or(0, Case::unanswered);
+        let was_suspected = self.detection.doubts.is_accused(hash);
+
+        let (members, mut env) = match from {
+            Some(from) => self.knowledge.members_reported_by(self.at, from.id, from.source),
+            None => self.knowledge.members(self.at),
+        };
+        members.hear_account(&mut env, id, reported, by);
+        let Some(peer) = self.knowledge.members.get(id) else { return };
+
+        if by.is_some()
+            && let Some(accusation) = reported.accusation
+            && peer.pulse.last_seen().is_later_than(accusation.failed_at)
+        {
+            // The accuser has to learn that the member was seen after the failure.
+            self.news.note(self.at, hash, Change::Judged);
+        }
+        if self.detection.follow_account(self.knowledge, self.at.now, hash, peer, by) {
+            self.news.note(self.at, hash, Change::Judged);
+        }
+
+        let was_shut = self.knowledge.detects_refusals
+            && !self.detection.one_way.is_unreachable(hash)
+            && peer.shut_at().is_some_and(|then| was_suspected || peer.pulse.last_seen() > LastSeen::at(then));
+        if (unanswered >= UNREACHABLE_AFTER || was_shut) && !self.detection.doubts.contains(hash) {
+            // The member is alive but unreachable, or was unreachable until now.
+            let failures = self.detection.one_way.mark_unreachable(hash);
+            self.discount(id, failures);
+            self.probe_once(hash, id);
+        }
+    }
+
+    /// Probes a member that is listed as left but still opens exchanges long afterwards. Its farewell may have been
+    /// forged.
+    pub(crate) fn doubt_farewell(&mut self, from: Sender<'_>) {
+        if self.knowledge.members.get(from.id).is_some_and(|peer| peer.outlives_farewell(&self.knowledge.config)) {
+            self.probe_once(from.hash, from.id);
+        }
+    }
+}

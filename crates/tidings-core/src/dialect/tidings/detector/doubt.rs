@@ -1,0 +1,129 @@
+//! The record of a member in doubt, and all its transitions.
+
+use crate::basics::time::{Instant, LastSeen};
+
+use super::case::{Case, Step};
+use super::verdict::Basis;
+
+/// What this node holds against a member. A member without one is trusted.
+#[derive(Clone, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) enum Doubt {
+    /// The member has not answered, and this node collects evidence.
+    Probing(Case),
+    /// An accusation stands, of this node or another.
+    Accused(Suspicion),
+    /// This node has made its verdict. One without a `basis` breaks an invariant.
+    Dead { suspicion: Suspicion, at: Instant, basis: Option<Basis> },
+}
+
+/// The facts of a standing accusation.
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Suspicion {
+    /// The last failure that other nodes were told of.
+    pub(super) failed_at: LastSeen,
+    /// Whether only this node accuses the member, while no peer answers this node.
+    pub(super) is_lone: bool,
+    /// Whether a failed exchange was taken out of the failure ratio. It counts again if the member is alive.
+    pub(super) is_discounted: bool,
+    pub(super) own_probe: OwnProbe,
+    pub(super) role: Option<Role>,
+}
+
+/// How far this node has verified an accusation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) enum OwnProbe {
+    /// None has failed yet. While the accusation is *withheld*, peers are not told of it, and earlier probes do not count.
+    Pending {
+        deadline: Instant,
+        withheld_since: Option<Instant>,
+    },
+    Failed,
+    /// None is needed any more.
+    Skipped,
+}
+
+/// This node's part in the [early verdict](super::early_verdict) on a suspect.
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) enum Role {
+    /// A refused dial from `due` on decides the verdict. A process that is back by then has restarted, not died.
+    Watcher {
+        due: Instant,
+    },
+    Witness {
+        heard_at: Instant,
+    },
+    Bystander {
+        heard_at: Instant,
+    },
+}
+
+/// What can happen to a member's record.
+pub(super) enum Input {
+    /// The member has not answered a regular exchange.
+    Missed(Case),
+    /// Its case has made progress.
+    Case(Step),
+    /// Its case has ended without an accusation.
+    CaseDropped,
+    /// It is accused, for the first time or again.
+    Accused(Suspicion),
+    /// This node's own probe has failed, is needed again, or is not needed any more.
+    Probe(OwnProbe),
+    Role(Option<Role>),
+    Verdict {
+        at: Instant,
+        basis: Option<Basis>,
+    },
+    /// It has proved to be alive, has left, or is forgotten.
+    Cleared,
+    /// This process was paused.
+    Paused {
+        is_long: bool,
+    },
+}
+
+impl Doubt {
+    /// Returns a member's record after an input. Nothing else changes a record.
+    pub(super) fn after(mut doubt: Option<Doubt>, input: Input) -> Option<Doubt> {
+        use Doubt::{Accused, Dead, Probing};
+
+        match (&mut doubt, input) {
+            (_, Input::Cleared) => return None,
+            (None, Input::Missed(case)) => return Some(Probing(case)),
+            (Some(Probing(case)), Input::Case(step)) => case.take(step),
+            (Some(Probing(_)), Input::CaseDropped | Input::Paused { is_long: true }) => return None,
+            (None | Some(Probing(_)), Input::Accused(suspicion)) => return Some(Accused(suspicion)),
+            (None | Some(Probing(_)), _) => {}
+            (Some(Accused(suspicion) | Dead { suspicion, .. }), input) => match input {
+                Input::Verdict { at, basis } => return Some(Dead { suspicion: *suspicion, at, basis }),
+                Input::Accused(again) => *suspicion = again,
+                Input::Probe(own_probe) => suspicion.own_probe = own_probe,
+                Input::Role(role) => suspicion.role = role,
+                Input::Paused { .. } => suspicion.role = None,
+                Input::Missed(_) | Input::Case(_) | Input::CaseDropped | Input::Cleared => {}
+            },
+        }
+        doubt
+    }
+
+    pub(super) fn suspicion(&self) -> Option<&Suspicion> {
+        match self {
+            Doubt::Probing(_) => None,
+            Doubt::Accused(suspicion) | Doubt::Dead { suspicion, .. } => Some(suspicion),
+        }
+    }
+}
+
+impl Suspicion {
+    pub(super) fn is_unverified(&self) -> bool {
+        matches!(self.own_probe, OwnProbe::Pending { .. })
+    }
+
+    pub(super) fn is_withheld(&self) -> bool {
+        matches!(self.own_probe, OwnProbe::Pending { withheld_since: Some(_), .. })
+    }
+}

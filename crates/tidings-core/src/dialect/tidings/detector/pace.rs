@@ -1,0 +1,39 @@
+//! What a shortage of processor time, or a full link, changes about detection.
+
+use crate::basics::time::Instant;
+use crate::knowledge::Knowledge;
+use crate::wire::tidings::NodeHash;
+
+use super::Detection;
+
+/// How this node treats a member's silence. Normally, no field is set.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pace {
+    /// More probes would make things worse. A dial fails after 3 s, a case sends one probe a second, and the verdict needs
+    /// 16 s of silence. None of that applies to a port that refuses connections.
+    pub(super) is_slow: bool,
+    /// Answers are probably late, not lost. A failure does not count as packet loss, and the 16 s replace this node's own
+    /// probe.
+    pub(super) expects_lateness: bool,
+    /// The member gets no connection that it can do without, and its refutations discredit no other accusation.
+    pub(super) spares_member: bool,
+    /// This node can afford few dials, and gets no news. Its dials about refused ports need no allowance.
+    pub(super) is_frugal: bool,
+}
+
+impl Detection {
+    /// Returns the pace for a member, or for none in particular. No other code of the detector asks who is busy.
+    ///
+    /// Protocol: `busy-patience`.
+    pub(super) fn pace(&self, knowledge: &Knowledge, now: Instant, member: Option<NodeHash>) -> Pace {
+        let is_frugal = knowledge.pacer.is_busy(now);
+        let spares_member = member.is_some_and(|member| self.busy.may_be_busy(now, member));
+        let expects_lateness = is_frugal || spares_member;
+        Pace {
+            is_slow: expects_lateness || self.congestion.is_present(now),
+            expects_lateness,
+            spares_member,
+            is_frugal,
+        }
+    }
+}

@@ -1,0 +1,260 @@
+//! Finds out whether this node is the one that is cut off.
+//!
+//! Probes of random members show within seconds whether it reaches under half of them, while a few nodes need minutes for
+//! their verdicts on a thousand. It is a sequential test: each failure adds one to a score, and each answer takes one off.
+
+use alloc::collections::BTreeSet;
+
+use crate::basics::time::Instant;
+use crate::dialect::tidings::view::{Among, NEVER, View};
+use crate::wire::tidings::NodeHash;
+
+use super::Prober;
+
+/// A node samples its reach if half of this many next members in hash order are accused. It and the members that it
+/// calls find those first.
+const NEIGHBOURS: usize = 8;
+
+/// The number of members that a sample probes in each round.
+const SAMPLED_PER_ROUND: usize = 16;
+
+/// The same for a busy node, which samples only to learn that it is no longer cut off.
+const SAMPLED_WHILE_BUSY: usize = 2;
+
+/// Among fewer live members, verdicts come as soon as a sample's result.
+const MIN_SAMPLED_CLUSTER: usize = 24;
+
+/// The score that shows a minority. A node that reaches two thirds gets there with a probability of 2^-24.
+const MINORITY_SCORE: i32 = 24;
+
+/// The score that ends a sample.
+const MAJORITY_SCORE: i32 = -4;
+
+/// The highest score of a minority without fresh signs of a cut, or at a busy node, which can afford few probes. Eight
+/// more answers than failures end it.
+const DOUBTFUL_SCORE: i32 = 4;
+
+/// A sample that has shown neither ends after this many results.
+const MAX_RESULTS: usize = 128;
+
+/// The number of rounds between two samples.
+const PAUSE_ROUNDS: u8 = 3;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+enum State {
+    #[default]
+    Connected,
+    Sampling,
+    /// The sample has shown that this node reaches a minority. It goes on, to find the end of that.
+    CutOff,
+}
+
+/// What this node knows of its own connection to the cluster.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Reach {
+    state: State,
+    /// Whether no peer at all answers or calls. That needs no sample.
+    is_alone: bool,
+    /// When a refutation last showed that this node had been cut off. Its earlier verdicts say nothing about members.
+    pub(super) was_cut_off_at: Instant,
+    /// Until this time, new accusations are withheld, because others have proved false.
+    pub(super) distrusts_until: Instant,
+    /// The rounds until the next sample may begin.
+    pause_left: u8,
+    /// The members whose results are outstanding.
+    probed: BTreeSet<NodeHash>,
+    /// The members that have failed since the sample has shown a minority. Their answers may only be late.
+    failed: BTreeSet<NodeHash>,
+    score: i32,
+    /// These two stand still once the sample has shown a minority.
+    results: usize,
+    answers: usize,
+}
+
+impl Reach {
+    /// Evaluates the results, and returns whether to probe more members. Answers come sooner than failures, so only
+    /// whole rounds are evaluated. Only answers end a minority: a node that is paused or starved also loses its cause.
+    pub(super) fn begin_round(&mut self, has_cause: bool, is_frugal: bool) -> bool {
+        let is_doubtful = !has_cause || (is_frugal && self.is_minority());
+        self.score = self.score.min(if is_doubtful { DOUBTFUL_SCORE } else { MINORITY_SCORE });
+        if self.score == MINORITY_SCORE {
+            self.state = State::CutOff;
+        }
+
+        let is_inconclusive = !self.is_minority() && (!has_cause || self.results >= MAX_RESULTS);
+        if self.state != State::Connected && (is_inconclusive || self.score <= MAJORITY_SCORE) {
+            self.restart(State::Connected, 0);
+            self.pause_left = PAUSE_ROUNDS;
+        }
+        if self.state == State::Connected && has_cause && self.pause_left == 0 {
+            self.state = State::Sampling;
+        }
+        self.pause_left = self.pause_left.saturating_sub(1);
+        self.state != State::Connected
+    }
+
+    /// Drops the results of the sample.
+    fn restart(&mut self, state: State, score: i32) {
+        let Reach { is_alone, was_cut_off_at, distrusts_until, .. } = *self;
+        *self = Reach { state, score, is_alone, was_cut_off_at, distrusts_until, ..Reach::default() };
+    }
+
+    /// Records that none of the `live` members answers or calls. The first one that does may be cut off with this node.
+    pub(super) fn hear_nobody(&mut self, live: usize) {
+        self.is_alone = true;
+        if live >= MIN_SAMPLED_CLUSTER && !self.is_minority() {
+            self.restart(State::CutOff, self.score.max(DOUBTFUL_SCORE));
+        }
+    }
+
+    pub(super) fn hear_peer(&mut self) {
+        self.is_alone = false;
+    }
+
+    pub(crate) fn is_alone(&self) -> bool {
+        self.is_alone
+    }
+
+    pub(super) fn is_minority(&self) -> bool {
+        self.state == State::CutOff
+    }
+
+    /// Returns whether most probes have failed so far.
+    pub(super) fn is_failing(&self) -> bool {
+        self.is_minority() || self.score > 0
+    }
+
+    pub(super) fn probed(&mut self, member: NodeHash) {
+        self.probed.insert(member);
+    }
+
+    pub(super) fn forget(&mut self, member: NodeHash) {
+        self.probed.remove(&member);
+        self.failed.remove(&member);
+    }
+
+    /// Records the result of a probe, if the member is in the sample. A late answer takes back its failure.
+    pub(super) fn record(&mut self, member: NodeHash, has_answered: bool) {
+        if has_answered && self.failed.remove(&member) {
+            self.score = self.score.saturating_sub(1);
+            self.probed.insert(member);
+        }
+        if !self.probed.remove(&member) {
+            return;
+        }
+
+        self.score = self.score.saturating_add(if has_answered { -1 } else { 1 });
+        if !self.is_minority() {
+            self.results = self.results.saturating_add(1);
+            self.answers = self.answers.saturating_add(usize::from(has_answered));
+        } else if !has_answered {
+            self.failed.insert(member);
+        }
+    }
+
+    /// Returns how many of `live` members this node reaches: all, unless it is alone or in a minority.
+    pub(crate) fn reached(&self, live: usize) -> usize {
+        if self.is_alone {
+            return 0;
+        }
+        if self.is_minority() { (live.saturating_mul(self.answers) / self.results.max(1)).min(live) } else { live }
+    }
+}
+
+impl Prober<'_> {
+    /// Probes random members while this node may be cut off. Called once per round.
+    ///
+    /// Protocol: `reach-sample`.
+    pub(crate) fn sample_reach(&mut self) {
+        let has_cause = self.misses_neighbours()
+            || (self.detection.reach.state != State::Connected && self.detection.doubts.undecided_len() > 0);
+        let is_frugal = self.pace(None).is_frugal;
+        if !self.detection.reach.begin_round(has_cause, is_frugal) {
+            return;
+        }
+
+        // Lateness on either side looks like silence. So busy nodes take part only once a minority has been shown.
+        let (count, among) = match (self.detection.reach.is_minority(), is_frugal) {
+            (false, true) => return,
+            (false, false) => (SAMPLED_PER_ROUND, Among::Idle(self.at.now)),
+            (true, true) => (SAMPLED_WHILE_BUSY, Among::All),
+            (true, false) => (SAMPLED_PER_ROUND, Among::All),
+        };
+        for _ in 0..count {
+            let view = View { membership: self.membership, detection: self.detection };
+            let Some((hash, id)) = view.draw(self.knowledge, &[], NEVER, among) else {
+                // With nobody left to ask, the verdicts show the reach.
+                if self.detection.reach.is_minority() {
+                    self.detection.reach.restart(State::Connected, 0);
+                }
+                return;
+            };
+            self.detection.reach.probed(hash);
+            self.probe_once(hash, &id);
+        }
+    }
+
+    /// Returns whether the cluster is large, and half of the next members are suspect or lately dead.
+    fn misses_neighbours(&self) -> bool {
+        let table = &self.membership.table;
+        let own = self.membership.own;
+        if table.live() < MIN_SAMPLED_CLUSTER || self.detection.doubts.undecided_len() == 0 {
+            return false;
+        }
+        let ring = table.counted(own, NodeHash(u64::MAX)).chain(table.counted(NodeHash(0), own));
+        let neighbours = ring.filter(|(hash, _)| *hash != own).take(NEIGHBOURS);
+        neighbours.filter(|(hash, _)| self.detection.doubts.is_accused(*hash)).count() * 2 >= NEIGHBOURS
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Runs rounds of twelve probes with this many answers each. Returns the last estimate for 120 members.
+    fn estimate(sample: &mut Reach, rounds: u32, answers: u64) -> usize {
+        for _ in 0..rounds {
+            if sample.begin_round(true, false) {
+                for member in 0..12 {
+                    sample.probed(NodeHash(member));
+                    sample.record(NodeHash(member), member < answers);
+                }
+            }
+        }
+        sample.reached(120)
+    }
+
+    #[test]
+    fn minority_is_found_and_ends_soon_however_long_it_lasted() {
+        let mut sample = Reach::default();
+        assert_eq!(estimate(&mut sample, 4, 3), 120);
+        assert_eq!(estimate(&mut sample, 1, 3), 30);
+        assert_eq!(estimate(&mut sample, 100, 0), 30);
+        assert_eq!(estimate(&mut sample, 4, 12), 120);
+    }
+
+    #[test]
+    fn late_answers_end_a_minority() {
+        let mut sample = Reach::default();
+        sample.hear_nobody(120);
+        for member in (0..8).map(NodeHash) {
+            assert!(sample.begin_round(true, true));
+            sample.probed(member);
+            sample.record(member, false);
+            sample.record(member, true);
+        }
+        sample.begin_round(true, true);
+        assert!(!sample.is_minority());
+    }
+
+    #[test]
+    fn minority_outlasts_its_cause_until_members_answer() {
+        let mut sample = Reach::default();
+        assert_eq!(estimate(&mut sample, 5, 3), 30);
+        assert!((0..100).all(|_| sample.begin_round(false, false)));
+        assert_eq!(estimate(&mut sample, 1, 12), 30);
+        assert_eq!(estimate(&mut sample, 1, 12), 120);
+    }
+}

@@ -1,0 +1,339 @@
+//! When a silent member is accused and declared dead, and what refutes that.
+
+use alloc::vec::Vec;
+
+use super::case::{Case, Step};
+use super::doubts::Timer;
+use super::*;
+use crate::basics::id::{NodeId, Run};
+use crate::basics::time::LastSeen;
+use crate::config::Config;
+use crate::dialect::tidings::tests::first_report;
+use crate::dialect::tidings::{MemberRef, Tidings};
+use crate::exchange::{Outcome, Pending, Purpose};
+use crate::suspicion::{Account, Accusation, Accuser};
+use crate::testing::{config, id, random};
+
+fn at(millis: u64) -> Instant {
+    Instant::from_millis(millis)
+}
+
+fn lived(millis: u64) -> LastSeen {
+    LastSeen::at(at(millis))
+}
+
+/// Who makes an accusation.
+#[derive(Clone, Copy, PartialEq)]
+enum By {
+    ThisNode,
+    Peer,
+    RefusedPeer,
+}
+
+/// A node that knows some members, and what it does about the one named x. Times are in milliseconds.
+struct Judge {
+    knowledge: Knowledge,
+    tidings: Tidings,
+    id: NodeId,
+    x: NodeHash,
+    /// For how long the process has been paused in all.
+    paused: Duration,
+}
+
+impl Judge {
+    /// All members were last seen at 9 s.
+    fn among(nodes: usize) -> Judge {
+        let config = Config { dialect: Some(crate::Dialect::Tidings), ..config("a") };
+        let mut knowledge = Knowledge::new(config, Instant::ZERO, random(1));
+        let mut tidings = *crate::dialect::tidings_of(&mut knowledge).unwrap();
+        let moment = Moment { now: at(9_000), active: at(9_000) };
+        for name in &["x", "b", "c", "d", "e"][..nodes - 1] {
+            let (members, mut env) = knowledge.members(moment);
+            members.hear_of_stranger(&mut env, &first_report(&id(name, 1), Run::FIRST, moment.now));
+        }
+        tidings.follow(&mut knowledge, moment);
+        Judge { x: knowledge.hash_of(&id("x", 1)), id: id("x", 1), knowledge, tidings, paused: Duration::ZERO }
+    }
+
+    fn prober(&mut self, now: u64) -> Prober<'_> {
+        self.tidings.prober(&mut self.knowledge, Moment { now: at(now), active: at(now) - self.paused })
+    }
+
+    fn doubts(&self) -> &doubts::Doubts {
+        &self.tidings.detection.doubts
+    }
+
+    fn hear(&mut self, now: u64, by: Option<Accuser<'_>>, change: impl FnOnce(&mut Account)) {
+        let (hash, id) = (self.x, self.id.clone());
+        let mut account = self.knowledge.members.get(&id).unwrap().account();
+        change(&mut account);
+        self.prober(now).hear_account(MemberRef { hash, id: &id }, account, None, by);
+    }
+
+    fn accuse(&mut self, now: u64, silent_since: u64, failed_at: u64, by: By) {
+        let id = if by == By::ThisNode { self.knowledge.config.node_id.clone() } else { id("b", 1) };
+        let by = Accuser { id: &id, strength: None, is_lone: false, port_refuses: by == By::RefusedPeer };
+        self.hear(now, Some(by), |it| it.accusation = Some(Accusation::new(0, lived(silent_since), lived(failed_at))));
+    }
+
+    /// Reports a sign of life, and returns whether the member is trusted then.
+    fn see(&mut self, now: u64) -> bool {
+        self.hear(now, None, |account| account.seen = lived(now));
+        !self.doubts().contains(self.x)
+    }
+
+    /// Lets a dial that was `sent` then fail half a second later.
+    fn fail(&mut self, purpose: fn(NodeHash) -> Purpose, sent: u64, outcome: Option<Outcome>) {
+        let pending = Pending { purpose: purpose(self.x), sent: at(sent), carried_since: at(sent), is_late: false };
+        self.prober(sent + 500).failed(pending, outcome);
+    }
+
+    /// Lets the call at 10 s fail, and enough probes after it.
+    fn complete_case(&mut self) {
+        self.fail(Purpose::Round, 10_000, None);
+        (0..30).for_each(|probe| self.fail(Purpose::Probe, 10_000 + 50 * probe, None));
+    }
+
+    fn set_busy(&mut self, now: u64, is_busy: bool) {
+        self.tidings.detection.busy.hear_own(at(now), self.x, is_busy.then_some(Duration::ZERO));
+    }
+
+    fn pause(&mut self, from: u64, until: u64) {
+        self.paused += Duration::from_millis(until - from);
+        self.tidings.woke(&self.knowledge, Moment { now: at(until), active: at(until) - self.paused }, at(from));
+    }
+
+    /// Runs the timers through a period, and returns the time of the verdict.
+    fn verdict_in(&mut self, period: core::ops::Range<u64>) -> Option<u64> {
+        let verdict = period.step_by(50).find(|now| {
+            self.prober(*now).verify_accusations();
+            self.prober(*now).judge_next()
+        });
+        assert_eq!(self.doubts().check(), Ok(()));
+        verdict
+    }
+}
+
+#[test]
+fn evidence_needs_failures_on_several_paths_and_instants_after_the_start() {
+    let mut case = Case::new(at(10_000), 12.0, true, false);
+    let mut fail = |sent, path| {
+        case.take(Step::Failed { sent: at(sent), relay: Some(NodeHash(path)), worth: 1.0 });
+        case.is_complete(5, 10, &config("a"))
+    };
+    assert!(!(0..6).any(|number| fail(8_000 + 250 * number, number)), "before the start");
+    assert!(!(0..5).any(|instant| fail(10_000 + 250 * instant, 0)), "one path");
+    assert!(!(0..5).any(|path| fail(10_000, path)), "five instants");
+    assert!(fail(11_250, 0));
+
+    let mut case = Case::new(at(10_000), 12.0, true, false);
+    (0..6).for_each(|instant| case.take(Step::Failed { sent: at(10_000 + 250 * instant), relay: None, worth: 1.0 }));
+    assert_eq!([0, 1].map(|answering| case.is_complete(answering, 10, &config("a"))), [true, false]);
+}
+
+#[test]
+fn probes_aborted_together_count_as_one_failure() {
+    let mut judge = Judge::among(6);
+    judge.fail(Purpose::Round, 10_000, None);
+    let mut failures = |sent, outcome| {
+        (0..3).for_each(|_| judge.fail(Purpose::Probe, sent, outcome));
+        (judge.doubts().case(judge.x).unwrap().strength().0 / judge.tidings.detection.links.worth()).round()
+    };
+    assert_eq!(failures(10_000, Some(Outcome::Failed)), 1.0, "the exchange that opened the case failed then too");
+    assert_eq!(failures(10_250, Some(Outcome::Failed)), 2.0);
+    assert_eq!(failures(10_250, None), 5.0);
+}
+
+#[test]
+fn probe_spacing_adapts_to_loss_and_pace_until_the_case_is_given_up() {
+    let turns = |worth, is_slow| {
+        let mut case = Case::new(at(0), worth, true, false);
+        let next = || {
+            let turn = case.turn(worth, is_slow, &config("a"))?;
+            case.take(Step::Probed { per_batch: turn.per_batch });
+            Some((turn.interval.as_millis(), turn.asks_helper))
+        };
+        core::iter::from_fn(next).collect::<Vec<_>>()
+    };
+    assert_eq!(turns(1.5, false), [(125, true), (125, false)].repeat(60));
+    assert_eq!(turns(1.5, true), [(1_000, true)].repeat(60));
+    assert_eq!(turns(0.01, false), [(20, true), (20, false)].repeat(360));
+}
+
+#[test]
+fn only_a_later_sign_of_life_ends_a_doubt() {
+    let mut judge = Judge::among(6);
+    judge.fail(Purpose::Round, 10_000, None);
+    assert!(!judge.see(10_000) && judge.see(10_001));
+
+    judge.accuse(12_500, 10_000, 12_000, By::ThisNode);
+    assert!(!judge.see(12_060) && judge.see(12_061));
+    assert_eq!(judge.doubts().next_due(), None);
+}
+
+#[test]
+fn lone_accuser_waits_double_unless_another_agrees_or_none_exists() {
+    for (nodes, is_seconded, verdict) in [(6, false, 17_000), (6, true, 13_500), (2, false, 13_250)] {
+        let mut judge = Judge::among(nodes);
+        judge.complete_case();
+        if is_seconded {
+            judge.accuse(12_000, 9_000, 11_500, By::Peer);
+        }
+        assert_eq!(judge.doubts().may_spread(judge.x), verdict < 17_000);
+        assert_eq!(judge.verdict_in(12_000..30_000), Some(verdict));
+    }
+}
+
+#[test]
+fn signs_of_life_postpone_the_verdict_and_accusations_do_not() {
+    let mut judge = Judge::among(6);
+    judge.accuse(12_500, 10_000, 12_000, By::ThisNode);
+    assert!(!judge.see(11_900));
+    judge.accuse(14_500, 13_000, 14_000, By::Peer);
+    assert_eq!(judge.verdict_in(14_500..30_000), Some(15_900));
+}
+
+#[test]
+fn verdict_leaves_time_to_refute() {
+    for (round, heard_at, verdict) in [(1, 22_000, 23_500), (1, 22_050, 26_050), (10, 20_000, 35_000)] {
+        let mut judge = Judge::among(6);
+        judge.knowledge.config.gossip_interval = Duration::from_secs(round);
+        judge.accuse(heard_at, 10_000, 12_000, By::ThisNode);
+        assert_eq!(judge.verdict_in(heard_at..60_000), Some(verdict));
+    }
+}
+
+#[test]
+fn rest_after_a_pause_goes_on_through_further_pauses() {
+    let mut judge = Judge::among(6);
+    judge.accuse(12_500, 10_000, 12_000, By::ThisNode);
+    judge.pause(13_000, 15_000);
+    assert_eq!(judge.verdict_in(15_000..16_000), None);
+    judge.pause(16_000, 18_000);
+    assert_eq!(judge.verdict_in(18_000..30_000), Some(18_500));
+}
+
+#[test]
+fn only_a_long_pause_drops_a_case() {
+    let mut judge = Judge::among(6);
+    judge.fail(Purpose::Round, 10_000, None);
+    judge.pause(11_000, 21_000);
+    assert!(judge.doubts().contains(judge.x));
+    judge.pause(22_000, 40_000);
+    assert!(!judge.doubts().contains(judge.x));
+}
+
+#[test]
+fn missed_calls_make_a_member_unreachable_only_with_a_sign_of_life() {
+    for is_alive in [false, true] {
+        let mut judge = Judge::among(6);
+        for call in [10_000, 40_000, 70_000] {
+            judge.fail(Purpose::Round, call, None);
+            judge.pause(call + 1_000, call + 20_000);
+            if is_alive {
+                judge.see(call + 20_000);
+            }
+        }
+        assert_eq!(judge.tidings.detection.one_way.is_unreachable(judge.x), is_alive);
+    }
+}
+
+#[test]
+fn false_verdict_temporarily_extends_the_suspicion_time() {
+    let mut judge = Judge::among(6);
+    let mut verdict_after = |second: u64, lives_after: u64| {
+        let begin = second * 1_000;
+        judge.accuse(begin, begin, begin, By::ThisNode);
+        let verdict = judge.verdict_in(begin..begin + 60_000).unwrap();
+        assert!(judge.see(verdict + lives_after * 1_000));
+        (verdict - begin) / 1_000
+    };
+    assert_eq!([100, 200, 300, 400, 500].map(|second| verdict_after(second, 1)), [4, 8, 12, 16, 16]);
+    assert_eq!(verdict_after(900, 20), 4, "that is long ago");
+    assert_eq!(verdict_after(1_000, 1), 4, "it may have been cut off, and was not slow");
+}
+
+#[test]
+fn failure_weighs_less_on_a_lossy_network() {
+    let mut links = links::Links::default();
+    let quiet = links.worth();
+    (0..300).for_each(|number| if number % 4 == 0 { links.exchange_succeeded() } else { links.exchange_failed() });
+    assert!((0.74..0.85).contains(&links.failure_ratio()), "{}", links.failure_ratio());
+    assert!(quiet > 1.2 && links.worth() < 0.14, "{quiet} {}", links.worth());
+}
+
+#[test]
+fn failure_counts_as_loss_only_if_the_member_is_alive() {
+    for is_alive in [false, true] {
+        let mut judge = Judge::among(6);
+        judge.fail(Purpose::Round, 10_000, None);
+        assert!(judge.tidings.detection.links.is_lossy());
+        judge.accuse(12_500, 10_000, 12_000, By::Peer);
+        if is_alive {
+            judge.see(12_600);
+        }
+        judge.tidings.detection.dismiss(judge.x);
+        assert_eq!(judge.tidings.detection.links.is_lossy(), is_alive);
+    }
+}
+
+#[test]
+fn long_silence_replaces_the_probe_of_a_busy_member() {
+    let mut judge = Judge::among(6);
+    judge.set_busy(9_000, true);
+    judge.accuse(12_500, 10_000, 12_000, By::Peer);
+    assert_eq!(judge.verdict_in(12_500..60_000), Some(26_000));
+    assert_eq!(judge.knowledge.pacer.waiting(), 0);
+}
+
+#[test]
+fn probe_is_needed_again_when_the_long_silence_is_not() {
+    for (by, stays_busy) in [(By::Peer, false), (By::RefusedPeer, true)] {
+        let mut judge = Judge::among(6);
+        judge.set_busy(9_000, true);
+        judge.accuse(12_500, 10_000, 12_000, by);
+        assert_eq!(judge.verdict_in(12_500..15_000), None);
+        judge.set_busy(15_000, stays_busy);
+        assert_eq!(judge.verdict_in(15_000..20_000), None);
+
+        assert_eq!(judge.knowledge.pacer.waiting(), 1);
+        judge.fail(Purpose::Probe, 19_500, None);
+        assert_eq!(judge.verdict_in(20_000..30_000), Some(20_000));
+    }
+}
+
+#[test]
+fn deadline_brings_the_verdict_but_confirms_nothing() {
+    let mut judge = Judge::among(6);
+    judge.accuse(30_000, 10_000, 12_000, By::Peer);
+    assert_eq!(judge.verdict_in(30_000..60_000), Some(50_000));
+    assert_eq!(judge.verdict_in(50_000..60_000), None);
+    assert!(!judge.doubts().may_spread(judge.x));
+}
+
+#[test]
+fn congestion_needs_spaced_refutations_and_lasts_only_with_own_losses() {
+    let lasts = |refutations: [u64; 3], lost_at| {
+        let mut congestion = congestion::Congestion::default();
+        refutations.into_iter().for_each(|now| congestion.refuted(at(now)));
+        congestion.lost(at(lost_at));
+        (0..100).filter(|second| congestion.is_present(at(refutations[2] + second * 1_000))).count()
+    };
+    assert_eq!(lasts([10_000, 10_900, 11_800], 11_000), 0);
+    assert_eq!(lasts([10_000, 13_000, 16_000], 11_000), 0);
+    assert_eq!(lasts([10_000, 11_000, 12_000], 9_000), 10);
+    assert_eq!(lasts([10_000, 11_000, 12_000], 11_000), 60);
+}
+
+#[test]
+fn invariants_notice_a_missing_timer_and_a_baseless_verdict() {
+    let mut judge = Judge::among(6);
+    judge.accuse(12_500, 10_000, 12_000, By::Peer);
+    judge.tidings.detection.doubts.pop(Timer::Verdict, at(60_000));
+    assert!(judge.doubts().check().unwrap_err().contains("no timer"));
+
+    let x = judge.x;
+    let mut prober = judge.prober(14_000);
+    prober.judge(x, at(14_000), prober.basis(x));
+    assert!(judge.doubts().check().unwrap_err().contains("waiver"));
+}

@@ -1,0 +1,260 @@
+//! Verifies accusations with this node's own probes, so that a fault does not harm the members that it does not touch.
+//!
+//! Members that are cut off together confirm each other's accusations of all the others, and bring them along when they
+//! return. Hundreds of refutations cannot outrun the verdicts. So a verdict waits until this node's own probe has failed.
+//! Where accusations have just proved false, the node also *withholds* others from its peers until then.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::basics::time::Instant;
+use crate::config::Config;
+use crate::dialect::tidings::membership::{HashAndId, is_wanted};
+use crate::dialect::tidings::{news::Change, view::View};
+use crate::knowledge::Knowledge;
+use crate::members::Peer;
+use crate::pacer::Carrier;
+use crate::suspicion::Account;
+use crate::wire::tidings::NodeHash;
+
+use super::doubt::{Input, OwnProbe, Suspicion};
+use super::doubts::Timer;
+use super::verdict::{REVIEW_INTERVAL, time_to_refute};
+use super::{Detection, Prober};
+
+/// The longest wait for a probe to fail, in multiples of `suspicion_time`. A node may be unable to send any.
+const MAX_WAIT_MULTIPLIER: u32 = 5;
+
+/// A probe without a result is repeated after this time. The pacer may have dropped it.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Up to this many false accusations are refuted in time, and at little cost.
+const FEW_ACCUSATIONS: usize = 8;
+
+/// A busy node checks refused ports this far apart, whatever its allowance.
+const URGENT_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The most accusations to examine for their accusers.
+const MAX_ACCUSATIONS_SCANNED: usize = 64;
+
+/// Accusations that are older than a refuted one by more than this have another cause.
+const SAME_OUTAGE: Duration = Duration::from_secs(120);
+
+impl OwnProbe {
+    pub(super) fn pending(now: Instant, withheld_since: Option<Instant>, config: &Config) -> OwnProbe {
+        OwnProbe::Pending { deadline: now + config.detection.suspicion_time * MAX_WAIT_MULTIPLIER, withheld_since }
+    }
+}
+
+impl Detection {
+    /// Plans the probe of a new suspect, whose verdict is otherwise `due` then.
+    pub(super) fn plan_verification(
+        &mut self,
+        config: &Config,
+        now: Instant,
+        member: NodeHash,
+        due: Instant,
+        is_dubious: bool,
+    ) {
+        if is_dubious || now < self.reach.distrusts_until {
+            return self.withhold(config, now, member);
+        }
+        // A refutation usually comes first, and spares the member a probe from every node.
+        let is_among_few = self.doubts.suspects_len() <= FEW_ACCUSATIONS;
+        let probe_at = if is_among_few { now.max(due - config.detection.probe_timeout * 2) } else { now };
+        self.doubts.set(Timer::Verify, member, probe_at);
+    }
+
+    /// Withholds an accusation until a probe from `now` on has failed.
+    fn withhold(&mut self, config: &Config, now: Instant, member: NodeHash) {
+        let own_probe = match self.doubts.suspicion(member).map(|suspicion| suspicion.own_probe) {
+            None | Some(OwnProbe::Pending { withheld_since: Some(_), .. }) => return,
+            Some(OwnProbe::Pending { deadline, .. }) => OwnProbe::Pending { deadline, withheld_since: Some(now) },
+            Some(_) => OwnProbe::pending(now, Some(now), config),
+        };
+        self.doubts.apply(member, Input::Probe(own_probe));
+
+        // In the order of hashes, all nodes of a rack would probe the same members at once, and have nothing to tell each
+        // other.
+        let jitter = Duration::from_nanos(member.0.wrapping_mul(now.as_nanos() | 1) >> 44);
+        self.doubts.set(Timer::Verify, member, now + jitter);
+    }
+
+    /// Returns whether so many members are in doubt that the fault is probably on this node's side.
+    pub(super) fn seems_cut_off(&self, knowledge: &Knowledge, now: Instant) -> bool {
+        let accused = self.doubts.suspicions().filter(|(_, it)| it.failed_at.silence(now) <= SAME_OUTAGE).count();
+        let trusted = knowledge.members.live_len().saturating_sub(self.doubts.undecided_len());
+        self.reach.is_failing() || accused + self.doubts.cases_len() > trusted.max(1)
+    }
+
+    /// Handles the refutation of an accusation. If it was one of many, withholds those that are unverified. If this
+    /// node was the one cut off, its own failed dials prove nothing either.
+    ///
+    /// Protocol: `withhold`, `verify-again`.
+    pub(super) fn doubt_accusations(
+        &mut self,
+        knowledge: &Knowledge,
+        now: Instant,
+        hash: NodeHash,
+        account: Account,
+        refuted: Suspicion,
+        was_dead: bool,
+    ) {
+        let config = &knowledge.config;
+        let pace = self.pace(knowledge, now, Some(hash));
+        // Slow relays date a true accusation so early that the member's last sign of life seems to refute it. A busy node
+        // cannot afford to probe all suspects for that.
+        let is_convincing = was_dead || account.has_denied() || account.seen.silence(now) < time_to_refute(config);
+        if !is_convincing && pace.is_frugal {
+            return;
+        }
+
+        let until = now + config.detection.suspicion_time;
+        if refuted.is_withheld() {
+            self.reach.distrusts_until = until;
+            return;
+        }
+
+        let alike = || self.doubts.suspicions().filter(|(_, it)| it.failed_at.plus(SAME_OUTAGE) >= refuted.failed_at);
+        let accused = alike().count();
+        if accused < FEW_ACCUSATIONS {
+            return;
+        }
+
+        let unaccused = knowledge.members.live_len().saturating_sub(self.doubts.suspects_len());
+        let doubted: Vec<NodeHash> = if self.reach.is_failing() || accused > unaccused {
+            alike().map(|(member, _)| member).collect()
+        } else if !was_dead && pace.spares_member {
+            // The member was late, and its accusers were right.
+            return;
+        } else {
+            self.doubts.suspicions().filter(|(_, it)| it.is_unverified()).map(|(member, _)| member).collect()
+        };
+
+        self.reach.distrusts_until = until;
+        for member in doubted {
+            self.withhold(config, now, member);
+        }
+    }
+}
+
+impl View<'_> {
+    /// Returns a live member that has accused one of the many whose verdicts this node now doubts. It was probably cut
+    /// off too, and the two can share the results of their probes. Those are no news to other members.
+    ///
+    /// Protocol: `tell-accusers`.
+    pub(crate) fn draw_fellow_accuser(
+        &self,
+        knowledge: &mut Knowledge,
+        now: Instant,
+        excluded: &[NodeHash],
+    ) -> Option<HashAndId> {
+        let Detection { doubts, one_way, busy, .. } = self.detection;
+        let mut accusers = Vec::new();
+        for (hash, suspicion) in doubts.suspicions().filter(|(_, it)| it.is_unverified()).take(MAX_ACCUSATIONS_SCANNED)
+        {
+            if suspicion.is_withheld()
+                && doubts.verdict_at(hash).is_some()
+                && let Some(evidence) = self.membership.peer(knowledge, hash).and_then(Peer::evidence)
+                && let Some(accuser) = knowledge.members.get(&evidence.detected_by)
+                && is_wanted(&knowledge.config, &evidence.detected_by, accuser)
+            {
+                accusers.push((knowledge.hash_of(&evidence.detected_by), evidence.detected_by.clone()));
+            }
+        }
+
+        accusers.retain(|(hash, _)| {
+            let answers = !self.detection.doubts.contains(*hash) && !one_way.is_unreachable(*hash);
+            let is_spared = busy.is_spared(now, *hash) && !self.detection.pace(knowledge, now, None).is_frugal;
+            answers && !is_spared && !excluded.contains(hash)
+        });
+        if accusers.len() < FEW_ACCUSATIONS {
+            return None;
+        }
+        Some(accusers.swap_remove(knowledge.random.index(accusers.len())))
+    }
+}
+
+impl Prober<'_> {
+    /// Probes the accused members whose turn has come.
+    ///
+    /// Protocol: `verify`.
+    pub(crate) fn verify_accusations(&mut self) {
+        let now = self.at.now;
+        while let Some((_, hash)) = self.detection.doubts.pop(Timer::Verify, now) {
+            let Some(id) = self.membership.table.id_of(hash).filter(|_| self.can_verify(hash)) else {
+                self.confirm_accusation(hash, OwnProbe::Skipped);
+                continue;
+            };
+            let own_probe = self.detection.doubts.suspicion(hash).map(|suspicion| suspicion.own_probe);
+            let Some(OwnProbe::Pending { deadline, withheld_since }) = own_probe else { continue };
+            if self.detection.doubts.verdict_at(hash).is_some() && withheld_since.is_none() {
+                self.detection.doubts.apply(hash, Input::Probe(OwnProbe::Skipped));
+                continue;
+            }
+            if deadline <= now {
+                continue;
+            }
+            if withheld_since.is_none() && self.pace(Some(hash)).expects_lateness && !self.is_said_to_refuse(hash) {
+                self.detection.doubts.set(Timer::Verify, hash, now + REVIEW_INTERVAL);
+                continue;
+            }
+
+            // Leave a fifth of the budget to cases, and half of a limited allowance to other dials.
+            let config = &self.knowledge.config;
+            let interval = Duration::from_millis(1_250) / config.detection.probe_budget.max(1);
+            let interval = interval.max(if self.is_urgent(self.is_said_to_refuse(hash)) {
+                URGENT_INTERVAL
+            } else {
+                self.knowledge.pacer.pause_for(1, Carrier::Datagrams, config)
+            });
+            self.detection.doubts.space_verification(now, interval);
+            self.detection.doubts.set(Timer::Verify, hash, now + RETRY_INTERVAL);
+            // After a cut, these may be all the probes that a busy node can afford.
+            if self.detection.reach.is_minority() {
+                self.detection.reach.probed(hash);
+            }
+            self.probe_once(hash, id);
+        }
+    }
+
+    /// Returns whether a probe can refute an accusation.
+    pub(super) fn can_verify(&self, hash: NodeHash) -> bool {
+        let Some((id, peer)) = self.membership.member(self.knowledge, hash) else { return false };
+        self.knowledge.config.allows_dial(id.gossip_advertise_addr()) && !peer.account().is_replaced()
+    }
+
+    /// Handles a probe that the member has not answered, whoever it was for.
+    pub(super) fn probe_failed(&mut self, hash: NodeHash, sent: Instant) {
+        self.detection.reach.record(hash, false);
+        let own_probe = self.detection.doubts.suspicion(hash).map(|suspicion| suspicion.own_probe);
+        let Some(OwnProbe::Pending { withheld_since, .. }) = own_probe else { return };
+        if withheld_since > Some(sent) {
+            return;
+        }
+
+        self.confirm_accusation(hash, OwnProbe::Failed);
+        // The end of a cut loads all members, so the answer may only be late.
+        if let Some(due) = self.detection.doubts.due(Timer::Verdict, hash).filter(|_| withheld_since.is_some()) {
+            self.detection.doubts.set(
+                Timer::Verdict,
+                hash,
+                due.max(self.at.now + time_to_refute(&self.knowledge.config)),
+            );
+        }
+    }
+
+    /// Lets an accusation take its course: it spreads, and its verdict comes when due.
+    fn confirm_accusation(&mut self, hash: NodeHash, own_probe: OwnProbe) {
+        let doubts = &mut self.detection.doubts;
+        let Some(suspicion) = doubts.suspicion(hash) else { return };
+        if suspicion.is_withheld() && doubts.verdict_at(hash).is_none() && !suspicion.is_lone {
+            self.news.note(self.at, hash, Change::Judged);
+        }
+        if matches!(suspicion.own_probe, OwnProbe::Pending { deadline, .. } if doubts.due(Timer::Verdict, hash) == Some(deadline))
+        {
+            doubts.set(Timer::Verdict, hash, self.at.now);
+        }
+        doubts.apply(hash, Input::Probe(own_probe));
+    }
+}

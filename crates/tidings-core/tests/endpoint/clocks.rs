@@ -205,7 +205,7 @@ fn fast_polling_and_stalls_cause_no_warning() {
 
 #[test]
 fn vanished_host_goes_within_a_minute_when_polled_at_a_fixed_rate() {
-    for millis in [100, 500] {
+    for millis in [100, 500, 1_000, 1_010] {
         let mut net = cluster(4, StreamsAndDatagrams);
         poll(&mut net, Duration::from_millis(millis), 60);
         assert_eq!(net.live()[..3], [3, 3, 3], "every {millis} ms");

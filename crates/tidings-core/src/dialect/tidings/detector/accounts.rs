@@ -54,15 +54,7 @@ impl Detection {
             (None, Some(accusation)) => {
                 self.suspect(knowledge, now, member, accusation, by, has_failed);
                 if peer.liveness() == Liveness::Dead {
-                    self.doubts.apply(member, Input::Cleared);
-                    let suspicion = Suspicion {
-                        failed_at: accusation.failed_at,
-                        is_lone: by.is_some_and(|by| by.is_lone),
-                        is_discounted: false,
-                        own_probe: OwnProbe::Skipped,
-                        role: None,
-                    };
-                    self.doubts.apply(member, Input::Accused(suspicion));
+                    self.doubts.apply(member, Input::Probe(OwnProbe::Skipped));
                     self.doubts.apply(member, Input::Verdict { at: now, basis: Some(Basis::AlreadyDead) });
                 }
                 self.doubts.may_spread(member)
@@ -70,12 +62,13 @@ impl Detection {
             (Some(known), Some(accusation)) => {
                 let is_news = accusation.failed_at.is_later_than(known.failed_at);
                 let failed_at = if is_news { accusation.failed_at } else { known.failed_at };
-                let is_lone = known.is_lone && by.is_none_or(|by| by.is_lone);
-                self.doubts.apply(member, Input::Accused(Suspicion { failed_at, is_lone, ..known }));
-                if is_lone != known.is_lone {
-                    let due = self.silence_ends(&knowledge.config, now, member, accusation.silent_since);
-                    self.doubts.set(Timer::Verdict, member, due.max(now + time_to_refute(&knowledge.config)));
+                let mut again = Suspicion { failed_at, ..known };
+                // A lone accusation was not spread, so the time to refute begins only with another node's.
+                if known.is_lone && by.is_some_and(|by| !by.is_lone) {
+                    again = Suspicion { is_lone: false, heard_at: now, silent_since: accusation.silent_since, ..again };
+                    self.doubts.set(Timer::Verdict, member, now + time_to_refute(&knowledge.config));
                 }
+                self.doubts.apply(member, Input::Accused(again));
                 is_news && !known.is_withheld()
             }
             (Some(refuted), None) => {
@@ -87,7 +80,7 @@ impl Detection {
 
     /// Begins a suspicion. `has_failed` says whether the member has left this node's own probes unanswered.
     ///
-    /// Protocol: `lone-accuser`, `old-accusation`, `withhold-old`, `death-is-no-loss`.
+    /// Protocol: `withhold-old`, `death-is-no-loss`.
     fn suspect(
         &mut self,
         knowledge: &Knowledge,
@@ -104,22 +97,33 @@ impl Detection {
         self.links.discount(u8::from(is_discounted));
 
         let is_lone = by.is_some_and(|by| by.is_lone);
-        let own_probe = if has_failed { OwnProbe::Failed } else { OwnProbe::pending(now, None, config) };
-        let suspicion = Suspicion { failed_at: accusation.failed_at, is_lone, is_discounted, own_probe, role: None };
+        let own_probe = if has_failed {
+            OwnProbe::Failed { at: now, was_withheld: false }
+        } else {
+            OwnProbe::pending(now, None, config)
+        };
+        let Accusation { silent_since, failed_at, .. } = accusation;
+        let was_old = failed_at.silence(now) > MAX_ACCUSATION_AGE;
+        let suspicion = Suspicion {
+            heard_at: now,
+            silent_since,
+            was_old,
+            failed_at,
+            is_lone,
+            is_discounted,
+            own_probe,
+            role: None,
+        };
         self.doubts.apply(member, Input::Accused(suspicion));
 
-        let is_old = accusation.failed_at.silence(now) > MAX_ACCUSATION_AGE;
-        let mut due = self.silence_ends(config, now, member, accusation.silent_since).max(now + time_to_refute(config));
-        if is_old {
-            due = due.max(now + config.detection.suspicion_time);
-        }
+        let due = self.earliest_verdict(config, now, member, suspicion);
         self.doubts.set(Timer::Verdict, member, due);
         if self.doubts.suspects_len() <= MAX_CASES_WITH_EXTRA_PROBES {
             self.doubts.set(Timer::LastCall, member, due - MIN_TIME_TO_REFUTE / 3);
         }
 
         // Even a busy node has to verify this one: its long suspicion counts from the silence, and so is used up.
-        let may_stem_from_cut = !has_failed && is_old && by.is_some_and(|by| !by.port_refuses && !by.is_lone);
+        let may_stem_from_cut = !has_failed && was_old && by.is_some_and(|by| !by.port_refuses && !by.is_lone);
         self.plan_verification(config, now, member, due, may_stem_from_cut);
     }
 

@@ -21,6 +21,12 @@ pub(super) enum Doubt {
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Suspicion {
+    /// When this node heard of the accusation, or made it.
+    pub(super) heard_at: Instant,
+    /// The start of the silence that it stated. Later accusations do not move it, or every accuser would delay the verdict.
+    pub(super) silent_since: LastSeen,
+    /// Whether its last failure was over 10 s old by then. This node or the accuser was paused or cut off.
+    pub(super) was_old: bool,
     /// The last failure that other nodes were told of.
     pub(super) failed_at: LastSeen,
     /// Whether only this node accuses the member, while no peer answers this node.
@@ -36,12 +42,10 @@ pub(super) struct Suspicion {
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) enum OwnProbe {
     /// None has failed yet. While the accusation is *withheld*, peers are not told of it, and earlier probes do not count.
-    Pending {
-        deadline: Instant,
-        withheld_since: Option<Instant>,
-    },
-    Failed,
-    /// None is needed any more.
+    Pending { deadline: Instant, withheld_since: Option<Instant> },
+    /// One has failed. Neither a waiver nor the deadline leads here.
+    Failed { at: Instant, was_withheld: bool },
+    /// The verdict was made under a waiver.
     Skipped,
 }
 

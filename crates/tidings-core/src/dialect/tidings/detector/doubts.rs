@@ -84,10 +84,6 @@ impl Doubts {
         }
     }
 
-    pub(super) fn due(&self, timer: Timer, member: NodeHash) -> Option<Instant> {
-        self.timers[timer as usize].get(&member)
-    }
-
     /// Removes the next timer of a kind that is due, and returns its time and its member.
     pub(super) fn pop(&mut self, timer: Timer, now: Instant) -> Option<(Instant, NodeHash)> {
         if self.next(timer)? <= now { self.timers[timer as usize].pop(now) } else { None }

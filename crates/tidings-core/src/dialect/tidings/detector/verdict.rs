@@ -3,21 +3,31 @@
 use core::time::Duration;
 
 use crate::basics::id::NodeId;
-use crate::basics::time::{Instant, LastSeen};
+use crate::basics::time::{Instant, LastSeen, Moment};
 use crate::config::Config;
+use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::wire::tidings::NodeHash;
 
 use super::damping::MAX_MULTIPLIER;
-use super::doubt::{Input, OwnProbe, Role};
+use super::doubt::{Input, OwnProbe, Role, Suspicion};
 use super::doubts::Timer;
 use super::{Detection, Prober};
 
 /// The minimum time until a verdict, after hearing an accusation or waking from a pause.
 pub(super) const MIN_TIME_TO_REFUTE: Duration = Duration::from_millis(1_500);
 
-/// A wait that is due to the pace is reviewed this often, because it ends with its reason.
+/// A verdict that is not due yet is reviewed this often, because the pace and the waivers change.
 pub(super) const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
+
+/// An accused member, with all that its verdict depends on.
+#[derive(Clone, Copy)]
+pub(super) struct Suspect<'a> {
+    pub(super) member: NodeHash,
+    pub(super) id: &'a NodeId,
+    pub(super) peer: &'a Peer,
+    pub(super) suspicion: Suspicion,
+}
 
 /// What entitles this node to a verdict: its own failed probe, or a waiver of that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,60 +55,96 @@ pub(super) fn time_to_refute(config: &Config) -> Duration {
 }
 
 impl Detection {
-    /// Returns when a member that has been silent `since` then has been so for long enough.
-    pub(super) fn silence_ends(&self, config: &Config, now: Instant, member: NodeHash, since: LastSeen) -> Instant {
-        let times = self.damping.multiplier(now, member) * if self.doubts.is_lone(member) { 2 } else { 1 };
-        since.plus(config.detection.suspicion_time * times).instant()
+    /// Returns when the verdict on a suspect is due, if nothing else happens. It is the latest of four times.
+    ///
+    /// Protocol: `verdict`, `lone-accuser`, `old-accusation`.
+    pub(super) fn verdict_due(&self, knowledge: &Knowledge, at: Moment, suspect: Suspect<'_>) -> Instant {
+        let Suspect { member, peer, suspicion, .. } = suspect;
+        let suspicion_time = knowledge.config.detection.suspicion_time;
+        let time_to_refute = time_to_refute(&knowledge.config);
+
+        // The member has been silent for long enough, and a refutation has had time to arrive.
+        let silent_since = suspicion.silent_since.max(peer.pulse.last_seen());
+        let earliest =
+            self.earliest_verdict(&knowledge.config, at.now, member, Suspicion { silent_since, ..suspicion });
+
+        // At a slow pace, it has been silent for the longest time.
+        let slow_since = slow_since(peer).filter(|_| self.pace(knowledge, at.now, Some(member)).is_slow);
+        let slow = slow_since.map_or(Instant::ZERO, |since| since.plus(suspicion_time * MAX_MULTIPLIER).instant());
+
+        // This process has run for a while since its pause.
+        let rested = at.now + self.rests_until.saturating_duration_since(at.active);
+
+        // This node's own probe has failed, or is waived. The end of a cut loads all members, so after a withheld
+        // accusation the answer may only be late.
+        let verified = match suspicion.own_probe {
+            OwnProbe::Failed { at, was_withheld: true } => at + time_to_refute,
+            OwnProbe::Pending { deadline, .. } if self.waiver(knowledge, at.now, suspect).is_none() => deadline,
+            _ => Instant::ZERO,
+        };
+
+        earliest.max(slow).max(rested).max(verified)
+    }
+
+    /// Returns when the verdict comes at a normal pace, if this node's probe fails in time.
+    pub(super) fn earliest_verdict(
+        &self,
+        config: &Config,
+        now: Instant,
+        member: NodeHash,
+        suspicion: Suspicion,
+    ) -> Instant {
+        let times = self.damping.multiplier(now, member) * if suspicion.is_lone { 2 } else { 1 };
+        let silent = suspicion.silent_since.plus(config.detection.suspicion_time * times).instant();
+        // When a partition ends, many refutations spread at once.
+        let wait = if suspicion.was_old { config.detection.suspicion_time } else { Duration::ZERO };
+        silent.max(suspicion.heard_at + wait.max(time_to_refute(config)))
+    }
+
+    /// Returns why a verdict needs no probe of this node's at the moment. A waiver ends with its reason.
+    pub(super) fn waiver(&self, knowledge: &Knowledge, now: Instant, suspect: Suspect<'_>) -> Option<Basis> {
+        let Suspect { member, id, peer, suspicion } = suspect;
+        let OwnProbe::Pending { deadline, withheld_since } = suspicion.own_probe else { return None };
+        let gets_long_silence = self.pace(knowledge, now, Some(member)).expects_lateness && slow_since(peer).is_some();
+
+        if !knowledge.config.allows_dial(id.gossip_advertise_addr()) || peer.account().is_replaced() {
+            Some(Basis::CannotProbe)
+        } else if deadline <= now {
+            Some(Basis::Deadline)
+        } else {
+            (gets_long_silence && withheld_since.is_none()).then_some(Basis::LongSilence)
+        }
     }
 }
 
 impl Prober<'_> {
-    /// Declares dead the next member whose verdict is due. Returns whether there was one.
-    ///
-    /// Protocol: `verdict`.
-    pub(crate) fn judge_next(&mut self) -> bool {
-        let now = self.at.now;
-        while let Some((due, member)) = self.detection.doubts.pop(Timer::Verdict, now) {
-            let Some((peer, suspicion)) = self.peer(member).zip(self.detection.doubts.suspicion(member)) else {
-                continue;
-            };
-            let config = &self.knowledge.config;
-            let pace = self.pace(Some(member));
-            let mut later = self.detection.silence_ends(config, now, member, peer.pulse.last_seen());
-            later = later.max(now + self.detection.rests_until.saturating_duration_since(self.at.active));
-            let slow_since = slow_since(peer).filter(|_| pace.is_slow);
-            if let Some(since) = slow_since {
-                let longest = since.plus(config.detection.suspicion_time * MAX_MULTIPLIER).instant();
-                later = later.max(longest.min(now + REVIEW_INTERVAL));
-            }
-            if let OwnProbe::Pending { deadline, withheld_since } = suspicion.own_probe
-                && later <= now
-                && (withheld_since.is_some() || slow_since.is_none() || !pace.expects_lateness)
-            {
-                later = deadline;
-            }
+    pub(super) fn suspect(&self, member: NodeHash) -> Option<Suspect<'_>> {
+        let (id, peer) = self.membership.member(self.knowledge, member)?;
+        Some(Suspect { member, id, peer, suspicion: self.detection.doubts.suspicion(member)? })
+    }
 
-            if later <= now {
-                self.judge(member, due, self.basis(member));
+    /// Declares dead the next member whose verdict is due. Returns whether there was one.
+    pub(crate) fn judge_next(&mut self) -> bool {
+        while let Some((set_for, member)) = self.detection.doubts.pop(Timer::Verdict, self.at.now) {
+            let Some(suspect) = self.suspect(member) else { continue };
+            let due = self.detection.verdict_due(self.knowledge, self.at, suspect);
+            if due <= self.at.now {
+                self.judge(member, set_for, self.basis(member));
                 return true;
             }
-            self.detection.doubts.set(Timer::Verdict, member, later);
+            self.detection.doubts.set(Timer::Verdict, member, due.min(self.at.now + REVIEW_INTERVAL));
         }
         false
     }
 
     /// Returns what would entitle this node to a verdict now.
     pub(super) fn basis(&self, member: NodeHash) -> Option<Basis> {
-        let suspicion = self.detection.doubts.suspicion(member)?;
-        let is_excused = self.pace(Some(member)).expects_lateness && !self.is_said_to_refuse(member);
-        match (suspicion.own_probe, suspicion.role) {
-            (OwnProbe::Failed, _) => Some(Basis::FailedProbe),
-            _ if !self.can_verify(member) => Some(Basis::CannotProbe),
-            (OwnProbe::Pending { deadline, .. }, _) if deadline <= self.at.now => Some(Basis::Deadline),
-            (OwnProbe::Pending { withheld_since: None, .. }, _) if is_excused => Some(Basis::LongSilence),
-            (_, Some(Role::Bystander { .. })) => Some(Basis::Witnesses),
+        let suspect = self.suspect(member)?;
+        match (suspect.suspicion.own_probe, suspect.suspicion.role) {
+            (OwnProbe::Failed { .. }, _) => Some(Basis::FailedProbe),
             (_, Some(_)) if self.is_refused_by(member) => Some(Basis::FailedProbe),
-            _ => None,
+            (_, Some(Role::Bystander { .. })) => Some(Basis::Witnesses),
+            _ => self.detection.waiver(self.knowledge, self.at.now, suspect),
         }
     }
 

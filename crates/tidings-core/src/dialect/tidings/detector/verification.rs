@@ -19,7 +19,7 @@ use crate::wire::tidings::NodeHash;
 
 use super::doubt::{Input, OwnProbe, Suspicion};
 use super::doubts::Timer;
-use super::verdict::{REVIEW_INTERVAL, time_to_refute};
+use super::verdict::{Basis, REVIEW_INTERVAL, Suspect, time_to_refute};
 use super::{Detection, Prober};
 
 /// The longest wait for a probe to fail, in multiples of `suspicion_time`. A node may be unable to send any.
@@ -182,79 +182,59 @@ impl Prober<'_> {
     pub(crate) fn verify_accusations(&mut self) {
         let now = self.at.now;
         while let Some((_, hash)) = self.detection.doubts.pop(Timer::Verify, now) {
-            let Some(id) = self.membership.table.id_of(hash).filter(|_| self.can_verify(hash)) else {
-                self.confirm_accusation(hash, OwnProbe::Skipped);
-                continue;
-            };
-            let own_probe = self.detection.doubts.suspicion(hash).map(|suspicion| suspicion.own_probe);
-            let Some(OwnProbe::Pending { deadline, withheld_since }) = own_probe else { continue };
-            if self.detection.doubts.verdict_at(hash).is_some() && withheld_since.is_none() {
-                self.detection.doubts.apply(hash, Input::Probe(OwnProbe::Skipped));
-                continue;
-            }
-            if deadline <= now {
-                continue;
-            }
-            if withheld_since.is_none() && self.pace(Some(hash)).expects_lateness && !self.is_said_to_refuse(hash) {
-                self.detection.doubts.set(Timer::Verify, hash, now + REVIEW_INTERVAL);
-                continue;
-            }
+            let Some(suspect @ Suspect { suspicion, .. }) = self.suspect(hash) else { continue };
+            let OwnProbe::Pending { deadline, withheld_since } = suspicion.own_probe else { continue };
+            let waiver = self.detection.waiver(self.knowledge, now, suspect);
+            let is_moot = self.detection.doubts.verdict_at(hash).is_some() && withheld_since.is_none();
 
-            // Leave a fifth of the budget to cases, and half of a limited allowance to other dials.
-            let config = &self.knowledge.config;
-            let interval = Duration::from_millis(1_250) / config.detection.probe_budget.max(1);
-            let interval = interval.max(if self.is_urgent(self.is_said_to_refuse(hash)) {
-                URGENT_INTERVAL
-            } else {
-                self.knowledge.pacer.pause_for(1, Carrier::Datagrams, config)
-            });
-            self.detection.doubts.space_verification(now, interval);
-            self.detection.doubts.set(Timer::Verify, hash, now + RETRY_INTERVAL);
-            // After a cut, these may be all the probes that a busy node can afford.
-            if self.detection.reach.is_minority() {
-                self.detection.reach.probed(hash);
+            match waiver {
+                _ if is_moot => self.set_own_probe(hash, OwnProbe::Skipped),
+                None => self.send_verification(hash),
+                Some(Basis::Deadline) => {}
+                Some(_) => {
+                    self.set_own_probe(hash, OwnProbe::Pending { deadline, withheld_since: None });
+                    self.detection.doubts.set(Timer::Verify, hash, now + REVIEW_INTERVAL);
+                }
             }
-            self.probe_once(hash, id);
         }
     }
 
-    /// Returns whether a probe can refute an accusation.
-    pub(super) fn can_verify(&self, hash: NodeHash) -> bool {
-        let Some((id, peer)) = self.membership.member(self.knowledge, hash) else { return false };
-        self.knowledge.config.allows_dial(id.gossip_advertise_addr()) && !peer.account().is_replaced()
+    fn send_verification(&mut self, hash: NodeHash) {
+        let Some(id) = self.membership.table.id_of(hash) else { return };
+        let Knowledge { config, pacer, .. } = &*self.knowledge;
+
+        // Leave a fifth of the budget to cases, and half of a limited allowance to other dials.
+        let by_budget = Duration::from_millis(1_250) / config.detection.probe_budget.max(1);
+        let is_urgent = self.is_urgent(self.is_said_to_refuse(hash));
+        let by_allowance = if is_urgent { URGENT_INTERVAL } else { pacer.pause_for(1, Carrier::Datagrams, config) };
+        self.detection.doubts.space_verification(self.at.now, by_budget.max(by_allowance));
+        self.detection.doubts.set(Timer::Verify, hash, self.at.now + RETRY_INTERVAL);
+
+        // After a cut, these may be all the probes that a busy node can afford.
+        if self.detection.reach.is_minority() {
+            self.detection.reach.probed(hash);
+        }
+        self.probe_once(hash, id);
     }
 
     /// Handles a probe that the member has not answered, whoever it was for.
     pub(super) fn probe_failed(&mut self, hash: NodeHash, sent: Instant) {
         self.detection.reach.record(hash, false);
-        let own_probe = self.detection.doubts.suspicion(hash).map(|suspicion| suspicion.own_probe);
-        let Some(OwnProbe::Pending { withheld_since, .. }) = own_probe else { return };
-        if withheld_since > Some(sent) {
-            return;
-        }
-
-        self.confirm_accusation(hash, OwnProbe::Failed);
-        // The end of a cut loads all members, so the answer may only be late.
-        if let Some(due) = self.detection.doubts.due(Timer::Verdict, hash).filter(|_| withheld_since.is_some()) {
-            self.detection.doubts.set(
-                Timer::Verdict,
-                hash,
-                due.max(self.at.now + time_to_refute(&self.knowledge.config)),
-            );
+        let Some(suspicion) = self.detection.doubts.suspicion(hash) else { return };
+        if matches!(suspicion.own_probe, OwnProbe::Pending { withheld_since, .. } if withheld_since <= Some(sent)) {
+            self.set_own_probe(hash, OwnProbe::Failed { at: self.at.now, was_withheld: suspicion.is_withheld() });
+            let earliest = self.detection.earliest_verdict(&self.knowledge.config, self.at.now, hash, suspicion);
+            self.detection.doubts.set(Timer::Verdict, hash, earliest.max(self.at.now));
         }
     }
 
-    /// Lets an accusation take its course: it spreads, and its verdict comes when due.
-    fn confirm_accusation(&mut self, hash: NodeHash, own_probe: OwnProbe) {
+    /// Records how far an accusation is verified, and spreads one that is no longer withheld.
+    fn set_own_probe(&mut self, hash: NodeHash, own_probe: OwnProbe) {
         let doubts = &mut self.detection.doubts;
-        let Some(suspicion) = doubts.suspicion(hash) else { return };
-        if suspicion.is_withheld() && doubts.verdict_at(hash).is_none() && !suspicion.is_lone {
+        let was_spread = doubts.may_spread(hash);
+        doubts.apply(hash, Input::Probe(own_probe));
+        if !was_spread && doubts.may_spread(hash) && doubts.verdict_at(hash).is_none() {
             self.news.note(self.at, hash, Change::Judged);
         }
-        if matches!(suspicion.own_probe, OwnProbe::Pending { deadline, .. } if doubts.due(Timer::Verdict, hash) == Some(deadline))
-        {
-            doubts.set(Timer::Verdict, hash, self.at.now);
-        }
-        doubts.apply(hash, Input::Probe(own_probe));
     }
 }

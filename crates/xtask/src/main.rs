@@ -8,6 +8,9 @@ use clap::Parser;
 #[derive(Parser)]
 #[command(about, bin_name = "cargo xtask")]
 enum Tool {
+    /// Simulate the same seeds with and without a rule of the protocol
+    #[cfg(unix)]
+    Ablate(xtask::ablate::Args),
     /// List the public API in a rustdoc JSON file; `.ci/run api` does this for each library
     Api { json: PathBuf },
     /// Write the core's protobuf types from proto/tidings.proto
@@ -26,6 +29,8 @@ enum Tool {
 
 fn main() -> ExitCode {
     let outcome = match Tool::parse() {
+        #[cfg(unix)]
+        Tool::Ablate(args) => xtask::ablate::run(&args),
         Tool::Api { json } => xtask::api::run(&json),
         #[cfg(feature = "codegen")]
         Tool::Codegen => xtask::codegen::run(),

@@ -19,7 +19,7 @@ use tidings_harness::{build_folder, repository};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use self::places::{Place, places};
-use self::plant::Tree;
+pub(crate) use self::plant::Tree;
 use self::suite::build;
 
 /// The folders in the core's `src` that are mutated.

@@ -24,28 +24,34 @@ pub(crate) struct Tree {
 }
 
 impl Tree {
-    /// Copies all files that git does not ignore, and plants the first `count` mutants that compile and do not overlap.
-    /// Returns the tree, the mutants' numbers, and how many were skipped because they do not compile.
+    /// Copies all files that git does not ignore, except the `mutated` ones, and gives the core this many switches.
     ///
     /// Unchanged files are not rewritten, so that cargo rebuilds only what has changed.
-    pub(crate) fn plant(from: &Path, to: &Path, drawn: &[Place], count: usize) -> Result<(Tree, Vec<usize>, usize)> {
+    pub(crate) fn copy(from: &Path, to: &Path, mutated: &BTreeSet<&Path>, places: usize) -> Result<Tree> {
         let tree = Tree { folder: to.join("tree"), target: to.join("build"), broken: to.join("broken") };
         let listed = Command::new("git").args(["ls-files", "-coz", "--exclude-standard"]).current_dir(from).output()?;
         ensure!(listed.status.success(), "git ls-files failed: {}", String::from_utf8_lossy(&listed.stderr));
         let names = listed.stdout.split(|byte| *byte == 0).map(|name| Path::new(OsStr::from_bytes(name)));
         // git still lists deleted files until the deletion is staged.
         let mut files: BTreeSet<&Path> = names.filter(|name| from.join(name).is_file()).collect();
-        let mutated: BTreeSet<&Path> = drawn.iter().map(|place| place.file.as_path()).collect();
         let root = Path::new("crates/tidings-core/src/lib.rs");
         for file in files.iter().filter(|file| !mutated.contains(*file) && **file != root) {
             tree.write(file, &fs::read(from.join(file))?)?;
         }
         let core = fs::read_to_string(from.join(root))?.replace("#![no_std]", "#![no_std] #![allow(warnings)]");
         tree.write(root, format!("{core}\nmod mutant;\n").as_bytes())?;
-        let (switch, places) = (Path::new("crates/tidings-core/src/mutant.rs"), drawn.len());
+        let switch = Path::new("crates/tidings-core/src/mutant.rs");
         tree.write(switch, format!("{}\nconst PLACES: usize = {places};\n", include_str!("planted.rs")).as_bytes())?;
         files.insert(switch);
         tree.remove_others(Path::new(""), &files)?;
+        Ok(tree)
+    }
+
+    /// Plants the first `count` mutants that compile and do not overlap. Returns the tree, the mutants' numbers, and how
+    /// many were skipped because they do not compile.
+    pub(crate) fn plant(from: &Path, to: &Path, drawn: &[Place], count: usize) -> Result<(Tree, Vec<usize>, usize)> {
+        let mutated: BTreeSet<&Path> = drawn.iter().map(|place| place.file.as_path()).collect();
+        let tree = Tree::copy(from, to, &mutated, drawn.len())?;
 
         let mut broken = fs::read_to_string(&tree.broken).unwrap_or_default();
         loop {
@@ -70,7 +76,7 @@ impl Tree {
     }
 
     /// Writes a file in the copy, unless it already has this content.
-    fn write(&self, file: &Path, content: &[u8]) -> Result<()> {
+    pub(crate) fn write(&self, file: &Path, content: &[u8]) -> Result<()> {
         let path = self.folder.join(file);
         if !fs::read(&path).is_ok_and(|held| held == content) {
             fs::create_dir_all(path.parent().context("a file is in a folder")?)?;

@@ -1,0 +1,138 @@
+//! The rules that can be switched off, and the scenarios that decide about each.
+
+/// The folder of the files that switches name.
+pub(super) const SOURCES: &str = "crates/tidings-core/src/dialect/tidings";
+
+/// The beginning of every scenario. Each ends with its fault, so that the time to heal counts from there.
+pub(super) const COMMON: &str = "formed = true\nheal = true\nprotocol.dialect = 'tidings'\nworkload.keys = 0
+    link.latency = '200us..2ms'\nhosts.key = true\nhosts.reuse_connections = true";
+
+pub(super) struct Rule {
+    pub(super) name: &'static str,
+    /// A file, some code that occurs once in it, and what to insert after that. `OFF` is true while the rule is switched
+    /// off. Put it last in a condition: the rule counts as reached when `OFF` is evaluated.
+    pub(super) switches: &'static [(&'static str, &'static str, &'static str)],
+    pub(super) scenarios: &'static [Scenario],
+}
+
+/// A name, and the rest of a scenario file.
+type Scenario = (&'static str, &'static str);
+
+pub(super) const RULES: &[Rule] = &[
+    Rule {
+        name: "old-accusation",
+        switches: &[("detector/verdict.rs", "if suspicion.was_old", "&& !OFF")],
+        scenarios: &[CUT_15, CUT_60, STARVED_RACK],
+    },
+    Rule {
+        name: "stalled-verdict",
+        switches: &[("detector/watch.rs", "peer.silence(self.at.now) < grace", "|| OFF")],
+        scenarios: &[SHORT_RUNS],
+    },
+    Rule {
+        name: "last-call",
+        switches: &[("detector/verdict.rs", "if misses_news && doubts.verdict_at(member).is_none()", "&& !OFF")],
+        scenarios: &[LOSS_50, UNDIALABLE],
+    },
+    Rule {
+        name: "bystanders",
+        switches: &[("detector/early_verdict.rs", "if !self.detection.doubts.may_spread(member)", "|| OFF")],
+        scenarios: &[KILL],
+    },
+    Rule {
+        name: "ask-watchers",
+        switches: &[("detector/probing.rs", "is_some_and(Case::is_time_for_watchers)", "&& !OFF")],
+        scenarios: &[UNDIALABLE, ONE_WAY],
+    },
+    Rule {
+        name: "mass-failure",
+        switches: &[("detector/outcomes.rs", "if self.misses_many()", "&& !OFF")],
+        scenarios: &[LOSE_50, LOSE_90, LOSE_15],
+    },
+    Rule {
+        name: "withhold-while-busy",
+        switches: &[
+            ("detector/verification.rs", "!is_convincing && pace.is_frugal", "&& !OFF"),
+            ("detector/verification.rs", "!was_dead && pace.spares_member", "&& !OFF"),
+        ],
+        scenarios: &[STARVED_KILLS],
+    },
+    Rule {
+        name: "name-suspects",
+        switches: &[("news.rs", "!self.view.detection.doubts.may_spread(hash)", "|| OFF")],
+        scenarios: &[LOSS_30, LOSS_50, UNDIALABLE],
+    },
+    Rule {
+        name: "tell-accusers",
+        switches: &[("detector/verification.rs", "accusers.len() < FEW_ACCUSATIONS", "|| OFF")],
+        scenarios: &[CUT_15, STARVED_RACK],
+    },
+    Rule {
+        name: "congestion",
+        switches: &[("detector/congestion.rs", "now < shown_at + hold", "&& !OFF")],
+        scenarios: &[THIN_LINK],
+    },
+];
+
+const CUT_15: Scenario = (
+    "10 of 60 are cut off for 15 s",
+    "nodes = 60\nfor = '40s'\nfault = [{ kind = 'partition', at = '25s', who = '10', for = '15s' }]",
+);
+const CUT_60: Scenario = (
+    "15 of 30 are cut off for 60 s, with 10 % loss",
+    "nodes = 30\nfor = '85s'\nlink.loss = 0.1\nfault = [{ kind = 'partition', at = '25s', who = '15', for = '60s' }]",
+);
+const STARVED_RACK: Scenario = (
+    "6 of 80 return from a cut while all are starved",
+    "nodes = 80\nfor = '50s'\nfault = [{ kind = 'partition', at = '25s', who = '6', for = '20s' }]
+    hosts.quota = [{ who = 'all', at = '45s', time = '16ms' }]",
+);
+const SHORT_RUNS: Scenario = (
+    "the survivors run 0.5 s in 20",
+    "nodes = 3\nfor = '600s'\nprotocol.dead_grace = '60s'
+    fault = [{ kind = 'crash', power = true, at = '40s', who = [2] },
+             { kind = 'pause', at = '25s', who = [0, 1], for = '19500ms', every = '20s', times = 30 }]",
+);
+const LOSS_30: Scenario = (
+    "a host vanishes at 30 % loss",
+    "nodes = 30\nfor = '50s'\nlink.loss = 0.3\nfault = [{ kind = 'crash', power = true, at = '35s', who = [7] }]",
+);
+const LOSS_50: Scenario = (
+    "members pause and vanish at 50 % loss",
+    "nodes = 16\nfor = '70s'\nlink.loss = 0.5
+    fault = [{ kind = 'pause', at = '20s', who = [1, 2, 3, 4], for = '3s', stagger = '8s' },
+             { kind = 'crash', power = true, at = '55s', who = [7] }]",
+);
+const UNDIALABLE: Scenario = (
+    "10 of 40 cannot be dialled, with 10 % loss",
+    "nodes = 40\nfor = '60s'\nlink.loss = 0.1
+    fault = [{ kind = 'undialable', at = '25s', who = [10, 11, 12, 13, 14, 15, 16, 17, 18, 19] },
+             { kind = 'crash', power = true, at = '45s', who = [7] }]",
+);
+const ONE_WAY: Scenario = (
+    "most members' packets to 3 of 40 are lost",
+    "nodes = 40\nfor = '55s'\nfault = [{ kind = 'cut', at = '25s', who = '80%', to = '3', for = '30s' }]",
+);
+const KILL: Scenario =
+    ("a kill among 200", "nodes = 200\nfor = '15s'\nfault = [{ kind = 'crash', at = '10s', who = [7] }]");
+const LOSE_50: Scenario = (
+    "50 of 100 vanish",
+    "nodes = 100\nfor = '26s'\nfault = [{ kind = 'crash', power = true, at = '25s', who = '50' }]",
+);
+const LOSE_90: Scenario = (
+    "90 of 100 vanish",
+    "nodes = 100\nfor = '26s'\nfault = [{ kind = 'crash', power = true, at = '25s', who = '90' }]",
+);
+const LOSE_15: Scenario =
+    ("15 of 20 vanish", "nodes = 20\nfor = '26s'\nfault = [{ kind = 'crash', power = true, at = '25s', who = '15' }]");
+const STARVED_KILLS: Scenario = (
+    "20 of 80 starved nodes are killed",
+    "nodes = 80\nfor = '60s'\nfault = [{ kind = 'crash', at = '35s', who = '20' }]
+    hosts.quota = [{ who = 'all', at = '25s', time = '8ms' }]",
+);
+const THIN_LINK: Scenario = (
+    "a thin link is cut for 5 s",
+    "nodes = 30\nfor = '80s'
+    hosts.uplink = { who = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14], at = '25s', rate = 8000, queue = '200ms' }
+    fault = [{ kind = 'partition', at = '30s', who = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14], for = '5s' }]",
+);

@@ -138,7 +138,8 @@ step_simulation() {
     simulate
     # The tests have built it.
     run "$target/simulation/tidings-sim" users --seeds 50 --jobs 2
-    run "$target/simulation/tidings-sim" swarm --edition 4 --dialect tidings --seeds 3 --jobs 2 --keep-going
+    run "$target/simulation/tidings-sim" swarm --edition 4 --dialect tidings --seeds 2 --jobs 2 --keep-going
+    run "$target/simulation/tidings-sim" swarm --edition 5 --dialect tidings --seeds 9 --jobs 2 --keep-going
 }
 
 # What each library with an api.txt offers, held against that file, so that no change of it goes unnoticed. The tests of
@@ -451,6 +452,7 @@ step_swarm() {
                 --edition "$edition"
         done
     done
+    run "$target/simulation/tidings-sim" swarm --edition 5 --dialect tidings --seeds "${SWARM_SEEDS:-100}" --jobs 2 --keep-going
     run "$target/simulation/tidings-sim" users --from 50 --seeds "$((5 * ${SWARM_SEEDS:-100}))" --jobs 2
 }
 

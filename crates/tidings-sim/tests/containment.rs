@@ -2,37 +2,16 @@
 
 use std::time::Duration;
 
-use tidings_core::Config;
-use tidings_sim::{LinkConfig, Report, Setup, World, address};
+use tidings_sim::{LinkConfig, Setup, World};
 
-use crate::common::{id, live, secs};
-
-/// Runs a formed cluster with a key on a LAN. `rest` has the other fields of the scenario.
-fn run(rest: &str) -> Report {
-    let common = "formed = true\nprotocol.dialect = 'tidings'\nlink.latency = '200us..2ms'\nworkload.keys = 0";
-    let setup: Setup = toml::from_str(&format!("{common}\nhosts.key = true\n{rest}")).expect("a scenario");
-    let report = setup.run().expect("a valid scenario");
-    assert_eq!(report.violations, [""; 0]);
-    report
-}
-
-/// Starts nodes with a key on realistic hosts. The first one is the seed.
-fn realistic_cluster(seed: u64, nodes: usize) -> World {
-    let mut world = World::new(seed, LinkConfig::default());
-    world.set_max_datagram_bytes(1_160);
-    world.use_realistic_hosts(true);
-    for index in 0..nodes {
-        let mut config = Config::new(id(index, 1));
-        config.seeds = vec![address(0)];
-        world.add(config).expect("a valid config");
-    }
-    world
-}
+use crate::common::{live, realistic_cluster, run_formed, secs};
 
 #[test]
 fn returning_rack_causes_few_suspicions_and_catches_up_soon() {
-    let report = run("nodes = 200\nfor = '33s'\nheal = true\n\
-                      fault = [{ kind = 'partition', at = '25s', who = '20', for = '8s' }]");
+    let report = run_formed(
+        "nodes = 200\nfor = '33s'\nheal = true\n\
+                      fault = [{ kind = 'partition', at = '25s', who = '20', for = '8s' }]",
+    );
     assert!(report.suspected_among_healthy < 1_000, "{}", report.suspected_among_healthy);
     assert!(report.rounds_to_heal.is_some_and(|rounds| rounds <= 5.0), "{:?}", report.rounds_to_heal);
 }
@@ -65,7 +44,8 @@ fn busy_rack_shares_the_results_of_its_probes() {
 
 #[test]
 fn pair_that_is_cut_off_reports_isolation() {
-    let report = run("nodes = 200\nfor = '45s'\nfault = [{ kind = 'partition', at = '25s', who = '2', for = '20s' }]");
+    let report =
+        run_formed("nodes = 200\nfor = '45s'\nfault = [{ kind = 'partition', at = '25s', who = '2', for = '20s' }]");
     assert_eq!(report.isolated, 2);
 }
 

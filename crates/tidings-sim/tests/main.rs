@@ -27,6 +27,7 @@ mod one_way;
 mod outcomes;
 mod pacing;
 mod presets;
+mod recovery;
 mod refusals;
 mod regressions;
 mod released;

@@ -44,7 +44,7 @@ impl Containment {
         for (fault, who) in scenario.faults.iter().zip(targets) {
             match &fault.kind {
                 FaultKind::Crash { .. } | FaultKind::Restart { .. } | FaultKind::Leave {} => stopped.extend(who),
-                FaultKind::Pause { .. } => rule.impair(who),
+                FaultKind::Pause { .. } | FaultKind::Loss { .. } | FaultKind::Deaf { .. } => rule.impair(who),
                 FaultKind::Partition { duration } => rule.cut(scenario, fault, who, *duration),
                 FaultKind::Cut { to: Who::Nodes(to), .. } => rule.impair(if to.len() < who.len() { to } else { who }),
                 _ => return None,

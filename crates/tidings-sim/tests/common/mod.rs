@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidings_core::{Config, Dialect, EventKind, Instant, Lifetime, Liveness, Node, NodeId, Stats};
-use tidings_sim::{LinkConfig, World, address};
+use tidings_sim::{LinkConfig, Report, Setup, World, address};
 
 /// The id of a node's run.
 pub(crate) fn id(index: usize, generation: u64) -> NodeId {
@@ -165,4 +165,26 @@ pub(crate) fn write_steadily(world: &mut World, writers: Range<usize>, seconds: 
 /// Returns links that differ from the default in their one-way latency, such as `40ms..60ms`.
 pub(crate) fn with_latency(latency: &str) -> LinkConfig {
     LinkConfig { latency: latency.parse().expect("a latency"), ..LinkConfig::default() }
+}
+
+/// Runs a formed cluster with a key on a LAN. `rest` has the other fields of the scenario.
+pub(crate) fn run_formed(rest: &str) -> Report {
+    let common = "formed = true\nprotocol.dialect = 'tidings'\nlink.latency = '200us..2ms'\nworkload.keys = 0";
+    let setup: Setup = toml::from_str(&format!("{common}\nhosts.key = true\n{rest}")).expect("a scenario");
+    let report = setup.run().expect("a valid scenario");
+    assert_eq!(report.violations, [""; 0]);
+    report
+}
+
+/// Starts nodes with a key on realistic hosts. The first one is the seed.
+pub(crate) fn realistic_cluster(seed: u64, nodes: usize) -> World {
+    let mut world = World::new(seed, LinkConfig::default());
+    world.set_max_datagram_bytes(1_160);
+    world.use_realistic_hosts(true);
+    for index in 0..nodes {
+        let mut config = Config::new(id(index, 1));
+        config.seeds = vec![address(0)];
+        world.add(config).expect("a valid config");
+    }
+    world
 }

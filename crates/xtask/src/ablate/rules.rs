@@ -22,7 +22,7 @@ pub(super) const RULES: &[Rule] = &[
     Rule {
         name: "old-accusation",
         switches: &[("detector/verdict.rs", "if suspicion.was_old", "&& !OFF")],
-        scenarios: &[CUT_15, CUT_60, STARVED_RACK],
+        scenarios: &[PAUSED_IN_CUT, LOSSY_CUT],
     },
     Rule {
         name: "stalled-verdict",
@@ -78,9 +78,16 @@ const CUT_15: Scenario = (
     "10 of 60 are cut off for 15 s",
     "nodes = 60\nfor = '40s'\nfault = [{ kind = 'partition', at = '25s', who = '10', for = '15s' }]",
 );
-const CUT_60: Scenario = (
-    "15 of 30 are cut off for 60 s, with 10 % loss",
-    "nodes = 30\nfor = '85s'\nlink.loss = 0.1\nfault = [{ kind = 'partition', at = '25s', who = '15', for = '60s' }]",
+const PAUSED_IN_CUT: Scenario = (
+    "5 of 30 are paused during a cut of 18 s and a crash",
+    "nodes = 30\nfor = '43s'
+    fault = [{ kind = 'partition', at = '25s', who = [10, 11, 12, 13, 14, 15, 16, 17], for = '18s' },
+             { kind = 'pause', at = '25s', who = [1, 2, 3, 4, 5], for = '17s' }, { kind = 'crash', at = '26s', who = [7] }]",
+);
+const LOSSY_CUT: Scenario = (
+    "8 of 30 are cut off for 20 s, with 30 % loss and 6 that cannot be dialled",
+    "nodes = 30\nfor = '55s'\nlink.loss = 0.3
+    fault = [{ kind = 'undialable', at = '10s', who = [1, 2, 3, 4, 5, 6] }, { kind = 'partition', at = '25s', who = '8', for = '20s' }]",
 );
 const STARVED_RACK: Scenario = (
     "6 of 80 return from a cut while all are starved",

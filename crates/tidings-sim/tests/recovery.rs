@@ -1,0 +1,179 @@
+//! The dead go, and storms end. The swarm's fifth edition checks the guarantees; these tests hold single faults to
+//! tighter bounds, and print their figures.
+
+#![allow(clippy::print_stdout, reason = "docs/benchmarks.md has the figures")]
+
+use std::ops::Range;
+use std::time::Duration;
+
+use tidings_core::EventKind;
+use tidings_sim::{Report, Sample, World};
+
+use crate::common::{agree, id, live, obituaries, realistic_cluster, run_formed, secs, set, time_until, value};
+
+fn list(nodes: Range<usize>) -> Vec<usize> {
+    nodes.collect()
+}
+
+fn pass(world: &mut World, seconds: u64) {
+    world.run_until(world.now() + Duration::from_secs(seconds));
+}
+
+/// Returns the time of the last sample that `is_bad`.
+fn last(report: &Report, is_bad: impl Fn(&Sample) -> bool) -> f64 {
+    report.samples.iter().rfind(|sample| is_bad(sample)).map_or(0.0, |sample| sample.at_s)
+}
+
+/// Two sites share three times their quiet use. Their link is cut from 55 s to 60 s, and a host vanishes at 65 s.
+#[test]
+fn thin_link_calms_down_after_a_cut_and_a_crash_is_still_found() {
+    let site = list(0..15);
+    let report = run_formed(&format!(
+        "nodes = 30\nfor = '160s'\nhosts.uplink = {{ who = {site:?}, at = '30s', rate = 8000, queue = '200ms' }}
+        fault = [{{ kind = 'partition', at = '55s', who = {site:?}, for = '5s' }},
+                 {{ kind = 'crash', power = true, at = '65s', who = [20] }}]"
+    ));
+    let right = last(&report, |sample| sample.known_live < sample.running as f64) - 60.0;
+    let found = last(&report, |sample| sample.known_wrongly > 0.0) - 65.0;
+    println!("thin link: lists are wrong for {right} s, and the crash is unknown for {found} s");
+    assert!(right < 30.0 && found < 25.0);
+}
+
+fn deaf_member_dies_once_and_returns_when_it_hears(nodes: usize) {
+    const DEAF: usize = 7;
+    let mut world = realistic_cluster(1, nodes);
+    world.run_until(secs(30));
+    let listers = |world: &World| (0..nodes).filter(|index| live(world, *index).contains(&id(DEAF, 1))).count();
+
+    world.network().set_deaf(DEAF, true);
+    let gone = time_until(&mut world, Duration::from_secs(8), |world| listers(world) == 1).expect("it goes");
+    pass(&mut world, 30);
+    assert_eq!(listers(&world), 1);
+
+    world.network().set_deaf(DEAF, false);
+    let back = time_until(&mut world, Duration::from_secs(3), |world| listers(world) == nodes).expect("it returns");
+    assert_eq!(obituaries(&mut world).iter().filter(|(observer, _)| *observer != DEAF).count(), nodes - 1);
+    println!("deaf among {nodes}: gone after {gone:?}, back after {back:?}");
+}
+
+#[test]
+fn deaf_member_among_20() {
+    deaf_member_dies_once_and_returns_when_it_hears(20);
+}
+
+#[test]
+#[ignore = "takes a quarter of a minute"]
+fn deaf_member_among_300() {
+    deaf_member_dies_once_and_returns_when_it_hears(300);
+}
+
+#[test]
+fn survivors_that_keep_stalling_find_a_vanished_host() {
+    for (stall, every, bound) in [(2, 6, 40.0), (4, 6, 60.0), (10, 15, 60.0)] {
+        for survivors in [2, 11] {
+            let (who, stagger) = (list(0..survivors), every * 1_000 / survivors);
+            let report = run_formed(&format!(
+                "nodes = {}\nfor = '110s'\nfault = [{{ kind = 'crash', power = true, at = '40s', who = [{survivors}] }},
+                {{ kind = 'pause', at = '25s', who = {who:?}, for = '{stall}s', every = '{every}s', stagger = '{stagger}ms', times = 20 }}]",
+                survivors + 1
+            ));
+            println!("{survivors} stall {stall} s in {every}: found after {:.1} s", report.detection_s.max);
+            assert!(report.detection_s.count == survivors && report.detection_s.max < bound);
+        }
+    }
+}
+
+#[test]
+fn repeated_cuts_delay_neither_isolation_nor_a_later_verdict() {
+    for (nodes, rack) in [(9, 1..3), (12, 1..4), (40, 1..6)] {
+        let mut world = realistic_cluster(1, nodes);
+        let rack = list(rack);
+        let is_isolated =
+            |world: &World| rack.iter().all(|index| world.node(*index).expect("it runs").reachable_ratio() < 0.5);
+        world.run_until(secs(30));
+        for _ in 0..4 {
+            world.network().separate(&rack, 1);
+            time_until(&mut world, Duration::from_secs(15), is_isolated).expect("the rack reports isolation");
+            pass(&mut world, 2);
+            world.network().separate(&rack, 0);
+            pass(&mut world, 12);
+        }
+
+        world.power_off(nodes - 1);
+        let found = time_until(&mut world, Duration::from_secs(6), |world| agree(world, &list(0..nodes - 1)));
+        assert!(found.is_some(), "among {nodes}");
+    }
+}
+
+#[test]
+fn clock_that_steps_back_keeps_no_killed_member_listed() {
+    let report = run_formed(
+        "nodes = 4\nfor = '120s'\nfault = [{ kind = 'crash', at = '90s', who = [3] }]
+        hosts.fault = [{ kind = 'clock-back', at = '89s', who = [1], by = '80s' }]",
+    );
+    assert_eq!((report.detection_s.count, report.false_positives), (3, 0));
+}
+
+#[test]
+fn cut_that_rejects_separates_a_node_until_it_ends() {
+    let report =
+        run_formed("nodes = 8\nfor = '60s'\nhosts.fault = [{ kind = 'reject', at = '30s', who = [5], for = '15s' }]");
+    assert_eq!(report.false_positives, 7 + 7);
+    assert!(last(&report, |sample| sample.known_live < 8.0) < 50.0);
+}
+
+#[test]
+fn formed_cluster_survives_a_crash_at_its_start() {
+    let report = run_formed("nodes = 10\nfor = '20s'\nfault = [{ kind = 'crash', at = '0s', who = [5] }]");
+    assert_eq!(report.detection_s.count, 9);
+}
+
+#[test]
+#[ignore = "takes a quarter of a minute"]
+fn members_that_cannot_be_dialled_from_the_start_stay_live() {
+    let report = run_formed("nodes = 200\nfor = '25s'\nfault = [{ kind = 'undialable', at = '0s', who = '20' }]");
+    assert_eq!(report.false_positives, 0);
+}
+
+#[test]
+#[ignore = "takes half a minute"]
+fn restart_of_nearly_all_at_new_addresses_has_a_bounded_peak() {
+    let report = run_formed(&format!(
+        "nodes = 100\nseeds = 3\nfor = '55s'\nheal = true
+        hosts.fault = [{{ kind = 'replace', at = '35s', who = {:?}, down = '1s' }}]",
+        list(3..100)
+    ));
+    println!("97 of 100 restart: a peak of {:.0} bytes/s a node", report.peak_bytes_per_node_per_s);
+    assert!(report.peak_bytes_per_node_per_s < 100_000.0);
+}
+
+/// The zone supplies refutations without end, so all nodes suspect congestion.
+#[test]
+#[ignore = "takes a minute"]
+fn lossy_zone_delays_no_write_broadcast_or_verdict_beyond_its_bound() {
+    let (healthy, vanishing, zone) = (0..200, 200..220, 220..300);
+    let mut world = realistic_cluster(1, 300);
+    world.run_until(secs(25));
+    zone.for_each(|index| world.network().set_loss(index, 0.7));
+    world.run_until(secs(45));
+
+    vanishing.clone().for_each(|index| world.power_off(index));
+    set(&mut world, 5, "colour", "green");
+    world.broadcast(5, b"hello").expect("it runs").expect("a short message");
+    pass(&mut world, 5);
+    assert!(healthy.clone().all(|index| value(&world, index, &id(5, 1), "colour").is_some()));
+    assert!(healthy.clone().all(|index| index == 5 || world.receive(index).is_some()));
+
+    let lists =
+        |world: &World, index| vanishing.clone().any(|gone| world.node(index).expect("it runs").is_live(&id(gone, 1)));
+    let found =
+        time_until(&mut world, Duration::from_secs(25), |world| !healthy.clone().any(|index| lists(world, index)));
+    println!("beside a lossy zone: found after {:?}", found.expect("the dead go") + Duration::from_secs(5));
+    for (observer, event) in world.take_events().into_iter().filter(|(observer, _)| healthy.contains(observer)) {
+        let is_wrong = match &event.kind {
+            EventKind::NodeDied { node, .. } => healthy.clone().any(|index| *node == id(index, 1)),
+            kind => matches!(kind, EventKind::Isolated { .. }),
+        };
+        assert!(!is_wrong, "node {observer}: {}", event.kind);
+    }
+}

@@ -25,7 +25,7 @@
 //! | When is a suspect dead? | [`verdict`], after this node's own probe in [`verification`] |
 //! | When is a killed process dead? | [`early_verdict`] |
 //! | What if a node is busy, or a link is full? | [`pace`], from [`busy`] and [`congestion`] |
-//! | Is the fault this node's own? | [`links`] for packet loss, [`reach`] for a cut |
+//! | Is the fault this node's own? | [`links`] for packet loss, [`reach`] and [`sampling`] for a cut |
 //! | What about members that cannot be dialled? | [`one_way`] and [`watch`] |
 //!
 //! What nodes tell each other about a member is its [`Account`](crate::suspicion::Account).
@@ -42,10 +42,12 @@ mod links;
 mod one_way;
 mod outcomes;
 mod pace;
+mod prober;
 mod probing;
 mod reach;
 mod relay;
 mod round_trips;
+mod sampling;
 mod stalls;
 mod verdict;
 mod verification;
@@ -57,14 +59,10 @@ use core::time::Duration;
 
 use crate::basics::time::{Instant, Moment};
 use crate::knowledge::Knowledge;
-use crate::members::Peer;
-use crate::pacer::Dial;
 use crate::wire::tidings::NodeHash;
 
-use super::membership::Membership;
-use super::news::NewsQueue;
-use super::view::View;
 use doubt::Input;
+pub(crate) use prober::Prober;
 
 /// A node keeps its evidence through shorter pauses, or a node that keeps stalling would finish no case.
 const LONG_PAUSE: Duration = Duration::from_secs(17);
@@ -96,15 +94,6 @@ pub(crate) struct Detection {
     rests_until: Instant,
 }
 
-/// The detector during one input: its state, and all that it reads and changes.
-pub(crate) struct Prober<'a> {
-    pub(super) detection: &'a mut Detection,
-    pub(super) membership: &'a Membership,
-    pub(super) news: &'a mut NewsQueue,
-    pub(super) knowledge: &'a mut Knowledge,
-    pub(super) at: Moment,
-}
-
 impl Detection {
     /// Drops all evidence against a run that has ended.
     pub(super) fn dismiss(&mut self, member: NodeHash) {
@@ -128,24 +117,6 @@ impl Detection {
         if is_long || self.rests_until <= at.active {
             self.rests_until = at.active + verdict::time_to_refute(&knowledge.config);
         }
-    }
-}
-
-impl Prober<'_> {
-    fn view(&self) -> View<'_> {
-        View { membership: self.membership, detection: self.detection }
-    }
-
-    fn peer(&self, member: NodeHash) -> Option<&Peer> {
-        self.membership.peer(self.knowledge, member)
-    }
-
-    fn pace(&self, member: Option<NodeHash>) -> pace::Pace {
-        self.detection.pace(self.knowledge, self.at.now, member)
-    }
-
-    fn want(&mut self, dial: Dial) {
-        self.knowledge.pacer.want(self.at.now, dial);
     }
 }
 

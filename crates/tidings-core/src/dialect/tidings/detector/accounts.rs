@@ -11,9 +11,9 @@ use crate::suspicion::{Account, Accusation, Accuser};
 use crate::wire::tidings::NodeHash;
 
 use super::case::{Case, MAX_CASES_WITH_EXTRA_PROBES};
-use super::doubt::{Input, OwnProbe, Role, Suspicion};
+use super::doubt::{Basis, Input, OwnProbe, Role, Suspicion};
 use super::doubts::Timer;
-use super::verdict::{Basis, MIN_TIME_TO_REFUTE, time_to_refute};
+use super::verdict::{MIN_TIME_TO_REFUTE, time_to_refute};
 use super::{Detection, Prober};
 
 /// An accusation is old if its last failure is longer ago than this. A node that hears it only then was paused or cut

@@ -3,7 +3,6 @@
 use crate::basics::time::{Instant, LastSeen};
 
 use super::case::{Case, Step};
-use super::verdict::Basis;
 
 /// What this node holds against a member. A member without one is trusted.
 #[derive(Clone, Debug)]
@@ -47,6 +46,25 @@ pub(super) enum OwnProbe {
     Failed { at: Instant, was_withheld: bool },
     /// The verdict was made under a waiver.
     Skipped,
+}
+
+/// What entitles this node to a verdict: its own failed probe, or a waiver of that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) enum Basis {
+    FailedProbe,
+    /// No probe could refute the accusation: `dial_allowed` excludes the member, or another run has replaced it.
+    CannotProbe,
+    /// This node has been unable to send a probe for 20 s.
+    Deadline,
+    /// Either side is busy, so the member gets the longest suspicion instead.
+    LongSilence,
+    /// The watcher and the witnesses of an early verdict were refused.
+    Witnesses,
+    /// This node has stalled for half a grace period.
+    Stalled,
+    /// The member was listed as dead before the accusation arrived.
+    AlreadyDead,
 }
 
 /// This node's part in the [early verdict](super::early_verdict) on a suspect.

@@ -6,23 +6,10 @@
 use alloc::collections::BTreeSet;
 
 use crate::basics::time::Instant;
-use crate::dialect::tidings::view::{Among, NEVER, View};
 use crate::wire::tidings::NodeHash;
 
-use super::Prober;
-
-/// A node samples its reach if half of this many next members in hash order are accused. It and the members that it
-/// calls find those first.
-const NEIGHBOURS: usize = 8;
-
-/// The number of members that a sample probes in each round.
-const SAMPLED_PER_ROUND: usize = 16;
-
-/// The same for a busy node, which samples only to learn that it is no longer cut off.
-const SAMPLED_WHILE_BUSY: usize = 2;
-
 /// Among fewer live members, verdicts come as soon as a sample's result.
-const MIN_SAMPLED_CLUSTER: usize = 24;
+pub(super) const MIN_SAMPLED_CLUSTER: usize = 24;
 
 /// The score that shows a minority. A node that reaches two thirds gets there with a probability of 2^-24.
 const MINORITY_SCORE: i32 = 24;
@@ -42,7 +29,7 @@ const PAUSE_ROUNDS: u8 = 3;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-enum State {
+pub(super) enum State {
     #[default]
     Connected,
     Sampling,
@@ -54,7 +41,7 @@ enum State {
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Reach {
-    state: State,
+    pub(super) state: State,
     /// Whether no peer at all answers or calls. That needs no sample.
     is_alone: bool,
     /// When a refutation last showed that this node had been cut off. Its earlier verdicts say nothing about members.
@@ -96,7 +83,7 @@ impl Reach {
     }
 
     /// Drops the results of the sample.
-    fn restart(&mut self, state: State, score: i32) {
+    pub(super) fn restart(&mut self, state: State, score: i32) {
         let Reach { is_alone, was_cut_off_at, distrusts_until, .. } = *self;
         *self = Reach { state, score, is_alone, was_cut_off_at, distrusts_until, ..Reach::default() };
     }
@@ -160,52 +147,6 @@ impl Reach {
             return 0;
         }
         if self.is_minority() { (live.saturating_mul(self.answers) / self.results.max(1)).min(live) } else { live }
-    }
-}
-
-impl Prober<'_> {
-    /// Probes random members while this node may be cut off. Called once per round.
-    ///
-    /// Protocol: `reach-sample`.
-    pub(crate) fn sample_reach(&mut self) {
-        let has_cause = self.misses_neighbours()
-            || (self.detection.reach.state != State::Connected && self.detection.doubts.undecided_len() > 0);
-        let is_frugal = self.pace(None).is_frugal;
-        if !self.detection.reach.begin_round(has_cause, is_frugal) {
-            return;
-        }
-
-        // Lateness on either side looks like silence. So busy nodes take part only once a minority has been shown.
-        let (count, among) = match (self.detection.reach.is_minority(), is_frugal) {
-            (false, true) => return,
-            (false, false) => (SAMPLED_PER_ROUND, Among::Idle(self.at.now)),
-            (true, true) => (SAMPLED_WHILE_BUSY, Among::All),
-            (true, false) => (SAMPLED_PER_ROUND, Among::All),
-        };
-        for _ in 0..count {
-            let view = View { membership: self.membership, detection: self.detection };
-            let Some((hash, id)) = view.draw(self.knowledge, &[], NEVER, among) else {
-                // With nobody left to ask, the verdicts show the reach.
-                if self.detection.reach.is_minority() {
-                    self.detection.reach.restart(State::Connected, 0);
-                }
-                return;
-            };
-            self.detection.reach.probed(hash);
-            self.probe_once(hash, &id);
-        }
-    }
-
-    /// Returns whether the cluster is large, and half of the next members are suspect or lately dead.
-    fn misses_neighbours(&self) -> bool {
-        let table = &self.membership.table;
-        let own = self.membership.own;
-        if table.live() < MIN_SAMPLED_CLUSTER || self.detection.doubts.undecided_len() == 0 {
-            return false;
-        }
-        let ring = table.counted(own, NodeHash(u64::MAX)).chain(table.counted(NodeHash(0), own));
-        let neighbours = ring.filter(|(hash, _)| *hash != own).take(NEIGHBOURS);
-        neighbours.filter(|(hash, _)| self.detection.doubts.is_accused(*hash)).count() * 2 >= NEIGHBOURS
     }
 }
 

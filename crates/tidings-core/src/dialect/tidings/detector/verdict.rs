@@ -10,7 +10,7 @@ use crate::members::Peer;
 use crate::wire::tidings::NodeHash;
 
 use super::damping::MAX_MULTIPLIER;
-use super::doubt::{Input, OwnProbe, Role, Suspicion};
+use super::doubt::{Basis, Input, OwnProbe, Role, Suspicion};
 use super::doubts::Timer;
 use super::{Detection, Prober};
 
@@ -27,25 +27,6 @@ pub(super) struct Suspect<'a> {
     pub(super) id: &'a NodeId,
     pub(super) peer: &'a Peer,
     pub(super) suspicion: Suspicion,
-}
-
-/// What entitles this node to a verdict: its own failed probe, or a waiver of that.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(super) enum Basis {
-    FailedProbe,
-    /// No probe could refute the accusation: `dial_allowed` excludes the member, or another run has replaced it.
-    CannotProbe,
-    /// This node has been unable to send a probe for 20 s.
-    Deadline,
-    /// Either side is busy, so the member gets the longest suspicion instead.
-    LongSilence,
-    /// The watcher and the witnesses of an early verdict were refused.
-    Witnesses,
-    /// This node has stalled for half a grace period.
-    Stalled,
-    /// The member was listed as dead before the accusation arrived.
-    AlreadyDead,
 }
 
 /// Returns the minimum time from an accusation to the verdict. The news of a refutation occasionally misses a node, so

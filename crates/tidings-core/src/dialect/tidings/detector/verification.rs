@@ -17,9 +17,9 @@ use crate::pacer::Carrier;
 use crate::suspicion::Account;
 use crate::wire::tidings::NodeHash;
 
-use super::doubt::{Input, OwnProbe, Suspicion};
+use super::doubt::{Basis, Input, OwnProbe, Suspicion};
 use super::doubts::Timer;
-use super::verdict::{Basis, REVIEW_INTERVAL, Suspect, time_to_refute};
+use super::verdict::{REVIEW_INTERVAL, Suspect, time_to_refute};
 use super::{Detection, Prober};
 
 /// The longest wait for a probe to fail, in multiples of `suspicion_time`. A node may be unable to send any.

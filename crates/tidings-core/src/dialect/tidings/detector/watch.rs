@@ -16,8 +16,8 @@ use crate::transport::pool::Partners;
 use crate::wire::tidings::NodeHash;
 
 use super::Prober;
+use super::doubt::Basis;
 use super::one_way::Missing;
-use super::verdict::Basis;
 
 /// This node asks about an unreachable member after this many silent rounds per member. So the questions about all of
 /// them cost about half an exchange per round at most.

@@ -1,0 +1,63 @@
+//! Sends the probes that show this node's [reach](super::reach).
+
+use crate::dialect::tidings::view::{Among, NEVER, View};
+use crate::wire::tidings::NodeHash;
+
+use super::Prober;
+use super::reach::{MIN_SAMPLED_CLUSTER, State};
+
+/// A node samples its reach if half of this many next members in hash order are accused. It and the members that it
+/// calls find those first.
+const NEIGHBOURS: usize = 8;
+
+/// The number of members that a sample probes in each round.
+const SAMPLED_PER_ROUND: usize = 16;
+
+/// The same for a busy node, which samples only to learn that it is no longer cut off.
+const SAMPLED_WHILE_BUSY: usize = 2;
+
+impl Prober<'_> {
+    /// Probes random members while this node may be cut off. Called once per round.
+    ///
+    /// Protocol: `reach-sample`.
+    pub(crate) fn sample_reach(&mut self) {
+        let has_cause = self.misses_neighbours()
+            || (self.detection.reach.state != State::Connected && self.detection.doubts.undecided_len() > 0);
+        let is_frugal = self.pace(None).is_frugal;
+        if !self.detection.reach.begin_round(has_cause, is_frugal) {
+            return;
+        }
+
+        // Lateness on either side looks like silence. So busy nodes take part only once a minority has been shown.
+        let (count, among) = match (self.detection.reach.is_minority(), is_frugal) {
+            (false, true) => return,
+            (false, false) => (SAMPLED_PER_ROUND, Among::Idle(self.at.now)),
+            (true, true) => (SAMPLED_WHILE_BUSY, Among::All),
+            (true, false) => (SAMPLED_PER_ROUND, Among::All),
+        };
+        for _ in 0..count {
+            let view = View { membership: self.membership, detection: self.detection };
+            let Some((hash, id)) = view.draw(self.knowledge, &[], NEVER, among) else {
+                // With nobody left to ask, the verdicts show the reach.
+                if self.detection.reach.is_minority() {
+                    self.detection.reach.restart(State::Connected, 0);
+                }
+                return;
+            };
+            self.detection.reach.probed(hash);
+            self.probe_once(hash, &id);
+        }
+    }
+
+    /// Returns whether the cluster is large, and half of the next members are suspect or lately dead.
+    fn misses_neighbours(&self) -> bool {
+        let table = &self.membership.table;
+        let own = self.membership.own;
+        if table.live() < MIN_SAMPLED_CLUSTER || self.detection.doubts.undecided_len() == 0 {
+            return false;
+        }
+        let ring = table.counted(own, NodeHash(u64::MAX)).chain(table.counted(NodeHash(0), own));
+        let neighbours = ring.filter(|(hash, _)| *hash != own).take(NEIGHBOURS);
+        neighbours.filter(|(hash, _)| self.detection.doubts.is_accused(*hash)).count() * 2 >= NEIGHBOURS
+    }
+}

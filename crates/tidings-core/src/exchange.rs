@@ -126,8 +126,6 @@ pub(crate) struct Closed {
     pub(crate) unanswered: Option<Address>,
     pub(crate) has_returned: bool,
     pub(crate) pending: Option<Pending>,
-    /// Whether this node ran late while it waited, so that the peer has not had its full time.
-    pub(crate) was_postponed: bool,
 }
 
 /// The open exchanges, by id. Each stays until the caller reports it closed, or a deadline passes.
@@ -611,11 +609,10 @@ impl Exchanges {
 
     /// Removes an exchange and returns its final state.
     pub(crate) fn close(&mut self, id: ExchangeId) -> Option<Closed> {
-        let was_postponed = self.open.get(&id)?.wait == Wait::Postponed;
         let pending = self.take_pending(id);
         let Exchange { stage, measures_reach, to, is_silent, has_returned, .. } = self.remove(id)?;
         let unanswered = if is_silent { to } else { None };
-        Some(Closed { stage, measures_reach, unanswered, has_returned, pending, was_postponed })
+        Some(Closed { stage, measures_reach, unanswered, has_returned, pending })
     }
 
     fn remove(&mut self, id: ExchangeId) -> Option<Exchange> {

@@ -488,14 +488,12 @@ impl Node {
         let carrier = self.datagrams.carrier(exchange);
         self.datagrams.close(exchange, self.exchanges.peer(exchange), outcome);
         let Some(closed) = self.exchanges.close(exchange) else { return };
-        let Closed { stage, measures_reach, unanswered, has_returned, pending, was_postponed } = closed;
+        let Closed { stage, measures_reach, unanswered, has_returned, pending } = closed;
 
-        // The peer is not to blame if this node ran late for much of the time that the exchange had.
-        let blamed = if was_postponed && outcome == Outcome::TimedOut { Outcome::Cancelled } else { outcome };
         if let Some(address) = &unanswered {
             let was_counted = pending.is_some_and(|pending| pending.is_late && !pending.purpose.is_worth_waiting());
             if !(was_counted && outcome == Outcome::TimedOut) {
-                self.miss_answer(address, blamed, carrier);
+                self.miss_answer(address, outcome, carrier);
             }
             if !has_returned {
                 self.own_seeds.failed(self.now, address, outcome);
@@ -519,7 +517,7 @@ impl Node {
             && let Some(pending) = pending
             && !pending.is_late
         {
-            tidings.prober(&mut self.knowledge, at).failed(pending, Some(blamed));
+            tidings.prober(&mut self.knowledge, at).failed(pending, Some(outcome));
         }
 
         let acknowledged = match stage {

@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 use core::fmt;
+use core::time::Duration;
 
 use crate::basics::time::{Instant, Timers};
 use crate::exchange::ExchangeId;
@@ -58,6 +59,13 @@ impl Deadlines {
     pub(super) fn set(&mut self, exchange: ExchangeId, due: Due) {
         self.usual.set(exchange, due.usual);
         self.crowded.set(exchange, due.crowded);
+    }
+
+    /// Makes an exchange's deadlines later by `time`, up to `limit`.
+    pub(super) fn postpone(&mut self, exchange: ExchangeId, time: Duration, limit: Instant) {
+        if let Some(Due { usual, crowded }) = self.both(exchange) {
+            self.set(exchange, Due { usual: limit.min(usual + time), crowded: limit.min(crowded + time) });
+        }
     }
 
     pub(super) fn cancel(&mut self, exchange: ExchangeId) {

@@ -13,8 +13,6 @@ pub(super) enum Wait {
     /// The peer has answered, or its answer does not matter.
     Over,
     InTime,
-    /// In time, but only because the time by which this node ran late does not count.
-    Postponed,
     /// The answer is overdue. The wait until `counted_to` was handled as a failure. If the answer still arrives, it is
     /// used.
     Late {
@@ -164,14 +162,15 @@ impl Exchanges {
         }
     }
 
-    /// Gives all peers `time` more for their first answers, because this node ran late by that much.
+    /// Gives all peers `time` more for their first answers, because this node ran late by that much. The total time
+    /// of an exchange stays, or no dial would ever fail at a node that is always late.
     pub(crate) fn postpone(&mut self, time: Duration) {
         self.late.postpone(time);
-        for exchange in self.open.values_mut() {
+        for (id, exchange) in &mut self.open {
             match &mut exchange.wait {
-                Wait::InTime => exchange.wait = Wait::Postponed,
+                Wait::InTime => self.deadlines.postpone(*id, time, exchange.total_due),
                 Wait::Late { counted_to } => *counted_to += time,
-                Wait::Over | Wait::Postponed => {}
+                Wait::Over => {}
             }
         }
     }

@@ -69,7 +69,7 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "congestion",
-        switches: &[("detector/congestion.rs", "now < shown_at + hold", "&& !OFF")],
+        switches: &[("detector/congestion.rs", "self.lost_at > self.since", "&& !OFF")],
         scenarios: &[THIN_LINK],
     },
 ];

@@ -196,8 +196,7 @@ impl Tidings {
                 self.prober(knowledge, at).probe_once(hash, &id);
             }
 
-            if !knowledge.config.allows_dial(id.gossip_advertise_addr()) || self.detection.one_way.is_unreachable(hash)
-            {
+            if !knowledge.config.allows_dial(id.gossip_advertise_addr()) || self.detection.one_way.keeps_missing(hash) {
                 self.prober(knowledge, at).look_after_unreachable(hash, &id);
             }
             self.prober(knowledge, at).give_up_while_stalled(hash, &id);

@@ -15,11 +15,8 @@ const SIGN_SPACING: Duration = Duration::from_secs(1);
 /// Three signs within this time show congestion.
 const SIGN_WINDOW: Duration = Duration::from_secs(5);
 
-/// A node counts as congested for this long after the signs, on their word alone.
-const SHORT_HOLD: Duration = Duration::from_secs(10);
-
-/// The same if it has lost an exchange since. Its failure ratio is high, so its usual probes would fill the link again.
-const LONG_HOLD: Duration = Duration::from_secs(60);
+/// How long congestion lasts after the signs. The failure ratio is still high, so the usual probes would fill the link again.
+const HOLD: Duration = Duration::from_secs(60);
 
 /// The recent signs of congestion.
 #[derive(Clone, Copy, Debug, Default)]
@@ -43,7 +40,7 @@ impl Congestion {
             return;
         }
         if let Some(first) = first.filter(|first| now <= *first + SIGN_WINDOW) {
-            if !self.is_present(now) {
+            if !self.is_shown(now) {
                 self.since = first;
             }
             self.shown_at = Some(now);
@@ -56,8 +53,13 @@ impl Congestion {
         self.lost_at = self.lost_at.max(sent);
     }
 
+    /// Returns whether the signs show congestion, and this node has lost an exchange of its own since they began. So
+    /// neither a liar nor the end of a cut slows a node whose links are sound.
     pub(crate) fn is_present(&self, now: Instant) -> bool {
-        let hold = if self.lost_at > self.since { LONG_HOLD } else { SHORT_HOLD };
-        self.shown_at.is_some_and(|shown_at| now < shown_at + hold)
+        self.is_shown(now) && self.lost_at > self.since
+    }
+
+    fn is_shown(&self, now: Instant) -> bool {
+        self.shown_at.is_some_and(|shown_at| now < shown_at + HOLD)
     }
 }

@@ -176,6 +176,11 @@ impl OneWay {
         self.callers.is_empty()
     }
 
+    /// Returns whether a member has left several regular exchanges unanswered, whether or not it is alive.
+    pub(crate) fn keeps_missing(&self, hash: NodeHash) -> bool {
+        self.callers.get(&hash).is_some_and(|caller| caller.misses >= UNREACHABLE_AFTER - 1)
+    }
+
     /// Returns whether a member is alive but unreachable from this node.
     pub(crate) fn is_unreachable(&self, hash: NodeHash) -> bool {
         self.callers.get(&hash).is_some_and(Caller::is_unreachable)

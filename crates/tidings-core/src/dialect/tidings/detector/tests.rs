@@ -52,6 +52,7 @@ impl Judge {
             members.hear_of_stranger(&mut env, &first_report(&id(name, 1), Run::FIRST, moment.now));
         }
         tidings.follow(&mut knowledge, moment);
+        assert_eq!(tidings.membership.table.live(), nodes);
         Judge { x: knowledge.hash_of(&id("x", 1)), id: id("x", 1), knowledge, tidings, paused: Duration::ZERO }
     }
 
@@ -312,7 +313,7 @@ fn deadline_brings_the_verdict_but_confirms_nothing() {
 }
 
 #[test]
-fn congestion_needs_spaced_refutations_and_lasts_only_with_own_losses() {
+fn congestion_needs_spaced_refutations_and_an_own_loss() {
     let lasts = |refutations: [u64; 3], lost_at| {
         let mut congestion = congestion::Congestion::default();
         refutations.into_iter().for_each(|now| congestion.refuted(at(now)));
@@ -321,7 +322,7 @@ fn congestion_needs_spaced_refutations_and_lasts_only_with_own_losses() {
     };
     assert_eq!(lasts([10_000, 10_900, 11_800], 11_000), 0);
     assert_eq!(lasts([10_000, 13_000, 16_000], 11_000), 0);
-    assert_eq!(lasts([10_000, 11_000, 12_000], 9_000), 10);
+    assert_eq!(lasts([10_000, 11_000, 12_000], 9_000), 0);
     assert_eq!(lasts([10_000, 11_000, 12_000], 11_000), 60);
 }
 

@@ -20,11 +20,6 @@ type Scenario = (&'static str, &'static str);
 
 pub(super) const RULES: &[Rule] = &[
     Rule {
-        name: "old-accusation",
-        switches: &[("detector/verdict.rs", "if suspicion.was_old", "&& !OFF")],
-        scenarios: &[PAUSED_IN_CUT, LOSSY_CUT],
-    },
-    Rule {
         name: "stalled-verdict",
         switches: &[("detector/watch.rs", "peer.silence(self.at.now) < grace", "|| OFF")],
         scenarios: &[SHORT_RUNS],
@@ -77,17 +72,6 @@ pub(super) const RULES: &[Rule] = &[
 const CUT_15: Scenario = (
     "10 of 60 are cut off for 15 s",
     "nodes = 60\nfor = '40s'\nfault = [{ kind = 'partition', at = '25s', who = '10', for = '15s' }]",
-);
-const PAUSED_IN_CUT: Scenario = (
-    "5 of 30 are paused during a cut of 18 s and a crash",
-    "nodes = 30\nfor = '43s'
-    fault = [{ kind = 'partition', at = '25s', who = [10, 11, 12, 13, 14, 15, 16, 17], for = '18s' },
-             { kind = 'pause', at = '25s', who = [1, 2, 3, 4, 5], for = '17s' }, { kind = 'crash', at = '26s', who = [7] }]",
-);
-const LOSSY_CUT: Scenario = (
-    "8 of 30 are cut off for 20 s, with 30 % loss and 6 that cannot be dialled",
-    "nodes = 30\nfor = '55s'\nlink.loss = 0.3
-    fault = [{ kind = 'undialable', at = '10s', who = [1, 2, 3, 4, 5, 6] }, { kind = 'partition', at = '25s', who = '8', for = '20s' }]",
 );
 const STARVED_RACK: Scenario = (
     "6 of 80 return from a cut while all are starved",

@@ -103,17 +103,8 @@ impl Detection {
             OwnProbe::pending(now, None, config)
         };
         let Accusation { silent_since, failed_at, .. } = accusation;
-        let was_old = failed_at.silence(now) > MAX_ACCUSATION_AGE;
-        let suspicion = Suspicion {
-            heard_at: now,
-            silent_since,
-            was_old,
-            failed_at,
-            is_lone,
-            is_discounted,
-            own_probe,
-            role: None,
-        };
+        let suspicion =
+            Suspicion { heard_at: now, silent_since, failed_at, is_lone, is_discounted, own_probe, role: None };
         self.doubts.apply(member, Input::Accused(suspicion));
 
         let due = self.earliest_verdict(config, now, member, suspicion);
@@ -123,7 +114,8 @@ impl Detection {
         }
 
         // Even a busy node has to verify this one: its long suspicion counts from the silence, and so is used up.
-        let may_stem_from_cut = !has_failed && was_old && by.is_some_and(|by| !by.port_refuses && !by.is_lone);
+        let is_old = failed_at.silence(now) > MAX_ACCUSATION_AGE;
+        let may_stem_from_cut = !has_failed && is_old && by.is_some_and(|by| !by.port_refuses && !by.is_lone);
         self.plan_verification(config, now, member, due, may_stem_from_cut);
     }
 

@@ -24,8 +24,6 @@ pub(super) struct Suspicion {
     pub(super) heard_at: Instant,
     /// The start of the silence that it stated. Later accusations do not move it, or every accuser would delay the verdict.
     pub(super) silent_since: LastSeen,
-    /// Whether its last failure was over 10 s old by then. This node or the accuser was paused or cut off.
-    pub(super) was_old: bool,
     /// The last failure that other nodes were told of.
     pub(super) failed_at: LastSeen,
     /// Whether only this node accuses the member, while no peer answers this node.

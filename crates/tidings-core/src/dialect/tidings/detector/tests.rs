@@ -196,7 +196,7 @@ fn signs_of_life_postpone_the_verdict_and_accusations_do_not() {
 
 #[test]
 fn verdict_leaves_time_to_refute() {
-    for (round, heard_at, verdict) in [(1, 22_000, 23_500), (1, 22_050, 26_050), (10, 20_000, 35_000)] {
+    for (round, heard_at, verdict) in [(1, 22_000, 23_500), (10, 20_000, 35_000)] {
         let mut judge = Judge::among(6);
         judge.knowledge.config.gossip_interval = Duration::from_secs(round);
         judge.accuse(heard_at, 10_000, 12_000, By::ThisNode);

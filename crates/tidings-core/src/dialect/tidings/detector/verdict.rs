@@ -38,7 +38,7 @@ pub(super) fn time_to_refute(config: &Config) -> Duration {
 impl Detection {
     /// Returns when the verdict on a suspect is due, if nothing else happens. It is the latest of four times.
     ///
-    /// Protocol: `verdict`, `lone-accuser`, `old-accusation`.
+    /// Protocol: `verdict`, `lone-accuser`.
     pub(super) fn verdict_due(&self, knowledge: &Knowledge, at: Moment, suspect: Suspect<'_>) -> Instant {
         let Suspect { member, peer, suspicion, .. } = suspect;
         let suspicion_time = knowledge.config.detection.suspicion_time;
@@ -77,9 +77,7 @@ impl Detection {
     ) -> Instant {
         let times = self.damping.multiplier(now, member) * if suspicion.is_lone { 2 } else { 1 };
         let silent = suspicion.silent_since.plus(config.detection.suspicion_time * times).instant();
-        // When a partition ends, many refutations spread at once.
-        let wait = if suspicion.was_old { config.detection.suspicion_time } else { Duration::ZERO };
-        silent.max(suspicion.heard_at + wait.max(time_to_refute(config)))
+        silent.max(suspicion.heard_at + time_to_refute(config))
     }
 
     /// Returns why a verdict needs no probe of this node's at the moment. A waiver ends with its reason.

@@ -205,9 +205,8 @@ fn fast_polling_and_stalls_cause_no_warning() {
 
 #[test]
 fn vanished_host_goes_within_a_minute_when_polled_at_a_fixed_rate() {
-    for (millis, channels) in [100, 500, 1_000, 1_010]
-        .into_iter()
-        .flat_map(|it| [(it, StreamsAndDatagrams), (it, tidings_core::Channels::Streams)])
+    for (millis, channels) in
+        [100, 500, 1_000, 1_010].into_iter().flat_map(|it| [(it, StreamsAndDatagrams), (it, Streams)])
     {
         let mut net = cluster(4, channels);
         poll(&mut net, Duration::from_millis(millis), 60);

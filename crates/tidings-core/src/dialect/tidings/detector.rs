@@ -88,6 +88,8 @@ pub(crate) struct Detection {
     /// The count of unanswered round and news exchanges. Each answer halves it.
     pub(super) unanswered: u8,
     undelivered: VecDeque<relay::Undelivered>,
+    /// Until this time, a port has lately refused one of this node's own probes.
+    believes_refusals_until: Instant,
     /// A dial from before this time is no evidence, because this process was paused.
     woke_at: Instant,
     /// After a pause, no verdict comes before this active time.

@@ -273,7 +273,8 @@ fn member_views_converge_and_rumours_stop() {
         let mut incarnation = 0;
         for _ in 0..12 {
             world.find_out(&mut incarnation);
-            let pause = world.transit() * 3;
+            // Ages cannot order findings within `SLACK` of each other. Only probes would, and X is never probed here.
+            let pause = (world.transit() * 3).max(Duration::from_millis(100));
             world.pass(pause);
         }
         // A lone accusation gets up to 16 s, from when a node hears of it.

@@ -57,6 +57,9 @@ pub(super) enum Basis {
     Deadline,
     /// Either side is busy, so the member gets the longest suspicion instead.
     LongSilence,
+    /// Either side is busy, the port is said to refuse, and another has just refused this node. When many processes are
+    /// killed, a busy node cannot afford to probe them all.
+    OtherRefusal,
     /// The watcher and the witnesses of an early verdict were refused.
     Witnesses,
     /// This node has stalled for half a grace period.

@@ -49,7 +49,9 @@ impl Judge {
         let moment = Moment { now: at(9_000), active: at(9_000) };
         for name in &["x", "b", "c", "d", "e"][..nodes - 1] {
             let (members, mut env) = knowledge.members(moment);
-            members.hear_of_stranger(&mut env, &first_report(&id(name, 1), Run::FIRST, moment.now));
+            let id = id(name, 1);
+            members.hear_of_stranger(&mut env, &first_report(&id, Run::FIRST, moment.now));
+            members.hear_account(&mut env, &id, members.get(&id).unwrap().account(), None);
         }
         tidings.follow(&mut knowledge, moment);
         assert_eq!(tidings.membership.table.live(), nodes);

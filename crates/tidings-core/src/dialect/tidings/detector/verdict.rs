@@ -84,14 +84,17 @@ impl Detection {
     pub(super) fn waiver(&self, knowledge: &Knowledge, now: Instant, suspect: Suspect<'_>) -> Option<Basis> {
         let Suspect { member, id, peer, suspicion } = suspect;
         let OwnProbe::Pending { deadline, withheld_since } = suspicion.own_probe else { return None };
-        let gets_long_silence = self.pace(knowledge, now, Some(member)).expects_lateness && slow_since(peer).is_some();
 
         if !knowledge.config.allows_dial(id.gossip_advertise_addr()) || peer.account().is_replaced() {
             Some(Basis::CannotProbe)
         } else if deadline <= now {
             Some(Basis::Deadline)
+        } else if withheld_since.is_some() || !self.pace(knowledge, now, Some(member)).expects_lateness {
+            None
+        } else if slow_since(peer).is_some() {
+            Some(Basis::LongSilence)
         } else {
-            (gets_long_silence && withheld_since.is_none()).then_some(Basis::LongSilence)
+            (now < self.believes_refusals_until).then_some(Basis::OtherRefusal)
         }
     }
 }

@@ -31,9 +31,6 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// Up to this many false accusations are refuted in time, and at little cost.
 const FEW_ACCUSATIONS: usize = 8;
 
-/// A busy node checks refused ports this far apart, whatever its allowance.
-const URGENT_INTERVAL: Duration = Duration::from_millis(200);
-
 /// The most accusations to examine for their accusers.
 const MAX_ACCUSATIONS_SCANNED: usize = 64;
 
@@ -205,8 +202,7 @@ impl Prober<'_> {
 
         // Leave a fifth of the budget to cases, and half of a limited allowance to other dials.
         let by_budget = Duration::from_millis(1_250) / config.detection.probe_budget.max(1);
-        let is_urgent = self.is_urgent(self.is_said_to_refuse(hash));
-        let by_allowance = if is_urgent { URGENT_INTERVAL } else { pacer.pause_for(1, Carrier::Datagrams, config) };
+        let by_allowance = pacer.pause_for(1, Carrier::Datagrams, config);
         self.detection.doubts.space_verification(self.at.now, by_budget.max(by_allowance));
         self.detection.doubts.set(Timer::Verify, hash, self.at.now + RETRY_INTERVAL);
 
@@ -220,6 +216,11 @@ impl Prober<'_> {
     /// Handles a probe that the member has not answered, whoever it was for.
     pub(super) fn probe_failed(&mut self, hash: NodeHash, sent: Instant) {
         self.detection.reach.record(hash, false);
+        if self.is_refused_by(hash) {
+            let suspicion_time = self.knowledge.config.detection.suspicion_time;
+            self.detection.believes_refusals_until = self.at.now + suspicion_time * MAX_WAIT_MULTIPLIER;
+        }
+
         let Some(suspicion) = self.detection.doubts.suspicion(hash) else { return };
         if matches!(suspicion.own_probe, OwnProbe::Pending { withheld_since, .. } if withheld_since <= Some(sent)) {
             self.set_own_probe(hash, OwnProbe::Failed { at: self.at.now, was_withheld: suspicion.is_withheld() });

@@ -14,7 +14,8 @@
 //!
 //! With the defaults, a vanished host misses a call within 1 s. That call fails after 0.5 s, and the probes take another
 //! 1.5 s. The accusation then reaches all nodes as news, and each makes its own verdict: after 4 s of silence, and at
-//! least 1.5 s after it heard of the accusation.
+//! least 1.5 s after it heard of the accusation. The 4 s become 8 s after a false verdict or if nobody answers this node,
+//! and 16 s at a slow pace. As a last resort, [`watch`] declares a member dead without a case, after a far longer silence.
 //!
 //! | question | module |
 //! |---|---|

@@ -211,10 +211,7 @@ impl Tidings {
     /// Protocol: `successor-call`.
     fn call_members(&mut self, knowledge: &mut Knowledge, at: Moment, count: usize, one_in: usize) -> bool {
         let view = self.view();
-        // If this node cannot be dialled, only these calls keep it from being accused again and again.
-        let knows_order = self.membership.is_settled(knowledge)
-            || (self.membership.has_joined() && !self.news.rumours.has_newcomers());
-        let trusts_order = knows_order && !view.is_mostly_unanswered(knowledge);
+        let trusts_order = self.membership.is_settled(knowledge) && !view.is_mostly_unanswered(knowledge);
         let next = if trusts_order { view.successor(knowledge) } else { None };
         let Some((first, id)) = next.or_else(|| view.draw_any_partner(knowledge, at.now, &[], one_in)) else {
             return false;

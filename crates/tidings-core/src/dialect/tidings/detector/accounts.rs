@@ -45,7 +45,7 @@ impl Detection {
         let has_failed =
             by.is_some_and(|by| *by.id == knowledge.config.node_id || case.map_or(0, Case::unanswered) > 1);
         if let Some(case) = case.filter(|case| account.seen > LastSeen::at(case.start)) {
-            self.congestion.lost(case.start);
+            self.note_loss(peer, case.start);
             self.doubts.apply(member, Input::CaseDropped);
         }
 
@@ -72,7 +72,7 @@ impl Detection {
                 is_news && !known.is_withheld()
             }
             (Some(refuted), None) => {
-                self.refute(knowledge, now, member, account, refuted);
+                self.refute(knowledge, now, member, peer, refuted);
                 true
             }
         }
@@ -109,7 +109,10 @@ impl Detection {
 
         let due = self.earliest_verdict(config, now, member, suspicion);
         self.doubts.set(Timer::Verdict, member, due);
-        if self.doubts.suspects_len() <= MAX_CASES_WITH_EXTRA_PROBES {
+        // A node that nobody can dial gets no news, however many suspects refute.
+        if self.doubts.suspects_len() <= MAX_CASES_WITH_EXTRA_PROBES
+            || !self.one_way.is_called(now, config.gossip_interval)
+        {
             self.doubts.set(Timer::LastCall, member, due - MIN_TIME_TO_REFUTE / 3);
         }
 
@@ -120,10 +123,11 @@ impl Detection {
     }
 
     /// Ends the suspicion of a member that is alive, and learns from the mistake.
-    fn refute(&mut self, knowledge: &Knowledge, now: Instant, member: NodeHash, account: Account, refuted: Suspicion) {
+    fn refute(&mut self, knowledge: &Knowledge, now: Instant, member: NodeHash, peer: &Peer, refuted: Suspicion) {
+        let account = peer.account();
         self.congestion.refuted(now);
         if !refuted.is_unverified() {
-            self.congestion.lost(refuted.failed_at.instant());
+            self.note_loss(peer, refuted.failed_at.instant());
         }
         if refuted.is_discounted {
             self.links.exchange_failed();
@@ -140,6 +144,13 @@ impl Detection {
 
         self.trust(member);
         self.doubt_accusations(knowledge, now, member, account, refuted, verdict_at.is_some());
+    }
+
+    /// Records that a live member has left an exchange unanswered. One that has never answered may be behind a firewall.
+    fn note_loss(&mut self, peer: &Peer, sent: Instant) {
+        if peer.round_trip().is_some() {
+            self.congestion.lost(sent);
+        }
     }
 
     /// Removes a member's record. A hangup is good for only one early verdict.
@@ -165,7 +176,8 @@ impl Detection {
     ///
     /// Protocol: `deaf-member`.
     pub(crate) fn may_be_deaf(&self, knowledge: &Knowledge, now: Instant, member: NodeHash) -> bool {
-        let Some(suspicion) = self.doubts.suspicion(member) else { return false };
+        // If nobody answers this node, its tokens probably do not get out.
+        let Some(suspicion) = self.doubts.suspicion(member).filter(|it| !it.is_lone) else { return false };
         let pace = self.pace(knowledge, now, Some(member));
         let is_excused = self.links.loses_much() || pace.spares_member || suspicion.is_unverified();
         !pace.is_frugal && (self.doubts.verdict_at(member).is_some() || !is_excused)

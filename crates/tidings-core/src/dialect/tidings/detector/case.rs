@@ -167,14 +167,14 @@ impl Case {
         self.instants & instant_of(sent) != 0
     }
 
-    /// Returns whether to ask the member's watchers now: the nodes that it calls even if it cannot be dialled. Most
+    /// Returns whether to ask the member's successors now: the nodes that it calls even if it cannot be dialled. Most
     /// cases close before then.
     pub(super) fn is_time_for_watchers(&self) -> bool {
         (3..=6).contains(&self.batches)
     }
 }
 
-/// Returns the bit for the `BATCH`-long time slot of `sent`. The probes of one batch share it.
+/// Returns the bit for the `BATCH`-long time slot of `sent`.
 fn instant_of(sent: Instant) -> u64 {
     1 << (sent.as_nanos() / u64::try_from(BATCH.as_nanos()).unwrap_or(1) % 64)
 }

@@ -14,7 +14,7 @@ const FALSE_VERDICT_WINDOW: Duration = Duration::from_secs(10);
 /// How long a member gets extra time after its last false verdict.
 const PERIOD: Duration = Duration::from_secs(300);
 
-/// The longest suspicion, in multiples of `suspicion_time`.
+/// The longest suspicion, in multiples of `suspicion_time`. Only a lone accuser doubles it.
 pub(super) const MAX_MULTIPLIER: u32 = 4;
 
 /// The members with false verdicts: how many, and until when they count.

@@ -22,7 +22,7 @@ pub(super) enum Doubt {
 pub(super) struct Suspicion {
     /// When this node heard of the accusation, or made it.
     pub(super) heard_at: Instant,
-    /// The start of the silence that it stated. Later accusations do not move it, or every accuser would delay the verdict.
+    /// The start of the silence that it stated. Unless it is lone, no later one moves it, or each accuser would delay the verdict.
     pub(super) silent_since: LastSeen,
     /// The last failure that other nodes were told of.
     pub(super) failed_at: LastSeen,

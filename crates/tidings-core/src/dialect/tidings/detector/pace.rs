@@ -22,7 +22,7 @@ pub(super) struct Pace {
 }
 
 impl Detection {
-    /// Returns the pace for a member, or for none in particular. No other code of the detector asks who is busy.
+    /// Returns the pace for a member, or for none in particular.
     ///
     /// Protocol: `busy-patience`.
     pub(super) fn pace(&self, knowledge: &Knowledge, now: Instant, member: Option<NodeHash>) -> Pace {

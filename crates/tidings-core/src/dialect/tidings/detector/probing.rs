@@ -180,7 +180,7 @@ impl Prober<'_> {
 
     /// Returns a member to ask about `target`, preferably one that this case has not asked yet. Members that have answered
     /// lately come first: when most members have vanished at once, few of those listed as live can relay a probe.
-    fn next_helper(&mut self, target: NodeHash) -> Option<HashAndId> {
+    pub(super) fn next_helper(&mut self, target: NodeHash) -> Option<HashAndId> {
         let view = View { membership: self.membership, detection: self.detection };
         let asked: Vec<NodeHash> = self.helpers(target).chain([target]).collect();
         if let Some(answerer) = view.draw_answerer(self.knowledge, self.at, &asked) {

@@ -14,7 +14,7 @@ use super::doubt::{Basis, Input, OwnProbe, Role, Suspicion};
 use super::doubts::Timer;
 use super::{Detection, Prober};
 
-/// The minimum time until a verdict, after hearing an accusation or waking from a pause.
+/// The minimum time until a verdict, after hearing an accusation.
 pub(super) const MIN_TIME_TO_REFUTE: Duration = Duration::from_millis(1_500);
 
 /// A verdict that is not due yet is reviewed this often, because the pace and the waivers change.
@@ -150,10 +150,18 @@ impl Prober<'_> {
     pub(crate) fn make_last_calls(&mut self) {
         while let Some((_, member)) = self.detection.doubts.pop(Timer::LastCall, self.at.now) {
             let Detection { doubts, links, one_way, .. } = &*self.detection;
-            let misses_news = one_way.has_unreachable() || self.pace(None).is_frugal || links.is_lossy();
+            let is_called = one_way.is_called(self.at.now, self.knowledge.config.gossip_interval);
+            let misses_news = !is_called || one_way.has_unreachable() || self.pace(None).is_frugal || links.is_lossy();
             if misses_news && doubts.verdict_at(member).is_none() {
                 let helpers = (1..8).find(|asked| f64::from(*asked) * links.worth() >= 2.0).unwrap_or(8);
-                (0..helpers).for_each(|_| self.ask_about(member, None));
+                // A refutation spreads only among the nodes that have heard the accusation, so its source is asked first.
+                let source = self.peer(member).and_then(Peer::evidence).map(|evidence| &evidence.detected_by);
+                let source = source.filter(|id| self.knowledge.members.is_live(id));
+                let mut source = source.map(|id| (self.knowledge.hash_of(id), id.clone()));
+                for _ in 0..helpers {
+                    let helper = source.take().or_else(|| self.next_helper(member));
+                    self.ask_about(member, helper);
+                }
             }
         }
     }

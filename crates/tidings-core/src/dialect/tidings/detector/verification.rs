@@ -64,10 +64,14 @@ impl Detection {
 
     /// Withholds an accusation until a probe from `now` on has failed.
     fn withhold(&mut self, config: &Config, now: Instant, member: NodeHash) {
+        // A suspect keeps its deadline, or endless refutations of others would postpone its verdict.
+        let is_suspect = self.doubts.verdict_at(member).is_none();
         let own_probe = match self.doubts.suspicion(member).map(|suspicion| suspicion.own_probe) {
-            None | Some(OwnProbe::Pending { withheld_since: Some(_), .. }) => return,
-            Some(OwnProbe::Pending { deadline, .. }) => OwnProbe::Pending { deadline, withheld_since: Some(now) },
-            Some(_) => OwnProbe::pending(now, Some(now), config),
+            Some(OwnProbe::Pending { deadline, withheld_since: Some(_) }) if now < deadline || is_suspect => return,
+            Some(OwnProbe::Pending { deadline, .. }) if is_suspect => {
+                OwnProbe::Pending { deadline, withheld_since: Some(now) }
+            }
+            _ => OwnProbe::pending(now, Some(now), config),
         };
         self.doubts.apply(member, Input::Probe(own_probe));
 

@@ -427,6 +427,7 @@ impl Node {
             tidings.detection.stalls.note(expected, self.now, &self.knowledge.config);
         }
 
+        let stopped_at = Moment { now: before, active: self.clock.at(before) };
         if self.clock.notice(self.now, expected, tolerance) {
             self.knowledge.stats.pauses += 1;
             // Delay exchange timeouts: answers may be waiting in sockets, which are read only after the timers run.
@@ -435,7 +436,7 @@ impl Node {
             // A node that detects its lateness allows for short stalls anyway.
             let is_short_stall = self.knowledge.pacer.detects_lateness && !is_long;
             if !is_short_stall && let Some(tidings) = &mut self.tidings {
-                tidings.woke(&self.knowledge, at, before);
+                tidings.woke(&self.knowledge, at, stopped_at);
             }
         }
     }

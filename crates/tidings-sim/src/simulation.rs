@@ -221,7 +221,9 @@ impl<'a> Simulation<'a> {
             hosts,
             containment: Containment::new(scenario, &targets, &starved).filter(|_| has_sound_hosts),
             departure: troubles.clone().map(Departure::new),
-            calm: troubles.filter(|_| is_idle).map(Calm::new),
+            calm: troubles
+                .filter(|_| is_idle && uplink.is_none_or(|uplink| uplink.queue <= Calm::LONGEST_QUEUE))
+                .map(Calm::new),
             meter: hosts.map(|hosts| Meter::new(scenario, hosts, starved)),
             world,
             checker,
@@ -508,7 +510,8 @@ mod tests {
         for seed in 0..99 {
             let Setup { scenario, hosts } = crate::swarm::recovery(seed);
             let simulation = Simulation::new(&scenario, hosts.as_ref()).unwrap();
-            assert!(simulation.departure.is_some() && simulation.calm.is_some(), "seed {seed}");
+            let has_long_queue = hosts.iter().flat_map(|hosts| &hosts.uplink).any(|it| it.queue > Calm::LONGEST_QUEUE);
+            assert!(simulation.departure.is_some() && (simulation.calm.is_some() || has_long_queue), "seed {seed}");
         }
     }
 

@@ -258,11 +258,11 @@ impl Tidings {
 
     /// Handles the end of a pause of this process that began at `stopped_at`. After a pause of a whole grace period,
     /// live members leave the fingerprint until they are heard of again.
-    pub(crate) fn woke(&mut self, knowledge: &Knowledge, at: Moment, stopped_at: Instant) {
+    pub(crate) fn woke(&mut self, knowledge: &Knowledge, at: Moment, stopped_at: Moment) {
         self.detection.woke(knowledge, at, stopped_at);
         self.last_writes.hurry();
-        if at.now >= stopped_at + knowledge.config.failure_detector.dead_node_grace_period {
-            self.membership.stopped_at = Some(stopped_at);
+        if at.now >= stopped_at.now + knowledge.config.failure_detector.dead_node_grace_period {
+            self.membership.stopped_at = Some(stopped_at.now);
             for (id, _) in knowledge.members.iter() {
                 self.sync_member(knowledge, at, id);
             }

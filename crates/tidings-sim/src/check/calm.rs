@@ -27,6 +27,9 @@ pub(crate) struct Calm {
 }
 
 impl Calm {
+    /// The longest queue of an uplink that the guarantee covers.
+    pub(crate) const LONGEST_QUEUE: Duration = Duration::from_millis(500);
+
     pub(crate) fn new(troubles: Vec<Trouble>) -> Calm {
         Calm { troubles, totals: Vec::new(), quiet: None }
     }

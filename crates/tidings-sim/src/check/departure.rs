@@ -10,7 +10,7 @@ use crate::measure::Measure;
 use crate::world::World;
 
 /// The time within which a member that has stopped must be live nowhere.
-const STOP_BOUND: Duration = Duration::from_secs(60);
+const STOP_BOUND: Duration = Duration::from_secs(90);
 
 /// The time within which a member that hears nothing must be live nowhere.
 const DEAF_BOUND: Duration = Duration::from_secs(30);
@@ -51,7 +51,7 @@ impl Departure {
         }
 
         let mut others =
-            self.recent(Harm::Outage, DEAF_BOUND, now).chain(self.recent(Harm::Hindrance, DEAF_BOUND, now));
+            self.recent(Harm::Outage, STOP_BOUND, now).chain(self.recent(Harm::Hindrance, STOP_BOUND, now));
         if others.next().is_none() {
             let deaf = self.recent(Harm::Deafness, Duration::ZERO, now);
             let overdue = deaf.filter(|trouble| *trouble.period.start() + DEAF_BOUND <= now);

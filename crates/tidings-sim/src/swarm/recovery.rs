@@ -18,7 +18,7 @@ use crate::uplink::Uplink;
 const START: Duration = Duration::from_secs(55);
 
 /// How long a fault lasts if a crash has to be found in spite of it.
-const LASTING: Duration = Duration::from_secs(85);
+const LASTING: Duration = Duration::from_secs(115);
 
 /// How long a run continues after its last fault: until calm has had to return, and has been measured.
 const AFTERMATH: Duration = Duration::from_secs(95);
@@ -133,7 +133,7 @@ impl Draw {
 
     fn deafness(&mut self, at: Duration) -> Duration {
         let who = self.some(1, (self.nodes / 4).min(3));
-        let duration = self.seconds(35, 80);
+        let duration = self.seconds(35, 140);
         self.faults.push(once(at, who, FaultKind::Deaf { duration }));
         duration
     }

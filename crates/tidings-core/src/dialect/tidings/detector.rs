@@ -108,8 +108,8 @@ impl Detection {
     /// Handles the end of a pause of this process that began at `stopped_at`.
     ///
     /// Protocol: `own-pause`.
-    pub(super) fn woke(&mut self, knowledge: &Knowledge, at: Moment, stopped_at: Instant) {
-        let is_long = at.now > stopped_at + LONG_PAUSE;
+    pub(super) fn woke(&mut self, knowledge: &Knowledge, at: Moment, stopped_at: Moment) {
+        let is_long = at.now > stopped_at.now + LONG_PAUSE;
         self.doubts.apply_to_all(|| Input::Paused { is_long });
         self.hangup = None;
 
@@ -117,7 +117,8 @@ impl Detection {
         if is_long || !knowledge.pacer.detects_lateness {
             self.woke_at = at.now;
         }
-        if is_long || self.rests_until <= at.active {
+        // A rest that the pause has interrupted is not begun again, or stalls in a steady rhythm would prevent all verdicts.
+        if is_long || self.rests_until <= stopped_at.active {
             self.rests_until = at.active + verdict::time_to_refute(&knowledge.config);
         }
     }

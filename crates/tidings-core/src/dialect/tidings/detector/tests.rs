@@ -102,8 +102,9 @@ impl Judge {
     }
 
     fn pause(&mut self, from: u64, until: u64) {
+        let stopped_at = Moment { now: at(from), active: at(from) - self.paused };
         self.paused += Duration::from_millis(until - from);
-        self.tidings.woke(&self.knowledge, Moment { now: at(until), active: at(until) - self.paused }, at(from));
+        self.tidings.woke(&self.knowledge, Moment { now: at(until), active: at(until) - self.paused }, stopped_at);
     }
 
     /// Runs the timers through a period, and returns the time of the verdict.

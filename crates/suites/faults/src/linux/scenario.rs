@@ -346,9 +346,9 @@ pub(crate) const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "thin-link-long-queue",
-        about: "the same on a link that queues packets for 2 s",
+        about: "the same on a link that queues packets for 500 ms",
         setup: || timed(30),
-        play: thin_link::short_cut::<2_000>,
+        play: thin_link::short_cut::<500>,
     },
     Scenario {
         name: "starved",

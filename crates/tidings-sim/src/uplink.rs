@@ -85,7 +85,7 @@ mod tests {
     fn hosts_share_the_rate_and_the_queue_of_each_direction() {
         let uplink = toml::from_str("who = [0, 1]\nrate = 1000\nqueue = '1s'\ndelay = '50ms'").unwrap();
         let mut link = Bottleneck::new(uplink, vec![0, 1]);
-        let mut pass = |from, to| link.pass(Instant::ZERO, from, to, 986).map(Instant::as_millis);
+        let mut pass = |from, to| link.pass(Instant::ZERO, from, to, 986).map(|at| at.as_nanos() / 1_000_000);
 
         assert_eq!([pass(0, 2), pass(1, 3), pass(0, 3)], [Some(1_050), Some(2_050), None]);
         assert_eq!([pass(2, 0), pass(0, 1), pass(2, 3)], [Some(1_050), Some(0), Some(0)]);

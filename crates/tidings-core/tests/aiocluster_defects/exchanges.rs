@@ -226,8 +226,8 @@ fn defect_18_a_node_does_not_gossip_with_itself() {
             dialled += 1;
         }
     }
-    // Others may be reached there, too: it tries again after 1, 2, 4, 8, 16 rounds, and then after 32.
-    assert_eq!(dialled, 6);
+    // Others may be reached there, too: it dials 19 more times at once, then after 1, 2, 4, 8, 16 rounds, and then after 32.
+    assert_eq!(dialled, 19 + 6);
 }
 
 /// What was dialled by an alias comes back to the node itself, and both sides of it are this node.

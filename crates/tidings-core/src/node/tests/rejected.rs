@@ -298,7 +298,7 @@ fn reaches_itself(host: &str) -> Node {
 fn sole_seed_leading_to_self_is_retried_before_the_next_round() {
     for host in ["10.0.0.7", "fd00::7"] {
         let mut node = reaches_itself(host);
-        let soon = secs(1) + core::time::Duration::from_millis(220);
+        let soon = secs(1) + Duration::from_millis(220);
         node.handle_timeout(soon);
         let dialled = node.poll_transmit().expect("others may be reached there too");
         let via = Via::Dialled(dialled.exchange);

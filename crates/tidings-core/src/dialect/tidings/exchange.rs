@@ -329,8 +329,8 @@ impl Tidings {
         let follow_up = message.follow_up_of_acceptor();
         match follow_up {
             FollowUp::Introduction => {
-                // When many members restart at new addresses, a comparison for each probe would make a storm.
-                if purpose.is_none_or(Purpose::is_gossip) {
+                // When many members restart at new addresses, a comparison for each probe or piece of news would make a storm.
+                if purpose.is_none_or(Purpose::reconciles) {
                     more.known = u32::try_from(self.membership.table.live()).unwrap_or(u32::MAX);
                 }
                 return self.introduce_and_repeat(knowledge, at, from, message, more);

@@ -54,6 +54,8 @@ pub(super) struct Case {
     instants: u64,
     /// The instants at which this node's own probes failed, as a bit set.
     own_instants: u64,
+    /// When the last of those was sent.
+    pub(super) own_failed_at: Instant,
     /// The number of batches that have begun, and the probes that are left in the last one.
     batches: u32,
     probes_left: u32,
@@ -114,6 +116,7 @@ impl Case {
                 self.instants |= instant_of(sent);
                 if relay.is_none() {
                     self.own_instants |= instant_of(sent);
+                    self.own_failed_at = self.own_failed_at.max(sent);
                 }
             }
             Step::Answered => self.own_instants = 0,

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use crate::basics::time::{Instant, LastSeen};
 use crate::dialect::tidings::{MemberRef, Sender};
-use crate::exchange::Purpose;
+use crate::exchange::{Priority, Purpose};
 use crate::pacer::Dial;
 use crate::wire::tidings::{NodeHash, ProbeOutcome, Report};
 
@@ -25,7 +25,7 @@ pub(super) struct Undelivered {
 
 impl Prober<'_> {
     /// Queues a probe of `target` on behalf of the sender, unless it is one of the two. Returns a report, of a failure,
-    /// only if this node has the table and does not know `target`.
+    /// if this node has the table and does not know `target`, or cannot afford the probe while its own are failing.
     ///
     /// Protocol: `unknown-target`.
     pub(crate) fn relay(&mut self, target: NodeHash, from: Sender<'_>) -> Option<Report> {
@@ -54,7 +54,11 @@ impl Prober<'_> {
         let expects_refusal = from.extras.refusing.contains(target);
         let dial = Dial { expects_refusal, ..Dial::to(id, Purpose::Relay { target, asked_by }) };
         self.want_for_case(dial, expects_refusal);
-        None
+
+        // If all nodes spend their allowance on their own cases, none relays a probe, and no case ever gets a second path.
+        let case = self.detection.doubts.case(target).filter(|case| case.unanswered() > 1)?;
+        let is_spent = self.pace(None).is_frugal && !self.knowledge.pacer.admits(self.at.now, Priority::Relay);
+        is_spent.then(|| Report::of(target, false, case.own_failed_at, self.at.now))
     }
 
     /// Queues a dial that tells `asked_by` the result of the probe that it asked for.

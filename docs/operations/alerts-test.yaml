@@ -184,6 +184,16 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: []
+  - name: "TidingsServiceLost: one agent has forgotten the members"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_lost{job="tidings", instance="a", service="retired"}', values: '1x10'}
+      - {series: 'tidings_service_lost{job="tidings", instance="b", service="retired"}', values: '1x2 0x8'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
   - name: "TidingsServiceLost: unless one agent has forgotten the members, or sees an instance serve"
     interval: 1m
     input_series:

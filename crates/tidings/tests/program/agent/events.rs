@@ -14,7 +14,8 @@ use crate::support::{cluster_id, eventually, field};
 
 #[test]
 fn member_lifecycle_events_arrive_in_order() {
-    let one = Agent::start("one", &[]);
+    // The restart has to come before the verdict, however long a start takes.
+    let one = Agent::start("one", &["--detection-suspicion-time", "5m"]);
     let mut events = Stream::open(&one, "?member=two", "");
     let greeting = events.frame().unwrap();
     assert!(greeting.comment.is_some() && greeting.event.is_none() && greeting.id.is_some(), "{greeting:?}");

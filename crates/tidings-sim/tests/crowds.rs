@@ -47,9 +47,9 @@ fn keys_keep_up_when_200_nodes_start_together() {
 }
 
 /// Starts all nodes at once with one seed node, at 50 % loss, in five runs. Returns how many exchanges the seed
-/// refused, and in how many runs a node was suspected. Fails if a node is declared dead.
-fn start_at_once(nodes: usize, places_of_seed: usize, secs: u64) -> (u64, usize) {
-    let (mut refused, mut suspected) = (0, 0);
+/// refused, and in how many runs the seed and any node were suspected. Fails if a node is declared dead.
+fn start_at_once(nodes: usize, places_of_seed: usize, secs: u64) -> (u64, usize, usize) {
+    let (mut refused, mut seed_suspected, mut suspected) = (0, 0, 0);
     for seed in 1..=5 {
         let mut world = World::new(seed, LinkConfig { loss: 0.5, ..LinkConfig::default() });
         for index in 0..nodes {
@@ -66,22 +66,26 @@ fn start_at_once(nodes: usize, places_of_seed: usize, secs: u64) -> (u64, usize)
         let kinds: Vec<EventKind> = world.take_events().into_iter().map(|(_, event)| event.kind).collect();
         assert!(!kinds.iter().any(|kind| matches!(kind, EventKind::NodeDied { .. })), "seed {seed}");
         suspected += usize::from(kinds.iter().any(|kind| matches!(kind, EventKind::NodeSuspected { .. })));
+        let is_of_seed = |kind| matches!(kind, EventKind::NodeSuspected { node, .. } if node.name() == "node0");
+        seed_suspected += usize::from(kinds.into_iter().any(is_of_seed));
     }
-    (refused, suspected)
+    (refused, seed_suspected, suspected)
 }
 
 /// Many exchanges with the seed wait for lost packets. They must not use up the seed's limit, so that it refuses
-/// others.
+/// others. The loss alone gets another node suspected in about one run in forty.
 #[test]
 fn seed_accepts_simultaneous_dials_from_all_nodes() {
-    assert_eq!(start_at_once(60, 100, 8), (0, 0));
+    let (refused, seed_suspected, suspected) = start_at_once(60, 100, 8);
+    assert_eq!((refused, seed_suspected), (0, 0));
+    assert!(suspected <= 1, "in {suspected} runs of five");
 }
 
 /// In about one run in ten, the seed is briefly suspected: half of the few probes that it accepts are lost.
 #[test]
 #[ignore = "takes half a minute"]
 fn overloaded_seed_is_rarely_suspected_and_never_dead() {
-    let (refused, suspected) = start_at_once(100, 12, 15);
+    let (refused, _, suspected) = start_at_once(100, 12, 15);
     assert!(refused > 3_000, "{refused}");
     assert!(suspected <= 2, "in {suspected} runs of five");
 }

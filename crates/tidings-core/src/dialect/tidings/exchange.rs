@@ -329,8 +329,10 @@ impl Tidings {
         let follow_up = message.follow_up_of_acceptor();
         match follow_up {
             FollowUp::Introduction => {
-                // When many members restart at new addresses, a comparison for each probe or piece of news would make a storm.
-                if purpose.is_none_or(Purpose::reconciles) {
+                // A comparison with each stranger speeds up a cluster's start. But when many members restart at new addresses,
+                // the probes and news about their former runs would make it a storm.
+                let is_calm = self.detection.doubts.undecided_len() == 0;
+                if purpose.is_none_or(|purpose| purpose.reconciles() || (purpose.is_gossip() && is_calm)) {
                     more.known = u32::try_from(self.membership.table.live()).unwrap_or(u32::MAX);
                 }
                 return self.introduce_and_repeat(knowledge, at, from, message, more);

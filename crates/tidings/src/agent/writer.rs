@@ -172,8 +172,8 @@ impl Writer {
         data_dir.write(key, value, lifetime, publish).unwrap_or_else(|error| {
             error!(key, "cannot store a write in data_dir: {error}");
             let detail = format!(
-                "the key {key:?} is unchanged, because data_dir cannot be written: {error}. To take this host out of \
-                 service without its disk, stop its agent, or let its checks fail"
+                "the key {key:?} is unchanged, because data_dir cannot be written: {error}. Free or repair the disk. \
+                 To take this host out of service without its disk, stop its agent, or let its checks fail"
             );
             Err(Problem::new(StatusCode::INSUFFICIENT_STORAGE, "not-stored", detail))
         })

@@ -1,6 +1,6 @@
 //! The answer of `GET /v1/history`: rows that began together form an incident.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -156,7 +156,12 @@ impl Incident {
         group.iter().for_each(|row| *causes.entry(row.cause.words().1).or_default() += 1);
         let causes = Vec::from_iter(causes.iter().map(|(name, count)| format!("{count} {name}"))).join(", ");
 
-        let what = if first.instance.is_some() { "instances" } else { "members" };
+        let subjects: BTreeSet<_> = group.iter().map(|row| (&row.member, &row.services, &row.instance)).collect();
+        let what = match first.instance {
+            _ if subjects.len() < total => "absences",
+            Some(_) => "instances",
+            None => "members",
+        };
         let place = zone.as_ref().map(|zone| format!(", all in zone {zone}")).unwrap_or_default();
         let overlap = group.iter().all(|row| row.until.is_none_or(|until| until >= group[total - 1].from));
         let how = if overlap { "together" } else { "in quick succession" };

@@ -374,6 +374,15 @@ fn server_name(field: &'static str, name: &str) -> Result<ServerName<'static>, T
     ServerName::try_from(name.to_owned()).map_err(|_| TlsError::InvalidName { field, name: name.to_owned() })
 }
 
+/// Returns the failure for a peer whose first bytes are HTTP, so that a scraper does not pass for a node without TLS.
+fn as_http(start: &[u8]) -> Option<Failure> {
+    // Of the protocols that a link recognises, only HTTP begins with a capital letter.
+    start.first().filter(|first| first.is_ascii_uppercase())?;
+    let mut link = Link::accepted(0);
+    link.receive(start);
+    link.poll_packet().err().filter(|error| matches!(error, LinkError::Foreign(_))).map(Failure::Link)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -402,13 +411,4 @@ mod tests {
         assert_eq!(at(3_650 * DAY, 3_600 * DAY), "");
         assert!(at(3_650 * DAY, 3_621 * DAY).contains("in 29 days"));
     }
-}
-
-/// Returns the failure for a peer whose first bytes are HTTP, so that a scraper does not pass for a node without TLS.
-fn as_http(start: &[u8]) -> Option<Failure> {
-    // Of the protocols that a link recognises, only HTTP begins with a capital letter.
-    start.first().filter(|first| first.is_ascii_uppercase())?;
-    let mut link = Link::accepted(0);
-    link.receive(start);
-    link.poll_packet().err().filter(|error| matches!(error, LinkError::Foreign(_))).map(Failure::Link)
 }

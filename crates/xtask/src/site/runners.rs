@@ -10,7 +10,7 @@ use super::book::Book;
 use super::markdown::{Found, Page};
 
 /// A line of code counts as a command if it starts with one of these programs.
-const PROGRAMS: [&str; 20] = [
+const PROGRAMS: [&str; 21] = [
     "cargo",
     "celery",
     "curl",
@@ -22,6 +22,7 @@ const PROGRAMS: [&str; 20] = [
     "install",
     "kubectl",
     "openssl",
+    "orders-instance",
     "pip",
     "python",
     "rustup",

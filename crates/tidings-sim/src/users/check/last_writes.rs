@@ -50,7 +50,7 @@ impl History {
         let theirs = &self.processes[holder].listed[&owner];
         let held = ours.member.state.max_version();
         let version = theirs.member.state.max_version();
-        // "That a copy which is out of date by `marked_for_deletion_grace_period` completes a newer, partial one."
+        // "does not complete a partial copy from one that is out of date by `marked_for_deletion_grace_period`"
         let is_outdated = version < ours.member.state.last_gc_version();
         let mut due = start.max(ours.since.max(theirs.since) + SETTLING) + HANDOVER;
         // "A subscriber that reads slowly can slow their transfer"

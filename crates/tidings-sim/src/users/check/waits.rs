@@ -76,14 +76,14 @@ impl History {
         let was_synced = |process: &Process| process.synced_at.is_some_and(|at| at < start);
         let stop = self.processes[owner].stop.map(|(_, how)| how);
 
-        // "The keys of a member that has left, was replaced, forgotten or found killed, or has been dead for 60 s."
+        // "the keys of a member that has left, was replaced, forgotten or found killed, or has been dead for 60 s."
         let has_ended = stop.is_some_and(|how| how != Stop::Vanish) || self.is_replaced(me, owner);
         let is_forgotten = newcomer.ever_held.contains_key(&owner) && !newcomer.listed.contains_key(&owner);
         if !newcomer.lists_as_live(owner) && (has_ended || is_forgotten || elapsed() >= start + HOPE) {
             return false;
         }
 
-        // "Anything about members that the seeds do not lead to."
+        // "It may know nothing about members that the seeds do not lead to."
         if stop.is_none() && self.is_healthy_since(start) {
             let is_seed = |index, host| self.settings.is_seed(host) || newcomer.goal.remembered.contains(&index);
             return self.running().any(|(index, seed)| is_seed(index, seed.host) && was_synced(seed));

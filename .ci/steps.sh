@@ -456,6 +456,18 @@ step_swarm() {
     run "$target/simulation/tidings-sim" users --from 50 --seeds "$((5 * ${SWARM_SEEDS:-100}))" --jobs 2
 }
 
+# The README's fuzz command, with only a time limit added. It builds few crates, and unpacks the seeds of both dialects itself.
+step_fuzz-readme() {
+    need_cargo_fuzz
+    local line crates seeds=(fuzz/corpus/packet_decode/{rumours,synack})
+    read -ra line < <(grep '^    cargo +nightly fuzz run ' README.md) || fail "the README has no fuzz command"
+    crates=$(cargo tree --locked --manifest-path fuzz/Cargo.toml --prefix none | cut -d ' ' -f 1,2 | sort -u | wc -l)
+    ((crates <= 80)) || fail "the README's fuzz command builds $crates crates; put the new ones behind the feature full"
+    rm -f "${seeds[@]}"
+    run "${line[@]}" -- -max_total_time="${FUZZ_SECONDS:-4}"
+    run ls "${seeds[@]}" || fail "the README's fuzz command has not unpacked its seeds"
+}
+
 # The corpus starts the search; what it finds goes to a folder of its own, so that the tree stays as it is.
 step_fuzz() {
     need_cargo_fuzz
@@ -469,7 +481,7 @@ step_fuzz() {
         [[ $target != packet_decode ]] || corpora+=(proto/vectors)
         # No crate here has unsafe code, and a sanitizer makes the build much longer. The timeout for one input is generous
         # because this step runs at the lowest priority.
-        run cargo +nightly fuzz run --sanitizer none --codegen-units 16 "$target" "${corpora[@]}" -- \
+        run cargo +nightly fuzz run --features full --sanitizer none --codegen-units 16 "$target" "${corpora[@]}" -- \
             -max_total_time="${FUZZ_SECONDS:-4}" -timeout=300 -verbosity=0 -seed="${FUZZ_SEED:-1}" -print_final_stats=1 2>&1 |
             grep -v '# Uses: ' ||
             fail "the input that broke $target is in fuzz/artifacts/$target"

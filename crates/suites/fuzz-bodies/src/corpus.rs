@@ -29,7 +29,14 @@ pub fn inputs(target: &str) -> io::Result<Inputs> {
 pub fn unpack(target: &str) -> io::Result<()> {
     let folder = folder(target);
     fs::create_dir_all(&folder)?;
-    inputs(target)?.into_iter().try_for_each(|(name, input)| fs::write(folder.join(name), input))
+    for (name, input) in inputs(target)? {
+        let path = folder.join(name);
+        // Another job of the fuzzer may be reading the file.
+        if !fs::read(&path).is_ok_and(|present| present == input) {
+            fs::write(path, input)?;
+        }
+    }
+    Ok(())
 }
 
 /// Replaces the archive of a target by the files in its folder, except for the seeds. The same files give the same bytes.

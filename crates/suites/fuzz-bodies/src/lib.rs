@@ -6,95 +6,33 @@
 //! only `as_str_name` and `from_str_name`, which prost writes for every enum and which nothing calls.
 
 use bytes::Bytes;
-use tidings_core::record::Recording;
 use tidings_core::wire::aiocluster::{Decoded, Message, Packet, decode, encode};
 use tidings_core::wire::frame::{self, FrameDecoder, FrameError};
 use tidings_core::{DecodeLimits, MAX_VERSION};
 
-mod against_prost;
-#[cfg(not(test))]
-#[allow(unused, unexpected_cfgs, reason = "much of the agent is not needed here")]
-mod agent;
-mod cluster;
-mod conversation;
 pub mod corpus;
-pub mod crowd;
-mod datagrams;
-#[cfg(not(test))]
-mod dns;
-mod endpoint;
-#[allow(missing_docs, unreachable_pub, reason = "it is generated")]
-#[path = "../../../tidings-core/src/wire/aiocluster/generated.rs"]
-mod generated;
-mod key_file;
-mod link;
-#[allow(dead_code, reason = "the tests of the core need the rest")]
-#[path = "../../../tidings-core/tests/endpoint/net.rs"]
-mod net;
-pub mod recordings;
-mod scenario;
-mod sealed_datagrams;
-mod secret_file;
+#[cfg(feature = "full")]
+mod full;
 pub mod seeds;
-mod shared_map;
-mod soup;
-#[cfg(not(test))]
+#[cfg(all(feature = "full", not(test)))]
 #[allow(dead_code, reason = "the agent needs it")]
 #[path = "../../../tidings/src/words.rs"]
 mod words;
-#[path = "../../../tidings-core/tests/world/mod.rs"]
-mod world;
 
-pub use against_prost::against_prost;
-#[cfg(not(test))]
-pub use agent::{agent_events, agent_http, agent_settings};
-pub use cluster::cluster;
-pub use crowd::dearest_packet;
-pub use datagrams::datagrams;
-#[cfg(not(test))]
-pub use dns::agent_dns;
-pub use endpoint::endpoint;
-pub use key_file::key_file;
-pub use link::link;
-pub use scenario::scenario;
-pub use sealed_datagrams::sealed_datagrams;
-pub use shared_map::shared_map;
+#[cfg(feature = "full")]
+pub use full::*;
 
-/// The body of a fuzz target: a function that checks arbitrary bytes.
-#[cfg(not(test))]
-pub type Body = fn(&[u8]);
-
-/// The name and body of each fuzz target.
-#[cfg(not(test))]
-pub const TARGETS: [(&str, Body); 18] = [
-    ("against_prost", against_prost),
-    ("agent_dns", agent_dns),
-    ("agent_events", agent_events),
-    ("agent_http", agent_http),
-    ("agent_settings", agent_settings),
-    ("cluster", cluster),
-    ("datagrams", datagrams),
-    ("dearest_packet", |data| {
-        dearest_packet(data);
-    }),
-    ("endpoint", endpoint),
-    ("frame_decode", frame_decode),
-    ("key_file", key_file),
-    ("link", link),
-    ("message_decode", message_decode),
-    ("packet_decode", packet_decode),
-    ("recording", recording),
-    ("scenario", scenario),
-    ("sealed_datagrams", sealed_datagrams),
-    ("shared_map", shared_map),
-];
-
-/// Decodes `data` as an aiocluster packet.
+/// Decodes `data` as a packet of each dialect.
 ///
 /// # Panics
 ///
 /// Panics if a decoded packet exceeds the limits, changes in a round trip, or differs from its predicted length.
 pub fn packet_decode(data: &[u8]) {
+    message_decode(data);
+    aiocluster_decode(data);
+}
+
+fn aiocluster_decode(data: &[u8]) {
     let small = DecodeLimits {
         max_packet_bytes: data.len(),
         max_name_bytes: 8,
@@ -220,27 +158,4 @@ fn read_frames(mut stream: &[u8], max_len: usize, piece: usize) -> (Vec<Bytes>, 
         }
     }
     (packets, None, decoder.is_between_packets())
-}
-
-/// Replays `data` as a recording as far as possible: once as it is, and once with all lengths and checksums repaired,
-/// so that the fuzzer gets past them.
-///
-/// # Panics
-///
-/// Panics if the replay panics, or a step prints far more text than the input has bytes.
-pub fn recording(data: &[u8]) {
-    play(data);
-    play(&recordings::repaired(data));
-}
-
-fn play(data: &[u8]) {
-    let Ok(mut recording) = Recording::new(data) else { return };
-    let mut node = recording.start();
-    while let Ok(Some(step)) = recording.next_step() {
-        let fed = step.feed(&mut node);
-        for text in [step.input.to_string(), step.difference(&fed).map_or_else(String::new, |it| it.to_string())] {
-            // Printing a step must not blow up its size.
-            assert!(text.len() <= 16 * data.len() + 4_096, "{} bytes of text", text.len());
-        }
-    }
 }

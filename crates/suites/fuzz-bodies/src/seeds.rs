@@ -1,6 +1,6 @@
 //! The seed inputs that fuzzing starts from. They are generated on each run and are in no archive.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use tidings_core::reconcile::{Delta, NodeDelta};
@@ -9,37 +9,21 @@ use tidings_core::wire::frame;
 use tidings_core::{Address, KeyValueUpdate, MAX_VERSION, NodeId, Settings, ValueStatus};
 
 use crate::corpus::Inputs;
-use crate::{cluster, crowd, datagrams, endpoint, key_file, link, recordings, scenario, sealed_datagrams, shared_map};
 
 /// The seeds of a target.
 #[must_use]
 pub fn of(target: &str) -> Inputs {
-    let seeds = ALL.iter().filter(|(owner, ..)| *owner == target);
-    seeds.map(|(_, name, input)| ((*name).to_owned(), input.clone())).collect()
-}
-
-/// Every seed, as its target, name and content.
-static ALL: LazyLock<Vec<(&str, &str, Vec<u8>)>> = LazyLock::new(all);
-
-fn all() -> Vec<(&'static str, &'static str, Vec<u8>)> {
-    let packets = packets().into_iter().map(|(name, input)| ("packet_decode", name, input));
-    let messages = messages().into_iter().map(|(name, input)| ("message_decode", name, input));
-    let frames = frames().into_iter().map(|(name, input)| ("frame_decode", name, input));
-    let recordings = recordings::seeds().into_iter().map(|(name, input)| ("recording", name, input));
-    let dear = crowd::seeds().into_iter().map(|(name, input)| ("dearest_packet", name, input));
-    let both = packets_of_both().into_iter().map(|(name, input)| ("against_prost", name, input));
-    let clusters = cluster::seeds().into_iter().map(|(name, input)| ("cluster", name, input));
-    let scenarios = scenario::seeds().into_iter().map(|(name, input)| ("scenario", name, input));
-    let datagrams = datagrams::seeds().into_iter().map(|(name, input)| ("datagrams", name, input));
-    let sealed = sealed_datagrams::seeds().into_iter().map(|(name, input)| ("sealed_datagrams", name, input));
-    let keys = key_file::seeds().into_iter().map(|(name, input)| ("key_file", name, input));
-    let links = link::seeds().into_iter().map(|(name, input)| ("link", name, input));
-    let endpoints = endpoint::seeds().into_iter().map(|(name, input)| ("endpoint", name, input));
-    let maps = shared_map::seeds().into_iter().map(|(name, input)| ("shared_map", name, input));
-    let texts = texts().into_iter().map(|(target, name, input)| (target, name, input.to_vec()));
-    let all =
-        packets.chain(messages).chain(frames).chain(recordings).chain(dear).chain(links).chain(endpoints).chain(maps);
-    all.chain(both).chain(clusters).chain(scenarios).chain(datagrams).chain(sealed).chain(keys).chain(texts).collect()
+    let seeds = match target {
+        "against_prost" | "packet_decode" => packets_of_both(),
+        "frame_decode" => frames(),
+        "message_decode" => messages(),
+        #[cfg(feature = "full")]
+        _ if !target.starts_with("agent_") => crate::full::seeds_of(target),
+        _ => {
+            texts().into_iter().filter(|text| text.0 == target).map(|(_, name, input)| (name, input.to_vec())).collect()
+        }
+    };
+    seeds.into_iter().map(|(name, input)| (name.to_owned(), input)).collect()
 }
 
 /// Packets of both dialects.

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use chacha20::ChaCha8Rng;
 use chacha20::rand_core::{Rng as _, SeedableRng};
-use tidings_core::record;
+use tidings_core::{DecodeLimits, record, wire};
 use tidings_fuzz_bodies::corpus::{self, Inputs};
 use tidings_fuzz_bodies::{TARGETS, against_prost, dearest_packet, packet_decode, recordings, seeds};
 
@@ -28,6 +28,14 @@ fn every_target_holds_for_its_corpus() {
 fn packet_decode_holds_for_the_recorded_packets() {
     let vectors = corpus::files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../proto/vectors"));
     replay("proto/vectors", &vectors.expect("the recorded packets"), packet_decode);
+}
+
+#[test]
+fn packet_decode_has_valid_seeds_of_both_dialects() {
+    let limits = DecodeLimits::default();
+    assert!(wire::tidings::decode(&seed("packet_decode", "rumours"), &limits).is_ok());
+    assert!(wire::aiocluster::decode(&seed("packet_decode", "synack"), &limits).is_ok());
+    replay("packet_decode", &seeds::of("packet_decode"), packet_decode);
 }
 
 #[test]

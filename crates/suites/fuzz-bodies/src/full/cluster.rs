@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tidings_core::{Address, Dialect, Lifetime, Node, NodeId};
 
-use crate::world::{self, World};
+use super::world::{self, World};
 
 /// The most steps read from one input. Longer inputs are slower and find nothing more.
 const MOST_STEPS: usize = 200;

@@ -12,7 +12,7 @@ use futures_lite::future::poll_once;
 use tidings_driver::{DatagramSocket, Transport};
 use tidings_sim::runtime::{Builder, Cluster, Runtime, Sim, Simulated};
 
-use crate::secret_file::{KEY, OTHER_KEY, SecretFile};
+use super::secret_file::{KEY, OTHER_KEY, SecretFile};
 
 const LIMIT: Duration = Duration::from_secs(600);
 /// Enough time for a datagram and its answer to arrive.

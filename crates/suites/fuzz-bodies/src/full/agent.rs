@@ -2,7 +2,7 @@
 //!
 //! The modules below are the agent's own sources, included by path because its crate has no library target.
 
-#[path = "../../../tidings/src/agent"]
+#[path = "../../../../tidings/src/agent"]
 mod sources {
     use super::{Settings, log};
 
@@ -12,7 +12,7 @@ mod sources {
     pub(crate) mod server;
 }
 pub(crate) use sources::{checks, config, reload, server};
-#[path = "../../../tidings/src/commands/sse.rs"]
+#[path = "../../../../tidings/src/commands/sse.rs"]
 mod sse;
 
 use std::future::ready;

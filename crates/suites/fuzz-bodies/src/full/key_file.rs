@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings_driver::StartError;
 use tidings_sim::runtime::{Cluster, Sim};
 
-use crate::secret_file::{KEY, OTHER_KEY, SecretFile};
+use super::secret_file::{KEY, OTHER_KEY, SecretFile};
 
 /// The longest text that is also tried as UTF-16. A longer one might exceed the file size limit.
 const MOST_BYTES: usize = 8_000;

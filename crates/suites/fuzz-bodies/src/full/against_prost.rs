@@ -7,12 +7,12 @@ use prost::Message;
 use tidings_core::wire::{DecodeError, aiocluster, tidings};
 use tidings_core::{Address, DecodeLimits, NodeId, Run, Settings};
 
-use crate::generated::packet_pb::Msg;
-use crate::generated::{
+use super::generated::packet_pb::Msg;
+use super::generated::{
     AckPb, DeltaPb, DigestPb, EntryPb, PacketPb, RefusalPb, StatusPb, SynAckPb, SynPb, TidingsPacketPb,
     VersionStatusEnumPb,
 };
-use crate::soup::soup;
+use super::soup::soup;
 
 const WIDE: fn() -> DecodeLimits = || DecodeLimits { max_packet_bytes: usize::MAX, ..DecodeLimits::default() };
 

@@ -6,7 +6,7 @@
 use prost::Message;
 use prost::encoding::encode_varint;
 
-use crate::generated::{AddressPb, NodeIdPb};
+use super::generated::{AddressPb, NodeIdPb};
 
 /// The deepest nesting of messages in the schema.
 const MAX_DEPTH: usize = 7;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use tidings_core::wire::frame;
 use tidings_core::{Channels, Instant, Lifetime, Outcome, invariants};
 
-use crate::net::{Input, Net, address, certificate, keys};
+use super::net::{Input, Net, address, certificate, keys};
 
 const MOST_STEPS: usize = 200;
 const CHANNELS: [Channels; 3] = [Channels::StreamsAndDatagrams, Channels::Streams, Channels::SecuredStreams];

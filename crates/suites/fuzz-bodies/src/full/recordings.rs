@@ -13,7 +13,7 @@ use tidings_core::{
 };
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::conversation;
+use super::conversation;
 
 const MAGIC: &[u8] = b"TIDINGS\n";
 const HEADER_LEN: usize = 16;

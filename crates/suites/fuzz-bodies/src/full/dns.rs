@@ -1,7 +1,7 @@
 //! Fuzzes the agent's DNS server, whose protocol is included by path.
 
 #[allow(dead_code, reason = "the agent needs the rest")]
-#[path = "../../../tidings/src/agent/dns"]
+#[path = "../../../../tidings/src/agent/dns"]
 mod sources {
     pub(crate) mod protocol;
 }

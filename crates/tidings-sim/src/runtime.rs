@@ -69,9 +69,10 @@ mod tcp;
 mod udp;
 
 use std::collections::BTreeMap;
-use std::future::{Future, Ready};
+use std::future::{Future, Ready, poll_fn};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::task::Poll;
 use std::time::{Duration, Instant, SystemTime};
 
 pub use engine::Carrier;
@@ -87,6 +88,21 @@ pub type Cluster = tidings_driver::Cluster<Simulated>;
 
 /// Configures a member and starts it.
 pub type Builder = tidings_driver::Builder<Simulated>;
+
+/// Waits until [`Sim::request_stop`] asks this host's process to stop. Use it where the real program waits for a signal.
+///
+/// The process listens from the first time that it awaits this. A request then stands for all its tasks, until it ends.
+///
+/// # Panics
+///
+/// Panics if this thread has no [`Sim`].
+pub async fn stop_requested() {
+    poll_fn(|cx| {
+        let is_requested = engine::existing(|engine| engine.is_stop_requested(cx.waker()));
+        if is_requested { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
+}
 
 /// The time since the start of this thread's simulation.
 pub(crate) fn elapsed() -> Duration {

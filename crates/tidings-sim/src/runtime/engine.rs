@@ -61,6 +61,8 @@ pub(super) struct Engine {
     pub(super) balancers: BTreeMap<usize, Balancer>,
     /// For the hosts whose wall clock was set, what it would have shown at the start.
     pub(super) wall_clocks: BTreeMap<usize, SystemTime>,
+    /// The hosts whose process listens for a request to stop.
+    pub(super) stop_signals: BTreeMap<usize, StopSignal>,
     pub(super) connections: BTreeMap<u64, Connection>,
     /// The number of packets in transit or awaiting retransmission.
     pub(super) flights: usize,
@@ -80,6 +82,13 @@ pub(super) enum SimEvent {
     Again(Flight),
     /// A datagram reaches the other host.
     Datagram(Datagram),
+}
+
+/// Whether a process was asked to stop, and the tasks that wait for that.
+#[derive(Default)]
+pub(super) struct StopSignal {
+    is_requested: bool,
+    waiting: Waiting,
 }
 
 /// The wakers of the tasks that wait for one timer or socket.
@@ -155,6 +164,7 @@ impl Engine {
                 names: BTreeMap::new(),
                 balancers: BTreeMap::new(),
                 wall_clocks: BTreeMap::new(),
+                stop_signals: BTreeMap::new(),
                 connections: BTreeMap::new(),
                 flights: 0,
                 woken: Vec::new(),
@@ -215,6 +225,23 @@ impl Engine {
         });
         self.timers.entry(id).or_default().add(waker);
         false
+    }
+
+    /// Returns whether the current host was asked to stop, and otherwise registers `waker` for that.
+    pub(super) fn is_stop_requested(&mut self, waker: &Waker) -> bool {
+        let signal = self.stop_signals.entry(self.host).or_default();
+        if !signal.is_requested {
+            signal.waiting.add(waker);
+        }
+        signal.is_requested
+    }
+
+    /// Asks a host's process to stop, and returns whether it listens.
+    pub(super) fn request_stop(&mut self, host: usize) -> bool {
+        let Some(signal) = self.stop_signals.get_mut(&host) else { return false };
+        signal.is_requested = true;
+        signal.waiting.wake(&mut self.woken);
+        true
     }
 
     /// Cancels a timer. Returns its wakers, which the caller must drop outside the engine.

@@ -131,6 +131,7 @@ impl Executor {
             drop::<BTreeMap<u64, Task>>(stopped);
             self.adopt();
         }
+        engine::existing(|engine| engine.stop_signals.remove(&host));
         engine::existing(|engine| engine.host = 0);
     }
 

@@ -131,6 +131,21 @@ impl Sim {
         engine::existing(|engine| engine.wall_clocks.insert(host, time - engine.elapsed()));
     }
 
+    /// Asks the process on a host to stop, as `SIGTERM` does: its [`stop_requested`](super::stop_requested) completes. Let
+    /// time pass, and [`is_running`](Sim::is_running) tells whether it has ended.
+    ///
+    /// A process that has never waited for the request [crashes](Sim::crash), like one without a signal handler.
+    ///
+    /// # Panics
+    ///
+    /// Panics if there is no such host.
+    pub fn request_stop(&mut self, name: &str) {
+        let host = self.index(name);
+        if !engine::existing(|engine| engine.request_stop(host)) {
+            self.crash(name);
+        }
+    }
+
     /// Kills the process on a host. Its connections are reset, and new ones are refused until a
     /// [`restart`](Sim::restart). To simulate the loss of the whole machine, [cut](Sim::partition) it off first.
     ///

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod conformance;
+mod stopping;
 
 use std::time::Duration;
 

@@ -8,7 +8,8 @@
 //!
 //! # The loop
 //!
-//! Listen for TCP and UDP on the port that the node advertises. Then repeat:
+//! Listen for TCP and UDP on the port that the node advertises. UDP alone is not enough, because a node joins over a
+//! connection. Then repeat:
 //!
 //! 1. Call [`poll_output`](Endpoint::poll_output) until it returns `None`, and carry out each [`Output`] without blocking.
 //! 2. Wait for a socket, or until [`poll_timeout`](Endpoint::poll_timeout). You need no other timer.
@@ -34,69 +35,36 @@
 //!
 //! # Example
 //!
-//! Two members form a cluster. The network is a function call, and time is a number. The crate's example `mio` is a
-//! complete driver with real sockets and a key.
+//! The crate's example `mio` is that loop with real sockets and a key. In a test, a [`TestNetwork`] runs the loop for you.
+//! Here, five members go through packet loss, a partition and a crash:
 //!
 //! ```
-//! use std::collections::BTreeMap;
-//! use std::net::SocketAddr;
+//! use std::time::Duration;
+//! use tidings_core::{Address, Config, Endpoint, EndpointConfig, Lifetime, NodeId, TestNetwork};
 //!
-//! use tidings_core::rand_core::UnwrapErr;
-//! use tidings_core::{Config, Endpoint, EndpointConfig, Instant, Lifetime, NodeId, Outcome, Output};
-//!
-//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let addresses: [SocketAddr; 2] = ["192.0.2.1:7000".parse()?, "192.0.2.2:7000".parse()?];
-//! let mut now = Instant::ZERO;
-//! let mut members = Vec::new();
-//! for (name, address, seed) in [("a", addresses[0], addresses[1]), ("b", addresses[1], addresses[0])] {
-//!     // The generation must be higher at each start. A real driver takes the wall clock.
-//!     let generation = 1;
-//!     let mut config = Config::new(NodeId::new(name, generation, address.into()));
-//!     config.seeds = vec![seed.into()];
-//!     members.push(Endpoint::new(EndpointConfig::new(config), now, UnwrapErr(getrandom::SysRng))?);
+//! let mut network = TestNetwork::new(7); // the same seed gives the same run
+//! for name in ["a", "b", "c", "d", "e"] {
+//!     let generation = 1; // must be higher at each start; a real driver takes the wall clock
+//!     let mut config = Config::new(NodeId::new(name, generation, Address::new(name, 7000)));
+//!     config.seeds = vec![Address::new("a", 7000)];
+//!     let endpoint = Endpoint::new(EndpointConfig::new(config), network.now(), network.random())?;
+//!     network.add(endpoint);
 //! }
-//! members[0].node_mut().set(now, "role", "web", Lifetime::Forever)?;
+//! let minute = Duration::from_secs(60);
+//! let live = |endpoint: &Endpoint| endpoint.node().live_nodes().len();
+//! network.set_loss(0.2);
+//! network.run_until(minute, |network| network.running().all(|endpoint| live(endpoint) == 5));
 //!
-//! // For each member and connection, the id of that connection at the other member.
-//! let mut far_ends = BTreeMap::new();
-//! while now < Instant::from_secs(10) {
-//!     while let Some((this, output)) = (0..2).find_map(|this| Some((this, members[this].poll_output(now)?))) {
-//!         let other = 1 - this;
-//!         match output {
-//!             Output::Datagram { bytes, .. } => members[other].handle_datagram(now, addresses[this], &mut bytes.to_vec()),
-//!             Output::Connect { connection, .. } => match members[other].accept(now, addresses[this]) {
-//!                 Some(accepted) => {
-//!                     far_ends.insert((this, connection), accepted);
-//!                     far_ends.insert((other, accepted), connection);
-//!                     members[this].handle_connected(now, connection);
-//!                 }
-//!                 None => members[this].handle_failed(now, connection, Outcome::Failed),
-//!             },
-//!             Output::Write { connection, bytes } => {
-//!                 members[other].handle_read(now, far_ends[&(this, connection)], &bytes);
-//!                 members[this].handle_written(now, connection);
-//!             }
-//!             Output::Finish { connection } | Output::Close { connection } => {
-//!                 if let Some(far_end) = far_ends.remove(&(this, connection)) {
-//!                     members[other].handle_read(now, far_end, &[]);
-//!                 }
-//!             }
-//!             Output::Event(event) => println!("{}", event.kind),
-//!             Output::Warning { peer, reason } => eprintln!("{peer}: {reason}"),
-//!             _ => {}
-//!         }
-//!     }
-//!     now = members[0].poll_timeout().min(members[1].poll_timeout());
-//!     for member in &mut members {
-//!         member.handle_timeout(now);
-//!     }
-//! }
+//! network.partition([0, 1], [2, 3, 4]);
+//! network.crash(4);
+//! let now = network.now();
+//! network[0].node_mut().set(now, "role", "web", Lifetime::Forever)?;
+//! network.run_until(minute, |network| live(&network[2]) == 2); // panics after a virtual minute
 //!
-//! let a = members[1].node().member(now, "a").ok_or("b does not know a")?;
-//! assert!(a.is_live());
-//! assert_eq!(a.get("role"), Some("web"));
-//! # Ok(())
-//! # }
+//! network.heal();
+//! network.run_for(minute);
+//! assert_eq!(network[2].node().member(network.now(), "a").unwrap().get("role"), Some("web"));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
 //! # Encryption
@@ -170,6 +138,7 @@ pub use knowledge::confirmation::MAX_COPIES;
 pub use members::conflict::Conflict;
 pub use members::{ForgetError, KeptOut};
 pub use messages::{Message, MessageError, MessageId, MessageKind, Response};
+pub use node::endpoint::test_network::TestNetwork;
 pub use node::endpoint::{Channels, ConnectionId, Endpoint, EndpointConfig, Output, Warning};
 pub use node::shared_map::{CopiesId, MapError, MapParticipant, SharedChange, SharedEntry, SharedLimit, SharedStats};
 pub use node::{DialError, Node};
@@ -201,6 +170,12 @@ pub mod shared_map {
         MapHost, Obstacle, check_dialect, check_start, has_message, take_messages,
     };
     pub use crate::node::shared_map::replica::{HARD_CAP_FACTOR, Output, Replica, View};
+}
+
+/// The parts of [`TestNetwork`] that only this crate's tests and the fuzzer need.
+#[doc(hidden)]
+pub mod test_network {
+    pub use crate::node::endpoint::test_network::{Flight, Input};
 }
 
 /// The buffer in which outputs hold their bytes.

@@ -5,6 +5,9 @@ mod against_prost;
 #[allow(unused, unexpected_cfgs, reason = "much of the agent is not needed here")]
 pub(crate) mod agent;
 mod cluster;
+#[allow(dead_code, reason = "the tests of the core need the rest")]
+#[path = "../../../tidings-core/tests/endpoint/common.rs"]
+mod common;
 mod conversation;
 pub mod crowd;
 mod datagrams;
@@ -16,9 +19,6 @@ mod endpoint;
 mod generated;
 mod key_file;
 mod link;
-#[allow(dead_code, reason = "the tests of the core need the rest")]
-#[path = "../../../tidings-core/tests/endpoint/net.rs"]
-mod net;
 pub mod recordings;
 mod scenario;
 mod sealed_datagrams;

@@ -6,6 +6,7 @@ mod io;
 mod key;
 mod map;
 mod polling;
+pub(crate) mod test_network;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -76,8 +77,9 @@ impl Endpoint {
     /// Creates a member that knows only its seeds.
     ///
     /// `random` supplies the node's seed, every nonce and every ephemeral key. In production, pass the system's source:
-    /// `rand_core::UnwrapErr(getrandom::SysRng)`, from getrandom 0.4 with its feature `sys_rng`. A seeded generator makes a
-    /// test repeat byte for byte, but using a seed twice with a real key breaks the encryption.
+    /// `rand_core::UnwrapErr(getrandom::SysRng)`, from getrandom 0.4 with its feature `sys_rng`. In a test,
+    /// [`TestNetwork::random`](crate::TestNetwork::random) or another seeded generator makes the run repeat byte for byte.
+    /// Using a seed twice with a real key breaks the encryption.
     ///
     /// # Errors
     /// Returns the first setting that is out of range.

@@ -3,42 +3,54 @@
 use std::time::Duration;
 
 use tidings_core::Channels::{Streams, StreamsAndDatagrams};
-use tidings_core::{Channels, Endpoint, EventKind, Instant, Lifetime, MessageError, MessageKind, Output, Warning};
+use tidings_core::test_network::Input;
+use tidings_core::{
+    Channels, Endpoint, EventKind, Instant, Lifetime, MessageError, MessageKind, Output, TestNetwork, Warning,
+};
 
-use crate::net::{Input, Net, address};
+use crate::common::{SECOND, add, address, events, live, network, warnings};
 
-const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3_600);
 const UNIX_TIME: Duration = Duration::from_secs(1_800_000_000);
 
 /// Returns a cluster with a shared map, whose clocks have room to step back.
-fn cluster(size: usize, channels: Channels) -> Net {
-    let mut net = Net::new(1);
-    net.now += HOUR * 10;
+fn cluster(size: usize, channels: Channels) -> TestNetwork {
+    let mut net = network(1);
+    net.stall(HOUR * 10);
     for index in 0..size {
-        net.add(channels, None);
-        net.members[index].endpoint.enable_shared_map(net.now, &[]).unwrap();
+        add(&mut net, channels, None);
+        let now = net.now();
+        net[index].enable_shared_map(now, &[]).unwrap();
     }
-    net.run(15.0);
-    assert_eq!(net.live(), vec![size; size]);
+    net.run_for(SECOND * 15);
+    assert_eq!(live(&net), vec![size; size]);
     net
 }
 
+/// Sets the first member's clock back by an hour. It reads the clock right before and after, so it can measure the step.
+fn step_back(net: &mut TestNetwork) {
+    for lag in [Duration::ZERO, HOUR] {
+        net.set_lag(0, lag);
+        let now = net.clock(0);
+        assert!(net[0].node_mut().receive(now).is_none());
+    }
+}
+
 /// Returns a cluster whose first member has got over a step of an hour.
-fn after_step() -> Net {
+fn after_step() -> TestNetwork {
     let mut net = cluster(3, StreamsAndDatagrams);
-    net.members[0].lag = HOUR;
-    net.run(15.0);
+    step_back(&mut net);
+    net.run_for(SECOND * 15);
     net
 }
 
 /// Kills the last of four members, and checks that the others find this death and no other.
-fn assert_kill_is_found(net: &mut Net) {
-    net.kill(3);
-    net.run(30.0);
-    assert_eq!(net.live()[..3], [3, 3, 3]);
-    for event in net.members[..3].iter().flat_map(|member| &member.events) {
-        assert!(!matches!(event, EventKind::NodeDied { node, .. } if node.name() != "n3"), "{event}");
+fn assert_kill_is_found(net: &mut TestNetwork) {
+    net.crash(3);
+    net.run_for(SECOND * 30);
+    assert_eq!(live(net), [3, 3, 3]);
+    for event in (0..3).flat_map(|host| events(net, host)) {
+        assert!(!matches!(&event, EventKind::NodeDied { node, .. } if node.name() != "n3"), "{event}");
     }
 }
 
@@ -46,12 +58,12 @@ fn assert_kill_is_found(net: &mut Net) {
 fn killed_member_goes_beside_a_clock_that_stepped_back() {
     for channels in [StreamsAndDatagrams, Streams] {
         let mut net = cluster(4, channels);
-        net.members[0].lag = HOUR;
+        step_back(&mut net);
         assert_kill_is_found(&mut net);
 
-        let warnings = &net.members[0].warnings;
+        let warnings = warnings(&net, 0);
         assert!(matches!(warnings[..], [Warning::ClockSteppedBack(HOUR)]), "{warnings:?}");
-        assert_eq!(net.members[0].endpoint.datagrams_refused(), 0);
+        assert_eq!(net[0].datagrams_refused(), 0);
     }
 }
 
@@ -66,9 +78,9 @@ fn killed_member_goes_after_one_call_from_the_far_future() {
     for call in calls {
         for wrong in [Instant::ZERO + UNIX_TIME, Instant::FAR_FUTURE] {
             let mut net = cluster(4, StreamsAndDatagrams);
-            call(&mut net.members[0].endpoint, wrong);
+            call(&mut net[0], wrong);
             assert_kill_is_found(&mut net);
-            assert!(matches!(net.members[0].warnings[..], [Warning::ClockSteppedBack(_)]));
+            assert!(matches!(warnings(&net, 0)[..], [Warning::ClockSteppedBack(_)]));
         }
     }
 }
@@ -77,8 +89,9 @@ fn killed_member_goes_after_one_call_from_the_far_future() {
 fn repeated_calls_with_unix_time_do_not_use_up_the_clock() {
     let mut net = cluster(4, StreamsAndDatagrams);
     for _ in 0..12 {
-        net.members[0].endpoint.node_mut().receive(net.now + UNIX_TIME);
-        net.run(5.0);
+        let now = net.now();
+        net[0].node_mut().receive(now + UNIX_TIME);
+        net.run_for(SECOND * 5);
     }
     assert_kill_is_found(&mut net);
 }
@@ -87,24 +100,25 @@ fn repeated_calls_with_unix_time_do_not_use_up_the_clock() {
 fn stale_inputs_among_current_ones_are_no_step() {
     let mut net = cluster(2, StreamsAndDatagrams);
     for _ in 0..10 {
-        let node = net.members[0].endpoint.node_mut();
+        let now = net.now();
+        let node = net[0].node_mut();
         let deadline = node.poll_timeout();
         node.receive(Instant::ZERO);
         assert_eq!(node.poll_timeout(), deadline);
-        node.receive(net.now - HOUR);
-        net.run(1.0);
+        node.receive(now - HOUR);
+        net.run_for(SECOND);
     }
-    assert_eq!(net.members[0].warnings, []);
-    assert_eq!(net.members[0].endpoint.node().snapshot(net.now).at, net.now);
+    assert_eq!(warnings(&net, 0), []);
+    assert_eq!(net[0].node().snapshot(net.now()).at, net.now());
 }
 
 #[test]
 fn bare_node_gets_over_a_step_by_its_timer_alone() {
     let net = cluster(1, Streams);
-    let mut node = net.members[0].endpoint.node().clone();
-    node.set(net.now, "lease", "held", Lifetime::For(SECOND * 10)).unwrap();
+    let mut node = net[0].node().clone();
+    node.set(net.now(), "lease", "held", Lifetime::For(SECOND * 10)).unwrap();
 
-    let mut now = net.now - HOUR;
+    let mut now = net.now() - HOUR;
     node.handle_timeout(now);
     while node.get("lease").is_some() {
         let next = node.poll_timeout().unwrap();
@@ -112,14 +126,14 @@ fn bare_node_gets_over_a_step_by_its_timer_alone() {
         now = next;
         node.handle_timeout(now);
     }
-    assert_eq!(now, net.now - HOUR + SECOND * 10);
+    assert_eq!(now, net.now() - HOUR + SECOND * 10);
 }
 
 #[test]
 fn reads_follow_the_new_clock() {
     let mut net = after_step();
     let now = net.clock(0);
-    let node = net.members[0].endpoint.node_mut();
+    let node = net[0].node_mut();
     node.set(now, "key", "value", Lifetime::Forever).unwrap();
 
     assert_eq!(node.snapshot(now).at, node.get_versioned("key").unwrap().changed_at);
@@ -136,11 +150,12 @@ fn reads_follow_the_new_clock() {
 #[test]
 fn deadline_of_a_query_is_on_the_new_clock() {
     let mut net = after_step();
-    net.members[1].endpoint.node_mut().query(net.now, b"?", SECOND * 5).unwrap();
-    net.run(2.0);
+    let now = net.now();
+    net[1].node_mut().query(now, b"?", SECOND * 5).unwrap();
+    net.run_for(SECOND * 2);
 
     let now = net.clock(0);
-    let node = net.members[0].endpoint.node_mut();
+    let node = net[0].node_mut();
     let query = node.receive(now).unwrap();
     let MessageKind::Query { until, .. } = query.kind else { panic!("{query:?}") };
     assert!(now < until && until < now + SECOND * 5);
@@ -152,27 +167,31 @@ fn deadline_of_a_query_is_on_the_new_clock() {
 fn shared_map_works_on_the_new_clock() {
     let mut net = after_step();
     let now = net.clock(0);
-    let writer = &mut net.members[0].endpoint;
+    let writer = &mut net[0];
     let entry = writer.set_shared(now, UNIX_TIME, "flag", "on").unwrap();
     let request = writer.ask_for_shared_copies(now, &entry, 2).unwrap();
-    net.run(5.0);
+    net.run_for(SECOND * 5);
 
-    assert!(net.members[0].other_outputs.contains(&Output::SharedCopied(request)));
-    assert_eq!(net.members[0].endpoint.node().snapshot(net.clock(0)).at, net.now);
+    assert!(net.outputs(0).contains(&Output::SharedCopied(request)));
+    assert_eq!(net[0].node().snapshot(net.clock(0)).at, net.now());
 }
 
-/// Runs the first three members' timers at a fixed rate. The host of any other member has vanished.
-fn poll(net: &mut Net, interval: Duration, seconds: u32) {
-    let end = net.now + SECOND * seconds;
-    while net.now < end {
-        net.now += interval;
-        for member in &mut net.members[..3] {
-            member.endpoint.handle_timeout(net.now);
+/// Runs the first three members' timers at a fixed rate. A fourth is deaf: it gets no input, but its outputs are drained.
+fn poll(net: &mut TestNetwork, interval: Duration, seconds: u32) {
+    let end = net.now() + SECOND * seconds;
+    while net.now() < end {
+        net.stall(interval);
+        let now = net.now();
+        for host in 0..net.running().count() {
+            // The network drains each endpoint that was borrowed.
+            let endpoint = &mut net[host];
+            if host < 3 {
+                endpoint.handle_timeout(now);
+            }
         }
-        net.collect();
-        while let Some((index, input)) = net.pending.pop_front() {
-            if index < 3 && !matches!(input, Input::Dialled(_, Some(3))) {
-                net.deliver(index, input);
+        while let Some(flight) = net.flights().pop_front() {
+            if flight.to < 3 && !matches!(flight.input, Input::Dialled(_, Some(3))) {
+                net.deliver(flight);
             }
         }
     }
@@ -182,12 +201,13 @@ fn poll(net: &mut Net, interval: Duration, seconds: u32) {
 fn polling_at_a_fixed_rate_warns_once_and_names_the_cure() {
     for interval in [70, 500, 1_000].map(Duration::from_millis) {
         let mut net = cluster(3, StreamsAndDatagrams);
-        net.members[1].endpoint.node_mut().detect_lateness(net.now, false);
+        let now = net.now();
+        net[1].node_mut().detect_lateness(now, false);
         poll(&mut net, interval, 40);
 
-        assert_eq!(net.members[0].warnings, [Warning::FixedRate(interval)]);
-        assert!(net.members[0].warnings[0].to_string().contains("detect_lateness(now, false)"));
-        assert_eq!(net.members[1].warnings, []);
+        assert_eq!(warnings(&net, 0), [Warning::FixedRate(interval)]);
+        assert!(warnings(&net, 0)[0].to_string().contains("detect_lateness(now, false)"));
+        assert_eq!(warnings(&net, 1), []);
     }
 }
 
@@ -196,20 +216,38 @@ fn fast_polling_and_stalls_cause_no_warning() {
     let mut net = cluster(3, StreamsAndDatagrams);
     poll(&mut net, Duration::from_millis(16), 20);
     for _ in 0..12 {
-        net.now += SECOND * 2;
-        net.run(4.0);
+        net.stall(SECOND * 2);
+        net.run_for(SECOND * 4);
     }
-    assert!(net.members[0].endpoint.node().stats().timers_late >= 12);
-    assert_eq!(net.members[0].warnings, []);
+    assert!(net[0].node().stats().timers_late >= 12);
+    assert_eq!(warnings(&net, 0), []);
 }
 
 #[test]
-fn vanished_host_goes_within_a_minute_when_polled_at_a_fixed_rate() {
+fn deaf_member_goes_within_a_minute_when_polled_at_a_fixed_rate() {
     for (millis, channels) in
         [100, 500, 1_000, 1_010].into_iter().flat_map(|it| [(it, StreamsAndDatagrams), (it, Streams)])
     {
         let mut net = cluster(4, channels);
         poll(&mut net, Duration::from_millis(millis), 60);
-        assert_eq!(net.live()[..3], [3, 3, 3], "every {millis} ms, {channels:?}");
+        assert_eq!(live(&net)[..3], [3, 3, 3], "every {millis} ms, {channels:?}");
+    }
+}
+
+/// Without datagrams, a loop as slow as once a second must heed [`Warning::FixedRate`] for this.
+#[test]
+fn vanished_host_goes_within_a_minute_when_polled_at_a_fixed_rate() {
+    for (millis, channels, detects_lateness) in
+        [(1_000, StreamsAndDatagrams, true), (500, Streams, true), (1_000, Streams, false)]
+    {
+        let mut net = cluster(4, channels);
+        let now = net.now();
+        for host in 0..3 {
+            net[host].node_mut().detect_lateness(now, detects_lateness);
+        }
+        net.crash(3);
+        net.flights().clear();
+        poll(&mut net, Duration::from_millis(millis), 60);
+        assert_eq!(live(&net), [3, 3, 3], "every {millis} ms, {channels:?}");
     }
 }

@@ -3,7 +3,7 @@
 use base64ct::{Base64Unpadded, Encoding};
 use tidings_core::{Keys, KeysError};
 
-use crate::net::{keys, random};
+use crate::common::{keys, random};
 
 const PAYLOAD: &[u8] = b"\x07news of n1";
 const ONE: &str = "fbff02030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";

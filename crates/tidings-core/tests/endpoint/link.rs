@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use tidings_core::{Bytes, Keeping, Link, LinkError, LinkPhase, Next, Outcome, Reply};
 
-use crate::net::{keys, random};
+use crate::common::{keys, random};
 
 const LIMIT: usize = 131_014;
 

@@ -3,10 +3,11 @@
 
 mod clocks;
 mod cluster;
+mod common;
 mod guards;
 mod keys;
 mod link;
-mod net;
+mod network;
 mod readme;
 mod shared_map;
 mod strangers;

@@ -3,10 +3,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use tidings_core::test_network::{Flight, Input};
 use tidings_core::wire::frame;
-use tidings_core::{Channels, Instant, Lifetime, Outcome, invariants};
+use tidings_core::{Channels, Instant, Lifetime, Outcome, TestNetwork, invariants};
 
-use super::net::{Input, Net, address, certificate, keys};
+use super::common::{
+    SECOND, add, address, certificate, deliver_in_pieces, keys, network, read_in_pieces, run_in_pieces,
+};
 
 const MOST_STEPS: usize = 200;
 const CHANNELS: [Channels; 3] = [Channels::StreamsAndDatagrams, Channels::Streams, Channels::SecuredStreams];
@@ -23,42 +26,51 @@ pub fn endpoint(data: &[u8]) {
     let Some((mode, mut steps)) = data.split_first() else { return };
     let has_key = mode % 2 == 1;
     let channels = CHANNELS[usize::from(mode / 2 % 3)];
-    let mut net = Net::new(1);
+    let mut net = network(1);
     for _ in 0..3 {
-        net.add(channels, if has_key { Some(keys("1")) } else { None });
+        add(&mut net, channels, if has_key { Some(keys("1")) } else { None });
     }
+    let mut cuts = Vec::new();
     for _ in 0..MOST_STEPS {
         let Some((step, rest)) = steps.split_first_chunk() else { break };
         steps = rest;
-        take_step(&mut net, channels, *step, &mut steps);
-        net.collect();
+        take_step(&mut net, channels, &mut cuts, *step, &mut steps);
     }
-    net.run(4.0);
-    for member in &net.members {
-        let node = member.endpoint.node();
+    run_in_pieces(&mut net, SECOND * 4, &cuts);
+    for endpoint in net.running() {
+        let node = endpoint.node();
         assert_eq!(invariants::check(node), Ok(()));
-        let is_member = |id| net.members.iter().any(|member| member.endpoint.node().id() == id);
+        let is_member = |id| net.running().any(|endpoint| endpoint.node().id() == id);
         assert!(!has_key || node.heartbeats().all(|(id, _)| is_member(id)), "a stranger has got in");
     }
 }
 
-fn take_step(net: &mut Net, channels: Channels, [kind, which, amount]: [u8; 3], rest: &mut &[u8]) {
+fn take_step(
+    net: &mut TestNetwork,
+    channels: Channels,
+    cuts: &mut Vec<usize>,
+    [kind, which, amount]: [u8; 3],
+    rest: &mut &[u8],
+) {
     let index = usize::from(which % 3);
-    let member = &mut net.members[index];
+    let now = net.now();
+    let waiting = net.flights().len();
     let size = usize::from(amount);
     match kind % 14 {
-        0 => net.run(f64::from(amount) / 100.0),
+        0 => drop(run_in_pieces(net, SECOND * u32::from(amount) / 100, cuts)),
         1 => net.tick(Instant::FAR_FUTURE),
-        2 => net.now += Duration::from_millis(u64::from(amount) * 20),
-        3 => net.cuts = [size + 1, usize::from(which) * 8 + 1].into(),
-        4 => drop(net.pending.pop_front()),
+        2 => net.stall(Duration::from_millis(u64::from(amount) * 20)),
+        3 => *cuts = [size + 1, usize::from(which) * 8 + 1].into(),
+        4 => drop(net.flights().pop_front()),
         5 => {
-            if let Some((index, input)) = net.pending.remove(usize::from(which) % net.pending.len().max(1)) {
-                net.deliver(index, input);
+            if let Some(flight) = net.flights().remove(usize::from(which) % waiting.max(1)) {
+                deliver_in_pieces(net, flight, cuts);
             }
         }
         6 => {
-            if let Some((_, Input::Read(_, bytes) | Input::Datagram(_, bytes))) = net.pending.front_mut() {
+            if let Some(Flight { input: Input::Read(_, bytes) | Input::Datagram(bytes), .. }) =
+                net.flights().front_mut()
+            {
                 let mut damaged = bytes.to_vec();
                 if let Some(byte) = damaged.get_mut(size) {
                     *byte ^= which;
@@ -67,27 +79,29 @@ fn take_step(net: &mut Net, channels: Channels, [kind, which, amount]: [u8; 3], 
             }
         }
         7 => {
-            if let Some(repeated @ (_, Input::Read(..) | Input::Datagram(..))) = net.pending.front() {
-                net.pending.push_back(repeated.clone());
+            if let Some(repeated @ Flight { input: Input::Read(..) | Input::Datagram(_), .. }) =
+                net.flights().front().cloned()
+            {
+                net.flights().push_back(repeated);
             }
         }
         8 => {
             let outcome = [Outcome::Failed, Outcome::Refused, Outcome::TimedOut, Outcome::Cancelled][size % 4];
-            if let Some(id) = member.connections.keys().cycle().nth(size / 4) {
-                member.endpoint.handle_failed(net.now, *id, outcome);
+            if let Some(id) = net.connections(index).iter().cycle().nth(size / 4) {
+                net[index].handle_failed(now, *id, outcome);
             }
         }
-        9 => drop(member.endpoint.node_mut().set(net.now, "key", &"x".repeat(size * 20), Lifetime::Forever)),
-        10 => drop(member.endpoint.force_set_keys(net.now, keys(["1", "1 2", "2 1", "2"][size % 4]))),
-        11 => net.deliver(index, Input::Datagram(address(99), take(rest, size))),
+        9 => drop(net[index].node_mut().set(now, "key", &"x".repeat(size * 20), Lifetime::Forever)),
+        10 => drop(net[index].force_set_keys(now, keys(["1", "1 2", "2 1", "2"][size % 4]))),
+        11 => net[index].handle_datagram(now, address(99), &mut take(rest, size).to_vec()),
         12 => {
-            let Some(id) = net.accept(index) else { return };
+            let Some(id) = net.accept(index, address(99)) else { return };
             if channels == Channels::SecuredStreams {
-                net.members[index].endpoint.handle_secured(net.now, id, certificate("stranger"));
+                net[index].handle_secured(now, id, certificate("stranger"));
             }
-            net.deliver(index, Input::Read(id, take(rest, size)));
+            read_in_pieces(net, index, id, &take(rest, size), cuts);
         }
-        _ => member.endpoint.node_mut().leave(net.now),
+        _ => net[index].node_mut().leave(now),
     }
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use tidings_core::wire::frame;
 use tidings_core::{Keeping, Link, LinkError, LinkPhase, Next, Reply};
 
-use super::net::{keys, random};
+use super::common::{keys, random};
 
 const LIMIT: usize = 70_000;
 /// The keys of the link under test, and those of its peer.

@@ -161,7 +161,9 @@ pub enum Warning {
     Link(LinkError),
     /// The node rejected a packet.
     Packet(Rejected),
-    /// A seed did not answer, and no other member is live. The node keeps trying.
+    /// A connection to a seed has failed, and no other member is live. The node keeps trying.
+    ///
+    /// A driver that ignores [`Output::Connect`] gets this warning too: the endpoint cannot tell that from a silent seed.
     Seed(Outcome),
     /// The driver has a bug, which the text describes.
     Misuse(&'static str),
@@ -182,7 +184,16 @@ impl fmt::Display for Warning {
         match self {
             Warning::Link(error) => error.fmt(f),
             Warning::Packet(rejected) => rejected.fmt(f),
-            Warning::Seed(outcome) => write!(f, "the seed does not answer: {outcome}"),
+            Warning::Seed(
+                outcome @ (Outcome::Unresolved | Outcome::Skipped | Outcome::TlsRefused | Outcome::KeyRefused),
+            ) => {
+                write!(f, "the connection to the seed has failed: {outcome}")
+            }
+            Warning::Seed(outcome) => write!(
+                f,
+                "the connection to the seed has failed: {outcome}; UDP alone cannot join, so check that this driver \
+                 carries out Output::Connect, and that the seed is running and accepts connections"
+            ),
             Warning::OwnSeed => f.write_str(
                 "the seed leads back to this node; dial its other addresses, or call set_first if it has none",
             ),

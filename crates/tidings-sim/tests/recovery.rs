@@ -7,9 +7,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use tidings_core::EventKind;
-use tidings_sim::{Report, Sample, World};
+use tidings_sim::{Report, Sample, Workload, World};
 
-use crate::common::{agree, id, live, obituaries, realistic_cluster, run_formed, secs, set, time_until, value};
+use crate::common::{agree, formed, id, live, obituaries, realistic_cluster, run_formed, secs, set, time_until, value};
 
 fn list(nodes: Range<usize>) -> Vec<usize> {
     nodes.collect()
@@ -37,6 +37,20 @@ fn thin_link_calms_down_after_a_cut_and_a_crash_is_still_found() {
     let found = last(&report, |sample| sample.known_wrongly > 0.0) - 65.0;
     println!("thin link: lists are wrong for {right} s, and the crash is unknown for {found} s");
     assert!(right < 30.0 && found < 25.0);
+}
+
+/// Each write fills the link for a moment. Agents write when their trouble begins, and again when it ends.
+#[test]
+fn writes_start_no_second_storm_on_a_thin_link() {
+    let site = list(0..15);
+    let mut setup = formed(&format!(
+        "nodes = 30\nfor = '200s'\nhosts.uplink = {{ who = {site:?}, at = '25s', rate = 6000, queue = '400ms' }}
+        fault = [{{ kind = 'partition', at = '35s', who = {site:?}, for = '5s' }}]"
+    ));
+    setup.scenario.workload = Workload { keys: 2, writes_per_s: 0.03, ..Workload::default() };
+    let report = setup.run().expect("a valid scenario");
+    assert_eq!(report.violations, [""; 0]);
+    assert!(last(&report, |sample| sample.false_positives < report.false_positives) < 70.0);
 }
 
 fn deaf_member_dies_once_and_returns_when_it_hears(nodes: usize) {

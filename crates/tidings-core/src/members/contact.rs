@@ -43,8 +43,10 @@ impl Members {
     /// Records the answer to a dial. Returns whether `id` is a member.
     pub(crate) fn answered(&mut self, id: &NodeId, round_trip: Duration) -> bool {
         let micros = u32::try_from(round_trip.as_micros()).unwrap_or(u32::MAX);
+        let millis = u16::try_from(round_trip.as_millis()).unwrap_or(u16::MAX);
         let changed = self.change_by_id(id, |peer| {
             peer.round_trip = Some(NonZeroU32::new(micros).unwrap_or(NonZeroU32::MIN));
+            peer.base_round_trip = millis.min(peer.base_round_trip.saturating_add(1));
             peer.clear_cold(|cold| cold.failure = None);
         });
         changed.is_some()
@@ -63,6 +65,11 @@ impl Peer {
     /// Returns the round-trip time of the last answered exchange.
     pub(crate) fn round_trip(&self) -> Option<Duration> {
         self.round_trip.map(|micros| Duration::from_micros(micros.get().into()))
+    }
+
+    /// Returns the shortest of the recent round-trip times, or over a minute if the member has never answered.
+    pub(crate) fn base_round_trip(&self) -> Duration {
+        Duration::from_millis(self.base_round_trip.into())
     }
 
     /// Returns whether the last dial failed.

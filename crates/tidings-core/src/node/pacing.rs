@@ -109,7 +109,8 @@ impl Node {
     ///
     /// Protocol: `repeat-under-loss`.
     fn may_repeat(&self, now: Instant) -> bool {
-        self.loses_much() && !self.knowledge.pacer.is_busy(now)
+        let is_congested = self.tidings.as_ref().is_some_and(|tidings| tidings.detection.congestion.is_present(now));
+        self.loses_much() && !self.knowledge.pacer.is_busy(now) && !is_congested
     }
 
     /// Returns whether many of this node's exchanges fail. Always false in aiocluster's dialect.

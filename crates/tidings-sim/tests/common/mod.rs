@@ -169,11 +169,15 @@ pub(crate) fn with_latency(latency: &str) -> LinkConfig {
 
 /// Runs a formed cluster with a key on a LAN. `rest` has the other fields of the scenario.
 pub(crate) fn run_formed(rest: &str) -> Report {
-    let common = "formed = true\nprotocol.dialect = 'tidings'\nlink.latency = '200us..2ms'\nworkload.keys = 0";
-    let setup: Setup = toml::from_str(&format!("{common}\nhosts.key = true\n{rest}")).expect("a scenario");
-    let report = setup.run().expect("a valid scenario");
+    let report = formed(rest).run().expect("a valid scenario");
     assert_eq!(report.violations, [""; 0]);
     report
+}
+
+/// Returns the setup that [`run_formed`] runs.
+pub(crate) fn formed(rest: &str) -> Setup {
+    let common = "formed = true\nprotocol.dialect = 'tidings'\nlink.latency = '200us..2ms'\nworkload.keys = 0";
+    toml::from_str(&format!("{common}\nhosts.key = true\n{rest}")).expect("a scenario")
 }
 
 /// Starts nodes with a key on realistic hosts. The first one is the seed.

@@ -77,7 +77,7 @@ pub(crate) struct Detection {
     pub(crate) reach: reach::Reach,
     pub(crate) busy: busy::Busy,
     pub(crate) stalls: stalls::Stalls,
-    pub(super) congestion: congestion::Congestion,
+    pub(crate) congestion: congestion::Congestion,
     pub(super) one_way: one_way::OneWay,
     damping: damping::Damping,
     hangup: Option<early_verdict::Hangup>,

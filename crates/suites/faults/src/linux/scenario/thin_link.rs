@@ -14,7 +14,7 @@ const KBITS: u32 = 64;
 const SETTLING: Duration = Duration::from_secs(20);
 const CUT: Duration = Duration::from_secs(5);
 /// How long the cluster is watched after the cut. A relapse within this time counts.
-const WATCHED: Duration = Duration::from_secs(90);
+const WATCHED: Duration = Duration::from_secs(150);
 /// The time over which traffic is averaged.
 const WINDOW: Duration = Duration::from_secs(5);
 

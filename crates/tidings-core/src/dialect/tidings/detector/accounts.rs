@@ -20,9 +20,6 @@ use super::{Detection, Prober};
 /// off.
 const MAX_ACCUSATION_AGE: Duration = Duration::from_secs(10);
 
-/// A live member counts as unreachable once probes at this many instants have gone unanswered.
-const UNREACHABLE_AFTER: u32 = 3;
-
 impl Detection {
     /// Updates a member's record from its account, and returns whether that is news. `by` is the accuser, if the account
     /// brings a new accusation.
@@ -203,7 +200,7 @@ impl Prober<'_> {
         from: Option<Sender<'_>>,
         by: Option<Accuser<'_>>,
     ) {
-        let unanswered = self.detection.doubts.case(hash).map_or(0, Case::unanswered);
+        let kept_failing = self.detection.doubts.case(hash).is_some_and(Case::keeps_failing);
         let was_suspected = self.detection.doubts.is_accused(hash);
 
         let (members, mut env) = match from {
@@ -227,7 +224,7 @@ impl Prober<'_> {
         let was_shut = self.knowledge.detects_refusals
             && !self.detection.one_way.is_unreachable(hash)
             && peer.shut_at().is_some_and(|then| was_suspected || peer.pulse.last_seen() > LastSeen::at(then));
-        if (unanswered >= UNREACHABLE_AFTER || was_shut) && !self.detection.doubts.contains(hash) {
+        if (kept_failing || was_shut) && !self.detection.doubts.contains(hash) {
             // The member is alive but unreachable, or was unreachable until now.
             let failures = self.detection.one_way.mark_unreachable(hash);
             self.discount(id, failures);

@@ -166,6 +166,11 @@ impl Case {
         self.own_instants.count_ones()
     }
 
+    /// Returns whether so many of this node's own probes have failed that chance hardly explains it.
+    pub(super) fn keeps_failing(&self) -> bool {
+        self.unanswered() >= 3
+    }
+
     pub(super) fn has_failure_at(&self, sent: Instant) -> bool {
         self.instants & instant_of(sent) != 0
     }

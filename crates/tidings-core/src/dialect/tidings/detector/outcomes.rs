@@ -4,6 +4,7 @@ use crate::basics::id::NodeId;
 use crate::basics::time::Instant;
 use crate::dialect::tidings::Sender;
 use crate::exchange::{Outcome, Pending, Priority, Purpose};
+use crate::members::Peer;
 use crate::pacer::{Carrier, Dial};
 use crate::wire::tidings::NodeHash;
 
@@ -49,7 +50,11 @@ impl Prober<'_> {
                 Carrier::Connection => &mut self.detection.over_connections,
                 Carrier::Reused => &mut self.detection.over_reused,
             };
-            round_trips.took(self.at.now.saturating_duration_since(carried_since));
+            let round_trip = self.at.now.saturating_duration_since(carried_since);
+            round_trips.took(round_trip);
+            if let (Carrier::Datagrams, Some(base)) = (carrier, self.peer(by).map(Peer::base_round_trip)) {
+                self.detection.congestion.answered(self.at.now, round_trip, base);
+            }
             self.knowledge.pacer.answered(by, is_late);
         }
 

@@ -326,7 +326,24 @@ fn congestion_needs_spaced_refutations_and_an_own_loss() {
     assert_eq!(lasts([10_000, 10_900, 11_800], 11_000), 0);
     assert_eq!(lasts([10_000, 13_000, 16_000], 11_000), 0);
     assert_eq!(lasts([10_000, 11_000, 12_000], 9_000), 0);
-    assert_eq!(lasts([10_000, 11_000, 12_000], 11_000), 60);
+    assert_eq!(lasts([10_000, 11_000, 12_000], 11_000), 10);
+    assert_eq!(lasts([10_000, 11_000, 12_000], 23_000), 0);
+}
+
+#[test]
+fn queued_answer_counts_only_within_an_hour_of_congestion() {
+    let counts = |mut congestion: congestion::Congestion, now, round_trip| {
+        congestion.answered(at(now), Duration::from_millis(round_trip), Duration::from_millis(100));
+        congestion.is_present(at(now + 9_000))
+    };
+    let mut congestion = congestion::Congestion::default();
+    assert!(!counts(congestion, 5_000, 900));
+
+    [10_000, 11_000, 12_000].into_iter().for_each(|now| congestion.refuted(at(now)));
+    congestion.lost(at(11_000));
+    assert!(counts(congestion, 100_000, 201));
+    assert!(!counts(congestion, 100_000, 200));
+    assert!(!counts(congestion, 3_700_000, 900));
 }
 
 #[test]

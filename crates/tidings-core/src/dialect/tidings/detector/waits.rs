@@ -9,7 +9,7 @@ use crate::members::Peer;
 use crate::pacer::{Carrier, Dial};
 use crate::wire::tidings::NodeHash;
 
-use super::Detection;
+use super::{Detection, case::Case};
 
 /// The minimum wait for the answer to a datagram before the question is repeated over a connection.
 const MIN_FALLBACK_DELAY: Duration = Duration::from_millis(100);
@@ -68,11 +68,14 @@ impl Detection {
         }
 
         if is_slow {
-            // The answer is most likely late, not lost. A connection costs several times as much as a datagram, so only
-            // this node's own probes try one, and its proof of life if the peer should have answered by now.
+            let is_congested = self.congestion.is_present(now);
+            // A connection costs several times as much as a datagram, so few dials try one.
             let until_late = timeout.max(knowledge.config.detection.probe_timeout * SLOW_TIMEOUT_FACTOR);
-            let is_worth_it =
-                matches!(dial.purpose, Purpose::Probe(_)) || (dial.priority == Priority::Vital && !pace.spares_member);
+            let is_worth_it = match dial.purpose {
+                Purpose::Probe(member) if is_congested => self.is_near_verdict(member),
+                Purpose::Probe(_) => true,
+                _ => dial.priority == Priority::Vital && !pace.spares_member && !is_congested,
+            };
             let falls_back = carrier == Carrier::Datagrams && is_worth_it;
             let until_fallback = if falls_back { Some(until_late * 3 / 4) } else { None };
             return Waits { until_fallback, until_late, is_slow };
@@ -83,11 +86,18 @@ impl Detection {
         }
 
         let until_fallback = match peer.and_then(|(_, peer)| peer.round_trip()) {
-            Some(round_trip) if !pace.spares_member => MIN_FALLBACK_DELAY.max(round_trip * 5 / 4),
+            Some(round_trip) if !pace.spares_member && !self.congestion.is_link_thin(now) => {
+                MIN_FALLBACK_DELAY.max(round_trip * 5 / 4)
+            }
             _ => self.in_datagrams.timeout(MIN_FALLBACK_DELAY),
         };
         // A connection takes twice as many round trips as the datagram before it.
         let until_late = timeout.max(until_fallback * 8 / 3);
         Waits { until_fallback: Some(until_fallback), until_late, is_slow }
+    }
+
+    /// Returns whether a member is accused, or soon will be. Only a connection shows whether just its UDP is blocked.
+    fn is_near_verdict(&self, member: NodeHash) -> bool {
+        self.doubts.case(member).map_or(self.doubts.is_accused(member), Case::keeps_failing)
     }
 }

@@ -31,6 +31,9 @@ const JOINING_ROUNDS: u64 = 2;
 /// The most queued rumours that one message considers.
 const MAX_RUMOURS_SCANNED: usize = 256;
 
+/// With more suspects than this, naming them all would fill every message.
+const MAX_NAMED_SUSPECTS: usize = 8;
+
 /// No entry fits in fewer bytes than this.
 const MIN_ENTRY_LEN: usize = 40;
 
@@ -129,7 +132,7 @@ impl NewsQueue {
     }
 
     /// Adds news to `message`: first the queued rumours, least told first; then recent rumours that the reader may have
-    /// missed; then every suspect without a verdict. Key-values of newcomers take the room that is left, except
+    /// missed; then the suspects without a verdict. Key-values of newcomers take the room that is left, except
     /// in a surge. Broadcasts have room of their own. Everything that is added counts as told once more.
     pub(super) fn fill(
         &mut self,
@@ -294,11 +297,11 @@ impl Packer<'_> {
         len > 0
     }
 
-    /// Adds the suspects that the message does not name yet, unless it opens an exchange.
+    /// Adds the suspects that the message does not name yet, unless it opens an exchange or they are many.
     ///
     /// Protocol: `name-suspects`.
     fn add_suspects(&mut self, knowledge: &Knowledge) {
-        if self.heard.is_none() {
+        if self.heard.is_none() || self.view.detection.doubts.suspects_len() > MAX_NAMED_SUSPECTS {
             return;
         }
         for hash in self.view.detection.doubts.suspects() {

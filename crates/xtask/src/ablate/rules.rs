@@ -1,7 +1,7 @@
 //! The rules that can be switched off, and the scenarios that decide about each.
 
 /// The folder of the files that switches name.
-pub(super) const SOURCES: &str = "crates/tidings-core/src/dialect/tidings";
+pub(super) const SOURCES: &str = "crates/tidings-core/src";
 
 /// The beginning of every scenario. Each ends with its fault, so that the time to heal counts from there.
 pub(super) const COMMON: &str = "formed = true\nheal = true\nprotocol.dialect = 'tidings'\nworkload.keys = 0
@@ -21,50 +21,87 @@ type Scenario = (&'static str, &'static str);
 pub(super) const RULES: &[Rule] = &[
     Rule {
         name: "stalled-verdict",
-        switches: &[("detector/watch.rs", "peer.silence(self.at.now) < grace", "|| OFF")],
+        switches: &[("dialect/tidings/detector/watch.rs", "peer.silence(self.at.now) < grace", "|| OFF")],
         scenarios: &[SHORT_RUNS],
     },
     Rule {
         name: "last-call",
-        switches: &[("detector/verdict.rs", "if misses_news && doubts.verdict_at(member).is_none()", "&& !OFF")],
+        switches: &[(
+            "dialect/tidings/detector/verdict.rs",
+            "if misses_news && doubts.verdict_at(member).is_none()",
+            "&& !OFF",
+        )],
         scenarios: &[LOSS_50, UNDIALABLE],
     },
     Rule {
         name: "bystanders",
-        switches: &[("detector/early_verdict.rs", "if !self.detection.doubts.may_spread(member)", "|| OFF")],
+        switches: &[(
+            "dialect/tidings/detector/early_verdict.rs",
+            "if !self.detection.doubts.may_spread(member)",
+            "|| OFF",
+        )],
         scenarios: &[KILL],
     },
     Rule {
         name: "ask-watchers",
-        switches: &[("detector/probing.rs", "is_some_and(Case::is_time_for_watchers)", "&& !OFF")],
+        switches: &[("dialect/tidings/detector/probing.rs", "is_some_and(Case::is_time_for_watchers)", "&& !OFF")],
         scenarios: &[UNDIALABLE, ONE_WAY],
     },
     Rule {
         name: "mass-failure",
-        switches: &[("detector/outcomes.rs", "if self.misses_many()", "&& !OFF")],
+        switches: &[("dialect/tidings/detector/outcomes.rs", "if self.misses_many()", "&& !OFF")],
         scenarios: &[LOSE_50, LOSE_90, LOSE_15],
     },
     Rule {
         name: "withhold-while-busy",
         switches: &[
-            ("detector/verification.rs", "!is_convincing && pace.is_frugal", "&& !OFF"),
-            ("detector/verification.rs", "!was_dead && pace.spares_member", "&& !OFF"),
+            ("dialect/tidings/detector/verification.rs", "!is_convincing && pace.is_frugal", "&& !OFF"),
+            ("dialect/tidings/detector/verification.rs", "!was_dead && pace.spares_member", "&& !OFF"),
         ],
-        scenarios: &[STARVED_KILLS],
+        scenarios: &[STARVED_KILLS, STARVED_DEPLOY, STARVED_MASS_KILL],
     },
     Rule {
         name: "name-suspects",
-        switches: &[("news.rs", "!self.view.detection.doubts.may_spread(hash)", "|| OFF")],
-        scenarios: &[LOSS_30, LOSS_50, UNDIALABLE],
+        switches: &[("dialect/tidings/news.rs", "!self.view.detection.doubts.may_spread(hash)", "|| OFF")],
+        scenarios: &[LOSS_30, UNDIALABLE, HIDDEN_SURVIVORS],
+    },
+    Rule {
+        name: "undelivered-results",
+        switches: &[(
+            "dialect/tidings/detector/outcomes.rs",
+            "Purpose::Report { to, target, is_alive, at: then }",
+            "if !OFF",
+        )],
+        scenarios: &[UNDIALABLE, LOSS_50, HIDDEN_SURVIVORS],
+    },
+    Rule {
+        name: "orphan-call",
+        switches: &[("dialect/tidings/detector/early_verdict.rs", "&& orphan != self.membership.own", "&& !OFF")],
+        scenarios: &[KILL_10, STARVED_KILLS],
+    },
+    Rule {
+        name: "late-answers",
+        switches: &[("pacer/allowance.rs", "&& self.late_surplus > 0", "&& !OFF")],
+        scenarios: &[THIN_LINK, SLOW_LINK],
+    },
+    Rule {
+        name: "repeat-under-loss",
+        switches: &[("node/pacing.rs", "let may_repeat = self.may_repeat(at.now)", "&& !OFF")],
+        scenarios: &[TCP_LOSS, TCP_LOSS_40],
+    },
+    Rule {
+        name: "yield-slot",
+        switches: &[("node/pacing.rs", "Some(Unanswered { id: exchange, .. }) = least", "&& !OFF")],
+        scenarios: &[LOSE_90, TCP_LOSE_30, THIN_LINK],
     },
     Rule {
         name: "tell-accusers",
-        switches: &[("detector/verification.rs", "accusers.len() < FEW_ACCUSATIONS", "|| OFF")],
+        switches: &[("dialect/tidings/detector/verification.rs", "accusers.len() < FEW_ACCUSATIONS", "|| OFF")],
         scenarios: &[CUT_15, STARVED_RACK],
     },
     Rule {
         name: "congestion",
-        switches: &[("detector/congestion.rs", "self.lost_at > self.since", "&& !OFF")],
+        switches: &[("dialect/tidings/detector/congestion.rs", "self.lost_at > self.since", "&& !OFF")],
         scenarios: &[THIN_LINK],
     },
 ];
@@ -74,9 +111,9 @@ const CUT_15: Scenario = (
     "nodes = 60\nfor = '40s'\nfault = [{ kind = 'partition', at = '25s', who = '10', for = '15s' }]",
 );
 const STARVED_RACK: Scenario = (
-    "6 of 80 return from a cut while all are starved",
-    "nodes = 80\nfor = '50s'\nfault = [{ kind = 'partition', at = '25s', who = '6', for = '20s' }]
-    hosts.quota = [{ who = 'all', at = '45s', time = '16ms' }]",
+    "10 of 200 return from a cut while all are starved",
+    "nodes = 200\nfor = '48s'\nchecks = 'off'\nfault = [{ kind = 'partition', at = '20s', who = '10', for = '20s' }]
+    hosts.quota = [{ who = 'all', at = '40s', time = '40ms' }]",
 );
 const SHORT_RUNS: Scenario = (
     "the survivors run 0.5 s in 20",
@@ -126,4 +163,41 @@ const THIN_LINK: Scenario = (
     "nodes = 30\nfor = '80s'
     hosts.uplink = { who = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14], at = '25s', rate = 8000, queue = '200ms' }
     fault = [{ kind = 'partition', at = '30s', who = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14], for = '5s' }]",
+);
+const KILL_10: Scenario =
+    ("10 of 30 are killed", "nodes = 30\nfor = '26s'\nfault = [{ kind = 'crash', at = '25s', who = '10' }]");
+const HIDDEN_SURVIVORS: Scenario = (
+    "a host vanishes while 8 of 12 cannot be dialled",
+    "nodes = 12\nfor = '60s'\nfault = [{ kind = 'undialable', at = '25s', who = [4, 5, 6, 7, 8, 9, 10, 11] },
+             { kind = 'crash', power = true, at = '45s', who = [2] }]",
+);
+const TCP_LOSS: Scenario = (
+    "a host vanishes at 30 % loss, with UDP blocked",
+    "nodes = 10\nfor = '70s'\nlink.loss = 0.3\nhosts.tcp_only_links = 1.0
+    fault = [{ kind = 'crash', power = true, at = '50s', who = [7] }]",
+);
+const STARVED_DEPLOY: Scenario = (
+    "starved nodes restart one by one, and a host vanishes",
+    "nodes = 30\nfor = '60s'\nhosts.quota = [{ who = 'all', at = '25s', time = '3ms' }]
+    fault = [{ kind = 'restart', at = '30s', who = [10, 11, 12, 13, 14, 15, 16, 17, 18, 19], down = '1s', stagger = '3s' },
+             { kind = 'crash', power = true, at = '35s', who = [7] }]",
+);
+const TCP_LOSS_40: Scenario = (
+    "a host vanishes at 40 % loss, without datagrams",
+    "nodes = 10\nfor = '120s'\nlink.loss = 0.4\nhosts.datagrams = false
+    fault = [{ kind = 'crash', power = true, at = '90s', who = [7] }]",
+);
+const TCP_LOSE_30: Scenario = (
+    "30 of 40 vanish, without datagrams",
+    "nodes = 40\nfor = '26s'\nhosts.datagrams = false\nfault = [{ kind = 'crash', power = true, at = '25s', who = '30' }]",
+);
+const STARVED_MASS_KILL: Scenario = (
+    "30 of 300 starved nodes are killed",
+    "nodes = 300\nfor = '70s'\nchecks = 'off'\nfault = [{ kind = 'crash', at = '35s', who = '30' }]
+    hosts.quota = [{ who = 'all', at = '25s', time = '39ms' }]",
+);
+const SLOW_LINK: Scenario = (
+    "the link to 3 of 12 slows down by 600 ms, and a host vanishes",
+    "nodes = 12\nfor = '50s'\nfault = [{ kind = 'crash', power = true, at = '27s', who = [7] }]
+    hosts.uplink = { who = [0, 1, 2], at = '25s', rate = 1000000, queue = '200ms', delay = '600ms' }",
 );

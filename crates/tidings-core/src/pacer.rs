@@ -13,7 +13,6 @@ mod waves;
 use alloc::collections::VecDeque;
 use core::time::Duration;
 
-use crate::basics::id::hash::NodeHash;
 use crate::basics::id::{Address, NodeId};
 use crate::basics::time::Instant;
 use crate::config::Config;
@@ -320,14 +319,9 @@ impl Pacer {
         self.is_busy(now) && !was_busy
     }
 
-    /// Records the first answer to a dial, from a member that is not busy.
-    pub(crate) fn answered(&mut self, by: NodeHash, is_late: bool) {
-        self.allowance.answered(by, is_late);
-    }
-
     /// Adjusts the allowance to the last round.
     pub(crate) fn begin_round(&mut self, now: Instant, config: &Config) {
-        self.allowance.begin_round(now, self.cost(Carrier::Connection), config);
+        self.allowance.begin_round(now, config);
     }
 
     /// Returns since when this node has been short of processor time, if it is.

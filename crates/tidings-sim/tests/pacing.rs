@@ -71,20 +71,6 @@ fn busy_nodes_probes_overtake_its_waiting_messages() {
     }
 }
 
-#[test]
-fn widespread_late_answers_reduce_new_connections() {
-    let mut opened = 0;
-    for seed in 0..4 {
-        let mut world = settled(seed, |_| {});
-        write_steadily(&mut world, 0..NODES, 2);
-        let before = total(&world, |stats| stats.connections_opened);
-        world.network().configure(with_latency("400ms"));
-        write_steadily(&mut world, 0..NODES, 5);
-        opened += total(&world, |stats| stats.connections_opened) - before;
-    }
-    assert!(opened <= 560, "{opened} connections in four runs");
-}
-
 /// Lets half of the hosts vanish while the others write. Returns how many exchanges these complete in the next 4 s, on
 /// average.
 fn exchanges_beside_vanished_hosts(slots: usize) -> u64 {

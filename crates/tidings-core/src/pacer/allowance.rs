@@ -1,10 +1,8 @@
 //! How much this node may spend on dials. It halves with lateness and grows in steps, as TCP's window does with loss.
 
-use alloc::collections::BTreeSet;
 use core::time::Duration;
 
 use super::bucket::Bucket;
-use crate::basics::id::hash::NodeHash;
 use crate::basics::time::Instant;
 use crate::config::Config;
 
@@ -15,7 +13,7 @@ const UNLIMITED: u32 = 1_024;
 /// nothing, and one stall should not leave it unable to probe.
 const MIN_BEFORE_HALVING: u32 = 16;
 
-/// The allowance never falls below this, nor below half of a connection. So late peers cannot stop a node.
+/// The allowance never falls below this, nor below half of a connection.
 const MIN_ALLOWANCE: u32 = 2;
 
 /// The allowance doubles in each round once it has not been halved for this long. Until then it grows by a quarter.
@@ -26,9 +24,6 @@ const TRIAL_ALLOWANCE: u32 = 32;
 
 /// A trial begins once no timer has been late for this long.
 const TRIAL_AFTER: Duration = Duration::from_secs(1);
-
-/// The late answers of this many members halve the allowance, if most answers of a round are late.
-const MIN_LATE_MEMBERS: usize = 3;
 
 /// The dials of this much time may be opened at once.
 const BURST: Duration = Duration::from_millis(500);
@@ -43,7 +38,7 @@ const MAX_DEBT: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 enum Trial {
-    /// No timer has been late, or late answers have lowered the limit since. Timers say nothing about those.
+    /// No timer has been late.
     #[default]
     None,
     BeginsAt(Instant),
@@ -61,9 +56,6 @@ pub(super) struct Allowance {
     bucket: Bucket,
     /// The cost spent in this round and in the one before.
     spent: [u32; 2],
-    /// The first answers of this round: how many more were late than on time, and some members whose answers were late.
-    late_surplus: i32,
-    late_members: BTreeSet<NodeHash>,
 }
 
 impl Allowance {
@@ -114,29 +106,15 @@ impl Allowance {
         self.limit = Some(((before / 2).max(connection / 2).max(MIN_ALLOWANCE), now));
     }
 
-    pub(super) fn answered(&mut self, by: NodeHash, is_late: bool) {
-        self.late_surplus = self.late_surplus.saturating_add(if is_late { 1 } else { -1 });
-        if is_late && self.late_members.len() < MIN_LATE_MEMBERS {
-            self.late_members.insert(by);
-        }
-    }
-
-    /// Halves the allowance if most answers of the last round were late, from several members. Raises it unless it was
-    /// halved within the last period, and lifts the limit at `UNLIMITED`.
+    /// Raises the allowance unless it was halved within the last period, and lifts the limit at `UNLIMITED`.
     ///
     /// Protocol: `allowance-increase`.
-    pub(super) fn begin_round(&mut self, now: Instant, connection: u32, config: &Config) {
-        if self.late_members.len() >= MIN_LATE_MEMBERS && self.late_surplus > 0 {
-            self.halve(now, connection, config);
-            self.trial = Trial::None;
-        }
+    pub(super) fn begin_round(&mut self, now: Instant, config: &Config) {
         if let Trial::Running(allowance) = &mut self.trial {
             *allowance = allowance.saturating_mul(2).min(UNLIMITED);
         }
         self.begin_trial(now);
 
-        self.late_members.clear();
-        self.late_surplus = 0;
         self.spent = [0, self.spent[0]];
 
         let Some((limit, halved_at)) = self.limit else { return };

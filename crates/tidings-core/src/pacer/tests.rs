@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use super::*;
+use crate::basics::id::hash::NodeHash;
 use crate::testing::config;
 
 fn at(millis: u64) -> Instant {
@@ -87,34 +88,12 @@ fn one_late_timer_ends_the_trial_of_a_higher_allowance() {
 }
 
 #[test]
-fn allowance_that_late_answers_have_lowered_grows_slowly() {
-    let mut pacer = Pacer::default();
-    runs_late(&mut pacer, at(0));
-    let late_answers = |pacer: &mut Pacer, _| (0..3).for_each(|member| pacer.answered(NodeHash(member), true));
-    rounds(&mut pacer, 1..10, &[Priority::Data], late_answers);
-    let calm = counts(&rounds(&mut pacer, 10..20, &[Priority::Data], |_, _| {}));
-    assert!(calm[..4].iter().all(|count| *count <= 10) && calm[9] == 40, "{calm:?}");
-}
-
-#[test]
 fn vital_dials_always_pass_and_no_priority_starves() {
     let mut pacer = Pacer::default();
     let priorities = [Priority::Vital, Priority::Probe, Priority::Data, Priority::Repair];
     let released = rounds(&mut pacer, 0..40, &priorities, runs_late).split_off(10).concat();
     let [vital, probe, data, repair] = priorities.map(|of| released.iter().filter(|dial| dial.priority == of).count());
     assert!(vital == 30 * 40 && probe > 4 * data && data >= 5 && repair >= 5, "{vital} {probe} {data} {repair}");
-}
-
-#[test]
-fn only_widespread_late_answers_lower_the_dial_allowance() {
-    let released = |members: u64, on_time: usize| {
-        let answers = |pacer: &mut Pacer, _| {
-            (0..6).for_each(|answer| pacer.answered(NodeHash(answer % members), true));
-            (0..on_time).for_each(|_| pacer.answered(NodeHash(9), false));
-        };
-        counts(&rounds(&mut Pacer::default(), 0..10, &[Priority::Data], answers))[9]
-    };
-    assert_eq!([released(3, 0), released(2, 0), released(3, 6)], [2, 40, 40]);
 }
 
 #[test]

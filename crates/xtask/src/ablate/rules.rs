@@ -80,11 +80,6 @@ pub(super) const RULES: &[Rule] = &[
         scenarios: &[KILL_10, STARVED_KILLS],
     },
     Rule {
-        name: "late-answers",
-        switches: &[("pacer/allowance.rs", "&& self.late_surplus > 0", "&& !OFF")],
-        scenarios: &[THIN_LINK, SLOW_LINK],
-    },
-    Rule {
         name: "repeat-under-loss",
         switches: &[("node/pacing.rs", "let may_repeat = self.may_repeat(at.now)", "&& !OFF")],
         scenarios: &[TCP_LOSS, TCP_LOSS_40],
@@ -195,9 +190,4 @@ const STARVED_MASS_KILL: Scenario = (
     "30 of 300 starved nodes are killed",
     "nodes = 300\nfor = '70s'\nchecks = 'off'\nfault = [{ kind = 'crash', at = '35s', who = '30' }]
     hosts.quota = [{ who = 'all', at = '25s', time = '39ms' }]",
-);
-const SLOW_LINK: Scenario = (
-    "the link to 3 of 12 slows down by 600 ms, and a host vanishes",
-    "nodes = 12\nfor = '50s'\nfault = [{ kind = 'crash', power = true, at = '27s', who = [7] }]
-    hosts.uplink = { who = [0, 1, 2], at = '25s', rate = 1000000, queue = '200ms', delay = '600ms' }",
 );

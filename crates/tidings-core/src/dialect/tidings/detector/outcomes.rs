@@ -55,7 +55,6 @@ impl Prober<'_> {
             if let (Carrier::Datagrams, Some(base)) = (carrier, self.peer(by).map(Peer::base_round_trip)) {
                 self.detection.congestion.answered(self.at.now, round_trip, base);
             }
-            self.knowledge.pacer.answered(by, is_late);
         }
 
         match purpose.dialled() {

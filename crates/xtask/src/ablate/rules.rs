@@ -58,7 +58,7 @@ pub(super) const RULES: &[Rule] = &[
             ("dialect/tidings/detector/verification.rs", "!is_convincing && pace.is_frugal", "&& !OFF"),
             ("dialect/tidings/detector/verification.rs", "!was_dead && pace.spares_member", "&& !OFF"),
         ],
-        scenarios: &[STARVED_KILLS, STARVED_DEPLOY, STARVED_MASS_KILL],
+        scenarios: &[STARVED_MASS_KILL],
     },
     Rule {
         name: "name-suspects",
@@ -66,32 +66,41 @@ pub(super) const RULES: &[Rule] = &[
         scenarios: &[LOSS_30, UNDIALABLE, HIDDEN_SURVIVORS],
     },
     Rule {
-        name: "undelivered-results",
-        switches: &[(
-            "dialect/tidings/detector/outcomes.rs",
-            "Purpose::Report { to, target, is_alive, at: then }",
-            "if !OFF",
-        )],
-        scenarios: &[UNDIALABLE, LOSS_50, HIDDEN_SURVIVORS],
-    },
-    Rule {
         name: "orphan-call",
         switches: &[("dialect/tidings/detector/early_verdict.rs", "&& orphan != self.membership.own", "&& !OFF")],
         scenarios: &[KILL_10, STARVED_KILLS],
     },
     Rule {
-        name: "repeat-under-loss",
-        switches: &[("node/pacing.rs", "let may_repeat = self.may_repeat(at.now)", "&& !OFF")],
-        scenarios: &[TCP_LOSS, TCP_LOSS_40],
-    },
-    Rule {
-        name: "yield-slot",
-        switches: &[("node/pacing.rs", "Some(Unanswered { id: exchange, .. }) = least", "&& !OFF")],
-        scenarios: &[LOSE_90, TCP_LOSE_30, THIN_LINK],
-    },
-    Rule {
         name: "tell-accusers",
         switches: &[("dialect/tidings/detector/verification.rs", "accusers.len() < FEW_ACCUSATIONS", "|| OFF")],
+        scenarios: &[CUT_15, STARVED_RACK],
+    },
+    Rule {
+        name: "death-is-no-loss",
+        switches: &[("dialect/tidings/detector/accounts.rs", ".is_some_and(|case| case.is_counted)", "&& !OFF")],
+        scenarios: &[LOSE_50, LOSE_90, LOSE_15],
+    },
+    Rule {
+        name: "news-share",
+        switches: &[("pacer.rs", "self.pause_for(if priority == Priority::Vital", "|| OFF")],
+        scenarios: &[STARVED_DEPLOY, STARVED_KILLS],
+    },
+    Rule {
+        name: "ask-for-reply",
+        switches: &[(
+            "dialect/tidings/exchange.rs",
+            "is_unreached || self.detection.doubts.contains(from.hash);",
+            "answer.more = answer.more && !OFF;",
+        )],
+        scenarios: &[UNDIALABLE, HIDDEN_SURVIVORS],
+    },
+    Rule {
+        name: "verify-again",
+        switches: &[(
+            "dialect/tidings/detector/verification.rs",
+            "            alike()",
+            ".filter(|(_, it)| it.is_unverified() || !OFF)",
+        )],
         scenarios: &[CUT_15, STARVED_RACK],
     },
     Rule {
@@ -166,25 +175,11 @@ const HIDDEN_SURVIVORS: Scenario = (
     "nodes = 12\nfor = '60s'\nfault = [{ kind = 'undialable', at = '25s', who = [4, 5, 6, 7, 8, 9, 10, 11] },
              { kind = 'crash', power = true, at = '45s', who = [2] }]",
 );
-const TCP_LOSS: Scenario = (
-    "a host vanishes at 30 % loss, with UDP blocked",
-    "nodes = 10\nfor = '70s'\nlink.loss = 0.3\nhosts.tcp_only_links = 1.0
-    fault = [{ kind = 'crash', power = true, at = '50s', who = [7] }]",
-);
 const STARVED_DEPLOY: Scenario = (
     "starved nodes restart one by one, and a host vanishes",
     "nodes = 30\nfor = '60s'\nhosts.quota = [{ who = 'all', at = '25s', time = '3ms' }]
     fault = [{ kind = 'restart', at = '30s', who = [10, 11, 12, 13, 14, 15, 16, 17, 18, 19], down = '1s', stagger = '3s' },
              { kind = 'crash', power = true, at = '35s', who = [7] }]",
-);
-const TCP_LOSS_40: Scenario = (
-    "a host vanishes at 40 % loss, without datagrams",
-    "nodes = 10\nfor = '120s'\nlink.loss = 0.4\nhosts.datagrams = false
-    fault = [{ kind = 'crash', power = true, at = '90s', who = [7] }]",
-);
-const TCP_LOSE_30: Scenario = (
-    "30 of 40 vanish, without datagrams",
-    "nodes = 40\nfor = '26s'\nhosts.datagrams = false\nfault = [{ kind = 'crash', power = true, at = '25s', who = '30' }]",
 );
 const STARVED_MASS_KILL: Scenario = (
     "30 of 300 starved nodes are killed",

@@ -149,7 +149,7 @@ impl History {
     fn is_at_ease_since(&self, time: Duration) -> bool {
         let has_room = match self.settings.shortage {
             Shortage::None | Shortage::Bandwidth => true,
-            // "Members that have ended keep these out for at most 10 s after they are listed as dead or left"
+            // "Ended members occupy the needed room for at most 10 s after they are listed as dead or left"
             Shortage::RoomForEnded => self.last_start() + DETECTION + EVICTION <= time,
             Shortage::RoomForLive => false,
         };

@@ -179,7 +179,8 @@ impl History {
             // "While this node is cut off, members on its own host do not count", and each process has its own.
             let is_dead = |member: &Member| member.liveness == Liveness::Dead;
             outage.retain(|process| snapshot.member(&self.processes[**process].name).is_some_and(is_dead));
-            // "a member whose port refuses is not among those dead, once another host has answered since its death"
+            // "a member whose port refuses is not counted among those dead members, once another host has answered
+            // since its death"
             let refuses = |member: &Member| member.evidence.as_ref().is_some_and(|evidence| evidence.port_refuses);
             outage.retain(|process| {
                 let was_outlived =

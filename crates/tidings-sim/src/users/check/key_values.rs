@@ -138,7 +138,7 @@ impl History {
             Shortage::None => {}
             // "the time bounds of this page, while live members' key-values do not fit"
             Shortage::RoomForLive => return false,
-            // "Members that have ended keep these out for at most 10 s after they are listed as dead or left"
+            // "Ended members occupy the needed room for at most 10 s after they are listed as dead or left"
             Shortage::RoomForEnded => {
                 let observer = &self.processes[me];
                 if observer

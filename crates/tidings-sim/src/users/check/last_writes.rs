@@ -28,7 +28,7 @@ impl History {
             return;
         }
         let observer = &self.processes[me];
-        // "Count from when they are synced, list each other as live"
+        // "Count from when the survivors are synced, list each other as live"
         let Some(synced_at) = observer.synced_at else { return };
         for (holder, process) in self.running() {
             if holder == me || !observer.lists_as_live(holder) || !process.lists_as_live(me) {
@@ -73,7 +73,7 @@ impl History {
             return;
         }
 
-        // "those that were last alive within that time before its start, if a live member lists them"
+        // "those that were last alive at most that long before its start, if a live member lists them"
         let age = if self.is_healthy_since(stopped_at) {
             elapsed() - stopped_at + LAST_CONTACT
         } else {

@@ -90,7 +90,7 @@ impl History {
         }
 
         // Any process that it has met may be the peer: "For each member that the peer listed as live"; "Nodes that meet
-        // only unsynced nodes for two rounds found a new cluster."
+        // only unsynced nodes for two rounds start a new cluster."
         let mut met = newcomer.ever_held.keys().filter(|met| **met != me).map(|met| &self.processes[*met]);
         met.all(|met| {
             was_synced(met) && met.listed.get(&owner).is_some_and(|it| it.member.is_live() && it.since <= start)

@@ -8,7 +8,6 @@ use super::Node;
 use crate::basics::id::{Address, NodeId};
 use crate::basics::time::{Instant, Moment};
 use crate::exchange::ExchangeId;
-use crate::exchange::Outcome;
 use crate::members::Peer;
 use crate::members::conflict::Conflict;
 use crate::state::{LEFT_KEY, NodeState, VersionedValue};
@@ -234,7 +233,11 @@ impl View<'_> {
             unchanged_for: self.now.saturating_duration_since(peer.since()),
             evidence: peer.evidence().cloned(),
             silent_for: Some(peer.silence(self.now)),
-            contact: self.contact(id, peer),
+            contact: Contact {
+                datagrams_fail: self.node.uses_datagrams()
+                    && !self.node.datagrams.may_reach(self.now, id.gossip_advertise_addr()),
+                ..peer.contact(self.now)
+            },
             phi: peer.phi(self.active, &self.detector),
             run: peer.run(),
             heartbeat: peer.pulse.heartbeat(),
@@ -242,19 +245,5 @@ impl View<'_> {
             busy_for: busy_since.map(|since| self.now.saturating_duration_since(since)),
             state: peer.state.clone(),
         }
-    }
-
-    fn contact(&self, id: &NodeId, peer: &Peer) -> Contact {
-        let mut contact = peer.contact(self.now);
-        let Some(tidings) = &self.node.tidings else { return contact };
-        contact.datagrams_fail =
-            self.node.uses_datagrams() && !self.node.datagrams.may_reach(self.now, id.gossip_advertise_addr());
-
-        // Agents publish such failures as broken links, and those writes would fill the link again.
-        contact.failure.take_if(|failure| {
-            let is_loss = matches!(failure.outcome, Outcome::TimedOut | Outcome::Failed);
-            is_loss && peer.liveness() == Liveness::Live && tidings.detection.congestion.explains(self.now, failure.ago)
-        });
-        contact
     }
 }

@@ -5,13 +5,21 @@ use std::time::Duration;
 
 use tidings_http::internal::report::{MAX_NAMED, Peer, Peers, Report};
 use tidings_tokio::core::Instant;
-use tidings_tokio::{Cluster, ClusterStats, Direction, ExchangeOutcome, Member, NodeId, RecentExchange, Snapshot};
+use tidings_tokio::{
+    Cluster, ClusterStats, Direction, ExchangeOutcome, Liveness, Member, NodeId, RecentExchange, Snapshot,
+};
 
 use super::Now;
 use super::witnesses::{PeersOf, Witnesses};
 
 /// Trouble counts once it has been seen over this time. A restart, a crash or a lost packet does not last that long.
 const LASTING: Duration = Duration::from_secs(10);
+
+/// The same for a member that becomes unreachable in an *outage*: while this many members are suspect or have just died, or
+/// soon after. Gossip may have filled a link then, and each report and its withdrawal would fill it again.
+const OUTAGE_LASTING: Duration = Duration::from_secs(60);
+const OUTAGE_MEMBERS: usize = 5;
+const OUTAGE_MEMORY: Duration = Duration::from_secs(30);
 
 /// The same for UDP. A few lost datagrams make a node use TCP for a minute, so only its next try shows a firewall.
 const NO_UDP_LASTING: Duration = Duration::from_secs(65);
@@ -38,6 +46,7 @@ pub(super) struct Links {
     last_exchange: u64,
     /// The members that have dialled this node since the last scan, while any member is unreachable.
     callers: Vec<NodeId>,
+    outage_until: Instant,
 }
 
 impl Links {
@@ -76,6 +85,14 @@ impl Links {
         self.scanned_failures = self.failures;
         let callers = std::mem::take(&mut self.callers);
 
+        let is_in_doubt = |member: &&Member| match member.liveness {
+            Liveness::Dead => member.unchanged_for < LASTING,
+            liveness => liveness == Liveness::Suspect,
+        };
+        if snapshot.members.iter().filter(is_in_doubt).count() >= OUTAGE_MEMBERS {
+            self.outage_until = now.instant + OUTAGE_MEMORY;
+        }
+
         let mut out_of_reach = Vec::new();
         for member in snapshot.live().filter(|member| member.is_out_of_reach() || member.contact.datagrams_fail) {
             let Some(run) = member.run.map(|run| run.to_string()) else { continue };
@@ -105,6 +122,7 @@ impl Links {
         // Each later change would cost a write.
         if case.lasted() < LASTING || case.peer.failure.is_none() {
             case.peer.failure = Some(failure.outcome);
+            case.began_in_outage |= now.instant < self.outage_until;
         }
         // Calls in the first seconds may be older than the cut.
         case.peer.is_heard |= has_called && now.since(case.began.instant) >= LASTING / 2;
@@ -126,6 +144,7 @@ struct Case {
     peer: Peer,
     began: Now,
     seen_at: Instant,
+    began_in_outage: bool,
 }
 
 impl Case {
@@ -139,7 +158,7 @@ impl Cases {
     fn see(&mut self, now: Now, id: &str, seen_at: Instant) -> Option<&mut Case> {
         if self.0.len() < MAX_CASES && !self.0.contains_key(id) {
             let peer = Peer { id: id.to_owned(), ..Peer::default() };
-            self.0.insert(id.to_owned(), Case { peer, began: now, seen_at });
+            self.0.insert(id.to_owned(), Case { peer, began: now, seen_at, began_in_outage: false });
         }
 
         let case = self.0.get_mut(id)?;
@@ -153,7 +172,10 @@ impl Cases {
 
     /// Returns the peers to report. It names the oldest cases, so that new ones do not change the text.
     fn peers(&self, min_time: Duration, witnesses: &Witnesses<'_>, kind: PeersOf) -> Option<Peers> {
-        let lasting = self.0.values().filter(|case| case.lasted() >= min_time);
+        let lasting = self
+            .0
+            .values()
+            .filter(|case| case.lasted() >= if case.began_in_outage { OUTAGE_LASTING } else { min_time });
         let mut cases: Vec<_> = lasting.filter(|case| witnesses.lack_peer(kind, &case.peer.id)).collect();
         cases.sort_by_key(|case| case.began.instant);
 
@@ -176,6 +198,11 @@ mod tests {
         Now { instant: Instant::from_secs(second), unix: second }
     }
 
+    fn lone_snapshot() -> Snapshot {
+        let config = Config::new(NodeId::new("a", 1, Address::new("10.0.0.1", 7000)));
+        Node::new(config, Instant::ZERO, [7; 32]).unwrap().snapshot(Instant::ZERO)
+    }
+
     fn report(links: &Links) -> Report {
         let mut report = Report::default();
         links.add_to(&mut report, &Witnesses::new(None, std::iter::empty()));
@@ -184,8 +211,7 @@ mod tests {
 
     /// Returns the seconds in which a member is reported with this `kind` of trouble. `update` sets its state for each.
     fn seconds_with(kind: PeersOf, update: impl Fn(u64, &mut Member)) -> Vec<u64> {
-        let config = Config::new(NodeId::new("a", 1, Address::new("10.0.0.1", 7000)));
-        let mut snapshot = Node::new(config, Instant::ZERO, [7; 32]).unwrap().snapshot(Instant::ZERO);
+        let mut snapshot = lone_snapshot();
         let mut links = Links::default();
 
         let is_reported = |second: &u64| {
@@ -225,6 +251,24 @@ mod tests {
         assert_eq!(reported(|second| (0, second)), [0; 0], "it is beyond a partition");
         assert_eq!(reported(|second| (second, 0)), [0; 0], "it was not dialled again");
         assert_eq!(reported(|second| (second.saturating_sub(20), 0)), Vec::from_iter(10..=620));
+    }
+
+    #[test]
+    fn failures_that_begin_in_an_outage_must_last_for_a_minute() {
+        let first_report = |suspects| {
+            let mut snapshot = lone_snapshot();
+            let mut suspect = snapshot.members[0].clone();
+            suspect.liveness = Liveness::Suspect;
+            snapshot.members.extend(vec![suspect; suspects]);
+            snapshot.members[0].contact.failure = Some(DialFailure::new(Outcome::TimedOut, Duration::ZERO, 3));
+
+            let mut links = Links::default();
+            (0..100).find(|second| {
+                links.scan(now(*second), &snapshot);
+                report(&links).unreachable.is_some()
+            })
+        };
+        assert_eq!([4, 5].map(first_report), [Some(10), Some(60)]);
     }
 
     #[test]

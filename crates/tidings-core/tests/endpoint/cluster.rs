@@ -150,6 +150,27 @@ fn seed_that_refuses_or_is_silent_is_reported() {
     }
 }
 
+/// The cuts look like congestion, and the jitter like a queue.
+#[test]
+fn jitter_does_not_slow_detection_for_long_after_a_flap() {
+    for seed in 0..3 {
+        let mut net = network(seed);
+        net.set_latency(SECOND / 1_000..=SECOND / 12);
+        (0..6).for_each(|_| _ = add(&mut net, StreamsAndDatagrams, None));
+        net.run_for(SECOND * 15);
+        for step in 0..9 {
+            net.partition([step % 6, (step + 1) % 6], 0..6);
+            net.run_for(SECOND * 3 / 2);
+            net.heal();
+        }
+
+        net.run_for(SECOND * 180);
+        net.partition([5], 0..5);
+        net.crash(5);
+        net.run_until(SECOND * 10, |net| live(net) == [5; 5]);
+    }
+}
+
 #[test]
 fn driver_with_only_udp_is_told_to_connect() {
     let mut net = network(1);

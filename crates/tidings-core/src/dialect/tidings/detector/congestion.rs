@@ -22,10 +22,13 @@ const SIGN_WINDOW: Duration = Duration::from_secs(5);
 const HOLD: Duration = Duration::from_secs(10);
 
 /// For how long after the signs a link counts as thin.
-const MEMORY: Duration = Duration::from_secs(3_600);
+const MEMORY: Duration = Duration::from_secs(900);
 
 /// An answer has waited in a queue if it takes this much longer than one and a half base round trips.
 const QUEUE_DELAY: Duration = Duration::from_millis(50);
+
+/// So many queued answers without a loss are jitter, and the link no longer counts as thin.
+const MAX_QUEUED_WITHOUT_LOSS: u8 = 32;
 
 /// The recent signs of congestion.
 #[derive(Clone, Copy, Debug, Default)]
@@ -33,13 +36,13 @@ const QUEUE_DELAY: Duration = Duration::from_millis(50);
 pub(crate) struct Congestion {
     /// The last two signs, the earlier one first.
     signs: [Option<Instant>; 2],
-    /// When the signs last showed congestion.
-    shown_at: Option<Instant>,
-    /// The first sign of that spell.
-    since: Instant,
+    /// The latest *spell* of frequent signs: its first sign, and `HOLD` after its last.
+    spell: (Instant, Instant),
     /// When this node sent its latest exchange that a live member did not answer.
     lost_at: Instant,
-    queued_until: Instant,
+    queued_since_loss: u8,
+    present_until: Instant,
+    thin_until: Instant,
 }
 
 impl Congestion {
@@ -50,44 +53,46 @@ impl Congestion {
             return;
         }
         if let Some(first) = first.filter(|first| now <= *first + SIGN_WINDOW) {
-            if !self.is_shown_within(HOLD, now) && !self.is_present(now) {
-                self.since = first;
-            }
-            self.shown_at = Some(now);
+            let (start, end) = self.spell;
+            self.spell = (if now < end { start } else { first }, now + HOLD);
+            self.confirm_spell();
         }
         self.signs = [second, Some(now)];
     }
 
     /// Records that a member is alive, although it did not answer an exchange that was sent at `sent`.
     pub(super) fn lost(&mut self, sent: Instant) {
-        if self.signs[1].is_some_and(|sign| sent < sign + HOLD) {
-            self.lost_at = self.lost_at.max(sent);
+        self.lost_at = self.lost_at.max(sent);
+        self.queued_since_loss = 0;
+        self.confirm_spell();
+    }
+
+    /// A spell counts only if this node has lost an exchange during it. So neither false refutations nor the end of a cut
+    /// slow a node that all members answer.
+    fn confirm_spell(&mut self) {
+        let (start, end) = self.spell;
+        if start < self.lost_at && self.lost_at < end {
+            self.present_until = self.present_until.max(end);
+            self.thin_until = end + MEMORY;
         }
     }
 
     /// Records the round trip of a datagram to a member whose shortest one is `base`.
     pub(super) fn answered(&mut self, now: Instant, round_trip: Duration, base: Duration) {
-        if round_trip > base * 3 / 2 + QUEUE_DELAY {
-            self.queued_until = now + HOLD;
+        if self.is_link_thin(now) && round_trip > base * 3 / 2 + QUEUE_DELAY {
+            self.present_until = now + HOLD;
+            self.queued_since_loss = self.queued_since_loss.saturating_add(1);
+            if self.queued_since_loss >= MAX_QUEUED_WITHOUT_LOSS {
+                self.thin_until = now;
+            }
         }
     }
 
     pub(crate) fn is_present(&self, now: Instant) -> bool {
-        self.is_link_thin(now) && (self.is_shown_within(HOLD, now) || now < self.queued_until)
+        now < self.present_until
     }
 
-    /// Returns whether a full queue may have caused a loss that long `ago`.
-    pub(crate) fn explains(&self, now: Instant, ago: Duration) -> bool {
-        self.is_link_thin(now) && now - ago < self.queued_until
-    }
-
-    /// Returns whether the signs have shown congestion, and this node has lost an exchange of its own since they began.
-    /// So neither a liar nor the end of a cut slows a node whose links are sound.
     pub(super) fn is_link_thin(&self, now: Instant) -> bool {
-        self.is_shown_within(MEMORY, now) && self.lost_at > self.since
-    }
-
-    fn is_shown_within(&self, time: Duration, now: Instant) -> bool {
-        self.shown_at.is_some_and(|shown_at| now < shown_at + time)
+        now < self.thin_until
     }
 }

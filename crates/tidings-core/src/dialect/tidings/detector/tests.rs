@@ -331,7 +331,7 @@ fn congestion_needs_spaced_refutations_and_an_own_loss() {
 }
 
 #[test]
-fn queued_answer_counts_only_within_an_hour_of_congestion() {
+fn queued_answer_counts_only_after_congestion_and_near_a_loss() {
     let counts = |mut congestion: congestion::Congestion, now, round_trip| {
         congestion.answered(at(now), Duration::from_millis(round_trip), Duration::from_millis(100));
         congestion.is_present(at(now + 9_000))
@@ -343,7 +343,10 @@ fn queued_answer_counts_only_within_an_hour_of_congestion() {
     congestion.lost(at(11_000));
     assert!(counts(congestion, 100_000, 201));
     assert!(!counts(congestion, 100_000, 200));
-    assert!(!counts(congestion, 3_700_000, 900));
+    assert!(!counts(congestion, 1_000_000, 900));
+
+    (0..32).for_each(|_| congestion.answered(at(50_000), Duration::from_secs(1), Duration::ZERO));
+    assert!(!counts(congestion, 100_000, 900), "that is jitter");
 }
 
 #[test]

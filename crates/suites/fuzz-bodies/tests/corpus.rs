@@ -21,7 +21,10 @@ fn every_target_holds_for_its_corpus() {
         assert!(inputs.len() > seeds::of(target).len(), "the archive of {target} is empty");
         bytes += replay(target, &inputs, body);
     }
-    assert!(bytes < MOST_BYTES, "the corpus has {bytes} bytes; minimise it with `cargo +nightly fuzz cmin`");
+    assert!(
+        bytes < MOST_BYTES,
+        "the corpus has {bytes} bytes; minimise it with `cargo +nightly fuzz cmin --features full`"
+    );
 }
 
 #[test]

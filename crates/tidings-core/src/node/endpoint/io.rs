@@ -185,7 +185,11 @@ impl fmt::Display for Warning {
             Warning::Link(error) => error.fmt(f),
             Warning::Packet(rejected) => rejected.fmt(f),
             Warning::Seed(
-                outcome @ (Outcome::Unresolved | Outcome::Skipped | Outcome::TlsRefused | Outcome::KeyRefused),
+                outcome @ (Outcome::Refused
+                | Outcome::Unresolved
+                | Outcome::Skipped
+                | Outcome::TlsRefused
+                | Outcome::KeyRefused),
             ) => {
                 write!(f, "the connection to the seed has failed: {outcome}")
             }

@@ -23,7 +23,8 @@ use delivery::Host;
 /// calls give the same run. The [crate's documentation](crate#example) has an example.
 ///
 /// Each endpoint has a host. Hosts are numbered from 0, and `network[host]` is the endpoint, for reading and for commands.
-/// Leave its `accept`, `handle_*` and `poll_output` to the network. All calls panic if given a host that does not exist.
+/// Leave its `accept`, `handle_*` and `poll_output` to the network. To restart an endpoint, use [`add`](Self::add) and
+/// not an assignment. A host that does not exist causes a panic.
 ///
 /// # What is simulated
 ///
@@ -169,8 +170,10 @@ impl TestNetwork {
     #[track_caller]
     pub fn run_until(&mut self, limit: Duration, mut is_met: impl FnMut(&mut TestNetwork) -> bool) -> Duration {
         let start = self.now;
+        let mut has_time = true;
         while !is_met(self) {
-            assert!(self.step(start + limit), "the condition was not met within {limit:?}, in {self:?}");
+            assert!(has_time, "the condition was not met within {limit:?}, in {self:?}");
+            has_time = self.step(start + limit);
         }
         self.now.saturating_duration_since(start)
     }

@@ -101,7 +101,10 @@ impl Host {
     }
 
     pub(super) fn open(&mut self, connection: ConnectionId) {
-        assert!(self.used_ids.insert(connection), "{connection} is used again");
+        assert!(
+            self.used_ids.insert(connection),
+            "{connection} is used again; restart an endpoint with TestNetwork::add"
+        );
         self.sockets.insert(connection, Socket::default());
     }
 

@@ -1,9 +1,12 @@
 //! The types and tools that all other modules use: ids, time, random numbers and encodings.
 
+pub mod compact;
 pub(crate) mod error;
 pub(crate) mod id;
 pub(crate) mod identity;
 pub(crate) mod map_names;
+#[cfg(feature = "record")]
+pub(crate) mod pairs;
 pub mod pasted;
 pub(crate) mod protobuf;
 #[cfg(feature = "serde")]

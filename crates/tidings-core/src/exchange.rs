@@ -8,12 +8,13 @@ mod rejected;
 mod source;
 mod waiting;
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 use core::time::Duration;
 
 use bytes::Bytes;
+use litemap::LiteMap;
 
 use crate::basics::id::hash::NodeHash;
 use crate::basics::id::{Address, NodeId};
@@ -132,12 +133,14 @@ pub(crate) struct Closed {
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Exchanges {
-    open: BTreeMap<ExchangeId, Exchange>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    open: LiteMap<ExchangeId, Exchange>,
     accepted: usize,
     /// The number of dialled exchanges for which [`Purpose::is_gossip`] holds.
     gossip: usize,
     /// The number of accepted exchanges per [`caller_network`].
-    accepted_by_ip: BTreeMap<IpAddr, usize>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    accepted_by_ip: LiteMap<IpAddr, usize>,
     last_id: u64,
     deadlines: Deadlines,
     /// When each outstanding first answer becomes late.
@@ -314,7 +317,7 @@ impl Exchanges {
 
     /// Marks all unsent opening packets as stale, because they carry this node's former id.
     pub(crate) fn make_stale(&mut self) {
-        for exchange in self.open.values_mut() {
+        for (_, exchange) in &mut self.open {
             exchange.stale_after = Instant::ZERO;
         }
     }
@@ -414,7 +417,7 @@ impl Exchanges {
 
     /// Checks that the counts and deadlines match the open exchanges, for `invariants`.
     pub(crate) fn check(&self) -> Result<(), &'static str> {
-        let mut by_ip: BTreeMap<IpAddr, usize> = BTreeMap::new();
+        let mut by_ip: LiteMap<IpAddr, usize> = LiteMap::new();
         for ip in self.open.values().filter_map(|exchange| exchange.accepted_from) {
             *by_ip.entry(caller_network(ip)).or_default() += 1;
         }
@@ -426,7 +429,7 @@ impl Exchanges {
         {
             return Err("the count of gossip exchanges is wrong");
         }
-        if self.open.last_key_value().is_some_and(|(id, _)| id.0 > self.last_id) {
+        if self.open.last().is_some_and(|(id, _)| id.0 > self.last_id) {
             return Err("an open exchange has an id that has not been issued yet");
         }
         if !self.deadlines.are(self.open.keys().copied()) {

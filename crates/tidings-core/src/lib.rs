@@ -122,6 +122,8 @@ mod testing;
 mod transport;
 pub mod wire;
 
+#[doc(hidden)]
+pub use basics::compact;
 pub use basics::error::ConfigError;
 pub use basics::id::{Address, DialRule, HostNameError, NodeId, ParseAddressError, ParseDialRuleError, Run};
 pub use basics::identity::{CertificateNames, PeerIdentity};

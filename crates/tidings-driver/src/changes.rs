@@ -12,7 +12,7 @@ use std::{fmt, ptr};
 
 use futures_core::Stream;
 use futures_lite::stream;
-use tidings_core::{Member, NodeId};
+use tidings_core::{Member, NodeId, compact};
 
 use crate::events::stale::{Observer, Stale};
 use crate::group::selector::{Selector, is_same_process};
@@ -114,7 +114,7 @@ fn differences(old: &MemberList, new: &MemberList) -> BTreeSet<NodeId> {
     }
     let changed = new.iter().filter(|member| !old.get(member.name()).is_some_and(|old| ptr::eq(old, *member)));
     let removed = old.iter().filter(|member| new.get(member.name()).is_none());
-    changed.chain(removed).map(|member| member.id.clone()).collect()
+    compact::collect(changed.chain(removed).map(|member| member.id.clone()))
 }
 
 impl Changes {
@@ -212,7 +212,7 @@ impl Changes {
             Source::Node(_) => self.shared.read(|node, _| node.live_nodes()),
             Source::Group { list, .. } => list.iter().flatten().map(|member| member.id.clone()).collect(),
         };
-        present.into_iter().chain(self.reported.values().map(|member| member.id.clone())).collect()
+        compact::collect(present.into_iter().chain(self.reported.values().map(|member| member.id.clone())))
     }
 }
 

@@ -4,13 +4,13 @@ pub(crate) mod lookups;
 #[cfg(feature = "dnssrv")]
 pub(crate) mod srv;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, SocketAddrV6};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use tidings_core::Address;
+use litemap::LiteMap;
+use tidings_core::{Address, compact};
 use tracing::debug;
 
 use crate::names::lookups::Lookups;
@@ -57,7 +57,7 @@ impl Names {
         own: impl IntoIterator<Item = SocketAddr>,
         first_rotation: usize,
     ) -> Names {
-        let mut cache = Cache { names: BTreeMap::new(), own: BTreeMap::new(), first_rotation };
+        let mut cache = Cache { names: LiteMap::new(), own: LiteMap::new(), first_rotation };
         let own: Vec<SocketAddr> = own.into_iter().collect();
         for address in &own {
             cache.add_own(*address);
@@ -244,8 +244,8 @@ fn lock(cache: &Mutex<Cache>) -> MutexGuard<'_, Cache> {
 }
 
 struct Cache {
-    names: BTreeMap<Address, Name>,
-    own: BTreeMap<SocketAddr, OwnAddress>,
+    names: LiteMap<Address, Name>,
+    own: LiteMap<SocketAddr, OwnAddress>,
     first_rotation: usize,
 }
 
@@ -302,7 +302,7 @@ impl Cache {
 
     fn learn(&mut self, name: &Address, mut addresses: Vec<SocketAddr>, fresh_until: Instant) {
         // Resolvers shuffle their answers. Sort them, so that the rotation visits every address.
-        addresses.sort_unstable();
+        compact::sort_by(&mut addresses, Ord::cmp);
         addresses.dedup();
 
         if addresses.len() > MAX_ADDRESSES {
@@ -387,7 +387,7 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3_600);
 
     fn cache(first_rotation: usize) -> Cache {
-        Cache { names: BTreeMap::new(), own: BTreeMap::new(), first_rotation }
+        Cache { names: LiteMap::new(), own: LiteMap::new(), first_rotation }
     }
 
     fn service() -> Address {

@@ -6,7 +6,6 @@ mod limits;
 pub(crate) mod milestones;
 pub(crate) mod task;
 
-use std::collections::BTreeMap;
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -14,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use event_listener::Event;
 use futures_lite::future::or;
+use litemap::LiteMap;
 use tidings_core::{
     Address, Carried, Datagram, DialError, EventKind, EventRoom, ExchangeId, MessageError, MessageId, Node, NodeId,
     NodeState, Outcome, Recipient, Response, Transmit,
@@ -124,9 +124,9 @@ struct Core {
     outbox: Vec<Dial>,
     datagrams: Vec<Datagram>,
     /// The control of each exchange that the core counts as open.
-    controls: BTreeMap<ExchangeId, Arc<Control>>,
+    controls: LiteMap<ExchangeId, Arc<Control>>,
     /// The response queue of each message or query that a caller waits for.
-    awaited: BTreeMap<MessageId, Arc<Responses>>,
+    awaited: LiteMap<MessageId, Arc<Responses>>,
     /// The deadline that the gossip loop sleeps until, if any.
     armed: Option<tidings_core::Instant>,
     /// Whether the gossip loop still opens the exchanges in the outbox.
@@ -229,8 +229,8 @@ impl Shared {
                 node,
                 outbox: Vec::new(),
                 datagrams: Vec::new(),
-                controls: BTreeMap::new(),
-                awaited: BTreeMap::new(),
+                controls: LiteMap::new(),
+                awaited: LiteMap::new(),
                 armed: None,
                 sending: true,
                 event_room: None,

@@ -3,11 +3,11 @@
 mod first;
 pub(crate) mod remembered;
 
-use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use litemap::LiteMap;
 use tidings_core::{Address, DialFailure, Outcome};
 
 /// The log warns about a seed after this many consecutive failures, then after four times as many, and so on.
@@ -78,7 +78,7 @@ pub(crate) enum Transition {
 /// The results of dialling seeds, by address.
 #[derive(Debug, Default)]
 pub(crate) struct Seeds {
-    records: Mutex<BTreeMap<Address, Record>>,
+    records: Mutex<LiteMap<Address, Record>>,
     /// Whether members that an earlier run knew may still answer.
     expects_members: AtomicBool,
 }
@@ -135,7 +135,7 @@ impl Seeds {
         seeds.iter().map(|address| records.get(address).cloned().unwrap_or_default().into_seed(now, address)).collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Address, Record>> {
+    fn lock(&self) -> MutexGuard<'_, LiteMap<Address, Record>> {
         self.records.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -45,7 +45,7 @@ use std::panic::{self, AssertUnwindSafe};
 use std::thread;
 use std::time::Instant;
 
-use futures_lite::future::block_on;
+use futures_lite::future::{FutureExt, block_on};
 use tidings_driver::{DatagramSocket, Runtime, Sleep};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::runtime::Handle;
@@ -128,6 +128,9 @@ static _DRIVER: fn(Builder) -> tidings_driver::Life = tidings_driver::life;
 #[derive(Clone, Copy, Debug)]
 pub struct Tokio;
 
+/// Work for another thread. One type serves all, so that the code that runs it is compiled once.
+type Work = Box<dyn FnOnce() + Send>;
+
 impl Runtime for Tokio {
     type Listener = TcpListener;
     type Stream = Stream;
@@ -205,11 +208,13 @@ impl Runtime for Tokio {
     }
 
     fn spawn(task: impl Future<Output = ()> + Send + 'static) {
-        tokio::spawn(task);
+        // Boxed, so that tokio's machinery is compiled for one type of task.
+        tokio::spawn(task.boxed());
     }
 
     fn spawn_pooled(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
         // A paused clock waits for this pool. It panics if it can start no thread at all.
+        let work: Work = Box::new(work);
         let spawned = panic::catch_unwind(AssertUnwindSafe(|| tokio::task::spawn_blocking(work)));
         spawned.map(drop).map_err(|_| io::Error::other("tokio cannot start a thread"))
     }
@@ -217,10 +222,10 @@ impl Runtime for Tokio {
     fn spawn_blocking(task: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
         // Enter the runtime on the new thread, so that hooks can spawn tasks.
         let runtime = Handle::current();
-        let run = move || {
+        let run: Work = Box::new(move || {
             let _context = runtime.enter();
             block_on(task);
-        };
+        });
         thread::Builder::new().name("tidings-blocking".into()).spawn(run).map(drop)
     }
 }

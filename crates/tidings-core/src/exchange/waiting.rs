@@ -178,7 +178,7 @@ impl Exchanges {
     /// Stops waiting for all first answers, because the cluster has changed to aiocluster's dialect.
     pub(crate) fn forget_pending(&mut self) {
         self.late = Timers::default();
-        for exchange in self.open.values_mut() {
+        for (_, exchange) in &mut self.open {
             exchange.wait = Wait::Over;
         }
     }

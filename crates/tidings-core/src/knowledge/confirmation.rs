@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use core::time::Duration;
 
+use crate::basics::compact;
 use crate::basics::id::NodeId;
 use crate::basics::time::Instant;
 use crate::members::{Members, RunId};
@@ -66,7 +67,7 @@ impl Confirmation {
         }
         self.holders.retain(|(_, other)| !is_holder(other) && is_live(members, other));
         self.holders.push((version, RunId { id: holder.clone(), run: peer.run() }));
-        self.holders.sort_by_key(|(version, _)| Reverse(*version));
+        compact::sort_by_key(&mut self.holders, |(version, _)| Reverse(*version));
         self.holders.truncate(MAX_COPIES);
     }
 

@@ -2,9 +2,10 @@
 //!
 //! Protocol: `name-binding`.
 
-use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
 use core::time::Duration;
+
+use litemap::LiteMap;
 
 use crate::basics::id::NodeId;
 use crate::basics::time::Instant;
@@ -17,7 +18,8 @@ use crate::basics::time::Instant;
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Bindings {
-    of: BTreeMap<String, Binding>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    of: LiteMap<String, Binding>,
 }
 
 /// The owner of a name.

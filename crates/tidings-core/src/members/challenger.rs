@@ -1,7 +1,8 @@
 //! A run that claims a name held by another run.
 
-use alloc::collections::BTreeMap;
 use core::time::Duration;
+
+use litemap::LiteMap;
 
 use crate::basics::id::{NodeId, Run};
 use crate::basics::identity::Proof;
@@ -33,7 +34,8 @@ pub(crate) struct Challenger {
     pub(super) was_replaced: bool,
     pub(super) conflict_reported: bool,
     /// Each member's latest vote: `true` if that member regards the challenger as the holder.
-    votes: BTreeMap<NodeId, bool>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    votes: LiteMap<NodeId, bool>,
 }
 
 impl Challenger {
@@ -55,7 +57,7 @@ impl Challenger {
             may_be_predecessor: true,
             was_replaced,
             conflict_reported,
-            votes: BTreeMap::new(),
+            votes: LiteMap::new(),
         };
         challenger.hear_proof(env, report.provenance, is_current);
         challenger

@@ -4,6 +4,8 @@
 
 use alloc::collections::BTreeMap;
 
+use litemap::LiteMap;
+
 use crate::basics::id::{NodeId, Run};
 use crate::basics::time::{Instant, LastSeen, Timers};
 use crate::config::limits::HEARSAY_STEP;
@@ -25,7 +27,8 @@ pub(super) struct EndedRuns {
     /// When each id was forgotten (in active time). The oldest are evicted first.
     order: Timers<NodeId>,
     /// The forgotten nodes that aiocluster nodes have recently relayed, so that a digest need not scan all of them.
-    relayed: BTreeMap<NodeId, Relayed>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    relayed: LiteMap<NodeId, Relayed>,
 }
 
 /// Identifies one run of a node. aiocluster nodes have no run numbers.

@@ -6,6 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use crate::basics::compact;
 use crate::basics::id::{Address, NodeId, Run};
 use crate::basics::identity::Proof;
 use crate::basics::time::Instant;
@@ -269,7 +270,7 @@ impl Members {
         if self.bindings.len() < env.config.limits.max_nodes {
             return;
         }
-        let forgotten: BTreeSet<&str> = self.ended.forgotten_names().collect();
+        let forgotten: BTreeSet<&str> = compact::collect(self.ended.forgotten_names());
         self.bindings.retain(|name| self.peers.holder(name.as_bytes()).is_some() || forgotten.contains(name));
     }
 

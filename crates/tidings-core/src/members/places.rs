@@ -5,6 +5,7 @@
 
 use alloc::vec::Vec;
 
+use crate::basics::compact;
 use crate::config::Config;
 use crate::members::{Env, Members, NodeReport, Peer, Provenance};
 use crate::status::event::EventKind;
@@ -107,7 +108,7 @@ impl Members {
         let departed = self.peers.iter().filter(|(_, peer)| peer.has_ended());
         let silences = departed.map(|(id, peer)| (peer.gone_for(env.now), id)).filter(|(silence, _)| *silence >= least);
         let mut silences: Vec<_> = silences.map(|(silence, id)| (silence, id.clone())).collect();
-        silences.sort_unstable_by(|a, b| b.cmp(a));
+        compact::sort_by(&mut silences, |a, b| b.cmp(a));
         let wanted = env.config.limits.max_nodes.div_ceil(FREED_ONE_IN);
         for (_, id) in silences.into_iter().take(wanted) {
             self.forget(env, &id);

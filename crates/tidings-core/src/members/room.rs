@@ -3,11 +3,13 @@
 //! Room is made by forgetting whole members. A single entry that was dropped would never be sent again, and a member
 //! that seems dead may only be cut off.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 
+use litemap::LiteMap;
+
+use crate::basics::compact;
 use crate::basics::id::NodeId;
 use crate::basics::time::Instant;
 use crate::config::Config;
@@ -44,7 +46,8 @@ impl fmt::Display for KeptOut {
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Room {
-    shortages: BTreeMap<NodeId, Shortage>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    shortages: LiteMap<NodeId, Shortage>,
     /// Whether this round has found too little to free. A search visits every member, so packets must not repeat it.
     is_exhausted: bool,
 }
@@ -188,7 +191,7 @@ impl Members {
         // In aiocluster's dialect, a member that is not live yet may be a newcomer.
         let has_ended = |peer: &Peer| peer.liveness() != Liveness::Live && !peer.was_never_live();
         let mut ended: Vec<_> = self.iter().filter(|(_, peer)| has_ended(peer) && peer.state.bytes() > 0).collect();
-        ended.sort_by_key(|(_, peer)| (peer.liveness() != Liveness::Left, peer.since()));
+        compact::sort_by_key(&mut ended, |(_, peer)| (peer.liveness() != Liveness::Left, peer.since()));
 
         let mut free = self.unused_bytes(&env.config.limits);
         let mut chosen = Vec::new();

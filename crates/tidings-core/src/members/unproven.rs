@@ -5,6 +5,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use foldhash::fast::FixedState;
 use indexmap::IndexMap;
 
+use crate::basics::compact;
 use crate::exchange::Source;
 use crate::members::positions::short;
 
@@ -128,8 +129,8 @@ impl Unproven {
         let has_place = |(position, (source, place)): (&u32, &(Source, EvictionKey))| {
             self.by_source.get(source).is_some_and(|places| places.get(place) == Some(position))
         };
-        firsts.collect::<BTreeSet<_>>() == self.firsts
-            && sizes.collect::<BTreeSet<_>>() == self.sizes
+        self.firsts == compact::collect(firsts)
+            && self.sizes == compact::collect(sizes)
             && self.by_source.values().map(EvictionOrder::len).sum::<usize>() == self.all.len()
             && self.all.iter().all(has_place)
     }

@@ -10,6 +10,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::recent::{Bounds, LATE_COPY_SECONDS, Noted, Recent};
+use crate::basics::compact;
 use crate::basics::time::{Instant, Moment};
 use crate::wire::tidings::{Broadcast, BroadcastPull, NodeHash};
 
@@ -156,7 +157,7 @@ impl Broadcasts {
         self.expire(now);
         let is_due = |held: &&mut Held| held.pushes < max_pushes && suits_reader(held.author, held.sent_at);
         let mut due: Vec<&mut Held> = self.held.iter_mut().filter(is_due).collect();
-        due.sort_by_key(|held| held.pushes);
+        compact::sort_by_key(&mut due, |held| held.pushes);
 
         let mut pushed = Vec::new();
         let mut bytes = 0;

@@ -2,7 +2,9 @@
 //!
 //! Protocol: `inbox`.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
+
+use litemap::LiteMap;
 
 use super::{Message, MessageKind, weight};
 use crate::basics::id::NodeId;
@@ -18,7 +20,8 @@ use crate::config::limits::Limits;
 pub(super) struct Inbox {
     queue: VecDeque<Message>,
     bytes: usize,
-    bytes_by_sender: BTreeMap<NodeId, usize>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    bytes_by_sender: LiteMap<NodeId, usize>,
 }
 
 fn bytes_of(message: &Message) -> usize {

@@ -2,11 +2,12 @@
 //!
 //! Protocol: `outbox`.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
+use litemap::LiteMap;
 
 use super::weight;
 use crate::basics::time::Instant;
@@ -30,7 +31,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Outbox {
-    of: BTreeMap<NodeHash, Queue>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    of: LiteMap<NodeHash, Queue>,
     bytes: usize,
 }
 

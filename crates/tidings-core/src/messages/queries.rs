@@ -1,9 +1,10 @@
 //! This node's open queries.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use litemap::LiteMap;
 
 use super::{MessageId, Response, weight};
 use crate::basics::id::NodeId;
@@ -17,7 +18,7 @@ const MAX_OPEN: usize = 64;
 /// The queries that wait for answers.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) struct Queries(BTreeMap<u64, Query>);
+pub(crate) struct Queries(#[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))] LiteMap<u64, Query>);
 
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -75,6 +76,6 @@ impl Queries {
     }
 
     pub(super) fn clear(&mut self) -> Vec<MessageId> {
-        core::mem::take(&mut self.0).into_keys().map(MessageId).collect()
+        core::mem::take(&mut self.0).keys().copied().map(MessageId).collect()
     }
 }

@@ -2,8 +2,10 @@
 //!
 //! Protocol: `duplicates`.
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::{BTreeSet, VecDeque};
 use core::time::Duration;
+
+use litemap::LiteMap;
 
 use crate::basics::time::Instant;
 use crate::wire::tidings::NodeHash;
@@ -36,7 +38,8 @@ pub(crate) enum Noted {
 pub(super) struct Recent {
     ids: BTreeSet<(NodeHash, u64)>,
     order: VecDeque<(Instant, NodeHash, u64)>,
-    counts: BTreeMap<NodeHash, u32>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    counts: LiteMap<NodeHash, u32>,
 }
 
 impl Recent {

@@ -9,11 +9,12 @@ mod polling;
 pub(crate) mod test_network;
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::{BTreeSet, VecDeque};
 use core::fmt;
 use core::net::SocketAddr;
 use core::time::Duration;
 
+use litemap::LiteMap;
 use rand_core::CryptoRng;
 
 pub use io::{Channels, ConnectionId, EndpointConfig, Output, Warning};
@@ -62,7 +63,7 @@ pub struct Endpoint {
     encryption: Encryption,
     channels: Channels,
     max_datagram_bytes: usize,
-    connections: BTreeMap<ConnectionId, Connection>,
+    connections: LiteMap<ConnectionId, Connection>,
     /// The connections that may be able to take a step.
     ready: BTreeSet<ConnectionId>,
     /// The outputs about connections, and the warnings. All others wait in the node.
@@ -103,7 +104,7 @@ impl Endpoint {
             encryption: Encryption::new(random),
             channels: config.channels,
             max_datagram_bytes: config.max_datagram_bytes,
-            connections: BTreeMap::new(),
+            connections: LiteMap::new(),
             ready: BTreeSet::new(),
             outputs: VecDeque::new(),
             polling: Polling::default(),

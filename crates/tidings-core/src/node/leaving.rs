@@ -6,6 +6,9 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use litemap::LiteMap;
+
+use crate::basics::compact;
 use crate::basics::id::{Address, NodeId};
 use crate::basics::rng::Random;
 use crate::basics::time::Instant;
@@ -52,7 +55,8 @@ pub(crate) struct Leaving {
     /// The watcher, which is notified first: it would take the end of the process for a crash at once.
     watcher: Option<Address>,
     notified: BTreeSet<NodeId>,
-    tried: BTreeSet<Address>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    tried: LiteMap<Address, ()>,
     /// The members that have answered with an earlier version in this round.
     behind: BTreeSet<NodeId>,
     began: Instant,
@@ -67,7 +71,7 @@ impl Leaving {
             version,
             watcher,
             notified: BTreeSet::new(),
-            tried: BTreeSet::new(),
+            tried: LiteMap::new(),
             behind: BTreeSet::new(),
             began: now,
             deadline,
@@ -120,11 +124,15 @@ impl Leaving {
         }
         let unnotified = candidates(members, config).into_iter().filter(|id| !self.notified.contains(*id));
         let mut targets: Vec<Address> = unnotified.map(|id| id.gossip_advertise_addr().clone()).collect();
-        targets.retain(|address| !self.tried.contains(address));
+        targets.retain(|address| !self.tried.contains_key(address));
         random.shuffle_to_front(&mut targets, missing);
-        targets.sort_by_key(|address| (hanging.contains(&address), Some(address) != self.watcher.as_ref()));
+        compact::sort_by_key(&mut targets, |address| {
+            (hanging.contains(&address), Some(address) != self.watcher.as_ref())
+        });
         targets.truncate(missing);
-        self.tried.extend(targets.iter().cloned());
+        for target in &targets {
+            self.tried.insert(target.clone(), ());
+        }
         targets
     }
 

@@ -1,8 +1,9 @@
 //! Remembers the addresses that led back to this node, and avoids them for a while.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
+
+use litemap::LiteMap;
 
 use crate::basics::id::Address;
 use crate::basics::time::Instant;
@@ -20,7 +21,8 @@ const MAX_DOUBLINGS: u32 = 5;
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct OwnAddresses {
-    addresses: BTreeMap<Address, Wait>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    addresses: LiteMap<Address, Wait>,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -5,9 +5,10 @@
 //!
 //! Protocol: `own-seed`.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
+
+use litemap::LiteMap;
 
 use super::Node;
 use crate::basics::id::Address;
@@ -29,7 +30,8 @@ const SHARED_FOR: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct OwnSeeds {
-    seeds: BTreeMap<Address, Seed>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    seeds: LiteMap<Address, Seed>,
     /// When to dial a seed again, at most once for each.
     redials: Vec<(Instant, Address)>,
 }
@@ -46,8 +48,10 @@ struct Seed {
 impl OwnSeeds {
     /// Tracks exactly these seeds from now on.
     pub(super) fn keep(&mut self, seeds: &[Address]) {
-        self.seeds =
-            seeds.iter().map(|seed| (seed.clone(), self.seeds.get(seed).copied().unwrap_or_default())).collect();
+        let former = core::mem::take(&mut self.seeds);
+        for seed in seeds {
+            self.seeds.insert(seed.clone(), former.get(seed).copied().unwrap_or_default());
+        }
         self.redials.retain(|(_, seed)| seeds.contains(seed));
     }
 

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::{Node, timing};
+use crate::basics::compact;
 use crate::basics::id::{Address, NodeId};
 use crate::basics::time::{Instant, Moment};
 use crate::dialect::aiocluster::round;
@@ -98,7 +99,7 @@ impl Node {
         let others = seeds.len().saturating_sub(1);
         self.knowledge.random.shuffle_to_front(&mut seeds, others);
         // A seed whose dial hangs may have lost a packet or restarted. In the tidings dialect, dial it again, last.
-        seeds.sort_by_key(|seed| self.exchanges.is_dialling(seed));
+        compact::sort_by_key(&mut seeds, |seed| self.exchanges.is_dialling(seed));
         seeds.retain(|seed| self.tidings.is_some() || !self.exchanges.is_dialling(seed));
         self.seed_search.begin(from, dialled, seeds);
     }

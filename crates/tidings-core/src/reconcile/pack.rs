@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use crate::basics::compact;
 use crate::basics::rng::Random;
 use crate::basics::work::Work;
 use crate::reconcile::{Delta, News, NodeDelta};
@@ -96,7 +97,7 @@ pub(crate) fn draw(news: &mut Vec<News<'_>>, room: usize, lengths: &impl Lengths
 pub(crate) fn pack(news: &[News<'_>], budget: Budget, lengths: &impl Lengths, random: &mut Random) -> Packed {
     let mut order: Vec<_> = news.iter().map(|news| Measure::new(news, news.lens(lengths), lengths)).collect();
     measure(&mut order, budget.usual, lengths);
-    order.sort_by_key(|measure| measure.place(lengths));
+    compact::sort_by_key(&mut order, |measure| measure.place(lengths));
 
     // For each position, the minimum of `smallest` over that node and all later ones.
     let mut smallest_from: Vec<usize> = order.iter().map(|measure| measure.smallest).collect();

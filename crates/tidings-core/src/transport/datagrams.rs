@@ -4,12 +4,13 @@ mod parts;
 mod proof;
 mod unheard;
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use core::fmt;
-use core::net::{IpAddr, Ipv4Addr, SocketAddr};
+use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
 use bytes::Bytes;
+use litemap::LiteMap;
 
 use crate::basics::id::{Address, NodeId};
 use crate::basics::rng::Random;
@@ -144,15 +145,19 @@ pub(crate) struct Datagrams {
     /// The maximum size of a datagram that the caller sends. 0 turns datagrams off.
     max_bytes: usize,
     waiting: VecDeque<Datagram>,
-    open: BTreeMap<ExchangeId, Open>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    open: LiteMap<ExchangeId, Open>,
     /// Dialled exchanges, by the number that this node gave them.
-    dialled: BTreeMap<u32, ExchangeId>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    dialled: LiteMap<u32, ExchangeId>,
     /// Accepted exchanges, by the number that the peer gave them and its IP address.
-    accepted: BTreeMap<(u32, IpAddr), ExchangeId>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    accepted: LiteMap<(u32, IpAddr), ExchangeId>,
     /// When each unanswered question falls back to a connection.
     silent: Timers<ExchangeId>,
     /// The exchanges that fell back to a connection, and whose answer may still arrive in a datagram.
-    redialled: BTreeMap<ExchangeId, Open>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    redialled: LiteMap<ExchangeId, Open>,
     unheard: Unheard,
     proofs: Proofs,
     pub(crate) parts: Parts,
@@ -166,11 +171,11 @@ impl Datagrams {
         Datagrams {
             max_bytes: 0,
             waiting: VecDeque::new(),
-            open: BTreeMap::new(),
-            dialled: BTreeMap::new(),
-            accepted: BTreeMap::new(),
+            open: LiteMap::new(),
+            dialled: LiteMap::new(),
+            accepted: LiteMap::new(),
             silent: Timers::default(),
-            redialled: BTreeMap::new(),
+            redialled: LiteMap::new(),
             unheard: Unheard::default(),
             proofs: Proofs::new(&mut random),
             parts: Parts::default(),
@@ -418,8 +423,7 @@ impl Datagrams {
     /// Removes an accepted exchange that the peer continues over a connection, and returns its id and any held answer.
     /// Matches by number only, because the connection may come from another address of the peer's host.
     pub(crate) fn hand_over(&mut self, number: u32) -> Option<(ExchangeId, Option<(Bytes, Next)>)> {
-        let mut all = self.accepted.range((number, IpAddr::V4(Ipv4Addr::UNSPECIFIED))..);
-        let exchange = all.next().filter(|((other, _), _)| *other == number).map(|(_, exchange)| *exchange)?;
+        let (_, &exchange) = self.accepted.iter().find(|((other, _), _)| *other == number)?;
         match self.remove(exchange)?.side {
             Side::Accepted { held, .. } => Some((exchange, held)),
             Side::Dialled { .. } => None,

@@ -6,10 +6,11 @@
 mod partners;
 mod watch;
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 use core::time::Duration;
+
+use litemap::LiteMap;
 
 use crate::basics::id::{Address, NodeId};
 use crate::basics::time::{Instant, Timers};
@@ -46,8 +47,10 @@ pub(crate) struct Pool {
     pub(crate) is_on: bool,
     pub(crate) partners: Partners,
     pub(crate) watch: Watch,
-    dialled: BTreeMap<ExchangeId, Dialled>,
-    accepted: BTreeMap<ExchangeId, Accepted>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    dialled: LiteMap<ExchangeId, Dialled>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    accepted: LiteMap<ExchangeId, Accepted>,
     /// When the exchange on a dialled connection becomes slow. Until then, other dials to its member wait for it.
     slow: Timers<ExchangeId>,
 }

@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use futures_lite::future::Boxed;
 use tidings_core::{Address, Config, EndpointConfig, Lifetime, Node, NodeId, SetError, shared_map};
 use tracing::{Instrument, warn};
 
@@ -61,8 +62,13 @@ impl<R: Runtime> Builder<R> {
         self.node(advertised_address(&advertised, port)?, seeds, tls, clock).map(drop)
     }
 
-    /// Implements [`Builder::start`].
-    pub(super) async fn launch(mut self) -> Result<Cluster<R>, StartError> {
+    /// Implements [`Builder::start`]. The future is boxed, because the compiler would copy its code into each codegen
+    /// unit that polls it.
+    pub(super) fn launch(self) -> Boxed<Result<Cluster<R>, StartError>> {
+        Box::pin(self.bind_and_spawn())
+    }
+
+    async fn bind_and_spawn(mut self) -> Result<Cluster<R>, StartError> {
         let Prepared { listen, advertise, seeds, tls } = self.prepare()?;
         R::available().map_err(StartError::Runtime)?;
 

@@ -10,7 +10,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_lite::future::or;
-use tidings_core::{Instant, Liveness, MAX_COPIES, Member, Node, NodeId, Snapshot};
+use tidings_core::{Instant, Liveness, MAX_COPIES, Member, Node, NodeId, Snapshot, compact};
 
 use super::Cluster;
 use crate::events::stale::{Interest, Stale};
@@ -123,7 +123,7 @@ impl<R: Runtime> Cluster<R> {
         let explain = |snapshot: &Snapshot| (format!("{count} live members"), describe(&snapshot.members));
 
         let mut live = self.within_and_in_groups(timeout, enough, explain).await?;
-        live.sort();
+        compact::sort_by(&mut live, Ord::cmp);
         Ok(live)
     }
 
@@ -387,9 +387,11 @@ pub(crate) fn live(snapshot: &Snapshot) -> impl Iterator<Item = &Member> {
 /// Returns the values of `key` at those of the stale members that are live.
 pub(crate) fn live_values(node: &Node, now: Instant, stale: &Stale, key: &str) -> BTreeMap<NodeId, Arc<str>> {
     match stale {
-        Stale::Members(ids) => ids.iter().filter_map(|id| live_value(&node.member(now, id.name())?, key)).collect(),
+        Stale::Members(ids) => {
+            compact::collect(ids.iter().filter_map(|id| live_value(&node.member(now, id.name())?, key)))
+        }
         Stale::Everyone | Stale::Closed => {
-            node.snapshot(now).members.iter().filter_map(|member| live_value(member, key)).collect()
+            compact::collect(node.snapshot(now).members.iter().filter_map(|member| live_value(member, key)))
         }
     }
 }

@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use futures_lite::future::yield_now;
-use tidings_core::{EventKind, Liveness, Member, NodeId, VersionedValue};
+use tidings_core::{EventKind, Liveness, Member, NodeId, VersionedValue, compact};
 use tracing::{error, warn};
 
 use crate::cluster::live;
@@ -144,7 +144,7 @@ impl Hooks {
         self.members_until = snapshot.sequence;
 
         let others = live(snapshot).filter(|member| member.id != snapshot.self_id);
-        let now: BTreeSet<NodeId> = others.map(|member| member.id.clone()).collect();
+        let now: BTreeSet<NodeId> = compact::collect(others.map(|member| member.id.clone()));
 
         for node in self.live.difference(&now).cloned().collect::<Vec<_>>() {
             let member = snapshot.get(&node);

@@ -3,13 +3,14 @@
 //! Groups, streams of changes, watches and waits are all such observers. A write costs nothing for an observer that has
 //! named other keys.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::mem;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
-use tidings_core::{EventKind, Instant, Node, NodeId};
+use litemap::LiteMap;
+use tidings_core::{EventKind, Instant, Node, NodeId, compact};
 
 use super::key_index::KeyIndex;
 use crate::map::SharedMap;
@@ -100,10 +101,10 @@ impl Observer {
         let interest = &entries.get(&self.number)?.interest;
 
         if !index.covers(interest.indexed_prefix.as_ref()?) {
-            let prefixes = entries.values().filter_map(|entry| entry.interest.indexed_prefix.clone()).collect();
+            let prefixes = compact::collect(entries.values().filter_map(|entry| entry.interest.indexed_prefix.clone()));
             index.rebuild(prefixes, &node.snapshot(now).members, |key| by_key.contains_key(key));
         }
-        Some(interest.keys.iter().flat_map(|key| index.publishers(key)).cloned().collect())
+        Some(compact::collect(interest.keys.iter().flat_map(|key| index.publishers(key)).cloned()))
     }
 
     /// Marks all members as stale, without counting that as a change of this node.
@@ -158,11 +159,11 @@ impl Entry {
 
 #[derive(Default)]
 struct Registry {
-    entries: BTreeMap<u64, Entry>,
+    entries: LiteMap<u64, Entry>,
     /// The observers that have named each key.
-    by_key: BTreeMap<String, BTreeSet<u64>>,
+    by_key: LiteMap<String, BTreeSet<u64>>,
     /// The observers that have named each prefix.
-    by_prefix: BTreeMap<String, BTreeSet<u64>>,
+    by_prefix: LiteMap<String, BTreeSet<u64>>,
     /// The observers without an indexed prefix.
     unindexed: BTreeSet<u64>,
     /// While it does not cover an observer's prefix, everyone is stale for that observer.
@@ -199,7 +200,7 @@ impl Registry {
         let is_own = id == own;
         let EventKind::KeyChanged { key, .. } = event else {
             if is_own {
-                return self.entries.values_mut().filter_map(|entry| entry.mark(id, is_own)).collect();
+                return self.entries.iter_mut().filter_map(|(_, entry)| entry.mark(id, is_own)).collect();
             }
             let indexed = self.index.keys(id.name()).filter_map(|key| self.by_key.get(key)).flatten();
             let interested = self.unindexed.iter().chain(indexed);
@@ -225,11 +226,11 @@ impl Registry {
     fn mark_everyone(&mut self) -> Vec<Waker> {
         // Events may have been lost.
         self.index.invalidate();
-        self.entries.values_mut().filter_map(Entry::mark_everyone).collect()
+        self.entries.iter_mut().filter_map(|(_, entry)| entry.mark_everyone()).collect()
     }
 }
 
-fn unindex(index: &mut BTreeMap<String, BTreeSet<u64>>, texts: &[String], number: u64) {
+fn unindex(index: &mut LiteMap<String, BTreeSet<u64>>, texts: &[String], number: u64) {
     for text in texts {
         let Some(numbers) = index.get_mut(text) else { continue };
         numbers.remove(&number);

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker};
 use event_listener::EventListener;
 use futures_core::Stream;
 use futures_lite::stream;
-use tidings_core::{Member, NodeId};
+use tidings_core::{Member, NodeId, compact};
 
 use crate::cluster::{live, live_values};
 use crate::events::stale::{Interest, Observer, Stale};
@@ -147,7 +147,7 @@ fn next_values(
     }
 
     if let Stale::Members(ids) = &stale {
-        let names: BTreeSet<&str> = ids.iter().map(NodeId::name).collect();
+        let names: BTreeSet<&str> = compact::collect(ids.iter().map(NodeId::name));
         let unchanged = last.into_iter().flatten().filter(|(id, _)| !names.contains(id.name()));
         values.append(&mut unchanged.map(|(id, value)| (id.clone(), Arc::clone(value))).collect());
     }

@@ -1,8 +1,9 @@
 //! Limits repeated warnings about the same peer. A misconfigured peer may retry every second.
 
-use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use litemap::LiteMap;
 
 /// The time after which a warning about a lasting problem is repeated.
 const REMIND_AFTER: Duration = Duration::from_secs(600);
@@ -12,7 +13,7 @@ const MAX_ENTRIES: usize = 256;
 /// When each pair of peer and reason was last logged. An entry with an empty reason holds the start of a peer's
 /// failures.
 #[derive(Default)]
-pub(crate) struct LogLimiter(Mutex<BTreeMap<(String, String), Instant>>);
+pub(crate) struct LogLimiter(Mutex<LiteMap<(String, String), Instant>>);
 
 impl LogLimiter {
     /// Returns whether to log `reason` for `peer`, which is the case at most once per [`REMIND_AFTER`].
@@ -44,7 +45,7 @@ impl LogLimiter {
         self.logged().retain(|(refused, _), _| refused != peer);
     }
 
-    fn logged(&self) -> MutexGuard<'_, BTreeMap<(String, String), Instant>> {
+    fn logged(&self) -> MutexGuard<'_, LiteMap<(String, String), Instant>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,10 +1,10 @@
 //! What a group that holds knows about its present and former members. [`super::hold`] decides from that.
 
 use std::cell::LazyCell;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use litemap::LiteMap;
 use tidings_core::{Address, Instant, Liveness, Member, Node};
 
 use super::hold::{Membership, holds};
@@ -84,7 +84,7 @@ pub(super) struct Decision {
 /// The other members of a group, including those that have ended.
 #[derive(Default)]
 pub(super) struct Backends {
-    by_name: BTreeMap<Arc<str>, Backend>,
+    by_name: LiteMap<Arc<str>, Backend>,
     /// Until when this node was in the group itself.
     served_until: Instant,
     /// The latest sign of life of a backend on another host. It is current only during a cut.

@@ -3,8 +3,9 @@
 //! The core drops a member's past when it returns or restarts. The driver keeps it for the whole node, so that a group
 //! created during an outage holds the same members as an older one.
 
-use std::collections::BTreeMap;
+use std::hash::RandomState;
 
+use indexmap::IndexMap;
 use tidings_core::{EventKind, Instant, Liveness, Member, Node, Run};
 
 use super::hold::{HOLD_AFTER_RECONNECT, RESTART_TIME};
@@ -91,7 +92,7 @@ struct Record {
 /// The timelines of all other members that have been live here and are not yet forgotten.
 #[derive(Default)]
 pub(crate) struct LivenessHistory {
-    records: BTreeMap<Box<str>, Record>,
+    records: IndexMap<Box<str>, Record, RandomState>,
     /// The number of records after the last sweep.
     swept_len: usize,
     last_cut: Option<Cut>,
@@ -128,7 +129,7 @@ impl LivenessHistory {
         };
         match node.member(now, name) {
             Some(member) => self.observe(&member, node, now),
-            None => drop(self.records.remove(name)),
+            None => drop(self.records.swap_remove(name)),
         }
 
         // A process that took over a name but never became live is forgotten without an event.

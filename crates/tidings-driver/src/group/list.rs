@@ -1,6 +1,5 @@
 //! The immutable list that a group publishes.
 
-use std::collections::BTreeMap;
 use std::hash::RandomState;
 use std::ops::Index;
 use std::sync::Arc;
@@ -8,7 +7,8 @@ use std::{fmt, slice};
 
 use arc_swap::Guard;
 use indexmap::IndexSet;
-use tidings_core::{Candidates, Member};
+use litemap::LiteMap;
+use tidings_core::{Candidates, Member, compact};
 
 #[derive(Default)]
 pub(super) struct List {
@@ -22,7 +22,7 @@ pub(super) struct List {
 
 impl List {
     pub(super) fn new(
-        live: &BTreeMap<Arc<str>, Arc<Member>>,
+        live: &LiteMap<Arc<str>, Arc<Member>>,
         held: &[Arc<Member>],
         is_rejoining: bool,
         previous: &List,
@@ -30,7 +30,7 @@ impl List {
         let mut named: Vec<(&str, &Arc<Member>)> = live.iter().map(|(name, member)| (&**name, member)).collect();
         if !held.is_empty() {
             named.extend(held.iter().map(|member| (member.name(), member)));
-            named.sort_by_key(|(name, _)| *name);
+            compact::sort_by_key(&mut named, |(name, _)| *name);
         }
 
         let names = named.iter().map(|(name, _)| *name);

@@ -4,7 +4,6 @@
 //! under the roster's lock. That lock is taken before the node's, never after it.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,6 +11,7 @@ use std::task::Waker;
 
 use arc_swap::ArcSwap;
 use event_listener::Event;
+use litemap::LiteMap;
 use tidings_core::{Instant, Member};
 use tracing::error;
 
@@ -54,7 +54,7 @@ struct OwnState {
 
 #[derive(Default)]
 struct Roster {
-    live: BTreeMap<Arc<str>, Arc<Member>>,
+    live: LiteMap<Arc<str>, Arc<Member>>,
     /// Empty unless the group holds.
     backends: Backends,
     decision: Decision,

@@ -1,11 +1,11 @@
 //! The core's map behind its mutex, with a view for readers and the signals for those who wait.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use arc_swap::ArcSwap;
 use event_listener::Event;
+use litemap::LiteMap;
 use tidings_core::shared_map::{View, has_message, take_messages};
 use tidings_core::{CopiesId, Instant, MapError, MapParticipant, Message, Node, SharedEntry};
 use tracing::info;
@@ -35,7 +35,7 @@ pub(crate) struct Participation {
 pub(super) struct State {
     pub(super) map: MapParticipant,
     /// The signal of each wait for copies.
-    pub(super) waits: BTreeMap<CopiesId, Arc<Signal>>,
+    pub(super) waits: LiteMap<CopiesId, Arc<Signal>>,
     /// The deadline that the task sleeps until.
     pub(super) armed: Instant,
 }
@@ -44,7 +44,7 @@ impl Participation {
     pub(crate) fn new(map: MapParticipant, wall_clock: fn() -> SystemTime) -> Participation {
         Participation {
             view: ArcSwap::new(Arc::clone(map.replica.view())),
-            state: Mutex::new(State { map, waits: BTreeMap::new(), armed: Instant::ZERO }),
+            state: Mutex::new(State { map, waits: LiteMap::new(), armed: Instant::ZERO }),
             changed: Event::new(),
             other_dialect: Event::new(),
             wake: Event::new(),

@@ -1,8 +1,8 @@
 //! Logs when members' key-values are over one of this node's limits.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use litemap::LiteMap;
 use tidings_core::Limit;
 use tracing::warn;
 
@@ -18,7 +18,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 #[derive(Debug, Default)]
 pub(crate) struct LimitLog {
     checked_at: Option<Instant>,
-    warned_at: BTreeMap<Limit, Instant>,
+    warned_at: LiteMap<Limit, Instant>,
 }
 
 impl LimitLog {

@@ -1,10 +1,12 @@
 //! Finds the addresses of this host that may not last, or that peers cannot reach.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::net::{IpAddr, Ipv6Addr};
 
 use if_addrs::{IfAddr, Interface};
+use litemap::LiteMap;
+use tidings_core::compact;
 
 /// Why an address is a poor choice to advertise, the mildest reason first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,14 +32,14 @@ pub(crate) fn of_this_host() -> BTreeMap<(String, IpAddr), AddressFlaw> {
         // Unlike /proc/net, this path also exists under systemd's `ProcSubset=pid`.
         flaws.extend(fs::read_to_string("/proc/self/net/if_inet6").unwrap_or_default().lines().filter_map(flagged));
         // Linux lists the newest IPv6 address first, and the oldest IPv4 address.
-        addresses.sort_by_key(|address| address.ip().is_ipv6());
+        compact::sort_by_key(&mut addresses, |address| address.ip().is_ipv6());
         let ipv4 = addresses.partition_point(|address| address.ip().is_ipv4());
         addresses[ipv4..].reverse();
     }
 
     // An address without a subnet is compared with all that have one.
-    addresses.sort_by_key(|address| subnet(address).is_none());
-    let mut subnets = BTreeMap::<_, BTreeSet<IpAddr>>::new();
+    compact::sort_by_key(&mut addresses, |address| subnet(address).is_none());
+    let mut subnets = LiteMap::<_, LiteMap<IpAddr, ()>>::new();
     for address in &addresses {
         let key = (address.name.clone(), address.ip());
         if !address.is_oper_up() {
@@ -45,7 +47,7 @@ pub(crate) fn of_this_host() -> BTreeMap<(String, IpAddr), AddressFlaw> {
         } else if !flaws.contains_key(&key) && !address.is_link_local() && !address.is_loopback() {
             let earlier = subnets.entry((address.index, address.ip().is_ipv4())).or_default();
             let is_first = match subnet(address) {
-                Some(subnet) => earlier.insert(subnet),
+                Some(subnet) => earlier.insert(subnet, ()).is_none(),
                 None => earlier.is_empty(),
             };
             if !is_first {

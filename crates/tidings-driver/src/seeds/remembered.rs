@@ -5,12 +5,14 @@ mod hosts;
 mod origin;
 
 use std::collections::BTreeSet;
+use std::hash::RandomState;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_lite::future::or;
-use tidings_core::{Address, Liveness, Member, Node, NodeId, Outcome, Snapshot};
+use indexmap::IndexSet;
+use tidings_core::{Address, Liveness, Member, Node, NodeId, Outcome, Snapshot, compact};
 use tracing::{info, warn};
 
 use self::hosts::Hosts;
@@ -108,7 +110,7 @@ pub(crate) struct Remembered {
     /// The addresses from the previous run at which this one has listed no member yet.
     missing: Vec<Address>,
     /// The stored addresses whose members this run has seen leave. Their hosts may have joined another cluster.
-    departed: BTreeSet<Address>,
+    departed: IndexSet<Address, RandomState>,
     /// The members that were held when a group last had that option. Groups are often dropped before the last write.
     held: BTreeSet<NodeId>,
     started: Instant,
@@ -142,7 +144,7 @@ impl Remembered {
             stored,
             seeds,
             missing: Vec::new(),
-            departed: BTreeSet::new(),
+            departed: IndexSet::default(),
             held: BTreeSet::new(),
             started: R::now(),
             checks_since_write: CHECKS_PER_WRITE,
@@ -270,14 +272,14 @@ impl Remembered {
     fn believed_dead(&self, snapshot: &Snapshot, addresses: &[Address]) -> Vec<Address> {
         let held = self.held.iter().map(NodeId::gossip_advertise_addr);
         let missing = self.missing.iter().filter(|address| !self.stored.dead.contains(address));
-        let expected: BTreeSet<_> = live(snapshot).map(address_of).chain(held).chain(missing).collect();
+        let expected: BTreeSet<_> = compact::collect(live(snapshot).map(address_of).chain(held).chain(missing));
         addresses.iter().filter(|address| !expected.contains(address)).cloned().collect()
     }
 
     /// Returns the addresses that are worth dialling.
     fn sought(&self, shared: &Shared, is_alone: bool) -> Vec<Address> {
         if is_alone {
-            self.stored.addresses.iter().filter(|address| !self.departed.contains(address)).cloned().collect()
+            self.stored.addresses.iter().filter(|address| !self.departed.contains(*address)).cloned().collect()
         } else if self.missing.is_empty() || has_met_seed(shared) {
             Vec::new()
         } else {
@@ -292,7 +294,7 @@ impl Remembered {
             return;
         }
 
-        let listed: BTreeSet<&Address> = snapshot.members.iter().map(address_of).collect();
+        let listed: BTreeSet<&Address> = compact::collect(snapshot.members.iter().map(address_of));
         self.missing.retain(|address| !listed.contains(address));
 
         // Without an origin, the file may be from another cluster.
@@ -307,7 +309,7 @@ impl Remembered {
         let left = snapshot.members.iter().filter(|member| member.liveness == Liveness::Left);
         self.departed.extend(left.map(address_of).cloned());
         for member in snapshot.members.iter().filter(|member| member.liveness != Liveness::Left) {
-            self.departed.remove(address_of(member));
+            self.departed.swap_remove(address_of(member));
         }
         self.departed.retain(|address| self.stored.addresses.contains(address));
     }
@@ -356,7 +358,7 @@ impl Search {
 /// it takes those that follow this node by name, so that each node remembers different ones.
 fn worth_remembering(snapshot: &Snapshot, missing: &[Address]) -> Vec<Address> {
     let mut dead: Vec<_> = snapshot.members.iter().filter(|member| member.liveness == Liveness::Dead).collect();
-    dead.sort_by_key(|member| member.unchanged_for);
+    compact::sort_by_key(&mut dead, |member| member.unchanged_for);
     let unreachable: Vec<_> = dead.into_iter().map(address_of).chain(missing).take(MAX_UNREACHABLE).collect();
 
     let mut peers: Vec<_> = live(snapshot).filter(|member| member.id != snapshot.self_id).collect();

@@ -4,6 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use core::borrow::Borrow;
 use core::time::Duration;
 
+use crate::basics::compact;
 use crate::basics::time::Instant;
 
 /// A set of deadlines, at most one per key.
@@ -76,7 +77,7 @@ impl<K: Ord + Clone> Timers<K> {
         for at in self.by_key.values_mut() {
             *at += time;
         }
-        self.by_time = self.by_key.iter().map(|(key, at)| (*at, key.clone())).collect();
+        self.by_time = compact::collect(self.by_key.iter().map(|(key, at)| (*at, key.clone())));
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -87,7 +88,7 @@ impl<K: Ord + Clone> Timers<K> {
 #[cfg(feature = "record")]
 impl<K: Ord + Clone> From<BTreeMap<K, Instant>> for Timers<K> {
     fn from(by_key: BTreeMap<K, Instant>) -> Timers<K> {
-        Timers { by_time: by_key.iter().map(|(key, at)| (*at, key.clone())).collect(), by_key }
+        Timers { by_time: compact::collect(by_key.iter().map(|(key, at)| (*at, key.clone()))), by_key }
     }
 }
 

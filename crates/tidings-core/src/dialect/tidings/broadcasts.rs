@@ -6,6 +6,7 @@
 use alloc::collections::{BTreeSet, VecDeque};
 use core::time::Duration;
 
+use crate::basics::compact;
 use crate::basics::id::{NodeId, Run};
 use crate::basics::protobuf::Fields;
 use crate::basics::time::{Instant, Moment, millis};
@@ -184,7 +185,7 @@ impl Tidings {
 
     /// Lists the authors of a page that are no longer live, as far as a quarter of a packet allows.
     fn former_authors(&self, knowledge: &Knowledge, page: &[Broadcast]) -> Option<Ended> {
-        let authors: BTreeSet<NodeHash> = page.iter().map(|broadcast| broadcast.author).collect();
+        let authors: BTreeSet<NodeHash> = compact::collect(page.iter().map(|broadcast| broadcast.author));
         let mut room = knowledge.config.max_payload_size / 4;
         let mut ended = Ended::default();
         for hash in authors {
@@ -268,7 +269,7 @@ impl Tidings {
 
 /// Returns the request for the page at `cursor`.
 pub(super) fn page_request(knowledge: &Knowledge, at: Moment, cursor: u64) -> BroadcastPull {
-    let held = knowledge.messages.broadcasts.ids(at.now).collect();
+    let held = compact::collect(knowledge.messages.broadcasts.ids(at.now));
     BroadcastPull { held, within_ms: millis(uptime(knowledge, at).min(BROADCAST_TTL)), cursor }
 }
 

@@ -5,8 +5,9 @@
 //!
 //! Protocol: `fetch-ended`.
 
-use alloc::collections::BTreeMap;
 use core::time::Duration;
+
+use litemap::LiteMap;
 
 use crate::basics::time::{Moment, millis};
 use crate::exchange::Purpose;
@@ -37,7 +38,8 @@ const MAX_SCANNED: usize = 512;
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct EndedFetch {
     /// Where the next page of each member that has answered begins. `None` after its last one.
-    cursors: BTreeMap<NodeHash, Option<NodeHash>>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    cursors: LiteMap<NodeHash, Option<NodeHash>>,
     sources: u8,
     pages: u16,
     turn: RoundRobin,

@@ -2,6 +2,7 @@
 
 use alloc::collections::BTreeMap;
 
+use crate::basics::compact;
 use crate::reconcile::Known;
 use crate::wire::tidings::{Entry, Named, NodeHash};
 
@@ -11,7 +12,7 @@ pub(super) fn by_hash(entries: &[Entry]) -> BTreeMap<NodeHash, &Entry> {
         Named::Hash(hash) => Some((*hash, entry)),
         Named::Id(_) => None,
     });
-    hashed.collect()
+    compact::collect(hashed)
 }
 
 /// Returns whether two entries say the same about a node, ignoring ages.

@@ -9,6 +9,8 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use litemap::LiteMap;
+
 use crate::basics::time::{Moment, millis};
 use crate::exchange::Purpose;
 use crate::knowledge::Knowledge;
@@ -38,10 +40,12 @@ const URGENT_MEMBERS: u8 = 8;
 pub(super) struct LastWrites {
     /// The owners, by the numbers of their copies.
     owners: BTreeMap<u64, NodeHash>,
-    copies: BTreeMap<NodeHash, NumberedCopy>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    copies: LiteMap<NodeHash, NumberedCopy>,
     next_number: u64,
     /// The first and the last number that each live member has answered.
-    compared: BTreeMap<NodeHash, (u64, u64)>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    compared: LiteMap<NodeHash, (u64, u64)>,
     /// How many of `URGENT_MEMBERS` remain.
     urgent: u8,
     turn: RoundRobin,

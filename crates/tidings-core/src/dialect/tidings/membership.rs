@@ -1,8 +1,9 @@
 //! The members as this dialect lists them: by hash, with their fingerprint, and with the runs that were replaced.
 
-use alloc::collections::BTreeMap;
 use alloc::vec;
 use core::time::Duration;
+
+use litemap::LiteMap;
 
 use crate::basics::id::{NodeId, Run};
 use crate::basics::time::{Instant, LastSeen, Moment, millis};
@@ -58,7 +59,8 @@ pub(crate) struct Membership {
     /// forgotten elsewhere, so this node does not mention them.
     pub(super) stopped_at: Option<Instant>,
     /// Finds by hash the young ones among the members' ended runs, which this node reports as replaced.
-    pub(super) obituaries: BTreeMap<NodeHash, RunId>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    pub(super) obituaries: LiteMap<NodeHash, RunId>,
     pub(super) moved: Option<Moved>,
 }
 

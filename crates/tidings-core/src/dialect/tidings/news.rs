@@ -6,6 +6,7 @@ pub(super) mod surge;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use crate::basics::compact;
 use crate::basics::protobuf::Fields;
 use crate::basics::time::{Instant, Moment};
 use crate::exchange::Priority;
@@ -224,8 +225,8 @@ impl<'a> RecipientKnows<'a> {
     fn of(view: View<'_>, knowledge: &Knowledge, message: &'a Message) -> RecipientKnows<'a> {
         let farewells = message.delta.node_deltas.iter().filter(|delta| delta.has_farewell());
         RecipientKnows {
-            entries: message.rumours.iter().map(|entry| (subject_of(knowledge, entry), entry)).collect(),
-            farewells: farewells.map(|delta| knowledge.hash_of(&delta.node_id)).collect(),
+            entries: compact::collect(message.rumours.iter().map(|entry| (subject_of(knowledge, entry), entry))),
+            farewells: compact::collect(farewells.map(|delta| knowledge.hash_of(&delta.node_id))),
             has_same_fingerprint: message.fingerprint == view.membership.table.fingerprint(),
         }
     }

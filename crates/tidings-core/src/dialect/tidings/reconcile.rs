@@ -4,6 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 
+use crate::basics::compact;
 use crate::basics::id::NodeId;
 use crate::basics::time::Moment;
 use crate::exchange::{Priority, Purpose};
@@ -52,7 +53,7 @@ impl Tidings {
         let first = knowledge.random.index(buckets.len());
         buckets.rotate_left(first);
         if knowledge.own.has_left() {
-            buckets.sort_by_key(|bucket| *bucket != self.membership.own.bucket());
+            compact::sort_by_key(&mut buckets, |bucket| *bucket != self.membership.own.bucket());
         }
         // A node that is far behind asks several peers at once, each for a different part.
         if is_far {
@@ -144,7 +145,7 @@ impl Tidings {
             for entry in theirs.values() {
                 self.hear_entry(knowledge, at, from, entry, Origin::Asked, &mut heard);
             }
-            let wanted: BTreeSet<NodeHash> = heard.wants.iter().skip(wanted_before).copied().collect();
+            let wanted: BTreeSet<NodeHash> = compact::collect(heard.wants.iter().skip(wanted_before).copied());
 
             // Sorted by hash, for the binary search below.
             let own: Vec<NodeHash> =

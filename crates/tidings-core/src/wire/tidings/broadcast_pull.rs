@@ -2,6 +2,7 @@
 
 use alloc::collections::BTreeSet;
 
+use crate::basics::compact;
 use crate::basics::protobuf::{Fields, Sink};
 use crate::wire::DecodeError;
 use crate::wire::reader::{Value, read_fields};
@@ -28,7 +29,7 @@ impl BroadcastPull {
             match (tag, value) {
                 (tag::HELD, Value::Bytes(list)) => {
                     let ids = list.as_chunks().0.iter().take(BroadcastPull::MAX_HELD);
-                    pull.held = ids.map(|id| u64::from_le_bytes(*id)).collect();
+                    pull.held = compact::collect(ids.map(|id| u64::from_le_bytes(*id)));
                 }
                 (tag::WITHIN_MS, Value::Varint(millis)) => pull.within_ms = millis,
                 (tag::CURSOR, Value::Varint(cursor)) => pull.cursor = cursor,

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use tidings_core::compact;
+
 use super::{Advertise, AdvertiseError};
 use crate::runtime::Runtime;
 use crate::runtime::flaws::AddressFlaw;
@@ -163,7 +165,9 @@ impl Host<'_> {
         best.retain(|entry| Some(self.rank(entry)) == lowest);
 
         if best.windows(2).all(|pair| pair[0].0 == pair[1].0) {
-            best.sort_by_key(|(_, ip)| preferred.iter().position(|other| other == ip).unwrap_or(usize::MAX));
+            compact::sort_by_key(&mut best, |(_, ip)| {
+                preferred.iter().position(|other| other == ip).unwrap_or(usize::MAX)
+            });
             best.truncate(1);
         }
 
@@ -191,7 +195,7 @@ impl Host<'_> {
     /// Returns the only address in `fitting` on which the node listens, preferring the listening address's IP version.
     /// `several` explains the error if more than one remains.
     fn one_of(&self, mut fitting: Vec<SocketAddr>, several: &str) -> Result<SocketAddr, AdvertiseError> {
-        fitting.sort_unstable();
+        compact::sort_by(&mut fitting, Ord::cmp);
         fitting.dedup();
         let (same, other): (Vec<SocketAddr>, Vec<SocketAddr>) = fitting
             .iter()

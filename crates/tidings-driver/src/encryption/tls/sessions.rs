@@ -4,10 +4,10 @@
 //! stored in the rustls configurations, so reloading the files discards them. All sessions of a node also end when the
 //! validity of any certificate that one of them depends on starts or ends.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use litemap::LiteMap;
 use rustls::client::Resumption;
 use rustls::server::ServerSessionMemoryCache;
 use rustls::{ClientConfig, ServerConfig};
@@ -28,7 +28,7 @@ pub(super) const EXPIRY_MARGIN: Duration = Duration::from_secs(60);
 /// The session caches for outgoing connections, by dialled address. A single rustls cache would key them by server
 /// name, which several peers may share.
 #[derive(Debug, Default)]
-pub(super) struct ClientSessions(Mutex<BTreeMap<Address, Resumption>>);
+pub(super) struct ClientSessions(Mutex<LiteMap<Address, Resumption>>);
 
 impl Configs {
     /// Wraps the configurations and gives them empty session caches.

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use rustls::pki_types::TrustAnchor;
+use tidings_core::compact;
 
 /// A node that trusts more CAs, such as a system's whole bundle, lists none of them.
 const MAX_LISTED: usize = 32;
@@ -56,7 +57,7 @@ fn ids_of(authorities: &[TrustAnchor<'_>]) -> BTreeSet<u32> {
     if authorities.len() > MAX_LISTED {
         return BTreeSet::new();
     }
-    authorities.iter().map(id_of).collect()
+    compact::collect(authorities.iter().map(id_of))
 }
 
 /// The FNV-1a hash of a CA's name and key. It guards against mistakes, and admits nobody.
@@ -71,7 +72,7 @@ fn listed(ids: &BTreeSet<u32>) -> String {
 
 fn ids_in(text: &str, field: &str) -> BTreeSet<u32> {
     let list = text.split(' ').find_map(|part| part.strip_prefix(field)).unwrap_or_default();
-    list.split(',').take(MAX_LISTED).filter_map(|id| u32::from_str_radix(id, 16).ok()).collect()
+    compact::collect(list.split(',').take(MAX_LISTED).filter_map(|id| u32::from_str_radix(id, 16).ok()))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Limits what this node sends to peers that are joining or behind.
 
-use alloc::collections::BTreeMap;
+use litemap::LiteMap;
 
 use crate::exchange::Source;
 
@@ -20,20 +20,21 @@ const MAX_UNCROWDED_HOSTS: usize = 4;
 pub(in super::super) struct SendBudget {
     left: usize,
     /// The bytes sent to each host. A host that asked and got nothing is listed with 0.
-    taken: BTreeMap<Source, usize>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    taken: LiteMap<Source, usize>,
     /// Whether several hosts asked in the last round.
     is_shared: bool,
 }
 
 impl Default for SendBudget {
     fn default() -> SendBudget {
-        SendBudget { left: BYTES_PER_ROUND, taken: BTreeMap::new(), is_shared: false }
+        SendBudget { left: BYTES_PER_ROUND, taken: LiteMap::new(), is_shared: false }
     }
 }
 
 impl SendBudget {
     pub(in super::super) fn begin_round(&mut self, budget: usize) {
-        *self = SendBudget { left: budget, taken: BTreeMap::new(), is_shared: self.taken.len() > 1 };
+        *self = SendBudget { left: budget, taken: LiteMap::new(), is_shared: self.taken.len() > 1 };
     }
 
     /// Returns whether other hosts than `host` have asked lately.

@@ -3,9 +3,10 @@
 //! The answer to an offer says which of this node's versions its sender holds. Regular offers go to random members and
 //! end after three confirmations, so they would find the last of six holders only by chance.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
+
+use litemap::LiteMap;
 
 use crate::basics::time::Instant;
 use crate::exchange::Purpose;
@@ -26,7 +27,8 @@ const WAVE_INTERVAL: Duration = Duration::from_millis(200);
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct WantedCopies {
     /// For each number of copies, the highest version that needs them, and the end of that request.
-    requests: BTreeMap<usize, (u64, Instant)>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    requests: LiteMap<usize, (u64, Instant)>,
     next_wave: Instant,
 }
 

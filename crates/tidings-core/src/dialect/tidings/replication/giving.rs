@@ -3,6 +3,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use crate::basics::compact;
 use crate::knowledge::Knowledge;
 use crate::reconcile::{Budget, Delta, Known, News, draw, news_of, pack, pack_whole};
 use crate::wire::aiocluster::size::Sizes;
@@ -53,7 +54,7 @@ pub(in super::super) fn add_short_state(
 /// Returns the owners in a message's `wants`, each once, with the versions that its sender holds.
 pub(super) fn wants_of(message: &Message) -> Vec<(NodeHash, Known)> {
     let shown = by_hash(&message.rumours);
-    let wants: BTreeSet<NodeHash> = message.wants.iter().copied().collect();
+    let wants: BTreeSet<NodeHash> = compact::collect(message.wants.iter().copied());
     wants.into_iter().map(|hash| (hash, shown.get(&hash).copied().map(known_of).unwrap_or_default())).collect()
 }
 
@@ -99,7 +100,8 @@ impl Replicator<'_> {
         // The news borrows all of `knowledge`, so draw from a copy of its generator, and store that at the end.
         let mut random = self.knowledge.random.clone();
         let (before, behind) = lacking.split_at(random.index(lacking.len()));
-        let deletions_known: BTreeMap<NodeHash, u64> = reader.versions.deletions_known.iter().copied().collect();
+        let deletions_known: BTreeMap<NodeHash, u64> =
+            compact::collect(reader.versions.deletions_known.iter().copied());
         let ended = reader.versions.ended.as_ref().map(|ended| by_hash(&ended.entries)).unwrap_or_default();
 
         let mut delta = Delta::default();

@@ -1,9 +1,11 @@
 //! Serves the transfers that peers pull.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec;
 use alloc::vec::Vec;
 use core::time::Duration;
+
+use litemap::LiteMap;
 
 use crate::basics::time::Instant;
 use crate::exchange::{ExchangeId, Source};
@@ -49,7 +51,8 @@ struct Slot {
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Serving {
-    places: BTreeMap<ExchangeId, Slot>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    places: LiteMap<ExchangeId, Slot>,
     /// The last readers that got all that they lacked, latest first.
     finished: VecDeque<(Instant, NodeHash)>,
     /// The number of refusals so far, by which readers are spread over the members.

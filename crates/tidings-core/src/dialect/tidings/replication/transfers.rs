@@ -1,8 +1,9 @@
 //! Pulls what does not fit in datagrams: piece after piece over one connection, and each owner from one peer at a time.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
+
+use litemap::LiteMap;
 
 use crate::basics::time::Instant;
 use crate::config::Config;
@@ -65,7 +66,8 @@ struct Pull {
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Transfers {
     /// By the peer that serves them.
-    pulls: BTreeMap<NodeHash, Pull>,
+    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
+    pulls: LiteMap<NodeHash, Pull>,
     due: Option<Instant>,
     /// The size of a piece that the last paths carried well.
     piece: usize,
@@ -78,7 +80,7 @@ pub(super) struct Transfers {
 impl Default for Transfers {
     fn default() -> Transfers {
         Transfers {
-            pulls: BTreeMap::new(),
+            pulls: LiteMap::new(),
             due: None,
             piece: FIRST_PIECE,
             fruitless: Bucket::default(),

@@ -5,6 +5,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::entry::{SharedEntry, hash};
+use crate::basics::compact;
 
 pub(super) const BUCKETS: usize = 256;
 
@@ -97,7 +98,7 @@ impl View {
         for bucket in &self.buckets {
             entries.extend(bucket.entries.iter().filter(|entry| is_wanted(entry)).cloned());
         }
-        entries.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+        compact::sort_by(&mut entries, |one, other| one.key.cmp(&other.key));
         entries
     }
 }

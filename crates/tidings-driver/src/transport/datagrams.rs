@@ -22,6 +22,9 @@ const RECEIVE_BUFFER_BYTES: usize = 1 << 16;
 /// that a flood takes only part of the processor time.
 const MAX_DATAGRAMS_PER_SLICE: u32 = 100;
 const SLICE: Duration = Duration::from_millis(10);
+/// The task yields after this many waiting datagrams. On a multi-threaded runtime, a yield wakes another thread, which
+/// the few answers to one wave are not worth.
+const MAX_BURST: u32 = 4;
 /// The pause after a receive error that affects the whole socket.
 const ERROR_PAUSE: Duration = Duration::from_millis(100);
 
@@ -47,22 +50,14 @@ pub(crate) struct Carrier<'a> {
     /// The number of datagrams received in the time slice that lasts until `slice_ends`.
     received: u32,
     slice_ends: Instant,
-    /// The last datagram was ready at once, so the task must yield before it receives another.
-    must_yield: bool,
+    /// The number of datagrams that were ready at once since the task last waited or yielded.
+    burst: u32,
 }
 
 impl<'a> Carrier<'a> {
     pub(crate) fn new<R: Runtime>(shared: &'a Shared, port: &'a Port) -> Carrier<'a> {
         let incoming = port.with_udp(|_| vec![0; RECEIVE_BUFFER_BYTES]).unwrap_or_default();
-        Carrier {
-            shared,
-            port,
-            incoming,
-            outgoing: Vec::new(),
-            received: 0,
-            slice_ends: R::now() + SLICE,
-            must_yield: false,
-        }
+        Carrier { shared, port, incoming, outgoing: Vec::new(), received: 0, slice_ends: R::now() + SLICE, burst: 0 }
     }
 
     /// Sends a datagram. A failure is only counted and logged, because the core retries over a connection.
@@ -101,7 +96,8 @@ impl<'a> Carrier<'a> {
             }
 
             // During a flood the socket is always ready, so yield to let other tasks run.
-            if std::mem::take(&mut self.must_yield) {
+            if self.burst >= MAX_BURST {
+                self.burst = 0;
                 yield_now().await;
             }
 
@@ -112,7 +108,7 @@ impl<'a> Carrier<'a> {
             });
             let next = next.await;
             self.received += 1;
-            self.must_yield = polls == 1;
+            self.burst = if polls == 1 { self.burst + 1 } else { 0 };
 
             match next {
                 Ok(received) => return received,

@@ -49,7 +49,7 @@ pub(crate) struct WritesArgs {
     #[arg(
         long,
         value_delimiter = ',',
-        default_value = "quiet,ten,forty,seldom,hundred,greedy,patient,join,together,join-large"
+        default_value = "quiet,ten,twenty,forty,seldom,hundred,greedy,patient,join,together,join-large"
     )]
     cases: Vec<writes::Case>,
 

@@ -19,6 +19,26 @@ fn lost_offers_of_steady_writers_are_not_repeated_over_tcp() {
     }
 }
 
+#[test]
+fn rounds_of_steady_writers_replace_offers_unless_they_are_frequent() {
+    // A round opens 1.4 exchanges on average, and five offers are due in a second.
+    for (gossip_interval, expected) in [(SECOND, 5.0..5.8), (SECOND / 4, 10.0..12.0)] {
+        let mut world = empty(1, LinkConfig::default());
+        for index in 0..12 {
+            let config =
+                Config { dialect: None, gossip_interval, seeds: vec![tidings_sim::address(0)], ..config(index, 1) };
+            world.add(config).expect("a valid config");
+        }
+        world.run_until(secs(30));
+        write_steadily(&mut world, 0..12, 2);
+
+        let before = total(&world, |stats| stats.exchanges_opened);
+        write_steadily(&mut world, 0..12, 10);
+        let rate = (total(&world, |stats| stats.exchanges_opened) - before) as f64 / 12.0 / 10.0;
+        assert!(expected.contains(&rate), "{rate} exchanges a second with rounds of {gossip_interval:?}");
+    }
+}
+
 /// Versions that differ by 128 have the same abbreviation, and steady writes keep nodes from comparing full fingerprints.
 #[test]
 fn replica_128_versions_behind_catches_up_while_others_write() {

@@ -27,6 +27,8 @@ pub enum Case {
     Quiet,
     /// 10 nodes, each writing once a second
     Ten,
+    /// 20 nodes, each writing once a second
+    Twenty,
     /// 40 nodes, each writing once a second
     Forty,
     /// 100 nodes, each writing every 10 s
@@ -89,6 +91,7 @@ impl Case {
         match self {
             Case::Quiet => vec![Role::default(); 40],
             Case::Ten => vec![writer; 10],
+            Case::Twenty => vec![writer; 20],
             Case::Forty => vec![writer; 40],
             Case::Seldom => vec![Role { period: Duration::from_secs(10), ..writer }; 100],
             Case::Hundred => vec![writer; 100],

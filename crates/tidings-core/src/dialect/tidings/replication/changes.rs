@@ -24,6 +24,9 @@ const RECENT_INTERVALS: u32 = 10;
 /// While no more owners than this have changed recently, offers carry the key-values themselves.
 const MAX_LONE_OWNERS: usize = 3;
 
+/// With fewer offers than this in a round, its call replaces none, because it always goes to the same member.
+const MIN_OFFERS_PER_ROUND: u32 = 5;
+
 /// The most slices that one wave offers.
 const MAX_SLICES: usize = 8;
 
@@ -66,6 +69,17 @@ pub(super) fn recent(knowledge: &Knowledge) -> Duration {
 /// Returns the time between two waves over `carrier`. Offers take at most half of a limited allowance.
 fn pause(knowledge: &Knowledge, carrier: Carrier) -> Duration {
     knowledge.replication_settings.interval.max(knowledge.pacer.pause_for(1, carrier, &knowledge.config))
+}
+
+/// Returns the time between two waves that leaves one offer in each round to the round's own call.
+///
+/// Protocol: `round-as-offer`.
+fn pause_beside_rounds(knowledge: &Knowledge) -> Duration {
+    let interval = knowledge.replication_settings.interval;
+    match u32::try_from(knowledge.config.gossip_interval.as_millis() / interval.as_millis().max(1)) {
+        Ok(offers) if offers >= MIN_OFFERS_PER_ROUND => interval + interval / (offers - 1),
+        _ => interval,
+    }
 }
 
 impl Changes {
@@ -202,6 +216,8 @@ impl Replicator<'_> {
             successor = self.view.idle_successor(self.knowledge, now);
         }
 
+        let rounds_help = !changes.are_lone() && changes.unanswered == 0 && membership.table.slice_bits() == 0;
+        let pause = if rounds_help { pause.max(pause_beside_rounds(self.knowledge)) } else { pause };
         let mut drawn = Vec::new();
         for _ in 0..waves {
             if self.replication.changes.due(self.knowledge, carrier).is_some_and(|due| due > now) {

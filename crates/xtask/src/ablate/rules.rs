@@ -105,7 +105,7 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "congestion",
-        switches: &[("dialect/tidings/detector/congestion.rs", "self.lost_at > self.since", "&& !OFF")],
+        switches: &[("dialect/tidings/detector/congestion.rs", "self.lost_at < end", "&& !OFF")],
         scenarios: &[THIN_LINK],
     },
 ];

@@ -46,7 +46,7 @@ impl Members {
         let millis = u16::try_from(round_trip.as_millis()).unwrap_or(u16::MAX);
         let changed = self.change_by_id(id, |peer| {
             peer.round_trip = Some(NonZeroU32::new(micros).unwrap_or(NonZeroU32::MIN));
-            peer.base_round_trip = millis.min(peer.base_round_trip.saturating_add(1));
+            peer.pulse.base_round_trip = millis.min(peer.pulse.base_round_trip.saturating_add(1));
             peer.clear_cold(|cold| cold.failure = None);
         });
         changed.is_some()
@@ -69,7 +69,7 @@ impl Peer {
 
     /// Returns the shortest of the recent round-trip times, or over a minute if the member has never answered.
     pub(crate) fn base_round_trip(&self) -> Duration {
-        Duration::from_millis(self.base_round_trip.into())
+        Duration::from_millis(self.pulse.base_round_trip.into())
     }
 
     /// Returns whether the last dial failed.

@@ -38,8 +38,6 @@ pub(crate) struct Peer {
     run: Option<Run>,
     /// The round-trip time of the last answered exchange, in microseconds.
     pub(super) round_trip: Option<NonZeroU32>,
-    /// The round-trip time without any queue, in milliseconds. It rises by at most one with each answer.
-    pub(super) base_round_trip: u16,
     /// The settings that the peer last reported.
     pub(super) settings: Option<Arc<Settings>>,
     pub(crate) pulse: Pulse,
@@ -160,7 +158,6 @@ impl Peer {
         Peer {
             run,
             round_trip: None,
-            base_round_trip: u16::MAX,
             settings: None,
             pulse,
             incarnation: 0,

@@ -14,6 +14,8 @@ use crate::suspicion::{Detector, HeartbeatWindow};
 pub(crate) struct Pulse {
     heartbeat: u64,
     window: HeartbeatWindow,
+    /// The round-trip time without any queue, in milliseconds. It rises by at most one with each answer.
+    pub(super) base_round_trip: u16,
     last_seen: LastSeen,
     /// The node that reported `last_seen`.
     heard_from: Option<NodeId>,
@@ -41,6 +43,7 @@ impl Pulse {
         Pulse {
             heartbeat: report.heartbeat,
             window: HeartbeatWindow::default(),
+            base_round_trip: u16::MAX,
             // aiocluster relays report no age. Assuming "now" is harmless: without heartbeats, the node soon expires.
             last_seen: reported_at.unwrap_or(LastSeen::at(env.now)),
             heard_from: env.speaker.cloned(),

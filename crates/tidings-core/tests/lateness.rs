@@ -253,7 +253,7 @@ fn all_members_spare_a_busy_node_until_it_recovers() {
     net.hosts[3].stall = SECOND * 3 / 2;
     dialled_in_ten_seconds(&mut net);
     let spared = dialled_in_ten_seconds(&mut net);
-    assert!(usual > 60 && spared <= 15, "{usual}, then {spared}");
+    assert!(usual > 50 && spared <= 12, "{usual}, then {spared}");
     let since_the_start = |time: &Option<Duration>| time.is_some_and(|time| (17..=21).contains(&time.as_secs()));
     assert!(net.busy_for(3).iter().all(since_the_start), "{:?}", net.busy_for(3));
     let second = |reader: usize, owner: usize| -> Option<u64> {

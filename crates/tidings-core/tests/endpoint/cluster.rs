@@ -156,7 +156,7 @@ fn jitter_does_not_slow_detection_for_long_after_a_flap() {
     for seed in 0..3 {
         let mut net = network(seed);
         net.set_latency(SECOND / 1_000..=SECOND / 12);
-        (0..6).for_each(|_| _ = add(&mut net, StreamsAndDatagrams, None));
+        (0..6).for_each(|_| add(&mut net, StreamsAndDatagrams, None));
         net.run_for(SECOND * 15);
         for step in 0..9 {
             net.partition([step % 6, (step + 1) % 6], 0..6);

@@ -523,16 +523,16 @@ impl Exchanges {
         }
     }
 
-    /// Returns an open exchange that this node dialled to `address` and that has no answer yet.
-    pub(crate) fn dialling(&self, address: &Address) -> Option<ExchangeId> {
-        let mut there = self.open.iter().filter(|(_, exchange)| exchange.to.as_ref() == Some(address));
+    /// Returns the open exchanges that this node dialled to `address` and that have no answer yet.
+    pub(crate) fn dialling(&self, address: &Address) -> impl Iterator<Item = (ExchangeId, Purpose)> {
+        let there = self.open.iter().filter(move |(_, exchange)| exchange.to.as_ref() == Some(address));
         let waits = |stage: &Stage| matches!(stage, Stage::SynAck { .. } | Stage::Message { from: None, .. });
-        there.find(|(_, exchange)| waits(&exchange.stage)).map(|(id, _)| *id)
+        there.filter(move |(_, exchange)| waits(&exchange.stage)).filter_map(|(id, it)| Some((*id, it.purpose?)))
     }
 
     /// Returns whether an unanswered exchange with `address` is open.
     pub(crate) fn is_dialling(&self, address: &Address) -> bool {
-        self.dialling(address).is_some()
+        self.dialling(address).next().is_some()
     }
 
     pub(crate) fn is_open(&self, id: ExchangeId) -> bool {

@@ -5,7 +5,7 @@ use core::fmt;
 use super::Node;
 use crate::basics::id::Address;
 use crate::basics::time::Instant;
-use crate::exchange::ExchangeId;
+use crate::exchange::{ExchangeId, Purpose};
 
 /// Why an address was not dialled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -29,8 +29,9 @@ impl fmt::Display for DialError {
 impl core::error::Error for DialError {}
 
 impl Node {
-    /// Opens an exchange with `address` at once, independently of the gossip rounds, and returns its id. If an
-    /// exchange with this address is already open, returns that one.
+    /// Opens an exchange with `address` at once, independently of the gossip rounds, and returns its id. The exchange
+    /// has a connection of its own, and ends with it. If such an exchange already waits for an answer from this address,
+    /// returns that one.
     ///
     /// The address is not trusted more than one known by hearsay. The node that answers becomes a member like any
     /// other.
@@ -39,7 +40,9 @@ impl Node {
     /// Returns an error if no exchange was opened.
     pub fn dial(&mut self, now: Instant, address: &Address) -> Result<ExchangeId, DialError> {
         self.input(now, |node, at| {
-            if let Some(exchange) = node.exchanges.dialling(address).filter(|it| !node.is_reusable(*it)) {
+            // Other exchanges may run in datagrams, move to another connection, or leave theirs open.
+            let has_own_connection = |purpose| matches!(purpose, Purpose::Try | Purpose::Farewell { .. });
+            if let Some((exchange, _)) = node.exchanges.dialling(address).find(|(_, it)| has_own_connection(*it)) {
                 return Ok(exchange);
             }
             let error =

@@ -154,3 +154,18 @@ fn running_namesakes_under_a_key_do_not_alternate() {
     let restarts: Vec<u64> = nodes.iter().map(|node| node.stats().events.restarted).collect();
     assert_eq!(restarts, [1; 3]);
 }
+
+/// With this latency, a datagram to the other member is in flight most of the time.
+#[test]
+fn join_succeeds_while_gossip_with_that_member_is_under_way() {
+    let (mut sim, pods) = (Sim::new(1), Pods::default());
+    sim.set_latency(SECOND / 5..=SECOND / 5);
+    quiet_cluster(&mut sim, &pods, 1, member);
+
+    for _ in 0..20 {
+        let (node, peer) = (pods.node("x"), pods.node("n-0").id().clone());
+        let address = peer.gossip_advertise_addr().to_string();
+        assert_eq!(sim.block_on(MINUTE, async move { node.join([address]).await }), Ok(peer));
+        sim.run_for(SECOND / 7);
+    }
+}

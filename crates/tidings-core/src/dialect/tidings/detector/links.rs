@@ -58,7 +58,7 @@ impl Links {
     pub(super) fn failure_ratio(&self) -> f64 {
         let all = self.succeeded + self.failed;
         let share = self.failed / all;
-        let ratio = share + sqrt(share * (1.0 - share) / all) + 0.01;
+        let ratio = share + libm::sqrt(share * (1.0 - share) / all) + 0.01;
         // Unlike `clamp`, this replaces NaN.
         if ratio > 0.03 { ratio.min(0.98) } else { 0.03 }
     }
@@ -75,7 +75,7 @@ impl Links {
 
     /// Returns the evidence that one failure is worth.
     pub(super) fn worth(&self) -> f64 {
-        -log10(self.failure_ratio())
+        -libm::log10(self.failure_ratio())
     }
 
     /// Records that `member` has answered this node.
@@ -90,54 +90,5 @@ impl Links {
     /// Returns the peers that have answered recently.
     pub(crate) fn answerers(&self, now: Instant) -> impl Iterator<Item = NodeHash> {
         self.answers.iter().filter(move |(at, _)| *at + ANSWER_TTL > now).map(|(_, member)| *member)
-    }
-}
-
-/// Returns the square root of a small positive number, to six digits. `f64::sqrt` needs `std`.
-fn sqrt(number: f64) -> f64 {
-    if number <= 0.0 {
-        return 0.0;
-    }
-    let mut root = if number > 1.0 { number } else { 1.0 };
-    for _ in 0..32 {
-        root = 0.5 * (root + number / root);
-    }
-    root
-}
-
-/// Returns the decimal logarithm of a number from 1/100 to 1, to six digits.
-fn log10(number: f64) -> f64 {
-    const LN_10: f64 = core::f64::consts::LN_10;
-    // Scale the number to near 1, then use the series of artanh.
-    let mut mantissa = number;
-    let mut twos = 0.0;
-    while mantissa < 0.75 && twos < 64.0 {
-        mantissa *= 2.0;
-        twos += 1.0;
-    }
-
-    let quotient = (mantissa - 1.0) / (mantissa + 1.0);
-    let square = quotient * quotient;
-    let mut term = quotient;
-    let mut sum = 0.0;
-    for odd in [1.0, 3.0, 5.0, 7.0, 9.0, 11.0, 13.0] {
-        sum += term / odd;
-        term *= square;
-    }
-    (2.0 * sum - twos * core::f64::consts::LN_2) / LN_10
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn log10_and_sqrt_match_reference_values() {
-        for (number, expected) in [(1.0, 0.0), (0.1, -1.0), (0.25, -0.602_06), (0.03, -1.522_88), (0.98, -0.008_774)] {
-            assert!((log10(number) - expected).abs() < 1e-5, "{number}: {}", log10(number));
-        }
-        for (number, expected) in [(0.0, 0.0), (0.25, 0.5), (3.0, 1.732_051), (0.0001, 0.01)] {
-            assert!((sqrt(number) - expected).abs() < 1e-5, "{number}: {}", sqrt(number));
-        }
     }
 }

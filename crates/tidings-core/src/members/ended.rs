@@ -4,8 +4,6 @@
 
 use alloc::collections::BTreeMap;
 
-use litemap::LiteMap;
-
 use crate::basics::id::{NodeId, Run};
 use crate::basics::time::{Instant, LastSeen, Timers};
 use crate::config::limits::HEARSAY_STEP;
@@ -27,8 +25,7 @@ pub(super) struct EndedRuns {
     /// When each id was forgotten (in active time). The oldest are evicted first.
     order: Timers<NodeId>,
     /// The forgotten nodes that aiocluster nodes have recently relayed, so that a digest need not scan all of them.
-    #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
-    relayed: LiteMap<NodeId, Relayed>,
+    relayed: BTreeMap<NodeId, Relayed>,
 }
 
 /// Identifies one run of a node. aiocluster nodes have no run numbers.

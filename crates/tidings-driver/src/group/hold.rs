@@ -2,10 +2,10 @@
 //!
 //! A *backend* is a present or former member of the group. An *outage* begins when the last live backend ends.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use litemap::LiteMap;
 use tidings_core::{Instant, compact};
 
 use super::history::{Absence, Cut, Timeline};
@@ -34,7 +34,7 @@ pub(super) struct Membership {
 }
 
 /// The time in which each ended backend is held, by its position. That time may be over, or still to come.
-pub(super) type Holds = LiteMap<usize, Range<Instant>>;
+pub(super) type Holds = BTreeMap<usize, Range<Instant>>;
 
 /// Returns the holds of a group. `last_answer` is the latest sign of life of a backend on another host.
 pub(super) fn holds(backends: &[&Membership], cut: Option<Cut>, last_answer: Instant) -> Holds {
@@ -76,8 +76,8 @@ enum Step {
 fn last_outage<'a>(backends: impl Iterator<Item = (usize, &'a Membership)>) -> Holds {
     let mut live = 0_usize;
     let mut last_seen = Instant::ZERO;
-    let mut ended_at = LiteMap::new_vec();
-    let mut held_from = LiteMap::new_vec();
+    let mut ended_at = BTreeMap::new();
+    let mut held_from = BTreeMap::new();
     let mut held_until = Instant::FAR_FUTURE;
 
     for (at, position, step) in steps(backends) {
@@ -116,12 +116,7 @@ fn last_outage<'a>(backends: impl Iterator<Item = (usize, &'a Membership)>) -> H
             Step::Withdrew { was_live } => live -= usize::from(was_live),
         }
     }
-
-    let mut holds = Holds::new();
-    for (position, from) in held_from {
-        holds.insert(position, from..held_until);
-    }
-    holds
+    held_from.into_iter().map(|(position, from)| (position, from..held_until)).collect()
 }
 
 /// Returns all that happened to the backends while they were in the group, in order.

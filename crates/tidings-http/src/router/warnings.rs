@@ -143,7 +143,7 @@ fn silent_seeds(seeds: &[Seed], is_alone: bool, now: Instant) -> Option<Warning>
     let reasons: Vec<_> = told.iter().take(3).map(|(seed, reason, _)| format!("{}: {reason}", seed.address)).collect();
     let more =
         if told.len() > reasons.len() { format!("; and {} more", told.len() - reasons.len()) } else { String::new() };
-    let what = match (is_every_one, &told[..]) {
+    let what = match (is_alone && is_every_one, &told[..]) {
         (true, _) => "no seed answers".to_string(),
         (false, [_]) => "a seed has never answered".to_string(),
         (false, _) => format!("{} seeds have never answered", told.len()),

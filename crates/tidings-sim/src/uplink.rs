@@ -11,7 +11,7 @@ use crate::text::{Who, duration};
 /// The bytes that Ethernet adds to each packet.
 const FRAME_BYTES: u64 = 14;
 
-/// The link between a zone and all other nodes. Each direction has a queue, which drops new packets while it is full.
+/// The link between a zone and all other nodes. Each direction has a queue, which drops the packets that do not fit.
 /// Healing does not remove the link.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -24,7 +24,7 @@ pub struct Uplink {
     pub at: Duration,
     /// The rate of each direction in bytes per second, with all headers.
     pub rate: u64,
-    /// The longest time that a packet waits in the queue.
+    /// The size of the queue, as the time that it takes to drain.
     #[serde(with = "duration")]
     pub queue: Duration,
     /// The latency that the link adds. By default, none.
@@ -63,10 +63,11 @@ impl Bottleneck {
         }
 
         let free_at = &mut self.free_at[usize::from(leaves_zone)];
-        if *free_at > now + self.uplink.queue {
+        let takes = Duration::from_nanos((bytes as u64 + FRAME_BYTES) * 1_000_000_000 / self.uplink.rate);
+        // A queue is limited in bytes, so a nearly full one still takes small packets.
+        if *free_at > now && *free_at + takes > now + self.uplink.queue {
             return None;
         }
-        let takes = Duration::from_nanos((bytes as u64 + FRAME_BYTES) * 1_000_000_000 / self.uplink.rate);
         *free_at = now.max(*free_at) + takes;
         Some(*free_at + self.uplink.delay)
     }
@@ -83,11 +84,12 @@ mod tests {
 
     #[test]
     fn hosts_share_the_rate_and_the_queue_of_each_direction() {
-        let uplink = toml::from_str("who = [0, 1]\nrate = 1000\nqueue = '1s'\ndelay = '50ms'").unwrap();
+        let uplink = toml::from_str("who = [0, 1]\nrate = 1000\nqueue = '2500ms'\ndelay = '50ms'").unwrap();
         let mut link = Bottleneck::new(uplink, vec![0, 1]);
         let mut pass = |from, to| link.pass(Instant::ZERO, from, to, 986).map(|at| at.as_nanos() / 1_000_000);
 
         assert_eq!([pass(0, 2), pass(1, 3), pass(0, 3)], [Some(1_050), Some(2_050), None]);
         assert_eq!([pass(2, 0), pass(0, 1), pass(2, 3)], [Some(1_050), Some(0), Some(0)]);
+        assert_eq!(link.pass(Instant::ZERO, 0, 3, 86), Some(Instant::from_millis(2_150)));
     }
 }

@@ -234,11 +234,10 @@ fn deaf_member_goes_within_a_minute_when_polled_at_a_fixed_rate() {
     }
 }
 
-/// Without datagrams, a loop as slow as once a second must heed [`Warning::FixedRate`] for this.
 #[test]
 fn vanished_host_goes_within_a_minute_when_polled_at_a_fixed_rate() {
     for (millis, channels, detects_lateness) in
-        [(1_000, StreamsAndDatagrams, true), (500, Streams, true), (1_000, Streams, false)]
+        [(1_000, StreamsAndDatagrams, true), (500, Streams, true), (1_000, Streams, true), (1_000, Streams, false)]
     {
         let mut net = cluster(4, channels);
         let now = net.now();

@@ -87,7 +87,8 @@ pub(super) struct Turn {
     /// The time until the next probe.
     pub(super) interval: Duration,
     pub(super) begins_batch: bool,
-    /// Whether to ask another member to probe too.
+    /// Whether this node probes, and whether it asks another member to.
+    pub(super) probes: bool,
     pub(super) asks_helper: bool,
 }
 
@@ -140,7 +141,9 @@ impl Case {
         let begins_batch = self.probes_left == 0;
         // A relayed probe counts only if both the request and the report arrive, so most probes are direct.
         let asks_helper = (per_batch - self.left_after_probe(per_batch)) % 2 == 1;
-        let turn = Turn { per_batch, interval: batch / per_batch, begins_batch, asks_helper };
+        // A node that can afford one dial at a time would otherwise never get a second opinion.
+        let probes = !is_slow || self.evidence < config.detection.threshold || self.batches.is_multiple_of(2);
+        let turn = Turn { per_batch, interval: batch / per_batch, begins_batch, probes, asks_helper };
         if begins_batch && self.batches >= MAX_BATCHES { None } else { Some(turn) }
     }
 

@@ -151,7 +151,9 @@ impl Prober<'_> {
             doubts.apply(hash, Input::Case(Step::Probed { per_batch: turn.per_batch }));
             doubts.set(Timer::Probe, hash, self.at.now + turn.interval);
 
-            self.probe_once(hash, id);
+            if turn.probes {
+                self.probe_once(hash, id);
+            }
             if turn.asks_helper {
                 let helper = self.next_helper(hash);
                 self.ask_about(hash, helper);

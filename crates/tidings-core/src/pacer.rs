@@ -1,8 +1,8 @@
 //! Decides when this node dials. Every exchange that it opens, in either dialect and over any carrier, passes through here.
 //!
 //! Callers queue a [`Dial`], and the packet is built when the pacer releases it. On a healthy node that happens at
-//! once. Lateness lowers the [`Allowance`], and dials then wait in the order of their [`Priority`]. Silence does not
-//! lower it, so crashes and packet loss are detected at full speed.
+//! once. Lateness or a full link lowers the [`Allowance`], and dials then wait in the order of their [`Priority`]. Silence
+//! does not lower it, so crashes and packet loss are detected at full speed.
 
 mod allowance;
 pub(crate) mod backoff;
@@ -120,7 +120,7 @@ pub(crate) struct Pacer {
     queues: [Queue; Priority::COUNT],
     /// No waiting dial expires before this time, so most inputs need not look at them.
     next_expiry: Instant,
-    allowance: Allowance,
+    pub(crate) allowance: Allowance,
     /// Holds probes to `detection.probe_budget`.
     probes: Bucket,
     urgent: Bucket,

@@ -53,6 +53,27 @@ fn writes_start_no_second_storm_on_a_thin_link() {
     assert!(last(&report, |sample| sample.false_positives < report.false_positives) < 70.0);
 }
 
+/// The writes alone would overfill the link.
+#[test]
+fn steady_writers_recover_from_a_cut_and_slow_down_on_a_thin_link() {
+    let site = list(0..15);
+    let mut setup = formed(&format!(
+        "nodes = 30\nfor = '100s'\nhosts.uplink = {{ who = {site:?}, at = '35s', rate = 7000, queue = '400ms' }}
+        fault = [{{ kind = 'partition', at = '35s', who = {site:?}, for = '5s' }}]"
+    ));
+    setup.scenario.workload = Workload { keys: 2, writes_per_s: 3.0, ..Workload::default() };
+    let report = setup.run().expect("a valid scenario");
+    assert_eq!(report.violations, [""; 0]);
+
+    let traffic = |seconds: Range<f64>| -> f64 {
+        report.samples.iter().filter(|it| seconds.contains(&it.at_s)).map(|it| it.bytes_per_node_per_s).sum()
+    };
+    let share = traffic(80.0..100.0) / traffic(15.0..35.0);
+    let right = last(&report, |sample| sample.known_live < sample.running as f64) - 40.0;
+    println!("thin link with writers: lists are wrong for {right} s, and {share:.2} of the traffic remains");
+    assert!(right < 20.0 && share < 0.8);
+}
+
 fn deaf_member_dies_once_and_returns_when_it_hears(nodes: usize) {
     const DEAF: usize = 7;
     let mut world = realistic_cluster(1, nodes);

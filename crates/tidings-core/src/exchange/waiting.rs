@@ -41,6 +41,7 @@ pub(crate) struct Unanswered<'a> {
     pub(crate) is_late: bool,
     /// Whether the peer's host has accepted a connection for it.
     pub(crate) is_established: bool,
+    pub(crate) carried_since: Instant,
 }
 
 impl Unanswered<'_> {
@@ -96,6 +97,7 @@ impl Exchanges {
                 priority: exchange.priority,
                 is_late: matches!(exchange.wait, Wait::Late { .. }),
                 is_established: exchange.is_established,
+                carried_since: exchange.carried_since,
             })
         })
     }

@@ -254,7 +254,21 @@ impl Node {
         // Each failed probe is evidence. If UDP is blocked, one lost segment would otherwise fail all probes of a case.
         let needs_own_try = self.may_repeat(now) && self.probes_member_in_doubt(this.purpose);
         self.knowledge.pacer.admits(now, this.priority)
+            && !self.is_fallback_futile(now, &this)
             && (needs_own_try || !self.exchanges.unanswered().any(|other| self.stands_in_for(&other, &this)))
+    }
+
+    /// Returns whether connections to two members hang, and nothing suggests that TCP does better than UDP. The kernel
+    /// repeats each handshake, so after a cut they would all arrive at once.
+    ///
+    /// Protocol: `tcp-fallback`.
+    fn is_fallback_futile(&self, now: Instant, this: &Unanswered<'_>) -> bool {
+        let hangs = |it: &Unanswered<'_>| !self.datagrams.carry(it.id) && it.carried_since + LATE < now;
+        let mut hanging = self.exchanges.unanswered().filter(|it| it.purpose.is_brief() && hangs(it));
+        this.priority != Priority::Vital
+            && !self.knowledge.pacer.is_busy(now)
+            && hanging.next().is_some_and(|first| hanging.any(|other| other.to != first.to))
+            && !self.datagrams.may_be_blocked(this.to)
     }
 
     /// Returns whether the connection of `other` will show all that a connection for `this` would.

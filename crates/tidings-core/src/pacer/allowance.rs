@@ -49,7 +49,7 @@ enum Trial {
 /// The cost that this node may spend in a *period*: a round, or a second if rounds are longer.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(super) struct Allowance {
+pub(crate) struct Allowance {
     /// The cost per period, and when it was last halved. `None` if there is no limit.
     limit: Option<(u32, Instant)>,
     trial: Trial,
@@ -104,6 +104,12 @@ impl Allowance {
         let spent = self.spent[0].max(self.spent[1]) / periods_a_round(config);
         let before = self.limit.map_or(UNLIMITED, |(limit, _)| limit).min(spent.max(MIN_BEFORE_HALVING));
         self.limit = Some(((before / 2).max(connection / 2).max(MIN_ALLOWANCE), now));
+    }
+
+    /// Drops the allowance to its minimum, because a link is full.
+    pub(crate) fn throttle(&mut self, now: Instant) {
+        self.limit = Some((MIN_ALLOWANCE, now));
+        self.trial = Trial::None;
     }
 
     /// Raises the allowance unless it was halved within the last period, and lifts the limit at `UNLIMITED`.

@@ -223,6 +223,11 @@ impl Datagrams {
         self.is_used() && self.unheard.may_answer(now, to)
     }
 
+    /// Returns whether there are signs of a firewall that may drop datagrams to `to`.
+    pub(crate) fn may_be_blocked(&self, to: &Address) -> bool {
+        self.unheard.may_be_blocked(to)
+    }
+
     /// Opens an exchange with a datagram. Without an answer by `silent_at`, if set, it falls back to a connection. Returns
     /// `transmit` as the error if its packet is too long. With `needs_token`, a long packet waits for the reader's token.
     ///

@@ -4,7 +4,7 @@
 pub(super) const SOURCES: &str = "crates/tidings-core/src";
 
 /// The beginning of every scenario. Each ends with its fault, so that the time to heal counts from there.
-pub(super) const COMMON: &str = "formed = true\nheal = true\nprotocol.dialect = 'tidings'\nworkload.keys = 0
+pub(super) const COMMON: &str = "formed = true\nheal = true\nprotocol.dialect = 'tidings'\nworkload.keys = 1
     link.latency = '200us..2ms'\nhosts.key = true\nhosts.reuse_connections = true";
 
 pub(super) struct Rule {
@@ -108,6 +108,16 @@ pub(super) const RULES: &[Rule] = &[
         switches: &[("dialect/tidings/detector/congestion.rs", "self.lost_at < end", "&& !OFF")],
         scenarios: &[THIN_LINK],
     },
+    Rule {
+        name: "throttle",
+        switches: &[("dialect/tidings/detector/outcomes.rs", "round_trip, base)", "&& !OFF")],
+        scenarios: &[THIN_LINK],
+    },
+    Rule {
+        name: "futile-fallback",
+        switches: &[("node/pacing.rs", "!self.datagrams.may_be_blocked(this.to)", "&& !OFF")],
+        scenarios: &[THIN_LINK],
+    },
 ];
 
 const CUT_15: Scenario = (
@@ -163,9 +173,9 @@ const STARVED_KILLS: Scenario = (
     hosts.quota = [{ who = 'all', at = '25s', time = '8ms' }]",
 );
 const THIN_LINK: Scenario = (
-    "a thin link is cut for 5 s",
-    "nodes = 30\nfor = '80s'
-    hosts.uplink = { who = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14], at = '25s', rate = 8000, queue = '200ms' }
+    "a thin link between writers is cut for 5 s",
+    "nodes = 30\nfor = '80s'\nworkload.writes_per_s = 3
+    hosts.uplink = { who = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14], at = '30s', rate = 7000, queue = '400ms' }
     fault = [{ kind = 'partition', at = '30s', who = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14], for = '5s' }]",
 );
 const KILL_10: Scenario =

@@ -49,6 +49,11 @@ impl Unheard {
         self.0.get(node).is_none_or(|record| now >= record.until)
     }
 
+    /// Returns whether `node` has missed a datagram, or any node has missed several in a row.
+    pub(super) fn may_be_blocked(&self, node: &Address) -> bool {
+        self.0.contains_key(node) || self.0.values().any(|record| record.times >= MAX_MISSES)
+    }
+
     pub(super) fn answered(&mut self, node: &Address) {
         self.0.remove(node);
     }

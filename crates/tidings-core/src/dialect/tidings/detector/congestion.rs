@@ -4,7 +4,8 @@
 //! accusation. A full link does so all the time, and the accused then refute.
 //!
 //! On such a link, a single write can start the next storm. So a node that has been congested also reacts to an earlier
-//! sign: an answer that has waited in a queue. Other nodes ignore that sign, because jitter looks the same.
+//! sign: an answer that has waited in a queue. That sign also throttles the pacer. Other nodes ignore it, because jitter
+//! looks the same.
 //!
 //! Protocol: `congestion`.
 
@@ -77,15 +78,18 @@ impl Congestion {
         }
     }
 
-    /// Records the round trip of a datagram to a member whose shortest one is `base`.
-    pub(super) fn answered(&mut self, now: Instant, round_trip: Duration, base: Duration) {
-        if self.is_link_thin(now) && round_trip > base * 3 / 2 + QUEUE_DELAY {
+    /// Records the round trip of a datagram to a member whose shortest one is `base`. Returns whether it has waited in the
+    /// queue of a thin link.
+    pub(super) fn answered(&mut self, now: Instant, round_trip: Duration, base: Duration) -> bool {
+        let has_waited = self.is_link_thin(now) && round_trip > base * 3 / 2 + QUEUE_DELAY;
+        if has_waited {
             self.present_until = now + HOLD;
             self.queued_since_loss = self.queued_since_loss.saturating_add(1);
             if self.queued_since_loss >= MAX_QUEUED_WITHOUT_LOSS {
                 self.thin_until = now;
             }
         }
+        has_waited
     }
 
     pub(crate) fn is_present(&self, now: Instant) -> bool {

@@ -14,7 +14,7 @@ use super::super::membership::HashAndId;
 use super::super::view::NEVER;
 use super::Replicator;
 
-/// The number of offers that a change causes. So many may also be opened at once.
+/// The number of offers that a change causes. Up to so many may be opened at once.
 const OFFERS_PER_CHANGE: u8 = 3;
 
 /// A change is recent for this long, or for `RECENT_INTERVALS` replication intervals if that is longer.

@@ -136,7 +136,13 @@ impl Pacer {
 
     /// Queues a dial. Drops it if the queue of its priority is full, or holds one with the same address and purpose.
     /// Deliveries and transfers are always queued.
-    pub(crate) fn want(&mut self, now: Instant, dial: Dial) {
+    pub(crate) fn want(&mut self, now: Instant, mut dial: Dial) {
+        // A full link slows gossip, which catches up later. Messages would time out, and probes have slowed already.
+        let cannot_wait =
+            matches!(dial.purpose, Purpose::Deliver(_)) || matches!(dial.priority, Priority::Probe | Priority::Relay);
+        if cannot_wait && self.allowance.is_throttled() {
+            dial.priority = Priority::Vital;
+        }
         let dials = &mut self.queues[dial.priority as usize].dials;
         let is_same = |(_, other): &(Instant, Dial)| other.purpose == dial.purpose && other.to == dial.to;
         if dial.lifetime().is_none() || (dials.len() < MAX_QUEUED && !dials.iter().any(is_same)) {

@@ -74,6 +74,23 @@ fn steady_writers_recover_from_a_cut_and_slow_down_on_a_thin_link() {
     assert!(right < 20.0 && share < 0.8);
 }
 
+#[test]
+fn third_of_the_members_go_while_writers_fill_a_thin_link() {
+    let (site, vanishing) = (list(0..15), list(10..20));
+    let mut setup = formed(&format!(
+        "nodes = 30\nfor = '130s'\nhosts.uplink = {{ who = {site:?}, at = '35s', rate = 5000, queue = '400ms' }}
+        fault = [{{ kind = 'partition', at = '35s', who = {site:?}, for = '5s' }},
+                 {{ kind = 'crash', power = true, at = '70s', who = {vanishing:?} }}]"
+    ));
+    setup.scenario.workload = Workload { keys: 2, writes_per_s: 10.0, ..Workload::default() };
+    let report = setup.run().expect("a valid scenario");
+    assert_eq!(report.violations, [""; 0]);
+
+    let found = last(&report, |sample| sample.known_wrongly > 0.0) - 70.0;
+    println!("ten vanish from a full link: unknown for {found} s");
+    assert!((1.0..35.0).contains(&found));
+}
+
 fn deaf_member_dies_once_and_returns_when_it_hears(nodes: usize) {
     const DEAF: usize = 7;
     let mut world = realistic_cluster(1, nodes);

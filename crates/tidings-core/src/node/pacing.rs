@@ -268,7 +268,7 @@ impl Node {
         this.priority != Priority::Vital
             && !self.knowledge.pacer.is_busy(now)
             && hanging.next().is_some_and(|first| hanging.any(|other| other.to != first.to))
-            && !self.datagrams.may_be_blocked(this.to)
+            && !self.datagrams.may_be_blocked(now, this.to)
     }
 
     /// Returns whether the connection of `other` will show all that a connection for `this` would.

@@ -112,6 +112,11 @@ impl Allowance {
         self.trial = Trial::None;
     }
 
+    /// Returns whether the limit stems from a full link. One that stems from lateness has a trial.
+    pub(super) fn is_throttled(&self) -> bool {
+        self.limit.is_some() && self.trial == Trial::None
+    }
+
     /// Raises the allowance unless it was halved within the last period, and lifts the limit at `UNLIMITED`.
     ///
     /// Protocol: `allowance-increase`.

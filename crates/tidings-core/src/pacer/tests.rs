@@ -160,3 +160,17 @@ fn dial_queue_is_bounded() {
     (0..1_000).for_each(|number| pacer.want(at(0), dial(number, Priority::Relay)));
     assert_eq!(pacer.waiting(), MAX_QUEUED);
 }
+
+#[test]
+fn full_link_holds_back_gossip_but_no_messages() {
+    let (now, config) = (at(0), config("a"));
+    let mut pacer = Pacer::default();
+    pacer.allowance.throttle(now);
+    pacer.charge(now, Priority::Data, Carrier::Connection, &config);
+
+    for purpose in [Purpose::News(NodeHash(1)), Purpose::Deliver(NodeHash(1))] {
+        pacer.want(now, Dial::new(Address::new("b", 1), purpose));
+    }
+    let mut release = || pacer.release(now, |_| false).map(|dial| dial.purpose);
+    assert_eq!([release(), release()], [Some(Purpose::Deliver(NodeHash(1))), None]);
+}

@@ -224,8 +224,8 @@ impl Datagrams {
     }
 
     /// Returns whether there are signs of a firewall that may drop datagrams to `to`.
-    pub(crate) fn may_be_blocked(&self, to: &Address) -> bool {
-        self.unheard.may_be_blocked(to)
+    pub(crate) fn may_be_blocked(&self, now: Instant, to: &Address) -> bool {
+        self.unheard.may_be_blocked(now, to)
     }
 
     /// Opens an exchange with a datagram. Without an answer by `silent_at`, if set, it falls back to a connection. Returns

@@ -115,7 +115,7 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "futile-fallback",
-        switches: &[("node/pacing.rs", "!self.datagrams.may_be_blocked(this.to)", "&& !OFF")],
+        switches: &[("node/pacing.rs", "!self.datagrams.may_be_blocked(now, this.to)", "&& !OFF")],
         scenarios: &[THIN_LINK],
     },
 ];

@@ -16,6 +16,9 @@ const MAX_MISSES_UNDER_LOSS: u32 = 16;
 const INITIAL_TCP_ONLY_TIME: Duration = Duration::from_secs(60);
 const MAX_DOUBLINGS: u32 = 6;
 
+/// For this long after that time, other nodes may be behind the same firewall. The node itself may be gone by then.
+const FIREWALL_MEMORY: Duration = Duration::from_secs(600);
+
 /// The maximum number of nodes remembered. Beyond it, datagrams are tried again for all.
 const MAX_NODES: usize = 1 << 14;
 
@@ -49,9 +52,10 @@ impl Unheard {
         self.0.get(node).is_none_or(|record| now >= record.until)
     }
 
-    /// Returns whether `node` has missed a datagram, or any node has missed several in a row.
-    pub(super) fn may_be_blocked(&self, node: &Address) -> bool {
-        self.0.contains_key(node) || self.0.values().any(|record| record.times >= MAX_MISSES)
+    /// Returns whether `node` has missed a datagram, or any node has lately missed several in a row.
+    pub(super) fn may_be_blocked(&self, now: Instant, node: &Address) -> bool {
+        self.0.contains_key(node)
+            || self.0.values().any(|record| record.times >= MAX_MISSES && now < record.until + FIREWALL_MEMORY)
     }
 
     pub(super) fn answered(&mut self, node: &Address) {

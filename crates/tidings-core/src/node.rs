@@ -547,6 +547,8 @@ impl Node {
     fn miss_answer(&mut self, address: &Address, outcome: Outcome, carrier: Carrier) {
         let outcome = match outcome {
             Outcome::Cancelled => return,
+            // A full link says nothing about the member. Agents would report it as unreachable, and keep the link full.
+            Outcome::TimedOut if self.knowledge.pacer.allowance.is_throttled() => return,
             // The exchange ended normally, but none of the peer's packets was accepted.
             Outcome::Done => Outcome::Rejected,
             _ => outcome,

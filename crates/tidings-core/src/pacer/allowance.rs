@@ -113,7 +113,7 @@ impl Allowance {
     }
 
     /// Returns whether the limit stems from a full link. One that stems from lateness has a trial.
-    pub(super) fn is_throttled(&self) -> bool {
+    pub(crate) fn is_throttled(&self) -> bool {
         self.limit.is_some() && self.trial == Trial::None
     }
 

@@ -89,8 +89,9 @@ impl Node {
                 !is_datagram(dial) && (awaits_turn || (!may_repeat && must_wait(exchanges, dial)))
             });
             let Some(dial) = released else { return };
-            let may_hang = !may_repeat && !is_datagram(&dial);
-            if may_hang && self.count_waiting_as_probe(at, &dial) {
+            if !is_datagram(&dial)
+                && (self.is_surplus(&dial) || (!may_repeat && self.count_waiting_as_probe(at, &dial)))
+            {
                 continue;
             }
             let purpose = dial.purpose;
@@ -102,6 +103,16 @@ impl Node {
                 _ => {}
             }
         }
+    }
+
+    /// Returns whether `dial` probes a dead member while two probes over connections are unanswered. It is repeated later.
+    /// Handshakes with all members beyond a cut would fill a thin link, and none would complete.
+    ///
+    /// Protocol: `verify-again`.
+    fn is_surplus(&self, dial: &Dial) -> bool {
+        let (Purpose::Probe(member), Some(tidings)) = (dial.purpose, &self.tidings) else { return false };
+        let probes = self.exchanges.unanswered().filter(|it| it.purpose.is_probe() && !self.datagrams.carry(it.id));
+        tidings.detection.doubts.verdict_at(member).is_some() && probes.count() >= 2
     }
 
     /// Returns whether a connection may be opened beside one that hangs. Under heavy packet loss, that one is more likely

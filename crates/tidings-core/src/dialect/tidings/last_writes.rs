@@ -172,7 +172,7 @@ impl Tidings {
             self.last_writes.hurry();
         }
 
-        if knowledge.catch_up.seeks_goal() || knowledge.own.has_left() {
+        if knowledge.catch_up.seeks_goal() || knowledge.own.has_left() || knowledge.pacer.allowance.is_throttled() {
             return;
         }
         let question = if knowledge.rounds.is_multiple_of(2) {

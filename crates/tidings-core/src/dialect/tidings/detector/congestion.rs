@@ -78,7 +78,7 @@ impl Congestion {
         }
     }
 
-    /// Records the round trip of a datagram to a member whose shortest one is `base`. Returns whether it has waited in the
+    /// Records the round trip of a question to a member whose shortest one is `base`. Returns whether it has waited in the
     /// queue of a thin link.
     pub(super) fn answered(&mut self, now: Instant, round_trip: Duration, base: Duration) -> bool {
         let has_waited = self.is_link_thin(now) && round_trip > base * 3 / 2 + QUEUE_DELAY;

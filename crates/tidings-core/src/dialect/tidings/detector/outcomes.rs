@@ -52,7 +52,8 @@ impl Prober<'_> {
             };
             let round_trip = self.at.now.saturating_duration_since(carried_since);
             round_trips.took(round_trip);
-            if let (Carrier::Datagrams, Some(base)) = (carrier, self.peer(by).map(Peer::base_round_trip))
+            if let (Carrier::Datagrams | Carrier::Reused, Some(base)) =
+                (carrier, self.peer(by).map(Peer::base_round_trip))
                 && self.detection.congestion.answered(self.at.now, round_trip, base)
             {
                 self.knowledge.pacer.allowance.throttle(self.at.now);

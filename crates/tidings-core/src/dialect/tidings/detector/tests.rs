@@ -345,7 +345,7 @@ fn queued_answer_counts_only_after_congestion_and_near_a_loss() {
     assert!(!counts(congestion, 100_000, 200));
     assert!(!counts(congestion, 1_000_000, 900));
 
-    (0..32).for_each(|_| congestion.answered(at(50_000), Duration::from_secs(1), Duration::ZERO));
+    (0..32).for_each(|_| _ = congestion.answered(at(50_000), Duration::from_secs(1), Duration::ZERO));
     assert!(!counts(congestion, 100_000, 900), "that is jitter");
 }
 

@@ -41,7 +41,8 @@ pub(crate) struct Congestion {
     spell: (Instant, Instant),
     /// When this node sent its latest exchange that a live member did not answer.
     lost_at: Instant,
-    queued_since_loss: u8,
+    /// The count of queued answers. A loss only halves it, because jitter causes some: an overtaken question is ignored.
+    queued: u8,
     present_until: Instant,
     thin_until: Instant,
 }
@@ -64,7 +65,7 @@ impl Congestion {
     /// Records that a member is alive, although it did not answer an exchange that was sent at `sent`.
     pub(super) fn lost(&mut self, sent: Instant) {
         self.lost_at = self.lost_at.max(sent);
-        self.queued_since_loss = 0;
+        self.queued /= 2;
         self.confirm_spell();
     }
 
@@ -84,8 +85,8 @@ impl Congestion {
         let has_waited = self.is_link_thin(now) && round_trip > base * 3 / 2 + QUEUE_DELAY;
         if has_waited {
             self.present_until = now + HOLD;
-            self.queued_since_loss = self.queued_since_loss.saturating_add(1);
-            if self.queued_since_loss >= MAX_QUEUED_WITHOUT_LOSS {
+            self.queued = self.queued.saturating_add(1);
+            if self.queued >= MAX_QUEUED_WITHOUT_LOSS {
                 self.thin_until = now;
             }
         }

@@ -15,8 +15,8 @@ use event_listener::Event;
 use futures_lite::future::or;
 use litemap::LiteMap;
 use tidings_core::{
-    Address, Carried, Datagram, DialError, EventKind, EventRoom, ExchangeId, MessageError, MessageId, Node, NodeId,
-    NodeState, Outcome, Recipient, Response, Transmit,
+    Address, Carried, Datagram, Deadline, DialError, EventKind, EventRoom, ExchangeId, MessageError, MessageId, Node,
+    NodeId, NodeState, Outcome, Recipient, Response, Transmit,
 };
 use tracing::{Span, debug, info, warn};
 
@@ -404,9 +404,14 @@ impl Shared {
         }
 
         while let Some(abort) = core.node.poll_abort() {
-            core.outbox.retain(|dial| dial.transmit.exchange != abort.exchange);
-            if let Some(control) = core.controls.remove(&abort.exchange) {
+            let exchange = abort.exchange;
+            let outcome = if abort.deadline == Deadline::Superseded { Outcome::Cancelled } else { Outcome::TimedOut };
+            if let Some(control) = core.controls.remove(&exchange) {
                 control.raise(abort);
+            }
+            // A dial in the outbox has no task that would report its end.
+            if let Some(index) = core.outbox.iter().position(|dial| dial.transmit.exchange == exchange) {
+                core.outbox.remove(index).control.end(Err((outcome, outcome.to_string())));
             }
         }
 

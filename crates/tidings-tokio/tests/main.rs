@@ -5,6 +5,7 @@ mod changes;
 mod conformance;
 mod former_names;
 mod groups;
+mod joining;
 mod porting;
 mod reading;
 mod readme;

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Instant;
 
-use tidings_core::{Address, DialError, NodeId, Outcome, ParseAddressError};
+use tidings_core::{Address, Deadline, DialError, NodeId, Outcome, ParseAddressError};
 
 use super::Cluster;
 use crate::builder::convert::{self, IntoAddresses};
@@ -98,6 +98,8 @@ pub(crate) struct FailedDial {
     address: Address,
     pub(crate) outcome: Outcome,
     reason: String,
+    /// The core gave the exchange's slot to a more important one.
+    was_displaced: bool,
 }
 
 /// Dials each address once, and returns the first member that answers.
@@ -123,13 +125,15 @@ pub(crate) async fn dial_all(shared: &Shared, addresses: Vec<Address>) -> Result
                 }
                 Err(error) => {
                     let outcome = if error == DialError::NotAllowed { Outcome::Skipped } else { Outcome::NotOpened };
-                    tried.push(FailedDial { address, outcome, reason: error.to_string() });
+                    tried.push(FailedDial { address, outcome, reason: error.to_string(), was_displaced: false });
                 }
             }
         }
 
         match next(&mut open).await {
             Some(Ok(peer)) => return Ok(peer),
+            // Only a shared background dial can be displaced, not one that is opened for this call.
+            Some(Err(failed)) if failed.was_displaced => waiting.push_front(failed.address),
             Some(Err(failed)) => tried.push(failed),
             None => return Err(tried),
         }
@@ -149,5 +153,8 @@ async fn answer(
         None if shared.stopped.is_raised() => (Outcome::Cancelled, "this node was shut down".to_owned()),
         None => (Outcome::TimedOut, Outcome::TimedOut.to_string()),
     };
-    Err(FailedDial { address, outcome, reason })
+    // A node that has left supersedes all dials that hang.
+    let was_displaced =
+        exchange.abort().is_some_and(|abort| abort.deadline == Deadline::Superseded) && !shared.leaving.is_raised();
+    Err(FailedDial { address, outcome, reason, was_displaced })
 }

@@ -66,7 +66,7 @@ pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, control }:
         }
         if open.is_connected.load(Ordering::Relaxed) {
             open.shared.unconnected.remove(&transmit.to);
-        } else if matches!(end, Some(Err(Failure::ConnectTimedOut | Failure::Superseded))) {
+        } else if matches!(end, Some(Err(Failure::LookupTimedOut | Failure::ConnectTimedOut | Failure::Superseded))) {
             // The core supersedes a transfer's dial as soon as it is late, so that dial never times out.
             open.shared.unconnected.insert(&transmit.to);
         }
@@ -174,7 +174,7 @@ async fn run_dialled<R: Runtime>(
     leftover: &mut Leftover,
 ) -> Result<Option<Rejected>, Failure> {
     let shared = &*open.shared;
-    let (stream, address) = connect::<R>(shared, transmit).await?;
+    let (stream, address) = connect::<R>(open, transmit).await?;
     open.is_connected.store(true, Ordering::Relaxed);
     if shared.protection.handshake() != Handshake::None {
         shared.with_node(|node, now| node.handle_established(now, transmit.exchange));
@@ -334,8 +334,15 @@ const MAX_NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(150);
 
 /// Connects to one of the host's addresses, and returns the stream and that address. The next address is dialled when
 /// an attempt fails or exceeds its share of the timeout; slow attempts continue in parallel.
-async fn connect<R: Runtime>(shared: &Shared, transmit: &Transmit) -> Result<(NetworkStream, SocketAddr), Failure> {
+async fn connect<R: Runtime>(
+    exchange: &OpenExchange,
+    transmit: &Transmit,
+) -> Result<(NetworkStream, SocketAddr), Failure> {
+    let shared = &*exchange.shared;
+    exchange.is_resolving.store(true, Ordering::Relaxed);
     let addresses = shared.names.addresses::<R>(&transmit.to, R::now() + transmit.connect_timeout).await?;
+    exchange.is_resolving.store(false, Ordering::Relaxed);
+
     let share = transmit.connect_timeout / u32::try_from(addresses.len()).unwrap_or(u32::MAX).max(1);
     let share = share.min(MAX_NEXT_ADDRESS_DELAY);
 
@@ -400,6 +407,8 @@ struct OpenExchange {
     shared: Arc<Shared>,
     exchange: ExchangeId,
     control: Arc<Control>,
+    /// The dial waits for the addresses of a host name.
+    is_resolving: AtomicBool,
     /// The connection to the dialled peer is established.
     is_connected: AtomicBool,
     /// The connection outlives the exchange, so its end is reported later.
@@ -432,6 +441,7 @@ impl OpenExchange {
             shared: Arc::clone(shared),
             exchange,
             control,
+            is_resolving: AtomicBool::new(false),
             is_connected: AtomicBool::new(direction == Direction::Accepted),
             is_kept: AtomicBool::new(false),
             direction,
@@ -447,6 +457,9 @@ impl OpenExchange {
     fn aborted(&self, abort: &Abort) -> Failure {
         if abort.deadline == Deadline::Superseded {
             return Failure::Superseded;
+        }
+        if self.is_resolving.load(Ordering::Relaxed) {
+            return Failure::LookupTimedOut;
         }
         if !self.is_connected.load(Ordering::Relaxed) {
             return Failure::ConnectTimedOut;

@@ -141,7 +141,7 @@ impl Names {
         let failure = match by::<R, _>(patience, self.lookups.resolve::<R, _>(to, self.learn::<R>(to))).await {
             Some(Ok(())) => return Ok(()),
             Some(Err(failure)) => failure,
-            None => Failure::ConnectTimedOut,
+            None => Failure::LookupTimedOut,
         };
 
         if !are_known || matches!(failure, Failure::NotAllowed) {

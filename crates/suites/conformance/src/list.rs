@@ -185,6 +185,7 @@ macro_rules! scenarios {
                 a_name_is_not_resolved_at_each_dial
                 a_name_that_fails_is_resolved_again_at_once
                 resolved_addresses_survive_a_resolver_failure
+                a_timeout_names_the_lookup_that_caused_it
                 seeds_can_be_replaced_at_run_time
                 seed_port_defaults_to_the_nodes_own_port
                 srv_records_lead_to_the_cluster

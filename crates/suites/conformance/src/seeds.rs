@@ -175,6 +175,15 @@ pub async fn resolved_addresses_survive_a_resolver_failure<R: Runtime>() {
     }
 }
 
+/// A dial that waits in vain for the resolver says so.
+pub async fn a_timeout_names_the_lookup_that_caused_it<R: Runtime>() {
+    let name = Zone("unanswered.example");
+    name.answers(Answer::NeverComes);
+    let node = started::<Named<R>>("first").await;
+    let error = node.join([name.seed()]).await.expect_err("the name has no address").to_string();
+    assert!(error.contains("timed out while resolving the host name"), "{error}");
+}
+
 /// Seeds given while the node runs take the place of the former ones.
 pub async fn seeds_can_be_replaced_at_run_time<R: Runtime>() {
     let first = started::<R>("first").await;

@@ -30,6 +30,8 @@ pub(crate) enum Failure {
     OnlyItself,
     /// `dial_allowed` excludes all of the host's addresses.
     NotAllowed,
+    /// A deadline passed before the resolver answered.
+    LookupTimedOut,
     /// A deadline passed during connecting.
     ConnectTimedOut,
     /// A deadline passed after connecting.
@@ -86,7 +88,9 @@ impl Failure {
     /// The category under which the failure is counted and remembered.
     pub(crate) fn outcome(&self) -> ExchangeOutcome {
         match self {
-            Failure::Unresolved(_) | Failure::Unreached(_) | Failure::ConnectTimedOut => ExchangeOutcome::Refused,
+            Failure::Unresolved(_) | Failure::Unreached(_) | Failure::LookupTimedOut | Failure::ConnectTimedOut => {
+                ExchangeOutcome::Refused
+            }
             Failure::OnlyItself | Failure::NotAllowed => ExchangeOutcome::Skipped,
             Failure::TimedOut { .. } => ExchangeOutcome::TimedOut,
             Failure::Superseded | Failure::Abandoned => ExchangeOutcome::Cancelled,
@@ -108,7 +112,7 @@ impl Failure {
             Failure::Unresolved(_) => Outcome::Unresolved,
             Failure::Unreached(error) => Outcome::from_io_error(error),
             Failure::OnlyItself | Failure::NotAllowed => Outcome::Skipped,
-            Failure::ConnectTimedOut | Failure::TimedOut { .. } => Outcome::TimedOut,
+            Failure::LookupTimedOut | Failure::ConnectTimedOut | Failure::TimedOut { .. } => Outcome::TimedOut,
             Failure::Superseded | Failure::Abandoned => Outcome::Cancelled,
             // A node at its connection limit also closes without an alert, as does a proxy whose node is down.
             Failure::Tls(refusal) if refusal.is_silent() => Outcome::Failed,
@@ -145,6 +149,7 @@ impl fmt::Display for Failure {
             Failure::Unreached(error) => error.fmt(f),
             Failure::OnlyItself => f.write_str("all addresses of the host are this node's own"),
             Failure::NotAllowed => f.write_str("dial_allowed excludes all addresses of the host"),
+            Failure::LookupTimedOut => f.write_str("timed out while resolving the host name"),
             Failure::ConnectTimedOut => f.write_str("timed out while connecting"),
             Failure::Superseded => f.write_str("this node no longer needs the connection"),
             Failure::Abandoned => f.write_str("the peer gave up before the handshake"),

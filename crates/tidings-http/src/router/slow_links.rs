@@ -1,5 +1,7 @@
 //! Notices links that are too slow for the node's timing.
 
+use std::time::{Duration, Instant};
+
 use tidings_tokio::{Cluster, Direction, ExchangeOutcome, Member, RecentExchange};
 
 use super::warnings::Warning;
@@ -7,9 +9,12 @@ use super::warnings::Warning;
 /// How many exchanges with a member are compared. A single answer may be late, and the first exchanges take several
 /// round trips.
 const SAMPLES: usize = 5;
+/// A node counts as busy for 5 s after a stall. So if neither side is busy, no stall has delayed an answer this recent.
+const RECENT: Duration = Duration::from_secs(4);
 
-/// Returns a warning if a quarter of the members that this node often dials take longer than a probe may.
-pub fn slow_links(cluster: &Cluster) -> Option<Warning> {
+/// Returns a warning if a quarter of the members that this node often dials take longer than a probe may, and one
+/// of them has just done so.
+pub fn slow_links(cluster: &Cluster, now: Instant) -> Option<Warning> {
     if cluster.busy_for().is_some() {
         return None;
     }
@@ -21,10 +26,11 @@ pub fn slow_links(cluster: &Cluster) -> Option<Warning> {
     }
     let mut measured = 0;
     let mut slow = Vec::new();
+    let mut is_still_slow = false;
     for member in cluster.snapshot().live().filter(|member| member.busy_for.is_none()) {
         let Some(round_trip) = member.contact.round_trip else { continue };
-        let latest = exchanges.iter().rev().filter(|exchange| is_answered_by(exchange, member));
-        let durations: Vec<_> = latest.take(SAMPLES).map(|exchange| exchange.duration).collect();
+        let mut latest = exchanges.iter().rev().filter(|exchange| is_answered_by(exchange, member));
+        let durations: Vec<_> = latest.clone().take(SAMPLES).map(|exchange| exchange.duration).collect();
         if durations.len() < SAMPLES {
             continue;
         }
@@ -32,9 +38,10 @@ pub fn slow_links(cluster: &Cluster) -> Option<Warning> {
         let shortest = durations.into_iter().fold(round_trip, Ord::min);
         if shortest > limit {
             slow.push(shortest);
+            is_still_slow |= latest.next().is_some_and(|exchange| now < exchange.ended + RECENT);
         }
     }
-    if slow.len() * 4 < measured {
+    if !is_still_slow || slow.len() * 4 < measured {
         return None;
     }
     slow.sort_unstable();

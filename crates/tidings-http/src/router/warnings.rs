@@ -61,7 +61,7 @@ pub(crate) fn notices(api: &ClusterApi) -> Vec<Warning> {
         .chain(shared::notice(api))
         .chain(of_the_host(api))
         .chain(api.diagnostics.iter().flat_map(|part| part.notices()))
-        .chain(slow_links(&api.cluster))
+        .chain(slow_links(&api.cluster, (api.runtime.now)()))
         .chain(open_to_all(&api.cluster))
         .collect()
 }

@@ -1,6 +1,6 @@
 //! Logs that the links are too slow for the agent's timing.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tidings_http::internal::slow_links;
 use tidings_tokio::Cluster;
@@ -13,7 +13,7 @@ const BETWEEN_WARNINGS: Duration = Duration::from_secs(3_600);
 pub(super) async fn log(cluster: Cluster) {
     loop {
         sleep(BETWEEN_LOOKS).await;
-        if let Some(warning) = slow_links(&cluster) {
+        if let Some(warning) = slow_links(&cluster, Instant::now()) {
             warn!("{}; {}", warning.text, warning.advice);
             sleep(BETWEEN_WARNINGS).await;
         }

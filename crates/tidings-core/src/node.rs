@@ -36,8 +36,9 @@ use crate::transport::datagrams::Datagrams;
 /// The shortest delay that counts as a pause of this process. Shorter ones are normal scheduler jitter.
 const MIN_PAUSE: Duration = Duration::from_millis(250);
 
-/// The longest pause after which a node that detects its lateness may make a verdict at once.
-const MAX_STALL: Duration = Duration::from_secs(1);
+/// The longest pause after which a node that detects its lateness may make a verdict at once. Under a tight CPU
+/// quota, the probes of a single case cause pauses of over a second.
+const MAX_STALL: Duration = Duration::from_millis(1_500);
 
 /// The protocol state of one member. It takes in the time and packets, and puts out packets and events.
 ///

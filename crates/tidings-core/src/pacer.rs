@@ -89,6 +89,14 @@ impl Dial {
         Dial { priority, ..self }
     }
 
+    /// Returns whether the dial should try a datagram first. A busy node would take seconds to miss the answer, so it
+    /// connects at once where it expects a refusal.
+    ///
+    /// Protocol: `urgent-case`.
+    pub(crate) fn suits_datagrams(&self, is_busy: bool) -> bool {
+        self.purpose.is_brief() && !(is_busy && self.expects_refusal)
+    }
+
     /// Returns when the dial is dropped, if it has waited since `since`.
     fn expiry(&self, since: Instant) -> Instant {
         self.lifetime().map_or(Instant::FAR_FUTURE, |lifetime| since + lifetime)

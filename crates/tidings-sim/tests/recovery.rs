@@ -135,6 +135,24 @@ fn survivors_that_keep_stalling_find_a_vanished_host() {
     }
 }
 
+/// The probes themselves make the survivors stall.
+#[test]
+fn starved_survivors_find_three_killed_members() {
+    let last_verdict = |seed| {
+        let mut setup = formed(
+            "nodes = 30\nfor = '55s'\nfault = [{ kind = 'crash', at = '35s', who = '3' }]
+            hosts.quota = [{ who = 'all', at = '25s', time = '3ms' }]",
+        );
+        setup.scenario.seed = seed;
+        let report = setup.run().expect("a valid scenario");
+        assert_eq!((report.detection_s.count, report.false_positives), (27 * 3, 0));
+        report.detection_s.max
+    };
+    let mean = (1..=8).map(last_verdict).sum::<f64>() / 8.0;
+    println!("three kills among starved nodes: found after {mean:.1} s");
+    assert!(mean < 9.0);
+}
+
 #[test]
 fn repeated_cuts_delay_neither_isolation_nor_a_later_verdict() {
     for (nodes, rack) in [(9, 1..3), (12, 1..4), (40, 1..6)] {

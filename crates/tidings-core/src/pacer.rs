@@ -148,7 +148,7 @@ impl Pacer {
         // A full link slows gossip, which catches up later. Messages would time out, and probes have slowed already.
         let cannot_wait =
             matches!(dial.purpose, Purpose::Deliver(_)) || matches!(dial.priority, Priority::Probe | Priority::Relay);
-        if cannot_wait && self.allowance.is_throttled() {
+        if cannot_wait && self.allowance.is_throttled() && !self.is_busy(now) {
             dial.priority = Priority::Vital;
         }
         let dials = &mut self.queues[dial.priority as usize].dials;

@@ -24,17 +24,26 @@ fn last(report: &Report, is_bad: impl Fn(&Sample) -> bool) -> f64 {
     report.samples.iter().rfind(|sample| is_bad(sample)).map_or(0.0, |sample| sample.at_s)
 }
 
-/// Two sites share three times their quiet use. Their link is cut from 55 s to 60 s, and a host vanishes at 65 s.
+/// Runs two sites of 15 nodes for `seconds`. Their `link` is cut from 35 s to 40 s. `fault` may add another fault.
+fn cut_thin_link(link: &str, writes_per_s: f64, fault: &str, seconds: u32) -> Report {
+    let site = list(0..15);
+    let mut setup = formed(&format!(
+        "nodes = 30\nfor = '{seconds}s'\nhosts.uplink = {{ who = {site:?}, {link} }}
+        fault = [{{ kind = 'partition', at = '35s', who = {site:?}, for = '5s' }}, {fault}]"
+    ));
+    setup.scenario.workload = Workload { keys: 2, writes_per_s, ..Workload::default() };
+    let report = setup.run().expect("a valid scenario");
+    assert_eq!(report.violations, [""; 0]);
+    report
+}
+
+/// The link carries three times the quiet traffic.
 #[test]
 fn thin_link_calms_down_after_a_cut_and_a_crash_is_still_found() {
-    let site = list(0..15);
-    let report = run_formed(&format!(
-        "nodes = 30\nfor = '160s'\nhosts.uplink = {{ who = {site:?}, at = '30s', rate = 8000, queue = '200ms' }}
-        fault = [{{ kind = 'partition', at = '55s', who = {site:?}, for = '5s' }},
-                 {{ kind = 'crash', power = true, at = '65s', who = [20] }}]"
-    ));
-    let right = last(&report, |sample| sample.known_live < sample.running as f64) - 60.0;
-    let found = last(&report, |sample| sample.known_wrongly > 0.0) - 65.0;
+    let crash = "{ kind = 'crash', power = true, at = '45s', who = [20] }";
+    let report = cut_thin_link("at = '25s', rate = 8000, queue = '200ms'", 0.0, crash, 140);
+    let right = last(&report, |sample| sample.known_live < sample.running as f64) - 40.0;
+    let found = last(&report, |sample| sample.known_wrongly > 0.0) - 45.0;
     println!("thin link: lists are wrong for {right} s, and the crash is unknown for {found} s");
     assert!(right < 30.0 && found < 25.0);
 }
@@ -42,28 +51,14 @@ fn thin_link_calms_down_after_a_cut_and_a_crash_is_still_found() {
 /// Each write fills the link for a moment. Agents write when their trouble begins, and again when it ends.
 #[test]
 fn writes_start_no_second_storm_on_a_thin_link() {
-    let site = list(0..15);
-    let mut setup = formed(&format!(
-        "nodes = 30\nfor = '200s'\nhosts.uplink = {{ who = {site:?}, at = '25s', rate = 6000, queue = '400ms' }}
-        fault = [{{ kind = 'partition', at = '35s', who = {site:?}, for = '5s' }}]"
-    ));
-    setup.scenario.workload = Workload { keys: 2, writes_per_s: 0.03, ..Workload::default() };
-    let report = setup.run().expect("a valid scenario");
-    assert_eq!(report.violations, [""; 0]);
+    let report = cut_thin_link("at = '25s', rate = 6000, queue = '400ms'", 0.03, "", 200);
     assert!(last(&report, |sample| sample.false_positives < report.false_positives) < 70.0);
 }
 
 /// The writes alone would overfill the link.
 #[test]
 fn steady_writers_recover_from_a_cut_and_slow_down_on_a_thin_link() {
-    let site = list(0..15);
-    let mut setup = formed(&format!(
-        "nodes = 30\nfor = '100s'\nhosts.uplink = {{ who = {site:?}, at = '35s', rate = 7000, queue = '400ms' }}
-        fault = [{{ kind = 'partition', at = '35s', who = {site:?}, for = '5s' }}]"
-    ));
-    setup.scenario.workload = Workload { keys: 2, writes_per_s: 3.0, ..Workload::default() };
-    let report = setup.run().expect("a valid scenario");
-    assert_eq!(report.violations, [""; 0]);
+    let report = cut_thin_link("at = '35s', rate = 7000, queue = '400ms'", 3.0, "", 100);
 
     let traffic = |seconds: Range<f64>| -> f64 {
         report.samples.iter().filter(|it| seconds.contains(&it.at_s)).map(|it| it.bytes_per_node_per_s).sum()
@@ -76,15 +71,8 @@ fn steady_writers_recover_from_a_cut_and_slow_down_on_a_thin_link() {
 
 #[test]
 fn third_of_the_members_go_while_writers_fill_a_thin_link() {
-    let (site, vanishing) = (list(0..15), list(10..20));
-    let mut setup = formed(&format!(
-        "nodes = 30\nfor = '130s'\nhosts.uplink = {{ who = {site:?}, at = '35s', rate = 5000, queue = '400ms' }}
-        fault = [{{ kind = 'partition', at = '35s', who = {site:?}, for = '5s' }},
-                 {{ kind = 'crash', power = true, at = '70s', who = {vanishing:?} }}]"
-    ));
-    setup.scenario.workload = Workload { keys: 2, writes_per_s: 10.0, ..Workload::default() };
-    let report = setup.run().expect("a valid scenario");
-    assert_eq!(report.violations, [""; 0]);
+    let crash = format!("{{ kind = 'crash', power = true, at = '70s', who = {:?} }}", list(10..20));
+    let report = cut_thin_link("at = '35s', rate = 5000, queue = '400ms'", 10.0, &crash, 130);
 
     let found = last(&report, |sample| sample.known_wrongly > 0.0) - 70.0;
     println!("ten vanish from a full link: unknown for {found} s");

@@ -19,7 +19,7 @@ const MIN_ALLOWANCE: u32 = 2;
 /// The allowance doubles in each round once it has not been halved for this long. Until then it grows by a quarter.
 const FAST_GROWTH_AFTER: Duration = Duration::from_secs(5);
 
-/// The allowance with which a [`Trial`] begins, unless the limit is higher.
+/// The allowance with which a [trial](Cause) begins, unless the limit is higher.
 const TRIAL_ALLOWANCE: u32 = 32;
 
 /// A trial begins once no timer has been late for this long.
@@ -31,28 +31,37 @@ const BURST: Duration = Duration::from_millis(500);
 /// The most time that a node can owe, however much it has spent.
 const MAX_DEBT: Duration = Duration::from_secs(5);
 
+/// Why the allowance is limited.
+///
 /// A node cannot tell whether its own work made it late, or a pause that has ended. So once its timers are on time again,
-/// it tries a higher allowance. The next late timer brings back the limit, which has meanwhile grown only slowly.
+/// it begins a *trial* of a higher allowance. The next late timer brings back the limit, which has meanwhile grown only
+/// slowly.
 ///
 /// Protocol: `allowance-trial`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-enum Trial {
-    /// No timer has been late.
-    #[default]
-    None,
-    BeginsAt(Instant),
-    /// This allowance applies, and doubles in each round.
-    Running(u32),
+enum Cause {
+    /// Answers wait in the queue of a thin link.
+    FullLink,
+    /// Timers have run late.
+    Late { trial_at: Instant },
+    /// Timers are on time again. This allowance applies, and doubles in each round.
+    WasLate { trial: u32 },
+}
+
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+struct Limit {
+    per_period: u32,
+    lowered_at: Instant,
+    cause: Cause,
 }
 
 /// The cost that this node may spend in a *period*: a round, or a second if rounds are longer.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Allowance {
-    /// The cost per period, and when it was last halved. `None` if there is no limit.
-    limit: Option<(u32, Instant)>,
-    trial: Trial,
+    limit: Option<Limit>,
     bucket: Bucket,
     /// The cost spent in this round and in the one before.
     spent: [u32; 2],
@@ -62,14 +71,18 @@ impl Allowance {
     /// Returns when the next dial may be opened.
     pub(super) fn opens_at(&self) -> Instant {
         let earned_at = self.bucket.opens_at(BURST);
-        if let Trial::BeginsAt(start) = self.trial { earned_at.min(start) } else { earned_at }
+        if let Some(Limit { cause: Cause::Late { trial_at }, .. }) = self.limit {
+            earned_at.min(trial_at)
+        } else {
+            earned_at
+        }
     }
 
     /// Returns how long this node needs to earn `cost`. Zero if there is no limit.
     pub(super) fn time_for(&self, cost: u32, config: &Config) -> Duration {
-        let Some((limit, _)) = self.limit else { return Duration::ZERO };
-        let floor = if let Trial::Running(allowance) = self.trial { allowance.max(1) } else { 1 };
-        period(config).saturating_mul(cost) / limit.max(floor)
+        let Some(limit) = self.limit else { return Duration::ZERO };
+        let trial = if let Cause::WasLate { trial } = limit.cause { trial } else { 0 };
+        period(config).saturating_mul(cost) / limit.per_period.max(trial).max(1)
     }
 
     pub(super) fn spend(&mut self, now: Instant, cost: u32, config: &Config) {
@@ -80,15 +93,17 @@ impl Allowance {
 
     /// Ends or postpones the trial, because a timer has run late.
     pub(super) fn postpone_trial(&mut self, now: Instant) {
-        if self.limit.is_some() {
-            self.trial = Trial::BeginsAt(now + TRIAL_AFTER);
+        if let Some(limit) = self.limit.as_mut().filter(|limit| limit.cause != Cause::FullLink) {
+            limit.cause = Cause::Late { trial_at: now + TRIAL_AFTER };
         }
     }
 
     /// Begins the trial if it is due. What the node owes was reckoned at the lower limit, and is dropped.
     fn begin_trial(&mut self, now: Instant) {
-        if matches!(self.trial, Trial::BeginsAt(start) if start <= now) {
-            self.trial = Trial::Running(TRIAL_ALLOWANCE);
+        if let Some(limit) = &mut self.limit
+            && matches!(limit.cause, Cause::Late { trial_at } if trial_at <= now)
+        {
+            limit.cause = Cause::WasLate { trial: TRIAL_ALLOWANCE };
             self.bucket = Bucket::default();
         }
     }
@@ -98,43 +113,43 @@ impl Allowance {
     ///
     /// Protocol: `allowance-decrease`.
     pub(super) fn halve(&mut self, now: Instant, connection: u32, config: &Config) {
-        if self.limit.is_some_and(|(_, halved_at)| now < halved_at + period(config)) {
+        if self.limit.is_some_and(|limit| now < limit.lowered_at + period(config)) {
             return;
         }
         let spent = self.spent[0].max(self.spent[1]) / periods_a_round(config);
-        let before = self.limit.map_or(UNLIMITED, |(limit, _)| limit).min(spent.max(MIN_BEFORE_HALVING));
-        self.limit = Some(((before / 2).max(connection / 2).max(MIN_ALLOWANCE), now));
+        let before = self.limit.map_or(UNLIMITED, |limit| limit.per_period).min(spent.max(MIN_BEFORE_HALVING));
+        let per_period = (before / 2).max(connection / 2).max(MIN_ALLOWANCE);
+        self.limit = Some(Limit { per_period, lowered_at: now, cause: Cause::Late { trial_at: now + TRIAL_AFTER } });
     }
 
     /// Drops the allowance to its minimum, because a link is full.
     pub(crate) fn throttle(&mut self, now: Instant) {
-        self.limit = Some((MIN_ALLOWANCE, now));
-        self.trial = Trial::None;
+        self.limit = Some(Limit { per_period: MIN_ALLOWANCE, lowered_at: now, cause: Cause::FullLink });
     }
 
-    /// Returns whether the limit stems from a full link. One that stems from lateness has a trial.
+    /// Returns whether a full link limits the allowance.
     pub(crate) fn is_throttled(&self) -> bool {
-        self.limit.is_some() && self.trial == Trial::None
+        self.limit.is_some_and(|limit| limit.cause == Cause::FullLink)
     }
 
     /// Raises the allowance unless it was halved within the last period, and lifts the limit at `UNLIMITED`.
     ///
     /// Protocol: `allowance-increase`.
     pub(super) fn begin_round(&mut self, now: Instant, config: &Config) {
-        if let Trial::Running(allowance) = &mut self.trial {
-            *allowance = allowance.saturating_mul(2).min(UNLIMITED);
+        if let Some(Limit { cause: Cause::WasLate { trial }, .. }) = &mut self.limit {
+            *trial = trial.saturating_mul(2).min(UNLIMITED);
         }
         self.begin_trial(now);
 
         self.spent = [0, self.spent[0]];
 
-        let Some((limit, halved_at)) = self.limit else { return };
-        if now < halved_at + period(config) {
+        let Some(limit @ Limit { per_period, lowered_at, .. }) = self.limit else { return };
+        if now < lowered_at + period(config) {
             return;
         }
-        let step = if now >= halved_at + FAST_GROWTH_AFTER { limit } else { limit / 4 + 1 };
-        let raised = limit.saturating_add(step.saturating_mul(periods_a_round(config)));
-        self.limit = if raised < UNLIMITED { Some((raised, halved_at)) } else { None };
+        let step = if now >= lowered_at + FAST_GROWTH_AFTER { per_period } else { per_period / 4 + 1 };
+        let per_period = per_period.saturating_add(step.saturating_mul(periods_a_round(config)));
+        self.limit = (per_period < UNLIMITED).then_some(Limit { per_period, ..limit });
     }
 }
 

@@ -161,16 +161,26 @@ fn dial_queue_is_bounded() {
     assert_eq!(pacer.waiting(), MAX_QUEUED);
 }
 
-#[test]
-fn full_link_holds_back_gossip_but_no_messages() {
+/// Returns what a node on a full link releases of news and a message, after a timer that was so late.
+fn released_on_full_link(late: Duration) -> Vec<Purpose> {
     let (now, config) = (at(0), config("a"));
     let mut pacer = Pacer::default();
     pacer.allowance.throttle(now);
+    pacer.ran_late(now, late, &config);
     pacer.charge(now, Priority::Data, Carrier::Connection, &config);
 
     for purpose in [Purpose::News(NodeHash(1)), Purpose::Deliver(NodeHash(1))] {
         pacer.want(now, Dial::new(Address::new("b", 1), purpose));
     }
-    let mut release = || pacer.release(now, |_| false).map(|dial| dial.purpose);
-    assert_eq!([release(), release()], [Some(Purpose::Deliver(NodeHash(1))), None]);
+    drain(&mut pacer, now).iter().map(|dial| dial.purpose).collect()
+}
+
+#[test]
+fn full_link_holds_back_gossip_but_no_messages() {
+    assert_eq!(released_on_full_link(LATE), [Purpose::Deliver(NodeHash(1))]);
+}
+
+#[test]
+fn full_link_exempts_nothing_at_a_busy_node() {
+    assert_eq!(released_on_full_link(Duration::from_secs(1)), []);
 }

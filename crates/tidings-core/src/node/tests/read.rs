@@ -45,6 +45,25 @@ fn dead_member_shows_evidence_and_dial_failures_until_revived() {
 }
 
 #[test]
+fn timeout_counts_against_a_member_only_after_a_full_link_has_drained() {
+    let mut net = Net::new(&["a", "b"], |config| config.dialect = Some(Dialect::Tidings));
+    net.run(60);
+    let time_out = |net: &mut Net| {
+        let now = net.now;
+        let exchange = net.node("a").dial(now, &address("b")).unwrap();
+        while net.node("a").poll_transmit().is_some() {}
+        net.node("a").handle_closed(now, exchange, Outcome::TimedOut);
+        member(net, "a", "b").contact.failure.map(|failure| failure.outcome)
+    };
+
+    let now = net.now;
+    net.node("a").knowledge.pacer.allowance.throttle(now);
+    assert_eq!(time_out(&mut net), None);
+    net.run(15);
+    assert_eq!(time_out(&mut net), Some(Outcome::TimedOut));
+}
+
+#[test]
 fn death_evidence_names_its_reporter() {
     let mut net = Net::new(&["a", "b", "c", "d"], |config| config.dialect = Some(Dialect::Tidings));
     net.run(60);

@@ -71,6 +71,20 @@ pub(super) const RULES: &[Rule] = &[
         scenarios: &[KILL_10, STARVED_KILLS],
     },
     Rule {
+        name: "urgent-case",
+        switches: &[(
+            "dialect/tidings/detector/early_verdict.rs",
+            "port_refuses && self.pace(None).is_frugal",
+            "&& !OFF",
+        )],
+        scenarios: &[STARVED_THREE_KILLS],
+    },
+    Rule {
+        name: "connect-at-once",
+        switches: &[("pacer.rs", "is_busy && self.expects_refusal", "&& !OFF")],
+        scenarios: &[STARVED_THREE_KILLS],
+    },
+    Rule {
         name: "tell-accusers",
         switches: &[("dialect/tidings/detector/verification.rs", "accusers.len() < FEW_ACCUSATIONS", "|| OFF")],
         scenarios: &[CUT_15, STARVED_RACK],
@@ -171,6 +185,11 @@ const STARVED_KILLS: Scenario = (
     "20 of 80 starved nodes are killed",
     "nodes = 80\nfor = '60s'\nfault = [{ kind = 'crash', at = '35s', who = '20' }]
     hosts.quota = [{ who = 'all', at = '25s', time = '8ms' }]",
+);
+const STARVED_THREE_KILLS: Scenario = (
+    "3 of 30 starved nodes are killed",
+    "nodes = 30\nfor = '55s'\nfault = [{ kind = 'crash', at = '35s', who = '3' }]
+    hosts.quota = [{ who = 'all', at = '25s', time = '3ms' }]",
 );
 const THIN_LINK: Scenario = (
     "a thin link between writers is cut for 5 s",

@@ -72,12 +72,14 @@ pub(crate) struct Dial {
     /// Whether the process at the address has probably ended. Only a connection shows that, so the dial does not wait
     /// long for the answer to a datagram, even from a busy member.
     pub(crate) expects_refusal: bool,
+    /// Whether the dial does not even send that datagram.
+    pub(crate) connects_at_once: bool,
 }
 
 impl Dial {
     /// Returns a dial with the usual priority of its purpose.
     pub(crate) fn new(to: Address, purpose: Purpose) -> Dial {
-        Dial { to, purpose, priority: purpose.priority(), expects_refusal: false }
+        Dial { to, purpose, priority: purpose.priority(), expects_refusal: false, connects_at_once: false }
     }
 
     /// Returns a dial to the address that a member advertises.
@@ -89,12 +91,9 @@ impl Dial {
         Dial { priority, ..self }
     }
 
-    /// Returns whether the dial should try a datagram first. A busy node would take seconds to miss the answer, so it
-    /// connects at once where it expects a refusal.
-    ///
-    /// Protocol: `urgent-case`.
-    pub(crate) fn suits_datagrams(&self, is_busy: bool) -> bool {
-        self.purpose.is_brief() && !(is_busy && self.expects_refusal)
+    /// Returns whether the dial tries a datagram first, if datagrams reach its address.
+    pub(crate) fn suits_datagrams(&self) -> bool {
+        self.purpose.is_brief() && !self.connects_at_once
     }
 
     /// Returns when the dial is dropped, if it has waited since `since`.

@@ -193,6 +193,32 @@ fn live_member_refusing_connections_is_suspected_at_most_once() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
+/// Only datagrams show that the member is alive, so a busy node must not leave them out of its own case.
+#[test]
+fn stalling_nodes_accuse_no_member_behind_a_refusing_proxy() {
+    const NODES: usize = 8;
+    for seed in 0..20 {
+        let mut world = realistic_cluster(seed, NODES);
+        world.run_until(secs(10));
+        // In turn, each node runs for 0.3 s, and stalls for 1.4 s.
+        for tick in 0..500 {
+            if tick == 100 {
+                world.set_refuser(VICTIM, Some(Refuser::Proxy));
+                world.break_connections(VICTIM);
+            }
+            for index in 0..NODES {
+                match (tick + 2 * index) % 17 {
+                    0 => world.pause(index),
+                    14 => world.resume(index),
+                    _ => {}
+                }
+            }
+            let news = told(&mut world, 0.1);
+            assert!(times(&news, "member-suspected").is_empty(), "seed {seed}: {news:?}");
+        }
+    }
+}
+
 /// Breaks and blocks the connections of one member after another, each in a different way. Returns the problems found.
 fn refuse_in_turn(seed: u64, nodes: usize, loss: f64, seconds: f64) -> Vec<String> {
     let firewall =

@@ -82,8 +82,7 @@ impl Node {
         loop {
             let may_repeat = self.may_repeat(at.now);
             let Node { knowledge, exchanges, datagrams, .. } = self;
-            let is_busy = knowledge.pacer.is_busy(at.now);
-            let is_datagram = |dial: &Dial| dial.suits_datagrams(is_busy) && datagrams.may_reach(at.now, &dial.to);
+            let is_datagram = |dial: &Dial| dial.suits_datagrams() && datagrams.may_reach(at.now, &dial.to);
             let released = knowledge.pacer.release(at.now, |dial| {
                 let may_wait = dial.purpose.may_share_connection() && dial.priority != Priority::Probe;
                 let awaits_turn = may_wait && knowledge.pool.is_worth_waiting(&dial.to);

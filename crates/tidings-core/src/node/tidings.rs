@@ -107,8 +107,7 @@ impl Node {
         let is_live = peer.is_some_and(|(_, peer)| peer.liveness() == Liveness::Live);
         let hashed = peer.map(|(id, peer)| (self.knowledge.hash_of(id), peer));
 
-        let is_busy = self.knowledge.pacer.is_busy(at.now);
-        let suits_datagrams = dial.suits_datagrams(is_busy) && self.datagrams.may_reach(at.now, &dial.to);
+        let suits_datagrams = dial.suits_datagrams() && self.datagrams.may_reach(at.now, &dial.to);
         let reader = if suits_datagrams { hashed } else { None };
         let member = if is_live && reader.is_none() { peer.map(|(id, _)| id) } else { None };
         let route = member.and_then(|member| self.route(at.now, &dial, member));

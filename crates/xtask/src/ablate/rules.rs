@@ -81,7 +81,11 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "connect-at-once",
-        switches: &[("pacer.rs", "is_busy && self.expects_refusal", "&& !OFF")],
+        switches: &[(
+            "dialect/tidings/detector/early_verdict.rs",
+            "detects_refusals && self.pace(None).is_frugal",
+            "&& !OFF",
+        )],
         scenarios: &[STARVED_THREE_KILLS],
     },
     Rule {

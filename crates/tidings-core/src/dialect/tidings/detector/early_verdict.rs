@@ -82,6 +82,12 @@ impl Prober<'_> {
         port_refuses && self.pace(None).is_frugal && self.detection.doubts.cases_len() < MAX_CASES
     }
 
+    /// Returns whether this node checks a peer's claim of a refusing port without trying a datagram. A busy node would take
+    /// seconds to miss the answer. Its own cases always try datagrams, because the member may refuse only TCP.
+    pub(super) fn skips_datagram(&self, is_said_to_refuse: bool) -> bool {
+        is_said_to_refuse && self.knowledge.detects_refusals && self.pace(None).is_frugal
+    }
+
     /// Returns whether this node has a case on a member that has refused its last dial.
     pub(super) fn has_refused_case(&self, member: NodeHash) -> bool {
         self.detection.doubts.case(member).is_some() && self.is_refused_by(member)

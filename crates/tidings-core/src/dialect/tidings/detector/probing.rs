@@ -211,7 +211,12 @@ impl Prober<'_> {
 
     /// Queues one direct probe.
     pub(crate) fn probe_once(&mut self, hash: NodeHash, id: &NodeId) {
-        let dial = Dial { expects_refusal: self.expects_refusal(hash), ..Dial::to(id, Purpose::Probe(hash)) };
+        let connects_at_once = self.skips_datagram(self.is_said_to_refuse(hash));
+        let dial = Dial {
+            expects_refusal: self.expects_refusal(hash),
+            connects_at_once,
+            ..Dial::to(id, Purpose::Probe(hash))
+        };
         self.want_for_case(dial, self.has_refused_case(hash) || self.is_said_to_refuse(hash));
     }
 }

@@ -52,7 +52,8 @@ impl Prober<'_> {
         }
 
         let expects_refusal = from.extras.refusing.contains(target);
-        let dial = Dial { expects_refusal, ..Dial::to(id, Purpose::Relay { target, asked_by }) };
+        let connects_at_once = self.skips_datagram(expects_refusal);
+        let dial = Dial { expects_refusal, connects_at_once, ..Dial::to(id, Purpose::Relay { target, asked_by }) };
         self.want_for_case(dial, expects_refusal);
 
         // If all nodes spend their allowance on their own cases, none relays a probe, and no case ever gets a second path.

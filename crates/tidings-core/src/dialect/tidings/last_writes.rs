@@ -31,6 +31,9 @@ const MAX_COPIES_PER_QUESTION: usize = 24;
 /// In a large cluster, a node asks once in this many rounds unless it has reason to expect a difference.
 const QUIET_ROUNDS: u64 = 60;
 
+/// On a full link, a node asks at most once in this many rounds. The number is odd, so both kinds of question get turns.
+const FULL_LINK_ROUNDS: u64 = 15;
+
 /// With such a reason, it asks in every round until it has compared all copies with this many members.
 const URGENT_MEMBERS: u8 = 8;
 
@@ -172,7 +175,9 @@ impl Tidings {
             self.last_writes.hurry();
         }
 
-        if knowledge.catch_up.seeks_goal() || knowledge.own.has_left() || knowledge.pacer.allowance.is_throttled() {
+        let spares_link =
+            knowledge.pacer.allowance.is_throttled() && !knowledge.rounds.is_multiple_of(FULL_LINK_ROUNDS);
+        if knowledge.catch_up.seeks_goal() || knowledge.own.has_left() || spares_link {
             return;
         }
         let question = if knowledge.rounds.is_multiple_of(2) {

@@ -28,8 +28,8 @@ const MEMORY: Duration = Duration::from_secs(900);
 /// An answer has waited in a queue if it takes this much longer than one and a half base round trips.
 const QUEUE_DELAY: Duration = Duration::from_millis(50);
 
-/// So many queued answers without a loss are jitter, and the link no longer counts as thin.
-const MAX_QUEUED_WITHOUT_LOSS: u8 = 32;
+/// So many queued answers with hardly a loss are jitter, and the link no longer counts as thin.
+const MAX_QUEUED: u8 = 32;
 
 /// The recent signs of congestion.
 #[derive(Clone, Copy, Debug, Default)]
@@ -86,7 +86,7 @@ impl Congestion {
         if has_waited {
             self.present_until = now + HOLD;
             self.queued = self.queued.saturating_add(1);
-            if self.queued >= MAX_QUEUED_WITHOUT_LOSS {
+            if self.queued >= MAX_QUEUED {
                 self.thin_until = now;
             }
         }

@@ -54,6 +54,8 @@ impl Prober<'_> {
             round_trips.took(round_trip);
             if let (Carrier::Datagrams | Carrier::Reused, Some(base)) =
                 (carrier, self.peer(by).map(Peer::base_round_trip))
+                // A busy node cannot tell a queue on the link from its own.
+                && !self.pace(None).is_frugal
                 && self.detection.congestion.answered(self.at.now, round_trip, base)
             {
                 self.knowledge.pacer.allowance.throttle(self.at.now);

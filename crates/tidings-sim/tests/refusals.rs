@@ -197,9 +197,8 @@ fn live_member_refusing_connections_is_suspected_at_most_once() {
 #[test]
 fn stalling_nodes_accuse_no_member_behind_a_refusing_proxy() {
     const NODES: usize = 8;
-    for seed in 0..20 {
-        let mut world = realistic_cluster(seed, NODES);
-        world.run_until(secs(10));
+    for seed in (0..40).step_by(2) {
+        let mut world = settled_with(seed, NODES, 0.0, |_, world, _| world.use_realistic_hosts(true));
         // In turn, each node runs for 0.3 s, and stalls for 1.4 s.
         for tick in 0..500 {
             if tick == 100 {

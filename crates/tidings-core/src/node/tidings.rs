@@ -120,8 +120,9 @@ impl Node {
         let waits = tidings.detection.waits(&self.knowledge, at.now, &dial, hashed, carrier);
         let patience = tidings.detection.redial_delay(&self.knowledge, waits.is_slow);
         let pooled = route.zip(member).map(|(route, peer)| Pooled { route, peer: peer.clone(), patience });
-        // Waiting for a datagram costs nothing, and a starved process can take many seconds to answer.
-        let packet = if waits.is_slow { timeouts.total } else { timeouts.packet };
+        // Waiting for a datagram costs nothing, and a starved process can take many seconds to answer. A full link may
+        // queue both the question and the answer, and looks merely lossy unless that answer is read.
+        let packet = if waits.is_slow { timeouts.total } else { timeouts.packet.saturating_mul(2) };
         let timeouts_in_datagrams = ExchangeTimeouts { packet, ..timeouts.clone() };
         let datagram = reader.map(|(reader, peer)| DatagramPlan {
             reader,

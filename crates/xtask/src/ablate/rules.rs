@@ -128,8 +128,13 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "throttle",
-        switches: &[("dialect/tidings/detector/outcomes.rs", "round_trip, base)", "&& !OFF")],
+        switches: &[("dialect/tidings/detector/outcomes.rs", "base, is_amid_loss)", "&& !OFF")],
         scenarios: &[THIN_LINK],
+    },
+    Rule {
+        name: "long-queue",
+        switches: &[("dialect/tidings/detector/congestion.rs", "delay > LONG_QUEUE_DELAY", "&& !OFF")],
+        scenarios: &[LONG_QUEUE],
     },
     Rule {
         name: "futile-fallback",
@@ -200,6 +205,11 @@ const THIN_LINK: Scenario = (
     "nodes = 30\nfor = '80s'\nworkload.writes_per_s = 3
     hosts.uplink = { who = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14], at = '30s', rate = 7000, queue = '400ms' }
     fault = [{ kind = 'partition', at = '30s', who = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14], for = '5s' }]",
+);
+const LONG_QUEUE: Scenario = (
+    "a thin link that queues for 2 s is cut for 5 s",
+    "nodes = 22\nfor = '120s'\nhosts.uplink = { who = [2, 3, 4, 5, 6, 7], at = '30s', rate = 8400, queue = '2s' }
+    fault = [{ kind = 'partition', at = '30s', who = [2, 3, 4, 5, 6, 7], for = '5s' }]",
 );
 const KILL_10: Scenario =
     ("10 of 30 are killed", "nodes = 30\nfor = '26s'\nfault = [{ kind = 'crash', at = '25s', who = '10' }]");

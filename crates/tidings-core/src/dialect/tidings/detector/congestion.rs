@@ -7,6 +7,8 @@
 //! sign: an answer that has waited in a queue. That sign also throttles the pacer. Other nodes ignore it, because jitter
 //! looks the same.
 //!
+//! A long queue delays the refutations, too. It shows itself by answers that are far too late while others are missing.
+//!
 //! Protocol: `congestion`.
 
 use core::time::Duration;
@@ -27,6 +29,9 @@ const MEMORY: Duration = Duration::from_secs(900);
 
 /// An answer has waited in a queue if it takes this much longer than one and a half base round trips.
 const QUEUE_DELAY: Duration = Duration::from_millis(50);
+
+/// A datagram that has waited this long on a lossy network shows a thin link. Random loss delays no datagram.
+const LONG_QUEUE_DELAY: Duration = Duration::from_millis(1_500);
 
 /// So many queued answers with hardly a loss are jitter, and the link no longer counts as thin.
 const MAX_QUEUED: u8 = 32;
@@ -80,9 +85,15 @@ impl Congestion {
     }
 
     /// Records the round trip of a question to a member whose shortest one is `base`. Returns whether it has waited in the
-    /// queue of a thin link.
-    pub(super) fn answered(&mut self, now: Instant, round_trip: Duration, base: Duration) -> bool {
-        let has_waited = self.is_link_thin(now) && round_trip > base * 3 / 2 + QUEUE_DELAY;
+    /// queue of a thin link. `is_amid_loss` says whether it came in a datagram while other exchanges fail.
+    pub(super) fn answered(&mut self, now: Instant, round_trip: Duration, base: Duration, is_amid_loss: bool) -> bool {
+        let delay = round_trip.saturating_sub(base * 3 / 2);
+        if is_amid_loss && delay > LONG_QUEUE_DELAY {
+            self.thin_until = now + MEMORY;
+            self.queued = 0;
+        }
+
+        let has_waited = self.is_link_thin(now) && delay > QUEUE_DELAY;
         if has_waited {
             self.present_until = now + HOLD;
             self.queued = self.queued.saturating_add(1);

@@ -52,11 +52,12 @@ impl Prober<'_> {
             };
             let round_trip = self.at.now.saturating_duration_since(carried_since);
             round_trips.took(round_trip);
+            let is_amid_loss = carrier == Carrier::Datagrams && self.detection.links.is_lossy();
             if let (Carrier::Datagrams | Carrier::Reused, Some(base)) =
                 (carrier, self.peer(by).map(Peer::base_round_trip))
                 // A busy node cannot tell a queue on the link from its own.
                 && !self.pace(None).is_frugal
-                && self.detection.congestion.answered(self.at.now, round_trip, base)
+                && self.detection.congestion.answered(self.at.now, round_trip, base, is_amid_loss)
             {
                 self.knowledge.pacer.allowance.throttle(self.at.now);
             }

@@ -333,7 +333,7 @@ fn congestion_needs_spaced_refutations_and_an_own_loss() {
 #[test]
 fn queued_answer_counts_only_after_congestion_and_near_a_loss() {
     let counts = |mut congestion: congestion::Congestion, now, round_trip| {
-        congestion.answered(at(now), Duration::from_millis(round_trip), Duration::from_millis(100));
+        congestion.answered(at(now), Duration::from_millis(round_trip), Duration::from_millis(100), false);
         congestion.is_present(at(now + 9_000))
     };
     let mut congestion = congestion::Congestion::default();
@@ -345,8 +345,16 @@ fn queued_answer_counts_only_after_congestion_and_near_a_loss() {
     assert!(!counts(congestion, 100_000, 200));
     assert!(!counts(congestion, 1_000_000, 900));
 
-    (0..32).for_each(|_| _ = congestion.answered(at(50_000), Duration::from_secs(1), Duration::ZERO));
+    (0..32).for_each(|_| _ = congestion.answered(at(50_000), Duration::from_secs(1), Duration::ZERO, false));
     assert!(!counts(congestion, 100_000, 900), "that is jitter");
+}
+
+#[test]
+fn long_queue_needs_both_loss_and_a_very_late_answer() {
+    let shows = |seconds, is_amid_loss| {
+        congestion::Congestion::default().answered(at(0), Duration::from_secs(seconds), Duration::ZERO, is_amid_loss)
+    };
+    assert_eq!([shows(2, true), shows(2, false), shows(1, true)], [true, false, false]);
 }
 
 #[test]

@@ -32,7 +32,7 @@ const MAX_COPIES_PER_QUESTION: usize = 24;
 const QUIET_ROUNDS: u64 = 60;
 
 /// On a full link, a node asks at most once in this many rounds. The number is odd, so both kinds of question get turns.
-const FULL_LINK_ROUNDS: u64 = 15;
+const FULL_LINK_ROUNDS: u64 = 59;
 
 /// With such a reason, it asks in every round until it has compared all copies with this many members.
 const URGENT_MEMBERS: u8 = 8;

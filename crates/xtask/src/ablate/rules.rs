@@ -77,7 +77,7 @@ pub(super) const RULES: &[Rule] = &[
             "port_refuses && self.pace(None).is_frugal",
             "&& !OFF",
         )],
-        scenarios: &[STARVED_THREE_KILLS],
+        scenarios: &[STARVED_KILL, STARVED_KILLS],
     },
     Rule {
         name: "connect-at-once",
@@ -86,7 +86,7 @@ pub(super) const RULES: &[Rule] = &[
             "detects_refusals && self.pace(None).is_frugal",
             "&& !OFF",
         )],
-        scenarios: &[STARVED_THREE_KILLS],
+        scenarios: &[STARVED_KILL, STARVED_KILLS],
     },
     Rule {
         name: "tell-accusers",
@@ -195,9 +195,9 @@ const STARVED_KILLS: Scenario = (
     "nodes = 80\nfor = '60s'\nfault = [{ kind = 'crash', at = '35s', who = '20' }]
     hosts.quota = [{ who = 'all', at = '25s', time = '8ms' }]",
 );
-const STARVED_THREE_KILLS: Scenario = (
-    "3 of 30 starved nodes are killed",
-    "nodes = 30\nfor = '55s'\nfault = [{ kind = 'crash', at = '35s', who = '3' }]
+const STARVED_KILL: Scenario = (
+    "1 of 30 starved nodes is killed",
+    "nodes = 30\nfor = '55s'\nfault = [{ kind = 'crash', at = '35s', who = '1' }]
     hosts.quota = [{ who = 'all', at = '25s', time = '3ms' }]",
 );
 const THIN_LINK: Scenario = (
@@ -207,9 +207,10 @@ const THIN_LINK: Scenario = (
     fault = [{ kind = 'partition', at = '30s', who = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14], for = '5s' }]",
 );
 const LONG_QUEUE: Scenario = (
-    "a thin link that queues for 2 s is cut for 5 s",
-    "nodes = 22\nfor = '120s'\nhosts.uplink = { who = [2, 3, 4, 5, 6, 7], at = '30s', rate = 8400, queue = '2s' }
-    fault = [{ kind = 'partition', at = '30s', who = [2, 3, 4, 5, 6, 7], for = '5s' }]",
+    "a thin link that queues for 2 s is cut while members behind it restart",
+    "nodes = 22\nfor = '180s'\nhosts.uplink = { who = [2, 3, 4, 5, 6, 7], at = '30s', rate = 8400, queue = '2s' }
+    hosts.fault = [{ kind = 'replace', at = '31s', who = [4, 5, 6, 7, 8], down = '5s' }]
+    fault = [{ kind = 'partition', at = '35s', who = [2, 3, 4, 5, 6, 7], for = '4s' }]",
 );
 const KILL_10: Scenario =
     ("10 of 30 are killed", "nodes = 30\nfor = '26s'\nfault = [{ kind = 'crash', at = '25s', who = '10' }]");

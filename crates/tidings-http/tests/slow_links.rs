@@ -42,7 +42,7 @@ fn warnings(sim: &mut Sim, nodes: &[Cluster], seconds: usize) -> Vec<String> {
         let mut warnings = Vec::new();
         for _ in 0..seconds {
             Simulated::sleep(SECOND).await;
-            warnings.extend(nodes.iter().filter_map(|node| Some(slow_links(&node.retyped(), Simulated::now())?.text)));
+            warnings.extend(nodes.iter().filter_map(|node| Some(slow_links(node, Simulated::now())?.text)));
         }
         warnings
     })

@@ -69,7 +69,9 @@ impl ClusterApi {
         if let Some(catalogue) = &catalogue {
             builder = builder.diagnostics(Arc::new(catalogue.clone()));
         }
-        let history = builder.history.take().map(|stored| History::start(&builder.cluster, catalogue.clone(), stored));
+        let history = builder.history.take().map(|stored| {
+            History::start(&builder.cluster, catalogue.clone(), async { stored.await.unwrap_or_default() })
+        });
         if let Some(history) = &history {
             builder = builder.diagnostics(Arc::new(history.clone()));
         }

@@ -19,9 +19,7 @@ use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
 use axum::routing::get;
 use axum::{Json, Router};
-use tidings_tokio::Cluster;
-use tokio::sync::oneshot;
-use tokio::task::JoinSet;
+use tidings_driver::{Cluster, Runtime};
 
 use self::answer::{Answer, Question};
 pub use self::record::Record;
@@ -30,6 +28,7 @@ use super::diagnostics::Diagnostics;
 use super::events::now_ms;
 use super::problem::Problem;
 use super::services::Catalogue;
+use super::task::Task;
 use super::warnings::Warning;
 use crate::metrics::output::Output;
 
@@ -41,15 +40,18 @@ const MAX_NOTICES: usize = 3;
 pub struct History {
     record: Arc<Mutex<Record>>,
     /// Dropping the last clone ends the task.
-    _task: Arc<JoinSet<()>>,
+    _task: Arc<Task>,
 }
 
 impl History {
-    /// Starts to observe `cluster` once the `stored` record has arrived, or its sender is gone.
-    pub(super) fn start(cluster: &Cluster, catalogue: Option<Catalogue>, stored: oneshot::Receiver<Record>) -> History {
+    /// Starts to observe `cluster` once the `stored` record has arrived.
+    pub(super) fn start<R: Runtime>(
+        cluster: &Cluster<R>,
+        catalogue: Option<Catalogue>,
+        stored: impl Future<Output = Record> + Send + 'static,
+    ) -> History {
         let record = Arc::default();
-        let mut task = JoinSet::new();
-        task.spawn(observer::observe(cluster.clone(), catalogue, Arc::clone(&record), stored));
+        let task = Task::spawn::<R>(observer::observe(cluster.clone(), catalogue, Arc::clone(&record), stored));
         History { record, _task: Arc::new(task) }
     }
 

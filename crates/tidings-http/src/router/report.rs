@@ -8,8 +8,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use tidings_tokio::core::{AGENT_KEY, MAX_AGENT_REPORT_BYTES};
-use tidings_tokio::{Member, Outcome};
+use tidings_driver::core::{AGENT_KEY, MAX_AGENT_REPORT_BYTES};
+use tidings_driver::{Member, Outcome};
 
 /// The most peers that a report names for one kind of trouble.
 pub const MAX_NAMED: usize = 3;

@@ -5,8 +5,8 @@ mod links;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tidings_tokio::core::AGENT_KEY;
-use tidings_tokio::{Member, Snapshot};
+use tidings_driver::core::AGENT_KEY;
+use tidings_driver::{Member, Snapshot};
 
 use super::report::{Incident, LOCAL_TROUBLES, Report};
 use super::warnings::Warning;

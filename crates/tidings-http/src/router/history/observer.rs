@@ -5,15 +5,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_lite::future::yield_now;
-use tidings_driver::pooled;
-use tidings_tokio::{
-    Cluster, Event, EventKind, Evidence, Lagged, Liveness, Member, NodeId, Outcome, Subscription, Tokio,
+use tidings_driver::{
+    Cluster, Event, EventKind, Evidence, Lagged, Liveness, Member, NodeId, Outcome, Runtime, Subscription, pooled,
 };
-use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout_at};
 
 use super::lock;
 use super::record::instances::{Offer, Survey};
@@ -37,13 +34,13 @@ const LOOK_INTERVAL_PER_ITEM: Duration = Duration::from_micros(500);
 const QUIET_LOOK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Keeps `record` current until the node stops.
-pub(super) async fn observe(
-    cluster: Cluster,
+pub(super) async fn observe<R: Runtime>(
+    cluster: Cluster<R>,
     catalogue: Option<Catalogue>,
     record: Arc<Mutex<Record>>,
-    stored: oneshot::Receiver<Record>,
+    stored: impl Future<Output = Record>,
 ) {
-    let mut stored = stored.await.unwrap_or_default();
+    let mut stored = stored.await;
     stored.start(cluster.name(), now_ms());
     *lock(&record) = stored;
 
@@ -52,35 +49,35 @@ pub(super) async fn observe(
         cluster,
         catalogue,
         record,
-        clocks: (std::time::Instant::now(), now_ms()),
+        clocks: (Instant::now(), now_ms()),
         suspects: BTreeMap::new(),
         is_isolated: false,
         needs_look: true,
-        next_look: Instant::now(),
+        next_look: R::now(),
     };
     observer.see_first_members();
 
     loop {
         observer.tick().await;
-        let next_tick = Instant::now() + TICK;
-        while Instant::now() < next_tick {
-            match timeout_at(next_tick, observer.events.next()).await {
-                Ok(Some(event)) => observer.hear_waiting(event),
-                Ok(None) => return,
-                Err(_) => break,
+        let next_tick = R::now() + TICK;
+        while R::now() < next_tick {
+            match R::timeout(next_tick.saturating_duration_since(R::now()), observer.events.next()).await {
+                Some(Some(event)) => observer.hear_waiting(event),
+                Some(None) => return,
+                None => break,
             }
             yield_now().await;
         }
     }
 }
 
-struct Observer {
-    cluster: Cluster,
+struct Observer<R: Runtime> {
+    cluster: Cluster<R>,
     catalogue: Option<Catalogue>,
     record: Arc<Mutex<Record>>,
     events: Subscription,
     /// The last reading of the host's two clocks.
-    clocks: (std::time::Instant, Millis),
+    clocks: (Instant, Millis),
     /// How and when each suspect went away, in case it is replaced before the verdict.
     suspects: BTreeMap<String, (Cause, Millis)>,
     is_isolated: bool,
@@ -88,10 +85,10 @@ struct Observer {
     next_look: Instant,
 }
 
-impl Observer {
+impl<R: Runtime> Observer<R> {
     /// Returns the time, and records a step of the clock or a pause since the last call.
     fn now(&mut self) -> Millis {
-        let (instant, now) = (std::time::Instant::now(), now_ms());
+        let (instant, now) = (Instant::now(), now_ms());
         let (last_instant, last) = std::mem::replace(&mut self.clocks, (instant, now));
         let passed = instant.saturating_duration_since(last_instant);
 
@@ -195,7 +192,7 @@ impl Observer {
         }
 
         let due = if self.needs_look { self.next_look } else { self.next_look + QUIET_LOOK_INTERVAL };
-        if Instant::now() >= due && self.cluster.is_synced() {
+        if R::now() >= due && self.cluster.is_synced() {
             self.needs_look = false;
             if let Some(survey) = self.survey().await {
                 self.look(&survey);
@@ -206,9 +203,9 @@ impl Observer {
     /// Asks the catalogue on another thread, and keeps reading events, since transfers wait for a slow subscriber.
     async fn survey(&mut self) -> Option<Survey> {
         let catalogue = self.catalogue.clone();
-        let mut asked = std::pin::pin!(pooled::<Tokio, _>(move || catalogue.as_ref().map(survey).unwrap_or_default()));
+        let mut asked = std::pin::pin!(pooled::<R, _>(move || catalogue.as_ref().map(survey).unwrap_or_default()));
         loop {
-            if let Ok(survey) = tokio::time::timeout(TICK / 50, &mut asked).await {
+            if let Some(survey) = R::timeout(TICK / 50, &mut asked).await {
                 return survey.ok();
             }
             self.now();
@@ -237,7 +234,7 @@ impl Observer {
         later.into_iter().for_each(|event| self.hear(event));
 
         let items = members.len() + survey.offers.values().map(Vec::len).sum::<usize>();
-        self.next_look = Instant::now() + LOOK_INTERVAL_PER_ITEM * u32::try_from(items).unwrap_or(u32::MAX);
+        self.next_look = R::now() + LOOK_INTERVAL_PER_ITEM * u32::try_from(items).unwrap_or(u32::MAX);
     }
 }
 

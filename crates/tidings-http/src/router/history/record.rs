@@ -7,7 +7,7 @@ pub(super) mod stored;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use tidings_tokio::Outcome;
+use tidings_driver::Outcome;
 use tracing::info;
 
 use self::instances::{KnownInstance, Survey};

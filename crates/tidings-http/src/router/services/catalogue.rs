@@ -13,16 +13,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, SystemTime};
 
-use futures_lite::future::{or, yield_now, zip};
-use tidings_driver::{Runtime, pooled};
-use tidings_tokio::core::Instant;
-use tidings_tokio::{Change, Cluster, Group, Member, Snapshot};
-use tokio::sync::Notify;
-use tokio_util::sync::{CancellationToken, DropGuard};
+use event_listener::Event;
+use futures_lite::future::{yield_now, zip};
+use tidings_driver::core::Instant;
+use tidings_driver::{Change, Group, Member, Runtime, Snapshot, pooled};
 
 use self::restored::{Restored, keep_reviewed};
 use super::keys::{Offer, offer_prefixes, offers, service_name};
 use super::service::{Instances, Service};
+use crate::router::erased::Cluster;
+use crate::router::task::Task;
 
 /// The most service keys that are followed.
 pub(super) const MAX_SERVICES: usize = 1_024;
@@ -45,7 +45,7 @@ pub enum Lookup<T> {
 pub struct Catalogue {
     shared: Arc<Shared>,
     /// Dropping the last clone ends the task.
-    _task: Arc<DropGuard>,
+    _task: Arc<Task>,
 }
 
 struct Shared {
@@ -55,7 +55,7 @@ struct Shared {
     services: RwLock<BTreeMap<String, Arc<Service>>>,
     /// Locked before `services`.
     restored: RwLock<Restored>,
-    has_restored: Notify,
+    has_restored: Event,
     wall_clock: fn() -> SystemTime,
     /// The members' names that have capitals, by their lower case.
     spellings: RwLock<BTreeMap<String, String>>,
@@ -83,7 +83,7 @@ impl Catalogue {
             hold,
             services: RwLock::default(),
             restored: RwLock::default(),
-            has_restored: Notify::new(),
+            has_restored: Event::new(),
             wall_clock: R::wall_clock,
             spellings: RwLock::default(),
             domains: RwLock::default(),
@@ -93,13 +93,11 @@ impl Catalogue {
             is_leaving: AtomicBool::new(false),
         });
 
-        let dropped = CancellationToken::new();
         let task = {
             let shared = Arc::clone(&shared);
             async move { _ = zip(follow::<R>(Arc::clone(&shared)), keep_reviewed::<R>(&shared)).await }
         };
-        R::spawn(or(dropped.clone().cancelled_owned(), task));
-        Catalogue { shared, _task: Arc::new(dropped.drop_guard()) }
+        Catalogue { shared, _task: Arc::new(Task::spawn::<R>(task)) }
     }
 
     /// Returns the instances that get requests. The cost does not depend on the other members, and a service that has

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Serialize, Serializer};
-use tidings_tokio::{Liveness, Member};
+use tidings_driver::{Liveness, Member};
 
 use super::catalogue::Catalogue;
 use super::keys::{Offer, drain_reason, instance_offers, is_drained};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tidings_tokio::{Address, Member};
+use tidings_driver::{Address, Member};
 
 use super::registration::{
     ALL_IDS, DEFAULT_ID, HOST_DRAIN_KEY, LIST_PREFIX, List, Listed, Role, classify, drain_key, failing_key,

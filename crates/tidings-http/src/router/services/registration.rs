@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use tidings_tokio::Address;
+use tidings_driver::Address;
 
 use super::keys::{MAX_NAME_BYTES, SERVICE_PREFIX};
 use crate::checks::FAILING_PREFIX;

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tidings_tokio::core::Instant;
-use tidings_tokio::{Address, Cluster, Group, Member, MemberList};
+use tidings_driver::core::Instant;
+use tidings_driver::{Address, Group, Member, MemberList};
 
 use super::keys::{MODE_KEY, Offer, SERVICE_PREFIX, instance_offers, is_drained};
 use super::registration::list_key;
+use crate::router::erased::Cluster;
 use crate::router::targets::parse_target;
 
 /// An instance that serves, or is held.

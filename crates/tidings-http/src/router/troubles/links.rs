@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use tidings_tokio::Member;
+use tidings_driver::Member;
 
 use super::{Reporter, elapsed, name, names};
 use crate::router::report::{Peer, Peers, Report};

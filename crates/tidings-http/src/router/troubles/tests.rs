@@ -1,5 +1,5 @@
-use tidings_tokio::core::{Instant, Node};
-use tidings_tokio::{Address, Config, Liveness, NodeId, Run};
+use tidings_driver::core::{Instant, Node};
+use tidings_driver::{Address, Config, Liveness, NodeId, Run};
 
 use super::*;
 
@@ -128,7 +128,7 @@ fn local_trouble_of_other_hosts_is_named() {
 fn failing_check_has_its_own_age() {
     let id = NodeId::new("h1", 1, Address::new("10.0.0.1", 7000));
     let mut node = Node::new(Config::new(id), Instant::ZERO, [7; 32]).unwrap();
-    node.set(Instant::from_secs(100), "agent.failing.web", "status 500", tidings_tokio::Lifetime::Forever).unwrap();
+    node.set(Instant::from_secs(100), "agent.failing.web", "status 500", tidings_driver::Lifetime::Forever).unwrap();
 
     let [warning] = &reported(&node.snapshot(Instant::from_secs(107)), NOW)[..] else { panic!("not one warning") };
     assert_eq!((&*warning.text, warning.since), ("the check web fails at h1", Some(7.0)));

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
-use tidings_tokio::{Address, Liveness, Member, Snapshot};
+use tidings_driver::{Address, Liveness, Member, Snapshot};
 
 use super::saved::SavedInstance;
 use crate::router::services::keys::{instance_offers, is_drained};

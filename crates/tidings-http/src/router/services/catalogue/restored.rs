@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidings_driver::Runtime;
-use tidings_tokio::core::Instant;
-use tidings_tokio::{Run, Snapshot};
+use tidings_driver::core::Instant;
+use tidings_driver::{Run, Snapshot};
 
 use super::contradiction::{Case, Known};
 use super::saved::{Saved, SavedInstance};
@@ -78,7 +78,7 @@ impl Catalogue {
         let mut restored = write(&self.shared.restored);
         *restored = Restored { file, reviewed_at: self.cluster().snapshot().at, ..Restored::default() };
         self.shared.review(&mut restored);
-        self.shared.has_restored.notify_one();
+        self.shared.has_restored.notify(1);
     }
 
     /// Returns what the next run should [`restore`](Catalogue::restore).
@@ -146,7 +146,11 @@ impl Catalogue {
 
 /// Reviews the restored instances for as long as they matter.
 pub(super) async fn keep_reviewed<R: Runtime>(shared: &Arc<Shared>) {
-    shared.has_restored.notified().await;
+    let has_restored = shared.has_restored.listen();
+    if read(&shared.restored).is_over() {
+        has_restored.await;
+    }
+
     while !read(&shared.restored).is_over() {
         let next = R::now() + REVIEW_INTERVAL;
         let had_fetched_ended = read(&shared.restored).has_fetched_ended;

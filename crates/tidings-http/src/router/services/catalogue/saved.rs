@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tidings_tokio::Address;
+use tidings_driver::Address;
 
 use crate::router::services::registration::DEFAULT_ID;
 
@@ -73,7 +73,7 @@ fn default_id() -> String {
 /// `Address` has these implementations only with a feature that this crate does not need otherwise.
 mod as_text {
     use serde::{Deserialize, Deserializer, Serializer, de};
-    use tidings_tokio::Address;
+    use tidings_driver::Address;
 
     pub(super) fn serialize<S: Serializer>(address: &Address, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(address)

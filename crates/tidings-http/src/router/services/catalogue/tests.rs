@@ -1,3 +1,4 @@
+use tidings_tokio::Cluster;
 use tokio::time::{sleep, timeout};
 
 use super::*;

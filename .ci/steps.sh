@@ -317,7 +317,7 @@ step_lowest() {
     rm -rf "$copy"
     mkdir -p "$copy/crates/suites"
     cp -r .cargo Cargo.toml deny.toml LICENSE-* README.md docs proto "$copy"
-    cp -rL crates/tidings-{core,driver,http,sim,tokio,smol,async-std} "$copy/crates"
+    cp -rL crates/tidings-{core,driver,http,services,sim,tokio,smol,async-std} "$copy/crates"
 
     # Only what users depend on is to be lowest, so tests and their dependencies come in afterwards.
     sed -i 's/^members = .*/members = ["crates\/tidings*"]/; /^default-members = /d' "$copy/Cargo.toml"
@@ -555,7 +555,7 @@ step_features() {
         manifest=crates/$crate/Cargo.toml
         run cargo check --locked --quiet -p "$crate"
         run cargo check --locked --quiet -p "$crate" --no-default-features
-        for feature in data-dir dns dnssrv json key record runtime serde tls tls-no-provider; do
+        for feature in data-dir dns dnssrv history json key record runtime serde tls tls-no-provider; do
             # A feature that only passes another one on needs no check, but for this one: it is what most people use.
             if grep -q "^$feature = \[" "$manifest" &&
                 { [ "$feature" = tls ] || grep -rq "feature = \"$feature\"" "crates/$crate/src"; }; then
@@ -587,6 +587,7 @@ step_runtimes() {
     cargo tree --locked --edges normal -p tidings | grep -qw rustls || fail "tidings has no TLS by default"
     without tidings-tokio async-std smol async-executor async-io
     without tidings-smol async-std tokio
+    without tidings-services axum tokio
     without tidings-async-std smol tokio
 }
 

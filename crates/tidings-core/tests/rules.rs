@@ -42,7 +42,7 @@ fn every_rule_is_cited_and_every_citation_names_a_rule() {
     let mut cited = BTreeSet::new();
     collect_citations(&core.join("src"), &mut cited);
     collect_citations(&core.join("../tidings-driver/src"), &mut cited);
-    collect_citations(&core.join("../tidings-http/src"), &mut cited);
+    collect_citations(&core.join("../tidings-services/src"), &mut cited);
     let named = named_rules();
     assert!(!named.is_empty());
     assert!(!PROTOCOL.contains("\n| rule |"), "a table of rules lacks the columns `name` and `kind`");

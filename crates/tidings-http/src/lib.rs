@@ -9,7 +9,6 @@
 // The large `json!` objects of `/v1/stats` exceed the default recursion limit.
 #![recursion_limit = "256"]
 
-mod checks;
 mod exposition;
 mod metrics;
 #[cfg(feature = "router")]

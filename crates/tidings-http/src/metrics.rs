@@ -15,10 +15,10 @@ use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use tidings_driver::core::PacketCounts;
 use tidings_driver::{Cluster, ClusterStats, Dialect, Encryption, Liveness, Member, OutcomeCounts, Runtime};
+use tidings_services::internal::keys;
 
 use self::key_counts::{KeyCounter, KeyCounts};
 use self::output::{Output, Registered};
-use crate::checks;
 use crate::exposition::prometheus_text;
 
 /// Phi is exported for at most this many members, those with the highest values, to bound the number of series.
@@ -217,7 +217,7 @@ impl Scrape {
 
 fn failing_checks<R: Runtime>(cluster: &Cluster<R>) -> Vec<(String, String)> {
     let own = cluster.node_state(&cluster.id()).unwrap_or_default();
-    checks::failing(&own).map(|(key, reason)| (key.to_owned(), reason.to_owned())).collect()
+    keys::failing(&own).map(|(key, reason)| (key.to_owned(), reason.to_owned())).collect()
 }
 
 fn certificate_expiry<R: Runtime>(cluster: &Cluster<R>) -> u64 {

@@ -8,7 +8,6 @@ mod call;
 mod choice;
 mod copies;
 mod diagnostics;
-mod erased;
 mod events;
 mod exchanges;
 mod filter;
@@ -24,18 +23,14 @@ mod owners;
 mod page;
 mod path;
 mod problem;
-mod report;
 mod runtime;
 mod scrape;
 mod services;
 mod shared;
-mod slow_links;
 mod stats;
 mod stream;
 mod targets;
-mod task;
 mod token;
-mod troubles;
 mod view;
 mod views;
 mod warnings;
@@ -50,25 +45,10 @@ pub mod internal {
     pub use super::groups::MAX_HOLD;
     pub use super::page::{PageNode, router as page};
     pub use super::problem::Problem;
-    pub use super::services::{
-        Catalogue, Instance, Instances, Lookup, MAINTENANCE, MODE_KEY, Saved, SavedServices, registration,
-    };
-    pub use super::slow_links::slow_links;
-    pub use super::warnings::{Warning, open_to_all};
+    pub use super::warnings::open_to_all;
     pub use super::writer::KeyWriter;
     pub use super::{ReloadRequest, unknown_path, wrong_method};
-    pub use crate::checks::FAILING_PREFIX;
     pub use crate::metrics::output::Output as MetricsOutput;
-
-    /// The history, as far as the agent stores it.
-    pub mod history {
-        pub use crate::router::history::{History, Key, Record};
-    }
-
-    /// An agent's report on itself.
-    pub mod report {
-        pub use crate::router::report::{Incident, LOCAL_TROUBLES, MAX_NAMED, Peer, Peers, Report};
-    }
 }
 
 use std::time::Duration;

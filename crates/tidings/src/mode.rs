@@ -1,6 +1,6 @@
 //! Notices a `mode` that was meant to drain its host, and does not.
 
-use tidings_http::internal::{MAINTENANCE, MODE_KEY};
+use tidings_services::internal::keys::{MAINTENANCE, MODE_KEY};
 
 const MAX_TYPOS: usize = 3;
 

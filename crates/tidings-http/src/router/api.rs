@@ -5,20 +5,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_lite::future::Boxed;
+use tidings_services::internal::history::History;
+use tidings_services::internal::{Catalogue, now_ms};
 use tidings_tokio::{Cluster, SharedMap};
 use tokio::time::Instant;
 
 use super::ReloadRequest;
 use super::access::Access;
 use super::diagnostics::Diagnostics;
-use super::events::{EventLog, now_ms};
+use super::events::EventLog;
 use super::groups::GroupCache;
-use super::history::History;
 use super::large::LargeAnswers;
 use super::messages::Inbox;
 use super::mount::ApiBuilder;
 use super::runtime::NodeRuntime;
-use super::services::Catalogue;
 use super::shared::{StaleObstacle, StoreShared};
 use super::views::Views;
 use super::writer::SharedWriter;

@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use super::warnings::Warning;
+use tidings_services::internal::Warning;
+
 use crate::metrics::output::Output;
 
 /// A part of the agent that reports on itself. Both calls run while a request waits, so they must not block.

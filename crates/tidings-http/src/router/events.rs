@@ -2,15 +2,16 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use axum::body::Bytes;
 use serde_json::{Value, json};
+use tidings_services::internal::{now_ms, seconds};
 use tidings_tokio::{Cluster, Event, EventKind, Evidence, NodeId, Subscription};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::json::{ValueJson, seconds};
+use super::json::ValueJson;
 
 /// Maximum number of events in the ring.
 const MAX_EVENTS: usize = 4_096;
@@ -383,12 +384,6 @@ fn member_json(node: &NodeId, at_ms: u64) -> Value {
 /// Parses a number that consists of digits only, without a sign or spaces.
 fn number(text: &str) -> Option<u64> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
-}
-
-/// Returns the wall-clock time in Unix milliseconds.
-pub(super) fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

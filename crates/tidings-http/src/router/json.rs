@@ -2,16 +2,16 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use serde::Serialize;
+use tidings_services::internal::keys::is_drained;
+use tidings_services::internal::{Warning, seconds};
 use tidings_tokio::{DialFailure, Member, MemberList, NodeId, NodeState, Seed, SeedState, ValueStatus, VersionedValue};
 
 use super::choice::Choice;
 use super::filter::state_name;
-use super::services::is_drained;
 use super::view::View;
-use super::warnings::Warning;
 
 /// The response of `GET /v1/members` (`keys` is a count) and `GET /v1/state` (`keys` holds the key-values).
 #[derive(Serialize)]
@@ -157,11 +157,6 @@ impl<'a> ValueJson<'a> {
         };
         ValueJson { value: &held.value, version: held.version, status }
     }
-}
-
-/// Converts a duration to seconds, rounded to milliseconds.
-pub(super) fn seconds(time: Duration) -> f64 {
-    (time.as_secs_f64() * 1e3).round() / 1e3
 }
 
 fn describe<'a, K>(

@@ -7,21 +7,21 @@ use std::time::Duration;
 use axum::Router;
 use axum::middleware::from_fn_with_state;
 use tidings_driver::Runtime;
+use tidings_services::internal::Catalogue;
+use tidings_services::internal::history::{History, Record};
 use tidings_tokio::{Cluster, SharedMap, WriteError};
 use tokio::sync::oneshot;
 
 use super::access::{self, Access, TokenSource};
 use super::api::{ClusterApi, OnLeave, OnReload};
 use super::diagnostics::Diagnostics;
-use super::history::{History, Record};
 use super::page::{self, PageNode};
 use super::runtime::NodeRuntime;
-use super::services::{self, Catalogue};
 use super::shared::{StaleObstacle, StoreShared};
 use super::token::Token;
 use super::views::PORT_KEY;
 use super::writer::{KeyWriter, SharedWriter};
-use super::{ReloadRequest, routes, scrape, unknown_path, wrong_method};
+use super::{ReloadRequest, history, routes, scrape, services, unknown_path, wrong_method};
 use crate::Metrics;
 
 /// The HTTP API, the page and the metrics of one node. Clones share their state.
@@ -100,7 +100,7 @@ impl Api {
             shared: self.0.shared_map.is_some(),
             history: self.0.history.is_some(),
         }]);
-        let history = self.history().map(History::routes).unwrap_or_default();
+        let history = self.history().map(history::routes).unwrap_or_default();
         routes(self.0.clone())
             .merge(services::routes(&self.0))
             .merge(history)

@@ -1,12 +1,7 @@
 //! `GET /v1/services`: how many instances of each service serve, and why the others do not.
 
-mod catalogue;
 mod diagnostics;
 mod drain;
-mod health;
-mod keys;
-pub mod registration;
-mod service;
 
 use std::collections::BTreeMap;
 
@@ -17,14 +12,8 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
+use tidings_services::internal::{Catalogue, InstanceHealth, Lookup, ServiceHealth, State, survey};
 
-pub use self::catalogue::saved::{Saved, SavedServices};
-pub use self::catalogue::{Catalogue, Lookup};
-use self::health::{InstanceHealth, ServiceHealth};
-pub(super) use self::health::{State, survey};
-pub use self::keys::{MAINTENANCE, MODE_KEY};
-pub(super) use self::keys::{SERVICE_PREFIX, drain_reason, is_drained};
-pub use self::service::{Instance, Instances};
 use super::api::ClusterApi;
 use super::path::OwnPath;
 use super::problem::Problem;
@@ -54,8 +43,10 @@ struct ServiceJson<'a> {
 
 #[derive(Serialize)]
 struct InstanceJson<'a> {
-    #[serde(flatten)]
-    health: &'a InstanceHealth,
+    member: &'a str,
+    state: &'static str,
+    address: Option<&'a str>,
+    why: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     id: Option<&'a str>,
 }
@@ -68,7 +59,14 @@ struct Parameters {
 
 impl Parameters {
     fn describe(self, instances: &[InstanceHealth]) -> Vec<InstanceJson<'_>> {
-        instances.iter().map(|health| InstanceJson { health, id: self.ids.then_some(&health.id) }).collect()
+        let described = instances.iter().map(|it| InstanceJson {
+            member: &it.member,
+            state: it.state.name(),
+            address: it.address.as_deref(),
+            why: it.why.as_deref(),
+            id: self.ids.then_some(&it.id),
+        });
+        described.collect()
     }
 }
 

@@ -14,6 +14,7 @@ use axum::routing::get;
 use axum::{Json, Router};
 use futures_lite::future::{self, Boxed};
 use serde::{Deserialize, Serialize};
+use tidings_services::internal::Warning;
 use tidings_tokio::{Dialect, SharedEntry, SharedError, SharedLimit, SharedMap};
 
 use super::api::ClusterApi;
@@ -21,7 +22,6 @@ use super::copies::Copies;
 use super::keys::{not_leaving, text};
 use super::path::OwnPath;
 use super::problem::Problem;
-use super::warnings::Warning;
 
 /// Opening takes up to 16 s beside a silent participant. A longer time raises a notice.
 const OPENING_TIME: Duration = Duration::from_secs(20);

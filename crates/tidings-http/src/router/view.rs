@@ -2,15 +2,13 @@
 
 use std::time::Instant;
 
+use tidings_services::internal::health::{Report, reported};
+use tidings_services::internal::keys::{self, drain_reason};
+use tidings_services::internal::{Warning, now_ms};
 use tidings_tokio::{Liveness, Member, Outcome, Seed, Snapshot};
 
 use super::api::ClusterApi;
-use super::events::now_ms;
-use super::report::Report;
-use super::services::drain_reason;
-use super::troubles;
-use super::warnings::{Warning, notices, warnings};
-use crate::checks;
+use super::warnings::{notices, warnings};
 
 /// Maximum number of failing checks that are named for one member.
 const MOST_CHECKS: usize = 3;
@@ -32,7 +30,7 @@ impl View {
         let is_synced = api.cluster.is_synced();
         let (snapshot, seeds) = (api.cluster.snapshot(), api.cluster.seeds());
         let warnings = warnings(api, &snapshot, &seeds);
-        let notices = [notices(api), troubles::reported(&snapshot, now_ms() / 1_000)].concat();
+        let notices = [notices(api), reported(&snapshot, now_ms() / 1_000)].concat();
         View { snapshot, is_synced, at: (api.runtime.now)(), seeds, warnings, notices }
     }
 
@@ -48,7 +46,7 @@ impl View {
     pub(crate) fn why(&self, member: &Member) -> Option<String> {
         let mut reasons = Vec::from_iter(self.why_this_state(member));
         if member.liveness == Liveness::Live {
-            let failing = checks::failing(&member.state).take(MOST_CHECKS);
+            let failing = keys::failing(&member.state).take(MOST_CHECKS);
             reasons.extend(failing.map(|(key, reason)| format!("check {key:.200} fails: {reason:.200}")));
         }
         reasons.extend(drain_reason(member).map(|reason| format!("drained: {reason:.200}")));

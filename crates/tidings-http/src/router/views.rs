@@ -14,6 +14,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
+use tidings_services::internal::seconds;
 use tidings_tokio::{Cluster, Liveness, Member, Snapshot};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
@@ -22,7 +23,6 @@ use tokio::time::Instant;
 use self::ask::Target;
 use self::compare::Comparison;
 use super::api::ClusterApi;
-use super::json::seconds;
 use super::runtime::NodeRuntime;
 use super::token::Token;
 

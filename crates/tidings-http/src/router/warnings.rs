@@ -4,38 +4,15 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use serde::Serialize;
+use tidings_services::internal::health::{names, slow_links};
+use tidings_services::internal::{Warning, seconds};
 use tidings_tokio::{Cluster, Direction, Liveness, Member, NodeId, Seed, SeedState, Settings, Snapshot};
 
 use super::api::ClusterApi;
-use super::json::seconds;
 use super::shared;
-use super::slow_links::slow_links;
-use super::troubles::names;
 
 /// Consecutive failed dials after which a seed is reported. Fewer are normal while a cluster starts up.
 const SILENT_AFTER: u32 = 3;
-
-/// A problem with the node or the cluster as a whole. Problems of a single member are listed with that member.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Warning {
-    /// A stable, machine-readable identifier.
-    pub code: &'static str,
-    /// The problem and its cause, as a sentence without a full stop.
-    pub text: String,
-    /// Seconds for which the problem has lasted. Null if unknown.
-    pub(crate) since: Option<f64>,
-    /// The suggested remedy, as a sentence without a full stop.
-    pub advice: &'static str,
-}
-
-impl Warning {
-    /// Describes a problem that has lasted for `since`, if that is known.
-    #[must_use]
-    pub fn new(code: &'static str, text: String, since: impl Into<Option<Duration>>, advice: &'static str) -> Warning {
-        Warning { code, text, since: since.into().map(seconds), advice }
-    }
-}
 
 /// Returns the problems with this node's view of the cluster, most severe first.
 pub(crate) fn warnings(api: &ClusterApi, snapshot: &Snapshot, seeds: &[Seed]) -> Vec<Warning> {

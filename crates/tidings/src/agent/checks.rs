@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tidings_http::internal::FAILING_PREFIX;
+use tidings_services::internal::keys::FAILING_PREFIX;
 use tidings_tokio::Address;
 
 /// Stands for this host's IP address in a template, and as the host of a probe.

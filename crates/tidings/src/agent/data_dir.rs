@@ -21,7 +21,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use tidings_http::internal::{Diagnostics, MetricsOutput, Warning};
+use tidings_http::internal::{Diagnostics, MetricsOutput};
+use tidings_services::internal::Warning;
 use tidings_tokio::Lifetime;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};

@@ -15,7 +15,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use fastrand::Rng;
-use tidings_http::internal::{Catalogue, Instances, Lookup};
+use tidings_services::internal::{Catalogue, Instances, Lookup};
 use tidings_tokio::Address;
 use tokio::time::{Instant, sleep};
 

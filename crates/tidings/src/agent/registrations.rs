@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use tidings_http::internal::Warning;
-use tidings_http::internal::registration::{ALL_IDS, MAX_INSTANCES, Role, classify, list_key};
+use tidings_services::internal::Warning;
+use tidings_services::internal::keys::{ALL_IDS, MAX_INSTANCES, Role, classify, list_key};
 use tidings_tokio::{Batch, Cluster, Lifetime, WriteError};
 use tokio::sync::Notify;
 use tokio::time::timeout_at;

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tidings_http::internal::Diagnostics;
-use tidings_http::internal::report::{LOCAL_TROUBLES, Report};
+use tidings_services::internal::health::{LOCAL_TROUBLES, Report};
 use tidings_tokio::core::Instant;
 use tidings_tokio::{Cluster, Dialect};
 use tokio::time::sleep;

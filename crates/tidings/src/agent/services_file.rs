@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
 use serde::{Deserialize, Serialize};
-use tidings_http::internal::{Catalogue, Saved, SavedServices};
+use tidings_services::internal::{Catalogue, Saved, SavedServices};
 use tidings_tokio::{Cluster, SeedState};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};

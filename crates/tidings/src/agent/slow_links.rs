@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use tidings_http::internal::slow_links;
+use tidings_services::internal::health::slow_links;
 use tidings_tokio::Cluster;
 use tokio::time::sleep;
 use tracing::warn;

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use tidings_http::internal::MODE_KEY;
-use tidings_http::internal::registration::{check_instance, classify};
+use tidings_services::internal::keys::{MODE_KEY, check_instance, classify};
 #[cfg(not(all(feature = "key", feature = "tls")))]
 use tidings_tokio::text::shown_path;
 use tidings_tokio::{Builder, Cluster, StartError};

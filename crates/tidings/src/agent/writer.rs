@@ -6,8 +6,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
-use tidings_http::internal::registration::{ALL_IDS, HOST_DRAIN_KEY, Role, check_instance, classify};
-use tidings_http::internal::{Diagnostics, KeyWriter, MAINTENANCE, MODE_KEY, MetricsOutput, Problem, Warning};
+use tidings_http::internal::{Diagnostics, KeyWriter, MetricsOutput, Problem};
+use tidings_services::internal::Warning;
+use tidings_services::internal::keys::{
+    ALL_IDS, HOST_DRAIN_KEY, MAINTENANCE, MODE_KEY, Role, check_instance, classify,
+};
 use tidings_tokio::{Cluster, Lifetime, WriteError};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;

@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::json;
-use tidings_http::internal::registration::{list_key, plain_key};
-use tidings_http::internal::{MAINTENANCE, MODE_KEY};
+use tidings_services::internal::keys::{MAINTENANCE, MODE_KEY, list_key, plain_key};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 

@@ -6,7 +6,7 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use serde::Deserialize;
 use serde_json::Value as Json;
-use tidings_http::internal::registration::DEFAULT_ID;
+use tidings_services::internal::keys::DEFAULT_ID;
 
 use super::args::ApiArgs;
 use super::client::{Client, segment};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::http::Method;
-use tidings_http::internal::MODE_KEY;
+use tidings_services::internal::keys::MODE_KEY;
 
 use super::answers::{Keys, Members, Value};
 use super::args::ApiArgs;

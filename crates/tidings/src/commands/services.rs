@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use tidings_http::internal::registration::DEFAULT_ID;
+use tidings_services::internal::keys::DEFAULT_ID;
 
 use super::args::ApiArgs;
 use super::client::{Client, segment};

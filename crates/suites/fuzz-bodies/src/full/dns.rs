@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use hickory_proto::op::{Message, MessageType};
-use tidings_http::internal::{Instance, Instances, Lookup};
+use tidings_services::internal::{Instance, Instances, Lookup};
 use tidings_tokio::Address;
 
 use self::sources::protocol::{Directory, Kind, Transport, Zone, respond};

@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use serde_json::json;
+use tidings_services::internal::{now_ms, seconds};
 use tidings_tokio::{Cluster, Message, MessageError, MessageKind};
 use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
@@ -14,8 +15,6 @@ use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
 use super::message_json;
-use crate::router::events::now_ms;
-use crate::router::json::seconds;
 use crate::router::problem::Problem;
 use crate::router::stream::ALIVE_EVERY;
 

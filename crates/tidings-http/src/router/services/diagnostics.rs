@@ -2,11 +2,10 @@
 
 use std::fmt;
 
-use super::catalogue::{Catalogue, MAX_SERVICES};
-use super::health::{State, survey};
+use tidings_services::internal::{Catalogue, MAX_SERVICES, State, Warning, survey};
+
 use crate::metrics::output::Output;
 use crate::router::diagnostics::Diagnostics;
-use crate::router::warnings::Warning;
 
 /// The most services that get series of their own, besides those that this node serves.
 const MAX_SERVICES_IN_METRICS: usize = 100;
@@ -31,7 +30,7 @@ impl Diagnostics for Catalogue {
         services.sort_by_cached_key(|service| 1_000 * service.count(State::Serving) / service.total());
         let rest = services.split_off(services.len().min(MAX_SERVICES_IN_METRICS));
         // The alerts go by the best view. Without it, a service that only others hold would seem to have no instance.
-        services.extend(rest.into_iter().filter(|service| service.is_served_by(self.cluster().name())));
+        services.extend(rest.into_iter().filter(|service| service.is_served_by(self.own_name())));
 
         let rows = services.iter().flat_map(|service| {
             let states = State::ALL.into_iter().filter(|state| state.is_counted());

@@ -11,13 +11,13 @@ use axum::http::StatusCode;
 use axum::routing::put;
 use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
+use tidings_services::internal::keys::{
+    ALL_IDS, DRAIN_PREFIX, HOST_DRAIN_KEY, MAINTENANCE, MODE_KEY, Role, check_id, classify, drain_key,
+};
+use tidings_services::internal::{Catalogue, InstanceHealth, MAX_REASON_CHARS, State, survey};
 use tidings_tokio::Lifetime;
 use tokio::sync::Mutex;
 
-use super::catalogue::Catalogue;
-use super::health::{InstanceHealth, MAX_REASON_CHARS, State, survey};
-use super::keys::{MAINTENANCE, MODE_KEY};
-use super::registration::{ALL_IDS, DRAIN_PREFIX, HOST_DRAIN_KEY, Role, check_id, classify, drain_key};
 use crate::router::MAX_BODY_BYTES;
 use crate::router::api::ClusterApi;
 use crate::router::keys::{not_leaving, text};

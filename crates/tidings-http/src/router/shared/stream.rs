@@ -11,11 +11,11 @@ use axum::extract::{Query, State};
 use axum::response::Response;
 use futures_lite::stream;
 use serde_json::{Value, json};
+use tidings_services::internal::now_ms;
 use tidings_tokio::{SharedChange, SharedChanges};
 use tokio::time::timeout;
 
 use super::{Prefix, SharedApi, require_open};
-use crate::router::events::now_ms;
 use crate::router::problem::Problem;
 use crate::router::stream::{ALIVE_EVERY, OpenStream, event_stream};
 

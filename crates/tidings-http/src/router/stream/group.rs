@@ -8,12 +8,12 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use futures_lite::{StreamExt, stream};
 use serde_json::json;
+use tidings_services::internal::now_ms;
 use tidings_tokio::{Group, MemberList};
 use tokio::time::timeout;
 
 use super::{ALIVE_EVERY, OpenStream, event_stream};
 use crate::router::api::ClusterApi;
-use crate::router::events::now_ms;
 use crate::router::filter::MemberFilter;
 use crate::router::groups::{GroupQuery, parse_hold};
 use crate::router::problem::Problem;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use humantime::format_duration;
-use tidings_http::internal::FAILING_PREFIX;
+use tidings_services::internal::keys::FAILING_PREFIX;
 use toml::{Table, Value};
 
 use super::field::{Given, bounded, name, text, time};

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tidings_http::internal::Diagnostics;
-use tidings_http::internal::history::{History, Record};
+use tidings_services::internal::history::{History, Record};
 use tidings_tokio::{Cluster, Lifetime, SharedEntry, SharedMap};
 use tokio::sync::oneshot;
 

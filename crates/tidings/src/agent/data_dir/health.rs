@@ -4,7 +4,8 @@ use std::fmt;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use tidings_http::internal::{MetricsOutput, Warning};
+use tidings_http::internal::MetricsOutput;
+use tidings_services::internal::Warning;
 use tracing::{info, warn};
 
 use crate::agent::writer::lock;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 use std::{fs, io};
 
-use tidings_http::internal::Warning;
+use tidings_services::internal::Warning;
 use tidings_tokio::{Address, Cluster};
 use tracing::warn;
 

@@ -4,7 +4,8 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use tidings_http::internal::{Catalogue, Diagnostics, MetricsOutput, Warning};
+use tidings_http::internal::{Diagnostics, MetricsOutput};
+use tidings_services::internal::{Catalogue, Warning};
 
 use super::AgentError;
 use super::config::DnsSettings;

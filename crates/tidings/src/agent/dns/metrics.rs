@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
-use tidings_http::internal::{Diagnostics, MetricsOutput, Warning};
+use tidings_http::internal::{Diagnostics, MetricsOutput};
+use tidings_services::internal::Warning;
 use tokio::time::Instant;
 
 use super::Dns;

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use tidings_http::internal::Warning;
+use tidings_services::internal::Warning;
 use tidings_tokio::{Address, Advertise, Cluster, Tokio};
 use tokio::sync::watch;
 use tokio::time::sleep;

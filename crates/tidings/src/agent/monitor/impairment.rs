@@ -3,7 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use tidings_http::internal::{Diagnostics, MetricsOutput, Warning};
+use tidings_http::internal::{Diagnostics, MetricsOutput};
+use tidings_services::internal::Warning;
 
 use super::health::Status;
 use super::{MAX_START_DELAY, Monitor};

@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use tidings_http::internal::FAILING_PREFIX;
-use tidings_http::internal::registration::{
-    ALL_IDS, DEFAULT_ID, List, Listed, MAX_INSTANCES, Role, classify, list_key, parse_target, plain_key,
+use tidings_services::internal::keys::{
+    ALL_IDS, DEFAULT_ID, FAILING_PREFIX, List, Listed, MAX_INSTANCES, Role, classify, list_key, parse_target, plain_key,
 };
 
 #[derive(Clone, Debug, PartialEq)]

@@ -4,7 +4,8 @@ use std::fmt;
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
-use tidings_http::internal::{Diagnostics, MetricsOutput, Warning};
+use tidings_http::internal::{Diagnostics, MetricsOutput};
+use tidings_services::internal::Warning;
 
 /// The two are kept apart, since a reload of the credentials says nothing about the settings.
 #[derive(Default)]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidings_http::internal::report::Incident;
+use tidings_services::internal::health::Incident;
 use tidings_tokio::core::Instant;
 use tidings_tokio::{Cluster, ClusterStats, NodeId};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tidings_http::internal::report::{MAX_NAMED, Peer, Peers, Report};
+use tidings_services::internal::health::{MAX_NAMED, Peer, Peers, Report};
 use tidings_tokio::core::Instant;
 use tidings_tokio::{
     Cluster, ClusterStats, Direction, ExchangeOutcome, Liveness, Member, NodeId, RecentExchange, Snapshot,

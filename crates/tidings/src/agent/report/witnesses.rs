@@ -2,7 +2,7 @@
 //!
 //! What the agent has published stays, or agents would take turns to withdraw and repeat the same news.
 
-use tidings_http::internal::report::{Incident, Peers, Report};
+use tidings_services::internal::health::{Incident, Peers, Report};
 
 /// This many agents are enough to report the same peer, or incidents at the same time.
 const MAX_WITNESSES: usize = 3;
@@ -49,7 +49,7 @@ impl<'a> Witnesses<'a> {
 
 #[cfg(test)]
 mod tests {
-    use tidings_http::internal::report::Peer;
+    use tidings_services::internal::health::Peer;
 
     use super::*;
 

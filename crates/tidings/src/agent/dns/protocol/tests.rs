@@ -6,7 +6,7 @@ use std::time::Duration;
 use hickory_proto::op::ResponseCode::{BADVERS, FormErr, NXDomain, NoError, NotImp, Refused, ServFail};
 use hickory_proto::rr::RecordType::{A, AAAA, ANY, AXFR, NS, SOA, SRV, TXT};
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
-use tidings_http::internal::{Instance, Instances, Lookup};
+use tidings_services::internal::{Instance, Instances, Lookup};
 use tidings_tokio::Address;
 
 use super::*;

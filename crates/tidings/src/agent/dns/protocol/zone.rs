@@ -14,7 +14,7 @@ use std::time::Duration;
 use hickory_proto::ProtoError;
 use hickory_proto::op::{Query, ResponseCode};
 use hickory_proto::rr::{DNSClass, Name, RecordType};
-use tidings_http::internal::{Instances, Lookup};
+use tidings_services::internal::{Instances, Lookup};
 use tidings_tokio::Address;
 
 /// What the zone is made from. Names may have dots, and come in lower case.

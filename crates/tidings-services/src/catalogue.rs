@@ -1,0 +1,342 @@
+//! The services that the members offer, by name.
+//!
+//! Each service has a group of its own, so that it is held on its own. A task follows the members' keys to create and
+//! drop these groups. Lookups create nothing.
+
+mod contradiction;
+mod restored;
+pub(crate) mod saved;
+pub(crate) mod service;
+pub(crate) mod survey;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::time::{Duration, SystemTime};
+
+use event_listener::Event;
+use futures_lite::future::{yield_now, zip};
+use tidings_driver::core::Instant;
+use tidings_driver::{Change, Group, Member, Runtime, Snapshot, pooled};
+
+use self::restored::{Restored, keep_reviewed};
+use self::service::{Instances, Service};
+use crate::erased::Cluster;
+use crate::keys::offers::{Offer, offer_prefixes, offers, service_name};
+use crate::task::Task;
+
+/// The most service keys that are followed.
+pub const MAX_SERVICES: usize = 1_024;
+/// How often the catalogue drops the names that no member has any more.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The result of looking up a name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Lookup<T> {
+    /// The name is known. A service may still have no instance.
+    Found(T),
+    /// No member has this name, or offers this service.
+    Unknown,
+    /// This node cannot tell: it is not synced, has restarted while cut off, or is leaving. Keep the previous answer.
+    NoAnswer,
+}
+
+/// Finds services and members by name, in any ASCII letter case. Clones share their state, and keep the node running.
+#[derive(Clone)]
+pub struct Catalogue {
+    shared: Arc<Shared>,
+    /// Dropping the last clone ends the task.
+    _task: Arc<Task>,
+}
+
+struct Shared {
+    cluster: Cluster,
+    hold: Duration,
+    /// By name in lower case. Only the task writes.
+    services: RwLock<BTreeMap<String, Arc<Service>>>,
+    /// Locked before `services`.
+    restored: RwLock<Restored>,
+    has_restored: Event,
+    wall_clock: fn() -> SystemTime,
+    /// The members' names that have capitals, by their lower case.
+    spellings: RwLock<BTreeMap<String, String>>,
+    /// What follows each dot in a member's name, in lower case.
+    domains: RwLock<BTreeSet<String>>,
+    /// A group that is always empty, and so tells whether an empty list is an answer.
+    nobody: Group,
+    /// When the node was synced, and `services` had what it knew then. It is set while `restored` is locked.
+    ready_at: OnceLock<Instant>,
+    /// Some service keys are not followed.
+    is_full: AtomicBool,
+    is_leaving: AtomicBool,
+}
+
+impl Catalogue {
+    /// Starts to follow the services of `cluster`. Each [holds](Group::hold) its instances for at most `hold`.
+    ///
+    /// # Panics
+    ///
+    /// Panics outside the runtime.
+    #[must_use]
+    pub fn start<R: Runtime>(cluster: &tidings_driver::Cluster<R>, hold: Duration) -> Catalogue {
+        let shared = Arc::new(Shared {
+            cluster: cluster.retyped(),
+            hold,
+            services: RwLock::default(),
+            restored: RwLock::default(),
+            has_restored: Event::new(),
+            wall_clock: R::wall_clock,
+            spellings: RwLock::default(),
+            domains: RwLock::default(),
+            nobody: cluster.group(|_| false).keys([""; 0]).ignore_other_keys().hold(hold),
+            ready_at: OnceLock::new(),
+            is_full: AtomicBool::new(false),
+            is_leaving: AtomicBool::new(false),
+        });
+
+        let task = {
+            let shared = Arc::clone(&shared);
+            async move { _ = zip(follow::<R>(Arc::clone(&shared)), keep_reviewed::<R>(&shared)).await }
+        };
+        Catalogue { shared, _task: Arc::new(Task::spawn::<R>(task)) }
+    }
+
+    /// Returns the instances that get requests. The cost does not depend on the other members, and a service that has
+    /// an instance is found without locking the node, once that is synced.
+    #[must_use]
+    pub fn service(&self, name: &str) -> Lookup<Instances> {
+        let name = name.to_ascii_lowercase();
+        let restored = read(&self.shared.restored);
+        let instances = self.shared.answer(&restored, &name);
+
+        // Each list is read before the flags, because a node that leaves drops out of its own lists.
+        let is_answering = self.is_answering();
+        match instances {
+            _ if self.shared.is_leaving.load(Ordering::SeqCst) => Lookup::NoAnswer,
+            Some(instances) if !instances.is_empty() && (is_answering || restored.covers(&name)) => {
+                Lookup::Found(instances)
+            }
+            _ if !(is_answering && (restored.is_complete() || self.shared.knows_cluster())) => Lookup::NoAnswer,
+            Some(instances) => Lookup::Found(instances),
+            None if self.is_full() => Lookup::NoAnswer,
+            None => Lookup::Unknown,
+        }
+    }
+
+    /// Returns a member, even one that has ended, since it may be held. Locks the node for a moment.
+    #[must_use]
+    pub fn member(&self, name: &str) -> Lookup<Member> {
+        let lower = name.to_ascii_lowercase();
+        let spelling = read(&self.shared.spellings).get(&lower).cloned();
+        let members = spelling.into_iter().chain([lower]).filter_map(|name| self.shared.cluster.member(&name));
+
+        match members.max_by_key(Member::is_live) {
+            Some(member) if self.is_answering() => Lookup::Found(member),
+            None if self.is_conclusive() => Lookup::Unknown,
+            _ => Lookup::NoAnswer,
+        }
+    }
+
+    /// Returns whether a service whose name ends with a dot and `name` has an instance.
+    #[must_use]
+    pub fn has_service_below(&self, name: &str) -> bool {
+        let suffix = format!(".{}", name.to_ascii_lowercase());
+        self.lists(|name| name.ends_with(&suffix)).values().any(|instances| !instances.is_empty())
+    }
+
+    /// Returns the instances that get requests, of the services whose names in lower case are `wanted`.
+    fn lists(&self, wanted: impl Fn(&str) -> bool) -> BTreeMap<String, Instances> {
+        let restored = read(&self.shared.restored);
+        let names = self.names(&wanted).into_iter().chain(restored.names().filter(|name| wanted(name)).cloned());
+        names.filter_map(|name| self.shared.answer(&restored, &name).map(|instances| (name, instances))).collect()
+    }
+
+    /// Returns the names of the services that are `wanted`, in lower case and in order.
+    #[must_use]
+    pub fn names(&self, wanted: impl Fn(&str) -> bool) -> Vec<String> {
+        read(&self.shared.services).keys().filter(|name| wanted(name)).cloned().collect()
+    }
+
+    /// Returns whether a member's name ends with a dot and `name`. The cost does not depend on the members.
+    #[must_use]
+    pub fn has_member_below(&self, name: &str) -> bool {
+        read(&self.shared.domains).contains(&name.to_ascii_lowercase())
+    }
+
+    /// Returns whether what this node lacks can be taken not to exist.
+    #[must_use]
+    pub fn is_conclusive(&self) -> bool {
+        self.is_answering() && self.shared.knows_cluster()
+    }
+
+    /// Returns whether this node has restarted, and has yet to find most of the members that it remembers.
+    pub fn is_rejoining(&self) -> bool {
+        self.shared.nobody.load().is_inconclusive()
+    }
+
+    fn is_answering(&self) -> bool {
+        let Shared { cluster, ready_at, is_leaving, .. } = &*self.shared;
+        ready_at.get().is_some() && !is_leaving.load(Ordering::SeqCst) && cluster.is_running()
+    }
+
+    /// Returns whether there are more services than it follows.
+    pub fn is_full(&self) -> bool {
+        self.shared.is_full.load(Ordering::SeqCst)
+    }
+
+    /// Stops answering, since a node that leaves drops out of its own lists.
+    pub fn set_leaving(&self) {
+        self.shared.is_leaving.store(true, Ordering::SeqCst);
+    }
+
+    /// Returns the node's name.
+    pub fn own_name(&self) -> &str {
+        self.shared.cluster.name()
+    }
+
+    fn cluster(&self) -> &Cluster {
+        &self.shared.cluster
+    }
+
+    /// Returns the services that are followed, by name: all, or `only` the one with this name in lower case.
+    fn services(&self, only: Option<&str>) -> BTreeMap<String, Arc<Service>> {
+        let services = read(&self.shared.services);
+        match only {
+            Some(name) => BTreeMap::from_iter(services.get(name).map(|service| (name.to_owned(), Arc::clone(service)))),
+            None => services.clone(),
+        }
+    }
+}
+
+impl fmt::Debug for Catalogue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Catalogue").field("services", &read(&self.shared.services).keys()).finish_non_exhaustive()
+    }
+}
+
+/// Keeps the catalogue current until the node stops.
+async fn follow<R: Runtime>(shared: Arc<Shared>) {
+    // While the node fetches its cluster, each group would build its list again and again.
+    if shared.cluster.wait_until_synced(Duration::MAX).await.is_err() {
+        return;
+    }
+    let [published, failing] = offer_prefixes();
+    let is_indexed = |member: &Member| has_capitals(member) || domains(member).next().is_some();
+    let changes = shared.cluster.changes(move |member| is_indexed(member) || service_keys(member).next().is_some());
+    let mut changes = changes.key_prefix(published).key_prefix(failing).ignore_other_keys();
+
+    loop {
+        blocking::<R>(&shared, Shared::sweep).await;
+
+        let next_sweep = R::now() + SWEEP_INTERVAL;
+        while R::now() < next_sweep {
+            let member = match R::timeout(next_sweep.saturating_duration_since(R::now()), changes.next()).await {
+                Some(Some(Change::Added(member) | Change::Updated { new: member, .. })) => member,
+                Some(Some(Change::Removed(_))) | None => continue,
+                Some(None) => return,
+            };
+
+            write(&shared.domains).extend(domains(&member));
+            if has_capitals(&member) {
+                write(&shared.spellings).extend([spelling(&member)]);
+            }
+            if !service_keys(&member).all(|key| shared.follows(key)) {
+                blocking::<R>(&shared, move |shared| _ = shared.add(service_keys(&member))).await;
+            }
+            yield_now().await;
+        }
+    }
+}
+
+/// Runs `work` on another thread, because it may read all members and create many groups.
+async fn blocking<R: Runtime>(shared: &Arc<Shared>, work: impl FnOnce(&Shared) + Send + 'static) {
+    let shared = Arc::clone(shared);
+    // A panic has been reported already.
+    let _ = pooled::<R, _>(move || work(&shared)).await;
+}
+
+impl Shared {
+    fn knows_cluster(&self) -> bool {
+        self.ready_at.get().is_some() && !self.nobody.load().is_inconclusive() && self.cluster.is_synced()
+    }
+
+    fn follows(&self, key: &str) -> bool {
+        read(&self.services).get(&service_name(key)).is_some_and(|service| service.keys().contains(key))
+    }
+
+    /// Makes the catalogue match all members, including those that have ended.
+    fn sweep(&self) {
+        let Snapshot { members, at, .. } = self.cluster.snapshot();
+        let offered: BTreeSet<&str> = members.iter().flat_map(service_keys).collect();
+
+        let spellings = members.iter().filter(|member| has_capitals(member)).map(spelling).collect();
+        *write(&self.spellings) = spellings;
+        let domains = members.iter().flat_map(domains).collect();
+        *write(&self.domains) = domains;
+
+        // While an instance restarts, the group may hold its former process, whose keys the node has dropped.
+        let is_wanted = |service: &Service| {
+            service.keys().iter().any(|key| offered.contains(&**key)) || !service.instances().is_empty()
+        };
+        let mut services = read(&self.services).clone();
+        services.retain(|_, service| is_wanted(service));
+        *write(&self.services) = services;
+
+        if self.add(offered.iter().copied()) {
+            self.is_full.store(false, Ordering::SeqCst);
+        }
+
+        let mut restored = write(&self.restored);
+        if self.ready_at.set(at).is_ok() {
+            self.review(&mut restored);
+        }
+    }
+
+    /// Follows these keys too, as far as the limit allows. Returns whether all of them are followed.
+    fn add<'a>(&self, keys: impl Iterator<Item = &'a str>) -> bool {
+        let followed: usize = read(&self.services).values().map(|service| service.keys().len()).sum();
+        let mut new_keys = keys.filter(|key| !self.follows(key));
+
+        for key in new_keys.by_ref().take(MAX_SERVICES.saturating_sub(followed)) {
+            // Another spelling of a known name needs a new group, since a group's keys are fixed.
+            let name = service_name(key);
+            let mut keys = read(&self.services).get(&name).map(|known| known.keys().clone()).unwrap_or_default();
+            keys.insert(key.to_owned());
+            let service = Arc::new(Service::new(&self.cluster, name.clone(), keys, self.hold));
+            write(&self.services).insert(name, service);
+        }
+
+        let fit = new_keys.next().is_none();
+        self.is_full.fetch_or(!fit, Ordering::SeqCst);
+        fit
+    }
+}
+
+/// Returns the keys that make a service known. An invalid value does not: `service.name=shop` may mean something else.
+fn service_keys(member: &Member) -> impl Iterator<Item = &str> {
+    offers(member, None).filter(|(_, offer)| !matches!(offer, Offer::Invalid(_))).map(|(key, _)| key)
+}
+
+fn has_capitals(member: &Member) -> bool {
+    member.name().bytes().any(|byte| byte.is_ascii_uppercase())
+}
+
+fn domains(member: &Member) -> impl Iterator<Item = String> {
+    member.name().match_indices('.').map(|(dot, _)| member.name()[dot + 1..].to_ascii_lowercase())
+}
+
+fn spelling(member: &Member) -> (String, String) {
+    (member.name().to_ascii_lowercase(), member.name().to_owned())
+}
+
+fn read<T>(lock: &RwLock<T>) -> RwLockReadGuard<'_, T> {
+    lock.read().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn write<T>(lock: &RwLock<T>) -> RwLockWriteGuard<'_, T> {
+    lock.write().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,9 @@
+//! The agents' reports on themselves, and the warnings that follow from them.
+
+pub(crate) mod report;
+mod slow_links;
+mod troubles;
+
+pub use self::report::{Incident, LOCAL_TROUBLES, MAX_NAMED, Peer, Peers, Report};
+pub use self::slow_links::slow_links;
+pub use self::troubles::{names, reported};

@@ -1,0 +1,68 @@
+//! Notices links that are too slow for the node's timing.
+
+use std::time::{Duration, Instant};
+
+use tidings_driver::{Cluster, Direction, ExchangeOutcome, Member, RecentExchange, Runtime};
+
+use crate::warning::Warning;
+
+/// How many exchanges with a member are compared. A single answer may be late, and the first exchanges take several
+/// round trips.
+const SAMPLES: usize = 5;
+/// A node counts as busy for 5 s after a stall. So if neither side is busy, no stall has delayed an answer this recent.
+const RECENT: Duration = Duration::from_secs(4);
+
+/// Returns a warning if a quarter of the members that this node often dials take longer than a probe may, and one
+/// of them has just done so.
+pub fn slow_links<R: Runtime>(cluster: &Cluster<R>, now: Instant) -> Option<Warning> {
+    if cluster.busy_for().is_some() {
+        return None;
+    }
+    let limit = cluster.config().detection.probe_timeout;
+    let exchanges = cluster.recent_exchanges();
+    // The usual case needs no snapshot, whose cost grows with the cluster.
+    if exchanges.iter().filter(|exchange| exchange.duration > limit).count() < SAMPLES {
+        return None;
+    }
+    let mut measured = 0;
+    let mut slow = Vec::new();
+    let mut is_still_slow = false;
+    for member in cluster.snapshot().live().filter(|member| member.busy_for.is_none()) {
+        let Some(round_trip) = member.contact.round_trip else { continue };
+        let mut latest = exchanges.iter().rev().filter(|exchange| is_answered_by(exchange, member));
+        let durations: Vec<_> = latest.clone().take(SAMPLES).map(|exchange| exchange.duration).collect();
+        if durations.len() < SAMPLES {
+            continue;
+        }
+        measured += 1;
+        let shortest = durations.into_iter().fold(round_trip, Ord::min);
+        if shortest > limit {
+            slow.push(shortest);
+            is_still_slow |= latest.next().is_some_and(|exchange| now < exchange.ended + RECENT);
+        }
+    }
+    if !is_still_slow || slow.len() * 4 < measured {
+        return None;
+    }
+    slow.sort_unstable();
+    let median = slow.get(slow.len() / 2)?;
+    Some(Warning {
+        code: "slow-links",
+        text: format!(
+            "the links are slow: a round trip to {} of {measured} members takes about {} ms, but \
+             detection.probe_timeout is {} ms, so healthy members may be suspected",
+            slow.len(),
+            median.as_millis(),
+            limit.as_millis()
+        ),
+        since: None,
+        advice: "set preset to wan on all members; if they have it, raise detection.probe_timeout and \
+                 detection.suspicion_time",
+    })
+}
+
+fn is_answered_by(exchange: &RecentExchange, member: &Member) -> bool {
+    exchange.direction == Direction::Dialled
+        && exchange.outcome == ExchangeOutcome::Completed
+        && exchange.peer.as_ref() == Some(&member.id)
+}

@@ -1,0 +1,287 @@
+//! The task that tells the record what the node sees.
+//!
+//! Events give each end and return of a member. Instances, reports and late goodbyes need a *look* at all members, which
+//! a quiet cluster rarely gets.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use futures_lite::future::yield_now;
+use tidings_driver::{
+    Cluster, Event, EventKind, Evidence, Lagged, Liveness, Member, NodeId, Outcome, Runtime, Subscription, pooled,
+};
+
+use super::lock;
+use super::record::instances::{Offer, Survey};
+use super::record::{Record, Sighting};
+use super::row::{Cause, Millis, SECOND, millis};
+use crate::catalogue::Catalogue;
+use crate::catalogue::survey::{self, State};
+use crate::health::report::Report;
+use crate::keys::{MODE_KEY, SERVICE_PREFIX, is_drained};
+use crate::time::now_ms;
+
+/// The key whose value an incident names, if its members share it.
+const ZONE_KEY: &str = "zone";
+const MAX_ZONE_CHARS: usize = 64;
+
+const TICK: Duration = Duration::from_secs(1);
+/// This time without a tick is a pause.
+const MIN_PAUSE: Duration = Duration::from_secs(3);
+const MIN_CLOCK_STEP: Millis = 2 * SECOND;
+
+/// The time between two looks grows with the members and instances, as does the cost of a look.
+const LOOK_INTERVAL_PER_ITEM: Duration = Duration::from_micros(500);
+const QUIET_LOOK_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Keeps `record` current until the node stops.
+pub(super) async fn observe<R: Runtime>(
+    cluster: Cluster<R>,
+    catalogue: Option<Catalogue>,
+    record: Arc<Mutex<Record>>,
+    stored: impl Future<Output = Record>,
+) {
+    let mut stored = stored.await;
+    stored.start(cluster.name(), now_ms());
+    *lock(&record) = stored;
+
+    let mut observer = Observer {
+        events: cluster.subscribe(),
+        cluster,
+        catalogue,
+        record,
+        clocks: (Instant::now(), now_ms()),
+        suspects: BTreeMap::new(),
+        is_isolated: false,
+        needs_look: true,
+        next_look: R::now(),
+    };
+    observer.see_first_members();
+
+    loop {
+        observer.tick().await;
+        let next_tick = R::now() + TICK;
+        while R::now() < next_tick {
+            match R::timeout(next_tick.saturating_duration_since(R::now()), observer.events.next()).await {
+                Some(Some(event)) => observer.hear_waiting(event),
+                Some(None) => return,
+                None => break,
+            }
+            yield_now().await;
+        }
+    }
+}
+
+struct Observer<R: Runtime> {
+    cluster: Cluster<R>,
+    catalogue: Option<Catalogue>,
+    record: Arc<Mutex<Record>>,
+    events: Subscription,
+    /// The last reading of the host's two clocks.
+    clocks: (Instant, Millis),
+    /// How and when each suspect went away, in case it is replaced before the verdict.
+    suspects: BTreeMap<String, (Cause, Millis)>,
+    is_isolated: bool,
+    needs_look: bool,
+    next_look: Instant,
+}
+
+impl<R: Runtime> Observer<R> {
+    /// Returns the time, and records a step of the clock or a pause since the last call.
+    fn now(&mut self) -> Millis {
+        let (instant, now) = (Instant::now(), now_ms());
+        let (last_instant, last) = std::mem::replace(&mut self.clocks, (instant, now));
+        let passed = instant.saturating_duration_since(last_instant);
+
+        let step = now.wrapping_sub(last.saturating_add(millis(passed))).cast_signed();
+        if step.unsigned_abs() >= MIN_CLOCK_STEP {
+            lock(&self.record).note_clock_step(step, now);
+        }
+        if passed >= MIN_PAUSE {
+            lock(&self.record).note_pause(millis(passed), now);
+        }
+        now
+    }
+
+    /// Records the members that were live before the subscription's first event.
+    fn see_first_members(&mut self) {
+        let now = self.now();
+        self.events.snapshot().live().for_each(|member| lock(&self.record).see(&sighting(member, now), now));
+    }
+
+    /// Hears `first`, and a batch of the events that wait behind it.
+    fn hear_waiting(&mut self, first: Result<Event, Lagged>) {
+        const BATCH: usize = 256;
+
+        self.hear(first);
+        for _ in 0..BATCH {
+            let Some(event) = self.events.try_next() else { break };
+            self.hear(event);
+        }
+    }
+
+    fn hear(&mut self, event: Result<Event, Lagged>) {
+        match event.map(|event| event.kind) {
+            Ok(EventKind::KeyChanged { key, old, new, .. }) => {
+                let is_renewal =
+                    old.is_some_and(|old| old.value == new.value && old.is_readable() == new.is_readable());
+                let is_of_service = key.starts_with(SERVICE_PREFIX) || key.starts_with("agent.");
+                self.needs_look |= !is_renewal && (is_of_service || [MODE_KEY, ZONE_KEY].contains(&&*key));
+            }
+            Ok(kind) => self.hear_of_member(&kind),
+            Err(Lagged(_)) => {
+                let now = self.now();
+                lock(&self.record).note_gap(now);
+                self.events.resubscribe();
+                self.suspects.clear();
+                self.see_first_members();
+                self.needs_look = true;
+            }
+        }
+    }
+
+    fn hear_of_member(&mut self, kind: &EventKind) {
+        let now = self.now();
+        let (node, end) = match kind {
+            EventKind::NodeJoined { node } | EventKind::NodeRecovered { node } => (node, None),
+            EventKind::NodeLeft { node } => (node, Some((Cause::Stopped, now))),
+            EventKind::NodeDied { node, evidence } => (node, Some(self.end(node, evidence, now))),
+            EventKind::NodeRestarted { old, .. } => {
+                (old, Some(self.suspects.get(old.name()).copied().unwrap_or((Cause::Restarted, now))))
+            }
+            EventKind::NodeSuspected { node, evidence } => {
+                // So short a silence says nothing about the host.
+                let (cause, from) = self.end(node, evidence, now);
+                let cause = if cause == Cause::Silent { Cause::Restarted } else { cause };
+                self.suspects.insert(node.name().to_owned(), (cause, from));
+                return;
+            }
+            _ => {
+                self.needs_look |= matches!(kind, EventKind::NodeForgotten { .. });
+                return;
+            }
+        };
+        self.suspects.remove(node.name());
+        self.needs_look = true;
+
+        let seen = match self.member(node) {
+            Some(member) => sighting(&member, now),
+            None if end.is_some() => Sighting { name: node.name().to_owned(), ..Sighting::default() },
+            None => return,
+        };
+        lock(&self.record).see(&Sighting { end, ..seen }, now);
+    }
+
+    /// Returns a member, unless it has been replaced or forgotten since the event.
+    fn member(&self, id: &NodeId) -> Option<Member> {
+        self.cluster.member(id.name()).filter(|member| member.id == *id)
+    }
+
+    fn end(&self, node: &NodeId, evidence: &Evidence, now: Millis) -> (Cause, Millis) {
+        let failure = self.member(node).and_then(|member| member.contact.failure);
+        let refuses = evidence.port_refuses || failure.is_some_and(|failure| failure.outcome == Outcome::Refused);
+        (if refuses { Cause::Refused } else { Cause::Silent }, now.saturating_sub(millis(evidence.silent_for)))
+    }
+
+    async fn tick(&mut self) {
+        let now = self.now();
+        let is_isolated = self.cluster.reachable_ratio() < 0.5;
+        match (std::mem::replace(&mut self.is_isolated, is_isolated), is_isolated) {
+            (false, true) => lock(&self.record).note_own(Cause::OwnIsolation, now),
+            (true, false) => lock(&self.record).end_own_absence(now),
+            _ => {}
+        }
+
+        let due = if self.needs_look { self.next_look } else { self.next_look + QUIET_LOOK_INTERVAL };
+        if R::now() >= due && self.cluster.is_synced() {
+            self.needs_look = false;
+            if let Some(survey) = self.survey().await {
+                self.look(&survey);
+            }
+        }
+    }
+
+    /// Asks the catalogue on another thread, and keeps reading events, since transfers wait for a slow subscriber.
+    async fn survey(&mut self) -> Option<Survey> {
+        let catalogue = self.catalogue.clone();
+        let mut asked = std::pin::pin!(pooled::<R, _>(move || catalogue.as_ref().map(survey).unwrap_or_default()));
+        loop {
+            if let Some(survey) = R::timeout(TICK / 50, &mut asked).await {
+                return survey.ok();
+            }
+            self.now();
+            if let Some(event) = self.events.try_next() {
+                self.hear_waiting(event);
+            }
+        }
+    }
+
+    fn look(&mut self, survey: &Survey) {
+        // The snapshot must take its place among the events, or it would undo a later one.
+        let snapshot = self.cluster.snapshot();
+        let later = loop {
+            match self.events.try_next() {
+                Some(Ok(event)) if event.sequence <= snapshot.sequence => self.hear(Ok(event)),
+                Some(Err(lagged)) => return self.hear(Err(lagged)),
+                later => break later,
+            }
+        };
+
+        let now = self.now();
+        let members = Vec::from_iter(snapshot.members.iter().map(|member| sighting(member, now)));
+        let report_of = |name: &str, wanted| snapshot.member(name).filter(|it| run(it) == wanted).map(Report::of);
+        self.needs_look |= lock(&self.record).look(&members, survey, now);
+        self.needs_look |= lock(&self.record).read_reports(report_of, now);
+        later.into_iter().for_each(|event| self.hear(event));
+
+        let items = members.len() + survey.offers.values().map(Vec::len).sum::<usize>();
+        self.next_look = R::now() + LOOK_INTERVAL_PER_ITEM * u32::try_from(items).unwrap_or(u32::MAX);
+    }
+}
+
+fn sighting(member: &Member, now: Millis) -> Sighting {
+    let cause = match member.liveness {
+        Liveness::Live | Liveness::Suspect => None,
+        Liveness::Left => Some(Cause::Stopped),
+        Liveness::Dead if member.evidence.as_ref().is_some_and(|it| it.port_refuses) => Some(Cause::Refused),
+        Liveness::Dead => Some(Cause::Silent),
+    };
+    let is_plain = |outcome: &Outcome| matches!(outcome, Outcome::Refused | Outcome::TimedOut | Outcome::Unreachable);
+    Sighting {
+        dial_failure: member.contact.failure.map(|failure| failure.outcome).filter(|outcome| !is_plain(outcome)),
+        name: member.name().to_owned(),
+        run: run(member),
+        end: cause.map(|cause| (cause, now.saturating_sub(member.silent_for.map_or(0, millis)))),
+        has_keys: member.state.max_version() > 0,
+        zone: member.get(ZONE_KEY).map(|zone| format!("{zone:.MAX_ZONE_CHARS$}").into()),
+        is_drained: is_drained(member),
+    }
+}
+
+/// aiocluster nodes have no run, but each of their processes has a generation of its own.
+fn run(member: &Member) -> u64 {
+    member.run.map_or(member.id.generation_id(), |run| run.number().into())
+}
+
+fn survey(catalogue: &Catalogue) -> Survey {
+    let mut survey = Survey::default();
+    for service in survey::survey(catalogue, None) {
+        survey.listed.extend((service.total() > 0).then(|| service.name.clone()));
+        for instance in service.instances {
+            let cause = match instance.state {
+                State::Invalid => continue,
+                State::Failing => Some(Cause::Failing),
+                _ => instance.is_drained.then_some(Cause::Drained),
+            };
+            survey.offers.entry(instance.member).or_default().push(Offer {
+                service: service.name.as_str().into(),
+                id: instance.id.into(),
+                cause,
+                why: instance.why.map(Into::into),
+                has_ended: matches!(instance.state, State::Dead | State::Held | State::Left),
+            });
+        }
+    }
+    survey
+}

@@ -1,0 +1,347 @@
+//! Turns what a node sees of its members into rows.
+
+pub(super) mod instances;
+pub(super) mod losses;
+pub(super) mod stored;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use tidings_driver::Outcome;
+use tracing::info;
+
+use self::instances::{KnownInstance, Survey};
+use self::losses::Loss;
+use self::stored::Key;
+use super::row::{Cause, MINUTE, Millis, Row, SECOND, in_words};
+use super::rows::{REPEAT_WINDOW, Rows};
+use crate::health::report::{Incident, Report};
+
+/// How long members and their keys get to arrive, before their lack means anything.
+const SETTLING_TIME: Millis = 10 * SECOND;
+/// For how long after its return a member's report is awaited. Agents ration their reports.
+const REPORT_WAIT: Millis = 20 * MINUTE;
+
+/// All that the history knows.
+#[derive(Default)]
+pub struct Record {
+    /// This node's name. It is empty until the record has started.
+    pub(super) own_name: String,
+    pub(super) member_rows: Rows,
+    pub(super) instance_rows: Rows,
+    /// The members that were seen live, until the node drops them.
+    members: BTreeMap<String, Known>,
+    losses: BTreeMap<String, Loss>,
+    /// The first look of a synced node, since its start or the last gap.
+    watching_since: Option<Millis>,
+    /// Another member has run all through the time in which this node was not watching.
+    has_witness: bool,
+    has_stopped: bool,
+    /// The members and losses that have changed since they were last stored.
+    changed: BTreeSet<Key>,
+    /// Too much has changed to keep track of it.
+    has_overflowed: bool,
+}
+
+/// The last that was seen of a member. Data directories store this.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Known {
+    run: u64,
+    zone: Option<Box<str>>,
+    phase: Phase,
+    instances: Vec<KnownInstance>,
+    /// When this run of the member was first seen live. `None` if that was before this node's start or the last gap.
+    #[serde(skip)]
+    confirmed_at: Option<Millis>,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Phase {
+    #[default]
+    Live,
+    /// It has ended, and the next look finds out which services it took with it.
+    Ending,
+    Ended,
+}
+
+/// A member, as an event or a snapshot shows it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Sighting {
+    pub(super) name: String,
+    /// Identifies its process.
+    pub(super) run: u64,
+    /// How and when it went away. `None` if it is live.
+    pub(super) end: Option<(Cause, Millis)>,
+    /// How dials to it fail, if that says more than the cause, as an unresolved name does.
+    pub(super) dial_failure: Option<Outcome>,
+    /// Whether this node has the member's keys, from which the following fields come.
+    pub(super) has_keys: bool,
+    pub(super) zone: Option<Box<str>>,
+    pub(super) is_drained: bool,
+}
+
+impl Record {
+    pub(super) fn start(&mut self, name: &str, now: Millis) {
+        name.clone_into(&mut self.own_name);
+        let last = self.member_rows.about((name, None)).next();
+        let cause = match last {
+            Some((_, row)) if row.is_open() && row.cause == Cause::OwnStop => None,
+            None if self.members.is_empty() => Some(Cause::OwnStart),
+            _ => Some(Cause::OwnCrash),
+        };
+
+        self.end_own_absence(now);
+        if let Some(cause) = cause {
+            self.note_own(cause, now);
+        }
+    }
+
+    /// Notes that this node stops, and records nothing further.
+    pub fn stop(&mut self, now: Millis) {
+        if !self.own_name.is_empty() {
+            self.end_own_absence(now);
+            self.note_own(Cause::OwnStop, now);
+        }
+        self.has_stopped = true;
+    }
+
+    /// Adds a row about this node.
+    pub(super) fn note_own(&mut self, cause: Cause, now: Millis) {
+        self.add_own(Row::new(&self.own_name, cause, now));
+    }
+
+    fn add_own(&mut self, row: Row) {
+        if !self.has_stopped {
+            self.member_rows.add(row);
+        }
+    }
+
+    pub(super) fn end_own_absence(&mut self, now: Millis) {
+        if !self.has_stopped {
+            self.member_rows.update_open(|row| *row.member == self.own_name, |row| row.until = Some(now));
+        }
+    }
+
+    pub(super) fn note_pause(&mut self, length: Millis, now: Millis) {
+        self.add_own(Row { until: Some(now), ..Row::new(&self.own_name, Cause::OwnPause, now.saturating_sub(length)) });
+    }
+
+    /// Notes that events were lost. The next look then makes up for them, as after a restart.
+    pub(super) fn note_gap(&mut self, now: Millis) {
+        self.note_own(Cause::Gap, now);
+        self.watching_since = None;
+        self.has_witness = false;
+        self.members.values_mut().for_each(|known| known.confirmed_at = None);
+    }
+
+    /// Notes that the clock was set forward by `step`. Rows keep their times, which match the log's, and their lengths.
+    pub(super) fn note_clock_step(&mut self, step: i64, now: Millis) {
+        for rows in [&mut self.member_rows, &mut self.instance_rows] {
+            rows.update_open(|_| true, |row| row.clock_step = row.clock_step.saturating_add(step));
+        }
+
+        self.changed.extend(self.losses.keys().cloned().map(Key::Loss));
+        let confirmations = self.members.values_mut().filter_map(|known| known.confirmed_at.as_mut());
+        let losses = self.losses.values_mut().map(|loss| &mut loss.at);
+        for time in confirmations.chain(losses).chain(&mut self.watching_since) {
+            *time = time.saturating_add_signed(step);
+        }
+
+        let why = format!("{} {}", in_words(step.unsigned_abs()), if step < 0 { "back" } else { "forward" });
+        self.add_own(Row { why: Some(why.into()), ..Row::new(&self.own_name, Cause::ClockStep, now) });
+    }
+
+    /// Takes note of a member's state. Repeating it changes nothing.
+    pub(super) fn see(&mut self, member: &Sighting, now: Millis) {
+        if self.has_stopped {
+            return;
+        }
+        if member.end.is_none() {
+            self.see_live(member, now);
+        }
+        if let Some(known) = self.members.get_mut(&member.name).filter(|it| member.has_keys && it.zone != member.zone) {
+            known.zone.clone_from(&member.zone);
+            self.changed.insert(Key::Member(member.name.clone()));
+        }
+        if let Some((cause, from)) = member.end.filter(|_| member.name != self.own_name) {
+            self.see_ended(member, cause, from, now);
+        }
+        self.bound_changes();
+    }
+
+    fn see_live(&mut self, member: &Sighting, now: Millis) {
+        let Sighting { name, run, .. } = member;
+        let is_own = *name == self.own_name;
+        match self.members.get_mut(name).filter(|known| known.phase == Phase::Live) {
+            Some(known) if known.run == *run => {
+                self.has_witness |= known.confirmed_at.is_none() && !is_own;
+                known.confirmed_at.get_or_insert(now);
+                return;
+            }
+            _ if is_own => {}
+            Some(known) => self.member_rows.add(known.row(name, Cause::RestartedUnseen, now)),
+            None => self.note_arrival(member, now),
+        }
+
+        let known = self.members.entry(name.clone()).or_default();
+        (known.run, known.phase, known.confirmed_at) = (*run, Phase::Live, Some(now));
+        self.changed.insert(Key::Member(name.clone()));
+    }
+
+    fn note_arrival(&mut self, member: &Sighting, now: Millis) {
+        let is_watching = self.is_watching();
+        let Some((id, _)) = self.member_rows.open((&member.name, None)) else {
+            if is_watching {
+                self.member_rows.add(Row { zone: member.zone.clone(), ..Row::new(&member.name, Cause::Joined, now) });
+            }
+            return;
+        };
+
+        self.member_rows.update(id, |row| {
+            row.until = Some(now);
+            row.cause = row.cause.after_return(row.run == member.run);
+            row.is_noticed_late |= !is_watching;
+        });
+        if self.member_rows.get(id).is_some_and(|row| row.cause != Cause::Unreachable) {
+            self.member_rows.fold(id);
+        }
+        self.member_rows.get(id).into_iter().for_each(log_return);
+    }
+
+    fn see_ended(&mut self, member: &Sighting, cause: Cause, from: Millis, now: Millis) {
+        let is_settled = has_settled(self.watching_since, now);
+        let Some(known) = self.members.get_mut(&member.name) else { return };
+        if known.phase != Phase::Live {
+            // A goodbye may arrive after the verdict.
+            if cause == Cause::Stopped
+                && let Some((id, row)) = self.member_rows.open((&member.name, None))
+                && row.cause != cause
+                && row.run == member.run
+            {
+                self.member_rows.update(id, |row| row.cause = cause);
+            }
+            return;
+        }
+
+        // A node that has just started lists members as dead until they prove to be live.
+        let is_noticed_late = known.confirmed_at.is_none();
+        if is_noticed_late && !is_settled {
+            return;
+        }
+
+        // What became of a member that is not even listed, a witness knows better.
+        let is_excused = member.is_drained || (cause == Cause::Missing && self.has_witness);
+        let cause = if is_noticed_late && cause == Cause::Silent { Cause::Missing } else { cause };
+        let mut row = Row { is_noticed_late, is_excused, ..known.row(&member.name, cause, from) };
+        if member.is_drained {
+            (row.services, row.why) = (Box::default(), Some("it was drained".into()));
+        } else if cause == Cause::Silent {
+            row.why = member.dial_failure.map(|outcome| format!("last dial: {outcome}").into());
+        }
+
+        known.phase = Phase::Ending;
+        self.member_rows.add(row);
+        self.changed.insert(Key::Member(member.name.clone()));
+    }
+
+    /// Compares the record with all that a synced node lists. Returns whether time alone may change the result.
+    pub(super) fn look(&mut self, members: &[Sighting], survey: &Survey, now: Millis) -> bool {
+        if self.has_stopped {
+            return false;
+        }
+        members.iter().for_each(|member| self.see(member, now));
+
+        let listed: BTreeMap<&str, &Sighting> = members.iter().map(|member| (&*member.name, member)).collect();
+        let unlisted: Vec<_> =
+            self.members.keys().filter(|name| !listed.contains_key(name.as_str())).cloned().collect();
+        for name in &unlisted {
+            self.see(&Sighting { name: name.clone(), end: Some((Cause::Missing, now)), ..Sighting::default() }, now);
+        }
+
+        self.compare_instances(survey, now);
+        self.review_losses(survey, |name| listed.get(name).is_some_and(|member| member.has_keys), now);
+
+        for name in unlisted {
+            if self.members.get(&name).is_some_and(|known| known.phase == Phase::Ended) {
+                self.members.remove(&name);
+                self.changed.insert(Key::Member(name));
+            }
+        }
+        self.watching_since.get_or_insert(now);
+
+        self.losses.values().any(|loss| loss.is_impending(now))
+            || self.members.values().any(|known| known.phase == Phase::Live && !has_settled(known.confirmed_at, now))
+    }
+
+    /// Explains recent absences by the reports that `report_of` finds for a name and a run. Returns whether any is awaited.
+    pub(super) fn read_reports(&mut self, report_of: impl Fn(&str, u64) -> Option<Report>, now: Millis) -> bool {
+        let is_waiting = |row: &Row| row.cause == Cause::Unreachable && row.changed_at().abs_diff(now) <= REPORT_WAIT;
+        let waiting = self.member_rows.iter().filter(|(_, row)| is_waiting(row) && row.repeats == 0);
+        let causes: Vec<_> = waiting
+            .filter_map(|(id, row)| Some((id, reported_cause(row, &report_of(&row.member, row.run)?))))
+            .collect();
+
+        for (id, cause) in causes.iter().filter_map(|(id, cause)| Some((*id, (*cause)?))) {
+            self.member_rows.update(id, |row| {
+                row.cause = cause;
+                log_return(row);
+            });
+        }
+        causes.iter().any(|(_, cause)| cause.is_none())
+    }
+
+    /// Stops expecting a member back. Returns whether it is away.
+    pub fn forget(&mut self, name: &str) -> bool {
+        let open = self.member_rows.open((name, None)).filter(|(_, row)| !row.is_excused).map(|(id, _)| id);
+        if let Some(id) = open {
+            self.member_rows.update(id, |row| row.is_excused = true);
+        }
+        self.forget_in_losses(name) || open.is_some()
+    }
+
+    pub(super) fn is_watching(&self) -> bool {
+        self.watching_since.is_some()
+    }
+
+    pub(super) fn is_listed(&self, name: &str) -> bool {
+        self.members.contains_key(name)
+    }
+
+    /// Returns the crash loops that may not be over, the latest first.
+    pub(super) fn crash_loops(&self, now: Millis) -> impl Iterator<Item = &Row> {
+        let rows = self.member_rows.iter().rev().map(|(_, row)| row);
+        rows.filter(move |row| row.cause == Cause::CrashLoop && row.changed_at().abs_diff(now) <= REPEAT_WINDOW)
+    }
+}
+
+impl Known {
+    fn row(&self, name: &str, cause: Cause, from: Millis) -> Row {
+        Row { run: self.run, zone: self.zone.clone(), services: self.services(), ..Row::new(name, cause, from) }
+    }
+}
+
+fn has_settled(since: Option<Millis>, now: Millis) -> bool {
+    since.is_some_and(|since| now.saturating_sub(since) >= SETTLING_TIME)
+}
+
+/// Returns the trouble in a member's report that covers at least half of its absence. Any other is another incident.
+fn reported_cause(row: &Row, report: &Report) -> Option<Cause> {
+    let until = row.until?;
+    let covers = |incident: Incident| {
+        let [began, ended] = [incident.ended.saturating_sub(incident.seconds), incident.ended]
+            .map(|seconds| seconds.saturating_mul(SECOND).saturating_add(SECOND / 2));
+        ended.min(until).saturating_sub(began.max(row.from)) > row.length(until) / 2
+    };
+
+    let troubles = [(report.paused, Cause::Paused), (report.isolated, Cause::CutOff)];
+    troubles.into_iter().find(|(incident, _)| incident.is_some_and(covers)).map(|(_, cause)| cause)
+}
+
+fn log_return(row: &Row) {
+    if row.cause.is_death() {
+        let length = in_words(row.length(row.changed_at()));
+        info!("{} is back after {length}; {}", row.member.escape_debug(), row.text());
+    }
+}

@@ -1,0 +1,348 @@
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::answer::Question;
+use super::record::instances::{Offer, Survey};
+use super::record::{Record, Sighting};
+use super::row::Cause::{self, Drained, Failing, Refused, Restarted, Silent, Stopped};
+use super::row::{DAY, MINUTE, Millis, SECOND};
+use super::rows::MAX_ROWS;
+use crate::health::report::{Incident, Report};
+
+/// What the node `own` lists, its record, and the stored copy of that.
+#[derive(Default)]
+struct World {
+    record: Record,
+    now: Millis,
+    members: BTreeMap<String, Sighting>,
+    /// The members that offer `orders`, and why they do not serve it.
+    orders: BTreeMap<&'static str, Option<Cause>>,
+    file: BTreeMap<String, String>,
+}
+
+impl World {
+    /// Each member's zone is its first letter.
+    fn new(names: &[&str], orders: &[&'static str]) -> World {
+        let orders = orders.iter().map(|name| (*name, None)).collect();
+        let mut world = World { now: 20_000 * DAY, orders, ..World::default() };
+        world.record.start("own", world.now);
+        names.iter().chain(&["own"]).for_each(|name| world.live(name, 1));
+        world.wait(MINUTE);
+        world
+    }
+
+    fn live(&mut self, name: &str, run: u64) {
+        let zone = Some(name[..1].into());
+        let member = Sighting { name: name.into(), run, has_keys: true, zone, ..Sighting::default() };
+        self.record.see(&member, self.now);
+        self.members.insert(name.into(), member);
+    }
+
+    fn end(&mut self, name: &str, cause: Cause) {
+        let member = self.members.get_mut(name).unwrap();
+        member.end = Some((cause, self.now));
+        self.record.see(member, self.now);
+    }
+
+    fn wait(&mut self, time: Millis) {
+        self.look();
+        self.now += time;
+        self.look();
+    }
+
+    fn look(&mut self) {
+        let mut survey = Survey::default();
+        for (name, &cause) in &self.orders {
+            let Some(has_ended) = self.members.get(*name).map(|member| member.end.is_some()) else { continue };
+            let offer = Offer { service: "orders".into(), id: "default".into(), cause, why: None, has_ended };
+            survey.offers.insert((*name).into(), vec![offer]);
+            survey.listed.insert("orders".into());
+        }
+        self.record.look(&Vec::from_iter(self.members.values().cloned()), &survey, self.now);
+        self.store();
+    }
+
+    fn store(&mut self) {
+        let keys = self.record.take_changes().unwrap_or_else(|| {
+            self.file.clear();
+            self.record.keys()
+        });
+        for key in keys {
+            match self.record.entry(&key) {
+                Some(value) => self.file.insert(key.to_string(), value),
+                None => self.file.remove(&key.to_string()),
+            };
+        }
+
+        let all = self.record.keys().into_iter().map(|key| (key.to_string(), self.record.entry(&key).unwrap()));
+        assert!(self.file == all.collect(), "a change was not tracked");
+    }
+
+    fn pass_grace_period(&mut self) {
+        self.wait(60 * MINUTE);
+        self.members.retain(|_, member| member.end.is_none());
+        self.look();
+    }
+
+    fn restart(&mut self, meanwhile: impl FnOnce(&mut BTreeMap<String, Sighting>)) {
+        self.record.stop(self.now);
+        self.store();
+        meanwhile(&mut self.members);
+
+        self.now += MINUTE;
+        self.record = Record::default();
+        self.file.iter().for_each(|(key, value)| self.record.restore(key, value).unwrap());
+        self.record.start("own", self.now);
+        self.wait(MINUTE);
+    }
+
+    fn ask(&self, question: Value) -> Value {
+        json!(serde_json::from_value::<Question>(question).unwrap().answer(&self.record, self.now))
+    }
+
+    /// Returns a field of each absence of a member, the latest first.
+    fn each(&self, member: &str, field: &str) -> Value {
+        let answer = self.ask(json!({"member": member}));
+        answer["incidents"].as_array().unwrap().iter().map(|incident| incident["absences"][0][field].clone()).collect()
+    }
+
+    /// Returns the metric of `orders`, and the number of lost members.
+    fn losses(&self) -> (Option<bool>, u64) {
+        let alerts = self.record.losses().find_map(|(_, loss)| loss.alerts(self.now));
+        (alerts, self.ask(json!({"limit": 0}))["lost_members"].as_u64().unwrap())
+    }
+}
+
+#[test]
+fn cause_follows_from_the_end_and_the_return() {
+    for (end, run, before, after) in [
+        (Stopped, 2, "stopped", "shut down cleanly"),
+        (Refused, 2, "port-refused", "as after a kill"),
+        (Refused, 1, "port-refused", "unreachable"),
+        (Silent, 2, "silent", "as after a power loss"),
+        (Silent, 1, "silent", "unreachable"),
+    ] {
+        let mut world = World::new(&["a"], &[]);
+        world.end("a", end);
+        world.pass_grace_period();
+        assert_eq!(world.each("a", "cause"), json!([before]));
+
+        world.live("a", run);
+        world.restart(|_| ());
+        assert!(world.each("a", "text").to_string().contains(after), "{after}");
+        assert_eq!(world.each("a", "length_ms"), json!([60 * MINUTE]));
+    }
+}
+
+#[test]
+fn late_goodbye_corrects_a_death() {
+    let mut world = World::new(&["a"], &[]);
+    world.end("a", Silent);
+    world.end("a", Stopped);
+    assert_eq!(world.each("a", "cause"), json!(["stopped"]));
+}
+
+#[test]
+fn report_explains_only_the_absence_that_it_covers() {
+    // The absence lasts from second 100 to 120.
+    for (paused, isolated, expected) in [
+        (Some((101, 120)), None, "paused"),
+        (Some((105, 109)), Some((100, 121)), "cut-off"),
+        (Some((70, 95)), Some((125, 150)), "unreachable"),
+    ] {
+        let mut world = World::new(&["a"], &[]);
+        let zero = world.now / SECOND - 100;
+        world.end("a", Silent);
+        world.wait(20 * SECOND);
+        world.live("a", 1);
+
+        world.wait(15 * MINUTE);
+        let incident = |(from, until): (u64, u64)| Incident { ended: zero + until, seconds: until - from, times: 1 };
+        let report = Report { paused: paused.map(incident), isolated: isolated.map(incident), ..Report::default() };
+        world.record.read_reports(|_, _| Some(report.clone()), world.now);
+        assert_eq!(world.each("a", "cause"), json!([expected]));
+    }
+}
+
+#[test]
+fn three_crashes_in_ten_minutes_are_a_loop_and_deploys_are_not() {
+    for (end, pause, times) in
+        [(Refused, 6, json!([4])), (Restarted, 360, json!([1, 1, 1, 1])), (Stopped, 6, json!([1, 1, 1, 1]))]
+    {
+        let mut world = World::new(&["a"], &[]);
+        for run in 2..6 {
+            world.end("a", end);
+            world.live("a", run);
+            world.wait(pause * SECOND);
+            assert_eq!(world.record.crash_loops(world.now).count(), usize::from(end == Refused && run >= 4));
+        }
+        assert_eq!(world.each("a", "times"), times);
+        assert_eq!(world.record.crash_loops(world.now + 10 * MINUTE).count(), 0);
+    }
+}
+
+#[test]
+fn incident_names_a_zone_only_if_all_share_it() {
+    let mut world = World::new(&["a1", "a2", "a3", "a4", "b1"], &[]);
+    for (name, cause, pause) in
+        [("a1", Silent, 2), ("a2", Refused, 20), ("a3", Silent, 0), ("a4", Stopped, 1), ("b1", Silent, 0)]
+    {
+        world.end(name, cause);
+        world.wait(pause * SECOND);
+    }
+
+    let text = |member: &str| world.ask(json!({"member": member}))["incidents"][0]["text"].take();
+    assert_eq!(text("a1"), "2 members together, all in zone a: 1 port refused, 1 silent");
+    assert_eq!(text("a3"), "2 members together: 2 silent");
+}
+
+#[test]
+fn rolling_restart_is_not_called_simultaneous() {
+    let mut world = World::new(&["a", "b"], &[]);
+    for name in ["a", "b"] {
+        world.end(name, Stopped);
+        world.live(name, 2);
+        world.wait(SECOND);
+    }
+    assert_eq!(world.ask(json!({}))["incidents"][0]["text"], "2 members in quick succession: 2 stopped");
+}
+
+#[test]
+fn deaths_during_own_trouble_are_marked() {
+    let mut world = World::new(&["a", "b"], &[]);
+    world.end("a", Silent);
+    world.wait(MINUTE);
+    world.end("b", Silent);
+    world.wait(8 * SECOND);
+    world.record.note_own(Cause::OwnIsolation, world.now);
+    assert_eq!(["a", "b"].map(|name| world.each(name, "own_trouble")), [json!([false]), json!([true])]);
+}
+
+#[test]
+fn flapping_check_is_one_row() {
+    let mut world = World::new(&["a"], &["a"]);
+    for cause in [Some(Failing), None].repeat(50).into_iter().chain([Some(Drained)]) {
+        world.orders.insert("a", cause);
+        world.wait(MINUTE);
+    }
+    world.orders.clear();
+    world.look();
+    assert_eq!(world.each("a", "cause"), json!(["withdrawn", "drained", "failing"]));
+    assert_eq!(world.each("a", "times"), json!([1, 1, 50]));
+}
+
+fn with_lost_service() -> World {
+    let mut world = World::new(&["a", "b", "c"], &["a", "b"]);
+    for (name, cause) in [("a", Silent), ("b", Stopped)] {
+        world.end(name, cause);
+        world.wait(3 * SECOND);
+    }
+    assert_eq!(world.losses(), (None, 0), "both are still listed");
+
+    world.pass_grace_period();
+    world.restart(|_| ());
+    assert_eq!(world.losses(), (Some(true), 1));
+    world
+}
+
+#[test]
+fn forgetting_all_members_of_a_lost_service_leaves_a_zero_until_it_returns() {
+    let mut world = with_lost_service();
+    assert!(world.record.forget("a") && !world.record.forget("c"));
+    assert_eq!(world.losses(), (Some(true), 0));
+    assert!(world.record.forget("b"));
+    world.wait(4 * DAY);
+    assert_eq!(world.losses(), (Some(false), 0));
+
+    world.orders.insert("c", None);
+    world.look();
+    assert_eq!(world.losses(), (None, 0));
+}
+
+#[test]
+fn loss_lasts_72_hours_and_a_row_30_days() {
+    let mut world = with_lost_service();
+    for (hours, expected) in [(70, (Some(true), 1)), (2, (None, 1)), (27 * 24, (None, 0))] {
+        world.wait(hours * 60 * MINUTE);
+        assert_eq!(world.losses(), expected);
+    }
+}
+
+#[test]
+fn service_that_is_drained_or_withdrawn_at_the_last_moment_is_not_lost() {
+    for (end, last_write, is_late) in
+        [(Silent, Some(Drained), false), (Stopped, None, false), (Stopped, Some(Drained), true)]
+    {
+        let mut world = World::new(&["a"], &["a"]);
+        world.end("a", end);
+        if is_late {
+            world.look();
+        }
+        world.orders = last_write.map(|cause| ("a", Some(cause))).into_iter().collect();
+        world.pass_grace_period();
+        assert_eq!(world.losses(), (None, 0), "{end:?} {last_write:?}");
+    }
+}
+
+#[test]
+fn member_that_vanishes_unseen_is_lost_only_if_nobody_was_left_to_see_it() {
+    for (run_of_b, expected) in [(1, (None, 0)), (2, (Some(true), 1))] {
+        let mut world = World::new(&["a", "b"], &["a"]);
+        world.restart(|members| {
+            members.remove("a");
+            members.get_mut("b").unwrap().run = run_of_b;
+        });
+        assert_eq!((world.each("a", "cause"), world.losses()), (json!(["missing"]), expected));
+    }
+}
+
+#[test]
+fn restart_during_a_gap_is_not_called_a_crash() {
+    let mut world = World::new(&["a"], &[]);
+    world.record.note_gap(world.now);
+    world.live("a", 2);
+    assert_eq!(world.each("a", "cause"), json!(["restarted-unseen"]));
+    assert_eq!(world.each("own", "cause"), json!(["gap", "started"]));
+}
+
+#[test]
+fn steps_of_the_clock_change_no_length_and_destroy_nothing() {
+    let mut world = with_lost_service();
+    let length = world.each("a", "length_ms");
+    for step in [400, -401].map(|days| days * DAY.cast_signed()) {
+        world.now = world.now.saturating_add_signed(step);
+        world.record.note_clock_step(step, world.now);
+        world.look();
+        assert_eq!(world.losses().0, Some(true));
+    }
+    assert_eq!(world.each("a", "length_ms"), length);
+}
+
+#[test]
+fn deploys_and_long_names_evict_no_death_and_pages_miss_nothing() {
+    for (count, length) in [(MAX_ROWS * 6 / 10, 8), (200, 10_000)] {
+        let mut world = World::new(&["a"], &[]);
+        world.end("a", Refused);
+        for number in 0..count {
+            let name = format!("{number:0length$}");
+            world.now += if number % 50 == 0 { MINUTE } else { 0 };
+            world.live(&name, 1);
+            world.end(&name, Stopped);
+        }
+        world.members.retain(|_, member| member.end.is_none());
+        world.look();
+
+        let rows = world.record.member_rows.iter().count();
+        assert!(rows <= MAX_ROWS && rows * length < 2_000_000, "{rows}");
+        assert_eq!(world.each("a", "cause"), json!(["port-refused"]));
+
+        let (mut listed, mut before) = (0, json!(u64::MAX));
+        while !before.is_null() {
+            let mut page = world.ask(json!({"before_ms": before, "limit": 15}));
+            listed += page["incidents"].as_array().unwrap().iter().map(|it| it["total"].as_u64().unwrap()).sum::<u64>();
+            before = page["next_before_ms"].take();
+        }
+        assert_eq!(listed, rows as u64);
+    }
+}

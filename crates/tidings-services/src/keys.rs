@@ -1,0 +1,204 @@
+//! How the keys of services, checks and drains are spelt. No other module knows that.
+
+pub(crate) mod offers;
+mod target;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use tidings_driver::{Address, Member, NodeState};
+
+pub use self::target::parse_target;
+
+/// A member offers the service `NAME` by publishing `HOST:PORT` under this prefix followed by `NAME`.
+pub const SERVICE_PREFIX: &str = "service.";
+/// The key that drains a member while it has the value [`MAINTENANCE`].
+pub const MODE_KEY: &str = "mode";
+/// The [mode](MODE_KEY) of a drained member.
+pub const MAINTENANCE: &str = "maintenance";
+/// That of a whole DNS name.
+const MAX_NAME_BYTES: usize = 253;
+/// While the check for `KEY` fails, its agent publishes the reason under this prefix followed by `KEY`.
+pub const FAILING_PREFIX: &str = "agent.failing.";
+/// The id of the instance that `service.NAME` registers.
+pub const DEFAULT_ID: &str = "default";
+/// Stands for the id in the drain of a whole service.
+pub const ALL_IDS: &str = "*";
+/// The most instances of one service at one member.
+pub const MAX_INSTANCES: usize = 64;
+/// The key with the reason for which a host is drained.
+pub const HOST_DRAIN_KEY: &str = "agent.drain";
+
+const MAX_ID_BYTES: usize = 63;
+const INSTANCE_PREFIX: &str = "agent.instance.";
+/// The keys that drain a service or an instance begin with this.
+pub const DRAIN_PREFIX: &str = "agent.drain.";
+const LIST_PREFIX: &str = "agent.service.";
+
+/// What a key says about a service, and about which id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role<'a> {
+    /// The instance's address.
+    Address(&'a str),
+    /// Why its check fails.
+    Failing(&'a str),
+    /// Why it is drained. The id may be [`ALL_IDS`].
+    Drain(&'a str),
+    /// All instances.
+    List,
+}
+
+/// Returns the name of the service that a key belongs to, in lower case, and the key's role there.
+#[must_use]
+pub fn classify(key: &str) -> Option<(String, Role<'_>)> {
+    let (name, role) = if let Some(name) = key.strip_prefix(LIST_PREFIX) {
+        (name, check_name(name).ok().map(|()| Role::List)?)
+    } else if let Some((name, id)) = split(key, DRAIN_PREFIX) {
+        (name, (check_name(name).is_ok() && (id == ALL_IDS || check_id(id).is_ok())).then_some(Role::Drain(id))?)
+    } else if let Some(checked) = key.strip_prefix(FAILING_PREFIX) {
+        registered_by(checked).map(|(name, id)| (name, Role::Failing(id)))?
+    } else {
+        registered_by(key).map(|(name, id)| (name, Role::Address(id)))?
+    };
+    Some((name.to_ascii_lowercase(), role))
+}
+
+fn registered_by(key: &str) -> Option<(&str, &str)> {
+    match key.strip_prefix(SERVICE_PREFIX) {
+        Some(name) => (1..=MAX_NAME_BYTES).contains(&name.len()).then_some((name, DEFAULT_ID)),
+        None => split(key, INSTANCE_PREFIX).filter(|_| check_instance(key, None).is_ok()),
+    }
+}
+
+fn split<'a>(key: &'a str, prefix: &str) -> Option<(&'a str, &'a str)> {
+    key.strip_prefix(prefix)?.rsplit_once('/')
+}
+
+/// Checks a key of the form `agent.instance.NAME/ID`, and its value if that is known. All other keys pass.
+///
+/// # Errors
+///
+/// Returns what is wrong, and what to do.
+pub fn check_instance(key: &str, value: Option<&str>) -> Result<(), String> {
+    let Some((name, id)) = split(key, INSTANCE_PREFIX) else { return Ok(()) };
+    check_name(name)?;
+    check_id(id)?;
+    if id == DEFAULT_ID {
+        return Err(format!("the id {id:?} belongs to the key {}; use that, or another id", plain_key(name)));
+    }
+    let Some(value) = value else { return Ok(()) };
+    parse_target(value).map(drop).map_err(|reason| format!("the instance {id} is at {value:?}, but {reason}"))
+}
+
+fn check_name(name: &str) -> Result<(), String> {
+    if (1..=MAX_NAME_BYTES).contains(&name.len()) && !name.bytes().any(|byte| byte.is_ascii_uppercase()) {
+        return Ok(());
+    }
+    Err(format!("the service's name is {name:?}; write 1 to {MAX_NAME_BYTES} bytes in lower case"))
+}
+
+/// Checks an instance's id.
+pub fn check_id(id: &str) -> Result<(), String> {
+    let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-');
+    if (1..=MAX_ID_BYTES).contains(&id.len()) && id.bytes().all(is_allowed) {
+        return Ok(());
+    }
+    Err(format!("the instance's id is {id:?}; write 1 to {MAX_ID_BYTES} of the characters a-z, 0-9, _ and -"))
+}
+
+/// Returns the key with one address of a service, which readers of all versions know.
+#[must_use]
+pub fn plain_key(service: &str) -> String {
+    format!("{SERVICE_PREFIX}{service}")
+}
+
+/// Returns the key with all instances of a service.
+#[must_use]
+pub fn list_key(service: &str) -> String {
+    format!("{LIST_PREFIX}{service}")
+}
+
+/// Returns the key that drains an instance, or with [`ALL_IDS`] a service.
+#[must_use]
+pub fn drain_key(service: &str, id: &str) -> String {
+    format!("{DRAIN_PREFIX}{service}/{id}")
+}
+
+fn failing_key(service: &str, id: &str) -> String {
+    format!("{FAILING_PREFIX}{INSTANCE_PREFIX}{service}/{id}")
+}
+
+/// Returns the key and the reason of each failing check of a member.
+pub fn failing(state: &NodeState) -> impl Iterator<Item = (&str, &str)> {
+    state.iter_prefix(FAILING_PREFIX).map(|(key, held)| (&key[FAILING_PREFIX.len()..], &*held.value))
+}
+
+/// Returns whether a whole member is drained.
+pub fn is_drained(member: &Member) -> bool {
+    member.get(MODE_KEY) == Some(MAINTENANCE)
+}
+
+/// Returns why a whole member is drained, if it is and says so.
+pub fn drain_reason(member: &Member) -> Option<&str> {
+    member.get(HOST_DRAIN_KEY).filter(|reason| is_drained(member) && !reason.is_empty())
+}
+
+/// The instances of one service at one member, by id: `blue=serving,10.0.0.5:8001 green=failing`.
+#[derive(Debug, Default, PartialEq)]
+pub struct List<'a>(pub BTreeMap<&'a str, Listed>);
+
+/// The state of an instance in a [`List`].
+#[derive(Clone, Debug, PartialEq)]
+pub enum Listed {
+    /// It gets requests.
+    Serving(Address),
+    /// It has an address unless its check fails.
+    Drained(Option<Address>),
+    /// Only its drain is left.
+    Left,
+    /// Its check fails.
+    Failing,
+    /// Its address cannot be used, or a later version has added its state.
+    Invalid,
+}
+
+impl<'a> List<'a> {
+    /// Returns `None` unless the text is such a list. Later versions may add fields after the address.
+    fn parse(text: &'a str) -> Option<List<'a>> {
+        let mut list = BTreeMap::new();
+        for entry in text.split_ascii_whitespace() {
+            let (id, fields) = entry.split_once('=')?;
+            let mut fields = fields.split(',');
+            let listed = match (fields.next()?, fields.next().and_then(|address| parse_target(address).ok())) {
+                ("serving", Some(address)) => Listed::Serving(address),
+                ("drained", address) => Listed::Drained(address),
+                ("left", _) => Listed::Left,
+                ("failing", _) => Listed::Failing,
+                _ => Listed::Invalid,
+            };
+
+            let is_named = check_id(id).is_ok() || (id, &listed) == (ALL_IDS, &Listed::Left);
+            if !is_named || list.insert(id, listed).is_some() || list.len() > MAX_INSTANCES {
+                return None;
+            }
+        }
+        (!list.is_empty()).then_some(List(list))
+    }
+}
+
+impl fmt::Display for List<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (position, (id, listed)) in self.0.iter().enumerate() {
+            write!(f, "{}{id}=", if position > 0 { " " } else { "" })?;
+            match listed {
+                Listed::Serving(address) => write!(f, "serving,{address}"),
+                Listed::Drained(Some(address)) => write!(f, "drained,{address}"),
+                Listed::Drained(None) => f.write_str("drained"),
+                Listed::Left => f.write_str("left"),
+                Listed::Failing => f.write_str("failing"),
+                Listed::Invalid => f.write_str("invalid"),
+            }?;
+        }
+        Ok(())
+    }
+}

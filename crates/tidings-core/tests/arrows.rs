@@ -1,5 +1,5 @@
 //! Who imports whom: no module of the crate's root needs itself by way of others, and those that both dialects share know
-//! nothing of any dialect, of the wire or of the node.
+//! nothing of any dialect, of the wire or of the node. The first also holds for tidings-services and the HTTP router.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -59,17 +59,22 @@ fn named(code: &str) -> Vec<String> {
     names
 }
 
-/// The modules of the crate's root, each with those that it names.
-fn arrows() -> BTreeMap<String, BTreeSet<String>> {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+/// The modules in a folder, each with those that it names. `path` leads to them from their crate's root.
+fn arrows(folder: &str, path: &str, name: impl Fn(String, &str) -> String) -> BTreeMap<String, BTreeSet<String>> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
     let mut files = Vec::new();
-    rust_files(&source, &mut files);
+    rust_files(&folder, &mut files);
     let mut arrows: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for file in files {
-        let place = file.strip_prefix(&source).expect("a source").with_extension("");
+        let place = file.strip_prefix(&folder).expect("a source").with_extension("");
         let module = place.iter().next().expect("a name").to_string_lossy().into_owned();
-        let names = named(&code(&fs::read_to_string(&file).expect("a source is text")));
-        arrows.entry(module).or_default().extend(names);
+        // Rewrite the paths as if the folder were the crate's root.
+        let to_folder = "super::".repeat(place.iter().count());
+        let code = code(&fs::read_to_string(&file).expect("a source is text"))
+            .replace(&format!("crate::{path}"), &to_folder)
+            .replace("crate::", "")
+            .replace(&to_folder, "crate::");
+        arrows.entry(name(module, &code)).or_default().extend(named(&code));
     }
     // The root names all, and what only tests use may name whom it likes.
     ["lib", "testing"].iter().for_each(|name| drop(arrows.remove(*name)));
@@ -90,7 +95,7 @@ fn in_cycles(mut arrows: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String,
 
 #[test]
 fn module_imports_have_no_cycles() {
-    let arrows = arrows();
+    let arrows = arrows("src", "", |module, _| module);
     assert!(arrows["node"].contains("members"), "{arrows:?}");
     assert!(arrows.len() < 18, "put the new module into one of those that docs/architecture.md lists: {arrows:?}");
     let cycles = in_cycles(arrows);
@@ -149,24 +154,25 @@ fn only_the_pacing_module_starts_exchanges() {
 
 #[test]
 fn modules_of_the_tidings_dialect_have_no_import_cycle() {
-    let dialect = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/dialect/tidings");
-    let mut files = Vec::new();
-    rust_files(&dialect, &mut files);
-    let mut arrows: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for file in files {
-        let place = file.strip_prefix(&dialect).expect("a source").with_extension("");
-        let module = place.iter().next().expect("a name").to_string_lossy().into_owned();
-        // Rewrite the paths as if the dialect were the crate's root.
-        let to_dialect = "super::".repeat(place.iter().count());
-        let code = code(&fs::read_to_string(&file).expect("a source is text"))
-            .replace("crate::dialect::tidings::", &to_dialect)
-            .replace("crate::", "")
-            .replace(&to_dialect, "crate::");
-        // The detector has two layers: other modules read its state, and its prober acts on them.
-        let module = if module == "detector" && code.contains("impl Prober") { "prober".to_owned() } else { module };
-        arrows.entry(module).or_default().extend(named(&code));
-    }
+    // The detector has two layers: other modules read its state, and its prober acts on them.
+    let arrows = arrows("src/dialect/tidings", "dialect::tidings::", |module, code| {
+        if module == "detector" && code.contains("impl Prober") { "prober".to_owned() } else { module }
+    });
     assert!(arrows["replication"].contains("view"), "{arrows:?}");
     let cycles = in_cycles(arrows);
     assert!(cycles.is_empty(), "move what they share to a module below: {cycles:#?}");
+}
+
+#[test]
+fn modules_of_the_services_and_of_the_router_have_no_import_cycle() {
+    let services = arrows("../tidings-services/src", "", |module, _| module);
+    let router = arrows("../tidings-http/src/router", "router::", |module, _| module);
+    assert!(services["catalogue"].contains("keys") && router["mount"].contains("api"), "{services:?} {router:?}");
+
+    // A name that the router's own file defines or passes on would hide a cycle.
+    let through_root = Vec::from_iter(router.values().flatten().filter(|name| !router.contains_key(*name)));
+    assert!(through_root.is_empty(), "import these from their own modules: {through_root:?}");
+    for cycles in [services, router].map(in_cycles) {
+        assert!(cycles.is_empty(), "move what they share to a module below: {cycles:#?}");
+    }
 }

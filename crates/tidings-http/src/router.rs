@@ -13,16 +13,19 @@ mod exchanges;
 mod filter;
 mod groups;
 mod history;
+mod inbox;
 mod join;
 mod json;
 mod keys;
 mod large;
+mod lists;
 mod messages;
 mod mount;
 mod owners;
 mod page;
 mod path;
 mod problem;
+mod routes;
 mod runtime;
 mod scrape;
 mod services;
@@ -31,6 +34,7 @@ mod stats;
 mod stream;
 mod targets;
 mod token;
+mod value;
 mod view;
 mod views;
 mod warnings;
@@ -39,225 +43,18 @@ mod writer;
 /// Parts that the `tidings` program shares with this crate. They can change in any release.
 pub mod internal {
     pub use super::access::{AcceptedTokens, TokenSource, for_this_machine, is_this_machine};
+    pub use super::api::ReloadRequest;
     pub use super::call::call;
     pub use super::diagnostics::Diagnostics;
     pub use super::filter::Condition;
     pub use super::groups::MAX_HOLD;
     pub use super::page::{PageNode, router as page};
     pub use super::problem::Problem;
+    pub use super::routes::{unknown_path, wrong_method};
     pub use super::warnings::open_to_all;
     pub use super::writer::KeyWriter;
-    pub use super::{ReloadRequest, unknown_path, wrong_method};
     pub use crate::metrics::output::Output as MetricsOutput;
 }
 
-use std::time::Duration;
-
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{DefaultBodyLimit, Query, RawQuery, State};
-use axum::http::{StatusCode, header};
-use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, any_service, get, post, put};
-use axum::{Json, Router};
-use serde::Deserialize;
-use serde_json::json;
-use tidings_tokio::{ForgetError, NodeId, SeedState};
-
-use self::api::ClusterApi;
-use self::choice::Choice;
-use self::json::ValueJson;
 pub use self::mount::{Api, ApiBuilder};
-use self::path::OwnPath;
-use self::problem::Problem;
 pub use self::token::{Token, TokenError};
-use self::view::View;
-
-/// Maximum size of a request body. The limit for a value is slightly lower, because key and value must fit in a packet.
-const MAX_BODY_BYTES: usize = 65_507;
-
-/// Builds the routes for `/v1/*`, `/healthz`, `/readyz` and `/metrics`.
-///
-/// A further route needs an option of [`ApiBuilder`], because a service that merges these may have that path itself.
-fn routes(api: ClusterApi) -> Router {
-    let own_key = put(keys::set).get(keys::get).delete(keys::delete);
-    // Services that are older than a route may have their own at its path. Axum panics at two handlers for one method,
-    // but prefers a handler to one for any method.
-    let overridable =
-        |route: MethodRouter<ClusterApi>| any_service(route.fallback(wrong_method).with_state::<()>(api.clone()));
-
-    Router::new()
-        .route("/v1/members", get(members))
-        .route("/v1/state", get(state))
-        .route("/v1/nodes/{name}/keys", get(node_keys))
-        .route("/v1/nodes/{name}/keys/", get(node_key))
-        .route("/v1/nodes/{name}/keys/{*key}", get(node_key))
-        .route("/v1/nodes/{name}/forget", post(forget))
-        .route("/v1/keys", get(keys::all))
-        .route("/v1/keys/", own_key.clone())
-        .route("/v1/keys/{*key}", own_key)
-        .route("/v1/owners/", get(owners::owners))
-        .route("/v1/owners/{*key}", get(owners::owners))
-        .route("/v1/prometheus/{*key}", overridable(get(targets::targets)))
-        .route("/v1/broadcast", overridable(post(messages::broadcast)))
-        .route("/v1/nodes/{name}/send", overridable(post(messages::send)))
-        .route("/v1/query", overridable(post(messages::query)))
-        .route("/v1/messages", overridable(get(messages::listen)))
-        .route("/v1/messages/{id}/answer", overridable(post(messages::answer)))
-        .route("/v1/events", get(stream::events))
-        .route("/v1/exchanges", get(exchanges::exchanges))
-        .route("/v1/stats", get(stats::stats))
-        .route("/v1/liveness", get(views::liveness))
-        .route("/v1/views", get(views::views))
-        .route("/v1/join", post(join::join))
-        .route("/v1/leave", post(leave))
-        .route("/v1/reload", post(reload))
-        .route("/v1/openapi.json", get(openapi))
-        .route("/healthz", get(health))
-        .route("/readyz", get(ready))
-        .route("/metrics", get(scrape::metrics))
-        .merge(shared::routes(&api))
-        .route_layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
-        .with_state(api)
-}
-
-async fn members(State(api): State<ClusterApi>, RawQuery(query): RawQuery) -> Result<Response, Problem> {
-    let choice = Choice::parse(&query.unwrap_or_default())?;
-    let list = match choice.group()? {
-        Some(query) => Some(api.list(&query).await?),
-        None => None,
-    };
-    Ok(Json(json::members(&View::of(&api), choice, list.as_ref())).into_response())
-}
-
-async fn state(State(api): State<ClusterApi>) -> Result<Response, Problem> {
-    api.large.json(View::of(&api), |view, out| out.write(&json::state(view))).await
-}
-
-async fn node_keys(State(api): State<ClusterApi>, OwnPath([name]): OwnPath<1>) -> Result<Response, Problem> {
-    let member = api.cluster.member(&name).ok_or_else(|| Problem::unknown_node(&name))?;
-    Ok(Json(json::keys(&member.state)).into_response())
-}
-
-async fn node_key(State(api): State<ClusterApi>, OwnPath([name, key]): OwnPath<2>) -> Result<Response, Problem> {
-    let member = api.cluster.member(&name).ok_or_else(|| Problem::unknown_node(&name))?;
-    match member.state.get_versioned(&key).filter(|held| held.is_readable()) {
-        Some(held) => Ok(Json(ValueJson::of(held)).into_response()),
-        None => {
-            let problem =
-                Problem::new(StatusCode::NOT_FOUND, "unknown-key", format!("node {name:?} has no key {key:?}"));
-            Err(problem.hint("GET /v1/nodes/{name}/keys lists its keys"))
-        }
-    }
-}
-
-/// Forgets a node that is not live. Also releases a name that is still bound to a certificate after its node is gone.
-async fn forget(State(api): State<ClusterApi>, OwnPath([name]): OwnPath<1>) -> Result<Response, Problem> {
-    let id = api
-        .cluster
-        .member(&name)
-        .map_or_else(|| NodeId::new(&*name, 0, api.cluster.id().gossip_advertise_addr().clone()), |member| member.id);
-    let was_restored = api.catalogue.as_ref().is_some_and(|catalogue| catalogue.forget(&name));
-    let was_away = api.history.as_ref().is_some_and(|history| history.record().forget(&name));
-    match api.cluster.forget(&id) {
-        Ok(()) => Ok(Json(json!({})).into_response()),
-        Err(error @ ForgetError::Live { .. }) => {
-            Err(Problem::new(StatusCode::CONFLICT, "still-live", error.to_string()))
-        }
-        Err(_) if was_restored || was_away => Ok(Json(json!({})).into_response()),
-        Err(_) => Err(Problem::unknown_node(&name)),
-    }
-}
-
-/// Serves the API's OpenAPI document.
-async fn openapi() -> Response {
-    ([(header::CONTENT_TYPE, "application/json")], include_str!("../openapi.json")).into_response()
-}
-
-async fn leave(State(api): State<ClusterApi>) -> Result<Response, Problem> {
-    if api.ask_to_leave() {
-        return Ok((StatusCode::ACCEPTED, Json(json!({}))).into_response());
-    }
-    let detail = "this node is part of a larger program, which alone can stop it";
-    Err(Problem::new(StatusCode::CONFLICT, "cannot-leave", detail))
-}
-
-/// The parameters of `POST /v1/reload`.
-#[derive(Clone, Copy, Debug, Default, Deserialize)]
-#[serde(default)]
-pub struct ReloadRequest {
-    /// Whether to take credentials that cut off live members.
-    pub force: bool,
-    /// Whether to apply the agent's settings too.
-    pub settings: bool,
-}
-
-/// `POST /v1/reload`: calls the application's callback to reload keys or certificates, and returns the outcome.
-async fn reload(
-    State(api): State<ClusterApi>,
-    parameters: Result<Query<ReloadRequest>, QueryRejection>,
-) -> Result<Response, Problem> {
-    let Query(request) = parameters?;
-    let Some(reload) = &api.on_reload else {
-        let detail = "this node is part of a larger program, which alone can reload its keys or certificates";
-        return Err(Problem::new(StatusCode::CONFLICT, "not-reloaded", detail));
-    };
-    match reload(request).await {
-        Ok(answer) => Ok(Json(answer).into_response()),
-        Err(reason) => Err(Problem::new(StatusCode::CONFLICT, "not-reloaded", reason)),
-    }
-}
-
-async fn health(State(api): State<ClusterApi>) -> Response {
-    if api.is_leaving() { Problem::leaving().into_response() } else { "ok".into_response() }
-}
-
-/// `GET /readyz`: succeeds if the node is not leaving and has joined a cluster. The number of reachable members is
-/// ignored, so that a large outage does not take the remaining nodes out of service. With `?synced`, the node must also
-/// hold the key-values that the cluster had when it joined. An API with shared keys waits until they are open.
-async fn ready(State(api): State<ClusterApi>, RawQuery(query): RawQuery) -> Response {
-    if api.is_leaving() {
-        return Problem::leaving().into_response();
-    }
-    let mut seeds = api.cluster.seeds();
-    // Ignore a seed that is this node: with a shared seed list, the first node may have no other.
-    seeds.retain(|seed| seed.state != SeedState::ThisNode);
-    // That node stays ready when the seed begins to lead to one that is still starting, or has a wrong key.
-    if !seeds.is_empty() && !api.cluster.is_synced() && api.cluster.stats().core.exchanges_completed == 0 {
-        return Problem::not_ready().into_response();
-    }
-    let wants_synced = query.iter().flat_map(|query| query.split('&')).any(|pair| {
-        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        name == "synced" && !matches!(value, "false" | "0")
-    });
-    if wants_synced && !api.cluster.is_synced() {
-        return Problem::not_synced().into_response();
-    }
-    if lacks_values_since_its_start(&api) {
-        return Problem::incomplete().into_response();
-    }
-    if let Err(problem) = shared::require_open(&api) {
-        return problem.into_response();
-    }
-    "ok".into_response()
-}
-
-/// Returns whether a member's key-values have been missing ever since this node joined. A gap that opens later only
-/// raises a notice, and does not affect readiness.
-fn lacks_values_since_its_start(api: &ClusterApi) -> bool {
-    const UNDER_WAY: Duration = Duration::from_secs(10);
-    const JOINING: Duration = Duration::from_secs(30);
-    let missing_for = api.cluster.missing_key_values().map_or(Duration::ZERO, |(_, missing_for)| missing_for);
-    missing_for >= UNDER_WAY && missing_for + JOINING >= api.started.elapsed()
-}
-
-/// Answers a request for a path that has no route.
-pub async fn unknown_path() -> Problem {
-    let detail = "unknown path; /v1/openapi.json lists all paths";
-    Problem::new(StatusCode::NOT_FOUND, "unknown-path", detail)
-}
-
-/// Answers a request whose path has no route for its method.
-pub async fn wrong_method() -> Problem {
-    let detail = "this path requires another method; see the Allow header";
-    Problem::new(StatusCode::METHOD_NOT_ALLOWED, "wrong-method", detail)
-}

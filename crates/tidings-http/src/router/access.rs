@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, StatusCode, Version, header};
 use axum::middleware::{self, Next};
@@ -15,8 +15,7 @@ use axum::response::Response;
 use futures_lite::{StreamExt, future, stream};
 use tokio::sync::watch;
 
-use super::Problem;
-use super::api::ClusterApi;
+use super::problem::Problem;
 use super::token::Token;
 
 /// The paths that need no token, because they reveal nothing about the cluster.
@@ -35,6 +34,7 @@ pub(super) struct Access {
     /// Without a token, serves only requests whose `Host` is a loopback name. This blocks DNS rebinding, in which a
     /// foreign site resolves its own name to 127.0.0.1 to reach the API through the user's browser.
     pub(super) is_loopback_only: bool,
+    pub(super) is_writable: bool,
     pub(super) tokens: watch::Sender<AcceptedTokens>,
     pub(super) source: Option<Arc<dyn TokenSource>>,
 }
@@ -72,10 +72,8 @@ fn shown(tokens: &[Token], headers: &HeaderMap) -> Option<bool> {
     tokens.iter().filter_map(|token| token.is_shown(headers)).max()
 }
 
-/// Middleware that rejects unauthorized or malformed requests, and writes to a read-only API.
-pub(super) async fn guard(State(api): State<ClusterApi>, request: Request, next: Next) -> Result<Response, Problem> {
-    let access = &api.access;
-    let name = api.cluster.name();
+/// Rejects unauthorized or malformed requests, and writes to a read-only API.
+pub(super) async fn guard(access: &Access, name: &str, request: Request, next: Next) -> Result<Response, Problem> {
     let mut tokens = access.tokens.borrow().clone();
     if let Some(source) = &access.source
         && has_unknown_token(name, &tokens, &request)
@@ -101,7 +99,7 @@ pub(super) async fn guard(State(api): State<ClusterApi>, request: Request, next:
     }
 
     // Check the method rather than the route, so that no write route can be overlooked.
-    if !(api.is_writable || request.method().is_safe()) {
+    if !(access.is_writable || request.method().is_safe()) {
         let detail =
             "this API is read-only; the service that contains the node can allow changes with ApiBuilder::writable";
         return Err(Problem::new(StatusCode::FORBIDDEN, "read-only", detail));

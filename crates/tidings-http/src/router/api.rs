@@ -5,33 +5,49 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_lite::future::Boxed;
+use serde::Deserialize;
 use tidings_services::internal::history::History;
 use tidings_services::internal::{Catalogue, now_ms};
-use tidings_tokio::{Cluster, SharedMap};
+use tidings_tokio::{Cluster, Lifetime, SharedMap};
 use tokio::time::Instant;
 
-use super::ReloadRequest;
 use super::access::Access;
 use super::diagnostics::Diagnostics;
 use super::events::EventLog;
 use super::groups::GroupCache;
+use super::inbox::Inbox;
 use super::large::LargeAnswers;
-use super::messages::Inbox;
-use super::mount::ApiBuilder;
+use super::problem::Problem;
 use super::runtime::NodeRuntime;
-use super::shared::{StaleObstacle, StoreShared};
 use super::views::Views;
-use super::writer::SharedWriter;
+use super::writer::{KeyWriter, SharedWriter};
 use crate::Metrics;
+
+/// Maximum size of a request body. The limit for a value is slightly lower, because key and value must fit in a packet.
+pub(super) const MAX_BODY_BYTES: usize = 65_507;
 
 /// The application's callback for `POST /v1/leave`.
 pub(super) type OnLeave = Box<dyn Fn() + Send + Sync>;
 /// The application's callback for `POST /v1/reload`.
 pub(super) type OnReload = Box<dyn Fn(ReloadRequest) -> Boxed<Result<serde_json::Value, String>> + Send + Sync>;
+/// The agent's callback that returns once its disk has all writes so far, or with the reason why it has not.
+pub(super) type StoreShared = Box<dyn Fn() -> Boxed<Result<(), String>> + Send + Sync>;
+/// The agent's callback that says why the map lacks its stored keys, if it does.
+pub(super) type StaleObstacle = Box<dyn Fn() -> Option<&'static str> + Send + Sync>;
+
+/// The parameters of `POST /v1/reload`.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct ReloadRequest {
+    /// Whether to take credentials that cut off live members.
+    pub force: bool,
+    /// Whether to apply the agent's settings too.
+    pub settings: bool,
+}
 
 /// The handlers' shared state for one node. Dropping the last clone releases its handle to the node.
 #[derive(Clone)]
-pub(crate) struct ClusterApi(Arc<Inner>);
+pub(crate) struct ClusterApi(pub(super) Arc<Inner>);
 
 pub(crate) struct Inner {
     /// The node, retyped to tokio whatever its actual runtime, so that the handlers are not generic.
@@ -56,69 +72,28 @@ pub(crate) struct Inner {
     pub(super) store_shared: Option<StoreShared>,
     pub(super) stale_obstacle: Option<StaleObstacle>,
     pub(super) access: Access,
-    pub(super) is_writable: bool,
     pub(super) on_reload: Option<OnReload>,
-    on_leave: Option<OnLeave>,
-    leaving: AtomicBool,
+    pub(super) on_leave: Option<OnLeave>,
+    pub(super) leaving: AtomicBool,
 }
 
 impl ClusterApi {
-    /// Builds the state and spawns its tasks. Must be called within a tokio runtime.
-    pub(super) fn new(mut builder: ApiBuilder) -> ClusterApi {
-        let catalogue = builder.service_hold.map(|hold| Catalogue::start(&builder.cluster, hold));
-        if let Some(catalogue) = &catalogue {
-            builder = builder.diagnostics(Arc::new(catalogue.clone()));
-        }
-        let history = builder.history.take().map(|stored| {
-            History::start(&builder.cluster, catalogue.clone(), async { stored.await.unwrap_or_default() })
-        });
-        if let Some(history) = &history {
-            builder = builder.diagnostics(Arc::new(history.clone()));
-        }
+    pub(super) fn key_writer(&self) -> Option<&Arc<dyn KeyWriter>> {
+        self.writer.as_ref().map(|writer| &writer.keys)
+    }
 
-        let ApiBuilder {
-            cluster,
-            runtime,
-            metrics,
-            access,
-            is_writable,
-            max_streams,
-            diagnostics,
-            service_hold: _,
-            history: _,
-            on_leave,
-            on_reload,
-            receives_messages,
-            writer,
-            shared_map,
-            store_shared,
-            stale_obstacle,
-        } = builder;
-        let inbox = if receives_messages { Some(Inbox::start(&cluster)) } else { None };
-        ClusterApi(Arc::new(Inner {
-            started: Instant::now(),
-            events: EventLog::follow(&cluster),
-            max_streams,
-            metrics,
-            diagnostics,
-            large: LargeAnswers::default(),
-            views: Views::default(),
-            groups: GroupCache::start(),
-            catalogue,
-            history,
-            inbox,
-            writer,
-            shared_map,
-            store_shared,
-            stale_obstacle,
-            access,
-            is_writable,
-            on_reload,
-            on_leave,
-            leaving: AtomicBool::new(false),
-            cluster,
-            runtime,
-        }))
+    pub(super) async fn set_key(&self, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, Problem> {
+        match &self.writer {
+            Some(writer) => writer.set(key, value, lifetime).await,
+            None => Ok(self.cluster.set_with(key, value, lifetime)?),
+        }
+    }
+
+    pub(super) async fn delete_key(&self, key: &str) -> Result<Option<u64>, Problem> {
+        match &self.writer {
+            Some(writer) => writer.delete(key).await,
+            None => Ok(self.cluster.delete(key)?),
+        }
     }
 
     /// Makes the API reject key writes and fail health checks from now on.

@@ -11,8 +11,10 @@ use tidings_tokio::{Cluster, Event, EventKind, Evidence, NodeId, Subscription};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::json::ValueJson;
+use super::value::ValueJson;
 
+/// An idle stream sends a keep-alive comment at this interval.
+pub(super) const ALIVE_EVERY: Duration = Duration::from_secs(15);
 /// Maximum number of events in the ring.
 const MAX_EVENTS: usize = 4_096;
 /// Maximum total size of the encoded events in the ring.

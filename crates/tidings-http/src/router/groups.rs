@@ -9,10 +9,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use tidings_tokio::{Cluster, Group, MemberList};
-use tokio::time::{Instant, sleep, timeout};
+use tidings_tokio::{Cluster, Group};
+use tokio::time::{Instant, sleep};
 
-use super::api::ClusterApi;
 use super::filter::MemberFilter;
 use super::problem::Problem;
 
@@ -22,8 +21,6 @@ const MAX_GROUPS: usize = 256;
 /// A group is dropped after this time without a request or an open stream.
 const MAX_IDLE: Duration = Duration::from_secs(15 * 60);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
-/// How long a request waits for its group to catch up. A slow condition of the application delays all groups.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(100);
 /// The longest hold.
 pub const MAX_HOLD: Duration = Duration::from_secs(365 * 86_400);
 
@@ -32,8 +29,8 @@ pub const MAX_HOLD: Duration = Duration::from_secs(365 * 86_400);
 pub(super) struct GroupQuery {
     filter: MemberFilter,
     /// The keys that the filter or the response reads.
-    keys: BTreeSet<String>,
-    hold: Option<Duration>,
+    pub(super) keys: BTreeSet<String>,
+    pub(super) hold: Option<Duration>,
 }
 
 impl GroupQuery {
@@ -51,7 +48,7 @@ impl GroupQuery {
         Ok(GroupQuery { filter: filter.clone(), keys, hold })
     }
 
-    fn with_all_keys(&self, cluster: &Cluster) -> Group {
+    pub(super) fn with_all_keys(&self, cluster: &Cluster) -> Group {
         let filter = self.filter.clone();
         cluster.group(move |member| filter.admits(member))
     }
@@ -73,46 +70,6 @@ pub(super) fn parse_hold(seconds: &str) -> Result<Duration, Problem> {
         let detail = format!("hold_s is {seconds:?}; write seconds from 0 to {max}, as in ?hold_s=3600");
         Problem::new(StatusCode::BAD_REQUEST, "bad-query", detail).field("hold_s")
     })
-}
-
-impl ClusterApi {
-    /// Returns the current members for `query`. Fails only with a hold, when the caller should keep its last list.
-    pub(super) async fn list(&self, query: &GroupQuery) -> Result<MemberList, Problem> {
-        if query.hold.is_none() {
-            return Ok(match self.group(query) {
-                Ok(group) if self.catch_up().await => group.load(),
-                _ => query.with_all_keys(&self.cluster).load(),
-            });
-        }
-
-        let group = self.group(query)?;
-        self.catch_up().await;
-        let list = group.load();
-
-        // A node that leaves drops out of its own lists, although its service may run on.
-        if self.is_leaving() || !self.cluster.member(self.cluster.name()).is_some_and(|own| own.is_live()) {
-            return Err(Problem::leaving());
-        }
-        let is_restored = || self.catalogue.as_ref().is_some_and(|catalogue| catalogue.may_have_restored(&query.keys));
-        if list.is_inconclusive() || (list.is_empty() && is_restored()) {
-            return Err(Problem::inconclusive());
-        }
-        Ok(list)
-    }
-
-    /// Returns the group for `query`, which stays cached at least until the result is dropped.
-    pub(super) fn group(&self, query: &GroupQuery) -> Result<Arc<Group>, Problem> {
-        if !self.cluster.is_synced() {
-            return Err(Problem::not_synced());
-        }
-        Ok(self.groups.get_or_create(query, &self.cluster))
-    }
-
-    /// Waits until the groups include every event that a client may have seen. Returns whether they do.
-    pub(super) async fn catch_up(&self) -> bool {
-        let caught_up = self.cluster.wait_until_synced(Duration::MAX);
-        matches!(timeout(CATCH_UP_TIMEOUT, caught_up).await, Ok(Ok(()))) && self.cluster.is_running()
-    }
 }
 
 /// The groups that requests have used lately.
@@ -146,7 +103,7 @@ impl GroupCache {
         cache
     }
 
-    fn get_or_create(&self, query: &GroupQuery, cluster: &Cluster) -> Arc<Group> {
+    pub(super) fn get_or_create(&self, query: &GroupQuery, cluster: &Cluster) -> Arc<Group> {
         let mut entries = self.lock();
         if let Some(entry) = entries.get_mut(query) {
             entry.used = Instant::now();
@@ -188,7 +145,7 @@ mod tests {
     #[tokio::test]
     async fn idle_groups_yield_to_new_queries() {
         let cluster = Cluster::builder("one").start().await.unwrap();
-        let api = ClusterApi::new(crate::Api::builder(&cluster));
+        let api = crate::Api::builder(&cluster).into_state();
         let get = |key: &str, hold| {
             api.group(&GroupQuery::new(&MemberFilter::default(), [&key.to_owned()], hold).unwrap()).unwrap()
         };

@@ -7,10 +7,11 @@ use std::time::Instant;
 use serde::Serialize;
 use tidings_services::internal::keys::is_drained;
 use tidings_services::internal::{Warning, seconds};
-use tidings_tokio::{DialFailure, Member, MemberList, NodeId, NodeState, Seed, SeedState, ValueStatus, VersionedValue};
+use tidings_tokio::{DialFailure, Member, MemberList, NodeId, NodeState, Seed, SeedState};
 
 use super::choice::Choice;
 use super::filter::state_name;
+use super::value::ValueJson;
 use super::view::View;
 
 /// The response of `GET /v1/members` (`keys` is a count) and `GET /v1/state` (`keys` holds the key-values).
@@ -115,13 +116,6 @@ struct FailureJson<'a> {
 /// The response of `GET /v1/nodes/{name}/keys`. Deleted keys are omitted.
 pub(crate) type KeysJson<'a> = BTreeMap<&'a str, ValueJson<'a>>;
 
-#[derive(Serialize)]
-pub(crate) struct ValueJson<'a> {
-    pub(crate) value: &'a str,
-    pub(crate) version: u64,
-    pub(crate) status: &'static str,
-}
-
 /// Describes the members of `group`, or without one, all that `choice` admits.
 pub(crate) fn members<'a>(view: &'a View, mut choice: Choice, group: Option<&'a MemberList>) -> MembersJson<'a, usize> {
     let chosen: Vec<_> = match group {
@@ -146,17 +140,6 @@ pub(crate) fn state(view: &View) -> MembersJson<'_, KeysJson<'_>> {
 
 pub(crate) fn keys(state: &NodeState) -> KeysJson<'_> {
     state.iter().map(|(key, held)| (key, ValueJson::of(held))).collect()
-}
-
-impl<'a> ValueJson<'a> {
-    pub(crate) fn of(held: &'a VersionedValue) -> ValueJson<'a> {
-        let status = match held.status {
-            ValueStatus::Set => "set",
-            ValueStatus::Deleted => "deleted",
-            ValueStatus::DeleteAfterTtl => "delete_after_ttl",
-        };
-        ValueJson { value: &held.value, version: held.version, status }
-    }
 }
 
 fn describe<'a, K>(

@@ -11,14 +11,13 @@ use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
-use tidings_tokio::{Lifetime, NodeState};
+use tidings_tokio::{Lifetime, NodeState, SharedMap};
 
 use super::api::ClusterApi;
 use super::copies::Copies;
-use super::json::ValueJson;
 use super::path::OwnPath;
 use super::problem::Problem;
-use super::shared::refuse_internal_key;
+use super::value::ValueJson;
 
 /// The longest lifetime of a key, in seconds: a year.
 const MAX_TTL_S: f64 = 365.0 * 86_400.0;
@@ -113,6 +112,16 @@ pub(super) fn text(body: &[u8]) -> Result<&str, Problem> {
 
 pub(super) fn not_leaving(api: &ClusterApi) -> Result<(), Problem> {
     if api.is_leaving() { Err(Problem::leaving()) } else { Ok(()) }
+}
+
+/// Refuses changes of the own keys through which the node's map gossips.
+fn refuse_internal_key(api: &ClusterApi, key: &str) -> Result<(), Problem> {
+    if !SharedMap::is_internal_key(key) || api.cluster.shared_map().is_err() {
+        return Ok(());
+    }
+
+    let detail = format!("the node itself uses the key {key:?} for the shared keys; change those under /v1/shared");
+    Err(Problem::new(StatusCode::BAD_REQUEST, "reserved-key", detail).field("key"))
 }
 
 fn lifetime(seconds: &str) -> Result<Lifetime, Problem> {

@@ -1,7 +1,5 @@
 //! The routes that send, receive and answer messages.
 
-mod inbox;
-
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -11,17 +9,15 @@ use axum::extract::rejection::{BytesRejection, QueryRejection};
 use axum::extract::{Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use base64ct::{Base64, Encoding};
 use futures_lite::future::or;
 use futures_lite::stream;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 use tidings_tokio::{Answers, MessageError};
 use tokio::sync::mpsc;
 
-pub(super) use self::inbox::Inbox;
-use self::inbox::{Asker, Kind};
 use super::api::ClusterApi;
+use super::inbox::{Asker, Inbox, Kind, message_json};
 use super::path::OwnPath;
 use super::problem::Problem;
 use super::stream::{OpenStream, event_stream, last_seen};
@@ -165,14 +161,6 @@ fn inbox(api: &ClusterApi) -> Result<&Inbox, Problem> {
                       ApiBuilder::receive_messages";
         Problem::new(StatusCode::CONFLICT, "no-inbox", detail)
     })
-}
-
-/// Describes a message or an answer. Programs that use the library may send bytes that JSON cannot hold as text.
-fn message_json(from: &str, body: &[u8]) -> Value {
-    match str::from_utf8(body) {
-        Ok(text) => json!({"from": from, "body": text}),
-        Err(_) => json!({"from": from, "body_base64": Base64::encode_string(body)}),
-    }
 }
 
 /// Reports a body that is too large or truncated.

@@ -2,26 +2,35 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use axum::Router;
-use axum::middleware::from_fn_with_state;
+use axum::extract::{Request, State};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::Response;
 use tidings_driver::Runtime;
 use tidings_services::internal::Catalogue;
 use tidings_services::internal::history::{History, Record};
 use tidings_tokio::{Cluster, SharedMap, WriteError};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::access::{self, Access, TokenSource};
-use super::api::{ClusterApi, OnLeave, OnReload};
+use super::api::{ClusterApi, Inner, OnLeave, OnReload, ReloadRequest, StaleObstacle, StoreShared};
 use super::diagnostics::Diagnostics;
+use super::events::EventLog;
+use super::groups::GroupCache;
+use super::inbox::Inbox;
+use super::large::LargeAnswers;
 use super::page::{self, PageNode};
+use super::problem::Problem;
+use super::routes::{routes, unknown_path, wrong_method};
 use super::runtime::NodeRuntime;
-use super::shared::{StaleObstacle, StoreShared};
 use super::token::Token;
-use super::views::PORT_KEY;
+use super::views::{PORT_KEY, Views};
 use super::writer::{KeyWriter, SharedWriter};
-use super::{ReloadRequest, history, routes, scrape, services, unknown_path, wrong_method};
+use super::{history, scrape, services};
 use crate::Metrics;
 
 /// The HTTP API, the page and the metrics of one node. Clones share their state.
@@ -53,7 +62,6 @@ impl Api {
             runtime: NodeRuntime::of::<R>(),
             metrics: Metrics::new(cluster),
             access: Access::default(),
-            is_writable: false,
             max_streams: ApiBuilder::DEFAULT_MAX_STREAMS,
             diagnostics: Vec::new(),
             service_hold: None,
@@ -76,7 +84,7 @@ impl Api {
     /// only the first.
     pub fn router<S>(&self) -> Router<S> {
         self.routes()
-            .route_layer(from_fn_with_state(self.0.clone(), access::guard))
+            .route_layer(from_fn_with_state(self.0.clone(), guard))
             .route_layer(from_fn_with_state(self.0.clone(), scrape::count))
             .with_state(())
     }
@@ -86,7 +94,7 @@ impl Api {
     pub fn standalone(&self) -> Router {
         self.routes()
             .fallback(unknown_path)
-            .layer(from_fn_with_state(self.0.clone(), access::guard))
+            .layer(from_fn_with_state(self.0.clone(), guard))
             .layer(from_fn_with_state(self.0.clone(), scrape::count))
     }
 
@@ -95,7 +103,7 @@ impl Api {
         let page = page::router(vec![PageNode {
             name,
             api: String::new(),
-            read_only: !self.0.is_writable,
+            read_only: !self.0.access.is_writable,
             services: self.0.catalogue.is_some(),
             shared: self.0.shared_map.is_some(),
             history: self.0.history.is_some(),
@@ -154,22 +162,21 @@ impl Api {
 /// Configures an [`Api`].
 #[must_use]
 pub struct ApiBuilder {
-    pub(super) cluster: Cluster,
-    pub(super) runtime: NodeRuntime,
-    pub(super) metrics: Metrics,
-    pub(super) access: Access,
-    pub(super) is_writable: bool,
-    pub(super) max_streams: usize,
-    pub(super) diagnostics: Vec<Arc<dyn Diagnostics>>,
-    pub(super) service_hold: Option<Duration>,
-    pub(super) history: Option<oneshot::Receiver<Record>>,
-    pub(super) on_leave: Option<OnLeave>,
-    pub(super) on_reload: Option<OnReload>,
-    pub(super) receives_messages: bool,
-    pub(super) writer: Option<SharedWriter>,
-    pub(super) shared_map: Option<SharedMap>,
-    pub(super) store_shared: Option<StoreShared>,
-    pub(super) stale_obstacle: Option<StaleObstacle>,
+    cluster: Cluster,
+    runtime: NodeRuntime,
+    metrics: Metrics,
+    access: Access,
+    max_streams: usize,
+    diagnostics: Vec<Arc<dyn Diagnostics>>,
+    service_hold: Option<Duration>,
+    history: Option<oneshot::Receiver<Record>>,
+    on_leave: Option<OnLeave>,
+    on_reload: Option<OnReload>,
+    receives_messages: bool,
+    writer: Option<SharedWriter>,
+    shared_map: Option<SharedMap>,
+    store_shared: Option<StoreShared>,
+    stale_obstacle: Option<StaleObstacle>,
 }
 
 impl ApiBuilder {
@@ -202,7 +209,7 @@ impl ApiBuilder {
     /// messages. Protect such an API with a [`token`](ApiBuilder::token) or with the service's own authentication.
     /// Default: all requests that would change something get the status 403.
     pub fn writable(mut self) -> ApiBuilder {
-        self.is_writable = true;
+        self.access.is_writable = true;
         self
     }
 
@@ -341,18 +348,79 @@ impl ApiBuilder {
     /// Panics outside a tokio runtime, as `tokio::spawn` does.
     #[must_use]
     pub fn build(self) -> Api {
-        Api(ClusterApi::new(self))
+        Api(self.into_state())
     }
+
+    /// Builds the state and spawns its tasks. Must be called within a tokio runtime.
+    pub(super) fn into_state(mut self) -> ClusterApi {
+        let catalogue = self.service_hold.map(|hold| Catalogue::start(&self.cluster, hold));
+        if let Some(catalogue) = &catalogue {
+            self = self.diagnostics(Arc::new(catalogue.clone()));
+        }
+        let history = self
+            .history
+            .take()
+            .map(|stored| History::start(&self.cluster, catalogue.clone(), async { stored.await.unwrap_or_default() }));
+        if let Some(history) = &history {
+            self = self.diagnostics(Arc::new(history.clone()));
+        }
+
+        let ApiBuilder {
+            cluster,
+            runtime,
+            metrics,
+            access,
+            max_streams,
+            diagnostics,
+            service_hold: _,
+            history: _,
+            on_leave,
+            on_reload,
+            receives_messages,
+            writer,
+            shared_map,
+            store_shared,
+            stale_obstacle,
+        } = self;
+        let inbox = if receives_messages { Some(Inbox::start(&cluster)) } else { None };
+        ClusterApi(Arc::new(Inner {
+            started: Instant::now(),
+            events: EventLog::follow(&cluster),
+            max_streams,
+            metrics,
+            diagnostics,
+            large: LargeAnswers::default(),
+            views: Views::default(),
+            groups: GroupCache::start(),
+            catalogue,
+            history,
+            inbox,
+            writer,
+            shared_map,
+            store_shared,
+            stale_obstacle,
+            access,
+            on_reload,
+            on_leave,
+            leaving: AtomicBool::new(false),
+            cluster,
+            runtime,
+        }))
+    }
+}
+
+async fn guard(State(api): State<ClusterApi>, request: Request, next: Next) -> Result<Response, Problem> {
+    access::guard(&api.access, api.cluster.name(), request, next).await
 }
 
 impl fmt::Debug for Api {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Api").field("access", &self.0.access).field("writable", &self.0.is_writable).finish()
+        f.debug_struct("Api").field("access", &self.0.access).finish()
     }
 }
 
 impl fmt::Debug for ApiBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ApiBuilder").field("access", &self.access).field("writable", &self.is_writable).finish()
+        f.debug_struct("ApiBuilder").field("access", &self.access).finish()
     }
 }

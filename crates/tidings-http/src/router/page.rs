@@ -15,7 +15,7 @@ use axum::{Json, Router};
 use serde::Serialize;
 use serde_json::json;
 
-use super::Problem;
+use super::problem::Problem;
 
 const SCRIPTS: &[&str] = &[
     include_str!("page/script/text.js"),

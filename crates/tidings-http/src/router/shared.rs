@@ -12,7 +12,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use futures_lite::future::{self, Boxed};
+use futures_lite::future;
 use serde::{Deserialize, Serialize};
 use tidings_services::internal::Warning;
 use tidings_tokio::{Dialect, SharedEntry, SharedError, SharedLimit, SharedMap};
@@ -25,12 +25,6 @@ use super::problem::Problem;
 
 /// Opening takes up to 16 s beside a silent participant. A longer time raises a notice.
 const OPENING_TIME: Duration = Duration::from_secs(20);
-
-/// The agent's callback that returns once its disk has all writes so far, or with the reason why it has not.
-pub(super) type StoreShared = Box<dyn Fn() -> Boxed<Result<(), String>> + Send + Sync>;
-
-/// The agent's callback that says why the map lacks its stored keys, if it does.
-pub(super) type StaleObstacle = Box<dyn Fn() -> Option<&'static str> + Send + Sync>;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -222,16 +216,6 @@ fn why_not_open(api: &ClusterApi) -> Option<&'static str> {
     } else {
         "the shared keys are not open yet: this node is still joining its cluster"
     })
-}
-
-/// Refuses changes of the own keys through which the node's map gossips.
-pub(super) fn refuse_internal_key(api: &ClusterApi, key: &str) -> Result<(), Problem> {
-    if !SharedMap::is_internal_key(key) || api.cluster.shared_map().is_err() {
-        return Ok(());
-    }
-
-    let detail = format!("the node itself uses the key {key:?} for the shared keys; change those under /v1/shared");
-    Err(Problem::new(StatusCode::BAD_REQUEST, "reserved-key", detail).field("key"))
 }
 
 fn set_stamped(map: &SharedMap, key: &str, value: &str, stamp: u64) -> Result<SharedEntry, Problem> {

@@ -18,12 +18,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use super::api::ClusterApi;
-use super::events::{EventLog, Filter, Read, Start};
+use super::events::{ALIVE_EVERY, EventLog, Filter, Read, Start};
 use super::problem::Problem;
 use crate::metrics::ApiCounts;
 
-/// An idle stream sends a keep-alive comment at this interval.
-pub(super) const ALIVE_EVERY: Duration = Duration::from_secs(15);
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
 #[derive(Deserialize)]

@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
 use tidings_services::internal::seconds;
@@ -22,7 +21,6 @@ use tokio::time::Instant;
 
 use self::ask::Target;
 use self::compare::Comparison;
-use super::api::ClusterApi;
 use super::runtime::NodeRuntime;
 use super::token::Token;
 
@@ -86,24 +84,20 @@ pub(crate) struct Views {
     last: Mutex<Option<(Instant, ViewsJson)>>,
 }
 
-/// Returns this agent's view, for other agents that compare views.
-pub(crate) async fn liveness(State(api): State<ClusterApi>) -> Response {
-    Json(seen(&api.cluster.snapshot())).into_response()
-}
-
-/// Queries the other agents and compares their views. Concurrent requests share one cached result.
-pub(crate) async fn views(State(api): State<ClusterApi>) -> Response {
-    let mut last = api.views.last.lock().await;
-    if let Some((_, views)) = last.as_ref().filter(|(at, _)| at.elapsed() < KEPT) {
-        return Json(views).into_response();
+impl Views {
+    /// Queries the other agents and compares their views. Concurrent requests share one cached result.
+    pub(super) async fn compare(&self, cluster: &Cluster, runtime: NodeRuntime, token: Option<&Token>) -> Response {
+        let mut last = self.last.lock().await;
+        if let Some((_, views)) = last.as_ref().filter(|(at, _)| at.elapsed() < KEPT) {
+            return Json(views).into_response();
+        }
+        let views = ask_all(cluster, runtime, token).await;
+        let (_, views) = last.insert((Instant::now(), views));
+        Json(&*views).into_response()
     }
-    let token = api.access.tokens.borrow().full.last().cloned();
-    let views = ask_all(&api.cluster, api.runtime, token.as_ref()).await;
-    let (_, views) = last.insert((Instant::now(), views));
-    Json(&*views).into_response()
 }
 
-fn seen(snapshot: &Snapshot) -> Seen {
+pub(super) fn seen(snapshot: &Snapshot) -> Seen {
     let members = snapshot.members.iter().map(|member| SeenMember {
         name: member.name().to_owned(),
         state: match member.liveness {

@@ -7,7 +7,6 @@ use axum::http::StatusCode;
 use tidings_tokio::Lifetime;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
-use super::api::ClusterApi;
 use super::problem::Problem;
 
 /// Changes the node's own keys on behalf of the API. Calls of `set` and `delete` come one at a time, and may block.
@@ -42,7 +41,7 @@ pub trait KeyWriter: Send + Sync + 'static {
 }
 
 pub(super) struct SharedWriter {
-    keys: Arc<dyn KeyWriter>,
+    pub(super) keys: Arc<dyn KeyWriter>,
     /// Locked during a call that may block.
     turn: Arc<Mutex<()>>,
     /// A fair lock for each key that is being written. Without it, a renewal could overtake a deletion that waits for
@@ -55,36 +54,28 @@ impl SharedWriter {
         SharedWriter { keys, turn: Arc::default(), key_locks: BTreeMap::new().into() }
     }
 
-    /// Waits for the earlier writes of `key`.
-    fn lock_key(&self, key: &str) -> impl Future<Output = OwnedMutexGuard<()>> {
-        let mut locks = self.key_locks.lock().unwrap_or_else(PoisonError::into_inner);
-        locks.retain(|_, lock| Arc::strong_count(lock) > 1);
-        Arc::clone(locks.entry(key.to_owned()).or_default()).lock_owned()
-    }
-}
-
-impl ClusterApi {
-    pub(super) fn key_writer(&self) -> Option<&Arc<dyn KeyWriter>> {
-        self.writer.as_ref().map(|writer| &writer.keys)
-    }
-
-    pub(super) async fn set_key(&self, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, Problem> {
-        let Some(writer) = &self.writer else { return Ok(self.cluster.set_with(key, value, lifetime)?) };
-        let key_lock = writer.lock_key(key).await;
-        if let Some(result) = writer.keys.try_set(key, value, lifetime) {
+    pub(super) async fn set(&self, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, Problem> {
+        let key_lock = self.lock_key(key).await;
+        if let Some(result) = self.keys.try_set(key, value, lifetime) {
             return result;
         }
 
         let key = key.to_owned();
         let value = value.to_owned();
-        in_turn(writer, key_lock, move |writer| writer.set(&key, &value, lifetime)).await
+        in_turn(self, key_lock, move |writer| writer.set(&key, &value, lifetime)).await
     }
 
-    pub(super) async fn delete_key(&self, key: &str) -> Result<Option<u64>, Problem> {
-        let Some(writer) = &self.writer else { return Ok(self.cluster.delete(key)?) };
-        let key_lock = writer.lock_key(key).await;
+    pub(super) async fn delete(&self, key: &str) -> Result<Option<u64>, Problem> {
+        let key_lock = self.lock_key(key).await;
         let key = key.to_owned();
-        in_turn(writer, key_lock, move |writer| writer.delete(&key)).await
+        in_turn(self, key_lock, move |writer| writer.delete(&key)).await
+    }
+
+    /// Waits for the earlier writes of `key`.
+    fn lock_key(&self, key: &str) -> impl Future<Output = OwnedMutexGuard<()>> {
+        let mut locks = self.key_locks.lock().unwrap_or_else(PoisonError::into_inner);
+        locks.retain(|_, lock| Arc::strong_count(lock) > 1);
+        Arc::clone(locks.entry(key.to_owned()).or_default()).lock_owned()
     }
 }
 
@@ -141,7 +132,7 @@ mod tests {
         let cluster = tidings_tokio::Cluster::builder("one").start().await.unwrap();
         let (finish_fsync, fsync) = channel();
         let disk = SlowDisk { cluster: cluster.clone(), fsync: fsync.into() };
-        let api = ClusterApi::new(crate::Api::builder(&cluster).key_writer(Arc::new(disk)));
+        let api = crate::Api::builder(&cluster).key_writer(Arc::new(disk)).into_state();
         let set = |key| api.set_key(key, "v", Lifetime::Forever);
 
         // One deletion has begun, and its caller has given up. Another waits for the disk's turn.

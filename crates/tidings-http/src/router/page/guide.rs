@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use axum::response::Response;
 use pulldown_cmark::{CowStr, Event, Options, Parser, Tag, TagEnd, html};
 
-use crate::router::Problem;
+use crate::router::problem::Problem;
 
 static GUIDE: LazyLock<String> = LazyLock::new(|| {
     let document = include_str!("guide.html").replace("{{style}}", include_str!("style.css"));

@@ -18,8 +18,7 @@ use tidings_services::internal::{Catalogue, InstanceHealth, MAX_REASON_CHARS, St
 use tidings_tokio::Lifetime;
 use tokio::sync::Mutex;
 
-use crate::router::MAX_BODY_BYTES;
-use crate::router::api::ClusterApi;
+use crate::router::api::{ClusterApi, MAX_BODY_BYTES};
 use crate::router::keys::{not_leaving, text};
 use crate::router::problem::Problem;
 use crate::router::writer::KeyWriter;

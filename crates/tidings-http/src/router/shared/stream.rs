@@ -16,8 +16,9 @@ use tidings_tokio::{SharedChange, SharedChanges};
 use tokio::time::timeout;
 
 use super::{Prefix, SharedApi, require_open};
+use crate::router::events::ALIVE_EVERY;
 use crate::router::problem::Problem;
-use crate::router::stream::{ALIVE_EVERY, OpenStream, event_stream};
+use crate::router::stream::{OpenStream, event_stream};
 
 pub(super) async fn events(
     State(shared): State<SharedApi>,

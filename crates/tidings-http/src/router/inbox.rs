@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::http::StatusCode;
-use serde_json::json;
+use base64ct::{Base64, Encoding};
+use serde_json::{Value, json};
 use tidings_services::internal::{now_ms, seconds};
 use tidings_tokio::{Cluster, Message, MessageError, MessageKind};
 use tokio::sync::{mpsc, watch};
@@ -14,9 +15,8 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
-use super::message_json;
-use crate::router::problem::Problem;
-use crate::router::stream::ALIVE_EVERY;
+use super::events::ALIVE_EVERY;
+use super::problem::Problem;
 
 /// Maximum number of messages that are kept.
 const MAX_MESSAGES: usize = 4_096;
@@ -315,5 +315,13 @@ impl Listener {
 impl Drop for Listener {
     fn drop(&mut self) {
         self.log.lock().query_listeners -= usize::from(self.kinds.contains(&"query"));
+    }
+}
+
+/// Describes a message or an answer. Programs that use the library may send bytes that JSON cannot hold as text.
+pub(super) fn message_json(from: &str, body: &[u8]) -> Value {
+    match str::from_utf8(body) {
+        Ok(text) => json!({"from": from, "body": text}),
+        Err(_) => json!({"from": from, "body_base64": Base64::encode_string(body)}),
     }
 }

@@ -33,17 +33,24 @@ fn documented(source: &Path) -> BTreeSet<Route> {
     routes
 }
 
+/// No option mounts this route.
+const ONLY_IN_AGENTS: &str = "/v1/drain";
+
 fn added_since(commit: &str) -> BTreeSet<Route> {
     let release = Release::all().find(|release| release.to_string() == commit).unwrap();
     &documented(&repository()) - &documented(&release.source().unwrap())
 }
 
-/// Returns the API's router with all options that allow requests: those of 4f8477e, and those of bcde5e7.
-async fn mounted() -> [(&'static str, Router); 2] {
+/// Returns the API's router with all options that allow requests: those of 4f8477e, of bcde5e7 and of 8c1e255.
+async fn mounted() -> [(&'static str, Router); 3] {
     let cluster = Cluster::builder("one").shared_map(true).start().await.unwrap();
     let api = || Api::builder(&cluster).writable().receive_messages().on_leave(|| ()).on_reload(|_| async { Ok(()) });
-    let later = api().services(Duration::ZERO).shared_map(cluster.shared_map().unwrap());
-    [("4f8477e", api().build().router()), ("bcde5e7", later.build().router())]
+    let later = || api().services(Duration::ZERO).shared_map(cluster.shared_map().unwrap());
+    [
+        ("4f8477e", api().build().router()),
+        ("bcde5e7", later().build().router()),
+        ("8c1e255", later().history().build().router()),
+    ]
 }
 
 async fn status(mut service: Router, (method, path): &Route) -> StatusCode {
@@ -53,7 +60,7 @@ async fn status(mut service: Router, (method, path): &Route) -> StatusCode {
 
 #[tokio::test]
 async fn service_keeps_its_own_routes_at_paths_that_the_api_got_later() {
-    let [(_, api), _] = mounted().await;
+    let [(_, api), ..] = mounted().await;
     let added = added_since("853b2dc");
     assert!(added.len() >= 6, "{added:?}");
 
@@ -75,7 +82,7 @@ async fn new_routes_need_a_new_option_and_released_ones_do_not() {
             let reaches_service = status(service.clone(), &route).await == OWN;
             assert_eq!(
                 reaches_service,
-                added.contains(&route),
+                added.contains(&route) || route.1 == ONLY_IN_AGENTS,
                 "{route:?}; see \"What keeps working\" in RELEASING.md"
             );
         }

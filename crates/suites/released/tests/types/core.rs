@@ -599,4 +599,8 @@ fn types_have_the_traits_that_they_had() {
         fn each<T: Copy + Debug + Ord + Hash + Send + Sync + Unpin + UnwindSafe + RefUnwindSafe>() {}
         each::<tidings_core::CopiesId>();
     }
+    {
+        fn each<T: Debug + Send + Unpin>() {}
+        each::<tidings_core::TestNetwork>();
+    }
 }

@@ -393,4 +393,10 @@ fn types_have_the_traits_that_they_had() {
         fn each<T: Debug + Unpin>() {}
         each::<tidings_sim::runtime::Sim>();
     }
+    {
+        fn each<T: Clone + Debug + PartialEq + Send + Sync + Unpin + Serialize + DeserializeOwned>() {}
+        each::<tidings_sim::HostFault>();
+        each::<tidings_sim::HostFaultKind>();
+        each::<tidings_sim::Uplink>();
+    }
 }

@@ -136,6 +136,33 @@ mod stored {
         assert_eq!(states(&one), "blue drained, green serving");
     }
 
+    /// `tests/data-dirs/README.md` says how the sample was made.
+    #[test]
+    fn sample_keeps_its_instances_and_drains() {
+        let directory = Directory::from_sample("1-drains");
+        let flags = "--remember-services --service-hold 100years --set agent.instance.orders/red=10.0.0.1:83";
+        let one = directory.agent(&Vec::from_iter(flags.split(' ')));
+        waits_for(
+            &one,
+            "blue drained deploy, green drained kernel, red drained kernel, gone left still drained: retired",
+        );
+        let stock = one.get("/v1/services/stock?ids=true")["instances"].take();
+        let fields = |instance: &Value| ["id", "state", "address"].map(|field| instance[field].clone());
+        assert_eq!(
+            [fields(&stock[0]), fields(&stock[1])],
+            [["w1", "held", "10.0.0.2:81"], ["w2", "held", "10.0.0.2:82"]]
+        );
+
+        assert_eq!(one.run(&["undrain"]).code, Some(0));
+        waits_for(&one, "blue drained deploy, red drained, green serving, gone left still drained: retired");
+        assert_eq!([published(&one, PLAIN), published(&one, "service.web")], ["10.0.0.1:82", "10.0.0.1:80"]);
+        assert_eq!(
+            fields(&one.get("/v1/services/mail?ids=true")["instances"][0]),
+            ["default", "drained", "10.0.0.1:25"]
+        );
+        assert_eq!(published(&one, "agent.drain.mail/*"), "full spool");
+    }
+
     #[test]
     fn a_few_kills_undo_no_drain() {
         kill_among_drains(3);

@@ -80,6 +80,26 @@ fn lost_service_outlasts_the_grace_period_and_a_restart_until_it_is_forgotten() 
     one.call("GET", "/v1/history?since_s=soon", b"").is_problem(400, "bad-query", "since_s");
 }
 
+/// `tests/data-dirs/README.md` says how the sample was made.
+#[test]
+fn sample_keeps_its_absences_and_losses() {
+    let directory = Directory::from_sample("1-drains");
+    let one = watching(directory.agent(&[]));
+
+    let killed = absence(&one, "killed", "port-refused");
+    assert_eq!((&killed["at_ms"], &killed["services"]), (&json!(4_954_604_368_511_u64), &json!(["billing"])));
+    let drained = absence(&one, "a", "drained");
+    assert_eq!((&drained["instance"], &drained["length_ms"]), (&json!("w1"), &json!(3_016)));
+    assert!(drained["text"].as_str().unwrap().contains("upgrade"), "{drained}");
+    for (member, cause) in [("a", "joined"), ("stopped", "stopped"), ("one", "started"), ("one", "stopped")] {
+        absence(&one, member, cause);
+    }
+
+    let lost = &one.get("/v1/history")["lost_services"][0];
+    assert_eq!((&lost["name"], &lost["members"]), (&json!("billing"), &json!(["killed"])));
+    assert!(!file(&directory).with_extension("sqlite.old").exists());
+}
+
 #[test]
 fn crashes_raise_a_notice_and_clean_restarts_do_not() {
     let one = watching(Agent::start("one", &[]));

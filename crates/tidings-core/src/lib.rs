@@ -145,6 +145,8 @@ pub use node::endpoint::{Channels, ConnectionId, Endpoint, EndpointConfig, Outpu
 pub use node::shared_map::{CopiesId, MapError, MapParticipant, SharedChange, SharedEntry, SharedLimit, SharedStats};
 pub use node::{DialError, Node};
 pub use pacer::Handshake;
+#[doc(hidden)]
+pub use state::ABSENT_KEY;
 #[cfg(feature = "json")]
 pub use state::JsonError;
 pub use state::{

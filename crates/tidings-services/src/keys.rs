@@ -1,5 +1,7 @@
 //! How the keys of services, checks and drains are spelt. No other module knows that.
 
+pub(crate) mod absent;
+mod doubts;
 pub(crate) mod offers;
 mod target;
 
@@ -8,6 +10,9 @@ use std::fmt;
 
 use tidings_driver::{Address, Member, NodeState};
 
+pub(crate) use self::absent::encode_absences;
+pub use self::absent::{ABSENT_KEY, Absence, absences};
+pub use self::doubts::doubt;
 pub use self::target::parse_target;
 
 /// A member offers the service `NAME` by publishing `HOST:PORT` under this prefix followed by `NAME`.
@@ -28,11 +33,12 @@ pub const ALL_IDS: &str = "*";
 pub const MAX_INSTANCES: usize = 64;
 /// The key with the reason for which a host is drained.
 pub const HOST_DRAIN_KEY: &str = "agent.drain";
+/// The key in which an agent stores the mode that a drain has replaced.
+pub const FORMER_MODE_KEY: &str = "agent.drain-mode";
 
 const MAX_ID_BYTES: usize = 63;
 const INSTANCE_PREFIX: &str = "agent.instance.";
-/// The keys that drain a service or an instance begin with this.
-pub const DRAIN_PREFIX: &str = "agent.drain.";
+const DRAIN_PREFIX: &str = "agent.drain.";
 const LIST_PREFIX: &str = "agent.service.";
 
 /// What a key says about a service, and about which id.
@@ -128,6 +134,30 @@ fn failing_key(service: &str, id: &str) -> String {
     format!("{FAILING_PREFIX}{INSTANCE_PREFIX}{service}/{id}")
 }
 
+/// Returns the key that holds the reason while the check of `key` fails.
+#[must_use]
+pub fn failing_key_of(key: &str) -> String {
+    format!("{FAILING_PREFIX}{key}")
+}
+
+/// The reverse of [`failing_key_of`]. Returns any other key as it is.
+#[must_use]
+pub fn checked_key(key: &str) -> &str {
+    key.strip_prefix(FAILING_PREFIX).unwrap_or(key)
+}
+
+/// Returns whether a key-value drains a host, a service or an instance.
+#[must_use]
+pub fn is_drain(key: &str, value: &str) -> bool {
+    (key, value) == (MODE_KEY, MAINTENANCE) || matches!(classify(key), Some((_, Role::Drain(_))))
+}
+
+/// Returns whether a key-value registers an instance that can serve.
+#[must_use]
+pub fn is_instance(key: &str, value: &str) -> bool {
+    matches!(classify(key), Some((_, Role::Address(_)))) && parse_target(value).is_ok()
+}
+
 /// Returns the key and the reason of each failing check of a member.
 pub fn failing(state: &NodeState) -> impl Iterator<Item = (&str, &str)> {
     state.iter_prefix(FAILING_PREFIX).map(|(key, held)| (&key[FAILING_PREFIX.len()..], &*held.value))
@@ -164,7 +194,7 @@ pub enum Listed {
 
 impl<'a> List<'a> {
     /// Returns `None` unless the text is such a list. Later versions may add fields after the address.
-    fn parse(text: &'a str) -> Option<List<'a>> {
+    pub(crate) fn parse(text: &'a str) -> Option<List<'a>> {
         let mut list = BTreeMap::new();
         for entry in text.split_ascii_whitespace() {
             let (id, fields) = entry.split_once('=')?;

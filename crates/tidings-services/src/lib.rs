@@ -1,12 +1,14 @@
 //! Services, their instances and their drains in a tidings cluster, on any runtime.
 
 mod catalogue;
+mod drain;
 mod erased;
 #[cfg(feature = "history")]
 mod health;
 #[cfg(feature = "history")]
 mod history;
 mod keys;
+mod registry;
 mod task;
 mod time;
 mod warning;
@@ -24,6 +26,13 @@ pub mod internal {
     /// How the keys of services are spelt.
     pub mod keys {
         pub use crate::keys::*;
+    }
+
+    /// What this host offers.
+    pub mod registry {
+        pub use crate::drain::{last_instance, sharing_addresses};
+        pub use crate::registry::registrations::Registrations;
+        pub use crate::registry::*;
     }
 
     /// The agents' reports on themselves, and the warnings that follow from them.

@@ -12,7 +12,6 @@ mod monitor;
 mod open_files;
 mod print_config;
 mod reconfigure;
-mod registrations;
 mod reload;
 mod report;
 mod resolver;
@@ -32,7 +31,7 @@ use std::sync::Arc;
 
 use tidings_http::internal::{is_this_machine, open_to_all};
 use tidings_http::{Api, ApiBuilder};
-use tidings_tokio::Cluster;
+use tidings_tokio::{Cluster, Tokio};
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Notify, oneshot};
 use tokio::task::JoinSet;
@@ -124,12 +123,12 @@ async fn run_node(
     let shared_keys = SharedKeys::new(&cluster, data_dir.as_ref());
     let has_new_seeds = data_dir.as_ref().is_some_and(data_dir::DataDir::has_new_seeds);
     let history_file = data_dir.as_ref().map(|data_dir| data_dir.history_file(settings));
-    let writer = Writer::new(cluster.clone(), Arc::clone(&registrations), Arc::clone(&monitor), settings, data_dir);
+    let writer = Writer::new(cluster.clone(), Arc::clone(&registrations), settings, data_dir);
     let failures = Arc::<reload::ReloadFailures>::default();
     let reconfigurer = Arc::new(Reconfigurer {
         configuration: Arc::new(Mutex::new(configuration)),
         cluster: cluster.clone(),
-        monitor,
+        monitor: Arc::clone(&monitor),
         registrations: Arc::clone(&registrations),
         writer: Arc::clone(&writer),
         log_filter: log.filter.clone(),
@@ -141,7 +140,8 @@ async fn run_node(
     let (restored_history, stored_history) = oneshot::channel();
     let api = api.stored_history(stored_history).build();
     let mut beside = JoinSet::new();
-    beside.spawn(registrations.keep_expiring());
+    beside.spawn(Arc::clone(&registrations).keep_expiring::<Tokio>());
+    beside.spawn(monitor.follow_rounds(registrations));
     let history_file = history_file.zip(api.history());
     match history_file.clone() {
         Some((file, history)) => _ = beside.spawn(file.keep_stored(history, restored_history)),
@@ -283,6 +283,7 @@ fn api(
         .diagnostics(reconfigurer.monitor.clone())
         .diagnostics(reconfigurer.writer.clone())
         .diagnostics(reconfigurer.failures.clone())
+        .registrations(Arc::clone(&reconfigurer.registrations))
         .key_writer(reconfigurer.writer.clone())
         .on_reload_request(move |request| Arc::clone(&reconfigurer).reload(request));
     if let Some(dns) = dns {

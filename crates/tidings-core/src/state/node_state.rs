@@ -24,6 +24,10 @@ pub const AUTHORITIES_KEY: &str = "tidings.tls";
 /// The reserved key that [`Node::publish_agent_report`](crate::Node::publish_agent_report) writes.
 pub const AGENT_KEY: &str = "tidings.agent";
 
+/// The key with a member's lapsed and starting instances. It is written like any other, but yields its room.
+#[doc(hidden)]
+pub const ABSENT_KEY: &str = "agent.absent";
+
 /// The maximum length of the value of [`AGENT_KEY`], in bytes.
 pub const MAX_AGENT_REPORT_BYTES: usize = 256;
 

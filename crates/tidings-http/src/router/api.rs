@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use futures_lite::future::Boxed;
 use serde::Deserialize;
 use tidings_services::internal::history::History;
+use tidings_services::internal::registry::Registrations;
 use tidings_services::internal::{Catalogue, now_ms};
 use tidings_tokio::{Cluster, Lifetime, SharedMap};
 use tokio::time::Instant;
@@ -20,7 +21,7 @@ use super::large::LargeAnswers;
 use super::problem::Problem;
 use super::runtime::NodeRuntime;
 use super::views::Views;
-use super::writer::{KeyWriter, SharedWriter};
+use super::writer::SharedWriter;
 use crate::Metrics;
 
 /// Maximum size of a request body. The limit for a value is slightly lower, because key and value must fit in a packet.
@@ -67,6 +68,8 @@ pub(crate) struct Inner {
     pub(super) history: Option<History>,
     /// `None` if the service reads its messages itself.
     pub(super) inbox: Option<Inbox>,
+    /// `None` unless this node derives keys from its instances and drains.
+    pub(super) registrations: Option<Arc<Registrations>>,
     pub(super) writer: Option<SharedWriter>,
     pub(super) shared_map: Option<SharedMap>,
     pub(super) store_shared: Option<StoreShared>,
@@ -78,10 +81,6 @@ pub(crate) struct Inner {
 }
 
 impl ClusterApi {
-    pub(super) fn key_writer(&self) -> Option<&Arc<dyn KeyWriter>> {
-        self.writer.as_ref().map(|writer| &writer.keys)
-    }
-
     pub(super) async fn set_key(&self, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, Problem> {
         match &self.writer {
             Some(writer) => writer.set(key, value, lifetime).await,

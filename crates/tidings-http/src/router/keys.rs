@@ -39,7 +39,7 @@ struct Written {
 impl Written {
     fn read(api: &ClusterApi) -> Written {
         let published = api.cluster.member(api.cluster.name()).map(|own| own.state).unwrap_or_default();
-        Written { published, shadowed: api.key_writer().map(|writer| writer.shadowed()).unwrap_or_default() }
+        Written { published, shadowed: api.registrations.as_ref().map(|it| it.shadowed()).unwrap_or_default() }
     }
 
     fn get(&self, key: &str) -> Option<ValueJson<'_>> {

@@ -12,6 +12,7 @@ use axum::response::Response;
 use tidings_driver::Runtime;
 use tidings_services::internal::Catalogue;
 use tidings_services::internal::history::{History, Record};
+use tidings_services::internal::registry::Registrations;
 use tidings_tokio::{Cluster, SharedMap, WriteError};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -69,6 +70,7 @@ impl Api {
             on_leave: None,
             on_reload: None,
             receives_messages: false,
+            registrations: None,
             writer: None,
             shared_map: None,
             store_shared: None,
@@ -173,6 +175,7 @@ pub struct ApiBuilder {
     on_leave: Option<OnLeave>,
     on_reload: Option<OnReload>,
     receives_messages: bool,
+    registrations: Option<Arc<Registrations>>,
     writer: Option<SharedWriter>,
     shared_map: Option<SharedMap>,
     store_shared: Option<StoreShared>,
@@ -308,6 +311,13 @@ impl ApiBuilder {
         self
     }
 
+    /// Adds `/v1/drain` for the registry through which the [`key_writer`](ApiBuilder::key_writer) publishes.
+    #[doc(hidden)]
+    pub fn registrations(mut self, registrations: Arc<Registrations>) -> ApiBuilder {
+        self.registrations = Some(registrations);
+        self
+    }
+
     /// Refuses stale reads while `obstacle` gives a reason why the map lacks the agent's stored keys.
     #[doc(hidden)]
     pub fn stale_obstacle(mut self, obstacle: impl Fn() -> Option<&'static str> + Send + Sync + 'static) -> ApiBuilder {
@@ -377,6 +387,7 @@ impl ApiBuilder {
             on_leave,
             on_reload,
             receives_messages,
+            registrations,
             writer,
             shared_map,
             store_shared,
@@ -395,6 +406,7 @@ impl ApiBuilder {
             catalogue,
             history,
             inbox,
+            registrations,
             writer,
             shared_map,
             store_shared,

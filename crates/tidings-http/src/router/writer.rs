@@ -1,6 +1,6 @@
 //! Lets the agent take over the API's writes, in order to store or refuse them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 
 use axum::http::StatusCode;
@@ -29,14 +29,9 @@ pub trait KeyWriter: Send + Sync + 'static {
     /// Returns the answer for the caller. Nothing has changed.
     fn delete(&self, key: &str) -> Result<Option<u64>, Problem>;
 
-    /// Returns the keys that are published otherwise than they were written, each with what was written.
-    fn shadowed(&self) -> BTreeMap<String, Option<String>> {
-        BTreeMap::new()
-    }
-
-    /// Returns the ids of this node's instances of a service, whatever their state.
-    fn registered_ids(&self, _service: &str) -> BTreeSet<String> {
-        BTreeSet::new()
+    /// Returns whether writes outlast a restart.
+    fn is_durable(&self) -> bool {
+        false
     }
 }
 

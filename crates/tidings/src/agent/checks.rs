@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tidings_services::internal::keys::FAILING_PREFIX;
+use tidings_services::internal::keys::{checked_key, failing_key_of};
 use tidings_tokio::Address;
 
 /// Stands for this host's IP address in a template, and as the host of a probe.
@@ -56,12 +56,12 @@ pub(crate) struct Https {
 impl Check {
     /// Returns whether this check sets and deletes `key`.
     pub(crate) fn writes(&self, key: &str) -> bool {
-        key == self.key || key.strip_prefix(FAILING_PREFIX) == Some(&self.key)
+        key == self.key || checked_key(key) == self.key
     }
 
     /// Returns the key that holds the reason while this check fails.
     pub(crate) fn failing_key(&self) -> String {
-        format!("{FAILING_PREFIX}{}", self.key)
+        failing_key_of(&self.key)
     }
 
     pub(crate) fn needs_host_ip(&self) -> bool {

@@ -23,6 +23,7 @@ use std::mem::discriminant;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use tidings_services::internal::keys;
 use tidings_tokio::text::{is_secret_path, shown_path};
 
 pub(crate) use self::args::AgentArgs;
@@ -121,6 +122,7 @@ impl Loaded {
         loaded.doubt_raised_timeouts();
         loaded.doubt_ends();
         loaded.doubt_published_settings();
+        loaded.doubt_instances();
         loaded.doubt_relative_paths();
         loaded.doubt_unexpanded_paths();
         loaded.doubt_hidden_files();
@@ -221,6 +223,22 @@ impl Loaded {
                 odd.map(|(key, value)| doubt(format!("{}: the value of {key:?}", self.subject("key_values")), value)),
             );
         }
+        self.doubts.extend(doubts);
+    }
+
+    /// Returns the keys of `key_values` and `checks`, each after its setting, and with its value unless that is a template.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = (&'static str, &String, Option<&str>)> {
+        let Settings { key_values, checks, .. } = &self.settings;
+        let fixed = key_values.iter().map(|(key, value)| ("key_values", key, Some(&**value)));
+        fixed.chain(checks.iter().map(|it| ("checks", &it.key, (!it.is_template).then_some(&*it.value))))
+    }
+
+    /// Warns of keys that probably do not register or drain what was meant.
+    fn doubt_instances(&mut self) {
+        let doubts = self.keys().filter_map(|(setting, key, value)| {
+            keys::doubt(key, value).map(|doubt| format!("{}: {doubt}", self.subject_of_key(setting, key)))
+        });
+        let doubts = Vec::from_iter(doubts);
         self.doubts.extend(doubts);
     }
 

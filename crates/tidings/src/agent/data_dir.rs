@@ -23,6 +23,7 @@ use std::time::{Duration, Instant};
 
 use tidings_http::internal::{Diagnostics, MetricsOutput};
 use tidings_services::internal::Warning;
+use tidings_services::internal::registry::Registrations;
 use tidings_tokio::Lifetime;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -36,7 +37,7 @@ pub(super) use self::map_store::MapStore;
 use self::store::{Changes, Owner, Store};
 use self::table::{Now, Table};
 use super::Settings;
-use super::registrations::Registrations;
+use super::start::Stored;
 use super::writer::lock;
 
 /// How often the store catches up, unless a key expires sooner.
@@ -85,7 +86,7 @@ impl DataDir {
             store.drop_foreign_members();
         }
 
-        table.configure(settings);
+        table.configure(settings, now);
         let health = Health::of_own_keys();
         let map_origin = MapOrigin::read(path);
         let directory = Arc::new(Directory {
@@ -142,9 +143,9 @@ impl DataDir {
         [&self.directory.health].into_iter().chain(of_shared_keys).collect()
     }
 
-    /// Applies the stored writes to the key-values with which the node will start.
-    pub(super) fn restore(&self, key_values: &mut Vec<(String, String)>) {
-        lock(&self.directory.table).restore(key_values, Now::read());
+    /// Returns the stored writes that still apply.
+    pub(super) fn restore(&self) -> Vec<(String, Stored)> {
+        lock(&self.directory.table).restore(Now::read())
     }
 
     /// Gives the restored keys what is left of their lifetimes.
@@ -222,13 +223,14 @@ impl DataDir {
     pub(super) fn reconfigure<E>(&self, settings: &Settings, publish: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
         let mut table = lock(&self.directory.table);
         publish()?;
-        table.configure(settings);
+        table.configure(settings, Now::read());
         Ok(())
     }
 
     /// Lets the store catch up, again and again.
-    pub(super) async fn keep_stored(&self) {
+    pub(super) async fn keep_stored(&self, registrations: &Registrations) {
         loop {
+            self.review_lapses(registrations);
             let began = Instant::now();
             self.sync().await;
 
@@ -238,6 +240,11 @@ impl DataDir {
             let until_expiry = next_expiry.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()));
             sleep(until_expiry.min(SYNC_INTERVAL).max(pause)).await;
         }
+    }
+
+    /// Lets go of the lapsed instances that nobody misses. The others stay stored, so that a restart does not hide them.
+    pub(super) fn review_lapses(&self, registrations: &Registrations) {
+        lock(&self.directory.table).review_lapses(|key| registrations.is_expected(key), Now::read());
     }
 
     /// Flushes if edited settings have overridden a stored write, which would otherwise return with the old settings.

@@ -17,7 +17,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use tidings_tokio::{Cluster, Lifetime, WriteError};
+use tidings_services::internal::registry::{Input, Registrations};
+use tidings_tokio::{Cluster, WriteError};
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -31,7 +32,6 @@ use self::schedule::Schedule;
 use self::tls::Connector;
 use super::checks::Check;
 use super::config::{ConfigError, Loaded, Settings};
-use super::registrations::Registrations;
 use super::resolver::Resolver;
 
 /// How long the agent's start waits for first results. Slower checks publish when they pass.
@@ -76,6 +76,8 @@ struct Entry {
     added: Instant,
     schedule: Schedule,
     health: Health,
+    /// The registry's round in which `task` began.
+    round: u64,
     /// What hindered the last probe, and since when probes have been hindered.
     impairment: Option<(Impairment, Instant)>,
 }
@@ -138,15 +140,22 @@ impl Monitor {
         Ok(())
     }
 
-    /// Withdraws the `chosen` keys of passing checks until a new probe, which begins now, has passed.
-    pub(super) fn start_afresh(self: &Arc<Self>, chosen: impl Fn(&str) -> bool) {
-        let Some(registrations) = self.registrations.get() else { return };
-        for (key, entry) in self.entries().iter_mut().filter(|(key, _)| chosen(key)) {
-            entry.task.abort();
-            entry.task = tokio::spawn(Arc::clone(self).run(entry.prepared.clone())).abort_handle();
-            if let Ok(Some(_)) = registrations.delete(key) {
-                (entry.health, entry.added) = (Health::new(None), Instant::now());
+    /// Probes again at once whenever the registry begins a new round for a check, which it does when a drain ends.
+    pub(super) async fn follow_rounds(self: Arc<Self>, registrations: Arc<Registrations>) {
+        loop {
+            let next_round = registrations.next_round();
+            for (key, entry) in self.entries().iter_mut() {
+                let round = registrations.round(key);
+                if std::mem::replace(&mut entry.round, round) == round {
+                    continue;
+                }
+                entry.task.abort();
+                entry.task = tokio::spawn(Arc::clone(&self).run(entry.prepared.clone())).abort_handle();
+                if matches!(entry.health.status(), Status::Passing(_)) {
+                    (entry.health, entry.added) = (Health::new(None), Instant::now());
+                }
             }
+            next_round.await;
         }
     }
 
@@ -164,10 +173,14 @@ impl Monitor {
             let entry = match previous.remove(key) {
                 Some(entry) if entry.prepared == *prepared => Entry { schedule, ..entry },
                 old => {
-                    let health = match old.inspect(|old| old.task.abort()) {
+                    let registrations = self.registrations.get();
+                    let (round, health) = match old.inspect(|old| old.task.abort()) {
                         // Earlier results still count if the service is asked the same question.
-                        Some(old) if old.prepared.check.probe == prepared.check.probe => old.health,
-                        _ => Health::new(self.registrations.get().and_then(|keys| keys.get(key))),
+                        Some(old) if old.prepared.check.probe == prepared.check.probe => (old.round, old.health),
+                        _ => (
+                            registrations.map_or(0, |it| it.round(key)),
+                            Health::new(registrations.and_then(|it| it.get(key))),
+                        ),
                     };
                     let task = tokio::spawn(Arc::clone(self).run(prepared.clone())).abort_handle();
                     Entry {
@@ -176,6 +189,7 @@ impl Monitor {
                         added: Instant::now(),
                         schedule,
                         health,
+                        round,
                         impairment: None,
                     }
                 }
@@ -241,11 +255,14 @@ impl Entry {
     }
 
     fn publish(&self, registrations: &Registrations) -> Result<(), Impairment> {
-        let Some((key, value)) = self.key_value() else { return Ok(()) };
         let check = &self.prepared.check;
-        let outdated = if key == check.key { check.failing_key() } else { check.key.clone() };
+        let (result, outdated) = match self.health.status() {
+            Status::Unknown => return Ok(()),
+            Status::Passing(value) => (Ok(&**value), check.failing_key()),
+            Status::Failing(reason) => (Err(&**reason), check.key.clone()),
+        };
 
-        match registrations.write(&[(&outdated, None), (&key, Some((&value, Lifetime::Forever)))]) {
+        match registrations.handle(&[Input::Probe { key: &check.key, round: self.round, result }]) {
             Ok(_) | Err(WriteError::Stopped) => Ok(()),
             Err(error) => {
                 // Withdraw a failing service even if there is no room for the reason.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 use tidings_http::internal::ReloadRequest;
+use tidings_services::internal::registry::{Input, Registrations, Source};
 use tidings_tokio::{Cluster, Lifetime};
 use tokio::sync::Mutex;
 use tracing::{error, info, warn};
@@ -13,7 +14,6 @@ use tracing_subscriber::EnvFilter;
 use super::config::{AgentArgs, ConfigError, Environment, Loaded, Settings, environment};
 use super::log::{self, FilterHandle};
 use super::monitor::{Monitor, Prepared};
-use super::registrations::Registrations;
 use super::reload::ReloadFailures;
 use super::writer::Writer;
 use super::{AgentError, Tokens, reload, start};
@@ -173,7 +173,10 @@ impl Reconfigurer {
             changes.push((key, Some((*value, Lifetime::Forever))));
         }
 
-        let publish = || self.monitor.replace(&plan.checks, || self.registrations.write(&changes).map(drop));
+        let checked = Vec::from_iter(new.checks.iter().map(|check| check.key.clone()));
+        let writes = changes.iter().map(|change| Input::Write(Source::Settings, *change));
+        let inputs = Vec::from_iter(writes.chain([Input::Checks(&checked)]));
+        let publish = || self.monitor.replace(&plan.checks, || self.registrations.handle(&inputs).map(drop));
         let refusal = |error: tidings_tokio::WriteError| {
             plan.next.wrong("key_values", "not accepted".to_owned(), error.to_string()).into()
         };

@@ -1,16 +1,27 @@
 //! Starts a node from the agent's settings.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use tidings_services::internal::keys::{MODE_KEY, check_instance, classify};
+use tidings_services::internal::keys::{check_instance, classify};
+use tidings_services::internal::registry::{self, Input, Registrations, Registry, Source};
 #[cfg(not(all(feature = "key", feature = "tls")))]
 use tidings_tokio::text::shown_path;
-use tidings_tokio::{Builder, Cluster, StartError};
+use tidings_tokio::{Builder, Cluster, Lifetime, StartError};
 
 use super::AgentError;
 use super::config::{ConfigError, Loaded, Settings};
 use super::data_dir::DataDir;
-use super::registrations::{self, Registrations, Services};
+
+/// The last write of a key in the data directory.
+#[derive(Debug, PartialEq)]
+#[cfg_attr(not(feature = "data-dir"), expect(dead_code, reason = "nothing is stored"))]
+pub(super) enum Stored {
+    Value(String),
+    Deleted,
+    /// The key registered an instance, whose lease has ended.
+    Lapsed,
+}
 
 /// Opens the data directory, if there is one. Validates the settings first, so that invalid ones neither claim a
 /// directory nor go unnoticed until a check passes.
@@ -32,21 +43,15 @@ pub(super) async fn start(
     check_results: Vec<(String, String)>,
 ) -> Result<(Cluster, Arc<Registrations>), AgentError> {
     let mut builder = protected(loaded)?;
-    let mut key_values = loaded.settings.key_values.clone();
-    key_values.extend(check_results);
     if let Some(data_dir) = &data_dir {
-        data_dir.restore(&mut key_values);
         builder = builder.remember_members(data_dir.members_file()).withhold_shared_map(data_dir.withhold_rule());
     }
     if let Some(store) = data_dir.and_then(DataDir::map_store) {
         builder = builder.restore_shared_map(store.entries().await);
     }
 
-    let fit = |all: &[(String, String)]| protected(loaded).is_ok_and(|it| it.key_values(all.to_vec()).check().is_ok());
-    let (services, mut key_values) = Services::at_start(&key_values, fit);
-    // Members receive keys in the order of their writes, and must never see the services of a drained host alone.
-    key_values.sort_by_key(|(key, _)| key != MODE_KEY);
-
+    let (registry, key_values) =
+        first_keys(loaded, &check_results, &data_dir.map(DataDir::restore).unwrap_or_default());
     let cluster = builder.key_values(key_values).start().await.map_err(|error| match error {
         // The key-values of the settings have passed in `prepare`.
         StartError::KeyValue { source, .. } if data_dir.is_some() => {
@@ -54,11 +59,45 @@ pub(super) async fn start(
         }
         error => refusal(loaded, error),
     })?;
-    let registrations = Registrations::new(&cluster, services);
+    let registrations = Registrations::new(&cluster, registry);
     if let Some(data_dir) = data_dir {
         data_dir.resume(&registrations);
     }
     Ok((cluster, registrations))
+}
+
+/// Returns the registry and the key-values with which the node starts. Stored writes override the settings.
+fn first_keys(
+    loaded: &Loaded,
+    results: &[(String, String)],
+    stored: &[(String, Stored)],
+) -> (Registry, Vec<(String, String)>) {
+    fn set<'a>(source: Source, key: &'a str, value: &'a str) -> Input<'a> {
+        Input::Write(source, (key, Some((value, Lifetime::Forever))))
+    }
+
+    let Settings { key_values, checks, .. } = &loaded.settings;
+    let checked = Vec::from_iter(checks.iter().map(|check| check.key.clone()));
+    let mut inputs = vec![Input::Checks(&checked)];
+    inputs.extend(key_values.iter().map(|(key, value)| set(Source::Settings, key, value)));
+    inputs.extend(results.iter().map(|(key, value)| set(Source::Check, key, value)));
+    for (key, stored) in stored {
+        inputs.push(match stored {
+            Stored::Value(value) => set(Source::Command, key, value),
+            Stored::Deleted | Stored::Lapsed => Input::Write(Source::Command, (key, None)),
+        });
+        inputs.extend((*stored == Stored::Lapsed).then_some(Input::Lapsed(key)));
+    }
+
+    // Without derived keys, the start itself is the only check that is needed.
+    let configured = BTreeSet::from_iter(key_values.iter().chain(results));
+    let is_written = |pair: &(String, String)| {
+        configured.contains(pair)
+            || stored.iter().any(|(key, it)| *key == pair.0 && matches!(it, Stored::Value(it) if *it == pair.1))
+    };
+    Registry::start(&inputs, |all| {
+        all.iter().all(is_written) || protected(loaded).is_ok_and(|it| it.key_values(all.to_vec()).check().is_ok())
+    })
 }
 
 /// Runs the startup validation without opening a socket or the data directory.
@@ -72,19 +111,16 @@ pub(super) fn check(loaded: &Loaded) -> Result<(), AgentError> {
 
 /// Validates the instances in the settings, beside those of the keys `others`.
 pub(super) fn check_instances(loaded: &Loaded, others: &[String]) -> Result<(), ConfigError> {
-    let Settings { key_values, checks, .. } = &loaded.settings;
-    let fixed = key_values.iter().map(|(key, value)| ("key_values", key, Some(&**value)));
-    let all = fixed.chain(checks.iter().map(|it| ("checks", &it.key, (!it.is_template).then_some(&*it.value))));
-    let ids = registrations::ids(all.clone().map(|(_, key, _)| key).chain(others));
+    let ids = registry::ids(loaded.keys().map(|(_, key, _)| key).chain(others));
 
-    for (setting, key, value) in all {
+    for (setting, key, value) in loaded.keys() {
         let refuse = |advice| {
             let subject = format!("{}: the key {key:?}", loaded.subject_of_key(setting, key));
             ConfigError::Value { subject, value: "not valid".to_owned(), advice }
         };
         check_instance(key, value).map_err(refuse)?;
         if let Some((service, ids)) = classify(key).and_then(|(service, _)| ids.get_key_value(&service)) {
-            registrations::check_count(service, ids.len()).map_err(refuse)?;
+            registry::check_count(service, ids.len()).map_err(refuse)?;
         }
     }
     Ok(())

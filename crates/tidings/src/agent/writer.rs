@@ -1,26 +1,24 @@
 //! The API's writes of keys.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::http::StatusCode;
 use tidings_http::internal::{Diagnostics, KeyWriter, MetricsOutput, Problem};
 use tidings_services::internal::Warning;
 use tidings_services::internal::keys::{
-    ALL_IDS, HOST_DRAIN_KEY, MAINTENANCE, MODE_KEY, Role, check_instance, classify,
+    FORMER_MODE_KEY, HOST_DRAIN_KEY, MAINTENANCE, MODE_KEY, Role, check_instance, classify, doubt, is_drain,
 };
+use tidings_services::internal::registry::{Registrations, check_count};
 use tidings_tokio::{Cluster, Lifetime, WriteError};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use super::Settings;
 use super::checks::Check;
 use super::data_dir::DataDir;
-use super::monitor::Monitor;
-use super::registrations::{self, OrphanedDrains, Registrations};
 use crate::mode::misspelt_drain;
 
 /// How often to look for drains without a registration.
@@ -30,7 +28,6 @@ const ORPHAN_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) struct Writer {
     cluster: Cluster,
     registrations: Arc<Registrations>,
-    monitor: Arc<Monitor>,
     /// Locked while a key is published, so that no write overtakes a reload that gives its key to a check.
     checks: Mutex<Vec<Check>>,
     data_dir: Option<DataDir>,
@@ -40,11 +37,10 @@ impl Writer {
     pub(super) fn new(
         cluster: Cluster,
         registrations: Arc<Registrations>,
-        monitor: Arc<Monitor>,
         settings: &Settings,
         data_dir: Option<DataDir>,
     ) -> Arc<Writer> {
-        Arc::new(Writer { cluster, registrations, monitor, checks: settings.checks.clone().into(), data_dir })
+        Arc::new(Writer { cluster, registrations, checks: settings.checks.clone().into(), data_dir })
     }
 
     /// Calls `publish` between two writes, and adopts the settings if it succeeds. Never waits for the disk.
@@ -66,20 +62,19 @@ impl Writer {
     /// Stores renewals and expiries in the background.
     pub(super) async fn keep_stored(self: Arc<Writer>) {
         if let Some(data_dir) = &self.data_dir {
-            data_dir.keep_stored().await;
+            data_dir.keep_stored(&self.registrations).await;
         }
     }
 
     /// Deletes the drains of instances that have long been gone.
     pub(super) async fn keep_expiring_drains(self: Arc<Writer>) {
-        let mut orphaned = OrphanedDrains::default();
         loop {
             sleep(ORPHAN_INTERVAL).await;
-            for key in orphaned.expired(Instant::now(), &self.service_keys(None)) {
-                info!(key, "a drain ends, because its instance has not been registered for an hour");
+            for scope in self.registrations.outdated_drains() {
+                info!("{scope} was removed an hour ago, or too many drains have no instance, so its drain ends");
                 let writer = Arc::clone(&self);
                 // A failure has been logged, and the next round tries again.
-                let _ = spawn_blocking(move || writer.delete(&key)).await;
+                let _ = spawn_blocking(move || writer.delete(&scope.key())).await;
             }
         }
     }
@@ -94,23 +89,19 @@ impl Writer {
     /// Stores the latest renewals and expiries. Waits a few seconds at most.
     pub(super) async fn flush(&self) {
         if let Some(data_dir) = &self.data_dir {
+            data_dir.review_lapses(&self.registrations);
             data_dir.flush().await;
         }
-    }
-
-    /// Returns the written keys of all services or `only` one, and those of all checks, since they register an instance
-    /// whether they pass or not.
-    fn service_keys(&self, only: Option<&str>) -> Vec<String> {
-        lock(&self.checks).iter().map(|check| check.key.clone()).chain(self.registrations.keys(only)).collect()
     }
 
     fn check_registration(&self, key: &str, value: &str) -> Result<(), Problem> {
         check_instance(key, Some(value))
             .map_err(|detail| Problem::new(StatusCode::BAD_REQUEST, "bad-instance", detail))?;
         match classify(key) {
-            Some((service, Role::Address(_))) if self.registrations.get(key).is_none() => {
-                let ids = registrations::ids(self.service_keys(Some(&service)).iter().chain([&key.to_owned()]));
-                registrations::check_count(&service, ids[&service].len())
+            Some((service, Role::Address(id))) if self.registrations.get(key).is_none() => {
+                let mut ids = self.registrations.ids(&service);
+                ids.insert(id.to_owned());
+                check_count(&service, ids.len())
                     .map_err(|detail| Problem::new(StatusCode::CONFLICT, "too-many-instances", detail))
             }
             Some((service, Role::List)) if self.registrations.needs_list(&service) => {
@@ -121,12 +112,24 @@ impl Writer {
         }
     }
 
-    /// Returns whether a write ends the host's drain, whose reason must then not show at the next one.
-    fn outdates_reason(&self, key: &str, value: Option<&str>) -> bool {
-        key == MODE_KEY
+    /// Returns the keys that a write outdates by ending the host's drain. They must not count for the next one.
+    fn outdated_by(&self, key: &str, value: Option<&str>) -> Vec<&'static str> {
+        let ends_drain = key == MODE_KEY
             && value != Some(MAINTENANCE)
-            && self.cluster.get(MODE_KEY).as_deref() == Some(MAINTENANCE)
-            && self.cluster.get(HOST_DRAIN_KEY).is_some()
+            && self.registrations.get(key).as_deref() == Some(MAINTENANCE);
+        let is_outdated = |other: &&str| ends_drain && self.registrations.get(other).is_some();
+        [HOST_DRAIN_KEY, FORMER_MODE_KEY].into_iter().filter(is_outdated).collect()
+    }
+
+    /// Returns what to log about a write. A renewal gets no second warning.
+    fn warning(&self, key: &str, value: &str) -> Option<String> {
+        let warning = match self.data_dir {
+            None if is_drain(key, value) => {
+                format!("the drain in {key:?} ends if the agent restarts, because it has no data_dir")
+            }
+            _ => doubt(key, Some(value))?,
+        };
+        (self.registrations.get(key).as_deref() != Some(value)).then_some(warning)
     }
 
     fn unless_checked<T, E>(&self, key: &str, act: impl FnOnce(&Registrations) -> Result<T, E>) -> Result<T, Problem>
@@ -151,11 +154,11 @@ impl Writer {
         lifetime: Lifetime,
         publish: impl FnOnce(&Registrations) -> Result<T, WriteError>,
     ) -> Result<T, Problem> {
-        let outdates_reason = self.outdates_reason(key, value);
+        let outdated = self.outdated_by(key, value);
         let written = self.store(key, value, lifetime, publish)?;
-        if outdates_reason {
+        for key in outdated {
             // The write stands, and a failure has been logged.
-            let _ = self.delete(HOST_DRAIN_KEY);
+            let _ = self.delete(key);
         }
         Ok(written)
     }
@@ -187,7 +190,8 @@ impl KeyWriter for Writer {
     fn try_set(&self, key: &str, value: &str, lifetime: Lifetime) -> Option<Result<u64, Problem>> {
         // New instances take turns, so that they are counted. With a data directory, all but renewals do anyway.
         let is_new = self.data_dir.is_none() && classify(key).is_some() && self.registrations.get(key).is_none();
-        if is_new || self.outdates_reason(key, Some(value)) || self.check_registration(key, value).is_err() {
+        let is_plain = self.outdated_by(key, Some(value)).is_empty() && self.warning(key, value).is_none();
+        if is_new || !is_plain || self.check_registration(key, value).is_err() {
             return None;
         }
 
@@ -200,26 +204,18 @@ impl KeyWriter for Writer {
 
     fn set(&self, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, Problem> {
         self.check_registration(key, value)?;
-        self.write(key, Some(value), lifetime, |keys| keys.set(key, value, lifetime))
+        let warning = self.warning(key, value);
+        let version = self.write(key, Some(value), lifetime, |keys| keys.set(key, value, lifetime))?;
+        warning.inspect(|warning| warn!("{warning}"));
+        Ok(version)
     }
 
     fn delete(&self, key: &str) -> Result<Option<u64>, Problem> {
-        // An instance may have been restarted since its last probe, and not be ready yet.
-        if let Some((service, Role::Drain(drained))) = classify(key).filter(|_| self.cluster.get(key).is_some()) {
-            self.monitor.start_afresh(|key| match classify(key) {
-                Some((name, Role::Address(id))) => name == service && [id, ALL_IDS].contains(&drained),
-                _ => false,
-            });
-        }
         self.write(key, None, Lifetime::Forever, |keys| keys.delete(key))
     }
 
-    fn shadowed(&self) -> BTreeMap<String, Option<String>> {
-        self.registrations.shadowed()
-    }
-
-    fn registered_ids(&self, service: &str) -> BTreeSet<String> {
-        registrations::ids(&self.service_keys(Some(service))).remove(service).unwrap_or_default()
+    fn is_durable(&self) -> bool {
+        self.data_dir.is_some()
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::body::Bytes;
 use axum::http::Method;
 use serde::Deserialize;
+use tidings_services::internal::keys::DEFAULT_ID;
 use tokio::time::{Instant, sleep};
 
 use super::args::DrainArgs;
@@ -21,6 +22,10 @@ const POLL: Duration = Duration::from_millis(200);
 struct Drains {
     member: String,
     drains: Vec<Drain>,
+    /// Agents of earlier versions do not say.
+    changed: Option<bool>,
+    #[serde(default)]
+    warnings: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -31,20 +36,29 @@ struct Drain {
 
 pub(crate) async fn drain(args: &DrainArgs, reason: Option<String>, force: bool) -> Result<(), CommandError> {
     let body = Bytes::from(reason.unwrap_or_default());
-    let (document, Drains { member, .. }) = call(&Client::new(&args.api)?, Method::PUT, args, force, body).await?;
-    report(args, &document, "drained", &member)
+    let (document, answer) = call(&Client::new(&args.api)?, Method::PUT, args, force, body).await?;
+    answer.warnings.iter().for_each(|warning| complain(&visible(warning)));
+
+    let target = target(args, &answer.member);
+    let line = if answer.changed == Some(false) {
+        format!("drained {target}, as it already was")
+    } else {
+        format!("drained {target}")
+    };
+    report(args, &document, &line)
 }
 
 pub(crate) async fn undrain(args: &DrainArgs, wait: Option<Duration>) -> Result<(), CommandError> {
     let client = Client::new(&args.api)?;
-    let (document, Drains { member, drains }) = call(&client, Method::DELETE, args, false, Bytes::new()).await?;
+    let (document, Drains { member, drains, changed, .. }) =
+        call(&client, Method::DELETE, args, false, Bytes::new()).await?;
 
     let overlap = |one: &Option<String>, other: &Option<String>| {
         one.as_ref().zip(other.as_ref()).is_none_or(|(one, other)| one.eq_ignore_ascii_case(other))
     };
-    for Drain { service, id } in
-        drains.iter().filter(|it| overlap(&it.service, &args.name) && overlap(&it.id, &args.id))
-    {
+    let others =
+        Vec::from_iter(drains.iter().filter(|it| overlap(&it.service, &args.name) && overlap(&it.id, &args.id)));
+    for Drain { service, id } in &others {
         let words: String = service.iter().chain(id).map(|word| format!(" {}", visible(word))).collect();
         complain(&format_args!("another drain is still in force; 'tidings undrain{words}' ends it"));
     }
@@ -52,7 +66,22 @@ pub(crate) async fn undrain(args: &DrainArgs, wait: Option<Duration>) -> Result<
     if let (Some(time), Some(name), Some(id)) = (wait, &args.name, &args.id) {
         wait_until_serving(&client, name, &member, id, time).await?;
     }
-    report(args, &document, "undrained", &member)
+
+    let target = target(args, &member);
+    let wider = others.iter().find_map(|drain| match drain {
+        Drain { service: None, .. } => Some("its host"),
+        Drain { id: None, .. } if args.id.is_some() => Some("its service"),
+        _ => None,
+    });
+    let line = match (changed, wider) {
+        (Some(false), None) => format!("nothing changed: {target} had no drain of its own"),
+        (Some(false), Some(wider)) => {
+            format!("nothing changed: {target} had no drain of its own, but {wider} is drained")
+        }
+        (_, Some(wider)) => format!("ended the drain of {target}, but {wider} is still drained"),
+        (_, None) => format!("undrained {target}"),
+    };
+    report(args, &document, &line)
 }
 
 async fn wait_until_serving(
@@ -90,18 +119,33 @@ async fn call(
     let pairs = [("service", args.name.as_deref()), ("id", args.id.as_deref()), ("force", force.then_some("true"))];
     let query: Vec<_> =
         pairs.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", segment(value?)))).collect();
-    client.call(method, &format!("/v1/drain?{}", query.join("&")), body).await.map_err(|error| match error {
+    let path = format!("/v1/drain?{}", query.join("&"));
+
+    // With `--json`, the document stays as scripts know it.
+    if !args.api.json {
+        let separator = if query.is_empty() { "" } else { "&" };
+        match client.call(method.clone(), &format!("{path}{separator}explain=true"), body.clone()).await {
+            // An earlier version refuses the parameter. Any other fault will show again.
+            Err(CommandError::Refused(refusal)) if matches!(&*refusal.code, "bad-query" | "unknown-path") => {}
+            answer => return answer,
+        }
+    }
+    client.call(method, &path, body).await.map_err(|error| match error {
         CommandError::Refused(refusal) if refusal.code == "unknown-path" => CommandError::CannotDrain,
         error => error,
     })
 }
 
-fn report(args: &DrainArgs, document: &str, done: &str, member: &str) -> Result<(), CommandError> {
-    let target = match (&args.name, &args.id) {
-        (Some(name), Some(id)) => format!("the instance {id} of {name} on {member}"),
-        (Some(name), None) => format!("the service {name} on {member}"),
+fn target(args: &DrainArgs, member: &str) -> String {
+    match (&args.name, &args.id) {
+        (Some(name), Some(id)) if id == DEFAULT_ID => format!("{name} at {member}"),
+        (Some(name), Some(id)) => format!("{name}/{id} at {member}"),
+        (Some(name), None) => format!("the service {name} at {member}"),
         (None, _) => format!("the host {member}"),
-    };
+    }
+}
+
+fn report(args: &DrainArgs, document: &str, line: &str) -> Result<(), CommandError> {
     let mut output = Output::new();
-    if args.api.json { output.document(document) } else { output.line(&format!("{done} {}", visible(&target))) }
+    if args.api.json { output.document(document) } else { output.line(&visible(line).to_string()) }
 }

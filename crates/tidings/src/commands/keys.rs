@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::http::Method;
-use tidings_services::internal::keys::MODE_KEY;
+use tidings_services::internal::keys::{MODE_KEY, doubt};
 
 use super::answers::{Keys, Members, Value};
 use super::args::ApiArgs;
@@ -113,7 +113,7 @@ pub(crate) async fn set(
     let (key, value) = key_and_value(key, value)?;
     let query = ttl.map(|ttl| format!("?ttl_s={}", ttl.as_secs_f64())).unwrap_or_default();
     let path = format!("/v1/keys/{}{query}", segment(&key));
-    let doubt = if key == MODE_KEY { misspelt_drain(&value) } else { None };
+    let doubt = if key == MODE_KEY { misspelt_drain(&value) } else { doubt(&key, Some(&value)) };
     wrote(&client, Method::PUT, &path, Bytes::from(value), "set", api).await?;
     if let Some(doubt) = doubt {
         complain(&doubt);

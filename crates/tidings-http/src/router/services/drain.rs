@@ -11,22 +11,23 @@ use axum::http::StatusCode;
 use axum::routing::put;
 use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
-use tidings_services::internal::keys::{
-    ALL_IDS, DRAIN_PREFIX, HOST_DRAIN_KEY, MAINTENANCE, MODE_KEY, Role, check_id, classify, drain_key,
-};
-use tidings_services::internal::{Catalogue, InstanceHealth, MAX_REASON_CHARS, State, survey};
+use tidings_services::internal::keys::{MAINTENANCE, MODE_KEY, check_id};
+use tidings_services::internal::registry::{Registrations, Scope, Step, last_instance, sharing_addresses};
+use tidings_services::internal::{Catalogue, MAX_REASON_CHARS};
 use tidings_tokio::Lifetime;
 use tokio::sync::Mutex;
 
 use crate::router::api::{ClusterApi, MAX_BODY_BYTES};
 use crate::router::keys::{not_leaving, text};
 use crate::router::problem::Problem;
-use crate::router::writer::KeyWriter;
+
+/// An answer names this many instances that share an address with the drained ones.
+const MAX_SHARING: usize = 10;
 
 struct Drains {
     api: ClusterApi,
     catalogue: Catalogue,
-    writer: Arc<dyn KeyWriter>,
+    registrations: Arc<Registrations>,
     /// Locked for a whole request, so that two drains do not each count on the other's instance.
     turn: Mutex<()>,
 }
@@ -38,12 +39,23 @@ struct Target {
     id: Option<String>,
     #[serde(default)]
     force: bool,
+    #[serde(default)]
+    explain: bool,
 }
 
 #[derive(Serialize)]
 struct DrainsJson {
     member: String,
     drains: Vec<DrainJson>,
+    #[serde(flatten)]
+    explanation: Option<Explanation>,
+}
+
+#[derive(Serialize)]
+struct Explanation {
+    /// Whether the request has begun or ended a drain.
+    changed: bool,
+    warnings: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -55,8 +67,8 @@ struct DrainJson {
 
 /// Returns the route, if this is an agent's API. Other nodes derive no keys from a drain.
 pub(super) fn routes(api: &ClusterApi, catalogue: &Catalogue) -> Router {
-    let Some(writer) = api.key_writer().cloned() else { return Router::new() };
-    let drains = Drains { api: api.clone(), catalogue: catalogue.clone(), writer, turn: Mutex::default() };
+    let Some(registrations) = api.registrations.clone() else { return Router::new() };
+    let drains = Drains { api: api.clone(), catalogue: catalogue.clone(), registrations, turn: Mutex::default() };
     Router::new()
         .route("/v1/drain", put(drain).delete(undrain))
         .route_layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
@@ -68,7 +80,8 @@ async fn drain(
     target: Result<Query<Target>, QueryRejection>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<DrainsJson>, Problem> {
-    let (target, body) = (target?.0.checked()?, body?);
+    let Query(target) = target?;
+    let (scope, body) = (target.scope()?, body?);
     let reason = text(&body)?.trim();
     let length = reason.chars().count();
     if length > MAX_REASON_CHARS {
@@ -78,129 +91,127 @@ async fn drain(
 
     let _turn = drains.turn.lock().await;
     not_leaving(&drains.api)?;
-    let key = drains.key(&target)?;
+    drains.require_known(&scope)?;
     if !target.force {
-        drains.check_harmless(&target)?;
+        drains.require_harmless(&scope)?;
     }
 
-    match key {
-        Some(key) => _ = drains.api.set_key(&key, reason, Lifetime::Forever).await?,
-        None => drains.drain_host(reason).await?,
-    }
-    Ok(drains.in_force())
+    let changed = !drains.registrations.drains().contains_key(&scope);
+    drains.write_all(drains.registrations.drain_steps(&scope, reason)).await?;
+    Ok(drains.in_force(target.explain.then(|| Explanation { changed, warnings: drains.warnings(&scope) })))
 }
 
 async fn undrain(
     Extract(drains): Extract<Arc<Drains>>,
     target: Result<Query<Target>, QueryRejection>,
 ) -> Result<Json<DrainsJson>, Problem> {
-    let target = target?.0.checked()?;
+    let Query(target) = target?;
+    let scope = target.scope()?;
     let _turn = drains.turn.lock().await;
     not_leaving(&drains.api)?;
+    drains.require_known(&scope)?;
 
-    match drains.key(&target)? {
-        Some(key) => _ = drains.api.delete_key(&key).await?,
-        None if drains.is_host_drained() => _ = drains.api.delete_key(MODE_KEY).await?,
-        None => {}
+    let step = drains.registrations.undrain_step(&scope);
+    if let Some(step) = &step {
+        drains.write(step).await?;
     }
-    Ok(drains.in_force())
+    Ok(drains.in_force(target.explain.then(|| Explanation { changed: step.is_some(), warnings: Vec::new() })))
 }
 
 impl Target {
-    fn checked(self) -> Result<Target, Problem> {
+    fn scope(&self) -> Result<Scope, Problem> {
         let refuse = |detail| Problem::new(StatusCode::BAD_REQUEST, "bad-query", detail).field("id");
-        if let Some(id) = &self.id {
-            check_id(id).map_err(refuse)?;
-            if self.service.is_none() {
-                return Err(refuse(format!("the id {id} needs a service, as in ?service=orders&id={id}")));
-            }
+        self.id.as_deref().map_or(Ok(()), check_id).map_err(refuse)?;
+        match (self.service.as_deref().map(str::to_ascii_lowercase), self.id.clone()) {
+            (None, None) => Ok(Scope::Host),
+            (None, Some(id)) => Err(refuse(format!("the id {id} needs a service, as in ?service=orders&id={id}"))),
+            (Some(service), None) => Ok(Scope::Service(service)),
+            (Some(service), Some(id)) => Ok(Scope::Instance(service, id)),
         }
-        Ok(Target { service: self.service.map(|name| name.to_ascii_lowercase()), ..self })
     }
 }
 
 impl Drains {
-    /// Returns the key that drains the target, or `None` for the host. Fails unless it is registered or drained.
-    fn key(&self, Target { service, id, .. }: &Target) -> Result<Option<String>, Problem> {
-        let Some(service) = service else { return Ok(None) };
-        let key = drain_key(service, id.as_deref().unwrap_or(ALL_IDS));
-        let ids = self.writer.registered_ids(service);
+    /// Fails unless the scope is registered, has lapsed or is drained. Anything else may be a typo, even if it is forced.
+    fn require_known(&self, scope: &Scope) -> Result<(), Problem> {
+        let Some(service) = scope.service() else { return Ok(()) };
+        let ids = self.registrations.drainable_ids(service);
+        let in_advance = format!("To drain it before it registers, run: tidings set '{}' REASON", scope.key());
 
-        match id {
-            _ if self.api.cluster.get(&key).is_some() => Ok(Some(key)),
+        match scope.id() {
+            _ if self.registrations.drains().contains_key(scope) => Ok(()),
             _ if ids.is_empty() => {
-                let detail =
-                    format!("this host offers no service named {service:?}; ask the agent of a host that does");
+                let detail = format!(
+                    "this host offers no service named {service:?}; ask the agent of a host that does. {in_advance}"
+                );
                 Err(Problem::new(StatusCode::NOT_FOUND, "unknown-service", detail).field("service"))
             }
             Some(id) if !ids.contains(id) => {
                 let ids = Vec::from_iter(ids).join(", ");
-                let detail = format!("{service:?} has no instance {id:?} on this host; choose among: {ids}");
+                let detail =
+                    format!("{service:?} has no instance {id:?} on this host; choose among: {ids}. {in_advance}");
                 Err(Problem::new(StatusCode::NOT_FOUND, "unknown-instance", detail).field("id"))
             }
-            _ => Ok(Some(key)),
+            _ => Ok(()),
         }
     }
 
-    fn check_harmless(&self, target: &Target) -> Result<(), Problem> {
+    fn require_harmless(&self, scope: &Scope) -> Result<(), Problem> {
         const FORCE: &str = "or drain with --force (?force=true)";
-        let cluster = &self.api.cluster;
-        if let Some(mode) = cluster.get(MODE_KEY).filter(|mode| target.service.is_none() && &**mode != MAINTENANCE) {
-            let detail = format!("a host's drain would replace its {MODE_KEY} {mode:?}; delete that key, {FORCE}");
+        if let Some(mode) = self.registrations.get(MODE_KEY).filter(|mode| *scope == Scope::Host && mode != MAINTENANCE)
+        {
+            let detail = format!(
+                "a host's drain would replace its {MODE_KEY} {mode:?} until the undrain; delete that key, {FORCE}"
+            );
             return Err(Problem::new(StatusCode::CONFLICT, "other-mode", detail));
         }
 
-        let is_target =
-            |it: &InstanceHealth| it.member == cluster.name() && target.id.as_ref().is_none_or(|id| *id == it.id);
-        for service in survey(&self.catalogue, target.service.as_deref()) {
-            let mut serving = service.instances.iter().filter(|instance| instance.state == State::Serving).peekable();
-            if serving.peek().is_some() && serving.all(is_target) {
-                let detail = format!(
-                    "this agent knows no other serving instance of {:?}; start one first, {FORCE}",
-                    service.name
-                );
-                return Err(Problem::new(StatusCode::CONFLICT, "last-instance", detail));
+        let Some(service) = last_instance(&self.catalogue, scope) else { return Ok(()) };
+        let detail = format!("this agent knows no other serving instance of {service:?}; start one first, {FORCE}");
+        Err(Problem::new(StatusCode::CONFLICT, "last-instance", detail))
+    }
+
+    /// Makes the writes in order. If one fails, the keys of those before it are put back.
+    async fn write_all(&self, steps: Vec<Step>) -> Result<(), Problem> {
+        let mut undo = Vec::new();
+        for step in &steps {
+            let before = self.registrations.get(&step.0);
+            if let Err(problem) = self.write(step).await {
+                for step in &undo {
+                    // The first failure is the one to report.
+                    let _ = self.write(step).await;
+                }
+                return Err(problem);
             }
+            undo.push((step.0.clone(), before.map(|value| (value, Lifetime::Forever))));
         }
         Ok(())
     }
 
-    /// The reason comes first, since it means nothing without the mode.
-    async fn drain_host(&self, reason: &str) -> Result<(), Problem> {
-        match reason {
-            "" => _ = self.api.delete_key(HOST_DRAIN_KEY).await?,
-            _ => _ = self.api.set_key(HOST_DRAIN_KEY, reason, Lifetime::Forever).await?,
+    async fn write(&self, (key, value): &Step) -> Result<(), Problem> {
+        match value {
+            Some((value, lifetime)) => self.api.set_key(key, value, *lifetime).await.map(drop),
+            None => self.api.delete_key(key).await.map(drop),
         }
-        let drained = self.api.set_key(MODE_KEY, MAINTENANCE, Lifetime::Forever).await;
-        if drained.is_err() && !self.is_host_drained() {
-            // The first failure is the one to report.
-            let _ = self.api.delete_key(HOST_DRAIN_KEY).await;
-        }
-        drained.map(drop)
     }
 
-    fn is_host_drained(&self) -> bool {
-        self.api.cluster.get(MODE_KEY).as_deref() == Some(MAINTENANCE)
+    fn warnings(&self, scope: &Scope) -> Vec<String> {
+        let mut warnings = sharing_addresses(&self.catalogue, scope);
+        if let Some(more) = warnings.len().checked_sub(MAX_SHARING).filter(|more| *more > 0) {
+            warnings.splice(MAX_SHARING.., [format!("so do {more} more instances")]);
+        }
+        if !self.api.writer.as_ref().is_some_and(|writer| writer.keys.is_durable()) {
+            warnings.push("the drain ends if the agent restarts, because it has no data directory".to_owned());
+        }
+        warnings
     }
 
-    fn in_force(&self) -> Json<DrainsJson> {
-        let cluster = &self.api.cluster;
-        let own = cluster.node_state(&cluster.id()).unwrap_or_default();
-
-        let mut drains = Vec::new();
-        if self.is_host_drained() {
-            drains.push(DrainJson {
-                service: None,
-                id: None,
-                reason: own.get(HOST_DRAIN_KEY).unwrap_or_default().into(),
-            });
-        }
-        for (key, held) in own.iter_prefix(DRAIN_PREFIX) {
-            if let Some((service, Role::Drain(id))) = classify(key) {
-                let id = (id != ALL_IDS).then(|| id.to_owned());
-                drains.push(DrainJson { service: Some(service), id, reason: held.value.to_string() });
-            }
-        }
-        Json(DrainsJson { member: cluster.name().to_owned(), drains })
+    fn in_force(&self, explanation: Option<Explanation>) -> Json<DrainsJson> {
+        let drains = self.registrations.drains().into_iter().map(|(scope, reason)| DrainJson {
+            service: scope.service().map(str::to_owned),
+            id: scope.id().map(str::to_owned),
+            reason,
+        });
+        Json(DrainsJson { member: self.api.cluster.name().to_owned(), drains: drains.collect(), explanation })
     }
 }

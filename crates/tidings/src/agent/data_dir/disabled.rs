@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use tidings_http::internal::Diagnostics;
 use tidings_services::internal::history::{History, Record};
+use tidings_services::internal::registry::Registrations;
 use tidings_tokio::{Cluster, Lifetime, SharedEntry, SharedMap};
 use tokio::sync::oneshot;
 
 use super::Settings;
-use super::registrations::Registrations;
+use super::start::Stored;
 
 pub(crate) type DataError = &'static str;
 
@@ -40,7 +41,7 @@ impl DataDir {
         match *self {}
     }
 
-    pub(super) fn restore(&self, _: &mut Vec<(String, String)>) {
+    pub(super) fn restore(&self) -> Vec<(String, Stored)> {
         match *self {}
     }
 
@@ -52,7 +53,11 @@ impl DataDir {
         match *self {}
     }
 
-    pub(super) async fn keep_stored(&self) {
+    pub(super) async fn keep_stored(&self, _: &Registrations) {
+        match *self {}
+    }
+
+    pub(super) fn review_lapses(&self, _: &Registrations) {
         match *self {}
     }
 

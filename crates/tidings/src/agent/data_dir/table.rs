@@ -2,15 +2,19 @@
 //!
 //! While the agent runs, lifetimes follow the monotonic clock. A row is stored again whenever its expiry by the wall
 //! clock disagrees with that: after a renewal, a slow commit, or a step of the wall clock.
+//!
+//! A lapsed instance keeps its row with a lifetime of zero, which every version takes for expired.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
+use tidings_services::internal::keys::{is_drain, is_instance};
 use tidings_tokio::Lifetime;
 use tracing::info;
 
 use super::store::{Changes, Row};
 use crate::agent::Settings;
+use crate::agent::start::Stored;
 
 /// By how much a stored expiry may differ from the true one.
 const TOLERANCE_MS: u64 = 100;
@@ -34,6 +38,10 @@ pub(super) struct Entry {
     deadline: Option<Instant>,
     /// Whether the key's settings were edited after this write.
     is_overridden: bool,
+    /// The setting that this write overrides. It differs from the stored one when a drain has outlasted an edit.
+    setting: Option<String>,
+    /// Whether its lifetime has ended, and the registry does not miss an instance by this key.
+    is_unmissed: bool,
 }
 
 impl Now {
@@ -48,17 +56,23 @@ impl Table {
             // If the clock was set back, at most the whole lifetime is left.
             let left = row.expires_ms.map(|expires| expires.saturating_sub(now.unix_ms.max(row.written_ms)));
             let deadline = left.map(|left| now.instant + duration(left));
-            (row.key.clone(), Entry { stored: row, deadline, is_overridden: false })
+            (row.key.clone(), Entry::new(row, deadline))
         });
         Table { entries: entries.collect(), configured: BTreeMap::new() }
     }
 
-    /// Adopts the settings. They override the writes to keys that were edited, or that now belong to a check.
-    pub(super) fn configure(&mut self, settings: &Settings) {
+    /// Adopts the settings. They override the writes to keys that were edited, or that now belong to a check. But a
+    /// drain stays unless the settings now have another mode.
+    pub(super) fn configure(&mut self, settings: &Settings, now: Now) {
         self.configured = settings.key_values.iter().cloned().collect();
         for (key, entry) in self.entries.iter_mut().filter(|(_, entry)| !entry.is_overridden) {
             let is_checked = settings.checks.iter().any(|check| check.writes(key));
-            if is_checked || entry.stored.setting.as_ref() != self.configured.get(key) {
+            let setting = self.configured.get(key);
+            let drains = |value: &str| is_drain(key, value);
+            if entry.value(now).is_some_and(drains) && setting.is_none_or(|setting| drains(setting)) {
+                entry.setting = setting.cloned();
+            }
+            if is_checked || entry.setting.as_ref() != setting {
                 info!(key, "the settings of this key were edited, so its stored change no longer applies");
                 entry.is_overridden = true;
             }
@@ -71,13 +85,22 @@ impl Table {
     }
 
     pub(super) fn has_overridden(&self) -> bool {
-        self.entries.values().any(|entry| entry.is_overridden)
+        self.entries.values().any(|entry| entry.is_overridden || entry.setting != entry.stored.setting)
     }
 
-    pub(super) fn restore(&self, key_values: &mut Vec<(String, String)>, now: Now) {
-        key_values.retain(|(key, _)| self.entries.get(key).is_none_or(|entry| entry.is_overridden));
-        for (key, entry) in &self.entries {
-            key_values.extend(entry.value(now).map(|value| (key.clone(), value.to_owned())));
+    pub(super) fn restore(&self, now: Now) -> Vec<(String, Stored)> {
+        let applying = self.entries.iter().filter(|(_, entry)| !entry.is_overridden);
+        let stored = |entry: &Entry| match entry.value(now) {
+            Some(value) => Stored::Value(value.to_owned()),
+            None if entry.is_missed() => Stored::Lapsed,
+            None => Stored::Deleted,
+        };
+        applying.map(|(key, entry)| (key.clone(), stored(entry))).collect()
+    }
+
+    pub(super) fn review_lapses(&mut self, is_expected: impl Fn(&str) -> bool, now: Now) {
+        for (key, entry) in self.entries.iter_mut().filter(|(_, entry)| entry.value(now).is_none()) {
+            entry.is_unmissed = !is_expected(key);
         }
     }
 
@@ -115,7 +138,7 @@ impl Table {
     pub(super) fn replace(&mut self, key: &str, row: Option<Row>, now: Now) {
         self.entries.remove(key);
         if let Some(stored) = row {
-            let mut entry = Entry { stored, deadline: None, is_overridden: false };
+            let mut entry = Entry::new(stored, None);
             entry.renew(now);
             self.entries.insert(key.to_owned(), entry);
         }
@@ -129,16 +152,24 @@ impl Table {
                 changes.insert(key.clone(), None);
                 continue;
             }
+            let current = || Row { setting: entry.setting.clone(), ..entry.stored.clone() };
+            if entry.setting != entry.stored.setting {
+                changes.insert(key.clone(), Some(current()));
+            }
             let (Some(deadline), Some(stored_ms)) = (entry.deadline, entry.stored.expires_ms) else { continue };
 
             let left = deadline.saturating_duration_since(now.instant);
             let expires_ms = now.unix_ms.saturating_add(millis(left));
-            if left.is_zero() {
+            if left.is_zero() && entry.is_missed() {
+                if entry.stored.written_ms != stored_ms {
+                    changes.insert(key.clone(), Some(Row { written_ms: stored_ms, ..current() }));
+                }
+            } else if left.is_zero() {
                 // As a deletion, the expiry holds whatever the clock says at the next start.
                 changes.insert(key.clone(), self.row_for(key, None, Lifetime::Forever, now));
             } else if expires_ms.abs_diff(stored_ms) > TOLERANCE_MS {
                 let written_ms = entry.stored.written_ms.saturating_add(expires_ms.saturating_sub(stored_ms));
-                let row = Row { written_ms, expires_ms: Some(expires_ms), ..entry.stored.clone() };
+                let row = Row { written_ms, expires_ms: Some(expires_ms), ..current() };
                 changes.insert(key.clone(), Some(row));
             }
         }
@@ -150,9 +181,10 @@ impl Table {
         for (key, row) in changes {
             let Some(entry) = self.entries.get_mut(&key) else { unreachable!("only a commit removes an entry") };
             match row {
-                Some(row) if row.value.is_some() => entry.stored = row,
+                Some(row) if row.value.is_some() && row.expires_ms != Some(row.written_ms) => entry.stored = row,
                 // The key was renewed while its expiry was being stored, so it is pending again.
                 _ if entry.value(now).is_some() => {}
+                Some(lapse) if lapse.value.is_some() => entry.stored = lapse,
                 Some(deletion) => (entry.stored, entry.deadline) = (deletion, None),
                 None => drop(self.entries.remove(&key)),
             }
@@ -161,8 +193,18 @@ impl Table {
 }
 
 impl Entry {
+    fn new(stored: Row, deadline: Option<Instant>) -> Entry {
+        Entry { setting: stored.setting.clone(), stored, deadline, is_overridden: false, is_unmissed: false }
+    }
+
+    /// Returns whether the end of its lifetime is the lapse of an instance.
+    fn is_missed(&self) -> bool {
+        !self.is_unmissed && self.stored.value.as_ref().is_some_and(|value| is_instance(&self.stored.key, value))
+    }
+
     /// Starts the lifetime again.
     pub(super) fn renew(&mut self, now: Now) {
+        self.is_unmissed = false;
         self.deadline = self.lifetime_ms().map(|lifetime| now.instant + duration(lifetime));
     }
 

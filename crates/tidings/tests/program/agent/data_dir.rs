@@ -89,7 +89,7 @@ impl Directory {
     }
 }
 
-fn values(agent: &Agent) -> Value {
+pub(super) fn values(agent: &Agent) -> Value {
     let keys = agent.get("/v1/keys");
     keys.as_object().unwrap().iter().map(|(key, held)| (key.clone(), held["value"].clone())).collect()
 }

@@ -179,8 +179,8 @@ fn each_instance_has_an_srv_record_and_each_host_one_address() {
     waits_for(&agent, "orders.service.tidings.", SRV, NoError, &[&blue, &green]);
     waits_for(&agent, "orders.service.tidings.", A, NoError, &["127.0.0.1"]);
 
-    agent.run(&["drain", "orders", "green"]).done();
+    super::drains::drain(&agent, &["orders", "green"]);
     waits_for(&agent, "orders.service.tidings.", SRV, NoError, &[&blue]);
-    agent.run(&["drain", "orders", "--force"]).done();
+    super::drains::drain(&agent, &["orders", "--force"]);
     waits_for(&agent, "orders.service.tidings.", SRV, NXDomain, &[]);
 }

@@ -9,22 +9,29 @@ use super::checks::{Service, answer};
 use super::instances::{PLAIN, TWO, published, states, waits_for};
 use crate::support::eventually;
 
+/// Drains at an agent without a data directory, which warns of that.
+#[track_caller]
+pub(super) fn drain(agent: &Agent, words: &[&str]) {
+    let drained = agent.run(&[&["drain"], words].concat());
+    assert!(drained.code == Some(0) && drained.err.contains("ends if the agent restarts"), "{drained:?}");
+}
+
 #[test]
 fn every_host_shows_why_an_instance_a_service_or_a_host_is_drained() {
     let one = Agent::start("one", &[&TWO[..], &["--set", "service.mail=h:25"]].concat());
     let two = Agent::joining("two", &one, &["--set", "service.orders=h:80"]);
     waits_for(&one, "blue serving, green serving, default serving");
 
-    one.run(&["drain", "orders", "blue", "--reason", "deploy"]).done();
+    drain(&one, &["orders", "blue", "--reason", "deploy"]);
     waits_for(&two, "blue drained deploy, green serving, default serving");
     assert_eq!(published(&two, PLAIN), "127.0.0.1:82");
 
-    one.run(&["drain", "ORDERS", "--reason", "index"]).done();
+    drain(&one, &["ORDERS", "--reason", "index"]);
     waits_for(&two, "blue drained deploy, green drained index, default serving");
     assert_eq!([published(&two, PLAIN), published(&two, "service.mail")], [Value::Null, "h:25".into()]);
     assert!(one.run(&["undrain", "orders"]).err.contains("'tidings undrain orders blue'"));
 
-    one.run(&["drain", "--force", "--reason", "new\x1b[2Jkernel"]).done();
+    drain(&one, &["--force", "--reason", "new\x1b[2Jkernel"]);
     waits_for(&two, "blue drained deploy, green drained new\x1b[2Jkernel, default serving");
     for command in [&["members"][..], &["services", "orders"]] {
         let table = two.run(command).out;
@@ -59,7 +66,7 @@ fn mistakes_are_refused_and_change_nothing() {
     one.run(&["undrain"]).done();
     assert_eq!((&*states(&one), published(&one, "mode")), ("blue serving, green serving", "main".into()));
 
-    one.run(&["drain", "orders", "blue"]).done();
+    drain(&one, &["orders", "blue"]);
     one.run(&["drain", "orders", "green"]).failed(1, &["last-instance"]);
 }
 
@@ -72,7 +79,7 @@ fn drain_outlasts_renewals_reloads_and_its_registration() {
         assert_eq!(one.run(&["reload", "--settings"]).code, Some(0));
     };
     one.set("service.orders?ttl_s=600", "h:80");
-    one.run(&["drain", "orders", "--force"]).done();
+    drain(&one, &["orders", "--force"]);
 
     one.set("service.orders?ttl_s=600", "h:80");
     reload("key_values.'service.Orders' = 'h:80'");
@@ -96,7 +103,7 @@ fn undrained_instance_serves_only_after_a_new_probe() {
         Agent::start("one", &["--checks", &check])
     });
     waits_for(&one, "default serving");
-    one.run(&["drain", "orders", "default", "--force"]).done();
+    drain(&one, &["orders", "default", "--force"]);
     answer(service.probe(), 200);
     let _begun_before = service.probe();
     assert_eq!(states(&one), "default drained");
@@ -110,6 +117,88 @@ fn undrained_instance_serves_only_after_a_new_probe() {
     answer(service.probe(), 200);
     undrain("1m").done();
     assert_eq!(published(&one, PLAIN), "h:80");
+}
+
+#[test]
+fn end_of_a_hosts_drain_lists_nothing_before_a_new_probe() {
+    let service = Service::new();
+    let check = service.check("timeout = '1h'").replace("here", "h:80");
+    let one = thread::scope(|scope| {
+        scope.spawn(|| answer(service.probe(), 200));
+        Agent::start("one", &["--checks", &check])
+    });
+
+    let endings: [&[&str]; 4] =
+        [&["undrain"], &["delete", "mode"], &["set", "mode", "blue"], &["set", "mode", "maintenance", "--ttl", "1ms"]];
+    for ending in endings {
+        waits_for(&one, "default serving");
+        let _begun_before = service.probe();
+        one.set("mode", "maintenance");
+        one.run(ending).done();
+
+        eventually("the drain's end", || (published(&one, "mode") != "maintenance").then_some(()));
+        assert_eq!(
+            (&*states(&one), published(&one, "agent.absent")),
+            ("", "orders/default=starting".into()),
+            "{ending:?}"
+        );
+        answer(service.probe(), 200);
+    }
+    waits_for(&one, "default serving");
+    assert_eq!(published(&one, "agent.absent"), Value::Null);
+}
+
+#[test]
+fn lapsed_instance_can_be_drained_and_a_typo_cannot() {
+    let one = Agent::start("one", &["--set", "agent.instance.orders/green=h:2"]);
+    one.set("agent.instance.orders/blue?ttl_s=0.05", "h:1");
+    waits_for(&one, "green serving");
+
+    assert_eq!(one.run(&["drain", "orders", "blue"]).code, Some(0));
+    one.set("agent.instance.orders/blue?ttl_s=600", "h:1");
+    assert_eq!(states(&one), "blue drained, green serving");
+    one.run(&["drain", "orders", "bleu", "--force"]).failed(1, &["unknown-instance", "set 'agent.drain.orders/bleu'"]);
+}
+
+#[test]
+fn drain_names_what_still_serves_at_its_address() {
+    let same = ["--set", "agent.instance.orders/twin=127.0.0.1:81", "--set", "service.admin=127.0.0.1:81"];
+    let one = Agent::start("one", &[&TWO[..], &same].concat());
+
+    let warnings = one.run(&["drain", "orders", "blue"]).err;
+    for name in ["admin", "orders/twin"] {
+        assert!(warnings.contains(&format!("127.0.0.1:81 still gets requests as {name} at one")), "{warnings}");
+    }
+    assert!(!one.run(&["drain", "orders", "green"]).err.contains("still gets"));
+}
+
+#[test]
+fn undrain_says_what_changed_and_what_still_drains() {
+    let one = Agent::start("one", &TWO);
+    let undrain = || one.run(&["undrain", "orders", "blue"]).out;
+    assert!(undrain().starts_with("nothing changed"));
+
+    drain(&one, &["--force"]);
+    assert!(undrain().starts_with("nothing changed") && undrain().contains("its host is drained"));
+    drain(&one, &["orders", "blue"]);
+    assert!(undrain().contains("its host is still drained"));
+
+    assert!(one.run(&["undrain"]).done().starts_with("undrained"));
+    assert_eq!(one.call("DELETE", "/v1/drain?explain=true", b"").json["changed"], false);
+    assert!(!one.run(&["undrain", "--json"]).done().contains("changed"));
+}
+
+#[test]
+fn every_drain_is_logged_with_the_lack_of_a_data_directory() {
+    let one = Agent::start("one", &TWO);
+    one.set("agent.drain.orders/blue", "by key");
+    assert!(one.process.logs("orders/blue is drained").contains("by key"));
+    one.process.logs("ends if the agent restarts");
+
+    one.run(&["undrain", "orders", "blue"]).done();
+    one.process.logs("the drain of orders/blue has ended");
+    drain(&one, &["--force", "--reason", "kernel"]);
+    assert!(one.process.logs("this host is drained").contains("kernel"));
 }
 
 #[cfg(feature = "data-dir")]
@@ -161,6 +250,81 @@ mod stored {
             ["default", "drained", "10.0.0.1:25"]
         );
         assert_eq!(published(&one, "agent.drain.mail/*"), "full spool");
+    }
+
+    #[test]
+    fn removing_a_setting_ends_only_the_drain_that_it_made() {
+        let (directory, settings) = (Directory::new(), tempfile::Builder::new().suffix(".toml").tempfile().unwrap());
+        let flags = ["--config", settings.path().to_str().unwrap()];
+        directory.agent(&flags).set(PLAIN, "h:80");
+        let reload = |one: &Agent, text: &str| {
+            fs::write(&settings, text).unwrap();
+            assert_eq!(one.run(&["reload", "--settings"]).code, Some(0));
+        };
+
+        for (setting, words) in [("mode = 'maintenance'", &[][..]), ("'agent.drain.orders/*' = ''", &["orders"])] {
+            let setting = format!("key_values.{setting}");
+            let mut one = directory.agent(&flags);
+            reload(&one, &setting);
+            assert_eq!(states(&one), "default drained");
+            reload(&one, "");
+            assert_eq!(states(&one), "default serving");
+
+            reload(&one, &setting);
+            one.run(&[&["undrain"], words].concat()).done();
+            one.run(&[&["drain", "--force"], words].concat()).done();
+            reload(&one, "");
+            assert_eq!(states(&one), "default drained", "{setting}");
+
+            drop(one);
+            one = directory.agent(&flags);
+            assert_eq!(states(&one), "default drained", "{setting}");
+            one.run(&[&["undrain"], words].concat()).done();
+        }
+    }
+
+    #[test]
+    fn undrain_gives_the_mode_back_even_after_a_restart() {
+        let directory = Directory::new();
+        let flags = ["--set", "mode=configured"];
+        for mode in ["configured", "blue"] {
+            let one = directory.agent(&flags);
+            if mode == "blue" {
+                one.set("mode", mode);
+            }
+            (0..2).for_each(|_| _ = one.run(&["drain", "--force"]).done());
+            drop(one);
+
+            let one = directory.agent(&flags);
+            assert_eq!(published(&one, "mode"), "maintenance");
+            one.run(&["undrain"]).done();
+            drop(one);
+            assert_eq!(crate::agent::data_dir::values(&directory.agent(&flags)), serde_json::json!({"mode": mode}));
+        }
+    }
+
+    #[test]
+    fn lapse_is_logged_and_published_until_it_is_retired_even_across_restarts() {
+        let directory = Directory::new();
+        let one = directory.agent(&[]);
+        let lapses = |one: &Agent, expected: Value| {
+            eventually("the lapses", || (published(one, "agent.absent") == expected).then_some(()));
+        };
+        one.set("agent.instance.orders/blue?ttl_s=0.05", "h:1");
+        assert!(one.process.logs("orders/blue has lapsed").contains("WARN"));
+        lapses(&one, "orders/blue=lapsed".into());
+        assert_eq!((one.get("/v1/services")["services"].as_array().unwrap().len(), &*states(&one)), (0, ""));
+
+        one.set("service.mail?ttl_s=1", "h:25");
+        drop(one);
+        let one = directory.agent(&[]);
+        lapses(&one, "mail/default=lapsed orders/blue=lapsed".into());
+
+        one.set("service.mail", "h:25");
+        one.run(&["delete", "agent.instance.orders/blue"]).done();
+        assert_eq!(published(&one, "agent.absent"), Value::Null);
+        drop(one);
+        assert_eq!(published(&directory.agent(&[]), "agent.absent"), Value::Null);
     }
 
     #[test]

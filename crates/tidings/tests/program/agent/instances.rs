@@ -5,6 +5,7 @@ use std::fs;
 use serde_json::{Value, json};
 
 use super::Agent;
+use super::drains::drain;
 use super::holding::stop;
 use crate::support::tidings::tidings;
 use crate::support::{Running, eventually, own_address};
@@ -103,11 +104,31 @@ fn bad_instances_are_refused_and_change_nothing() {
 }
 
 #[test]
+fn doubtful_keys_are_accepted_with_a_warning_that_says_what_to_write() {
+    let one = Agent::start("one", &[]);
+    for (pair, effect, advice) in [
+        ("agent.instance.orders/a/b=h:1", r#"registers the service "orders/a""#, "agent.instance.orders/a-b"),
+        ("service.orders/blue=h:1", r#"registers the service "orders/blue""#, "agent.instance.orders/blue"),
+        ("agent.instance.orders.blue=h:1", "registers no instance", "agent.instance.orders/blue"),
+        ("agent.instance.orders=h:1", "registers no instance", "agent.instance.orders/ID"),
+        ("service.web=8081", "an invalid instance", "10.0.0.5:8081"),
+        ("agent.drain.orders=why", "drains nothing", "agent.drain.NAME/*"),
+    ] {
+        let set = one.run(&["set", pair]);
+        assert!(set.code == Some(0) && set.err.contains(effect) && set.err.contains(advice), "{set:?}");
+        one.process.logs(advice);
+
+        let configured = tidings(&["agent", "--name", "two", "--print-config", "--set", pair]);
+        assert!(configured.code == Some(0) && configured.err.contains(advice), "{configured:?}");
+    }
+}
+
+#[test]
 fn list_that_does_not_fit_leaves_one_instance_and_a_notice() {
     let one = Agent::start_with("one", &TWO, &[("TIDINGS_LIMITS_DECODE_MAX_VALUE_BYTES", "50")]);
     assert_eq!(states(&one), "default serving");
     assert!(one.notice("instances-unlisted").unwrap().contains("orders"));
-    one.run(&["drain", "orders", "blue"]).done();
+    drain(&one, &["orders", "blue"]);
     assert_eq!(published(&one, PLAIN), "127.0.0.1:82");
 
     one.run(&["delete", "agent.instance.orders/blue"]).done();
@@ -140,7 +161,7 @@ fn follower_gets_each_instance_that_serves_or_is_held() {
 
     let one = Agent::joining("one", &reader, &TWO);
     assert_eq!(follower.next_line(), "[one blue 127.0.0.1:81;one green 127.0.0.1:82;]");
-    one.run(&["drain", "orders", "green"]).done();
+    drain(&one, &["orders", "green"]);
     assert_eq!(follower.next_line(), "[one blue 127.0.0.1:81;]");
 
     stop(one, &reader);

@@ -1,0 +1,235 @@
+//! Connects the registry to a node.
+//!
+//! Checks, the API, reloads and the data directory all write through it, or a renewal would undo a drain. Derived keys
+//! are never stored.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use event_listener::{Event as Signal, EventListener};
+use tidings_driver::{Batch, Cluster, Lifetime, Runtime, WriteError};
+use tracing::{info, warn};
+
+use super::drains::Host;
+use super::{Change, Event, Input, Registry, Scope, Source, Step};
+use crate::erased;
+use crate::keys::{ABSENT_KEY, Absence, FORMER_MODE_KEY, classify, list_key};
+use crate::warning::Warning;
+
+/// The registry of a running node.
+pub struct Registrations {
+    cluster: erased::Cluster,
+    /// Locked while keys are published, and after all other locks of the agent.
+    registry: Mutex<Registry>,
+    new_deadline: Signal,
+    new_round: Signal,
+}
+
+impl Registrations {
+    /// Takes an empty registry, or the one with whose keys the node has [started](Registry::start).
+    pub fn new<R: Runtime>(cluster: &Cluster<R>, registry: Registry) -> Arc<Registrations> {
+        let drains = registry.drains().into_iter().map(|(scope, reason)| Event::Drained(scope, reason));
+        let lapses = registry.absences().filter(|(.., absence)| *absence == Absence::Lapsed);
+        let lapses =
+            lapses.map(|(name, id, _)| Event::Lapsed { service: name.into(), id: id.into(), is_routine: false });
+        let events = Vec::from_iter(drains.chain(lapses));
+
+        let (new_deadline, new_round) = (Signal::new(), Signal::new());
+        let registrations =
+            Registrations { cluster: cluster.retyped(), registry: registry.into(), new_deadline, new_round };
+        events.iter().for_each(|event| registrations.announce(event));
+        // One list that was too long at the start has kept out all.
+        for name in registrations.unlisted() {
+            let _ = registrations.write(&[(&list_key(&name), None)]);
+        }
+        Arc::new(registrations)
+    }
+
+    /// Returns the value that was written.
+    pub fn get(&self, key: &str) -> Option<String> {
+        if is_kept(key) { Some(self.lock().get(key)?.text.clone()) } else { Some(self.cluster.get(key)?.to_string()) }
+    }
+
+    /// Like [`Cluster::set_with`]. The version includes what was derived.
+    pub fn set(&self, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, WriteError> {
+        if !is_kept(key) {
+            return self.cluster.set_with(key, value, lifetime);
+        }
+        // A drained key is not published, but must fit once it is.
+        self.cluster.check_set(key, value, lifetime).map_err(WriteError::Refused)?;
+
+        let latest = self.write(&[(key, Some((value, lifetime)))])?;
+        let has_list = classify(key).is_some_and(|(name, _)| self.needs_list(&name));
+        Ok(self.cluster.get_versioned(key).filter(|_| !has_list).map_or(latest, |held| held.version))
+    }
+
+    /// Like [`Cluster::delete`]. Deleting the key of a lapsed instance retires it.
+    pub fn delete(&self, key: &str) -> Result<Option<u64>, WriteError> {
+        if !is_kept(key) && key != ABSENT_KEY {
+            return self.cluster.delete(key);
+        }
+        let exists = self.get(key).is_some() || self.lock().registered_by(key).is_some_and(|it| it.has_lapsed());
+        exists.then(|| self.write(&[(key, None)])).transpose()
+    }
+
+    /// Applies all changes of a command or none, and returns the node's version.
+    pub fn write(&self, changes: &[Change<'_>]) -> Result<u64, WriteError> {
+        self.handle(&Vec::from_iter(changes.iter().map(|change| Input::Write(Source::Command, *change))))
+    }
+
+    /// Applies all inputs or none, and returns the node's version.
+    pub fn handle(&self, inputs: &[Input<'_>]) -> Result<u64, WriteError> {
+        let publish = |changes: &[Change<'_>]| {
+            self.cluster.write(changes.iter().fold(Batch::new(), |batch, (key, value)| match value {
+                Some((value, lifetime)) => batch.set_with(*key, value, *lifetime),
+                None => batch.delete(*key),
+            }))
+        };
+        let (version, events) = self.lock().handle(self.cluster.now(), inputs, publish)?;
+
+        events.iter().for_each(|event| self.announce(event));
+        if inputs.iter().any(|input| matches!(input, Input::Write(_, (_, Some((_, Lifetime::For(_))))))) {
+            self.new_deadline.notify(usize::MAX);
+        }
+        Ok(version)
+    }
+
+    fn announce(&self, event: &Event) {
+        match event {
+            Event::Drained(scope, reason) => info!(reason, "{scope} is drained"),
+            Event::Undrained(scope) => info!("the drain of {scope} has ended"),
+            Event::Lapsed { service, id, is_routine } => {
+                let instance = Scope::Instance(service.clone(), id.clone());
+                if *is_routine {
+                    info!("the lease of {instance} has lapsed; it is drained, or a newer one has replaced it");
+                } else {
+                    warn!("the lease of {instance} has lapsed; start its program, or delete its key to retire it");
+                }
+            }
+            Event::NewRound => _ = self.new_round.notify(usize::MAX),
+        }
+    }
+
+    /// Ends the lifetimes of keys, until the node stops. Nothing else needs a task.
+    pub async fn keep_expiring<R: Runtime>(self: Arc<Self>) {
+        const RETRY: Duration = Duration::from_secs(1);
+        loop {
+            let new_deadline = self.new_deadline.listen();
+            let deadline = self.lock().poll_timeout();
+            match deadline.map(|at| at.saturating_duration_since(self.cluster.now())) {
+                None => new_deadline.await,
+                Some(Duration::ZERO) => match self.handle(&[Input::Timeout]) {
+                    Ok(_) => {}
+                    Err(WriteError::Stopped) => return,
+                    Err(_) => R::sleep(RETRY).await,
+                },
+                // The node's clock also counts the time for which the host is suspended, and a timer does not.
+                Some(left) => _ = R::timeout(left.min(RETRY), new_deadline).await,
+            }
+        }
+    }
+
+    /// Returns the number of a check's round, for [`Input::Probe`].
+    pub fn round(&self, key: &str) -> u64 {
+        self.lock().round(key)
+    }
+
+    /// Returns a future that ends when any check's round does.
+    pub fn next_round(&self) -> EventListener {
+        self.new_round.listen()
+    }
+
+    /// Returns the written keys of all services, or `only` of one.
+    pub fn keys(&self, only: Option<&str>) -> Vec<String> {
+        let registry = self.lock();
+        let services = registry.services.iter().filter(|(name, _)| only.is_none_or(|only| only == &***name));
+        services.flat_map(|(_, service)| service.written()).map(|entry| entry.key.clone()).collect()
+    }
+
+    /// Returns the ids of a service's registered instances, whatever their state.
+    pub fn ids(&self, service: &str) -> BTreeSet<String> {
+        self.chosen_ids(service, |instance| instance.is_registered())
+    }
+
+    /// Returns the ids that a drain may name: also those of instances that have lapsed, and may return.
+    pub fn drainable_ids(&self, service: &str) -> BTreeSet<String> {
+        self.chosen_ids(service, |instance| instance.is_registered() || instance.has_lapsed())
+    }
+
+    fn chosen_ids(&self, service: &str, is_chosen: impl Fn(&super::Instance) -> bool) -> BTreeSet<String> {
+        let registry = self.lock();
+        let instances = registry.services.get(service).into_iter().flat_map(|service| &service.instances);
+        instances.filter(|(_, instance)| is_chosen(instance)).map(|(id, _)| id.clone()).collect()
+    }
+
+    /// Returns whether a key's instance is registered, or has lapsed and is missed.
+    pub fn is_expected(&self, key: &str) -> bool {
+        self.lock().registered_by(key).is_some_and(|it| it.is_registered() || it.absence().is_some())
+    }
+
+    /// Returns whether the registry derives a service's plain key and list.
+    pub fn needs_list(&self, service: &str) -> bool {
+        self.lock().services.get(service).is_some_and(|service| service.needs_list())
+    }
+
+    /// Returns all drains in force, each with its reason.
+    pub fn drains(&self) -> BTreeMap<Scope, String> {
+        self.lock().drains()
+    }
+
+    /// Returns the writes that drain, in order. Only the last one has an effect, so a crash may come between them.
+    pub fn drain_steps(&self, scope: &Scope, reason: &str) -> Vec<Step> {
+        self.lock().drain_steps(self.cluster.now(), scope, reason)
+    }
+
+    /// Returns the write that ends a drain, if that is in force.
+    pub fn undrain_step(&self, scope: &Scope) -> Option<Step> {
+        self.lock().undrain_step(self.cluster.now(), scope)
+    }
+
+    /// Returns the drains that have outlasted their instances for long enough. The caller deletes their keys, since it
+    /// may have stored them.
+    pub fn outdated_drains(&self) -> Vec<Scope> {
+        self.lock().outdated_drains(self.cluster.now())
+    }
+
+    /// Returns the keys that are published otherwise than they were written, each with what was written.
+    pub fn shadowed(&self) -> BTreeMap<String, Option<String>> {
+        let registry = self.lock();
+        let mut shadowed =
+            BTreeMap::from_iter(registry.get(FORMER_MODE_KEY).map(|it| (it.key.clone(), Some(it.text.clone()))));
+        for service in registry.services.values().filter(|service| service.needs_list()) {
+            let written = BTreeMap::from_iter(service.written().map(|entry| (&entry.key, entry)));
+            let keys = written.keys().copied().chain(service.published.keys());
+            let keys = keys.filter(|key| written.get(key).copied() != service.published.get(*key));
+            shadowed.extend(keys.map(|key| (key.clone(), written.get(key).map(|entry| entry.text.clone()))));
+        }
+        shadowed
+    }
+
+    /// Returns a warning if a list does not fit.
+    pub fn notice(&self) -> Option<Warning> {
+        let names = self.unlisted();
+        let text =
+            format!("a list of instances exceeds a limit, so at most one here gets requests: {}", names.join(", "));
+        let advice = "remove instances, shorten their ids, or raise this agent's limits";
+        (!names.is_empty()).then(|| Warning::new("instances-unlisted", text, None, advice))
+    }
+
+    /// Returns the services whose lists do not fit.
+    fn unlisted(&self) -> Vec<String> {
+        let registry = self.lock();
+        let unlisted = registry.services.iter().filter(|(name, service)| service.is_unlisted(name));
+        unlisted.map(|(name, _)| name.to_string()).collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Registry> {
+        self.registry.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns whether the registry keeps a key. All others are only in the node.
+fn is_kept(key: &str) -> bool {
+    Host::keeps(key) || classify(key).is_some()
+}

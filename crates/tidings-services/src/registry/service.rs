@@ -1,0 +1,181 @@
+//! The instances of one service on this host, and the keys that follow from them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tidings_driver::core::Instant;
+
+use super::drains::keeps_drain;
+use super::instance::{Entry, Instance};
+use super::{Event, Source};
+use crate::keys::{ALL_IDS, DEFAULT_ID, List, Listed, MAX_INSTANCES, Role, checked_key, list_key, plain_key};
+
+/// By key.
+pub(super) type Published = BTreeMap<String, Entry>;
+
+/// Which of the derived keys the node's limits leave room for.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Room {
+    Both,
+    PlainKey,
+    Neither,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Service {
+    /// By id.
+    pub(super) instances: BTreeMap<String, Instance>,
+    /// The drain of all its present and future instances.
+    pub(super) drain: Option<Entry>,
+    /// A list that the user has written. It is published unless the service needs one of its own.
+    list: Option<Entry>,
+    pub(super) published: Published,
+    /// Not even the plain key has found room.
+    pub(super) is_withheld: bool,
+}
+
+impl Service {
+    pub(super) fn instance(&mut self, id: &str) -> &mut Instance {
+        self.instances.entry(id.to_owned()).or_default()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.instances.is_empty() && self.written().next().is_none()
+    }
+
+    /// Returns whether an instance is drained, apart from its host.
+    pub(super) fn drains(&self, id: &str) -> bool {
+        self.drain.is_some() || self.instances.get(id).is_some_and(|instance| instance.drain.is_some())
+    }
+
+    pub(super) fn written(&self) -> impl Iterator<Item = &Entry> {
+        self.instances.values().flat_map(Instance::written).chain(&self.drain).chain(&self.list)
+    }
+
+    pub(super) fn write(&mut self, now: Instant, key: &str, role: Role<'_>, entry: Option<Entry>, source: Source) {
+        match role {
+            Role::Address(id) => self.instance(id).set_address(now, key, entry),
+            Role::Failing(id) => self.instance(id).set_failure(now, checked_key(key), entry),
+            Role::Drain(id) => {
+                let drain = self.drain_mut(id);
+                if !keeps_drain(drain.as_ref(), entry.as_ref(), source) {
+                    *drain = entry;
+                }
+            }
+            Role::List => self.list = entry,
+        }
+    }
+
+    pub(super) fn expire(&mut self, key: &str, role: Role<'_>) {
+        match role {
+            Role::Address(id) | Role::Failing(id) => self.instance(id).expire(checked_key(key), key),
+            Role::Drain(id) => *self.drain_mut(id) = None,
+            Role::List => self.list = None,
+        }
+    }
+
+    fn drain_mut(&mut self, id: &str) -> &mut Option<Entry> {
+        if id == ALL_IDS { &mut self.drain } else { &mut self.instance(id).drain }
+    }
+
+    /// Compares the service with what it was before this `step`. The host was drained before it, or is now.
+    pub(super) fn settle(&mut self, name: &str, old: Option<&Service>, host: [bool; 2], step: u64) -> Vec<Event> {
+        self.instances.retain(|_, it| it.is_registered() || it.has_lapsed() || it.drain.is_some());
+        self.instances.values_mut().filter(|it| it.since == 0).for_each(|instance| instance.since = step);
+        let newest = self.instances.values().filter(|it| it.is_registered()).map(|it| it.since).max().unwrap_or(0);
+
+        let mut events = Vec::new();
+        for (id, instance) in &mut self.instances {
+            let was_drained = host[0] || old.is_some_and(|old| old.drains(id));
+            let is_drained = host[1] || self.drain.is_some() || instance.drain.is_some();
+
+            // Its program may have been restarted since the last probe, and not be ready yet.
+            if was_drained && !is_drained && instance.start_afresh(step) {
+                events.push(Event::NewRound);
+            }
+
+            let is_new = !old.and_then(|old| old.instances.get(id)).is_some_and(Instance::has_lapsed);
+            let is_replaced = newest > instance.since && (is_new || newest == step);
+            if is_drained || is_replaced {
+                instance.excuse_lapse();
+            }
+            if is_new && instance.has_lapsed() {
+                let is_routine = instance.absence().is_none();
+                events.push(Event::Lapsed { service: name.to_owned(), id: id.clone(), is_routine });
+            }
+        }
+        events
+    }
+
+    /// Returns whether there is more to say than the plain key can.
+    pub(super) fn needs_list(&self) -> bool {
+        let is_listed =
+            |(id, it): (&String, &Instance)| it.drain.is_some() || (id != DEFAULT_ID && it.state(false).is_some());
+        self.drain.is_some() || self.instances.iter().any(is_listed)
+    }
+
+    /// Chooses the keys to publish in place of those `before`.
+    pub(super) fn publish(&mut self, name: &str, room: Room, before: Option<&Published>) {
+        self.published = self.derive(name, room, before);
+        self.is_withheld = room == Room::Neither;
+        // The end of a drain brings back keys that were written, and must not fail for them.
+        if let Some(before) = before.filter(|_| self.is_withheld) {
+            self.published.retain(|key, entry| before.get(key).is_some_and(|old| old.text == entry.text));
+        }
+    }
+
+    /// Returns whether the node's limits keep an instance from its readers.
+    pub(super) fn is_unlisted(&self, name: &str) -> bool {
+        self.is_withheld || (self.needs_list() && !self.published.contains_key(&list_key(name)))
+    }
+
+    fn derive(&self, name: &str, room: Room, before: Option<&Published>) -> Published {
+        let mut keys = Published::from_iter(self.written().map(|entry| (entry.key.clone(), entry.clone())));
+        if !self.needs_list() {
+            return keys;
+        }
+
+        let list = self.list();
+        let derived = |key: &str, text| Entry { key: key.to_owned(), text, expires: None, source: Source::Command };
+        let key = list_key(name);
+        keys.remove(&key);
+        if room == Room::Both && list.0.len() <= MAX_INSTANCES {
+            keys.insert(key.clone(), derived(&key, list.to_string()));
+        }
+        if matches!(list.0.get(DEFAULT_ID), Some(Listed::Serving(_))) {
+            return keys;
+        }
+
+        let serving = list.0.values().filter_map(|listed| match listed {
+            Listed::Serving(address) if room != Room::Neither => Some(address.to_string()),
+            _ => None,
+        });
+        for key in self.plain_keys(name) {
+            // The readers of this key keep their instance for as long as it serves.
+            let last = before.and_then(|before| before.get(&key)).map(|entry| &entry.text);
+            match serving.clone().min_by_key(|address| last != Some(address)) {
+                Some(address) => keys.insert(key.clone(), derived(&key, address)),
+                None => keys.remove(&key),
+            };
+        }
+        keys
+    }
+
+    /// Returns the user's spellings of the plain key, or else the one in lower case.
+    fn plain_keys(&self, name: &str) -> BTreeSet<String> {
+        let keys: BTreeSet<_> =
+            self.instances.get(DEFAULT_ID).into_iter().flat_map(Instance::spellings).cloned().collect();
+        if keys.is_empty() { [plain_key(name)].into() } else { keys }
+    }
+
+    fn list(&self) -> List<'_> {
+        let states = self.instances.iter().filter_map(|(id, it)| Some((&**id, it.state(self.drain.is_some())?)));
+        let (left, mut list): (BTreeMap<_, _>, BTreeMap<_, _>) = states.partition(|(_, state)| *state == Listed::Left);
+
+        // A drain without a registration would otherwise surprise whoever registers next.
+        if self.drain.is_some() && list.is_empty() {
+            list.insert(ALL_IDS, Listed::Left);
+        }
+        list.extend(left.into_iter().take(MAX_INSTANCES.saturating_sub(list.len())));
+        List(list)
+    }
+}

@@ -1,0 +1,235 @@
+//! What docs/agent.md promises about instances and drains, without keys.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tidings_driver::Member;
+
+use crate::keys::Absence;
+use crate::registry::Scope;
+
+/// A service and an id.
+pub(super) type Name = (&'static str, &'static str);
+
+#[derive(Debug, Default)]
+pub(super) struct Reference {
+    now: Duration,
+    /// Counts the new instances.
+    newest: u64,
+    instances: BTreeMap<Name, Instance>,
+    pub(super) drains: BTreeMap<Scope, Drain>,
+    /// The drains that the settings have.
+    pub(super) configured: BTreeSet<Scope>,
+    /// The user has set `mode=blue`.
+    is_blue: bool,
+}
+
+/// One that is registered, or has lapsed.
+#[derive(Debug, Default)]
+struct Instance {
+    number: u64,
+    address: Option<String>,
+    lease: Option<Duration>,
+    is_checked: bool,
+    is_starting: bool,
+    /// A probe is under way, and no drain has ended since it began.
+    has_fresh_probe: bool,
+    has_lapsed: bool,
+    is_missed: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Drain {
+    is_commanded: bool,
+    expires: Option<Duration>,
+    removed_at: Option<Duration>,
+}
+
+fn own_scope((service, id): Name) -> Scope {
+    Scope::Instance(service.into(), id.into())
+}
+
+impl Reference {
+    pub(super) fn is_checked(&self, name: Name) -> bool {
+        self.instances.get(&name).is_some_and(|instance| instance.is_checked)
+    }
+
+    pub(super) fn checks(&self) -> impl Iterator<Item = Name> {
+        self.instances.keys().copied().filter(|name| self.is_checked(*name))
+    }
+
+    pub(super) fn has_other_mode(&self, scope: &Scope) -> bool {
+        *scope == Scope::Host && self.is_blue
+    }
+
+    pub(super) fn mode(&self) -> Option<&str> {
+        if self.drains.contains_key(&Scope::Host) { Some("maintenance") } else { self.is_blue.then_some("blue") }
+    }
+
+    fn is_drained(&self, (service, id): Name) -> bool {
+        [Scope::Host, Scope::Service(service.into()), own_scope((service, id))]
+            .iter()
+            .any(|it| self.drains.contains_key(it))
+    }
+
+    pub(super) fn serving(&self) -> BTreeSet<(String, String)> {
+        let undrained = self.instances.iter().filter(|(name, _)| !self.is_drained(**name));
+        undrained.filter_map(|(name, instance)| Some((name.0.to_owned(), instance.address.clone()?))).collect()
+    }
+
+    pub(super) fn absences(&self) -> impl Iterator<Item = (Name, Absence)> {
+        let undrained = self.instances.iter().filter(|(name, _)| !self.is_drained(**name));
+        undrained.filter_map(|(name, it)| {
+            Some((*name, it.is_missed.then_some(Absence::Lapsed).or(it.is_starting.then_some(Absence::Starting))?))
+        })
+    }
+
+    /// Registers an instance. A new one excuses the lapses of the others.
+    fn enter(&mut self, name: Name) -> &mut Instance {
+        if !self.instances.contains_key(&name) {
+            self.instances.iter_mut().filter(|(other, _)| other.0 == name.0).for_each(|(_, it)| it.is_missed = false);
+            self.newest += 1;
+        }
+        if let Some(drain) = self.drains.get_mut(&own_scope(name)) {
+            drain.removed_at = None;
+        }
+        let instance = self.instances.entry(name).or_insert(Instance { number: self.newest, ..Instance::default() });
+        (instance.has_lapsed, instance.is_missed) = (false, false);
+        instance
+    }
+
+    pub(super) fn register(&mut self, name: Name, address: String, ttl: Option<Duration>) {
+        let lease = ttl.map(|ttl| self.now + ttl);
+        let instance = self.enter(name);
+        (instance.address, instance.lease) = (Some(address), lease);
+    }
+
+    pub(super) fn remove(&mut self, name: Name) {
+        if self.instances.remove(&name).is_some()
+            && let Some(drain) = self.drains.get_mut(&own_scope(name))
+        {
+            drain.removed_at = Some(self.now);
+        }
+    }
+
+    pub(super) fn toggle_check(&mut self, name: Name) {
+        if self.is_checked(name) {
+            return self.remove(name);
+        }
+        let instance = self.enter(name);
+        (instance.is_checked, instance.is_starting) = (true, instance.address.is_none());
+    }
+
+    pub(super) fn begin_probe(&mut self, name: Name) {
+        self.enter(name).has_fresh_probe = true;
+    }
+
+    pub(super) fn finish_probe(&mut self, name: Name, address: Option<String>) {
+        let instance = self.enter(name);
+        if instance.has_fresh_probe {
+            instance.is_starting &= address.is_none();
+            (instance.address, instance.lease) = (address, None);
+        }
+    }
+
+    pub(super) fn drain(&mut self, scope: Scope, ttl: Option<Duration>) {
+        let expires = ttl.map(|ttl| self.now + ttl);
+        self.change_drains(|drains| {
+            let drain = drains.entry(scope).or_default();
+            (drain.is_commanded, drain.expires) = (true, expires);
+        });
+    }
+
+    pub(super) fn undrain(&mut self, scope: &Scope) {
+        self.change_drains(|drains| _ = drains.remove(scope));
+    }
+
+    pub(super) fn set_mode(&mut self) {
+        self.is_blue = true;
+        self.undrain(&Scope::Host);
+    }
+
+    pub(super) fn toggle_setting(&mut self, scope: Scope) {
+        if self.configured.insert(scope.clone()) {
+            return self.change_drains(|drains| _ = drains.entry(scope).or_default());
+        }
+        self.configured.remove(&scope);
+        if self.drains.get(&scope).is_some_and(|drain| !drain.is_commanded) {
+            self.undrain(&scope);
+        }
+    }
+
+    fn change_drains(&mut self, change: impl FnOnce(&mut BTreeMap<Scope, Drain>)) {
+        let before = Vec::from_iter(self.instances.keys().map(|name| (*name, self.is_drained(*name))));
+        change(&mut self.drains);
+        for (name, was_drained) in before {
+            let is_drained = self.is_drained(name);
+            let instance = self.instances.get_mut(&name).unwrap();
+            instance.is_missed &= !is_drained;
+            if was_drained && !is_drained && instance.is_checked {
+                (instance.address, instance.lease) = (None, None);
+                (instance.is_starting, instance.has_fresh_probe) = (true, false);
+            }
+        }
+    }
+
+    pub(super) fn wait(&mut self, time: Duration) {
+        let end = self.now + time;
+        loop {
+            let lease = self.instances.iter().filter_map(|(name, it)| Some((it.lease?, *name))).min();
+            let drain = self.drains.iter().filter_map(|(scope, it)| Some((it.expires?, scope.clone()))).min();
+            match (lease.filter(|it| it.0 <= end), drain.filter(|it| it.0 <= end)) {
+                (Some((at, name)), drain) if drain.as_ref().is_none_or(|it| at < it.0) => self.lapse(name),
+                (_, Some((_, scope))) => self.undrain(&scope),
+                _ => break,
+            }
+        }
+
+        self.now = end;
+        self.drains.retain(|_, drain| drain.removed_at.is_none_or(|at| end < at + Duration::from_secs(3_600)));
+    }
+
+    fn lapse(&mut self, name: Name) {
+        let number = self.instances[&name].number;
+        let is_replaced =
+            self.instances.iter().any(|(other, it)| other.0 == name.0 && !it.has_lapsed && it.number > number);
+        let is_routine = is_replaced || self.is_drained(name);
+
+        let instance = self.instances.get_mut(&name).unwrap();
+        (instance.address, instance.lease) = (None, None);
+        instance.has_lapsed = !instance.is_checked;
+        instance.is_missed = instance.has_lapsed && !is_routine;
+    }
+
+    /// Checks start again. Of the past, only the missed instances are known.
+    pub(super) fn restart(&mut self) {
+        self.instances.retain(|_, instance| !instance.has_lapsed || instance.is_missed);
+        self.drains.values_mut().for_each(|drain| drain.removed_at = None);
+        for instance in self.instances.values_mut() {
+            instance.number = 0;
+            if instance.is_checked {
+                *instance = Instance { is_checked: true, is_starting: true, ..Instance::default() };
+            }
+        }
+    }
+}
+
+/// Returns the addresses that commit 8c1e2551 sends requests to, by service, for names in lower case and valid values.
+pub(super) fn released_reader(member: &Member) -> BTreeSet<(String, String)> {
+    let mut serving = BTreeSet::new();
+    for (key, plain) in member.state.iter_prefix("service.").filter(|_| member.get("mode") != Some("maintenance")) {
+        let name = &key["service.".len()..];
+        let Some(list) = member.get(&format!("agent.service.{name}")) else {
+            serving.insert((name.to_owned(), plain.value.to_string()));
+            continue;
+        };
+        for entry in list.split(' ') {
+            match entry.split(['=', ',']).collect::<Vec<_>>()[1..] {
+                ["serving", address] => _ = serving.insert((name.to_owned(), address.to_owned())),
+                ["drained", ..] | ["left" | "failing"] => {}
+                _ => panic!("it would take {entry:?} for invalid"),
+            }
+        }
+    }
+    serving
+}

@@ -4,6 +4,7 @@
 //! drop these groups. Lookups create nothing.
 
 mod contradiction;
+mod locality;
 mod restored;
 pub(crate) mod saved;
 pub(crate) mod service;
@@ -12,19 +13,22 @@ pub(crate) mod survey;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, SystemTime};
 
 use event_listener::Event;
-use futures_lite::future::{yield_now, zip};
+use futures_lite::future::{or, yield_now, zip};
 use tidings_driver::core::Instant;
 use tidings_driver::{Change, Group, Member, Runtime, Snapshot, pooled};
 
+use self::locality::{Locality, loopback_services};
 use self::restored::{Restored, keep_reviewed};
 use self::service::{Instances, Service};
 use crate::erased::Cluster;
+use crate::keys::is_loopback;
 use crate::keys::offers::{Offer, offer_prefixes, offers, service_name};
 use crate::task::Task;
+use crate::warning::Warning;
 
 /// The most service keys that are followed.
 pub const MAX_SERVICES: usize = 1_024;
@@ -53,6 +57,9 @@ pub struct Catalogue {
 struct Shared {
     cluster: Cluster,
     hold: Duration,
+    locality: Arc<Locality>,
+    /// Locked by the task while it works on another thread, so that its parts take turns.
+    turn: Mutex<()>,
     /// By name in lower case. Only the task writes.
     services: RwLock<BTreeMap<String, Arc<Service>>>,
     /// Locked before `services`.
@@ -83,6 +90,8 @@ impl Catalogue {
         let shared = Arc::new(Shared {
             cluster: cluster.retyped(),
             hold,
+            locality: Arc::new(Locality::new(cluster)),
+            turn: Mutex::default(),
             services: RwLock::default(),
             restored: RwLock::default(),
             has_restored: Event::new(),
@@ -97,7 +106,13 @@ impl Catalogue {
 
         let task = {
             let shared = Arc::clone(&shared);
-            async move { _ = zip(follow::<R>(Arc::clone(&shared)), keep_reviewed::<R>(&shared)).await }
+            async move {
+                let cluster = shared.cluster.retyped::<R>();
+                let located = shared.locality.keep_current(&cluster, || blocking::<R>(&shared, Shared::regroup));
+                // These two would go on after the node has stopped.
+                or(follow::<R>(Arc::clone(&shared)), async { _ = zip(keep_reviewed::<R>(&shared), located).await })
+                    .await;
+            }
         };
         Catalogue { shared, _task: Arc::new(Task::spawn::<R>(task)) }
     }
@@ -168,6 +183,17 @@ impl Catalogue {
     #[must_use]
     pub fn is_conclusive(&self) -> bool {
         self.is_answering() && self.shared.knows_cluster()
+    }
+
+    /// Returns a warning if this node offers addresses that members on other hosts must leave out.
+    #[must_use]
+    pub fn loopback_notice(&self) -> Option<Warning> {
+        let own = self.cluster().member(self.own_name()).filter(|own| !is_loopback(own.address()))?;
+        let names = Vec::from_iter(BTreeSet::from_iter(loopback_services(&own)));
+        let text =
+            format!("other hosts do not list this host's loopback addresses of these services: {}", names.join(", "));
+        let advice = "publish an address that other hosts can call, such as {ip}:PORT in a check's value_template";
+        (!names.is_empty()).then(|| Warning::new("instances-on-loopback", text, None, advice))
     }
 
     /// Returns whether this node has restarted, and has yet to find most of the members that it remembers.
@@ -253,7 +279,11 @@ async fn follow<R: Runtime>(shared: Arc<Shared>) {
 async fn blocking<R: Runtime>(shared: &Arc<Shared>, work: impl FnOnce(&Shared) + Send + 'static) {
     let shared = Arc::clone(shared);
     // A panic has been reported already.
-    let _ = pooled::<R, _>(move || work(&shared)).await;
+    let _ = pooled::<R, _>(move || {
+        let _turn = shared.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        work(&shared);
+    })
+    .await;
 }
 
 impl Shared {
@@ -293,6 +323,15 @@ impl Shared {
         }
     }
 
+    /// Gives the services with loopback addresses new groups, since a group judges a member only when that changes.
+    fn regroup(&self) {
+        for name in BTreeSet::from_iter(self.cluster.snapshot().members.iter().flat_map(loopback_services)) {
+            let Some(keys) = read(&self.services).get(&name).map(|service| service.keys().clone()) else { continue };
+            let service = Service::new(&self.cluster, &self.locality, name.clone(), keys, self.hold);
+            write(&self.services).insert(name, Arc::new(service));
+        }
+    }
+
     /// Follows these keys too, as far as the limit allows. Returns whether all of them are followed.
     fn add<'a>(&self, keys: impl Iterator<Item = &'a str>) -> bool {
         let followed: usize = read(&self.services).values().map(|service| service.keys().len()).sum();
@@ -303,7 +342,7 @@ impl Shared {
             let name = service_name(key);
             let mut keys = read(&self.services).get(&name).map(|known| known.keys().clone()).unwrap_or_default();
             keys.insert(key.to_owned());
-            let service = Arc::new(Service::new(&self.cluster, name.clone(), keys, self.hold));
+            let service = Arc::new(Service::new(&self.cluster, &self.locality, name.clone(), keys, self.hold));
             write(&self.services).insert(name, service);
         }
 

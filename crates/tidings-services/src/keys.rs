@@ -13,7 +13,7 @@ use tidings_driver::{Address, Member, NodeState};
 pub(crate) use self::absent::encode_absences;
 pub use self::absent::{ABSENT_KEY, Absence, absences};
 pub use self::doubts::doubt;
-pub use self::target::parse_target;
+pub use self::target::{is_loopback, parse_target};
 
 /// A member offers the service `NAME` by publishing `HOST:PORT` under this prefix followed by `NAME`.
 pub const SERVICE_PREFIX: &str = "service.";

@@ -10,9 +10,9 @@ use std::time::{Duration, SystemTime};
 use tidings_driver::{Address, Liveness, Member, Snapshot};
 
 use super::saved::SavedInstance;
-use crate::catalogue::service::{Instance, serving};
+use crate::catalogue::service::Instance;
 use crate::keys::is_drained;
-use crate::keys::offers::instance_offers;
+use crate::keys::offers::{Offer, instance_offers};
 
 /// How long a member's keys may take to follow its join.
 const TIME_FOR_KEYS: Duration = Duration::from_secs(3);
@@ -57,17 +57,17 @@ impl Known<'_> {
         settled.map(|member| (member.address().to_string(), member.name())).collect()
     }
 
-    /// Returns the members whose stored instances of a service must not be listed.
-    pub(super) fn contradicted(&self, case: &Case<'_>, in_use: &BTreeMap<String, &str>) -> BTreeSet<String> {
+    /// Returns the places of a service's stored instances that must not be listed.
+    pub(super) fn contradicted(&self, case: &Case<'_>, in_use: &BTreeMap<String, &str>) -> BTreeSet<usize> {
         let listed: BTreeSet<_> = case.listed.iter().map(|instance| &*instance.member).collect();
         let of_all = self.testimony(case, |_| true);
         let of_other_hosts = self.testimony(case, |address| self.is_remote(address));
 
-        let is_contradicted = |stored: &&SavedInstance| {
+        let is_contradicted = |stored: &SavedInstance| {
             let member = self.snapshot.member(&stored.member);
             if listed.contains(&*stored.member)
                 || in_use.get(&stored.gossip).is_some_and(|name| *name != stored.member)
-                || member.is_some_and(|member| self.has_spoken(member, case.name))
+                || member.is_some_and(|member| self.has_spoken(member, case.name, stored))
             {
                 return true;
             }
@@ -79,15 +79,25 @@ impl Known<'_> {
             let testimony = if may_be_behind_cut { &of_other_hosts } else { &of_all };
             !member.is_some_and(Member::is_live) && testimony.contradicts(stored, member)
         };
-        case.stored.iter().filter(is_contradicted).map(|stored| stored.member.clone()).collect()
+        places(case.stored, is_contradicted).collect()
     }
 
-    /// Returns whether a member's own keys show that it no longer serves, given that it is not listed.
-    fn has_spoken(&self, member: &Member, service: &str) -> bool {
-        // A member may be known without its keys, which says nothing about its offers.
-        let has_last_keys = self.has_fetched_ended && !member.is_live() && member.state.max_version() > 0;
-        let has_keys = has_last_keys || is_drained(member) || !instance_offers(member, Some(service)).is_empty();
-        self.is_settled(member) || (has_keys && serving(member, service).is_empty())
+    /// Returns whether a member's own keys show that a stored instance no longer serves, given that it is not listed.
+    fn has_spoken(&self, member: &Member, service: &str, stored: &SavedInstance) -> bool {
+        if self.is_settled(member) || is_drained(member) {
+            return true;
+        }
+        let offers = instance_offers(member, Some(service));
+        let is_there = |offer: &Offer<'_>| matches!(offer, Offer::Address(address) if *address == stored.address);
+        if offers.get(&(service.to_owned(), &*stored.id)).is_some_and(|offer| !matches!(offer, Offer::Address(_))) {
+            return true;
+        }
+
+        // A member may be known without its keys, or with only the plain one, which says nothing about other instances.
+        if self.has_fetched_ended && !member.is_live() && member.state.max_version() > 0 {
+            return !offers.values().any(is_there);
+        }
+        !offers.is_empty() && !offers.values().any(|offer| matches!(offer, Offer::Address(_)))
     }
 
     /// Returns whether a member is live, and its keys have had time to arrive.
@@ -142,4 +152,9 @@ impl Testimony {
         // A return cancels the holds that have yet to begin.
         self.has_witness || was_outlived || *latest >= HOLD_AFTER_RESTART || !stored.held_in.is_zero()
     }
+}
+
+/// Returns the places of the `chosen` instances.
+pub(super) fn places(stored: &[SavedInstance], chosen: impl Fn(&SavedInstance) -> bool) -> impl Iterator<Item = usize> {
+    (0..stored.len()).filter(move |place| chosen(&stored[*place]))
 }

@@ -9,7 +9,8 @@ use tidings_driver::Runtime;
 use tidings_driver::core::Instant;
 use tidings_driver::{Run, Snapshot};
 
-use super::contradiction::{Case, Known};
+use super::contradiction::{Case, Known, places};
+use super::locality::Locality;
 use super::saved::{Saved, SavedInstance};
 use super::{Catalogue, Shared, blocking, read, service_keys, write};
 use crate::catalogue::service::{Instance, Instances, serving};
@@ -30,12 +31,12 @@ pub(super) struct Restored {
     has_fetched_ended: bool,
 }
 
-/// What has become of the stored members of one service.
+/// What has become of the stored instances of one service, by their places in the file.
 #[derive(Default)]
 struct Verdict {
-    gone: BTreeSet<String>,
+    gone: BTreeSet<usize>,
     /// Contradicted by what a node knows that is not synced.
-    hidden: BTreeSet<String>,
+    hidden: BTreeSet<usize>,
     has_served: bool,
 }
 
@@ -58,10 +59,12 @@ impl Restored {
     /// Returns a service's stored instances that still count beside the `known` ones, which are in order.
     fn remaining<'a>(&'a self, name: &str, known: &'a [Instance]) -> impl Iterator<Item = &'a SavedInstance> + use<'a> {
         let verdict = self.verdicts.get(name);
-        self.file.services.get(name).into_iter().flatten().filter(move |SavedInstance { member, .. }| {
-            verdict.is_none_or(|verdict| !verdict.gone.contains(member) && !verdict.hidden.contains(member))
+        let stored = self.file.services.get(name).into_iter().flatten().enumerate();
+        let remaining = stored.filter(move |(place, SavedInstance { member, .. })| {
+            verdict.is_none_or(|verdict| !verdict.gone.contains(place) && !verdict.hidden.contains(place))
                 && known.binary_search_by(|instance| instance.member.cmp(member)).is_err()
-        })
+        });
+        remaining.map(|(_, instance)| instance)
     }
 
     fn held_services(&self) -> impl Iterator<Item = &String> {
@@ -138,8 +141,8 @@ impl Catalogue {
         let Restored { file, verdicts, .. } = &mut *write(&self.shared.restored);
         let mut had_any = false;
         for (name, stored) in &file.services {
-            if stored.iter().any(|instance| instance.member == member) {
-                had_any |= verdicts.entry(name.clone()).or_default().gone.insert(member.to_owned());
+            for place in places(stored, |instance| instance.member == member) {
+                had_any |= verdicts.entry(name.clone()).or_default().gone.insert(place);
             }
         }
         had_any
@@ -195,7 +198,7 @@ impl Shared {
         }
 
         // This node's own writes count at once.
-        let mut instances = serving(&self.cluster.member(self.cluster.name())?, name);
+        let mut instances = serving(&self.cluster.member(self.cluster.name())?, name, &self.locality);
         instances.extend(restored.early.get(name).into_iter().flatten().cloned());
         Some(in_order(instances))
     }
@@ -206,7 +209,7 @@ impl Shared {
         }
         let snapshot = self.cluster.snapshot();
         let synced_for = self.ready_at.get().map(|at| snapshot.at.saturating_duration_since(*at));
-        restored.early = if synced_for.is_some() { BTreeMap::new() } else { live_instances(&snapshot) };
+        restored.early = if synced_for.is_some() { BTreeMap::new() } else { live_instances(&snapshot, &self.locality) };
         restored.file.add_age(snapshot.at.saturating_duration_since(restored.reviewed_at));
         restored.file.complete_ago.take_if(|ago| *ago >= self.hold || self.knows_cluster());
         restored.reviewed_at = snapshot.at;
@@ -224,7 +227,7 @@ impl Shared {
             let listed = self.known(restored, &name).unwrap_or_default();
             let mut verdict = restored.verdicts.remove(&name).unwrap_or_default();
             verdict.has_served |= listed.iter().any(|instance| instance.member == self.cluster.name());
-            verdict.gone.extend(stored.iter().filter(|it| it.age >= self.hold).map(|it| it.member.clone()));
+            verdict.gone.extend(places(&stored, |it| it.age >= self.hold));
 
             let case = Case { name: &name, stored: &stored, listed: &listed, has_served: verdict.has_served };
             verdict.hidden = known.contradicted(&case, &in_use);
@@ -232,7 +235,7 @@ impl Shared {
                 verdict.gone.append(&mut verdict.hidden);
             }
 
-            if stored.iter().any(|instance| !verdict.gone.contains(&instance.member)) {
+            if verdict.gone.len() < stored.len() {
                 restored.verdicts.insert(name.clone(), verdict);
                 restored.file.services.insert(name, stored);
             }
@@ -243,11 +246,11 @@ impl Shared {
     }
 }
 
-fn live_instances(snapshot: &Snapshot) -> BTreeMap<String, Vec<Instance>> {
+fn live_instances(snapshot: &Snapshot, locality: &Locality) -> BTreeMap<String, Vec<Instance>> {
     let mut services = BTreeMap::<_, Vec<_>>::new();
     for member in snapshot.live().filter(|member| member.id != snapshot.self_id) {
         for name in BTreeSet::from_iter(service_keys(member).map(service_name)) {
-            let instances = serving(member, &name);
+            let instances = serving(member, &name, locality);
             services.entry(name).or_default().extend(instances);
         }
     }

@@ -7,9 +7,10 @@ use std::time::Duration;
 use tidings_driver::core::Instant;
 use tidings_driver::{Address, Group, Member, MemberList};
 
+use super::locality::Locality;
 use crate::erased::Cluster;
-use crate::keys::offers::{Offer, instance_offers};
-use crate::keys::{MODE_KEY, SERVICE_PREFIX, is_drained, list_key, parse_target};
+use crate::keys::offers::Offer;
+use crate::keys::{MODE_KEY, SERVICE_PREFIX, is_drained, is_loopback, list_key, parse_target};
 
 /// An instance that serves, or is held.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,25 +35,34 @@ pub(crate) struct Service {
     /// The spellings of its key, of which there is usually one.
     keys: BTreeSet<String>,
     group: Group,
+    locality: Arc<Locality>,
     /// The last list that was asked for, and its parsed addresses.
     parsed: Mutex<(MemberList, Instances)>,
 }
 
 impl Service {
-    pub(crate) fn new(cluster: &Cluster, name: String, keys: BTreeSet<String>, hold: Duration) -> Service {
+    pub(crate) fn new(
+        cluster: &Cluster,
+        locality: &Arc<Locality>,
+        name: String,
+        keys: BTreeSet<String>,
+        hold: Duration,
+    ) -> Service {
         let serves = {
-            let keys = keys.clone();
+            let (name, keys, locality) = (name.clone(), keys.clone(), Arc::clone(locality));
             move |member: &Member| {
-                keys.iter().filter_map(|key| member.get(key)).any(|value| parse_target(value).is_ok())
-                    && !is_drained(member)
+                let mut addresses = keys.iter().filter_map(|key| parse_target(member.get(key)?).ok());
+                // The list may have another instance that this node can call.
+                !is_drained(member)
+                    && addresses.any(|it| !is_loopback(&it) || !serving(member, &name, &locality).is_empty())
             }
         };
         let list = list_key(&name);
         let chosen = keys.iter().map(String::as_str).chain([MODE_KEY, &list]);
         let group = cluster.indexed_group(SERVICE_PREFIX, chosen, hold, serves);
 
-        let parsed = Mutex::new(parse(&group.load(), &name));
-        Service { name, keys, group, parsed }
+        let parsed = Mutex::new(parse(&group.load(), &name, locality));
+        Service { name, keys, group, locality: Arc::clone(locality), parsed }
     }
 
     pub(crate) fn keys(&self) -> &BTreeSet<String> {
@@ -64,7 +74,7 @@ impl Service {
 
         let mut parsed = self.parsed.lock().unwrap_or_else(PoisonError::into_inner);
         if !parsed.0.is_same(&list) {
-            *parsed = parse(&list, &self.name);
+            *parsed = parse(&list, &self.name, &self.locality);
         }
         Arc::clone(&parsed.1)
     }
@@ -72,21 +82,25 @@ impl Service {
     /// Returns the instances whose holds have yet to begin, each with that time.
     pub(crate) fn upcoming(&self) -> Vec<(Instance, Instant)> {
         let holds = self.group.upcoming_holds().into_iter();
-        holds.flat_map(|(member, from)| serving(&member, &self.name).into_iter().map(move |it| (it, from))).collect()
+        holds
+            .flat_map(|(member, from)| {
+                serving(&member, &self.name, &self.locality).into_iter().map(move |it| (it, from))
+            })
+            .collect()
     }
 }
 
 /// Returns the instances of a service that get requests while their member is listed.
-pub(crate) fn serving(member: &Member, service: &str) -> Vec<Instance> {
+pub(crate) fn serving(member: &Member, service: &str, locality: &Locality) -> Vec<Instance> {
     let instance = |((_, id), offer): ((String, &str), Offer<'_>)| match offer {
         Offer::Address(address) if !is_drained(member) => {
             Some(Instance { member: member.name().to_owned(), id: id.to_owned(), address, is_held: !member.is_live() })
         }
         _ => None,
     };
-    instance_offers(member, Some(service)).into_iter().filter_map(instance).collect()
+    locality.offers(member, Some(service)).into_iter().filter_map(instance).collect()
 }
 
-fn parse(list: &MemberList, service: &str) -> (MemberList, Instances) {
-    (list.clone(), list.iter().flat_map(|member| serving(member, service)).collect())
+fn parse(list: &MemberList, service: &str, locality: &Locality) -> (MemberList, Instances) {
+    (list.clone(), list.iter().flat_map(|member| serving(member, service, locality)).collect())
 }

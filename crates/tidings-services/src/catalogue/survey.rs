@@ -6,7 +6,7 @@ use tidings_driver::{Liveness, Member};
 
 use super::Catalogue;
 use super::service::Instance;
-use crate::keys::offers::{Offer, instance_offers};
+use crate::keys::offers::Offer;
 use crate::keys::{drain_reason, is_drained};
 
 /// Reasons come from other members, so they are cut to this many characters.
@@ -150,7 +150,7 @@ pub fn survey(catalogue: &Catalogue, only: Option<&str>) -> Vec<ServiceHealth> {
         }
     }
     for member in &snapshot.members {
-        for ((name, id), offer) in instance_offers(member, only) {
+        for ((name, id), offer) in catalogue.shared.locality.offers(member, only) {
             services.entry(name).or_default().push(InstanceHealth::new(member, id, &offer));
         }
     }

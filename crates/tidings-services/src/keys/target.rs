@@ -29,3 +29,15 @@ fn is_number(label: &str) -> bool {
         _ => label.bytes().all(|byte| byte.is_ascii_digit()),
     }
 }
+
+/// Returns whether an address means the caller's own host, whoever calls it.
+#[must_use]
+pub fn is_loopback(address: &Address) -> bool {
+    const NAMES: [&str; 3] = ["localhost.localdomain", "ip6-localhost", "ip6-loopback"];
+    if let Some(socket) = address.to_socket_addr() {
+        return socket.ip().to_canonical().is_loopback();
+    }
+    let name = address.host().trim_end_matches('.');
+    name.rsplit('.').next().is_some_and(|top| top.eq_ignore_ascii_case("localhost"))
+        || NAMES.iter().any(|known| known.eq_ignore_ascii_case(name))
+}

@@ -148,3 +148,22 @@ fn unsynced_agent_lists_the_replacement_of_a_dead_server() {
     site.keeps(3, "client", "new");
     assert!(!site.is_synced("client"));
 }
+
+#[test]
+fn stored_instances_of_one_member_are_judged_one_by_one() {
+    for later in ["blue=serving,a:80 green=drained,second:80", "blue=serving,a:80 green=failing", "blue=serving,a:80"] {
+        let mut site = Site::new(1, "a", "client");
+        site.list("a", "blue=serving,a:80 green=serving,second:80");
+        site.run(2);
+        site.keeps(0, "client", "a second");
+        site.stop("client");
+
+        site.list("a", later);
+        site.run(2);
+        site.stop("a");
+        site.run(2);
+        site.start("client");
+        site.run(4);
+        site.keeps(10, "client", "a");
+    }
+}

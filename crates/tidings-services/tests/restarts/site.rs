@@ -118,6 +118,11 @@ impl Site {
         self.set(name, "mode", Some("maintenance"));
     }
 
+    /// Sets the list of a host's instances.
+    pub(crate) fn list(&mut self, name: &str, instances: &str) {
+        self.set(name, "agent.service.orders", Some(instances));
+    }
+
     pub(crate) fn withdraw(&mut self, names: &str) {
         names.split_whitespace().for_each(|name| self.set(name, KEY, None));
     }

@@ -18,7 +18,7 @@ impl Diagnostics for Catalogue {
             since: None,
             advice: "keep ids and versions out of the services' names, or split the cluster",
         });
-        full.into_iter().chain(self.restored_notice()).collect()
+        full.into_iter().chain(self.restored_notice()).chain(self.loopback_notice()).collect()
     }
 
     fn metrics(&self, out: &mut Output<'_>) -> fmt::Result {

@@ -122,6 +122,8 @@ impl Backends {
             // The keys of a restarted backend may follow it much later.
             Some(known) if known.gone.is_none() || !known.member.is_live() => known.membership.joined,
             _ if self.has_decided && member.is_live() => now,
+            // A new group has not seen it join with its restart.
+            _ if sighting.outsider.is_some() => timeline.last_restart().unwrap_or(timeline.joined),
             _ => timeline.joined,
         };
         let membership =

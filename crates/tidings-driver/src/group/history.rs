@@ -4,11 +4,12 @@
 //! created during an outage holds the same members as an older one.
 
 use std::hash::RandomState;
+use std::sync::Arc;
 
 use indexmap::IndexMap;
 use tidings_core::{EventKind, Instant, Liveness, Member, Node, Run};
 
-use super::hold::{HOLD_AFTER_RECONNECT, RESTART_TIME};
+use super::hold::{HOLD_AFTER_RECONNECT, HOLD_AFTER_RESTART, RESTART_TIME};
 
 /// The most absences that are kept for one name.
 const MAX_ABSENCES: usize = 4;
@@ -28,6 +29,10 @@ impl Timeline {
     /// Returns the present absence, unless the member is live.
     pub(super) fn absence(&self) -> Option<&Absence> {
         self.absences.last().filter(|absence| absence.returned.is_none())
+    }
+
+    pub(super) fn last_restart(&self) -> Option<Instant> {
+        self.absences.iter().rev().find_map(|absence| absence.returned.filter(|it| it.is_restart)).map(|it| it.at)
     }
 
     fn push(&mut self, absence: Absence) {
@@ -87,6 +92,16 @@ struct Record {
     /// The process that was last live.
     run: Option<Run>,
     timeline: Timeline,
+    /// The last state of a process that ended or was suspected, for as long as its restart can prolong a hold.
+    former: Option<Arc<Member>>,
+}
+
+impl Record {
+    fn note_end(&mut self, member: Option<&Member>) {
+        if let Some(member) = member.filter(|member| member.run == self.run) {
+            self.former = Some(Arc::new(member.clone()));
+        }
+    }
 }
 
 /// The timelines of all other members that have been live here and are not yet forgotten.
@@ -96,6 +111,8 @@ pub(crate) struct LivenessHistory {
     /// The number of records after the last sweep.
     swept_len: usize,
     last_cut: Option<Cut>,
+    /// When to drop the former processes that no longer matter.
+    next_pruning: Instant,
     /// The number of members that this node expected to find at its start.
     pub(super) remembered: usize,
     /// When it first knew half that number.
@@ -111,6 +128,12 @@ impl LivenessHistory {
         self.records.get(name).map(|record| &record.timeline)
     }
 
+    /// Returns the process before a member's latest restart, if this node saw it go.
+    pub(super) fn former(&self, name: &str) -> Option<&Arc<Member>> {
+        let record = self.records.get(name)?;
+        record.former.as_ref().filter(|former| former.run != record.run)
+    }
+
     /// Returns the latest cut, while it lasts or members are still returning from it.
     pub(super) fn cut(&self, now: Instant) -> Option<Cut> {
         self.last_cut.filter(|cut| now < cut.until + HOLD_AFTER_RECONNECT)
@@ -118,12 +141,19 @@ impl LivenessHistory {
 
     /// Follows an event, and returns whether a cut has begun or ended. `node` may already be ahead of the event.
     pub(crate) fn note(&mut self, event: &EventKind, node: &Node, now: Instant) -> bool {
+        self.prune(now);
         let name = match event {
             EventKind::NodeJoined { node }
             | EventKind::NodeLeft { node }
             | EventKind::NodeDied { node, .. }
             | EventKind::NodeForgotten { node }
             | EventKind::NodeRestarted { new: node, .. } => node.name(),
+            EventKind::NodeSuspected { node: suspect, .. } => {
+                if let Some(record) = self.records.get_mut(suspect.name()) {
+                    record.note_end(node.member(now, suspect.name()).as_ref());
+                }
+                return false;
+            }
             EventKind::Isolated { .. } | EventKind::Reconnected { .. } => return self.follow_cut(node, now),
             _ => return false,
         };
@@ -167,6 +197,18 @@ impl LivenessHistory {
         has_changed
     }
 
+    fn prune(&mut self, now: Instant) {
+        if now < self.next_pruning {
+            return;
+        }
+        self.next_pruning = now + HOLD_AFTER_RESTART;
+        for record in self.records.values_mut() {
+            let matters =
+                record.timeline.absences.last().is_some_and(|absence| now < absence.until() + HOLD_AFTER_RESTART);
+            record.former.take_if(|_| !matters);
+        }
+    }
+
     fn sweep(&mut self, node: &Node, now: Instant) {
         self.records.retain(|name, record| record.timeline.absence().is_none() || node.member(now, name).is_some());
         self.swept_len = self.records.len();
@@ -174,13 +216,15 @@ impl LivenessHistory {
 
     fn observe(&mut self, member: &Member, node: &Node, now: Instant) {
         let is_remote = member.address().host() != node.id().gossip_advertise_addr().host();
-        let Some(Record { run, timeline }) = self.records.get_mut(member.name()) else {
+        let Some(record) = self.records.get_mut(member.name()) else {
             if member.is_live() {
                 self.add(member, is_remote, now);
             }
             return;
         };
 
+        record.note_end(Some(member).filter(|member| !member.is_live()));
+        let Record { run, timeline, .. } = record;
         let has_left = member.liveness == Liveness::Left;
         if timeline.absence().is_none() && (!member.is_live() || member.run != *run) {
             let last_seen = if has_left { now } else { now - member.silent_for.unwrap_or_default() };
@@ -200,7 +244,7 @@ impl LivenessHistory {
 
     fn add(&mut self, member: &Member, is_remote: bool, now: Instant) {
         let timeline = Timeline { joined: now, absences: Vec::new(), is_remote };
-        self.records.insert(member.name().into(), Record { run: member.run, timeline });
+        self.records.insert(member.name().into(), Record { run: member.run, timeline, former: None });
         if 2 * self.records.len() >= self.remembered {
             self.rejoined.get_or_insert(now);
         }

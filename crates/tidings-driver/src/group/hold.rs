@@ -17,7 +17,7 @@ const CONFIRMED_AFTER: Duration = Duration::from_secs(5);
 /// A shorter outage is a restart of the survivors, and brings no confirmed ending back.
 pub(super) const RESTART_TIME: Duration = Duration::from_secs(10);
 /// How long the others stay held after a backend has restarted. Operators start agents one by one.
-const HOLD_AFTER_RESTART: Duration = Duration::from_secs(60);
+pub(super) const HOLD_AFTER_RESTART: Duration = Duration::from_secs(60);
 /// How long they stay held after a backend has answered again. With gossip back, all that run answer within seconds.
 pub(super) const HOLD_AFTER_RECONNECT: Duration = Duration::from_secs(15);
 

@@ -17,11 +17,13 @@ pub(super) struct Sighting {
     pub(super) timeline: Option<Timeline>,
     /// Whether the member satisfies the condition. It is set once the node is unlocked.
     pub(super) is_match: bool,
+    /// Its process before a recent restart, if the survey is complete. It stays only if it does not satisfy the condition.
+    pub(super) outsider: Option<Arc<Member>>,
 }
 
 impl Sighting {
     pub(super) fn new(name: Arc<str>, member: Option<Member>) -> Sighting {
-        Sighting { name, member: member.map(Arc::new), timeline: None, is_match: false }
+        Sighting { name, member: member.map(Arc::new), timeline: None, is_match: false, outsider: None }
     }
 
     /// Returns the member, if it satisfies the condition.
@@ -67,14 +69,16 @@ impl Survey {
 
         let own_name = node.id().name();
         others.retain(|sighting| *sighting.name != *own_name);
+        let is_complete = !matches!(stale, Stale::Members(_));
         for sighting in &mut others {
+            sighting.outsider = is_complete.then(|| liveness.former(&sighting.name).cloned()).flatten();
             sighting.timeline = liveness.of(&sighting.name).cloned();
         }
 
         Survey {
             now,
             others,
-            is_complete: !matches!(stale, Stale::Members(_)),
+            is_complete,
             cut: liveness.cut(now),
             rejoined: (liveness.remembered > 0).then(|| liveness.rejoined.unwrap_or(Instant::FAR_FUTURE)),
         }

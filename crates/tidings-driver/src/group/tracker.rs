@@ -229,7 +229,11 @@ impl Tracker {
     fn evaluate(&self, sighting: &mut Sighting) {
         let may_be_held = !self.selector.hold.is_zero() && sighting.timeline.is_some();
         let Some(member) = sighting.member.as_ref().filter(|member| member.is_live() || may_be_held) else { return };
+        sighting.is_match = self.satisfies(member);
+        sighting.outsider.take_if(|former| !(may_be_held && sighting.is_match) || self.satisfies(former));
+    }
 
+    fn satisfies(&self, member: &Member) -> bool {
         let was_in_condition = IS_IN_CONDITION.replace(true);
         let result = catch_unwind(AssertUnwindSafe(|| (self.selector.condition)(member)));
         IS_IN_CONDITION.set(was_in_condition);
@@ -238,7 +242,7 @@ impl Tracker {
             let text = "a group's condition panicked; the group leaves out each member for which it does so";
             error!(parent: &self.shared.span, member = member.name(), "{text}");
         }
-        sighting.is_match = result.unwrap_or(false);
+        result.unwrap_or(false)
     }
 
     fn publish(&self, roster: &Roster) {

@@ -159,6 +159,23 @@ fn held_member_goes_for_good_when_another_takes_its_address() {
 }
 
 #[test]
+fn new_group_sees_that_a_member_has_joined_with_its_restart() {
+    for (end, pause) in ENDINGS.into_iter().flat_map(|end| [(end, 1), (end, 15)]) {
+        let mut world = World::new("a");
+        world.start_with("spare", |builder| builder);
+        world.run(10);
+        world.leave("a");
+        world.run(1);
+
+        end(&mut world, "spare");
+        world.run(pause);
+        world.start("spare");
+        world.run(3);
+        assert_eq!(names(&holding(&world, "proxy")), "spare", "after a pause of {pause} s");
+    }
+}
+
+#[test]
 fn member_that_restarts_with_the_service_ends_the_hold() {
     let mut world = World::new("a");
     world.start_with("spare", |builder| builder);

@@ -19,7 +19,7 @@ const ABSENCE: Duration = Duration::from_secs(20);
 /// Keeps two incidents apart.
 const CALM: Duration = Duration::from_secs(10);
 const ZONE: [&str; 3] = ["host-4", "host-8", "host-12"];
-const CHECK: &str = "{ 'service.search' = { value = '127.0.0.1:9200', tcp = '127.0.0.1:9200' } }";
+const CHECK: &str = "{ 'service.search' = { value = 'search.example:9200', tcp = '127.0.0.1:9200' } }";
 
 pub(super) fn setup() -> Setup {
     Setup { hosts: 13, ..diagnosis::shipped() }
@@ -58,10 +58,10 @@ pub(super) fn morning(cluster: &mut Cluster<'_>) -> Result<()> {
 
 fn start(cluster: &mut Cluster<'_>, name: &str) -> Result<()> {
     let flags = match name {
-        _ if ZONE.contains(&name) => ["--set", "zone=c", "--set", "service.billing=127.0.0.1:81"],
+        _ if ZONE.contains(&name) => ["--set", "zone=c", "--set", "service.billing=billing.example:81"],
         "host-10" => ["--set", "zone=b", "--checks", CHECK],
-        "host-13" => ["--set", "zone=b", "--set", "service.reports=127.0.0.1:82"],
-        _ => ["--set", "zone=a", "--set", "service.orders=127.0.0.1:80"],
+        "host-13" => ["--set", "zone=b", "--set", "service.reports=reports.example:82"],
+        _ => ["--set", "zone=a", "--set", "service.orders=orders.example:80"],
     };
     cluster.start_agent_with(name, &flags)
 }

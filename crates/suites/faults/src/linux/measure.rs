@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use tidings_harness::{Program, interrupt};
 
-use self::crowd::Crowd;
+use self::crowd::{Crowd, Keys};
 use self::flock::Flock;
 pub(crate) use self::usage::resets;
 use self::usage::{Usage, Wire};
@@ -41,6 +41,9 @@ pub(crate) struct Measurement {
     /// Let each member of the crowd offer a service of its own, in place of its other key-values
     #[arg(long, requires = "crowd")]
     services: bool,
+    /// Let each member of the crowd offer this many instances of one service, in place of its other key-values
+    #[arg(long, value_name = "N", requires = "crowd", conflicts_with = "services", value_parser = clap::value_parser!(u8).range(1..=12))]
+    instances: Option<u8>,
     /// How long to measure an idle cluster
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u16).range(1..))]
     seconds: u16,
@@ -70,7 +73,9 @@ pub(crate) fn measure(program: &Program, wanted: &Measurement) -> Result<String>
         }
     }
     if let Some(count) = wanted.crowd {
-        let row = among(program, count, wanted.services, time);
+        let keys =
+            wanted.instances.map_or(if wanted.services { Keys::OwnService } else { Keys::Usual }, Keys::Instances);
+        let row = among(program, count, keys, time);
         quiet.push(row.with_context(|| format!("one agent among {count} members"))?.to_string());
     }
     let tables = [(HEAD, quiet), (kills::HEAD, killed)].into_iter().filter(|(_, rows)| !rows.is_empty());
@@ -92,8 +97,8 @@ fn flock(program: &Program, count: u8, encryption: Encryption, time: Duration) -
     Ok(Row { cluster, usage, on_wire: Some(on_wire.of_one(count)) })
 }
 
-fn among(program: &Program, count: u16, has_services: bool, time: Duration) -> Result<Row> {
-    let crowd = Crowd::start(count, has_services)?;
+fn among(program: &Program, count: u16, keys: Keys, time: Duration) -> Result<Row> {
+    let crowd = Crowd::start(count, keys)?;
     let agent = flock::start_agent(program, 0, Some(&crowd.seed()), &mut Secrets::None)?;
     flock::wait_for_live(&agent, usize::from(count) + 1, JOINING)?;
     interrupt::sleep(SETTLING)?;
@@ -101,13 +106,15 @@ fn among(program: &Program, count: u16, has_services: bool, time: Duration) -> R
     let all = flock::KEYS + crowd.key_values();
     ensure!(held == all, "the agent holds {held} key-values, not {all}");
     let joining = agent.process.cpu_time()?.as_secs_f64();
-    let services = agent.api.get("/v1/services")?["services"].as_array().map_or(0, Vec::len);
-    ensure!(services == if has_services { count.into() } else { 0 }, "the agent lists {services} services");
+    let services = agent.api.get("/v1/services")?;
+    let serving: u64 =
+        services["services"].as_array().into_iter().flatten().filter_map(|it| it["serving"].as_u64()).sum();
+    ensure!(serving == u64::from(count) * keys.instances(), "the agent lists {serving} instances");
 
     let (usage, _) = usage::over(time, [&agent])?;
     // If the agent lost members meanwhile, the measurement was not of a quiet cluster.
     flock::wait_for_live(&agent, usize::from(count) + 1, Duration::ZERO)?;
-    let cluster = format!("1 agent among {count} members with {services} services, joined for {joining:.2} s of CPU");
+    let cluster = format!("1 agent among {count} members with {serving} instances, joined for {joining:.2} s of CPU");
     Ok(Row { cluster, usage, on_wire: None })
 }
 

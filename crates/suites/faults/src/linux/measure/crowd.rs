@@ -35,6 +35,25 @@ const PATIENCE: Duration = Duration::from_secs(6);
 /// The agent's gossip interval. The emulated members spread their dials across it.
 const ROUND_MS: u64 = 1_000;
 
+/// What each member publishes.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Keys {
+    Usual,
+    OwnService,
+    /// So many instances of a service that all members offer.
+    Instances(u8),
+}
+
+impl Keys {
+    pub(super) fn instances(self) -> u64 {
+        match self {
+            Keys::Usual => 0,
+            Keys::OwnService => 1,
+            Keys::Instances(count) => count.into(),
+        }
+    }
+}
+
 /// The emulated members, which stop on drop.
 #[derive(Debug)]
 pub(super) struct Crowd {
@@ -64,9 +83,9 @@ struct Member {
 
 impl Crowd {
     /// Starts `count` emulated members, each listening on its own address.
-    pub(super) fn start(count: u16, has_services: bool) -> Result<Crowd> {
+    pub(super) fn start(count: u16, keys: Keys) -> Result<Crowd> {
         allow_files(u64::from(count) + 1_000)?;
-        let mut members = (0..count).map(|number| Member::new(number, has_services)).collect::<Result<Vec<_>>>()?;
+        let mut members = (0..count).map(|number| Member::new(number, keys)).collect::<Result<Vec<_>>>()?;
         members.sort_by_key(|member| member.hash);
         let seed = members.first().context("the crowd has no members")?.id.gossip_advertise_addr().clone();
         let key_values = members.iter().map(|member| member.key_values.len()).sum();
@@ -114,7 +133,7 @@ async fn accept(shared: Arc<Shared>, at: usize, listener: TcpListener) {
 }
 
 impl Member {
-    fn new(number: u16, has_service: bool) -> Result<Member> {
+    fn new(number: u16, keys: Keys) -> Result<Member> {
         let [high, low] = number.to_be_bytes();
         let network = u8::try_from(64 + id() % 64)?;
         let host = Ipv4Addr::new(127, network, high, low);
@@ -122,18 +141,29 @@ impl Member {
         let run = Run::new(u32::from(number) + 1).context("a run")?;
         let (hash, address) = (hash_of(CLUSTER, &id), SocketAddrV4::new(host, PORT));
 
-        let key_value = |version, key: String, value: String| KeyValueUpdate {
+        let pairs = match keys {
+            Keys::Usual => {
+                (1..=KEYS).map(|key| (format!("key-{key}"), format!("a value of the usual length, {key}"))).collect()
+            }
+            Keys::OwnService => vec![(format!("service.s{number}"), format!("{host}:8080"))],
+            Keys::Instances(count) => {
+                let instances =
+                    (0..u16::from(count)).map(|id| (format!("worker-{id}"), format!("{host}:{}", 8080 + id)));
+                let list = Vec::from_iter(instances.clone().map(|(id, address)| format!("{id}=serving,{address}")));
+                let derived = [
+                    ("agent.service.orders".into(), list.join(" ")),
+                    ("service.orders".into(), format!("{host}:8080")),
+                ];
+                instances.map(|(id, address)| (format!("agent.instance.orders/{id}"), address)).chain(derived).collect()
+            }
+        };
+        let update = |((key, value), version): ((String, String), u64)| KeyValueUpdate {
             key: key.into(),
             value: value.into(),
             version,
             status: ValueStatus::Set,
         };
-        let usual = |key| key_value(key, format!("key-{key}"), format!("a value of the usual length, {key}"));
-        let key_values = if has_service {
-            vec![key_value(1, format!("service.s{number}"), format!("{host}:8080"))]
-        } else {
-            (1..=KEYS).map(usual).collect()
-        };
+        let key_values = pairs.into_iter().zip(1..).map(update).collect();
         Ok(Member { id, hash, run, address, counter: AtomicU64::new(1), key_values })
     }
 

@@ -116,14 +116,50 @@ impl Registry {
         &mut self,
         now: Instant,
         inputs: &[Input<'_>],
-        publish: impl FnMut(&[Change<'_>]) -> Result<T, E>,
+        mut publish: impl FnMut(&[Change<'_>]) -> Result<T, E>,
     ) -> Result<(T, Vec<Event>), E> {
+        // Most probes find what the last one did, and must not cost a look at all services.
+        if matches!(inputs, [Input::Probe { key, result, .. }] if self.has_result(key, *result)) {
+            return Ok((publish(&[])?, Vec::new()));
+        }
+
         // A withdrawal must succeed, even if the next instance's address is too long.
         let is_withdrawal = !inputs.iter().any(|it| matches!(it, Input::Write(_, (_, Some(_))) | Input::Probe { .. }));
         let mut draft = self.draft(now, inputs);
-        let published = draft.publish(self, now, is_withdrawal, publish)?;
+        let published = draft.publish(self, now, is_withdrawal, &mut publish)?;
+        let changed = draft.next.changed_since(self);
         *self = draft.next;
-        Ok((published, draft.events))
+
+        let relisted = if changed.len() > 1 { self.relist(now, &changed, publish) } else { None };
+        Ok((relisted.unwrap_or(published), draft.events))
+    }
+
+    /// Tries the lists of these services one by one, since one that was too long has kept out all that came with it.
+    fn relist<T, E>(
+        &mut self,
+        now: Instant,
+        names: &[Arc<str>],
+        mut publish: impl FnMut(&[Change<'_>]) -> Result<T, E>,
+    ) -> Option<T> {
+        let mut latest = None;
+        for name in names {
+            if !self.services.get(name).is_some_and(|service| service.is_unlisted(name)) {
+                continue;
+            }
+            let mut draft = self.draft(now, &[]);
+            draft.next.service_mut(name);
+            if let Ok(published) = draft.publish(self, now, false, &mut publish) {
+                (*self, latest) = (draft.next, Some(published));
+            }
+        }
+        latest
+    }
+
+    /// Returns whether a check's result is known, and published as far as it can be.
+    fn has_result(&self, key: &str, result: Result<&str, &str>) -> bool {
+        let text = |key: &str| self.get(key).filter(|entry| entry.source == Source::Check).map(|entry| &*entry.text);
+        let is_listed = |(name, _): (String, _)| self.services.get(&*name).is_some_and(|it| !it.is_unlisted(&name));
+        (text(key), text(&failing_key_of(key))) == (result.ok(), result.err()) && classify(key).is_some_and(is_listed)
     }
 
     /// Returns when to pass [`Input::Timeout`].

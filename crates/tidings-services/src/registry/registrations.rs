@@ -14,7 +14,7 @@ use tracing::{info, warn};
 use super::drains::Host;
 use super::{Change, Event, Input, Registry, Scope, Source, Step};
 use crate::erased;
-use crate::keys::{ABSENT_KEY, Absence, FORMER_MODE_KEY, classify, list_key};
+use crate::keys::{ABSENT_KEY, Absence, FORMER_MODE_KEY, classify};
 use crate::warning::Warning;
 
 /// The registry of a running node.
@@ -39,10 +39,11 @@ impl Registrations {
         let registrations =
             Registrations { cluster: cluster.retyped(), registry: registry.into(), new_deadline, new_round };
         events.iter().for_each(|event| registrations.announce(event));
-        // One list that was too long at the start has kept out all.
-        for name in registrations.unlisted() {
-            let _ = registrations.write(&[(&list_key(&name), None)]);
-        }
+
+        let mut registry = registrations.lock();
+        let names = Vec::from_iter(registry.services.keys().cloned());
+        registry.relist(cluster.now(), &names, |changes| registrations.publish(changes));
+        drop(registry);
         Arc::new(registrations)
     }
 
@@ -80,19 +81,20 @@ impl Registrations {
 
     /// Applies all inputs or none, and returns the node's version.
     pub fn handle(&self, inputs: &[Input<'_>]) -> Result<u64, WriteError> {
-        let publish = |changes: &[Change<'_>]| {
-            self.cluster.write(changes.iter().fold(Batch::new(), |batch, (key, value)| match value {
-                Some((value, lifetime)) => batch.set_with(*key, value, *lifetime),
-                None => batch.delete(*key),
-            }))
-        };
-        let (version, events) = self.lock().handle(self.cluster.now(), inputs, publish)?;
+        let (version, events) = self.lock().handle(self.cluster.now(), inputs, |changes| self.publish(changes))?;
 
         events.iter().for_each(|event| self.announce(event));
         if inputs.iter().any(|input| matches!(input, Input::Write(_, (_, Some((_, Lifetime::For(_))))))) {
             self.new_deadline.notify(usize::MAX);
         }
         Ok(version)
+    }
+
+    fn publish(&self, changes: &[Change<'_>]) -> Result<u64, WriteError> {
+        self.cluster.write(changes.iter().fold(Batch::new(), |batch, (key, value)| match value {
+            Some((value, lifetime)) => batch.set_with(*key, value, *lifetime),
+            None => batch.delete(*key),
+        }))
     }
 
     fn announce(&self, event: &Event) {

@@ -115,11 +115,19 @@ impl Service {
 
     /// Chooses the keys to publish in place of those `before`.
     pub(super) fn publish(&mut self, name: &str, room: Room, before: Option<&Published>) {
-        self.published = self.derive(name, room, before);
+        // What the node already has needs no room, whichever other service lacks it.
+        let has =
+            |(key, entry): (&String, &Entry)| before.and_then(|it| it.get(key)).is_some_and(|it| it.text == entry.text);
+        self.published = self.derive(name, Room::Both, before);
+        let room = if self.published.iter().all(has) { Room::Both } else { room };
+        if room != Room::Both {
+            self.published = self.derive(name, room, before);
+        }
+
         self.is_withheld = room == Room::Neither;
         // The end of a drain brings back keys that were written, and must not fail for them.
-        if let Some(before) = before.filter(|_| self.is_withheld) {
-            self.published.retain(|key, entry| before.get(key).is_some_and(|old| old.text == entry.text));
+        if self.is_withheld && before.is_some() {
+            self.published.retain(|key, entry| has((key, entry)));
         }
     }
 

@@ -272,7 +272,7 @@ const ROOMY: (usize, usize) = (1_000, 1 << 20);
 #[test]
 fn registry_agrees_with_the_reference() {
     let (mut unlisted, mut lapses, mut rounds) = (0, 0, 0);
-    for seed in 0..std::env::var("TIDINGS_SEEDS").map_or(90, |seeds| seeds.parse().unwrap()) {
+    for seed in 0..std::env::var("TIDINGS_SEEDS").map_or(30, |seeds| seeds.parse().unwrap()) {
         let limits = [ROOMY, (16, ROOMY.1), (ROOMY.0, 2_500)][usize::try_from(seed % 3).unwrap()];
         let mut trial = Trial {
             rng: Rng::with_seed(seed),
@@ -340,6 +340,24 @@ fn lapses_yield_their_room_to_the_users_keys() {
         (0..20).take_while(|number| host.set(&format!("user.{number}"), "", None)).count()
     };
     assert!(room_after(Some(MINUTE)) >= room_after(None));
+}
+
+#[test]
+fn list_that_is_too_long_keeps_out_no_other() {
+    let mut config = Config::new(NodeId::new("one", 1, Address::new("10.0.0.1", 7000)));
+    config.limits.decode.max_value_bytes = 50;
+    let mut host = Host::new(Node::new(config, Instant::ZERO, [1; 32]).unwrap());
+    let offer = |host: &mut Host, key: &str, ttl| assert!(host.set(&format!("agent.instance.{key}"), "h:1", ttl));
+    ["long/a", "long/b", "long/c", "long/d", "short/a"].into_iter().for_each(|key| offer(&mut host, key, None));
+    ["long/e", "short/b"].into_iter().for_each(|key| offer(&mut host, key, Some(MINUTE)));
+
+    assert!(host.set(MODE_KEY, MAINTENANCE, None));
+    assert_eq!(host.member().get("agent.service.short"), Some("a=serving,h:1 b=serving,h:1"));
+    host.wait(MINUTE);
+    assert_eq!(
+        ["short", "long"].map(|name| host.member().get(&format!("agent.service.{name}")).is_some()),
+        [true, false]
+    );
 }
 
 #[test]

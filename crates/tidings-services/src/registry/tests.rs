@@ -134,10 +134,8 @@ impl Trial {
                 reference.begin_probe(name);
             }
             8..=10 => self.finish_probe(address),
-            11 => {
-                if host.registry.drain_steps(host.now, &scope, "why").iter().all(|step| host.take(step)) {
-                    reference.drain(scope, None);
-                }
+            11 if host.registry.drain_steps(host.now, &scope, "why").iter().all(|step| host.take(step)) => {
+                reference.drain(scope, None)
             }
             12 if !reference.has_other_mode(&scope) && host.set(&scope.key(), MAINTENANCE, ttl) => {
                 reference.drain(scope, ttl)
@@ -269,6 +267,7 @@ impl Drop for Trial {
 
 const ROOMY: (usize, usize) = (1_000, 1 << 20);
 
+/// `TIDINGS_SEEDS` sets the number of trials.
 #[test]
 fn registry_agrees_with_the_reference() {
     let (mut unlisted, mut lapses, mut rounds) = (0, 0, 0);

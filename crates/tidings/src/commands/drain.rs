@@ -78,6 +78,7 @@ pub(crate) async fn undrain(args: &DrainArgs, wait: Option<Duration>) -> Result<
         (Some(false), Some(wider)) => {
             format!("nothing changed: {target} had no drain of its own, but {wider} is drained")
         }
+        (None, Some(wider)) => format!("{target} has no drain of its own now, but {wider} is still drained"),
         (_, Some(wider)) => format!("ended the drain of {target}, but {wider} is still drained"),
         (_, None) => format!("undrained {target}"),
     };

@@ -116,20 +116,24 @@ impl<'a> Prober<'a> {
     async fn ask(&mut self, check: &Check, resolved: &Resolved) -> Result<(), Fault> {
         let address = &check.probe.address;
         let addresses = resolved.all().map(|ip| SocketAddr::new(ip, address.port())).chain(address.to_socket_addr());
-        let stream = connect_to_any(&Vec::from_iter(addresses), check.timeout).await?;
+        let addresses = Vec::from_iter(addresses);
+        let stream = connect_to_any(&addresses, check.timeout).await?;
         if let Some(impairment) = stream.peer_addr().ok().and_then(|peer| resolved.impairment_at(peer.ip())) {
             self.impairment = Some(impairment);
         }
 
         let Some(request) = &check.probe.request else { return Ok(()) };
+        let Some(tls) = &self.prepared.tls else { return self.get(stream, request).await };
 
-        match &self.prepared.tls {
-            Some(tls) => {
-                let stream = tls.connect(check.probe.address.host(), stream).await.map_err(Fault::Service)?;
-                self.get(stream, request).await
-            }
-            None => self.get(stream, request).await,
-        }
+        let stream = match tls.connect(address.host(), stream).await {
+            Ok(stream) => Ok(stream),
+            Err(reason) => match tls.renew().await {
+                Ok(true) => tls.connect(address.host(), connect_to_any(&addresses, check.timeout).await?).await,
+                Ok(false) => Err(reason),
+                Err(cause) => Err(format!("{reason}; cannot read ca_file again: {cause}")),
+            },
+        };
+        self.get(stream.map_err(Fault::Service)?, request).await
     }
 
     async fn get(

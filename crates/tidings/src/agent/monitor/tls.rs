@@ -1,7 +1,8 @@
 //! TLS for HTTPS checks. It trusts only the check's own CA file.
 
 use std::io;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
 
 use tidings_tokio::rustls::client::Resumption;
 use tidings_tokio::rustls::crypto::ring;
@@ -10,22 +11,35 @@ use tidings_tokio::rustls::pki_types::{CertificateDer, ServerName};
 use tidings_tokio::rustls::{CertificateError, ClientConfig, Error, RootCertStore};
 use tidings_tokio::text::shown_path;
 use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use crate::agent::checks::Https;
+use crate::agent::writer::lock;
 use crate::words;
 
+/// Clones share what they trust.
 #[derive(Clone)]
 pub(super) struct Connector {
-    roots: Arc<RootCertStore>,
+    ca_file: PathBuf,
     server_name: Option<ServerName<'static>>,
+    trust: Arc<Mutex<Trust>>,
+    /// Held while the file is read, so that a disk that hangs occupies only one thread.
+    reading: Arc<Semaphore>,
+}
+
+/// The contents of a CA file.
+#[derive(Clone)]
+struct Trust {
+    roots: Arc<RootCertStore>,
     connector: TlsConnector,
 }
 
 impl PartialEq for Connector {
     fn eq(&self, other: &Connector) -> bool {
-        self.roots.roots == other.roots.roots && self.server_name == other.server_name
+        self.trust().roots.roots == other.trust().roots.roots && self.server_name == other.server_name
     }
 }
 
@@ -38,15 +52,51 @@ impl Connector {
         };
         let server_name = https.server_name.as_ref().map(parse_name).transpose()?;
 
-        let wrong = |cause: &str| {
-            format!("ca_file is {}: {cause}; use a PEM file with the CA's certificate", shown_path(&https.ca_file))
-        };
-        let pem = words::read(&https.ca_file).map_err(|error| wrong(&error.to_string()))?;
+        let ca_file = https.ca_file.clone();
+        let trust = Trust::read(&ca_file).map_err(|cause| {
+            format!("ca_file is {}: {cause}; use a PEM file with the CA's certificate", shown_path(&ca_file))
+        })?;
+        Ok(Connector { ca_file, server_name, trust: Arc::new(trust.into()), reading: Arc::new(Semaphore::new(1)) })
+    }
+
+    /// Makes the handshake. The error is a reason to publish.
+    pub(super) async fn connect(&self, host: &str, stream: TcpStream) -> Result<TlsStream<TcpStream>, String> {
+        let name = self.server_name.clone().or_else(|| host.to_owned().try_into().ok());
+        let name = name.ok_or("TLS: no certificate can name this host; set server_name")?;
+        self.trust().connector.connect(name, stream).await.map_err(|error| format!("TLS: {}", reason(&error)))
+    }
+
+    /// Reads the CA file again, and returns whether it has changed. After an error, the former CAs stay.
+    ///
+    /// Call it only after a failed handshake: a service may keep its old certificate long after the files were renewed.
+    pub(super) async fn renew(&self) -> Result<bool, String> {
+        let permit = Arc::clone(&self.reading).try_acquire_owned().map_err(|_| "the disk does not answer")?;
+        let ca_file = self.ca_file.clone();
+        let read = spawn_blocking(move || {
+            let _permit = permit;
+            Trust::read(&ca_file)
+        });
+        let new = read.await.map_err(|error| error.to_string())??;
+
+        let mut trust = lock(&self.trust);
+        let has_changed = trust.roots.roots != new.roots.roots;
+        *trust = new;
+        Ok(has_changed)
+    }
+
+    fn trust(&self) -> Trust {
+        lock(&self.trust).clone()
+    }
+}
+
+impl Trust {
+    fn read(ca_file: &Path) -> Result<Trust, String> {
+        let pem = words::read(ca_file).map_err(|error| error.to_string())?;
         let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(certificates.map_err(|_| wrong("it is damaged or incomplete"))?);
+        roots.add_parsable_certificates(certificates.map_err(|_| "it is damaged or incomplete")?);
         if roots.is_empty() {
-            return Err(wrong("it holds no certificate"));
+            return Err("it holds no certificate".to_owned());
         }
 
         let roots = Arc::new(roots);
@@ -58,14 +108,7 @@ impl Connector {
             .with_no_client_auth();
         // A resumed session would hide that the certificate has expired.
         config.resumption = Resumption::disabled();
-        Ok(Connector { roots, server_name, connector: Arc::new(config).into() })
-    }
-
-    /// Makes the handshake. The error is a reason to publish.
-    pub(super) async fn connect(&self, host: &str, stream: TcpStream) -> Result<TlsStream<TcpStream>, String> {
-        let name = self.server_name.clone().or_else(|| host.to_owned().try_into().ok());
-        let name = name.ok_or("TLS: no certificate can name this host; set server_name")?;
-        self.connector.connect(name, stream).await.map_err(|error| format!("TLS: {}", reason(&error)))
+        Ok(Trust { roots, connector: Arc::new(config).into() })
     }
 }
 

@@ -114,7 +114,7 @@ fn placeholder_is_an_address_although_the_agent_advertises_a_name() {
 
 #[cfg(feature = "tls")]
 mod https {
-    use std::sync::Arc;
+    use std::sync::{Arc, mpsc};
 
     use tidings_conformance::certificates::{Authority, Identity};
     use tidings_tokio::rustls::pki_types::pem::PemObject;
@@ -125,16 +125,25 @@ mod https {
 
     /// Serves the status 200, and returns the port.
     fn serve(identity: &Identity) -> u16 {
+        let config = server_config(identity);
+        serve_with(move || Arc::clone(&config))
+    }
+
+    fn server_config(identity: &Identity) -> Arc<ServerConfig> {
         let chain = vec![PemObject::from_pem_slice(identity.certificate.as_bytes()).unwrap()];
         let key = PemObject::from_pem_slice(identity.key.as_bytes()).unwrap();
         #[allow(deprecated, reason = "ring is the only provider here")]
-        let config = Arc::new(ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key).unwrap());
+        Arc::new(ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key).unwrap())
+    }
+
+    /// Calls `config` for each connection.
+    fn serve_with(mut config: impl FnMut() -> Arc<ServerConfig> + Send + 'static) -> u16 {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
 
         thread::spawn(move || {
             for stream in listener.incoming() {
-                let mut tls = StreamOwned::new(ServerConnection::new(Arc::clone(&config)).unwrap(), stream.unwrap());
+                let mut tls = StreamOwned::new(ServerConnection::new(config()).unwrap(), stream.unwrap());
                 if !request_head(&mut tls).is_empty() {
                     let _ = tls.write_all(b"HTTP/1.1 200 OK\r\n\r\n");
                 }
@@ -167,6 +176,44 @@ mod https {
             let said = eventually(key, || agent.get("/v1/keys")[key]["value"].as_str().map(str::to_owned));
             assert!(said.contains(expected), "{said}");
         }
+    }
+
+    #[test]
+    fn ca_file_that_is_renewed_with_the_certificate_fails_no_probe() {
+        let [old, new, last] = ["old", "new", "last"].map(Authority::new);
+        let ca_file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&ca_file, old.pem()).unwrap();
+
+        // Each connection waits for its certificate.
+        let (sender, configs) = mpsc::sync_channel(0);
+        let fallback = server_config(&last.certify(&["127.0.0.1"]));
+        let port = serve_with(move || configs.recv().unwrap_or_else(|_| Arc::clone(&fallback)));
+        let accept_thrice = |authority: &Authority| {
+            (0..3).for_each(|_| sender.send(server_config(&authority.certify(&["127.0.0.1"]))).unwrap());
+        };
+
+        let timing = "interval = '10ms', timeout = '1m', failures = 1";
+        let ca = ca_file.path().display();
+        let check =
+            format!("{{ k = {{ value = 'v', http = 'https://127.0.0.1:{port}', ca_file = '{ca}', {timing} }} }}");
+        let agent = Agent::start("one", &["--checks", &check]);
+        accept_thrice(&old);
+        waits_for_key(&agent, "k", "v");
+        let published = agent.get("/v1/keys")["k"].take();
+
+        // A service takes up its new certificate some time after the files have changed.
+        std::fs::write(&ca_file, new.pem()).unwrap();
+        accept_thrice(&old);
+        accept_thrice(&new);
+        assert_eq!(agent.get("/v1/keys")["k"]["version"], published["version"], "{}", agent.get("/v1/keys"));
+
+        std::fs::write(&ca_file, "").unwrap();
+        drop(sender);
+        let reason =
+            "TLS: no CA in ca_file has issued the certificate; cannot read ca_file again: it holds no certificate";
+        waits_for_key(&agent, "agent.failing.k", reason);
+        std::fs::write(&ca_file, last.pem()).unwrap();
+        waits_for_key(&agent, "k", "v");
     }
 
     #[test]

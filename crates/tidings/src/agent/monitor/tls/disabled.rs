@@ -15,4 +15,8 @@ impl Connector {
     pub(super) async fn connect(&self, _: &str, _: TcpStream) -> Result<TcpStream, String> {
         match *self {}
     }
+
+    pub(super) async fn renew(&self) -> Result<bool, String> {
+        match *self {}
+    }
 }

@@ -72,13 +72,26 @@ impl Host {
         match self.denied_since {
             Some(since) if now >= since + KEEP_DENIED => Some(Arc::default()),
             None if self.last_addresses.is_empty() => None,
-            _ => Some(Arc::clone(&self.last_addresses)),
+            _ => Some(match self.recently_missing(now) {
+                Some((missing, _)) => self.last_addresses.iter().chain(&**missing).copied().collect(),
+                None => Arc::clone(&self.last_addresses),
+            }),
         }
+    }
+
+    fn recently_missing(&self, now: Instant) -> Option<&(Arc<[IpAddr]>, Instant)> {
+        self.missing.as_ref().filter(|(_, since)| now < *since + KEEP_DENIED)
+    }
+
+    /// Returns since when lookups have failed, for both IP versions or for one.
+    fn failing_since(&self, now: Instant) -> Option<Instant> {
+        self.failure.as_ref().map(|(_, since)| *since).or(self.recently_missing(now).map(|(_, since)| *since))
     }
 
     /// Returns the last addresses of an IP version that is missing, each with whether it is still recent enough to trust.
     pub(super) fn missing_addresses(&self, now: Instant) -> impl Iterator<Item = (IpAddr, bool)> {
-        self.missing.iter().flat_map(move |(ips, since)| ips.iter().map(move |ip| (*ip, now < *since + KEEP_DENIED)))
+        let is_recent = self.recently_missing(now).is_some();
+        self.missing.iter().flat_map(move |(ips, _)| ips.iter().map(move |ip| (*ip, is_recent)))
     }
 
     pub(super) fn has_address(&self, now: Instant) -> bool {
@@ -186,8 +199,8 @@ impl Resolver {
     pub(super) fn failing(&self, now: Instant, wanted: impl Fn(&Host) -> bool) -> Vec<(Duration, String)> {
         let failing = |(name, entry): (&String, &Entry)| {
             let host = entry.host.borrow();
-            let (_, since) = host.failure.as_ref()?;
-            (now < entry.queried? + IN_USE && wanted(&host)).then(|| (now - *since, name.clone()))
+            let since = host.failing_since(now)?;
+            (now < entry.queried? + IN_USE && wanted(&host)).then(|| (now - since, name.clone()))
         };
         self.lock(now).entries.iter().filter_map(failing).collect()
     }

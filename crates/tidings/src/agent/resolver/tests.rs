@@ -69,6 +69,22 @@ async fn denied_name_keeps_its_address_for_an_hour() {
 }
 
 #[tokio::test]
+async fn ip_version_whose_lookup_fails_keeps_its_address_for_an_hour() {
+    let v6 = IpAddr::from(std::net::Ipv6Addr::LOCALHOST);
+    for (lost, working) in [(OLD, v6), (v6, OLD)] {
+        let mut names = Scripted::new();
+        names.query(0, Ok(lost)).await;
+        for seconds in [10, 3_590] {
+            assert_eq!(names.query(seconds, Ok(working)).await.1, Some(vec![working, lost]));
+        }
+        assert_eq!(names.resolver.failing(names.now, |_| true), [(Duration::from_secs(3_590), "db".to_owned())]);
+
+        assert_eq!(names.query(10, Ok(working)).await.1, Some(vec![working]));
+        assert_eq!(names.resolver.failing(names.now, |_| true), []);
+    }
+}
+
+#[tokio::test]
 async fn queries_wait_briefly_for_a_new_or_stale_name_but_not_for_a_busy_one() {
     let mut names = Scripted::new();
     assert_eq!(names.query(0, Ok(OLD)).await, (true, Some(vec![OLD])));

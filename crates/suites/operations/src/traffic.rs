@@ -1,7 +1,8 @@
 //! Sends HTTP requests while something else goes on.
 
+use std::io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow};
 
@@ -24,6 +25,43 @@ pub(crate) fn during<T: Send>(
 
         acting.join().map_err(|_| anyhow!("the scenario panicked"))??;
         requests.into_iter().map(|request| request.join().map_err(|_| anyhow!("a request panicked"))?).collect()
+    })
+}
+
+/// What a client that keeps its connection has been through.
+#[derive(Default)]
+pub(crate) struct Kept {
+    pub(crate) answers: usize,
+    /// How often the server closed the connection instead of answering a further request.
+    pub(crate) closed: usize,
+    pub(crate) slowest: Duration,
+}
+
+/// Sends one request after the other on a kept connection while `act` runs. A request on a new connection must succeed.
+pub(crate) fn kept_during(url: &str, act: impl FnOnce() -> Result<()> + Send) -> Result<Kept> {
+    thread::scope(|scope| {
+        let acting = scope.spawn(act);
+        let (client, mut kept, mut is_reused) = (client(), Kept::default(), false);
+        while !acting.is_finished() {
+            let began = Instant::now();
+            match client.get(url).call() {
+                Err(ureq::Error::Io(error))
+                    if is_reused && matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof) =>
+                {
+                    (kept.closed, is_reused) = (kept.closed + 1, false);
+                }
+                response => {
+                    let body = response.and_then(|mut response| response.body_mut().read_to_string());
+                    body.with_context(|| format!("a request to {url} on a kept connection failed"))?;
+                    (kept.answers, is_reused) = (kept.answers + 1, true);
+                }
+            }
+            kept.slowest = kept.slowest.max(began.elapsed());
+            thread::sleep(BETWEEN_REQUESTS);
+        }
+
+        acting.join().map_err(|_| anyhow!("the scenario panicked"))??;
+        Ok(kept)
     })
 }
 

@@ -3,22 +3,19 @@
 pub(crate) mod deploys;
 mod machine;
 mod recipes;
+mod silence;
 mod site;
 mod steps;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 
 use self::site::{HAPROXY, NGINX, Site};
 use crate::{passed, traffic};
-
-const MAX_DELAY: Duration = Duration::from_secs(2);
-/// A request that takes this long has waited for the unplugged backend.
-const DELAYED: Duration = Duration::from_millis(900);
 
 #[derive(Debug, Args)]
 pub(crate) struct TutorialArgs {
@@ -45,46 +42,30 @@ pub(crate) fn check(args: &TutorialArgs, program: &Path, folder: &Path) -> Resul
     none_fails(site, "a change of the key", recipes::change_key)?;
     none_fails(site, "a change of the tokens", recipes::change_tokens)?;
 
-    unplug(site, NGINX)?;
-    unplug(site, HAPROXY)?;
+    silence::under_load(site, NGINX, Duration::from_secs(2))?;
+    silence::under_load(site, HAPROXY, Duration::from_secs(2))?;
     recipes::forget(site)?;
     passed("a member that will not come back")
 }
 
-/// Follows a recipe under requests through both proxies.
+/// Follows a recipe under requests through both proxies, on new connections and on kept ones.
 fn none_fails(site: &Site, what: &str, recipe: impl FnOnce(&Site) -> Result<()> + Send) -> Result<()> {
     let through_both = || traffic::get(&site.url(NGINX)).and(traffic::get(&site.url(HAPROXY)));
-    let answers = traffic::during(through_both, || recipe(site)).context(what.to_owned())?;
+    let (mut at_nginx, mut at_haproxy) = Default::default();
+    let beside_haproxy = || traffic::kept_during(&site.url(HAPROXY), || recipe(site)).map(|kept| at_haproxy = kept);
+    let beside_both = || traffic::kept_during(&site.url(NGINX), beside_haproxy).map(|kept| at_nginx = kept);
+    let answers = traffic::during(through_both, beside_both).context(what.to_owned())?;
+    // The manual says that a reload of nginx closes idle connections.
+    ensure!(at_haproxy.closed == 0, "{what}: HAProxy closed {} connections under a request", at_haproxy.closed);
 
     site.wait_until_all_serve(NGINX)?;
     site.wait_until_all_serve(HAPROXY)?;
-    passed(&format!("{what}: none of {} requests to each proxy failed", answers.len()))
-}
-
-/// Times the requests from when a backend is unplugged until it is declared dead.
-fn unplug(site: &Site, proxy: (&str, u16)) -> Result<()> {
-    let (backend, url) = (&site.backends[1], site.url(proxy));
-    let client = traffic::client();
-    let request = || {
-        let began = Instant::now();
-        client.get(&url).call()?.body_mut().read_to_string()?;
-        Ok(began.elapsed())
-    };
-    // The client keeps its connection, so that the proxy may keep one to each backend.
-    (0..9).try_for_each(|_| request().map(drop))?;
-
-    backend.set_link("down")?;
-    let what = format!("an unplugged backend behind {}", proxy.0);
-    let times = traffic::during(request, || site.proxy.wait_for_output("tidings services", "node2 dead"));
-    let times = times.context(what.clone())?;
-    backend.set_link("up")?;
-
-    let delayed = times.iter().filter(|time| **time >= DELAYED).count();
-    let slowest = times.iter().max().context("no request was made")?;
-    ensure!(delayed > 0, "{what}: no request was sent to it");
-    ensure!(*slowest <= MAX_DELAY, "{what}: a request took {slowest:.2?}; allowed: {MAX_DELAY:?}");
-    passed(&format!("{what} delayed {delayed} of {} requests; the slowest took {slowest:.2?}", times.len()))?;
-
-    site.wait_until_all_serve(NGINX)?;
-    site.wait_until_all_serve(HAPROXY)
+    passed(&format!(
+        "{what}: none of {} requests to each proxy failed; on a kept connection, HAProxy answered all {}, and nginx {} \
+         while its reloads cost {}",
+        answers.len(),
+        at_haproxy.answers,
+        at_nginx.answers,
+        at_nginx.closed
+    ))
 }

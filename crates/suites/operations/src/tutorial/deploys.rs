@@ -1,14 +1,22 @@
-//! The last step of docs/for-operators.md. The proxies neither retry nor check, so each wrong address fails a request.
+//! The last step of docs/for-operators.md. During deploys, the proxies neither retry nor check, so each wrong address
+//! fails a request.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 
 use super::machine::Machine;
 use super::site::{HAPROXY, NGINX, Site};
-use super::{none_fails, recipes, steps};
+use super::{none_fails, recipes, silence, steps};
 use crate::manual::{Section, adapted};
+
+const HAPROXY_FILE: &str = "/etc/haproxy/haproxy.cfg";
+const NGINX_FILE: &str = "/etc/nginx/conf.d/orders.conf";
+/// The delays that the manual states for a silent host, each with half a second for a busy machine.
+const ONE_TIMEOUT: Duration = Duration::from_millis(1_500);
+const TWO_TIMEOUTS: Duration = Duration::from_millis(2_500);
 
 #[derive(Debug, Args)]
 pub(crate) struct DeploysArgs {
@@ -54,7 +62,16 @@ pub(crate) fn check(args: &DeploysArgs, program: &Path, folder: &Path) -> Result
     none_fails(site, "their rolling restart", |site| {
         site.backends.iter().try_for_each(|host| restart_workers(host, &restart))
     })?;
-    site.wait_on_all("tidings services", "12 of 12")
+    site.wait_on_all("tidings services", "12 of 12")?;
+
+    none_fails(site, "commands that are repeated after a failed reload", |_| repeat_after_failed_reload(first))?;
+    restart_crashed_worker(site, first)?;
+
+    turn_retries_on(site)?;
+    silence::with_one_client(site, NGINX, ONE_TIMEOUT)?;
+    silence::under_load(site, NGINX, TWO_TIMEOUTS)?;
+    silence::with_one_client(site, HAPROXY, TWO_TIMEOUTS)?;
+    silence::under_load(site, HAPROXY, TWO_TIMEOUTS)
 }
 
 /// Runs each line by itself, since a shell goes on after a failure before `&&`. The hosts work side by side.
@@ -68,13 +85,19 @@ fn on_each<'a>(hosts: impl IntoIterator<Item = &'a Machine>, script: &str) -> Re
 
 fn turn_retries_off(site: &Site) -> Result<()> {
     let edit = |path: &str, changes: &[(&str, &str)]| {
-        site.proxy.write(path, &adapted(&site.proxy.run(&format!("cat {path}"))?, changes)?)
+        site.proxy.write(path, &adapted(&site.proxy.run(&format!("cp {path} {path}.shipped; cat {path}"))?, changes)?)
     };
-    edit(
-        "/etc/haproxy/haproxy.cfg",
-        &[("retries 3", "retries 0"), ("default-server check", "default-server no-check")],
-    )?;
-    edit("/etc/nginx/conf.d/orders.conf", &[("proxy_pass", "proxy_next_upstream off; proxy_pass")])?;
+    edit(HAPROXY_FILE, &[("retries 3", "retries 0"), ("default-server check", "default-server no-check")])?;
+    edit(NGINX_FILE, &[("proxy_pass", "proxy_next_upstream off; proxy_pass")])?;
+    restart_proxies(site)
+}
+
+fn turn_retries_on(site: &Site) -> Result<()> {
+    site.proxy.run(&format!("mv {HAPROXY_FILE}.shipped {HAPROXY_FILE}; mv {NGINX_FILE}.shipped {NGINX_FILE}"))?;
+    restart_proxies(site)
+}
+
+fn restart_proxies(site: &Site) -> Result<()> {
     site.proxy.run("systemctl restart haproxy nginx")?;
     [NGINX, HAPROXY].into_iter().try_for_each(|proxy| site.wait_until_all_serve(proxy))
 }
@@ -91,6 +114,29 @@ fn fail_to_start(host: &Machine, to_green: &str) -> Result<()> {
         "blue is not alone:\n{table}"
     );
     Ok(())
+}
+
+/// Another service's settings are broken during the first attempt of each command.
+fn repeat_after_failed_reload(host: &Machine) -> Result<()> {
+    const BROKEN: &str = "/etc/tidings/agent.d/broken.toml";
+    for (command, is_listed) in [("orders-instance add extra 8090", true), ("orders-instance remove extra", false)] {
+        host.write(BROKEN, "[checks")?;
+        ensure!(host.run(command).is_err(), "'{command}' has succeeded without a reload");
+        ensure!(host.run("systemctl is-active orders-extra").is_err(), "'{command}' has left its unit running");
+
+        host.run(&format!("rm {BROKEN}; {command}"))?;
+        let table = host.run("tidings services orders")?;
+        ensure!(table.contains("/extra") == is_listed, "after '{command}':\n{table}");
+    }
+    host.run("orders-instance remove extra").map(drop)
+}
+
+fn restart_crashed_worker(site: &Site, host: &Machine) -> Result<()> {
+    host.run("systemctl kill --signal KILL orders-w1")?;
+    host.wait_for_output("tidings services", "11 of 12")?;
+    host.run("orders-instance restart w1")?;
+    site.wait_on_all("tidings services", "12 of 12")?;
+    crate::passed("the restart of a crashed worker")
 }
 
 /// Also checks that each worker is a new process, and that both proxies use it. Only nginx speaks HTTP/1.0.

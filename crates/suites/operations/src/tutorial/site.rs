@@ -42,6 +42,12 @@ impl Site {
             machine.write("/root/.profile", "PATH=$PATH:~/.cargo/bin; cd; [ ! -d setup ] || cd setup\n")?;
         }
 
+        // Python's server queues only five connections. On a busy machine, it would drop further ones.
+        let longer_queue = "import socketserver; socketserver.TCPServer.request_queue_size = 1024\n";
+        for backend in &site.backends {
+            backend.write("/usr/lib/python3/dist-packages/queue.pth", longer_queue)?;
+        }
+
         site.workstation.run(&format!(
             "mkdir -p .cargo/bin tidings/docs; cp {SHARE}/tidings .cargo/bin; cp -r {SHARE}/operations tidings/docs
              ssh-keygen -t ed25519 -N '' -f /root/.ssh/id_ed25519; echo StrictHostKeyChecking accept-new >.ssh/config"
@@ -77,7 +83,7 @@ impl Site {
     /// Waits until exactly these backends answer through `proxy`.
     pub(super) fn wait_until_served_by(&self, proxy: (&str, u16), backends: &[&str]) -> Result<()> {
         WAIT.until(&format!("answers from {backends:?} through {}", proxy.0), || {
-            let seen: Result<BTreeSet<_>> = (0..9).map(|_| traffic::get(&self.url(proxy))).collect();
+            let seen: Result<BTreeSet<_>> = (0..24).map(|_| traffic::get(&self.url(proxy))).collect();
             Ok(seen.is_ok_and(|seen| seen.iter().map(|name| name.trim()).eq(backends.iter().copied())))
         })
     }

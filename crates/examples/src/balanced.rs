@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use tidings_driver::{Cluster, Member, Runtime};
+use tidings_driver::{Cluster, Runtime};
+use tidings_services::{ServiceError, Services};
 use tonic::transport::Endpoint;
 use tonic::{Request, Response, Status};
 use tower::BoxError;
@@ -21,21 +22,26 @@ mod rpc {
     include!(concat!(env!("OUT_DIR"), "/balanced.Greeter.rs"));
 }
 
-/// Returns a function that calls one of the undrained members that publish `grpc`, and returns its name.
-pub fn client<R: Runtime>(cluster: &Cluster<R>, connect: Connect) -> impl AsyncFn() -> Result<String, Status> + use<R> {
-    let serves = |member: &Member| member.get("grpc").is_some() && member.get("mode") != Some("maintenance");
-    let servers = cluster.changes(serves).keys(["grpc"]).hold(Duration::from_secs(3600));
-    let discover = tidings_tower::discover(servers, move |member: &Member| {
-        let url = format!("http://{}", member.get("grpc").unwrap_or_default());
+/// Returns a function that calls an instance of the service `greeter`, and returns its name.
+///
+/// # Errors
+///
+/// Returns the error of [`Services::find`].
+pub fn client<R: Runtime>(
+    cluster: &Cluster<R>,
+    connect: Connect,
+) -> Result<impl AsyncFn() -> Result<String, Status> + use<R>, ServiceError> {
+    let greeters = Services::new(cluster).find("greeter")?;
+    let discover = tidings_tower::discover_service(greeters, move |instance| {
         let limit = Duration::from_secs(2);
-        let endpoint = Endpoint::from_shared(url)?.connect_timeout(limit).timeout(5 * limit);
-        let endpoint = endpoint.http2_keep_alive_interval(limit).keep_alive_timeout(limit);
-        Ok::<_, BoxError>(connect(&endpoint))
+        let endpoint = Endpoint::from_shared(format!("http://{}", instance.address()))?;
+        let endpoint = endpoint.connect_timeout(limit).timeout(5 * limit);
+        Ok::<_, BoxError>(connect(&endpoint.http2_keep_alive_interval(limit).keep_alive_timeout(limit)))
     });
     let balance = Balance::new(PendingRequestsDiscover::new(discover, CompleteOnResponse::default()));
     let client = GreeterClient::new(Buffer::new(balance, 1024));
 
-    async move || client.clone().greet(()).await.map(Response::into_inner)
+    Ok(async move || client.clone().greet(()).await.map(Response::into_inner))
 }
 
 /// Returns a service that replies with `name`.

@@ -101,6 +101,13 @@ impl<R: Runtime> Cluster<R> {
         Cluster { handle: Arc::clone(&self.handle), runtime: PhantomData }
     }
 
+    /// Returns a number that no other node of this process has while this handle exists. For tidings-services.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn identity(&self) -> usize {
+        Arc::as_ptr(&self.handle).addr()
+    }
+
     fn shared(&self) -> &Arc<Shared> {
         &self.handle.shared
     }

@@ -115,6 +115,15 @@ impl Group {
         self.0.load()
     }
 
+    /// Returns a number that grows whenever [`load`](Group::load) may return another list, at a fraction of its cost. For
+    /// tidings-services, which keeps what it derives from a list.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn revision(&self) -> u64 {
+        self.0.revision()
+    }
+
     /// Returns the members whose holds have yet to begin, each with that time. For tidings-http, which stores them.
     #[doc(hidden)]
     #[must_use]

@@ -5,6 +5,7 @@
 
 mod contradiction;
 mod locality;
+pub(crate) mod request;
 mod restored;
 pub(crate) mod saved;
 pub(crate) mod service;
@@ -12,8 +13,8 @@ pub(crate) mod survey;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, SystemTime};
 
 use event_listener::Event;
@@ -22,6 +23,7 @@ use tidings_driver::core::Instant;
 use tidings_driver::{Change, Group, Member, Runtime, Snapshot, pooled};
 
 use self::locality::{Locality, loopback_services};
+use self::request::Requested;
 use self::restored::{Restored, keep_reviewed};
 use self::service::{Instances, Service};
 use crate::erased::Cluster;
@@ -58,10 +60,14 @@ struct Shared {
     cluster: Cluster,
     hold: Duration,
     locality: Arc<Locality>,
-    /// Locked by the task while it works on another thread, so that its parts take turns.
+    /// `None` if all services are followed.
+    requested: Option<Requested>,
+    /// Held by whoever writes `services`, and locked first.
     turn: Mutex<()>,
-    /// By name in lower case. Only the task writes.
+    /// By name in lower case. Change it only [in turn](Shared::in_turn).
     services: RwLock<BTreeMap<String, Arc<Service>>>,
+    revision: AtomicU64,
+    revised: Event,
     /// Locked before `services`.
     restored: RwLock<Restored>,
     has_restored: Event,
@@ -87,12 +93,23 @@ impl Catalogue {
     /// Panics outside the runtime.
     #[must_use]
     pub fn start<R: Runtime>(cluster: &tidings_driver::Cluster<R>, hold: Duration) -> Catalogue {
+        Catalogue::following(cluster, hold, None)
+    }
+
+    fn following<R: Runtime>(
+        cluster: &tidings_driver::Cluster<R>,
+        hold: Duration,
+        requested: Option<Requested>,
+    ) -> Catalogue {
         let shared = Arc::new(Shared {
             cluster: cluster.retyped(),
             hold,
             locality: Arc::new(Locality::new(cluster)),
+            requested,
             turn: Mutex::default(),
             services: RwLock::default(),
+            revision: AtomicU64::new(0),
+            revised: Event::new(),
             restored: RwLock::default(),
             has_restored: Event::new(),
             wall_clock: R::wall_clock,
@@ -279,11 +296,7 @@ async fn follow<R: Runtime>(shared: Arc<Shared>) {
 async fn blocking<R: Runtime>(shared: &Arc<Shared>, work: impl FnOnce(&Shared) + Send + 'static) {
     let shared = Arc::clone(shared);
     // A panic has been reported already.
-    let _ = pooled::<R, _>(move || {
-        let _turn = shared.turn.lock().unwrap_or_else(PoisonError::into_inner);
-        work(&shared);
-    })
-    .await;
+    let _ = pooled::<R, _>(move || shared.in_turn(work)).await;
 }
 
 impl Shared {
@@ -291,14 +304,18 @@ impl Shared {
         self.ready_at.get().is_some() && !self.nobody.load().is_inconclusive() && self.cluster.is_synced()
     }
 
+    /// Returns whether a key is followed, or need not be.
     fn follows(&self, key: &str) -> bool {
-        read(&self.services).get(&service_name(key)).is_some_and(|service| service.keys().contains(key))
+        let name = service_name(key);
+        !self.is_requested(&name) || read(&self.services).get(&name).is_some_and(|service| service.keys().contains(key))
     }
 
     /// Makes the catalogue match all members, including those that have ended.
     fn sweep(&self) {
         let Snapshot { members, at, .. } = self.cluster.snapshot();
-        let offered: BTreeSet<&str> = members.iter().flat_map(service_keys).collect();
+        let requested = self.requested_keys();
+        let offered: BTreeSet<&str> =
+            members.iter().flat_map(service_keys).chain(requested.iter().map(|key| &**key)).collect();
 
         let spellings = members.iter().filter(|member| has_capitals(member)).map(spelling).collect();
         *write(&self.spellings) = spellings;
@@ -310,7 +327,7 @@ impl Shared {
             service.keys().iter().any(|key| offered.contains(&**key)) || !service.instances().is_empty()
         };
         let mut services = read(&self.services).clone();
-        services.retain(|_, service| is_wanted(service));
+        services.retain(|name, service| self.is_requested(name) && is_wanted(service));
         *write(&self.services) = services;
 
         if self.add(offered.iter().copied()) {
@@ -367,6 +384,10 @@ fn domains(member: &Member) -> impl Iterator<Item = String> {
 
 fn spelling(member: &Member) -> (String, String) {
     (member.name().to_ascii_lowercase(), member.name().to_owned())
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn read<T>(lock: &RwLock<T>) -> RwLockReadGuard<'_, T> {

@@ -103,6 +103,28 @@ fn check_name(name: &str) -> Result<(), String> {
     Err(format!("the service's name is {name:?}; write 1 to {MAX_NAME_BYTES} bytes in lower case"))
 }
 
+/// Checks a name that a program looks up. Agents accept any text.
+pub(crate) fn check_name_to_find(name: &str) -> Result<(), String> {
+    let refuse = |advice: &str| Err(format!("the service's name is {name:?}; {advice}"));
+    match name.strip_prefix(SERVICE_PREFIX) {
+        Some(rest) => refuse(&format!("that is the service's key, so write {rest:?}")),
+        None if !(1..=MAX_NAME_BYTES).contains(&name.len()) => refuse(&format!("write 1 to {MAX_NAME_BYTES} bytes")),
+        None if name.trim() != name => refuse("remove the white space around it"),
+        None => Ok(()),
+    }
+}
+
+/// Checks a name that a program offers, which DNS clients must be able to ask for.
+pub(crate) fn check_name_to_offer(name: &str) -> Result<(), String> {
+    check_name_to_find(name)?;
+    if name.split('.').all(|part| check_id(part).is_ok()) {
+        return Ok(());
+    }
+    let advice =
+        format!("write 1 to {MAX_ID_BYTES} of the characters a-z, 0-9, _ and -, or such parts with dots between them");
+    Err(format!("the service's name is {name:?}; {advice}"))
+}
+
 /// Checks an instance's id.
 pub fn check_id(id: &str) -> Result<(), String> {
     let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-');
@@ -116,6 +138,11 @@ pub fn check_id(id: &str) -> Result<(), String> {
 #[must_use]
 pub fn plain_key(service: &str) -> String {
     format!("{SERVICE_PREFIX}{service}")
+}
+
+/// Returns the key that registers an instance.
+pub(crate) fn address_key(service: &str, id: &str) -> String {
+    if id == DEFAULT_ID { plain_key(service) } else { format!("{INSTANCE_PREFIX}{service}/{id}") }
 }
 
 /// Returns the key with all instances of a service.

@@ -1,4 +1,33 @@
-//! Services, their instances and their drains in a tidings cluster, on any runtime.
+//! Offers and finds services in a tidings cluster, on any runtime.
+//!
+//! Programs that use this crate, agents and Python programs all see each other's instances, failures and drains.
+//!
+//! ```
+//! use tidings_services::Services;
+//! use tidings_tokio::Cluster;
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let node = Cluster::builder("web-1").start().await?;
+//! let services = Services::new(&node);
+//!
+//! // A server offers an instance for as long as it keeps the offer.
+//! let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
+//! let offer = services.offer("orders", listener.local_addr()?)?;
+//!
+//! // A client finds the service once, and loads its instances for each request.
+//! let orders = services.find("orders")?;
+//! for instance in &orders.load() {
+//!     println!("{} serves at {}", instance.member(), instance.address());
+//! }
+//!
+//! // The server keeps serving until the others have had time to hear.
+//! offer.drain("stopping").await;
+//! assert!(orders.load().is_empty());
+//! node.leave().await;
+//! # Ok(())
+//! # }
+//! ```
 
 mod catalogue;
 mod drain;
@@ -8,10 +37,19 @@ mod health;
 #[cfg(feature = "history")]
 mod history;
 mod keys;
+mod library;
 mod registry;
 mod task;
 mod time;
 mod warning;
+
+pub use tidings_driver::Address;
+
+pub use crate::catalogue::service::Instance;
+pub use crate::library::Services;
+pub use crate::library::error::ServiceError;
+pub use crate::library::found::{Instances, Service};
+pub use crate::library::offer::Offer;
 
 /// Parts that tidings-http and the `tidings` program share with this crate. They can change in any release.
 #[doc(hidden)]
@@ -31,6 +69,7 @@ pub mod internal {
     /// What this host offers.
     pub mod registry {
         pub use crate::drain::{last_instance, sharing_addresses};
+        pub use crate::library::offers::{registry_of, registry_of_key};
         pub use crate::registry::registrations::Registrations;
         pub use crate::registry::*;
     }

@@ -1,11 +1,12 @@
-//! The program of docs/for-programmers.md: servers that publish their address, and a client that calls them in turn.
+//! The program of docs/for-programmers.md: servers that offer a service, and a client that calls them in turn.
 #![allow(clippy::print_stdout, reason = "the example prints its results")]
 
 use std::error::Error;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use tidings_tokio::{Cluster, Member};
+use tidings_services::Services;
+use tidings_tokio::Cluster;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::ctrl_c;
@@ -50,7 +51,7 @@ async fn run() -> Result<(), Box<dyn Error>> {
 
 async fn serve(node: &Cluster, ip: &str) -> Result<(), Box<dyn Error>> {
     let listener = TcpListener::bind(format!("{ip}:8080")).await?;
-    node.set("service.orders", listener.local_addr()?)?;
+    let offer = Services::new(node).offer("orders", listener.local_addr()?)?;
 
     let name = node.name().to_owned();
     tokio::spawn(async move {
@@ -59,30 +60,27 @@ async fn serve(node: &Cluster, ip: &str) -> Result<(), Box<dyn Error>> {
         }
     });
 
-    // Drain: keep serving until the clients have stopped calling.
     ctrl_c().await?;
-    node.set("mode", "maintenance")?;
-    sleep(Duration::from_secs(2)).await;
+    offer.drain("stopping").await;
     Ok(())
 }
 
 async fn call_servers(node: &Cluster) -> Result<(), Box<dyn Error>> {
-    let serves = |member: &Member| member.get("service.orders").is_some() && member.get("mode") != Some("maintenance");
-    let servers = node.group(serves).hold(Duration::from_secs(3600));
+    let orders = Services::new(node).find("orders")?;
     node.wait_until_synced(Duration::from_secs(30)).await?;
 
     let mut turn: usize = 0;
     loop {
         sleep(Duration::from_millis(500)).await;
-        let members = servers.load();
-        if members.is_empty() {
+        let instances = orders.load();
+        if instances.is_empty() {
             println!("no server");
             continue;
         }
 
-        turn = (turn + 1) % members.len();
-        let address = members[turn].get("service.orders").unwrap_or_default();
-        match timeout(Duration::from_secs(1), call(address)).await {
+        turn = (turn + 1) % instances.len();
+        let address = instances[turn].address().to_string();
+        match timeout(Duration::from_secs(1), call(&address)).await {
             Ok(Ok(name)) => println!("{name} answered"),
             Ok(Err(error)) => println!("{address}: {error}"),
             Err(_) => println!("{address}: timed out"),

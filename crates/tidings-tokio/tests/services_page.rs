@@ -2,13 +2,18 @@
 #![allow(clippy::print_stdout, dead_code, reason = "the code only has to compile")]
 
 use std::collections::BTreeMap;
+use std::error::Error;
+use std::net::TcpListener;
 use std::time::Duration;
 
+use tidings_services::Services;
 use tidings_tokio::{Change, Cluster, Member, WriteError};
 
 fn connect(member: &Member) -> String {
     member.name().to_owned()
 }
+
+async fn serve_until_told_to_stop() {}
 
 async fn stop_serving() {}
 
@@ -16,9 +21,26 @@ async fn hand_over(_: &Cluster) -> Result<(), WriteError> {
     Ok(())
 }
 
-async fn serve(node: &Cluster, pool: &mut BTreeMap<String, String>, turn: usize) -> Result<(), WriteError> {
-    node.set("grpc", "10.0.0.7:50051")?;
+async fn offer_and_find(node: &Cluster, listener: &TcpListener, turn: usize) -> Result<(), Box<dyn Error>> {
+    let services = Services::new(node);
+    let offer = services.offer("orders", listener.local_addr()?)?;
+    serve_until_told_to_stop().await;
 
+    offer.drain("stopping").await; // go on serving meanwhile
+    stop_serving().await;
+    node.leave().await;
+
+    let orders = services.find("orders")?;
+
+    // For each request:
+    let instances = orders.load();
+    if !instances.is_empty() {
+        println!("call {}", instances[turn % instances.len()].address());
+    }
+    Ok(())
+}
+
+async fn serve(node: &Cluster, pool: &mut BTreeMap<String, String>, turn: usize) -> Result<(), WriteError> {
     let serves = |member: &Member| member.get("grpc").is_some() && member.get("mode") != Some("maintenance");
     let hour = Duration::from_secs(3600);
     let servers = node.group(serves).keys(["grpc", "mode"]).ignore_other_keys().hold(hour);

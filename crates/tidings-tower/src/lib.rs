@@ -1,5 +1,8 @@
 //! Service discovery for tower's load balancers, from the members of a tidings cluster.
 //!
+//! With the feature `services`, `discover_service` does that for the instances of a service, which agents or
+//! tidings-services offer.
+//!
 //! [`discover()`] turns the stream of [`Cluster::changes`](tidings_driver::Cluster::changes) into a `Discover` of tower,
 //! which `tower::balance::p2c::Balance` accepts. It works on any runtime, and spawns no task. With
 //! [`hold`](Changes::hold), the balancer keeps its services if only gossip fails.
@@ -20,6 +23,9 @@
 //! # }
 //! ```
 
+#[cfg(feature = "services")]
+mod service;
+
 use std::convert::Infallible;
 use std::fmt;
 use std::pin::Pin;
@@ -29,6 +35,9 @@ use futures_core::Stream;
 use tidings_driver::{Change, Changes, Member};
 use tower::discover;
 use tracing::warn;
+
+#[cfg(feature = "services")]
+pub use self::service::{DiscoverService, discover_service};
 
 /// Makes a service for each member of `changes`, keyed by the member's name.
 ///

@@ -11,6 +11,7 @@ use std::process::{self, Command, Stdio};
 use std::time::Duration;
 
 use tidings_examples::balanced;
+use tidings_services::Services;
 use tidings_tokio::Cluster;
 use tokio::io::{AsyncReadExt, stdin};
 use tokio::task::spawn_blocking;
@@ -31,7 +32,7 @@ async fn main() -> Result<(), BoxError> {
 
 async fn client() -> Result<(), BoxError> {
     let cluster = Cluster::builder("client").cluster_id("balanced").start().await?;
-    let greet = &balanced::client(&cluster, Endpoint::connect_lazy);
+    let greet = &balanced::client(&cluster, Endpoint::connect_lazy)?;
 
     let seed = cluster.local_addr().to_string();
     let start = |name| Command::new(env::current_exe()?).args([name, &*seed]).stdin(Stdio::piped()).spawn();
@@ -82,15 +83,13 @@ async fn follow(
 /// Runs a server until its standard input closes, then drains it and leaves the cluster. Any input freezes it.
 async fn server(name: &str, seed: &str) -> Result<(), BoxError> {
     let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into())?.with_nodelay(Some(true));
-    let builder = Cluster::builder(name).cluster_id("balanced").seed(seed);
-    let cluster = builder.key_value("grpc", incoming.local_addr()?).start().await?;
+    let cluster = Cluster::builder(name).cluster_id("balanced").seed(seed).start().await?;
+    let offer = Services::new(&cluster).offer("greeter", incoming.local_addr()?)?;
     let drained = async {
         if let Ok(1) = stdin().read(&mut [0]).await {
             freeze();
         }
-        if cluster.set("mode", "maintenance").is_ok() {
-            sleep(Duration::from_secs(2)).await;
-        }
+        offer.drain("stopping").await;
     };
     let service = balanced::service(name);
     Server::builder().serve_with_incoming_shutdown(service, incoming, drained).await?;

@@ -5,6 +5,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use tidings_examples::balanced;
+use tidings_services::Services;
 use tidings_turmoil::Cluster;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
@@ -43,15 +44,15 @@ fn two_minutes_without_gossip_fail_no_call() {
         });
         sim.host(name, move || async move {
             let builder = Cluster::builder(name).listen(format!("{name}:7000")).seed("a:7000");
-            let _cluster = builder.key_value("grpc", format!("{name}-grpc:50051")).start().await?;
+            let _offer = Services::new(&builder.start().await?).offer("greeter", format!("{name}-grpc:50051"))?;
             pending().await
         });
     }
 
     sim.client("client", async {
         let cluster = Cluster::builder("client").listen("client:7000").seed("a:7000").start().await?;
-        let greet = balanced::client(&cluster, connect);
-        cluster.wait_for_key(None, "grpc", PERIOD).await?;
+        let greet = balanced::client(&cluster, connect)?;
+        cluster.wait_for_key(None, "service.greeter", PERIOD).await?;
         call_all("before the cut", &greet).await;
 
         SERVERS.into_iter().for_each(|name| turmoil::partition("client", name));

@@ -1,13 +1,17 @@
 //! The examples as real processes on loopback, with the default settings.
 #![allow(clippy::print_stdout, reason = "--nocapture shows the figures")]
 
-use std::process::Command;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeSet, VecDeque};
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use futures_util::future::{join, join_all};
+use tidings_examples::balanced;
 use tidings_examples::sharded::Client;
 use tidings_harness::Running;
 use tidings_tokio::Cluster;
-use tokio::task::block_in_place;
+use tokio::task::{block_in_place, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Endpoint;
 
@@ -85,6 +89,53 @@ fn balancer_tracks_joining_leaving_and_killed_servers() {
     ] {
         assert!(out.contains(expected), "{expected}");
     }
+}
+
+/// Neither side retries or sleeps. Each server comes back under its name, as soon as its former process has ended.
+#[tokio::test(flavor = "multi_thread")]
+async fn rolling_restart_fails_no_tonic_call() {
+    let cluster = Cluster::builder("client").cluster_id("balanced").start().await.unwrap();
+    let greet = balanced::client(&cluster, Endpoint::connect_lazy).unwrap();
+    let start = |name| -> Child {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_balanced"));
+        command.args([name, &cluster.local_addr().to_string()]).stdin(Stdio::piped()).spawn().unwrap()
+    };
+    // Waiting closes the server's input, which tells it to stop.
+    let stop =
+        async |mut server: Child| assert!(spawn_blocking(move || server.wait()).await.unwrap().unwrap().success());
+
+    let (calls, is_over, answered) = (Cell::new(0), Cell::new(false), RefCell::new(BTreeSet::new()));
+    let call_steadily = async || {
+        while !is_over.get() {
+            let name = timeout(PATIENCE, greet()).await.expect("a call hangs").expect("a call has failed");
+            answered.borrow_mut().insert(name);
+            calls.set(calls.get() + 1);
+            sleep(Duration::from_millis(5)).await;
+        }
+    };
+    let until_all_answer = async || {
+        answered.borrow_mut().clear();
+        let began = Instant::now();
+        while answered.borrow().len() < SERVERS.len() {
+            assert!(began.elapsed() < PATIENCE, "only {answered:?} answer");
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+
+    let restart = async {
+        let mut servers = VecDeque::from(SERVERS.map(start));
+        for name in SERVERS.into_iter().cycle().take(2 * SERVERS.len()) {
+            until_all_answer().await;
+            stop(servers.pop_front().unwrap()).await;
+            servers.push_back(start(name));
+        }
+        until_all_answer().await;
+        is_over.set(true);
+        servers
+    };
+    let (servers, _) = join(restart, join_all((0..4).map(|_| call_steadily()))).await;
+    join_all(servers.into_iter().map(stop)).await;
+    println!("rolling restart: none of {} calls failed", calls.get());
 }
 
 #[test]

@@ -35,6 +35,8 @@ pub(super) struct Tracker {
     /// Notified after each new list.
     pub(super) published: Event,
     list: ArcSwap<List>,
+    /// How many lists were published.
+    lists: AtomicU64,
     pub(super) observer: Observer,
     /// How many of the observer's own changes the list includes.
     own_changes: AtomicU64,
@@ -85,6 +87,7 @@ impl Tracker {
             shared: Arc::clone(shared),
             published: Event::new(),
             list: ArcSwap::default(),
+            lists: AtomicU64::new(0),
             observer: shared.bus.observers.add(selector.interest()),
             own_changes: AtomicU64::new(0),
             alarm: shared.groups.alarm(),
@@ -112,6 +115,11 @@ impl Tracker {
     #[inline]
     pub(super) fn last_list(&self) -> MemberList {
         MemberList::new(self.list.load())
+    }
+
+    #[inline]
+    pub(super) fn revision(&self) -> u64 {
+        self.lists.load(Ordering::Acquire) + self.observer.own_changes()
     }
 
     #[inline]
@@ -249,6 +257,7 @@ impl Tracker {
         let Decision { held, is_rejoining, .. } = &roster.decision;
         let list = List::new(&roster.live, held, *is_rejoining, &self.list.load());
         self.list.store(Arc::new(list));
+        self.lists.fetch_add(1, Ordering::Release);
         self.published.notify(usize::MAX);
     }
 

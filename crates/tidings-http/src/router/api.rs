@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use futures_lite::future::Boxed;
 use serde::Deserialize;
 use tidings_services::internal::history::History;
-use tidings_services::internal::registry::Registrations;
+use tidings_services::internal::registry::{Registrations, registry_of_key};
 use tidings_services::internal::{Catalogue, now_ms};
 use tidings_tokio::{Cluster, Lifetime, SharedMap};
 use tokio::time::Instant;
@@ -84,14 +84,20 @@ impl ClusterApi {
     pub(super) async fn set_key(&self, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, Problem> {
         match &self.writer {
             Some(writer) => writer.set(key, value, lifetime).await,
-            None => Ok(self.cluster.set_with(key, value, lifetime)?),
+            None => Ok(match registry_of_key(&self.cluster, key) {
+                Some(offers) => offers.set(key, value, lifetime)?,
+                None => self.cluster.set_with(key, value, lifetime)?,
+            }),
         }
     }
 
     pub(super) async fn delete_key(&self, key: &str) -> Result<Option<u64>, Problem> {
         match &self.writer {
             Some(writer) => writer.delete(key).await,
-            None => Ok(self.cluster.delete(key)?),
+            None => Ok(match registry_of_key(&self.cluster, key) {
+                Some(offers) => offers.delete(key)?,
+                None => self.cluster.delete(key)?,
+            }),
         }
     }
 

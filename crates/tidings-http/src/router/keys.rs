@@ -11,6 +11,7 @@ use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
+use tidings_services::internal::registry::registry_of;
 use tidings_tokio::{Lifetime, NodeState, SharedMap};
 
 use super::api::ClusterApi;
@@ -39,7 +40,8 @@ struct Written {
 impl Written {
     fn read(api: &ClusterApi) -> Written {
         let published = api.cluster.member(api.cluster.name()).map(|own| own.state).unwrap_or_default();
-        Written { published, shadowed: api.registrations.as_ref().map(|it| it.shadowed()).unwrap_or_default() }
+        let registrations = api.registrations.clone().or_else(|| registry_of(&api.cluster));
+        Written { published, shadowed: registrations.map(|it| it.shadowed()).unwrap_or_default() }
     }
 
     fn get(&self, key: &str) -> Option<ValueJson<'_>> {

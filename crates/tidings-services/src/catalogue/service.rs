@@ -12,17 +12,44 @@ use crate::erased::Cluster;
 use crate::keys::offers::Offer;
 use crate::keys::{MODE_KEY, SERVICE_PREFIX, is_drained, is_loopback, list_key, parse_target};
 
-/// An instance that serves, or is held.
+/// An instance of a service that gets requests: it serves, or is held.
+// Only the crates of tidings use the fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Instance {
-    /// The member's name.
+    #[doc(hidden)]
     pub member: String,
-    /// Tells it from the member's other instances of the service.
+    #[doc(hidden)]
     pub id: String,
-    /// Where the service listens. The port is not 0.
+    #[doc(hidden)]
     pub address: Address,
-    /// Whether the member has ended, and is listed only because the service holds it.
+    #[doc(hidden)]
     pub is_held: bool,
+}
+
+impl Instance {
+    /// The name of the member that offers it. [`Cluster::member`](tidings_driver::Cluster::member) has its other keys.
+    #[must_use]
+    pub fn member(&self) -> &str {
+        &self.member
+    }
+
+    /// Tells it from the member's other instances of the service. Without an id of its own, that is `default`.
+    #[must_use]
+    pub fn id(&self) -> &str {
+        &self.id
+    }
+
+    /// Where it listens. The host is an IP address or a name, and `to_string` gives the `HOST:PORT` to connect to.
+    #[must_use]
+    pub fn address(&self) -> &Address {
+        &self.address
+    }
+
+    /// Whether its member has ended, and it is listed only because the service [holds](crate::Services::with_hold) it.
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        self.is_held
+    }
 }
 
 /// The instances of a service at one moment, in order of their members' names.
@@ -67,6 +94,11 @@ impl Service {
 
     pub(crate) fn keys(&self) -> &BTreeSet<String> {
         &self.keys
+    }
+
+    #[inline]
+    pub(crate) fn group(&self) -> &Group {
+        &self.group
     }
 
     pub(crate) fn instances(&self) -> Instances {

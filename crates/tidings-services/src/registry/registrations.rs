@@ -220,7 +220,7 @@ impl Registrations {
     }
 
     /// Returns the services whose lists do not fit.
-    fn unlisted(&self) -> Vec<String> {
+    pub(crate) fn unlisted(&self) -> Vec<String> {
         let registry = self.lock();
         let unlisted = registry.services.iter().filter(|(name, service)| service.is_unlisted(name));
         unlisted.map(|(name, _)| name.to_string()).collect()

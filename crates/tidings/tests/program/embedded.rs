@@ -295,3 +295,22 @@ fn page_is_served_with_and_without_a_final_slash() {
     }
     assert!(service.api.metrics().to_string().contains("route=\"/cluster/v1/keys/{*key}\""));
 }
+
+#[test]
+fn mounted_api_drains_the_programs_offers() {
+    let service = Service::start(ApiBuilder::writable);
+    let services = service.runtime.block_on(async { tidings_services::Services::new(&service.cluster) });
+    let (orders, offer) = (services.find("orders").unwrap(), services.offer("orders", "127.0.0.1:81").unwrap());
+    let drain = "/cluster/v1/keys/agent.drain.orders/default";
+
+    assert_eq!(service.call("PUT", drain).0, 200);
+    offer.fail("no database");
+    offer.recover().unwrap();
+    assert!(orders.load().is_empty(), "the program's recovery has ended the drain");
+    assert!(service.call("GET", "/cluster/v1/keys/service.orders").1.contains("127.0.0.1:81"));
+
+    assert_eq!(service.call("DELETE", drain).0, 200);
+    assert_eq!(orders.load().len(), 1);
+    assert_eq!(service.call("PUT", &format!("{drain}?ttl_s=0.05")).0, 200);
+    eventually("the end of the drain's lifetime", || (orders.load().len() == 1).then_some(()));
+}

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use tidings_driver::network::MemoryNetwork;
+use tidings_services::Services;
 
 use super::meter::{Meter, Metered};
 use super::readers::{Lookup, visit};
@@ -25,6 +26,7 @@ impl Subject for Cluster {
         for index in 0..members {
             let host = network.host(&name(index));
             let mut builder = Node::builder(name(index)).network(host).key_value("role", role(index));
+            builder = builder.key_value("service.orders", format!("{}:8080", name(index)));
             if let Some((seed, _)) = nodes.first() {
                 builder = builder.seed(seed.local_addr());
             }
@@ -62,11 +64,13 @@ impl Subject for Cluster {
         // These groups choose no keys, so the writes keep replacing their lists under the readers.
         let all = node.group(|_| true);
         let databases = node.group(|member| member.get("role") == Some("db"));
+        let Ok(orders) = Services::new(node).find("orders") else { unreachable!("the name is valid") };
 
         vec![
             Lookup::new("the list", &all, &[()], members, |group, ()| group.load().len()),
             Lookup::new("the databases", &databases, &[()], DATABASES, |group, ()| visit(&group.load())),
             Lookup::new("one member", &all, &names, 1, |group, name| visit(group.load().get(name))),
+            Lookup::new("a service's instances", &orders, &[()], members, |service, ()| service.load().len()),
             Lookup::new("the owner", &all, &keys, 1, |group, key| visit(group.load().owners(key, 1))),
             Lookup::new("three owners", &all, &keys, 3, |group, key| visit(group.load().owners(key, 3))),
             Lookup::new("the owner, weighted", &all, &keys, 1, |group, key| {

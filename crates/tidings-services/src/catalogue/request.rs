@@ -1,0 +1,154 @@
+//! A catalogue that follows only the services that a program has asked for, and how the program learns of changes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_lite::future::or;
+use tidings_driver::Runtime;
+
+use super::service::{Instances, Service};
+use super::{Catalogue, Lookup, Shared, lock, read};
+use crate::keys::plain_key;
+
+/// How many requests there are for each name in lower case.
+pub(super) type Requested = Mutex<BTreeMap<String, usize>>;
+
+/// Makes a catalogue follow one service. After it is dropped, the next sweep ends that.
+pub(crate) struct Request {
+    catalogue: Catalogue,
+    /// In lower case.
+    name: String,
+}
+
+/// The result of a lookup, and what it was made from.
+pub(crate) struct Answer {
+    pub(crate) instances: Instances,
+    pub(crate) is_inconclusive: bool,
+    /// `None` if the answer may change without a new revision.
+    source: Option<Source>,
+}
+
+struct Source {
+    service: Arc<Service>,
+    /// Those of the catalogue and of the service's group, before the lookup.
+    revisions: (u64, u64),
+}
+
+impl Catalogue {
+    /// Like [`start`](Catalogue::start), but follows a service only while there is a [`Request`] for it.
+    pub(crate) fn on_request<R: Runtime>(cluster: &tidings_driver::Cluster<R>, hold: Duration) -> Catalogue {
+        Catalogue::following(cluster, hold, Some(Requested::default()))
+    }
+
+    pub(crate) fn request(&self, name: &str) -> Request {
+        let name = name.to_ascii_lowercase();
+        if let Some(requested) = &self.shared.requested {
+            *lock(requested).entry(name.clone()).or_default() += 1;
+        }
+        Request { catalogue: self.clone(), name }
+    }
+}
+
+impl Shared {
+    pub(super) fn is_requested(&self, name: &str) -> bool {
+        self.requested.as_ref().is_none_or(|requested| lock(requested).contains_key(name))
+    }
+
+    /// Returns the keys to follow even if no member has them, so that a program sees its own offer at once.
+    pub(super) fn requested_keys(&self) -> BTreeSet<String> {
+        self.requested.iter().flat_map(|it| Vec::from_iter(lock(it).keys().map(|name| plain_key(name)))).collect()
+    }
+
+    /// Runs `work`, which may change `services` and `ready_at`, and then lets the requests look again.
+    pub(super) fn in_turn(&self, work: impl FnOnce(&Shared)) {
+        let _turn = lock(&self.turn);
+        work(self);
+        self.revision.fetch_add(1, Ordering::Release);
+        self.revised.notify(usize::MAX);
+    }
+}
+
+impl Request {
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Takes no lock.
+    #[inline]
+    pub(crate) fn is_current(&self, answer: &Answer) -> bool {
+        answer
+            .source
+            .as_ref()
+            .is_some_and(|source| source.revisions == (self.revision(), source.service.group().revision()))
+    }
+
+    #[inline]
+    fn revision(&self) -> u64 {
+        self.catalogue.shared.revision.load(Ordering::Acquire)
+    }
+
+    /// Looks the service up. The result shares the instances of the `last` one if they are equal.
+    pub(crate) fn answer(&self, last: Option<&Answer>) -> Answer {
+        let shared = &self.catalogue.shared;
+        // The task would do this a moment later, but a program expects an answer as soon as its node is synced.
+        let is_followed = || shared.ready_at.get().is_some() && (self.service().is_some() || self.catalogue.is_full());
+        if !is_followed() && shared.cluster.is_synced() {
+            shared.in_turn(Shared::sweep);
+        }
+
+        let revision = self.revision();
+        let source =
+            self.service().map(|service| Source { revisions: (revision, service.group().revision()), service });
+        let found = match self.catalogue.service(&self.name) {
+            Lookup::Found(instances) => Some(instances),
+            Lookup::NoAnswer if !shared.cluster.is_running() => {
+                source.as_ref().map(|source| source.service.instances()).filter(|instances| !instances.is_empty())
+            }
+            // A sweep that began before the request may have dropped the name, and the next lookup adds it again.
+            Lookup::NoAnswer | Lookup::Unknown => None,
+        };
+
+        let is_inconclusive = found.is_none();
+        let instances = found.unwrap_or_default();
+        let equal = last.map(|last| &last.instances).filter(|last| **last == instances).cloned();
+        Answer { instances: equal.unwrap_or(instances), is_inconclusive, source: source.filter(|_| !is_inconclusive) }
+    }
+
+    /// Returns a future that ends when an answer may differ from one given right after this call. Both yield `None` once
+    /// the node has stopped.
+    pub(crate) fn watch(&self) -> Option<impl Future<Output = Option<()>> + Send> {
+        let Shared { cluster, nobody, revised, .. } = &*self.catalogue.shared;
+        let revised = revised.listen();
+        let (rejoining, is_synced) = (nobody.load().clone(), cluster.is_synced());
+        let members = self.service().map(|service| (service.group().load().clone(), service));
+
+        let group_changed = async move {
+            let Some((members, service)) = members else { return pending().await };
+            service.group().changed(&members).await.map(drop)
+        };
+        let synced = async move {
+            if is_synced { pending().await } else { cluster.wait_until_synced(Duration::MAX).await.ok() }
+        };
+        let rejoined = async move { nobody.changed(&rejoining).await.map(drop) };
+        let revised = async { Some(revised.await) };
+        cluster.is_running().then(|| or(or(rejoined, group_changed), or(synced, revised)))
+    }
+
+    fn service(&self) -> Option<Arc<Service>> {
+        read(&self.catalogue.shared.services).get(&self.name).cloned()
+    }
+}
+
+impl Drop for Request {
+    fn drop(&mut self) {
+        if let Some(requested) = &self.catalogue.shared.requested {
+            lock(requested).retain(|name, count| {
+                *count -= usize::from(*name == self.name);
+                *count > 0
+            });
+        }
+    }
+}

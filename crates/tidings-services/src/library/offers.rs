@@ -1,0 +1,244 @@
+//! All offers of one node, and the registry that publishes them.
+//!
+//! An offer writes the keys that an agent's check would. The registry derives what the other members read.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use futures_lite::future::zip;
+use tidings_driver::{Address, Changes, Lifetime, Runtime, Sleep, WriteError};
+use tracing::warn;
+
+use super::error::ServiceError;
+use crate::catalogue::survey::MAX_REASON_CHARS;
+use crate::erased::Cluster;
+use crate::keys::{address_key, classify, drain_key, failing_key_of, parse_target};
+use crate::registry::registrations::Registrations;
+use crate::registry::{Change, Registry, Scope, check_count};
+use crate::task::Task;
+
+/// The offers of each node of this process, by its identity. With a field for them, all nodes would pay for this crate.
+static NODES: Mutex<Vec<(usize, Weak<Offers>)>> = Mutex::new(Vec::new());
+
+/// The name of a service, and the id of its instance.
+pub(super) type Key = (String, String);
+
+pub(super) struct Offers {
+    pub(super) cluster: Cluster,
+    /// Works outside the runtime.
+    pub(super) sleep: Box<dyn Fn(Duration) -> Sleep + Send + Sync>,
+    registrations: Arc<Registrations>,
+    /// Locked before the registry.
+    offered: Mutex<BTreeMap<Key, Offered>>,
+    _task: Task,
+}
+
+/// What the program has said about an instance. Its drain is in the registry.
+#[derive(Clone)]
+struct Offered {
+    /// It may be unspecified.
+    address: Address,
+    failure: Option<String>,
+    /// It is drained by having no address, because the node had no room for the drain's key.
+    is_withheld: bool,
+}
+
+/// Returns the registry through which the program of `cluster` publishes `key`, if the key is that of an offered service.
+pub fn registry_of_key<R: Runtime>(cluster: &tidings_driver::Cluster<R>, key: &str) -> Option<Arc<Registrations>> {
+    let (name, _) = classify(key)?;
+    registry_of(cluster).filter(|registrations| !registrations.keys(Some(&name)).is_empty())
+}
+
+/// Returns the registry of the program's offers, if it has [`Services`](crate::Services).
+pub fn registry_of<R: Runtime>(cluster: &tidings_driver::Cluster<R>) -> Option<Arc<Registrations>> {
+    let offers = find(&lock(&NODES), cluster)?;
+    Some(Arc::clone(&offers.registrations))
+}
+
+fn find<R: Runtime>(nodes: &[(usize, Weak<Offers>)], cluster: &tidings_driver::Cluster<R>) -> Option<Arc<Offers>> {
+    nodes.iter().filter(|(identity, _)| *identity == cluster.identity()).find_map(|(_, offers)| offers.upgrade())
+}
+
+impl Offers {
+    pub(super) fn of<R: Runtime>(cluster: &tidings_driver::Cluster<R>) -> Arc<Offers> {
+        let mut nodes = lock(&NODES);
+        nodes.retain(|(_, offers)| offers.strong_count() > 0);
+        if let Some(offers) = find(&nodes, cluster) {
+            return offers;
+        }
+
+        let name = cluster.name().to_owned();
+        let moves = cluster.changes(move |member| member.name() == name).keys([""; 0]).ignore_other_keys();
+        let (registrations, timer) = (Registrations::new(cluster, Registry::default()), R::timer());
+        let offers = Arc::new_cyclic(|offers| {
+            // A mounted API may write keys with a lifetime.
+            let work = zip(follow_moves(moves, offers.clone()), Arc::clone(&registrations).keep_expiring::<R>());
+            Offers {
+                cluster: cluster.retyped(),
+                sleep: Box::new(move |time| timer(R::now() + time)),
+                registrations,
+                offered: Mutex::default(),
+                _task: Task::spawn::<R>(async { _ = work.await }),
+            }
+        });
+        nodes.push((cluster.identity(), Arc::downgrade(&offers)));
+        offers
+    }
+
+    pub(super) fn add(&self, key @ (name, id): &Key, address: Address) -> Result<(), ServiceError> {
+        let mut offered = lock(&self.offered);
+        self.check_address(&address)?;
+        self.check_keys_are_free(name)?;
+
+        let mut ids = self.registrations.ids(name);
+        ids.extend(offered.keys().filter(|(other, _)| other == name).map(|(_, id)| id.clone()));
+        if ids.contains(id) {
+            let text = format!("this node offers {} already; drop that offer, or choose another id", scope(key));
+            return Err(ServiceError::Taken(text));
+        }
+        check_count(name, ids.len() + 1).map_err(ServiceError::TooMany)?;
+
+        let new = Offered { address, failure: None, is_withheld: false };
+        self.publish(key, &new, &[]).map_err(ServiceError::Write)?;
+        if self.registrations.unlisted().contains(name) {
+            self.unregister(key);
+            let advice = "offer fewer, shorten their ids, or raise the node's limits";
+            return Err(ServiceError::TooMany(format!(
+                "the list of the instances of {name:?} exceeds a limit; {advice}"
+            )));
+        }
+        offered.insert(key.clone(), new);
+        Ok(())
+    }
+
+    fn check_address(&self, given: &Address) -> Result<(), ServiceError> {
+        let refuse =
+            |reason: &str| Err(ServiceError::Address(format!("the service's address is \"{given}\", but {reason}")));
+        let address = self.on_this_host(given);
+        if given.port() == 0 {
+            return refuse("no service listens on port 0; pass the listener's local address");
+        }
+        if ip(given).is_some_and(|ip| ip.is_ipv4()) && ip(&address).is_some_and(|ip| ip.is_ipv6()) {
+            return refuse(&format!("this node advertises {}; listen on [::], or name an address", address.host()));
+        }
+        parse_target(&address.to_string()).map_or_else(refuse, |_| Ok(()))
+    }
+
+    /// The registry would overwrite the keys that the program has set itself.
+    fn check_keys_are_free(&self, name: &str) -> Result<(), ServiceError> {
+        if !self.registrations.keys(Some(name)).is_empty() {
+            return Ok(());
+        }
+        let own = self.cluster.member(self.cluster.name()).map(|own| own.state).unwrap_or_default();
+        let taken = own.iter().find(|(key, _)| classify(key).is_some_and(|(service, _)| service == name));
+        taken.map_or(Ok(()), |(key, _)| {
+            let text =
+                format!("this program has set the key {key:?} itself; delete it, and let the offer publish {name:?}");
+            Err(ServiceError::Taken(text))
+        })
+    }
+
+    /// Returns the address that clients get.
+    pub(super) fn on_this_host(&self, given: &Address) -> Address {
+        match ip(given) {
+            Some(ip) if ip.is_unspecified() => {
+                Address::new(self.cluster.id().gossip_advertise_addr().host(), given.port())
+            }
+            _ => given.clone(),
+        }
+    }
+
+    pub(super) fn fail(&self, key: &Key, reason: &str) {
+        self.take_out(key, |offered| offered.failure = Some(shortened(reason)));
+    }
+
+    pub(super) fn recover(&self, key: &Key) -> Result<(), WriteError> {
+        self.bring_in(key, |offered| offered.failure = None, &[])
+    }
+
+    /// Returns the node's version, unless it has stopped.
+    pub(super) fn drain(&self, key @ (name, id): &Key, reason: &str) -> Option<u64> {
+        let (drain, reason) = (drain_key(name, id), shortened(reason));
+        let drained = self.registrations.write(&[(&drain, Some((&reason, Lifetime::Forever)))]);
+        drained.ok().or_else(|| self.take_out(key, |offered| offered.is_withheld = true))
+    }
+
+    pub(super) fn undrain(&self, key @ (name, id): &Key) -> Result<(), WriteError> {
+        self.bring_in(key, |offered| offered.is_withheld = false, &[(&drain_key(name, id), None)])
+    }
+
+    pub(super) fn remove(&self, key: &Key) {
+        let mut offered = lock(&self.offered);
+        offered.remove(key);
+        self.unregister(key);
+    }
+
+    /// Makes a change that stops requests. A limit must not prevent that, so the instance goes without a reason then.
+    fn take_out(&self, key: &Key, change: impl FnOnce(&mut Offered)) -> Option<u64> {
+        let mut offered = lock(&self.offered);
+        let offered = offered.get_mut(key)?;
+        change(offered);
+        let delete_address = |_| self.registrations.write(&[(&address_key(&key.0, &key.1), None)]);
+        self.publish(key, offered, &[]).or_else(delete_address).ok()
+    }
+
+    /// Makes a change and the `others`, or none of them.
+    fn bring_in(&self, key: &Key, change: impl FnOnce(&mut Offered), others: &[Change<'_>]) -> Result<(), WriteError> {
+        let mut offered = lock(&self.offered);
+        let Some(offered) = offered.get_mut(key) else { return Ok(()) };
+        let mut new = offered.clone();
+        change(&mut new);
+        self.publish(key, &new, others)?;
+        *offered = new;
+        Ok(())
+    }
+
+    fn publish(&self, (name, id): &Key, offered: &Offered, others: &[Change<'_>]) -> Result<u64, WriteError> {
+        let (key, address) = (address_key(name, id), self.on_this_host(&offered.address).to_string());
+        let failing = failing_key_of(&key);
+        let serves = offered.failure.is_none() && !offered.is_withheld;
+
+        let lasting = |text| (text, Lifetime::Forever);
+        let own = [(&*key, serves.then(|| lasting(&*address))), (&*failing, offered.failure.as_deref().map(lasting))];
+        self.registrations.write(&[&own, others].concat())
+    }
+
+    fn unregister(&self, (name, id): &Key) {
+        let key = address_key(name, id);
+        // Deletions fail only once the node has stopped.
+        let _ = self.registrations.write(&[(&key, None), (&failing_key_of(&key), None), (&drain_key(name, id), None)]);
+    }
+}
+
+/// Publishes the unspecified addresses again whenever the node has moved.
+async fn follow_moves(mut moves: Changes, offers: Weak<Offers>) {
+    while moves.next().await.is_some()
+        && let Some(offers) = offers.upgrade()
+    {
+        for (key, offered) in
+            lock(&offers.offered).iter().filter(|(_, it)| ip(&it.address).is_some_and(|ip| ip.is_unspecified()))
+        {
+            if let Err(WriteError::Refused(error)) = offers.publish(key, offered, &[]) {
+                warn!(%error, "this node has moved, but {} keeps its former address", scope(key));
+            }
+        }
+    }
+}
+
+fn scope((name, id): &Key) -> Scope {
+    Scope::Instance(name.clone(), id.clone())
+}
+
+fn ip(address: &Address) -> Option<IpAddr> {
+    Some(address.to_socket_addr()?.ip().to_canonical())
+}
+
+fn shortened(reason: &str) -> String {
+    reason.trim().chars().take(MAX_REASON_CHARS).collect()
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -67,6 +67,16 @@ impl Background {
         py.detach(|| with_default(&self.log, act))
     }
 
+    /// Like [`run`](Background::run), for an `act` that spawns tasks on the gossip thread.
+    pub(crate) fn enter<T: Send>(&self, py: Python<'_>, act: impl FnOnce() -> T + Send) -> Result<T, Error> {
+        let runtime = locked(&self.runtime).as_ref().map(|runtime| runtime.handle().clone());
+        let runtime = runtime.ok_or_else(Error::stopped)?;
+        Ok(self.run(py, || {
+            let _context = runtime.enter();
+            act()
+        }))
+    }
+
     /// Spawns `work` on the gossip thread, and returns a `concurrent.futures.Future` of its result, mapped by
     /// `convert`. Cancelling the future aborts the work.
     pub(crate) fn future<'py, T: Send + 'static>(

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 
 use pyo3::prelude::*;
+use tidings_services::ServiceError;
 use tidings_tokio::{
     ConfigError, ForgetError, JoinError, KeyError, Lagged, MessageError, SetError, SharedError, StartError, TlsError,
     WaitError, WriteError,
@@ -37,6 +38,10 @@ impl Error {
             "this cluster was started before the process was forked, and runs only in the parent; start one after the \
              fork, or use multiprocessing's start method \"spawn\"",
         )
+    }
+
+    pub(crate) fn withdrawn() -> Error {
+        Error::new("ServiceError", "this offer is withdrawn; make a new one")
     }
 
     pub(crate) fn stopped() -> Error {
@@ -109,6 +114,15 @@ impl From<SharedError> for Error {
             SharedError::Stopped => Error::new("StoppedError", error),
             SharedError::Disabled | SharedError::OtherDialect => Error::setting(error),
             _ => Error::new("WriteError", error),
+        }
+    }
+}
+
+impl From<ServiceError> for Error {
+    fn from(error: ServiceError) -> Error {
+        match error {
+            ServiceError::Write(error) => error.into(),
+            _ => Error::new("ServiceError", error),
         }
     }
 }

@@ -16,6 +16,7 @@ mod map;
 mod owned;
 mod running;
 mod selection;
+mod services;
 mod settings;
 #[cfg(unix)]
 mod sockets;
@@ -45,6 +46,8 @@ mod _native {
     use super::map::SharedMap;
     #[pymodule_export]
     use super::running::Running;
+    #[pymodule_export]
+    use super::services::{Instances, Offer, Service, Services};
     #[pymodule_export]
     use super::settings::check;
 

@@ -21,6 +21,7 @@ use crate::group::Group;
 use crate::map::SharedMap;
 use crate::owned::Owned;
 use crate::selection::Selection;
+use crate::services::Services;
 use crate::settings::{self, duration};
 
 /// A running node. Methods that wait return a `concurrent.futures.Future`.
@@ -418,6 +419,12 @@ impl Running {
 
         let group = self.with(py, |cluster| selection.group(cluster, Arc::clone(&condition), hold))?;
         Ok(Group::new(group, condition, *zero, background))
+    }
+
+    fn services(&self, py: Python<'_>, hold: f64) -> PyResult<Services> {
+        let Inner { cluster, background, .. } = self.0.get()?;
+        let hold = duration("hold", hold)?;
+        Ok(Services::new(background.enter(py, || tidings_services::Services::with_hold(cluster, hold))?, background))
     }
 
     fn shared_map(&self, py: Python<'_>) -> PyResult<SharedMap> {

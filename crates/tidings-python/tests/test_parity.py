@@ -8,6 +8,7 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
+import tidings
 from tidings import Cluster, Group, Liveness, Member, MemberList, NodeId, NodeState, SharedMap, Snapshot, blocking
 
 REPOSITORY = Path(__file__).parents[3]
@@ -112,6 +113,14 @@ def test_groups_and_changes_match_the_rust_api() -> None:
 def test_shared_map_matches_the_rust_api() -> None:
     assert public(blocking.SharedMap) == public(SharedMap)
     assert in_rust("tidings-driver", "SharedMap") - public(SharedMap) == set(MAP_LACKS)
+
+
+def test_services_match_the_rust_api() -> None:
+    lacks = {"Services": {"new", "with_hold", "offer_instance"}, "Instances": {"deref"}, "Offer": {"drop"}}
+    for kind in ("Services", "Offer", "Service", "Instances", "Instance"):
+        ours = public(getattr(tidings, kind))
+        assert in_rust("tidings-services", kind) - ours - {"eq"} == lacks.get(kind, set())
+        assert public(getattr(blocking, kind, getattr(tidings, kind))) == ours
 
 
 def test_protocol_argument_reaches_the_node_config() -> None:

@@ -12,6 +12,7 @@ from tidings._errors import (
     LaggedError,
     ListenError,
     MessageError,
+    ServiceError,
     SettingError,
     StartError,
     StoppedError,
@@ -24,6 +25,7 @@ from tidings._feeds import Events
 from tidings._group import Group, MemberList
 from tidings._map import SharedMap
 from tidings._native import VERSION as _VERSION
+from tidings._services import Instance, Instances, Offer, Service, Services
 from tidings._settings import Tls
 from tidings._types import (
     Answer,
@@ -62,6 +64,8 @@ __all__ = [
     "Exchange",
     "ForgetError",
     "Group",
+    "Instance",
+    "Instances",
     "JoinError",
     "KeptOut",
     "LaggedError",
@@ -74,7 +78,11 @@ __all__ = [
     "MessageError",
     "NodeId",
     "NodeState",
+    "Offer",
     "Seed",
+    "Service",
+    "ServiceError",
+    "Services",
     "SettingError",
     "SharedChange",
     "SharedEntry",

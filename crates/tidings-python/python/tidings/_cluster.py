@@ -17,6 +17,7 @@ from tidings._handle import AnyNode, Handle
 from tidings._lifetime import Lease, end
 from tidings._map import SharedMap
 from tidings._native import Running
+from tidings._services import Services
 from tidings._settings import AnyAddress, Seconds, Selection, address, seconds
 from tidings._types import Answer, Change, LeaveReport, Member, Message, NodeId, Snapshot
 
@@ -106,6 +107,14 @@ class Cluster(Handle):
         next change. The first exception is logged.
         """
         return Group(self._running, condition, Selection(keys, key_prefix, ignore_other_keys), hold)
+
+    def services(self, *, hold: Seconds = 3600) -> Services:
+        """Returns the calls that offer and find services. Call it once after each start.
+
+        If all instances of a service seem to have ended, they stay listed for at most `hold`: perhaps only gossip has
+        failed.
+        """
+        return Services(self._running, seconds(hold))
 
     def shared_map(self) -> SharedMap:
         """Returns the keys that any member may write. Call it after each start.

@@ -29,6 +29,10 @@ class VersionError(WriteError):
     """A key does not have the expected version. Nothing has changed."""
 
 
+class ServiceError(TidingsError, ValueError):
+    """A service's name, id or address is invalid or taken, or the offer is withdrawn. Nothing has changed."""
+
+
 class JoinError(TidingsError, ConnectionError):
     """No member of this cluster answered."""
 

@@ -13,12 +13,13 @@ from typing import Generic, Self, TypeVar
 from weakref import WeakSet
 
 from tidings._callbacks import Callback, Calls, logged
-from tidings._errors import StoppedError, WaitError
+from tidings._errors import ServiceError, StoppedError, WaitError
 from tidings._group import BaseGroup, MemberList
 from tidings._handle import AnyNode, Handle
 from tidings._lifetime import Lease
 from tidings._map import BaseSharedMap
 from tidings._native import Running
+from tidings._services import BaseOffer, BaseService, BaseServices, Instances
 from tidings._settings import AnyAddress, Seconds, Selection, address, seconds
 from tidings._sources import Source
 from tidings._types import (
@@ -34,7 +35,7 @@ from tidings._types import (
     Snapshot,
 )
 
-__all__ = ["Cluster", "Events", "Group", "Items", "SharedMap"]
+__all__ = ["Cluster", "Events", "Group", "Items", "Offer", "Service", "Services", "SharedMap"]
 
 T = TypeVar("T")
 
@@ -100,6 +101,66 @@ class Group(BaseGroup):
             return self._wrap(Items(self._after(seen)).next(timeout))
         except StopIteration:
             return None
+
+
+class Service(BaseService):
+    """The instances of one service, kept current; see `Services.find`. Any thread may read it."""
+
+    def changed(self, seen: Instances, timeout: Seconds = float("inf")) -> Instances | None:
+        """Waits for a newer list than `seen`, and returns it. Returns `None` once the node has stopped.
+
+        Raises `WaitError` after `timeout`.
+        """
+        try:
+            return self._wrap(Items(self._after(seen)).next(timeout))
+        except StopIteration:
+            return None
+
+
+class Offer(BaseOffer):
+    """An instance that this node offers; see `Services.offer`.
+
+    `with` drains it at the end of the block, unless the block has, and then withdraws it.
+    """
+
+    def drain(self, reason: str = "") -> bool:
+        """Stops new requests, and waits until the other members have had time to hear. Keep serving meanwhile.
+
+        Returns whether any member has confirmed it. That takes about 2 s, and at most 5 s if the node is cut off.
+        """
+        heard = _result(self._offer.drain(reason))
+        self._has_drained = True
+        return heard
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        try:
+            if not self._has_drained:
+                self.drain("stopping")
+        except (ServiceError, StoppedError):
+            pass  # The offer has ended already.
+        finally:
+            self.withdraw()
+
+
+class Services(BaseServices):
+    """Offers and finds services, together with agents and Rust programs; see `Cluster.services`."""
+
+    def offer(self, name: str, address: AnyAddress, *, id: str = "default") -> Offer:
+        """Offers an instance of the service `name`, until the offer is withdrawn or dropped. Listen first.
+
+        The host `0.0.0.0` or `::` stands for the node's advertised host. Give each instance of a service on this node
+        its own `id`. Raises `ServiceError` for a bad name, id or address, or if the instance is offered already.
+        """
+        return Offer(*self._offer(name, address, id))
+
+    def find(self, name: str) -> Service:
+        """Follows the service `name`. Call it once, and call the result's `load` for each request."""
+        return Service(self._services.find(name))
 
 
 class SharedMap(BaseSharedMap):
@@ -212,6 +273,14 @@ class Cluster(Handle):
         next change. The first exception is logged.
         """
         return Group(self._running, condition, Selection(keys, key_prefix, ignore_other_keys), hold)
+
+    def services(self, *, hold: Seconds = 3600) -> Services:
+        """Returns the calls that offer and find services. Call it once after each start.
+
+        If all instances of a service seem to have ended, they stay listed for at most `hold`: perhaps only gossip has
+        failed.
+        """
+        return Services(self._running, seconds(hold))
 
     def shared_map(self) -> SharedMap:
         """Returns the keys that any member may write. Call it after each start.

@@ -116,9 +116,9 @@ step_python() {
     run python crates/suites/released/python_api.py "${sources[@]}"
     (
         cd crates/tidings-python
-        run ruff format --check --config pyproject.toml . ../suites/released
-        run ruff check --config pyproject.toml . ../suites/released
-        run mypy tests examples
+        run ruff format --check --config pyproject.toml . ../suites/{released,operations}
+        run ruff check --config pyproject.toml . ../suites/{released,operations}
+        run mypy tests examples ../suites/operations/src/library/member.py
         run mypy --package tidings
         run python -m mypy.stubtest tidings._native
         run pytest --quiet
@@ -286,6 +286,21 @@ step_holding() {
     program tidings-operations holding --program "$target/debug/tidings"
 }
 
+# Services of agents, of a released agent, and of programs in Rust and Python, in one cluster.
+step_library() {
+    local interpreter environment=$target/library wheel
+    interpreter=$(python_since 11) || fail "the step library needs Python 3.11 or later; install it, or name one with TIDINGS_PYTHON"
+    need_dns_clients
+    need_network_tools
+    step_released
+    rm -rf "$environment"
+    run "$interpreter" -m venv "$environment"
+    wheel=$(PATH=$environment/bin:$PATH debug_wheel "$environment")
+    run "$environment/bin/pip" install --quiet "$wheel"
+    program tidings-operations library --program "$target/debug/tidings" --python "$environment/bin/python" \
+        --released "$target/released/8c1e255/tidings"
+}
+
 # The processor time of a DNS query, beside Consul.
 step_dns-cost() {
     need_consul
@@ -298,8 +313,10 @@ step_kills() {
     run cargo test --locked "${workspace[@]}" --test program -- --ignored hundred_kills
 }
 
-# The runtime for turmoil, and the examples with tonic: under turmoil, and as real processes.
+# A hundred simulated rolling restarts. The runtime for turmoil, and the examples with tonic: under turmoil, and as real
+# processes.
 step_services() {
+    run cargo test --locked "${workspace[@]}" --test library -- --ignored
     run cargo test --locked -p tidings-examples -p tidings-turmoil --no-fail-fast
     lint -p tidings-examples -p tidings-turmoil --all-targets
 }

@@ -10,6 +10,8 @@ mod certificates;
 mod dns;
 #[cfg(unix)]
 mod host;
+#[cfg(unix)]
+mod library;
 mod manual;
 #[cfg(unix)]
 mod nginx;
@@ -61,6 +63,13 @@ enum Command {
     /// Send requests through HAProxy and nginx after a scale-down and during a cut. Needs Linux and root.
     #[cfg(unix)]
     Holding,
+    /// Compare the lists of DNS, Rust and Python in a mixed cluster, through faults. Needs Linux and root.
+    #[cfg(unix)]
+    Library(library::LibraryArgs),
+    /// A member of that cluster.
+    #[cfg(unix)]
+    #[command(hide = true)]
+    Member(library::member::MemberArgs),
     /// Measure the processor time of a DNS query, beside Consul. Needs Linux and root.
     #[cfg(unix)]
     DnsCost(dns::cost::CostArgs),
@@ -93,6 +102,8 @@ fn run(Cli { command, program, isolated }: Cli) -> Result<()> {
     let checked = match command {
         Command::Run => check_files(&program, folder.path()),
         #[cfg(unix)]
+        Command::Member(args) => library::member::run(&args),
+        #[cfg(unix)]
         _ if !isolated => return host::isolate(),
         #[cfg(unix)]
         Command::Tutorial(args) => tutorial::check(&args, &program, folder.path()),
@@ -104,6 +115,8 @@ fn run(Cli { command, program, isolated }: Cli) -> Result<()> {
         Command::Dns(args) => dns::check(&args, &program, folder.path()),
         #[cfg(unix)]
         Command::Holding => dns::holding::check(&program, folder.path()),
+        #[cfg(unix)]
+        Command::Library(args) => library::check(&args, &program, folder.path()),
         #[cfg(unix)]
         Command::DnsCost(args) => dns::cost::compare(&args, &program, folder.path()),
     };

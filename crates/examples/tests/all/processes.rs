@@ -96,7 +96,7 @@ fn balancer_tracks_joining_leaving_and_killed_servers() {
 async fn rolling_restart_fails_no_tonic_call() {
     let cluster = Cluster::builder("client").cluster_id("balanced").start().await.unwrap();
     let greet = balanced::client(&cluster, Endpoint::connect_lazy).unwrap();
-    let start = |name| -> Child {
+    let start = |name: &str| -> Child {
         let mut command = Command::new(env!("CARGO_BIN_EXE_balanced"));
         command.args([name, &cluster.local_addr().to_string()]).stdin(Stdio::piped()).spawn().unwrap()
     };

@@ -133,7 +133,10 @@ impl Request {
             if is_synced { pending().await } else { cluster.wait_until_synced(Duration::MAX).await.ok() }
         };
         let rejoined = async move { nobody.changed(&rejoining).await.map(drop) };
-        let revised = async { Some(revised.await) };
+        let revised = async {
+            revised.await;
+            Some(())
+        };
         cluster.is_running().then(|| or(or(rejoined, group_changed), or(synced, revised)))
     }
 

@@ -33,6 +33,11 @@ impl Meter {
         poll_fn(move |context| self.charge(|| task.as_mut().poll(context)))
     }
 
+    /// Runs `work`, and charges this meter for what it spawns.
+    pub(super) fn enter<T>(&self, work: impl FnOnce() -> T) -> T {
+        METER.sync_scope(self.clone(), work)
+    }
+
     /// Returns the usage since the last call.
     pub(super) fn take(&self) -> Usage {
         std::mem::take(&mut self.lock())

@@ -56,7 +56,7 @@ impl Subject for Cluster {
     }
 
     fn lookups(&self) -> Vec<Lookup> {
-        let (node, _) = &self.nodes[0];
+        let (node, meter) = &self.nodes[0];
         let members = self.nodes.len();
         let names: Vec<_> = (0..members).map(name).collect();
         let keys: Vec<_> = (0..10_000).map(|user| format!("user:{user}")).collect();
@@ -64,7 +64,7 @@ impl Subject for Cluster {
         // These groups choose no keys, so the writes keep replacing their lists under the readers.
         let all = node.group(|_| true);
         let databases = node.group(|member| member.get("role") == Some("db"));
-        let Ok(orders) = Services::new(node).find("orders") else { unreachable!("the name is valid") };
+        let orders = meter.enter(|| Services::new(node)).find("orders").expect("a valid name");
 
         vec![
             Lookup::new("the list", &all, &[()], members, |group, ()| group.load().len()),

@@ -16,7 +16,9 @@ use crate::MINUTE;
 
 const SERVERS: [&str; 3] = ["a", "b", "c"];
 const CLIENTS: [&str; 2] = ["x", "y"];
-const BETWEEN_REQUESTS: Duration = Duration::from_millis(50);
+const PATIENCE: Duration = Duration::from_secs(10);
+/// Shorter than gossip takes, so that a server that stops too early fails some.
+const BETWEEN_REQUESTS: Duration = Duration::from_millis(15);
 
 #[derive(Default)]
 struct Calls {
@@ -62,7 +64,7 @@ async fn client(name: &'static str, calls: Arc<Mutex<Calls>>) -> Result<(), Box<
         let address = instances.get(turn % instances.len().max(1)).ok_or("no instance serves")?.address().clone();
         let calls = Arc::clone(&calls);
         Simulated::spawn(async move {
-            let answer = Simulated::timeout(MINUTE / 6, call(&address)).await;
+            let answer = Simulated::timeout(PATIENCE, call(&address)).await;
             let calls = &mut *calls.lock().unwrap();
             match answer {
                 Some(Ok(server)) if !server.is_empty() => {
@@ -113,8 +115,7 @@ fn restart_all(seed: u64) -> u64 {
         sim.restart(name);
     }
     until_all_talk(&mut sim);
-    // Calls that hang fail within this time.
-    sim.run_for(MINUTE / 6);
+    sim.run_for(PATIENCE);
 
     let calls = calls.lock().unwrap();
     assert!(calls.answered > 500 && calls.failures.is_empty(), "seed {seed}: {} {:?}", calls.answered, calls.failures);

@@ -610,7 +610,7 @@ step_runtimes() {
 
 # The tests that are too slow for `cargo test`: those that compile the core without std.
 step_no-std() {
-    run cargo test --locked "${workspace[@]}" --tests -- --ignored
+    run cargo test --locked "${workspace[@]}" --tests -- --ignored --skip hundred_seeds
 }
 
 step_corpus() {

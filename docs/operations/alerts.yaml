@@ -81,7 +81,7 @@ groups:
         annotations:
           summary: "No instance of {{ $labels.service }} is known to serve, and {{ $value }} are held"
           why: "Their members are dead or have left, so callers get addresses that nobody checks. When the hold runs out, the service vanishes, and `TidingsServiceLost` takes over."
-          action: "`tidings services` names them. Start their hosts or agents. If the service is retired, run `tidings forget NODE` at each agent."
+          action: "`tidings services` names them. Start their hosts or agents. If the service is retired, run `tidings forget MEMBER` at each agent."
 
       - alert: TidingsServiceLost
         # It does not wait, because it continues one of the two alerts above.
@@ -93,8 +93,8 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.service }} has vanished with its last members"
-          why: "They died or left without withdrawing or draining it, so its callers get no address. This alert lasts for 72 hours."
-          action: "`tidings history --service NAME` has the causes. If the service is retired, run `tidings forget NODE` for each of its last members, at one agent."
+          why: "They died or left without withdrawing or draining it, or its leases lapsed, so its callers get no address. This alert lasts for 72 hours."
+          action: "`tidings history --service NAME` has the causes. If the service is retired, run `tidings forget MEMBER` for each of its last members, at one agent. After a lapse, run `tidings delete KEY` on their hosts instead."
 
       - alert: TidingsServiceDegraded
         # Only the agents that see the most instances serve count. One is enough: a restarted agent may not know the dead.
@@ -110,7 +110,7 @@ groups:
         annotations:
           summary: "Only {{ $value }} instances of {{ $labels.service }} serve, and at least as many fail or are dead"
           why: "The remaining instances carry at least twice their share."
-          action: "`tidings services` names the others, with their causes. If one is gone for good, run `tidings forget NODE` at each agent."
+          action: "`tidings services` names the others, with their causes. If one is gone for good, run `tidings forget MEMBER` at each agent."
 
       - alert: TidingsMembersHeld
         # All agents hold the last instance of a service, so this counts them instead of firing for each.
@@ -120,7 +120,7 @@ groups:
         annotations:
           summary: "{{ $value }} nodes still route to members that have ended"
           why: "A whole service or group is dead or has left, as these nodes see it. Its list is frozen, and will be empty when the hold runs out."
-          action: "At a node whose tidings_members_held is above 0, `tidings members` names them. Restore gossip to that node, or start their agents. If one is gone for good, run `tidings forget NODE` there."
+          action: "At a node whose tidings_members_held is above 0, `tidings members` names them. Restore gossip to that node, or start their agents. If one is gone for good, run `tidings forget MEMBER` there."
 
       - alert: TidingsMemberDied
         expr: >

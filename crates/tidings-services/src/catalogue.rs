@@ -238,7 +238,7 @@ impl Catalogue {
         self.shared.cluster.name()
     }
 
-    fn cluster(&self) -> &Cluster {
+    pub(crate) fn cluster(&self) -> &Cluster {
         &self.shared.cluster
     }
 

@@ -1,27 +1,32 @@
 //! The history: which members and instances were away, when, and why.
 //!
 //! [`observer`] tells a [`Record`] what the node sees. The record has no clock and does no I/O. It keeps a [`row`] for
-//! each absence, and [`answer`] groups them into incidents.
+//! each absence. Only [`answer`] summarises them: into [`series`], groups and deploys.
 
 mod answer;
+mod cause;
 mod observer;
 mod record;
 mod row;
 mod rows;
+mod series;
+mod survey;
+mod tally;
 #[cfg(test)]
 mod tests;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use tidings_driver::{Cluster, Runtime};
 
 pub use self::answer::{Answer, Question};
 pub use self::record::Record;
 pub use self::record::stored::Key;
+use self::row::{MINUTE, Millis, in_words, millis};
+use self::series::{Series, last, span, times};
 use crate::catalogue::Catalogue;
 use crate::task::Task;
-use crate::time::now_ms;
 use crate::warning::Warning;
 
 /// The most members whose crash loops get a notice.
@@ -31,6 +36,7 @@ const MAX_NOTICES: usize = 3;
 #[derive(Clone)]
 pub struct History {
     record: Arc<Mutex<Record>>,
+    now: fn() -> Millis,
     /// Dropping the last clone ends the task.
     _task: Arc<Task>,
 }
@@ -44,7 +50,7 @@ impl History {
     ) -> History {
         let record = Arc::default();
         let task = Task::spawn::<R>(observer::observe(cluster.clone(), catalogue, Arc::clone(&record), stored));
-        History { record, _task: Arc::new(task) }
+        History { record, now: wall_clock::<R>, _task: Arc::new(task) }
     }
 
     /// Locks the record. Requests wait meanwhile, so do no I/O.
@@ -54,26 +60,40 @@ impl History {
 
     /// Answers `GET /v1/history`.
     pub fn answer(&self, question: &Question) -> Answer {
-        question.answer(&self.record(), now_ms())
+        question.answer(&self.record(), (self.now)())
     }
 
-    /// Returns the present crash loops.
+    /// Returns the crash loops of the last minutes.
     pub fn notices(&self) -> Vec<Warning> {
-        const ADVICE: &str = "read its log, and look for OOM kills in dmesg; 'tidings history' has the times";
-
-        let (record, now) = (self.record(), now_ms());
-        let notices = record.crash_loops(now).take(MAX_NOTICES).map(|row| {
-            let text = format!("{:.100} is in a crash loop: {} restarts without a goodbye", row.member, row.times());
-            Warning::new("crash-loop", text, Duration::from_millis(now.saturating_sub(row.from)), ADVICE)
-        });
-        notices.collect()
+        let (record, now) = (self.record(), (self.now)());
+        record.crash_loops(now).take(MAX_NOTICES).map(|rows| crash_loop(&rows, now)).collect()
     }
 
     /// Returns the services that are lost, each with `false` if an operator has accepted that.
     pub fn losses(&self) -> Vec<(String, bool)> {
-        let (record, now) = (self.record(), now_ms());
+        let (record, now) = (self.record(), (self.now)());
         record.losses().filter_map(|(name, loss)| Some((name.to_owned(), loss.alerts(now)?))).collect()
     }
+}
+
+fn crash_loop(rows: Series<'_>, now: Millis) -> Warning {
+    const ADVICE: &str = "read its log, and look for OOM kills in dmesg; 'tidings history' has the times";
+
+    let (name, times, span) = (&rows[0].member, times(rows), span(rows, now));
+    let quiet = now.saturating_sub(last(rows).changed_at());
+    // The loop is over once two more crashes are overdue.
+    if quiet > MINUTE.max(2 * (span / (times - 1).max(1))) {
+        let (span, minutes) = (in_words(span), quiet / MINUTE);
+        let text =
+            format!("{name:.100} was in a crash loop for {span}, {minutes}m ago: {times} restarts without a goodbye");
+        return Warning::new("crash-loop", text, None, ADVICE);
+    }
+    let text = format!("{name:.100} is in a crash loop: {times} restarts without a goodbye");
+    Warning::new("crash-loop", text, Duration::from_millis(span.saturating_add(quiet)), ADVICE)
+}
+
+fn wall_clock<R: Runtime>() -> Millis {
+    millis(R::wall_clock().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
 fn lock(record: &Mutex<Record>) -> MutexGuard<'_, Record> {

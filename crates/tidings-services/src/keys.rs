@@ -11,7 +11,7 @@ use std::fmt;
 use tidings_driver::{Address, Member, NodeState};
 
 pub(crate) use self::absent::encode_absences;
-pub use self::absent::{ABSENT_KEY, Absence, absences};
+pub use self::absent::{ABSENT_KEY, Absence, STARTING_TIME, absences};
 pub use self::doubts::doubt;
 pub use self::target::{is_loopback, parse_target};
 

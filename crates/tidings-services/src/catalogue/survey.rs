@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tidings_driver::{Liveness, Member};
+use tidings_driver::{Liveness, Member, Snapshot};
 
 use super::Catalogue;
 use super::service::Instance;
@@ -84,6 +84,8 @@ pub struct InstanceHealth {
     pub why: Option<String>,
     /// The state does not show this once the member has left.
     pub is_drained: bool,
+    /// Whether only its drain is left.
+    pub is_unregistered: bool,
 }
 
 impl InstanceHealth {
@@ -107,6 +109,7 @@ impl InstanceHealth {
             address: address.map(ToString::to_string),
             why: why.map(|reason| format!("{reason:.MAX_REASON_CHARS$}")),
             is_drained: is_drained(member) || matches!(offer, Offer::Drained(..) | Offer::Left(_)),
+            is_unregistered: matches!(offer, Offer::Left(_)),
         }
     }
 }
@@ -139,13 +142,24 @@ impl ServiceHealth {
 
 /// Reads all members, and returns their services in order of name: all, or `only` the one with this name in lower case.
 pub fn survey(catalogue: &Catalogue, only: Option<&str>) -> Vec<ServiceHealth> {
+    survey_of(&catalogue.cluster().snapshot(), catalogue, only)
+}
+
+pub(crate) fn survey_of(snapshot: &Snapshot, catalogue: &Catalogue, only: Option<&str>) -> Vec<ServiceHealth> {
     let mut services = BTreeMap::<String, Vec<InstanceHealth>>::new();
-    let snapshot = catalogue.cluster().snapshot();
 
     for (name, instances) in catalogue.lists(|name| only.is_none_or(|only| only == name)) {
         for Instance { member, id, address, .. } in instances.iter().filter(|instance| instance.is_held).cloned() {
             let address = Some(address.to_string());
-            let held = InstanceHealth { member, id, state: State::Held, address, why: None, is_drained: false };
+            let held = InstanceHealth {
+                member,
+                id,
+                state: State::Held,
+                address,
+                why: None,
+                is_drained: false,
+                is_unregistered: false,
+            };
             services.entry(name.clone()).or_default().push(held);
         }
     }

@@ -9,7 +9,9 @@ use tidings_driver::core::AGENT_KEY;
 use tidings_driver::{Member, Snapshot};
 
 use super::report::{Incident, LOCAL_TROUBLES, Report};
-use crate::keys::FAILING_PREFIX;
+use crate::keys::{
+    ABSENT_KEY, ALL_IDS, Absence, FAILING_PREFIX, Role, STARTING_TIME, absences, classify, drain_key, is_drained,
+};
 use crate::warning::Warning;
 
 /// The most sentences for one kind of trouble.
@@ -108,9 +110,12 @@ fn failing_checks(snapshot: &Snapshot) -> Vec<Warning> {
     let mut checks: BTreeMap<&str, (Duration, Vec<&Member>)> = BTreeMap::new();
     for member in snapshot.live() {
         for (key, reason) in member.state.iter_prefix(FAILING_PREFIX) {
-            let (longest, members) = checks.entry(&key[FAILING_PREFIX.len()..]).or_default();
-            *longest = snapshot.at.saturating_duration_since(reason.changed_at).max(*longest);
-            members.push(member);
+            let lasted = snapshot.at.saturating_duration_since(reason.changed_at);
+            if !is_being_deployed(snapshot, member, key, lasted) {
+                let (longest, members) = checks.entry(&key[FAILING_PREFIX.len()..]).or_default();
+                *longest = lasted.max(*longest);
+                members.push(member);
+            }
         }
     }
 
@@ -119,6 +124,20 @@ fn failing_checks(snapshot: &Snapshot) -> Vec<Warning> {
         Warning::new("check-failing", text, longest, "look at the service there; the list of members has the reason")
     });
     warnings.collect()
+}
+
+/// Whether the check with this key for its reason is that of an instance that is drained, or has only just started.
+fn is_being_deployed(snapshot: &Snapshot, member: &Member, key: &str, failing_for: Duration) -> bool {
+    let Some((service, Role::Failing(id))) = classify(key) else { return false };
+    if is_drained(member) || [id, ALL_IDS].iter().any(|id| member.get(&drain_key(&service, id)).is_some()) {
+        return true;
+    }
+
+    // Both keys can change during a start, so the older one tells its age.
+    let absent_for =
+        member.state.get_versioned(ABSENT_KEY).map(|it| snapshot.at.saturating_duration_since(it.changed_at));
+    absent_for.is_some_and(|absent_for| absent_for.max(failing_for) < STARTING_TIME)
+        && absences(member).get(&(service, id)) == Some(&Absence::Starting)
 }
 
 /// An agent also hears nobody while most others are paused, as when one of two is. Its own link is then not at fault.

@@ -1,23 +1,30 @@
-//! The answer of `GET /v1/history`: rows that began together form an incident.
+//! The answer of `GET /v1/history`. Absences are stored one by one, and summarised here.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod deploy;
+mod groups;
+mod incident;
+
+use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
+use self::groups::{Entry, Group};
+use self::incident::{Context, Incident};
+use super::cause::Cause;
 use super::record::Record;
-use super::row::{Cause, Millis, RETENTION, Row, SECOND};
-
-/// An absence joins an incident if it began this soon after the previous one, and within [`MAX_SPAN`] of the first.
-const MAX_GAP: Millis = 5 * SECOND;
-const MAX_SPAN: Millis = 30 * SECOND;
+use super::row::{Millis, Row, SECOND};
+use super::rows::subject;
+use super::series::{self, Series, last};
+use crate::keys::ALL_IDS;
 
 const DEFAULT_LIMIT: usize = 100;
 /// A page ends early once it has this many absences.
 const MAX_PER_PAGE: usize = 500;
 /// An incident lists this many absences, unless the lost members are asked for.
 const MAX_PER_INCIDENT: usize = 100;
+const MAX_PER_EXACT_INCIDENT: usize = 1_000;
 
-/// The parameters of the request.
+/// The parameters of `GET /v1/history`.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub struct Question {
@@ -25,11 +32,13 @@ pub struct Question {
     service: Option<String>,
     since_s: Option<u64>,
     lost: bool,
+    trouble: bool,
+    exact: bool,
     before_ms: Option<Millis>,
     limit: Option<usize>,
 }
 
-/// A page of incidents, and what is lost.
+/// The JSON of `GET /v1/history`.
 #[derive(Serialize)]
 pub struct Answer {
     synced: bool,
@@ -49,36 +58,20 @@ struct LostService {
     members: Vec<Box<str>>,
 }
 
-#[derive(Serialize)]
-struct Incident {
-    at_ms: Millis,
-    text: String,
-    zone: Option<Box<str>>,
-    routine: bool,
-    total: usize,
-    absences: Vec<Absence>,
-}
-
-#[derive(Serialize)]
-struct Absence {
-    member: Box<str>,
-    instance: Option<Box<str>>,
-    services: Box<[Box<str>]>,
-    at_ms: Millis,
-    length_ms: Option<Millis>,
-    ongoing: bool,
-    times: u32,
-    cause: &'static str,
-    text: String,
-    own_trouble: bool,
+/// A group, and what the filters leave of it.
+struct Match<'a> {
+    at: Millis,
+    group: &'a Group<'a>,
+    /// In an exact answer, each is a single row.
+    wanted: Vec<Series<'a>>,
 }
 
 impl Question {
     pub(super) fn answer(&self, record: &Record, now: Millis) -> Answer {
-        let rows = record.member_rows.iter().chain(record.instance_rows.iter()).map(|(_, row)| row);
-        let rows = Vec::from_iter(rows.filter(|row| now.saturating_sub(row.changed_at()) <= RETENTION));
-        let lost_members = rows.iter().filter(|row| row.is_lost() && !record.is_listed(&row.member)).count();
-        let (incidents, next_before_ms) = if self.limit == Some(0) { (Vec::new(), None) } else { self.page(rows, now) };
+        let lost_rows = record.member_rows.iter().filter(|(_, row)| row.is_lost());
+        let lost_members = lost_rows.filter(|(_, row)| !record.is_listed(&row.member)).count();
+        let (incidents, next_before_ms) =
+            if self.limit == Some(0) { (Vec::new(), None) } else { self.page(record, now) };
 
         let lost = record.losses().filter(|(_, loss)| loss.alerts(now) == Some(true));
         let lost_services = Vec::from_iter(lost.map(|(name, loss)| LostService {
@@ -90,110 +83,82 @@ impl Question {
     }
 
     /// Returns a page of incidents, and where the next one begins.
-    fn page(&self, mut rows: Vec<&Row>, now: Millis) -> (Vec<Incident>, Option<Millis>) {
-        rows.sort_by_key(|row| row.from);
-        let is_trouble = |row: &&Row| matches!(row.cause, Cause::OwnPause | Cause::OwnIsolation);
-        let troubles = Vec::from_iter(rows.iter().copied().filter(is_trouble));
-        let max_listed = if self.lost { usize::MAX } else { MAX_PER_INCIDENT };
+    fn page(&self, record: &Record, now: Millis) -> (Vec<Incident>, Option<Millis>) {
+        let rows = record.member_rows.by_subject().chain(record.instance_rows.by_subject());
+        let rows = Vec::from_iter(rows.filter(|row| self.shows(row, now)));
+        let entries = self.entries(&rows);
+        let groups = if self.exact { groups::exact(&entries) } else { groups::plain(&entries) };
 
+        let mut matches = Vec::from_iter(groups.iter().filter_map(|group| self.matching(group, record, now)));
+        matches.retain(|it| self.before_ms.is_none_or(|end| it.at < end));
+        // An effect is listed after its cause, even if both began at once.
+        matches.sort_by_key(|it| Reverse((it.at, it.wanted[0][0].cause)));
+
+        let context = Context::new(&rows, &groups, now);
         let mut incidents = Vec::<Incident>::new();
         let mut listed = 0;
-        for group in groups(&rows).iter().rev().filter(|group| self.before_ms.is_none_or(|end| group[0].from < end)) {
-            let wanted = Vec::from_iter(group.iter().filter(|row| self.wants(row, now)).take(max_listed));
-            if wanted.is_empty() {
-                continue;
-            }
-
+        for Match { at, group, wanted } in matches {
             // A page never ends within a millisecond, since the next one could not begin there.
             let is_full = incidents.len() >= self.limit.unwrap_or(DEFAULT_LIMIT) || listed >= MAX_PER_PAGE;
-            if let Some(end) = incidents.last().map(|last| last.at_ms).filter(|end| is_full && *end != group[0].from) {
+            if let Some(end) = incidents.last().map(|last| last.at_ms).filter(|end| is_full && *end != at) {
                 return (incidents, Some(end));
             }
-            listed += wanted.len();
-            incidents.push(Incident::new(group, wanted.iter().map(|row| Absence::new(row, &troubles, now)).collect()));
+
+            let most = if self.exact { MAX_PER_EXACT_INCIDENT } else { MAX_PER_INCIDENT };
+            let count = if self.lost { wanted.len() } else { wanted.len().min(most) };
+            listed += count;
+            incidents.push(match self.exact {
+                true => Incident::exact(group, &wanted, count, &context),
+                false => Incident::plain(group, &wanted[..count], &context),
+            });
         }
         (incidents, None)
     }
 
-    fn wants(&self, row: &Row, now: Millis) -> bool {
+    fn shows(&self, row: &Row, now: Millis) -> bool {
+        // Earlier versions took the drain of a whole service for an instance.
+        let is_bookkeeping = row.instance.as_deref() == Some(ALL_IDS);
+        // The web UI asks for the present each second. Joins show which stops were for good.
+        let is_past = self.exact && self.since_s == Some(0) && !row.is_open() && row.cause != Cause::Joined;
+        !is_past && !row.has_expired(now) && !is_bookkeeping && (self.exact || row.cause != Cause::Unserved)
+    }
+
+    /// Turns rows that are in order of subject into entries in order of time.
+    fn entries<'a>(&self, rows: &'a [&'a Row]) -> Vec<Entry<'a>> {
+        let mut entries = Vec::new();
+        for (subject, rows) in rows.chunk_by(|one, other| subject(one) == subject(other)).enumerate() {
+            let parts = series::split(rows, |cause| !self.exact || !cause.is_routine());
+            let nexts = parts.iter().skip(1).map(|part| Some(part[0])).chain([None]);
+            entries.extend(parts.iter().zip(nexts).map(|(rows, next)| Entry::new(rows, subject, next)));
+        }
+        entries.sort_by_key(|entry| (entry.from(), &entry.rows[0].member, &entry.rows[0].instance));
+        entries
+    }
+
+    fn matching<'a>(&self, group: &'a Group<'a>, record: &Record, now: Millis) -> Option<Match<'a>> {
+        // A deploy under new names leaves members behind that nobody waits for.
+        let has_successors = group.iter().any(|entry| entry.cause == Cause::Joined);
+        let lasts = |row: &Row| {
+            let is_given_up = row.is_excused || (row.cause == Cause::Stopped && has_successors);
+            row.is_ongoing() && (!is_given_up || record.is_listed(&row.member))
+        };
+        let is_wanted = |rows: &Series<'_>| {
+            let row = last(rows);
+            let end = if self.exact && lasts(row) { now } else { row.changed_at() };
+            self.admits(row) && self.since_s.is_none_or(|since| now.saturating_sub(end) <= since.saturating_mul(SECOND))
+        };
+
+        let parts = group.iter().flat_map(|entry| entry.rows.chunks(if self.exact { 1 } else { entry.rows.len() }));
+        let mut wanted = Vec::from_iter(parts.filter(is_wanted));
+        wanted.sort_by_key(|rows| rows[0].from);
+        let at = wanted.first().map(|first| if self.exact { first[0].from } else { group[0].from() })?;
+        Some(Match { at, group, wanted })
+    }
+
+    fn admits(&self, row: &Row) -> bool {
         self.member.as_ref().is_none_or(|member| **member == *row.member)
             && self.service.as_ref().is_none_or(|service| row.has_service(service))
-            && self.since_s.is_none_or(|since| now.saturating_sub(row.changed_at()) <= since.saturating_mul(SECOND))
             && (!self.lost || row.is_lost())
-    }
-}
-
-/// Groups rows that are in order of time. Deaths go together whatever their causes, and other rows only with their like.
-fn groups<'a>(rows: &[&'a Row]) -> Vec<Vec<&'a Row>> {
-    let mut groups = Vec::<Vec<&Row>>::new();
-    let mut latest = BTreeMap::new();
-    for row in rows {
-        let kind = if row.cause.is_death() { Cause::Silent } else { row.cause };
-        let index = latest.entry(kind).or_insert(groups.len());
-        let belongs = |group: &&mut Vec<&Row>| {
-            let (first, last) = (group[0], group[group.len() - 1]);
-            let is_repeat = last.member == row.member
-                && (row.instance.is_none() || (&last.instance, &last.services) == (&row.instance, &row.services));
-            row.from - last.from <= MAX_GAP && row.from - first.from <= MAX_SPAN && !is_repeat
-        };
-
-        match groups.get_mut(*index).filter(belongs) {
-            Some(group) => group.push(row),
-            None => {
-                *index = groups.len();
-                groups.push(vec![row]);
-            }
-        }
-    }
-    groups
-}
-
-impl Incident {
-    /// Describes a `group` that is not empty, and lists some of its `absences`.
-    fn new(group: &[&Row], absences: Vec<Absence>) -> Incident {
-        let (first, total) = (group[0], group.len());
-        let zone = first.zone.clone().filter(|_| group.iter().all(|row| row.zone == first.zone));
-
-        let mut causes = BTreeMap::<&str, usize>::new();
-        group.iter().for_each(|row| *causes.entry(row.cause.words().1).or_default() += 1);
-        let causes = Vec::from_iter(causes.iter().map(|(name, count)| format!("{count} {name}"))).join(", ");
-
-        let subjects: BTreeSet<_> = group.iter().map(|row| (&row.member, &row.services, &row.instance)).collect();
-        let what = match first.instance {
-            _ if subjects.len() < total => "absences",
-            Some(_) => "instances",
-            None => "members",
-        };
-        let place = zone.as_ref().map(|zone| format!(", all in zone {zone}")).unwrap_or_default();
-        let overlap = group.iter().all(|row| row.until.is_none_or(|until| until >= group[total - 1].from));
-        let how = if overlap { "together" } else { "in quick succession" };
-        let text = if total == 1 { first.text() } else { format!("{total} {what} {how}{place}: {causes}") };
-        Incident { at_ms: first.from, text, zone, routine: first.cause.is_routine(), total, absences }
-    }
-}
-
-impl Absence {
-    fn new(row: &Row, troubles: &[&Row], now: Millis) -> Absence {
-        // A node finds that it is isolated only after the deaths that show it.
-        let coincides = |trouble: &&&Row| {
-            let lead = if trouble.cause == Cause::OwnIsolation { MAX_SPAN } else { MAX_GAP };
-            let end = trouble.until.unwrap_or(now).saturating_add(MAX_GAP);
-            (trouble.from.saturating_sub(lead)..=end).contains(&row.from)
-        };
-        let trouble = if row.cause.is_death() { troubles.iter().find(coincides) } else { None };
-        let caveat = trouble.map(|it| format!("; this node was itself {} at about that time", it.cause.words().1));
-
-        Absence {
-            member: row.member.clone(),
-            instance: row.instance.clone(),
-            services: row.services.clone(),
-            at_ms: row.from,
-            length_ms: (!row.cause.is_moment() || row.repeats > 0).then(|| row.length(now)),
-            ongoing: row.is_open(),
-            times: row.times(),
-            cause: row.cause.words().0,
-            text: row.text() + &caveat.unwrap_or_default(),
-            own_trouble: trouble.is_some(),
-        }
+            && (!self.trouble || !row.cause.is_routine())
     }
 }

@@ -8,25 +8,27 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use futures_lite::future::yield_now;
+use tidings_driver::core::AGENT_KEY;
 use tidings_driver::{
     Cluster, Event, EventKind, Evidence, Lagged, Liveness, Member, NodeId, Outcome, Runtime, Subscription, pooled,
 };
 
-use super::lock;
-use super::record::instances::{Offer, Survey};
+use super::cause::Cause;
 use super::record::{Record, Sighting};
-use super::row::{Cause, Millis, SECOND, millis};
+use super::row::{Millis, SECOND, millis};
+use super::survey::Survey;
+use super::{lock, wall_clock};
 use crate::catalogue::Catalogue;
-use crate::catalogue::survey::{self, State};
 use crate::health::report::Report;
 use crate::keys::{MODE_KEY, SERVICE_PREFIX, is_drained};
-use crate::time::now_ms;
 
 /// The key whose value an incident names, if its members share it.
 const ZONE_KEY: &str = "zone";
 const MAX_ZONE_CHARS: usize = 64;
 
 const TICK: Duration = Duration::from_secs(1);
+/// A change of an instance is looked at this soon, so that few short absences are missed.
+const PROMPTLY: Duration = Duration::from_millis(100);
 /// This time without a tick is a pause.
 const MIN_PAUSE: Duration = Duration::from_secs(3);
 const MIN_CLOCK_STEP: Millis = 2 * SECOND;
@@ -43,7 +45,7 @@ pub(super) async fn observe<R: Runtime>(
     stored: impl Future<Output = Record>,
 ) {
     let mut stored = stored.await;
-    stored.start(cluster.name(), now_ms());
+    stored.start(cluster.name(), wall_clock::<R>());
     *lock(&record) = stored;
 
     let mut observer = Observer {
@@ -51,22 +53,26 @@ pub(super) async fn observe<R: Runtime>(
         cluster,
         catalogue,
         record,
-        clocks: (Instant::now(), now_ms()),
+        clocks: (R::now(), wall_clock::<R>()),
         suspects: BTreeMap::new(),
         is_isolated: false,
         needs_look: true,
+        has_key_changed: false,
         next_look: R::now(),
     };
     observer.see_first_members();
 
     loop {
         observer.tick().await;
-        let next_tick = R::now() + TICK;
+        let mut next_tick = R::now() + TICK;
         while R::now() < next_tick {
             match R::timeout(next_tick.saturating_duration_since(R::now()), observer.events.next()).await {
                 Some(Some(event)) => observer.hear_waiting(event),
                 Some(None) => return,
                 None => break,
+            }
+            if std::mem::take(&mut observer.has_key_changed) {
+                next_tick = next_tick.min(observer.next_look.max(R::now() + PROMPTLY));
             }
             yield_now().await;
         }
@@ -84,13 +90,14 @@ struct Observer<R: Runtime> {
     suspects: BTreeMap<String, (Cause, Millis)>,
     is_isolated: bool,
     needs_look: bool,
+    has_key_changed: bool,
     next_look: Instant,
 }
 
 impl<R: Runtime> Observer<R> {
     /// Returns the time, and records a step of the clock or a pause since the last call.
     fn now(&mut self) -> Millis {
-        let (instant, now) = (Instant::now(), now_ms());
+        let (instant, now) = (R::now(), wall_clock::<R>());
         let (last_instant, last) = std::mem::replace(&mut self.clocks, (instant, now));
         let passed = instant.saturating_duration_since(last_instant);
 
@@ -127,7 +134,9 @@ impl<R: Runtime> Observer<R> {
                 let is_renewal =
                     old.is_some_and(|old| old.value == new.value && old.is_readable() == new.is_readable());
                 let is_of_service = key.starts_with(SERVICE_PREFIX) || key.starts_with("agent.");
-                self.needs_look |= !is_renewal && (is_of_service || [MODE_KEY, ZONE_KEY].contains(&&*key));
+                let matters = !is_renewal && (is_of_service || [MODE_KEY, ZONE_KEY].contains(&&*key));
+                self.needs_look |= matters;
+                self.has_key_changed |= matters && &*key != AGENT_KEY;
             }
             Ok(kind) => self.hear_of_member(&kind),
             Err(Lagged(_)) => {
@@ -188,7 +197,7 @@ impl<R: Runtime> Observer<R> {
         let now = self.now();
         let is_isolated = self.cluster.reachable_ratio() < 0.5;
         match (std::mem::replace(&mut self.is_isolated, is_isolated), is_isolated) {
-            (false, true) => lock(&self.record).note_own(Cause::OwnIsolation, now),
+            (false, true) => lock(&self.record).note_isolation(now),
             (true, false) => lock(&self.record).end_own_absence(now),
             _ => {}
         }
@@ -205,7 +214,7 @@ impl<R: Runtime> Observer<R> {
     /// Asks the catalogue on another thread, and keeps reading events, since transfers wait for a slow subscriber.
     async fn survey(&mut self) -> Option<Survey> {
         let catalogue = self.catalogue.clone();
-        let mut asked = std::pin::pin!(pooled::<R, _>(move || catalogue.as_ref().map(survey).unwrap_or_default()));
+        let mut asked = std::pin::pin!(pooled::<R, _>(move || catalogue.as_ref().map(Survey::of).unwrap_or_default()));
         loop {
             if let Some(survey) = R::timeout(TICK / 50, &mut asked).await {
                 return survey.ok();
@@ -262,26 +271,4 @@ fn sighting(member: &Member, now: Millis) -> Sighting {
 /// aiocluster nodes have no run, but each of their processes has a generation of its own.
 fn run(member: &Member) -> u64 {
     member.run.map_or(member.id.generation_id(), |run| run.number().into())
-}
-
-fn survey(catalogue: &Catalogue) -> Survey {
-    let mut survey = Survey::default();
-    for service in survey::survey(catalogue, None) {
-        survey.listed.extend((service.total() > 0).then(|| service.name.clone()));
-        for instance in service.instances {
-            let cause = match instance.state {
-                State::Invalid => continue,
-                State::Failing => Some(Cause::Failing),
-                _ => instance.is_drained.then_some(Cause::Drained),
-            };
-            survey.offers.entry(instance.member).or_default().push(Offer {
-                service: service.name.as_str().into(),
-                id: instance.id.into(),
-                cause,
-                why: instance.why.map(Into::into),
-                has_ended: matches!(instance.state, State::Dead | State::Held | State::Left),
-            });
-        }
-    }
-    survey
 }

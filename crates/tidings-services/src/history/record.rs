@@ -1,7 +1,9 @@
 //! Turns what a node sees of its members into rows.
 
-pub(super) mod instances;
+mod instances;
 pub(super) mod losses;
+mod members;
+mod outages;
 pub(super) mod stored;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,11 +12,15 @@ use serde::{Deserialize, Serialize};
 use tidings_driver::Outcome;
 use tracing::info;
 
-use self::instances::{KnownInstance, Survey};
+use self::instances::KnownInstance;
 use self::losses::Loss;
 use self::stored::Key;
-use super::row::{Cause, MINUTE, Millis, Row, SECOND, in_words};
+use super::cause::Cause;
+use super::row::{MINUTE, Millis, Row, SECOND, in_words};
 use super::rows::{REPEAT_WINDOW, Rows};
+use super::series::{self, times};
+use super::survey::Survey;
+use super::tally::text;
 use crate::health::report::{Incident, Report};
 
 /// How long members and their keys get to arrive, before their lack means anything.
@@ -34,6 +40,8 @@ pub struct Record {
     losses: BTreeMap<String, Loss>,
     /// The first look of a synced node, since its start or the last gap.
     watching_since: Option<Millis>,
+    /// When this node last stopped watching. After a crash, only the time of its start is known.
+    blind_from: Millis,
     /// Another member has run all through the time in which this node was not watching.
     has_witness: bool,
     has_stopped: bool,
@@ -54,6 +62,12 @@ struct Known {
     /// When this run of the member was first seen live. `None` if that was before this node's start or the last gap.
     #[serde(skip)]
     confirmed_at: Option<Millis>,
+    /// The run that this node lists as ended, and since when. `None` if it has listed none since its start or the last gap.
+    #[serde(skip)]
+    listed_end: Option<(u64, Millis)>,
+    /// Whether its instances have been compared since this node's start or the last gap.
+    #[serde(skip)]
+    is_compared: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
@@ -92,6 +106,7 @@ impl Record {
             _ => Some(Cause::OwnCrash),
         };
 
+        self.blind_from = last.filter(|_| cause.is_none()).map_or(now, |(_, row)| row.from);
         self.end_own_absence(now);
         if let Some(cause) = cause {
             self.note_own(cause, now);
@@ -108,7 +123,7 @@ impl Record {
     }
 
     /// Adds a row about this node.
-    pub(super) fn note_own(&mut self, cause: Cause, now: Millis) {
+    fn note_own(&mut self, cause: Cause, now: Millis) {
         self.add_own(Row::new(&self.own_name, cause, now));
     }
 
@@ -120,11 +135,21 @@ impl Record {
 
     pub(super) fn end_own_absence(&mut self, now: Millis) {
         if !self.has_stopped {
-            self.member_rows.update_open(|row| *row.member == self.own_name, |row| row.until = Some(now));
+            self.member_rows.update_open(|row| *row.member == self.own_name, |row| row.end(now));
+        }
+    }
+
+    pub(super) fn note_isolation(&mut self, now: Millis) {
+        self.note_own(Cause::OwnIsolation, now);
+        if self.is_watching() {
+            self.blind_from = now;
         }
     }
 
     pub(super) fn note_pause(&mut self, length: Millis, now: Millis) {
+        if self.is_watching() {
+            self.blind_from = now.saturating_sub(length);
+        }
         self.add_own(Row { until: Some(now), ..Row::new(&self.own_name, Cause::OwnPause, now.saturating_sub(length)) });
     }
 
@@ -133,7 +158,10 @@ impl Record {
         self.note_own(Cause::Gap, now);
         self.watching_since = None;
         self.has_witness = false;
-        self.members.values_mut().for_each(|known| known.confirmed_at = None);
+        self.blind_from = now;
+        for known in self.members.values_mut() {
+            (known.confirmed_at, known.listed_end, known.is_compared) = (None, None, false);
+        }
     }
 
     /// Notes that the clock was set forward by `step`. Rows keep their times, which match the log's, and their lengths.
@@ -145,105 +173,12 @@ impl Record {
         self.changed.extend(self.losses.keys().cloned().map(Key::Loss));
         let confirmations = self.members.values_mut().filter_map(|known| known.confirmed_at.as_mut());
         let losses = self.losses.values_mut().map(|loss| &mut loss.at);
-        for time in confirmations.chain(losses).chain(&mut self.watching_since) {
+        for time in confirmations.chain(losses).chain(&mut self.watching_since).chain([&mut self.blind_from]) {
             *time = time.saturating_add_signed(step);
         }
 
         let why = format!("{} {}", in_words(step.unsigned_abs()), if step < 0 { "back" } else { "forward" });
         self.add_own(Row { why: Some(why.into()), ..Row::new(&self.own_name, Cause::ClockStep, now) });
-    }
-
-    /// Takes note of a member's state. Repeating it changes nothing.
-    pub(super) fn see(&mut self, member: &Sighting, now: Millis) {
-        if self.has_stopped {
-            return;
-        }
-        if member.end.is_none() {
-            self.see_live(member, now);
-        }
-        if let Some(known) = self.members.get_mut(&member.name).filter(|it| member.has_keys && it.zone != member.zone) {
-            known.zone.clone_from(&member.zone);
-            self.changed.insert(Key::Member(member.name.clone()));
-        }
-        if let Some((cause, from)) = member.end.filter(|_| member.name != self.own_name) {
-            self.see_ended(member, cause, from, now);
-        }
-        self.bound_changes();
-    }
-
-    fn see_live(&mut self, member: &Sighting, now: Millis) {
-        let Sighting { name, run, .. } = member;
-        let is_own = *name == self.own_name;
-        match self.members.get_mut(name).filter(|known| known.phase == Phase::Live) {
-            Some(known) if known.run == *run => {
-                self.has_witness |= known.confirmed_at.is_none() && !is_own;
-                known.confirmed_at.get_or_insert(now);
-                return;
-            }
-            _ if is_own => {}
-            Some(known) => self.member_rows.add(known.row(name, Cause::RestartedUnseen, now)),
-            None => self.note_arrival(member, now),
-        }
-
-        let known = self.members.entry(name.clone()).or_default();
-        (known.run, known.phase, known.confirmed_at) = (*run, Phase::Live, Some(now));
-        self.changed.insert(Key::Member(name.clone()));
-    }
-
-    fn note_arrival(&mut self, member: &Sighting, now: Millis) {
-        let is_watching = self.is_watching();
-        let Some((id, _)) = self.member_rows.open((&member.name, None)) else {
-            if is_watching {
-                self.member_rows.add(Row { zone: member.zone.clone(), ..Row::new(&member.name, Cause::Joined, now) });
-            }
-            return;
-        };
-
-        self.member_rows.update(id, |row| {
-            row.until = Some(now);
-            row.cause = row.cause.after_return(row.run == member.run);
-            row.is_noticed_late |= !is_watching;
-        });
-        if self.member_rows.get(id).is_some_and(|row| row.cause != Cause::Unreachable) {
-            self.member_rows.fold(id);
-        }
-        self.member_rows.get(id).into_iter().for_each(log_return);
-    }
-
-    fn see_ended(&mut self, member: &Sighting, cause: Cause, from: Millis, now: Millis) {
-        let is_settled = has_settled(self.watching_since, now);
-        let Some(known) = self.members.get_mut(&member.name) else { return };
-        if known.phase != Phase::Live {
-            // A goodbye may arrive after the verdict.
-            if cause == Cause::Stopped
-                && let Some((id, row)) = self.member_rows.open((&member.name, None))
-                && row.cause != cause
-                && row.run == member.run
-            {
-                self.member_rows.update(id, |row| row.cause = cause);
-            }
-            return;
-        }
-
-        // A node that has just started lists members as dead until they prove to be live.
-        let is_noticed_late = known.confirmed_at.is_none();
-        if is_noticed_late && !is_settled {
-            return;
-        }
-
-        // What became of a member that is not even listed, a witness knows better.
-        let is_excused = member.is_drained || (cause == Cause::Missing && self.has_witness);
-        let cause = if is_noticed_late && cause == Cause::Silent { Cause::Missing } else { cause };
-        let mut row = Row { is_noticed_late, is_excused, ..known.row(&member.name, cause, from) };
-        if member.is_drained {
-            (row.services, row.why) = (Box::default(), Some("it was drained".into()));
-        } else if cause == Cause::Silent {
-            row.why = member.dial_failure.map(|outcome| format!("last dial: {outcome}").into());
-        }
-
-        known.phase = Phase::Ending;
-        self.member_rows.add(row);
-        self.changed.insert(Key::Member(member.name.clone()));
     }
 
     /// Compares the record with all that a synced node lists. Returns whether time alone may change the result.
@@ -260,19 +195,26 @@ impl Record {
             self.see(&Sighting { name: name.clone(), end: Some((Cause::Missing, now)), ..Sighting::default() }, now);
         }
 
-        self.compare_instances(survey, now);
+        let is_any_starting = self.compare_instances(survey, now);
         self.review_losses(survey, |name| listed.get(name).is_some_and(|member| member.has_keys), now);
+        let is_outage_impending = self.review_outages(survey, now);
 
-        for name in unlisted {
-            if self.members.get(&name).is_some_and(|known| known.phase == Phase::Ended) {
-                self.members.remove(&name);
-                self.changed.insert(Key::Member(name));
-            }
+        // The members that have ended arrive only after the sync.
+        let is_settled = has_settled(self.watching_since, now);
+        for name in unlisted.into_iter().filter(|_| is_settled) {
+            self.drop_if_ended(name);
         }
         self.watching_since.get_or_insert(now);
 
-        self.losses.values().any(|loss| loss.is_impending(now))
-            || self.members.values().any(|known| known.phase == Phase::Live && !has_settled(known.confirmed_at, now))
+        let is_unsettled = |known: &Known| match known.phase {
+            Phase::Live => !has_settled(known.confirmed_at, now),
+            _ => known.listed_end.is_some_and(|(run, since)| run != known.run && !has_settled(Some(since), now)),
+        };
+        !is_settled
+            || is_any_starting
+            || is_outage_impending
+            || self.losses.values().any(|loss| loss.is_impending(now))
+            || self.members.values().any(is_unsettled)
     }
 
     /// Explains recent absences by the reports that `report_of` finds for a name and a run. Returns whether any is awaited.
@@ -309,10 +251,19 @@ impl Record {
         self.members.contains_key(name)
     }
 
-    /// Returns the crash loops that may not be over, the latest first.
-    pub(super) fn crash_loops(&self, now: Millis) -> impl Iterator<Item = &Row> {
-        let rows = self.member_rows.iter().rev().map(|(_, row)| row);
-        rows.filter(move |row| row.cause == Cause::CrashLoop && row.changed_at().abs_diff(now) <= REPEAT_WINDOW)
+    /// Returns the rows of each crash loop whose last restart is recent, the latest first.
+    pub(super) fn crash_loops(&self, now: Millis) -> impl Iterator<Item = Vec<&Row>> {
+        let is_crash = |cause: Cause| cause.family() == Cause::CrashLoop;
+        let is_recent = move |row: &Row| is_crash(row.cause) && row.changed_at().abs_diff(now) <= REPEAT_WINDOW;
+
+        let mut seen = BTreeSet::new();
+        let recent = self.member_rows.iter().rev().filter(move |(_, row)| is_recent(row) && seen.insert(&row.member));
+        recent.filter_map(move |(_, row)| {
+            let mut rows = Vec::from_iter(self.member_rows.about((&row.member, None)).map(|(_, row)| row));
+            rows.reverse();
+            let is_loop = |rows: &&[&Row]| times(rows) >= 3 && is_recent(series::last(rows));
+            series::split(&rows, is_crash).into_iter().rfind(is_loop).map(<[_]>::to_vec)
+        })
     }
 }
 
@@ -342,6 +293,6 @@ fn reported_cause(row: &Row, report: &Report) -> Option<Cause> {
 fn log_return(row: &Row) {
     if row.cause.is_death() {
         let length = in_words(row.length(row.changed_at()));
-        info!("{} is back after {length}; {}", row.member.escape_debug(), row.text());
+        info!("{} is back after {length}; {}", row.member.escape_debug(), text(&[row], 1));
     }
 }

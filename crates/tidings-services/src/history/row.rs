@@ -1,9 +1,12 @@
-//! One absence, and the words for its cause.
+//! One absence, as it is stored.
 
 use std::ops::Not;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+
+use super::cause::Cause;
+use super::tally::Tally;
 
 /// A time in Unix milliseconds, or the difference of two.
 pub(super) type Millis = u64;
@@ -19,6 +22,7 @@ pub(super) const RETENTION: Millis = 30 * DAY;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Row {
+    /// Empty in the row of a whole service, as is `instance`.
     pub(super) member: Box<str>,
     pub(super) cause: Cause,
     pub(super) from: Millis,
@@ -27,9 +31,12 @@ pub(super) struct Row {
     /// By how much the clock was set forward during the absence.
     #[serde(skip_serializing_if = "is_default")]
     pub(super) clock_step: i64,
-    /// How many earlier absences were folded into this one.
+    /// How many earlier absences were merged into this one, to make room. `from` is then that of the first.
     #[serde(skip_serializing_if = "is_default")]
     pub(super) repeats: u32,
+    /// What is left of the merged absences. Earlier versions merged each series, and kept only its span.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(super) tally: Option<Box<Tally>>,
     /// Identifies the process that went away.
     #[serde(skip_serializing_if = "is_default")]
     pub(super) run: u64,
@@ -44,9 +51,12 @@ pub(super) struct Row {
     /// A detail, such as the error of a check.
     #[serde(skip_serializing_if = "is_default")]
     pub(super) why: Option<Box<str>>,
-    /// The absence began or ended while this node was not watching.
+    /// This node was not watching when the absence began, or at about the time of its end.
     #[serde(skip_serializing_if = "Not::not")]
     pub(super) is_noticed_late: bool,
+    /// This node stopped watching at `until`, and missed the end. If the row is open, it may have missed a return.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(super) is_end_missed: bool,
     /// The member is not expected back, for example because it was drained or forgotten.
     #[serde(skip_serializing_if = "Not::not")]
     pub(super) is_excused: bool,
@@ -66,12 +76,60 @@ impl Row {
         self.is_open() && self.cause.is_death() && !self.is_excused
     }
 
+    /// Whether it is about an instance that was withdrawn, and has not returned. Nobody waits for that.
+    pub(super) fn is_removal(&self) -> bool {
+        self.is_open() && self.cause == Cause::Withdrawn
+    }
+
+    pub(super) fn is_ongoing(&self) -> bool {
+        self.is_open() && !self.is_removal()
+    }
+
+    pub(super) fn has_expired(&self, now: Millis) -> bool {
+        let lasts = self.is_ongoing() && !self.is_excused && self.cause != Cause::Stopped;
+        !lasts && now.saturating_sub(self.changed_at()) > RETENTION
+    }
+
+    pub(super) fn service(&self) -> &str {
+        self.services.first().map_or("", |service| service)
+    }
+
     pub(super) fn changed_at(&self) -> Millis {
         self.until.unwrap_or(self.from)
     }
 
     pub(super) fn length(&self, now: Millis) -> Millis {
         self.until.unwrap_or(now).saturating_sub(self.from.saturating_add_signed(self.clock_step))
+    }
+
+    /// Ends the absence at `at`, but not before its beginning.
+    pub(super) fn end(&mut self, at: Millis) {
+        self.until = Some(at.max(self.from.saturating_add_signed(self.clock_step)));
+        self.is_end_missed = false;
+    }
+
+    /// Ends the absence at the time from which this node was not watching.
+    pub(super) fn end_unseen(&mut self, at: Millis) {
+        self.end(at);
+        self.is_end_missed = true;
+    }
+
+    /// Ends the absence `now`, unless its end is only found after a time that was `unseen_from` then.
+    pub(super) fn close(&mut self, unseen_from: Option<Millis>, now: Millis) {
+        match unseen_from {
+            Some(at) => self.end_unseen(at),
+            None => self.end(now),
+        }
+    }
+
+    /// Takes in a later row of the same subject and family.
+    pub(super) fn absorb(&mut self, later: &Row) {
+        self.tally = Some(Box::new(Tally::of([&*self, later])));
+        self.repeats = self.repeats.saturating_add(later.times());
+        self.until = later.until;
+        self.clock_step = self.clock_step.saturating_add(later.clock_step);
+        self.is_noticed_late |= later.is_noticed_late;
+        self.is_end_missed |= later.is_end_missed;
     }
 
     pub(super) fn times(&self) -> u32 {
@@ -90,130 +148,9 @@ impl Row {
         let escaped = |byte: u8| if byte < b' ' || byte == b'"' || byte == b'\\' { 6 } else { 1 };
         let optional = [&self.zone, &self.instance, &self.why].into_iter().flatten();
         let texts = optional.chain(&self.services).chain([&self.member]);
+        let texts = texts.chain(self.tally.iter().flat_map(|tally| tally.reasons()));
         let sizes = texts.map(|text| ALLOCATION + 2 * text.bytes().map(escaped).sum::<usize>());
-        size_of::<Row>() + INDEX + sizes.sum::<usize>()
-    }
-
-    /// Says what happened, as far as the evidence shows it.
-    pub(super) fn text(&self) -> String {
-        let (_, name, evidence) = self.cause.words();
-        let times = if self.repeats > 0 { format!(", {} times", self.times()) } else { String::new() };
-        let why = self.why.as_ref().map(|why| format!(" ({why})")).unwrap_or_default();
-        let late = if self.is_noticed_late { "; this node noticed it late, so the times are rough" } else { "" };
-        format!("{name}{times}: {evidence}{why}{late}")
-    }
-}
-
-/// What the evidence shows. Data directories store the variants' names.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(super) enum Cause {
-    Joined,
-    Stopped,
-
-    // A member that has not returned.
-    #[default]
-    Silent,
-    Refused,
-    Missing,
-
-    // The same run has returned.
-    Paused,
-    CutOff,
-    Unreachable,
-
-    // Another run has returned.
-    Restarted,
-    RestartedAfterRefusal,
-    RestartedAfterSilence,
-    RestartedUnseen,
-    CrashLoop,
-
-    // An instance.
-    Failing,
-    Drained,
-    Withdrawn,
-
-    // This node.
-    OwnStart,
-    OwnStop,
-    OwnCrash,
-    OwnPause,
-    OwnIsolation,
-    Gap,
-    ClockStep,
-}
-
-impl Cause {
-    /// Returns the code for programs, a name for people, and the evidence.
-    pub(super) fn words(self) -> (&'static str, &'static str, &'static str) {
-        use Cause::*;
-        match self {
-            Joined => ("joined", "joined", "new to this node"),
-            Stopped => ("stopped", "stopped", "it shut down cleanly"),
-            Silent => ("silent", "silent", "no answer; a power loss, a pause and a network cut look alike"),
-            Refused => ("port-refused", "port refused", "its process was killed or crashed, or a firewall rejects"),
-            Missing => ("missing", "missing", "it went away while this node was not watching"),
-            Paused => ("paused", "paused", "the same process returned, and reports that it stood still"),
-            CutOff => ("cut-off", "cut off", "the same process returned, and reports that it lost the cluster"),
-            Unreachable => ("unreachable", "unreachable", "the same process returned, and has not reported why"),
-            Restarted => ("restarted", "restarted", "a new process took over, and no goodbye was heard"),
-            RestartedAfterRefusal => ("restarted", "restarted", "no goodbye, and its port refused, as after a kill"),
-            RestartedAfterSilence => {
-                ("restarted", "restarted", "no goodbye, and its host fell silent, as after a power loss or a hang")
-            }
-            RestartedUnseen => ("restarted-unseen", "restarted", "this node was not watching, and cannot tell why"),
-            CrashLoop => ("crash-loop", "crash loop", "it kept restarting without a goodbye"),
-            Failing => ("failing", "failing", "its check failed"),
-            Drained => ("drained", "drained", "it was taken out of service"),
-            Withdrawn => ("withdrawn", "withdrawn", "its member no longer offered it"),
-            OwnStart => ("started", "started", "this node's history begins here"),
-            OwnStop => ("stopped", "stopped", "this node shut down cleanly, and saw nothing meanwhile"),
-            OwnCrash => ("restarted", "restarted", "this node recorded no clean stop, and saw nothing while down"),
-            OwnPause => ("paused", "paused", "this node's process stood still"),
-            OwnIsolation => ("isolated", "isolated", "this node lost most members; it was cut off, or they were away"),
-            Gap => ("gap", "gap", "this node lost events, so short absences may be missing"),
-            ClockStep => ("clock-step", "clock step", "this node's clock was set, or its host was suspended"),
-        }
-    }
-
-    /// Whether a member went away, and no goodbye was heard.
-    pub(super) fn is_death(self) -> bool {
-        matches!(self, Cause::Silent | Cause::Refused | Cause::Missing)
-            || matches!(self.repeated(), Some(Cause::Unreachable | Cause::CrashLoop))
-    }
-
-    /// Whether it is part of any deploy.
-    pub(super) fn is_routine(self) -> bool {
-        use Cause::*;
-        matches!(self, Joined | Stopped | RestartedUnseen | Drained | Withdrawn | OwnStart | OwnStop)
-    }
-
-    /// Whether it has no length.
-    pub(super) fn is_moment(self) -> bool {
-        use Cause::*;
-        matches!(self, Joined | RestartedUnseen | OwnStart | OwnCrash | Gap | ClockStep)
-    }
-
-    /// Returns the cause that covers a series of this one and its like, if such a series is folded.
-    pub(super) fn repeated(self) -> Option<Cause> {
-        use Cause::*;
-        match self {
-            Restarted | RestartedAfterRefusal | RestartedAfterSilence | CrashLoop => Some(CrashLoop),
-            Paused | CutOff | Unreachable => Some(Unreachable),
-            Failing | Withdrawn | OwnCrash | OwnPause | OwnIsolation | Gap | ClockStep => Some(self),
-            _ => None,
-        }
-    }
-
-    /// Returns the cause of an open absence once the member has returned.
-    pub(super) fn after_return(self, is_same_run: bool) -> Cause {
-        match self {
-            Cause::Silent | Cause::Refused | Cause::Missing if is_same_run => Cause::Unreachable,
-            Cause::Silent => Cause::RestartedAfterSilence,
-            Cause::Refused => Cause::RestartedAfterRefusal,
-            other => other,
-        }
+        size_of::<Row>() + INDEX + self.tally.as_ref().map_or(0, |tally| tally.bytes()) + sizes.sum::<usize>()
     }
 }
 

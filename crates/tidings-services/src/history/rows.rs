@@ -1,16 +1,20 @@
 //! A table of rows with a bounded size.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::hash::{BuildHasher, RandomState};
 
-use super::row::{Cause, MINUTE, Millis, RETENTION, Row};
+use super::row::{MINUTE, Millis, Row};
 
 pub(super) const MAX_ROWS: usize = 10_000;
 /// Names and reasons come from other members, and may be long.
 const MAX_BYTES: usize = 2_500_000;
 
-/// This many like absences within [`REPEAT_WINDOW`] become one row.
-const MIN_REPEATS: usize = 3;
+/// With more rows than this, a subject has its older ones merged.
+pub(super) const MAX_PER_SUBJECT: usize = 200;
+/// The same in a full table.
+const MIN_PER_SUBJECT: usize = 16;
+
+/// Like absences that follow each other within this time may be a series.
 pub(super) const REPEAT_WINDOW: Millis = 10 * MINUTE;
 
 /// Numbers the rows of a table in the order in which they were added.
@@ -43,9 +47,13 @@ impl Rows {
 
     /// Returns the rows about `wanted`, the latest first.
     pub(super) fn about<'a>(&'a self, wanted: Subject<'a>) -> impl Iterator<Item = (RowId, &'a Row)> {
-        let hash = self.hasher.hash_one(wanted);
-        let ids = self.index.range((hash, 0)..=(hash, RowId::MAX)).rev();
-        ids.filter_map(|(_, id)| Some((*id, self.get(*id)?))).filter(move |(_, row)| subject(row) == wanted)
+        let ids = self.ids(self.hasher.hash_one(wanted)).rev();
+        ids.filter_map(|id| Some((id, self.get(id)?))).filter(move |(_, row)| subject(row) == wanted)
+    }
+
+    /// Returns all rows, with those of each subject together and the earliest first.
+    pub(super) fn by_subject(&self) -> impl Iterator<Item = &Row> {
+        self.index.iter().filter_map(|(_, id)| self.get(*id))
     }
 
     /// Returns the absence of `wanted` that still lasts.
@@ -54,16 +62,10 @@ impl Rows {
     }
 
     pub(super) fn add(&mut self, row: Row) {
-        // The previous row may have been waiting for its cause.
-        let previous = self.about(subject(&row)).next().map(|(id, _)| id);
-        if let Some(previous) = previous {
-            self.fold(previous);
-        }
-
-        let (id, now) = (self.next_id, row.from);
+        let (id, now, hash) = (self.next_id, row.from, self.hasher.hash_one(subject(&row)));
         self.insert(id, row);
         self.changed.insert(id);
-        self.fold(id);
+        self.compact(hash, MAX_PER_SUBJECT);
         if self.rows.len() > MAX_ROWS || self.bytes > MAX_BYTES {
             self.evict(now);
         }
@@ -94,63 +96,69 @@ impl Rows {
         ids.into_iter().for_each(|id| self.update(id, &change));
     }
 
-    /// Merges the rows before this one into it, if they form a series. It must be the latest of its subject.
-    pub(super) fn fold(&mut self, id: RowId) {
-        let Some(last) = self.get(id).filter(|row| !row.is_open()) else { return };
-        let Some(common) = last.cause.repeated() else { return };
+    pub(super) fn remove(&mut self, id: RowId) -> Option<Row> {
+        let (_, row) = self.rows.remove(self.position(id).ok()?);
+        self.note_removal(id, &row);
+        Some(row)
+    }
 
-        let is_repeat = |row: &Row| {
-            let at = if row.repeats > 0 { row.changed_at() } else { row.from };
-            row.cause.repeated() == Some(common) && at.abs_diff(last.changed_at()) <= REPEAT_WINDOW
-        };
-        let earlier = self.about(subject(last)).skip(1).take_while(|(_, row)| is_repeat(row));
-        let earlier: Vec<_> = earlier.map(|(id, row)| (id, row.times() as usize)).collect();
-        if 1 + earlier.iter().map(|(_, times)| times).sum::<usize>() < MIN_REPEATS {
-            return;
-        }
-
-        for (earlier, _) in earlier {
-            let Ok(position) = self.position(earlier) else { continue };
-            let (_, removed) = self.rows.remove(position);
-            self.note_removal(earlier, &removed);
-            self.update(id, |row| {
-                row.from = removed.from;
-                row.repeats = row.repeats.saturating_add(removed.times());
-                if row.cause != removed.cause || common == Cause::CrashLoop {
-                    row.cause = common;
-                }
-            });
+    /// Merges the rows of a subject until it has at most `limit`, or no two can be merged. The latest half stays as it is.
+    fn compact(&mut self, hash: u64, limit: usize) {
+        let mut ids = Vec::from_iter(self.ids(hash));
+        while ids.len() > limit {
+            let older = ids[..ids.len() - limit / 2].iter().filter_map(|id| Some((*id, self.get(*id)?)));
+            let Some((earlier, later)) = pair_to_merge(older) else { return };
+            let Some(removed) = self.remove(later) else { return };
+            self.update(earlier, |row| row.absorb(&removed));
+            ids.retain(|id| *id != later);
         }
     }
 
-    /// Frees a twentieth of the table: first what has expired, then routine, then the rest, and the oldest of each.
+    /// Frees a twentieth of the table. It drops what has expired, and then merges the rows of the subjects that have the
+    /// most. Only then does it drop the oldest rows: first routine, then what is over, and then the rest.
     ///
     /// Nothing else removes expired rows, so that a clock that is wrong for a while destroys none.
     fn evict(&mut self, now: Millis) {
-        let mut rows = std::mem::take(&mut self.rows);
-        let mut count = rows.len();
-        let has_expired = |row: &Row| now.saturating_sub(row.changed_at()) > RETENTION;
+        self.drop_until_room(|_, row| row.has_expired(now));
+
+        let mut counts = BTreeMap::<u64, usize>::new();
+        self.index.iter().for_each(|(hash, _)| *counts.entry(*hash).or_default() += 1);
+        let mut counts = BinaryHeap::from_iter(counts.into_iter().map(|(hash, count)| (count, hash)));
+        while let Some((count, hash)) =
+            counts.pop().filter(|(count, _)| *count > MIN_PER_SUBJECT && !self.has_room(self.rows.len()))
+        {
+            let limit = MIN_PER_SUBJECT.max(count * 3 / 4);
+            self.compact(hash, limit);
+            counts.push((limit, hash));
+        }
 
         // Otherwise, a table that is full of trouble would drop each clean stop before its member can return.
-        let recent = self.next_id.saturating_sub(count as u64 / 10);
-        let rank = |id: RowId, row: &Row| match row {
-            _ if has_expired(row) => 0,
-            _ if row.cause.is_routine() && id < recent => 1,
-            _ => 2,
-        };
+        let recent = self.next_id.saturating_sub(self.rows.len() as u64 / 10);
+        self.drop_until_room(|id, row| id < recent && row.cause.is_routine());
+        self.drop_until_room(|id, row| id < recent && !row.is_open());
+        self.drop_until_room(|_, _| true);
+    }
 
-        for evicted in 0..=2 {
-            rows.retain(|(id, row)| {
-                let has_room = count <= MAX_ROWS / 20 * 19 && self.bytes <= MAX_BYTES / 20 * 19;
-                let stays = has_room || rank(*id, row) != evicted;
-                if !stays {
-                    count -= 1;
-                    self.note_removal(*id, row);
-                }
-                stays
-            });
-        }
+    fn drop_until_room(&mut self, may_go: impl Fn(RowId, &Row) -> bool) {
+        let mut rows = std::mem::take(&mut self.rows);
+        let mut count = rows.len();
+        rows.retain(|(id, row)| {
+            let stays = self.has_room(count) || !may_go(*id, row);
+            if !stays {
+                count -= 1;
+                self.note_removal(*id, row);
+            }
+            stays
+        });
         self.rows = rows;
+    }
+
+    fn has_room(&self, count: usize) -> bool {
+        count <= MAX_ROWS / 20 * 19 && self.bytes <= MAX_BYTES / 20 * 19
+    }
+
+    fn ids(&self, hash: u64) -> impl DoubleEndedIterator<Item = RowId> {
+        self.index.range((hash, 0)..=(hash, RowId::MAX)).map(|(_, id)| *id)
     }
 
     fn note_removal(&mut self, id: RowId, row: &Row) {
@@ -164,6 +172,22 @@ impl Rows {
     }
 }
 
-fn subject(row: &Row) -> Subject<'_> {
+/// Chooses two rows of one family: the oldest within a series of trouble, so that lone incidents keep their times, or else
+/// the oldest.
+fn pair_to_merge<'a>(rows: impl Iterator<Item = (RowId, &'a Row)>) -> Option<(RowId, RowId)> {
+    let mut latest = BTreeMap::new();
+    let mut oldest = None;
+    for (id, row) in rows.filter(|(_, row)| !row.is_open()) {
+        let previous = latest.insert(row.cause.family(), (id, row));
+        let Some((earlier_id, earlier)) = previous.filter(|(_, it)| subject(it) == subject(row)) else { continue };
+        if !row.cause.is_routine() && row.from.abs_diff(earlier.changed_at()) <= REPEAT_WINDOW {
+            return Some((earlier_id, id));
+        }
+        oldest.get_or_insert((earlier_id, id));
+    }
+    oldest
+}
+
+pub(super) fn subject(row: &Row) -> Subject<'_> {
     (&row.member, row.services.first().map(|service| &**service).zip(row.instance.as_deref()))
 }

@@ -3,11 +3,11 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::answer::Question;
-use super::record::instances::{Offer, Survey};
+use super::cause::Cause::{self, Drained, Failing, Refused, Restarted, Silent, Stopped};
 use super::record::{Record, Sighting};
-use super::row::Cause::{self, Drained, Failing, Refused, Restarted, Silent, Stopped};
-use super::row::{DAY, MINUTE, Millis, SECOND};
-use super::rows::MAX_ROWS;
+use super::row::{DAY, MINUTE, Millis, Row, SECOND};
+use super::rows::{MAX_PER_SUBJECT, MAX_ROWS};
+use super::survey::{Offer, Survey};
 use crate::health::report::{Incident, Report};
 
 /// What the node `own` lists, its record, and the stored copy of that.
@@ -215,7 +215,7 @@ fn deaths_during_own_trouble_are_marked() {
     world.wait(MINUTE);
     world.end("b", Silent);
     world.wait(8 * SECOND);
-    world.record.note_own(Cause::OwnIsolation, world.now);
+    world.record.note_isolation(world.now);
     assert_eq!(["a", "b"].map(|name| world.each(name, "own_trouble")), [json!([false]), json!([true])]);
 }
 
@@ -230,6 +230,96 @@ fn flapping_check_is_one_row() {
     world.look();
     assert_eq!(world.each("a", "cause"), json!(["withdrawn", "drained", "failing"]));
     assert_eq!(world.each("a", "times"), json!([1, 1, 50]));
+}
+
+#[test]
+fn flapping_member_keeps_its_count_time_and_causes_and_pushes_nobody_out() {
+    const TIMES: u64 = 5 * MAX_PER_SUBJECT as u64;
+    let mut world = World::new(&["a", "b"], &[]);
+    world.end("b", Refused);
+    for run in 0..TIMES {
+        world.now += MINUTE;
+        world.end("a", if run % 10 == 0 { Silent } else { Refused });
+        world.now += 2 * SECOND;
+        world.live("a", run + 2);
+    }
+    world.restart(|_| ());
+
+    assert_eq!(world.record.member_rows.about(("a", None)).count(), MAX_PER_SUBJECT);
+    assert_eq!((world.each("a", "times"), world.each("b", "cause")), (json!([TIMES]), json!(["port-refused"])));
+    let series = &world.ask(json!({"member": "a", "exact": true}))["incidents"][0];
+    assert_eq!(series["length_ms"], TIMES * 2 * SECOND);
+    let causes = "100× restarted as after a power loss, 900× restarted as after a kill";
+    assert_eq!(series["text"], format!("crash loop, 1000 times: {causes}"));
+}
+
+#[test]
+fn many_flapping_members_push_no_lone_incident_out() {
+    let mut world = World::new(&["a"], &[]);
+    world.end("a", Refused);
+    world.live("a", 2);
+    for run in 1..=120 {
+        world.now += MINUTE;
+        for name in (0..100).map(|number| format!("flapping-{number}")) {
+            world.live(&name, run);
+            world.end(&name, Refused);
+        }
+    }
+    assert!(world.record.member_rows.iter().count() < MAX_ROWS);
+    assert_eq!((world.each("a", "times"), world.each("flapping-0", "times")[1].take()), (json!([1]), json!(119)));
+}
+
+/// Ten times as many absences as the tables keep. To see the times, run this in a release build with `--nocapture`.
+#[test]
+#[expect(clippy::print_stdout, reason = "a measurement")]
+fn full_history_stays_small() {
+    for members in [1, 500] {
+        let mut world = World::new(&[], &[]);
+        let names = Vec::from_iter((0..members).map(|number| format!("web-{number}.eu-central-1.example.org")));
+        for turn in 0..if cfg!(debug_assertions) { 8_000 } else { 70_000 } {
+            let (name, from) = (&names[turn % members], world.now);
+            world.now += 2 * SECOND;
+            let row = Row {
+                until: Some(from + SECOND),
+                services: ["orders".into()].into(),
+                ..Row::new(name, Restarted, from)
+            };
+            let why = Some(format!("HTTP 503 in request {turn}").into());
+            let (cause, instance) =
+                (if turn % 7 < 3 { Drained } else { Failing }, Some(format!("w{}", turn % 64).into()));
+            world.record.instance_rows.add(Row { cause, instance, why, ..row.clone() });
+            world.record.member_rows.add(row);
+        }
+        world.store();
+
+        let stored: usize = world.file.iter().map(|(key, value)| key.len() + value.len()).sum();
+        assert!(stored < 4_000_000, "{stored} bytes");
+        for question in [json!({}), json!({"exact": true}), json!({"exact": true, "since_s": 0})] {
+            let began = std::time::Instant::now();
+            let answer = serde_json::from_value::<Question>(question.clone()).unwrap().answer(&world.record, world.now);
+            let bytes = serde_json::to_string(&answer).unwrap().len();
+            println!(
+                "{members} members, {} entries of {stored} bytes: {question} has {bytes} bytes after {:?}",
+                world.file.len(),
+                began.elapsed()
+            );
+        }
+    }
+}
+
+#[test]
+fn series_that_an_earlier_version_stored_shows_only_its_span() {
+    let mut world = World::new(&["a"], &[]);
+    let (from, until) = (world.now - 100 * SECOND, world.now - 19 * SECOND);
+    let row = json!({"member": "a", "cause": "crash-loop", "from": from, "until": until, "repeats": 3});
+    world.record.restore("member/0000000100", &row.to_string()).unwrap();
+
+    assert_eq!((world.each("a", "times"), world.each("a", "length_ms")), (json!([4]), json!([81 * SECOND])));
+    let series = &world.ask(json!({"member": "a", "exact": true}))["incidents"][0];
+    assert!(
+        series["length_ms"].is_null() && series["text"].to_string().contains("only their span of 1m 21s"),
+        "{series}"
+    );
 }
 
 fn with_lost_service() -> World {
@@ -261,12 +351,17 @@ fn forgetting_all_members_of_a_lost_service_leaves_a_zero_until_it_returns() {
 }
 
 #[test]
-fn loss_lasts_72_hours_and_a_row_30_days() {
+fn loss_lasts_72_hours_and_a_row_30_days_after_its_end() {
     let mut world = with_lost_service();
-    for (hours, expected) in [(70, (Some(true), 1)), (2, (None, 1)), (27 * 24, (None, 0))] {
+    for (hours, expected) in [(70, (Some(true), 1)), (2, (None, 1)), (27 * 24, (None, 1))] {
         world.wait(hours * 60 * MINUTE);
         assert_eq!(world.losses(), expected);
     }
+    assert_eq!((world.each("a", "cause"), world.each("b", "cause")), (json!(["silent"]), json!([])));
+
+    world.live("a", 2);
+    world.wait(31 * DAY);
+    assert_eq!(world.each("a", "cause"), json!([]));
 }
 
 #[test]

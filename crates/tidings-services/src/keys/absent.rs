@@ -4,6 +4,7 @@
 //! The node deletes this key when any other needs the room.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use tidings_driver::Member;
 pub use tidings_driver::core::ABSENT_KEY;
@@ -11,6 +12,9 @@ pub use tidings_driver::core::ABSENT_KEY;
 use super::{MAX_NAME_BYTES, check_id};
 
 const MAX_BYTES: usize = 1_024;
+
+/// An instance that is still starting after this time counts as failing, since its start.
+pub const STARTING_TIME: Duration = Duration::from_secs(60);
 
 /// Why an instance that is not drained does not serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

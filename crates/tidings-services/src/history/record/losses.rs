@@ -1,23 +1,24 @@
-//! Remembers the services whose last members ended without withdrawing or draining them.
+//! Remembers the services whose last members ended without withdrawing or draining them, or whose last leases lapsed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::instances::Survey;
 use super::{Key, Phase, Record, has_settled};
+use crate::history::cause::Cause;
 use crate::history::row::{DAY, Millis, RETENTION, SECOND};
+use crate::history::survey::Survey;
 
-const SHOWN_FOR: Millis = 3 * DAY;
+pub(super) const SHOWN_FOR: Millis = 3 * DAY;
 /// Members that ended within this time before the last one are among the last members too.
 const TOGETHER: Millis = 30 * SECOND;
 const MAX_LOSSES: usize = 1_024;
 const MAX_MEMBERS: usize = 8;
 
 /// A service that no live member offers. Data directories store this.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub(in crate::history) struct Loss {
-    /// When its last member ended.
+    /// When its last member ended, or its last lease.
     pub(crate) at: Millis,
     /// Its last members, without those that were forgotten.
     pub(crate) members: BTreeSet<Box<str>>,
@@ -50,13 +51,25 @@ impl Record {
     /// Begins and ends losses. `has_keys` tells whether the survey reflects a member's keys.
     pub(super) fn review_losses(&mut self, survey: &Survey, has_keys: impl Fn(&str) -> bool, now: Millis) {
         let live = self.members.iter().filter(|(_, known)| known.phase == Phase::Live);
-        let offers = live.flat_map(|(name, _)| survey.undrained(name)).filter(|offer| !offer.has_ended);
-        let offered: BTreeSet<Box<str>> =
-            BTreeSet::from_iter(offers.map(|it| &it.service)).into_iter().cloned().collect();
+        let (mut offered, mut lapsed) = (BTreeSet::<&str>::new(), BTreeMap::<&str, Loss>::new());
+        for (name, offer) in live.flat_map(|(name, _)| survey.undrained(name).map(move |offer| (name, offer))) {
+            if offer.cause != Some(Cause::Lapsed) {
+                offered.extend((!offer.has_ended).then_some(&*offer.service));
+            } else if let Some((_, row)) = self.instance_rows.open((name, Some((&offer.service, &offer.id)))) {
+                let loss = lapsed.entry(&offer.service).or_default();
+                loss.at = loss.at.max(row.from);
+                loss.members.extend((loss.members.len() < MAX_MEMBERS).then(|| row.member.clone()));
+            }
+        }
 
         for (service, at) in self.take_ended_services(survey, &has_keys) {
-            if !offered.contains(&service) {
-                self.begin_loss(service.into(), at);
+            if !offered.contains(&*service) {
+                self.begin_loss(service.to_string(), self.loss_with_members(&service, at));
+            }
+        }
+        for (service, loss) in lapsed {
+            if !offered.contains(service) && !self.losses.contains_key(service) {
+                self.begin_loss(service.to_owned(), loss);
             }
         }
 
@@ -70,8 +83,11 @@ impl Record {
 
             let before = (loss.members.len(), loss.has_vanished);
             loss.members.retain(|name| !has_retired(name));
-            loss.has_vanished |=
-                !survey.listed.contains(service) && loss.members.iter().all(|name| live(name).is_none());
+            let has_lapsed = |name: &str| {
+                survey.undrained(name).any(|it| *it.service == **service && it.cause == Some(Cause::Lapsed))
+            };
+            loss.has_vanished |= !survey.listed.contains(service)
+                && loss.members.iter().all(|name| live(name).is_none() || has_lapsed(name));
 
             let is_over = offered.contains(&**service) || (before.0 > 0 && loss.members.is_empty());
             if is_over || before != (loss.members.len(), loss.has_vanished) {
@@ -108,11 +124,15 @@ impl Record {
         services
     }
 
-    fn begin_loss(&mut self, service: String, at: Millis) {
+    /// Returns the loss of a service whose last member ended `at` this time.
+    fn loss_with_members(&self, service: &str, at: Millis) -> Loss {
         let rows = self.member_rows.iter().rev().map(|(_, row)| row);
         let together = rows.filter(|row| row.is_open() && !row.is_excused && row.from.abs_diff(at) <= TOGETHER);
-        let last = together.filter(|row| row.has_service(&service)).take(MAX_MEMBERS);
-        let loss = Loss { at, members: last.map(|row| row.member.clone()).collect(), has_vanished: false };
+        let last = together.filter(|row| row.has_service(service)).take(MAX_MEMBERS);
+        Loss { at, members: last.map(|row| row.member.clone()).collect(), has_vanished: false }
+    }
+
+    fn begin_loss(&mut self, service: String, loss: Loss) {
         self.losses.insert(service.clone(), loss);
         self.changed.insert(Key::Loss(service));
 

@@ -1,0 +1,176 @@
+//! Finds the deploys among routine absences, and puts each into one sentence.
+//!
+//! Nobody announces a deploy. It is a run of routine absences of one service's instances, or of members, in which each
+//! goes away once.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::groups::{Entry, Group};
+use super::incident::{instances_on_hosts, spelt};
+use crate::history::cause::Cause;
+use crate::history::row::{MINUTE, Millis, Row, SECOND, in_words};
+use crate::history::rows::{REPEAT_WINDOW, subject};
+use crate::history::tally::caveat;
+
+/// A longer pause ends a deploy.
+const MAX_PAUSE: Millis = 5 * MINUTE;
+/// A sentence names this many subjects with one outcome, and this many reasons.
+const MAX_NAMED: usize = 2;
+
+/// Groups routine entries, which are single rows in order of time.
+pub(super) fn groups<'a>(steps: &[&'a Entry<'a>]) -> Vec<Group<'a>> {
+    let mut stops = BTreeMap::<&str, Vec<Millis>>::new();
+    for step in steps.iter().filter(|step| matches!(step.cause, Cause::Stopped | Cause::OwnStop)) {
+        stops.entry(&step.rows[0].member).or_default().push(step.from());
+    }
+
+    let mut runs = BTreeMap::<Option<&str>, Group<'a>>::new();
+    let mut with_member = BTreeMap::new();
+    for step in steps {
+        // An instance that is drained for the restart of its member is part of that, until it serves again.
+        let row = step.rows[0];
+        let stops = stops.get(&*row.member).map_or(&[][..], Vec::as_slice);
+        let next_stop = stops.get(stops.partition_point(|at| *at < row.from));
+        let is_for_stop =
+            row.cause == Cause::Drained && next_stop.is_some_and(|at| row.until.is_none_or(|end| *at <= end));
+        let follows = with_member.remove(&step.subject) == Some(Some(row.from));
+        if is_for_stop || follows {
+            with_member.insert(step.subject, row.until);
+        }
+
+        let service = (row.instance.is_some() && !is_for_stop && !follows).then(|| row.service());
+        runs.entry(service).or_default().push(step);
+    }
+    runs.into_values().flat_map(|run| split(&run)).collect()
+}
+
+/// Splits at each long pause. Where a subject goes away again, it splits at the longest pause since its last turn.
+fn split<'a>(steps: &[&'a Entry<'a>]) -> Vec<Group<'a>> {
+    let mut groups = Vec::new();
+    let (mut start, mut reach) = (0, 0);
+    let mut pauses = Vec::new();
+    let mut turns = BTreeMap::<usize, usize>::new();
+    for (at, step) in steps.iter().enumerate() {
+        pauses.push(step.from().saturating_sub(reach));
+        reach = end(step.rows[0]).min(step.from().saturating_add(MAX_PAUSE)).max(reach);
+
+        let is_again = |turn: &usize| {
+            let earlier = steps[*turn].rows[0];
+            *turn >= start && (end(earlier) < step.from() || earlier.cause == step.cause)
+        };
+        let cut = match turns.insert(step.subject, at).filter(is_again) {
+            _ if pauses[at] > MAX_PAUSE => Some(at),
+            Some(turn) => (turn + 1..=at).max_by_key(|at| pauses[*at]),
+            None => None,
+        };
+        if let Some(cut) = cut.filter(|cut| *cut > start) {
+            groups.push(steps[start..cut].to_vec());
+            start = cut;
+        }
+    }
+    groups.push(steps[start..].to_vec());
+    groups
+}
+
+/// Returns when a row's part in a deploy was over.
+pub(super) fn end(row: &Row) -> Millis {
+    if is_retired(row) { row.from } else { row.changed_at() }
+}
+
+/// If the id of an instance returns much later, that is another deploy.
+fn is_retired(row: &Row) -> bool {
+    row.is_removal() || (row.cause == Cause::Withdrawn && row.length(row.changed_at()) > REPEAT_WINDOW)
+}
+
+/// What became of a subject, in the order of the sentence.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Outcome {
+    Restarted,
+    Joined,
+    Undrained,
+    Returned,
+    Started,
+    Removed,
+    Failed,
+    Stopped,
+    Drained,
+    Starting,
+}
+
+impl Outcome {
+    /// Judges by the `steps` of one subject, which are not empty.
+    fn of(steps: &[&Entry<'_>]) -> Outcome {
+        let step = steps[steps.len() - 1];
+        let row = step.rows[0];
+        let has = |cause| steps.iter().any(|step| step.cause == cause);
+        match row.cause {
+            Cause::Joined => Outcome::Joined,
+            Cause::Stopped if row.is_open() => Outcome::Stopped,
+            _ if row.instance.is_none() => Outcome::Restarted,
+            _ if is_retired(row) => Outcome::Removed,
+            Cause::Starting if row.is_open() => Outcome::Starting,
+            _ if row.is_open() => Outcome::Drained,
+            _ if step.next.is_some_and(|next| row.until == Some(next.from) && !next.cause.is_routine()) => {
+                Outcome::Failed
+            }
+            _ if has(Cause::Drained) => Outcome::Undrained,
+            _ if has(Cause::Withdrawn) => Outcome::Returned,
+            _ => Outcome::Started,
+        }
+    }
+
+    /// Returns the words for one subject, and for several.
+    fn words(self) -> [&'static str; 2] {
+        match self {
+            Outcome::Restarted => ["stopped cleanly and came back"; 2],
+            Outcome::Joined => ["joined"; 2],
+            Outcome::Undrained => ["was drained and came back", "were drained and came back"],
+            Outcome::Returned => ["was withdrawn and came back", "were withdrawn and came back"],
+            Outcome::Started => ["started"; 2],
+            Outcome::Removed => ["was removed", "were removed"],
+            Outcome::Failed => {
+                ["was taken out of service, and then failed", "were taken out of service, and then failed"]
+            }
+            Outcome::Stopped => ["stopped cleanly and is still away", "stopped cleanly and are still away"],
+            Outcome::Drained => ["is still drained", "are still drained"],
+            Outcome::Starting => ["is still starting", "are still starting"],
+        }
+    }
+}
+
+/// Describes the `steps` of a deploy, which are not empty. If they have one subject, the sentence leaves it out.
+pub(super) fn text(steps: &[&Entry<'_>]) -> String {
+    let rows = Vec::from_iter(steps.iter().map(|step| step.rows[0]));
+    let mut by_subject = BTreeMap::<_, Vec<&Entry<'_>>>::new();
+    steps.iter().for_each(|step| by_subject.entry(subject(step.rows[0])).or_default().push(step));
+    let mut outcomes = BTreeMap::<Outcome, Vec<&Row>>::new();
+    by_subject.values().for_each(|steps| outcomes.entry(Outcome::of(steps)).or_default().push(steps[0].rows[0]));
+
+    let is_one_service = rows.iter().all(|row| row.instance.is_some() && row.services == rows[0].services);
+    let clauses = outcomes.iter().map(|(outcome, rows)| {
+        let who = match rows.len() {
+            _ if by_subject.len() == 1 => return outcome.words()[0].to_owned(),
+            ..=MAX_NAMED => Vec::from_iter(rows.iter().map(|row| spelt(row))).join(" and "),
+            count if rows[0].instance.is_none() => format!("{count} members"),
+            _ => instances_on_hosts(rows),
+        };
+        format!("{who} {}", outcome.words()[usize::from(rows.len() > 1)])
+    });
+    let mut text = Vec::from_iter(clauses).join("; ");
+    if is_one_service && by_subject.len() > 1 {
+        text = format!("{}: {text}", rows[0].service());
+    }
+
+    let span = rows.iter().map(|row| end(row)).max().unwrap_or(0).saturating_sub(rows[0].from);
+    if span >= SECOND / 2 && !rows.iter().any(|row| row.is_ongoing()) {
+        text += &format!(", in {}", in_words(span));
+    }
+    let drains = rows.iter().filter(|row| row.cause == Cause::Drained);
+    let reasons = BTreeSet::from_iter(drains.filter_map(|row| row.why.as_deref()));
+    if (1..=MAX_NAMED).contains(&reasons.len()) {
+        text += &format!(" ({})", Vec::from_iter(reasons).join("; "));
+    }
+    // Each rolling restart of the agents includes this node. Its own row says what it missed.
+    let has_own_stop = rows.iter().any(|row| row.cause == Cause::OwnStop);
+    text + if has_own_stop { "; this node was among them, and saw nothing meanwhile" } else { caveat(&rows) }
+}

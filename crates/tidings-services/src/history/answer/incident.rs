@@ -1,0 +1,247 @@
+//! An incident and its absences, as JSON and in words.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use super::deploy;
+use super::groups::{Entry, Group, MAX_GAP, MAX_SPAN};
+use crate::history::cause::Cause;
+use crate::history::row::{MINUTE, Millis, Row, SECOND, in_words};
+use crate::history::rows::subject;
+use crate::history::series::{Series, last, span, times};
+use crate::history::tally::{Tally, common_cause, text};
+use crate::keys::DEFAULT_ID;
+
+/// Failures that begin this soon after a deploy of the same instances are told with it.
+const AFTER_DEPLOY: Millis = 15 * MINUTE;
+/// News arrives late for this long after this node's own pause or isolation.
+const CATCHING_UP: Millis = 10 * SECOND;
+
+#[derive(Serialize)]
+pub(super) struct Incident {
+    pub(super) at_ms: Millis,
+    text: String,
+    zone: Option<Box<str>>,
+    routine: bool,
+    total: usize,
+    #[serde(flatten)]
+    extent: Option<Extent>,
+    absences: Vec<Absence>,
+}
+
+/// The fields of an exact answer.
+#[derive(Serialize)]
+struct Extent {
+    /// The longest time for which one of its subjects was away in all.
+    length_ms: Option<Millis>,
+    until_ms: Option<Millis>,
+    ongoing: bool,
+}
+
+#[derive(Serialize)]
+struct Absence {
+    member: Box<str>,
+    instance: Option<Box<str>>,
+    services: Box<[Box<str>]>,
+    at_ms: Millis,
+    length_ms: Option<Millis>,
+    ongoing: bool,
+    times: u64,
+    cause: &'static str,
+    text: String,
+    own_trouble: bool,
+}
+
+/// What else happened, as far as it bears on an incident.
+pub(super) struct Context<'a> {
+    own_troubles: Vec<&'a Row>,
+    groups: &'a [Group<'a>],
+    now: Millis,
+}
+
+impl<'a> Context<'a> {
+    pub(super) fn new(rows: &[&'a Row], groups: &'a [Group<'a>], now: Millis) -> Context<'a> {
+        let own_troubles =
+            rows.iter().copied().filter(|row| matches!(row.cause, Cause::OwnPause | Cause::OwnIsolation));
+        Context { own_troubles: own_troubles.collect(), groups, now }
+    }
+
+    /// Returns the trouble of this node that may be the real cause of a row, or may have moved its times, as the end of a sentence.
+    fn own_trouble(&self, row: &Row) -> Option<String> {
+        // A node finds that it is isolated only after the deaths that show it.
+        let coincides = |trouble: &&&Row| {
+            let lead = if trouble.cause == Cause::OwnIsolation { MAX_SPAN } else { MAX_GAP };
+            let end = trouble.until.unwrap_or(self.now).saturating_add(CATCHING_UP);
+            let time = trouble.from.saturating_sub(lead)..=end;
+            time.contains(&row.from) || row.until.is_some_and(|until| time.contains(&until))
+        };
+        let is_of_others = row.instance.is_some() || row.cause.is_death() || row.cause == Cause::Stopped;
+        let trouble = if is_of_others { self.own_troubles.iter().find(coincides) } else { None }?;
+        Some(format!("; this node was itself {} at about that time", trouble.cause.words().1))
+    }
+
+    /// Says how long before the failures of a `group` all its instances were deployed, as the end of a sentence.
+    fn deploy_before(&self, group: &Group<'_>) -> Option<String> {
+        let (failed, at) = (BTreeSet::from_iter(group.iter().map(|entry| entry.subject)), group[0].from());
+        let recent = self.groups.iter().filter(|it| it[0].cause.is_routine() && it[0].from() <= at);
+        let recent = recent.filter(|it| at.saturating_sub(it[it.len() - 1].from()) <= AFTER_DEPLOY);
+        let covers = |it: &&Group<'_>| failed.is_subset(&it.iter().map(|step| step.subject).collect());
+        let steps = recent.filter(covers).max_by_key(|it| it[0].from())?;
+
+        let own = steps.iter().rfind(|step| step.subject == group[0].subject && step.from() <= at)?;
+        let reason =
+            steps.iter().filter(|step| step.cause == Cause::Drained).find_map(|step| step.rows[0].why.as_ref());
+        let reason = reason.map(|reason| format!(" ({reason})")).unwrap_or_default();
+        Some(format!(
+            "; the first failed {} after its deploy{reason}",
+            in_words(at.saturating_sub(deploy::end(own.rows[0])))
+        ))
+    }
+}
+
+impl Incident {
+    /// Describes a whole `group`, and lists what is `wanted` of it. The length of a series is its span.
+    pub(super) fn plain(group: &Group<'_>, wanted: &[Series<'_>], context: &Context<'_>) -> Incident {
+        let (first, total) = (group[0], group.len());
+        let zone = shared_zone(group.iter().map(|entry| last(entry.rows)));
+
+        let mut causes = BTreeMap::<&str, usize>::new();
+        group.iter().for_each(|entry| *causes.entry(entry.cause.words().1).or_default() += 1);
+        let causes = Vec::from_iter(causes.iter().map(|(name, count)| format!("{count} {name}"))).join(", ");
+        let what = match first.rows[0].instance {
+            _ if subjects(group) < total => "absences",
+            Some(_) => "instances",
+            None => "members",
+        };
+        let place = zone.as_ref().map(|zone| format!(", all in zone {zone}")).unwrap_or_default();
+        let text =
+            if total == 1 { text(first.rows, 1) } else { format!("{total} {what} {}{place}: {causes}", manner(group)) };
+
+        let absences = wanted.iter().map(|rows| Absence::new(rows, Some(span(rows, context.now)), context)).collect();
+        Incident { at_ms: first.from(), text, zone, routine: first.cause.is_routine(), total, extent: None, absences }
+    }
+
+    /// Describes the single rows that are `wanted` of a `group`, and lists the latest `count`.
+    pub(super) fn exact(group: &Group<'_>, wanted: &[Series<'_>], count: usize, context: &Context<'_>) -> Incident {
+        let rows = Vec::from_iter(wanted.iter().map(|rows| rows[0]));
+        let mut by_subject = BTreeMap::<_, Vec<&Row>>::new();
+        rows.iter().for_each(|row| by_subject.entry(subject(row)).or_default().push(row));
+        let routine = group[0].cause.is_routine();
+
+        let text = if routine && rows.len() > 1 {
+            let chosen = BTreeSet::from_iter(rows.iter().map(|row| std::ptr::from_ref(*row)));
+            let is_chosen = |step: &&Entry<'_>| chosen.contains(&std::ptr::from_ref(step.rows[0]));
+            deploy::text(&Vec::from_iter(group.iter().copied().filter(is_chosen)))
+        } else if routine {
+            text(&rows, 1) + &context.own_trouble(rows[0]).unwrap_or_default()
+        } else {
+            trouble_text(group, &rows, &Vec::from_iter(by_subject.values().map(|rows| last(rows))), context)
+        };
+
+        let ongoing = rows.iter().any(|row| row.is_ongoing());
+        let lengths: Option<Vec<Millis>> = by_subject.values().map(|rows| time_away(rows, context.now)).collect();
+        let length_ms = lengths.and_then(|lengths| lengths.into_iter().max()).filter(|_| !routine || rows.len() == 1);
+        let until_ms = rows.iter().map(|row| row.changed_at()).max().filter(|_| !ongoing);
+        let absence = |rows: &Series<'_>| Absence::new(rows, time_away(rows, context.now), context);
+        Incident {
+            at_ms: rows[0].from,
+            text,
+            zone: shared_zone(rows.iter().copied()),
+            routine,
+            total: rows.len(),
+            extent: Some(Extent { length_ms, until_ms, ongoing }),
+            absences: wanted[wanted.len() - count..].iter().map(absence).collect(),
+        }
+    }
+}
+
+/// Describes some `rows` of a `group`. `latest` has the latest of each subject; a single subject is left out.
+fn trouble_text(group: &Group<'_>, rows: &[&Row], latest: &[&Row], context: &Context<'_>) -> String {
+    let (first, count, what) = (rows[0], latest.len(), text(rows, latest.len()));
+    let zone = shared_zone(group.iter().map(|entry| last(entry.rows))).filter(|_| first.instance.is_none());
+    let place = zone.map(|zone| format!(" of zone {zone}")).unwrap_or_default();
+
+    let mut text = match (count, &first.instance) {
+        (1, _) => what,
+        _ if first.cause == Cause::Unserved => format!("{count} services {what}"),
+        (_, Some(_)) => format!("{}: {} {what}", first.service(), instances_on_hosts(latest)),
+        (_, None) => format!("{count} members{place} went away {}; {what}", manner(group)),
+    };
+    match latest.iter().filter(|row| row.is_open()).count() {
+        open if open == 0 || open == count => {}
+        1 => text += "; 1 is not back",
+        open => text += &format!("; {open} are not back"),
+    }
+    if subjects(group) > count {
+        text += &format!(
+            "; {} more{place} went away with {}",
+            subjects(group) - count,
+            if count == 1 { "it" } else { "them" }
+        );
+    }
+
+    let is_of_service = subjects(group) > 1 && matches!(first.cause, Cause::Failing | Cause::Lapsed);
+    text.extend(is_of_service.then(|| context.deploy_before(group)).flatten());
+    text.extend(rows.iter().find_map(|row| context.own_trouble(row)));
+    text
+}
+
+impl Absence {
+    fn new(rows: Series<'_>, length: Option<Millis>, context: &Context<'_>) -> Absence {
+        let (first, row, times) = (rows[0], last(rows), times(rows));
+        let own_trouble = context.own_trouble(first);
+        Absence {
+            member: row.member.clone(),
+            instance: row.instance.clone(),
+            services: row.services.clone(),
+            at_ms: first.from,
+            length_ms: length.filter(|_| has_length(row) || times > 1),
+            ongoing: row.is_ongoing(),
+            times,
+            cause: common_cause(rows).words().0,
+            own_trouble: own_trouble.is_some(),
+            text: text(rows, 1) + &own_trouble.unwrap_or_default(),
+        }
+    }
+}
+
+fn has_length(row: &Row) -> bool {
+    !row.cause.is_moment() && !row.is_removal()
+}
+
+/// Returns the time for which one subject was really away, if it is known.
+fn time_away(rows: &[&Row], now: Millis) -> Option<Millis> {
+    let ongoing: Millis = rows.iter().filter(|row| row.is_ongoing()).map(|row| row.length(now)).sum();
+    Some(Tally::of(rows.iter().copied()).away.filter(|_| has_length(rows[0]))?.saturating_add(ongoing))
+}
+
+fn subjects(group: &Group<'_>) -> usize {
+    BTreeSet::from_iter(group.iter().map(|entry| entry.subject)).len()
+}
+
+fn manner(group: &Group<'_>) -> &'static str {
+    let overlap =
+        group.iter().all(|entry| last(entry.rows).until.is_none_or(|until| until >= group[group.len() - 1].from()));
+    if overlap { "together" } else { "in quick succession" }
+}
+
+fn shared_zone<'a>(mut rows: impl Iterator<Item = &'a Row>) -> Option<Box<str>> {
+    let zone = &rows.next()?.zone;
+    zone.clone().filter(|_| rows.all(|row| row.zone == *zone))
+}
+
+/// Counts `rows`, which are about several different instances.
+pub(super) fn instances_on_hosts(rows: &[&Row]) -> String {
+    let hosts = BTreeSet::from_iter(rows.iter().map(|row| &row.member)).len();
+    format!("{} instances on {hosts} {}", rows.len(), if hosts == 1 { "host" } else { "hosts" })
+}
+
+/// Names the subject of a row, as in `web-1` or `orders/blue at web-1`.
+pub(super) fn spelt(row: &Row) -> String {
+    match row.instance.as_deref() {
+        None => format!("{:.100}", row.member),
+        Some(DEFAULT_ID) => format!("{} at {:.100}", row.service(), row.member),
+        Some(id) => format!("{}/{id} at {:.100}", row.service(), row.member),
+    }
+}

@@ -1,0 +1,146 @@
+//! Records when members go away, and when they return.
+
+use super::{Key, Phase, Record, Sighting, has_settled, log_return};
+use crate::history::cause::Cause;
+use crate::history::row::{Millis, Row};
+
+impl Record {
+    /// Takes note of a member's state. Repeating it changes nothing.
+    pub(in crate::history) fn see(&mut self, member: &Sighting, now: Millis) {
+        if self.has_stopped {
+            return;
+        }
+        if member.end.is_none() {
+            self.see_live(member, now);
+        }
+        if let Some(known) = self.members.get_mut(&member.name).filter(|it| member.has_keys && it.zone != member.zone) {
+            known.zone.clone_from(&member.zone);
+            self.changed.insert(Key::Member(member.name.clone()));
+        }
+        if let Some((cause, from)) = member.end.filter(|_| member.name != self.own_name) {
+            match self.members.get(&member.name).map(|known| known.phase) {
+                Some(Phase::Live) => self.see_end(member, cause, from, now),
+                Some(_) => self.see_still_ended(member, cause, from, now),
+                None => {}
+            }
+        }
+        self.bound_changes();
+    }
+
+    fn see_live(&mut self, member: &Sighting, now: Millis) {
+        let Sighting { name, run, .. } = member;
+        let is_own = *name == self.own_name;
+        match self.members.get_mut(name).filter(|known| known.phase == Phase::Live) {
+            Some(known) if known.run == *run => {
+                self.has_witness |= known.confirmed_at.is_none() && !is_own;
+                known.confirmed_at.get_or_insert(now);
+                return;
+            }
+            _ if is_own => {}
+            Some(known) => self.member_rows.add(known.row(name, Cause::RestartedUnseen, now)),
+            None => self.note_arrival(member, now),
+        }
+
+        let known = self.members.entry(name.clone()).or_default();
+        (known.run, known.phase, known.confirmed_at, known.listed_end) = (*run, Phase::Live, Some(now), None);
+        self.changed.insert(Key::Member(name.clone()));
+    }
+
+    fn note_arrival(&mut self, member: &Sighting, now: Millis) {
+        let (is_watching, is_settled) = (self.is_watching(), has_settled(self.watching_since, now));
+        let Some((id, _)) = self.member_rows.open((&member.name, None)) else {
+            if is_watching {
+                self.member_rows.add(Row { zone: member.zone.clone(), ..Row::new(&member.name, Cause::Joined, now) });
+            }
+            return;
+        };
+
+        self.member_rows.update(id, |row| {
+            let began_before = row.from <= self.blind_from;
+            row.is_noticed_late |= row.is_end_missed || (is_watching && !is_settled && began_before);
+            if is_watching || !began_before {
+                row.end(now)
+            } else {
+                row.end_unseen(self.blind_from)
+            }
+            row.cause = row.cause.after_return(row.run == member.run);
+        });
+        self.member_rows.get(id).into_iter().for_each(log_return);
+    }
+
+    fn see_end(&mut self, member: &Sighting, cause: Cause, from: Millis, now: Millis) {
+        let Some(known) = self.members.get(&member.name) else { return };
+
+        // A node that has just started lists members as dead until they prove to be live.
+        let is_noticed_late = known.confirmed_at.is_none();
+        if is_noticed_late && !has_settled(self.watching_since, now) {
+            return;
+        }
+        self.begin_absence(member, cause, from, is_noticed_late, now);
+    }
+
+    fn begin_absence(&mut self, member: &Sighting, cause: Cause, from: Millis, is_noticed_late: bool, now: Millis) {
+        let Some(known) = self.members.get_mut(&member.name) else { return };
+        if member.run != 0 {
+            known.run = member.run;
+        }
+
+        // What became of a member that is not even listed, a witness knows better.
+        let is_excused = member.is_drained || (cause == Cause::Missing && self.has_witness);
+        let cause = if is_noticed_late && cause == Cause::Silent { Cause::Missing } else { cause };
+        // The silence that others report may reach back before a return that this node saw.
+        let previous = self.member_rows.about((&member.name, None)).next();
+        let from =
+            previous.map(|(_, row)| row.changed_at()).filter(|end| *end <= now).map_or(from, |end| end.max(from));
+
+        let mut row = Row { is_noticed_late, is_excused, ..known.row(&member.name, cause, from) };
+        if member.is_drained {
+            (row.services, row.why) = (Box::default(), Some("it was drained".into()));
+        } else if cause == Cause::Silent {
+            row.why = member.dial_failure.map(|outcome| format!("last dial: {outcome}").into());
+        }
+
+        (known.phase, known.listed_end) = (Phase::Ending, Some((known.run, now)));
+        self.member_rows.add(row);
+        self.changed.insert(Key::Member(member.name.clone()));
+    }
+
+    fn see_still_ended(&mut self, member: &Sighting, cause: Cause, from: Millis, now: Millis) {
+        let Some(known) = self.members.get_mut(&member.name).filter(|_| cause != Cause::Missing) else { return };
+        let Some((id, row)) = self.member_rows.open((&member.name, None)) else { return };
+        let since = known.listed_end.filter(|(run, _)| *run == member.run).map_or(now, |(_, since)| since);
+        known.listed_end = Some((member.run, since));
+
+        if row.run == member.run {
+            // A goodbye may arrive after the verdict.
+            if cause == Cause::Stopped && row.cause != cause {
+                self.member_rows.update(id, |row| row.cause = cause);
+            }
+        } else if row.from <= self.blind_from && has_settled(Some(since), now) {
+            // Another process came and went unseen. One that has only just come is listed as dead too, but not for long.
+            let until = self.blind_from;
+            self.member_rows.update(id, |row| {
+                row.end_unseen(until);
+                row.cause = row.cause.after_return(false);
+            });
+            self.begin_absence(member, cause, from.max(until.saturating_add(1)), true, now);
+        }
+    }
+
+    /// Forgets a member that the node no longer lists. Its row stays open, unless it may have returned unseen.
+    pub(super) fn drop_if_ended(&mut self, name: String) {
+        let Some(known) = self.members.get(&name).filter(|known| known.phase == Phase::Ended) else { return };
+        if let Some((id, row)) = self.member_rows.open((&name, None)) {
+            let (ended, is_unconfirmed) = (row.from, known.listed_end.is_none());
+            match row.cause {
+                _ if !is_unconfirmed => {}
+                Cause::Stopped => self.member_rows.update(id, |row| row.end_unseen(self.blind_from)),
+                // A member that has died stays lost.
+                _ => self.member_rows.update(id, |row| row.is_end_missed = true),
+            }
+            self.remove_instances(&name, ended);
+        }
+        self.members.remove(&name);
+        self.changed.insert(Key::Member(name));
+    }
+}

@@ -1,0 +1,87 @@
+//! What the members say about their instances, in the terms of the history.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::cause::Cause;
+use crate::catalogue::Catalogue;
+use crate::catalogue::survey::{State, survey_of};
+use crate::keys::{ALL_IDS, Absence, absences, is_drained};
+
+/// What the catalogue answers at one moment.
+#[derive(Default)]
+pub(super) struct Survey {
+    /// The instances of each member.
+    pub(super) offers: BTreeMap<String, Vec<Offer>>,
+    /// The services that have an instance that counts, even a dead or a held one.
+    pub(super) listed: BTreeSet<String>,
+}
+
+/// An instance in a [`Survey`].
+pub(super) struct Offer {
+    pub(super) service: Box<str>,
+    pub(super) id: Box<str>,
+    /// Why its member says that it does not serve.
+    pub(super) cause: Option<Cause>,
+    pub(super) why: Option<Box<str>>,
+    /// The offer is that of a process that has ended.
+    pub(super) has_ended: bool,
+}
+
+impl Survey {
+    pub(super) fn of(catalogue: &Catalogue) -> Survey {
+        // A member writes its lists and its absences at once. Read apart, they could show a start as a failure.
+        let snapshot = catalogue.cluster().snapshot();
+        let mut absent = BTreeMap::new();
+        for member in &snapshot.members {
+            for ((service, id), absence) in absences(member) {
+                let cause = match absence {
+                    _ if is_drained(member) => Cause::Drained,
+                    Absence::Starting => Cause::Starting,
+                    Absence::Lapsed => Cause::Lapsed,
+                };
+                absent.insert((member.name().to_owned(), service, id.to_owned()), (cause, !member.is_live()));
+            }
+        }
+
+        let mut survey = Survey::default();
+        for service in survey_of(&snapshot, catalogue, None) {
+            survey.listed.extend((service.total() > 0).then(|| service.name.clone()));
+            for instance in service.instances.into_iter().filter(|instance| instance.id != ALL_IDS) {
+                let key = (instance.member, service.name.clone(), instance.id);
+                let cause = match (instance.state, absent.remove(&key)) {
+                    (State::Invalid, _) => continue,
+                    (State::Failing, Some((Cause::Starting, _))) => Some(Cause::Starting),
+                    (State::Failing, _) => Some(Cause::Failing),
+                    (_, None) if instance.is_unregistered => Some(Cause::Withdrawn),
+                    _ => instance.is_drained.then_some(Cause::Drained),
+                };
+                let has_ended = matches!(instance.state, State::Dead | State::Held | State::Left);
+                survey.add(key, cause, instance.why, has_ended);
+            }
+        }
+        for (key, (cause, has_ended)) in absent {
+            survey.add(key, Some(cause), None, has_ended);
+        }
+        survey
+    }
+
+    fn add(
+        &mut self,
+        (member, service, id): (String, String, String),
+        cause: Option<Cause>,
+        why: Option<String>,
+        has_ended: bool,
+    ) {
+        let offer = Offer { service: service.into(), id: id.into(), cause, why: why.map(Into::into), has_ended };
+        self.offers.entry(member).or_default().push(offer);
+    }
+
+    /// Returns the instances of a member that are meant to serve, whether or not they do.
+    pub(super) fn undrained(&self, member: &str) -> impl Iterator<Item = &Offer> {
+        self.offers.get(member).into_iter().flatten().filter(|offer| is_meant_to_serve(offer.cause))
+    }
+}
+
+pub(super) fn is_meant_to_serve(cause: Option<Cause>) -> bool {
+    !matches!(cause, Some(Cause::Drained | Cause::Withdrawn))
+}

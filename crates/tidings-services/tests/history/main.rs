@@ -1,0 +1,5 @@
+//! The history of one agent in virtual time, held against what really happened.
+
+mod cases;
+mod random;
+mod site;

@@ -488,6 +488,10 @@ impl Shared {
                 | EventKind::Isolated { .. }
                 | EventKind::VersionRefused { .. }
                 | EventKind::DigestTruncated { .. } => warn!(parent: &self.span, "{kind:#}"),
+                // Each restart of a member ends with this, and its join says more.
+                EventKind::NodeForgotten { node } if self.read(|own, now| own.member(now, node.name()).is_some()) => {
+                    debug!(parent: &self.span, "{kind:#}");
+                }
                 EventKind::LeaveFinished { notified, missing } => {
                     info!(parent: &self.span, "{kind}");
                     self.notified.get_or_init(|| (*notified, *missing));

@@ -9,9 +9,12 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 
 use crate::agent::{self, AgentArgs};
-use crate::commands::AgentCommand;
+use crate::commands::{AgentCommand, columns};
 use crate::help;
 use crate::words::duration;
+
+/// The width of the help in a pipe or a file.
+const HELP_COLUMNS: usize = 100;
 
 /// Cluster membership by gossip: shows which members are live and what each of them publishes about itself.
 #[derive(Debug, Parser)]
@@ -24,10 +27,30 @@ pub(crate) struct Cli {
 impl Cli {
     /// Parses the arguments like [`Parser::parse`], but with the commands grouped in the help.
     pub(crate) fn parse_or_exit() -> Cli {
-        let mut cli = help::grouped(Cli::command());
-        let matches = cli.try_get_matches_from_mut(std::env::args_os()).unwrap_or_else(|error| redacted(error).exit());
+        let mut cli = help::grouped(Cli::command(), columns().unwrap_or(HELP_COLUMNS));
+        let matches = cli.try_get_matches_from_mut(std::env::args_os());
+        let matches = matches.unwrap_or_else(|error| with_hint(redacted(error), &mut cli).exit());
         Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut cli).exit())
     }
+}
+
+/// Replaces clap's guess for the words that users bring from other tools. It goes by spelling, and so misleads.
+fn with_hint(error: clap::Error, cli: &mut clap::Command) -> clap::Error {
+    let word = error.get(ContextKind::InvalidSubcommand).or(error.get(ContextKind::InvalidArg));
+    let Some(word) = word.map(ToString::to_string) else { return error };
+    let is_in = |usage: &str| error.get(ContextKind::Usage).is_some_and(|it| it.to_string().contains(usage));
+    let hint = match &*word {
+        "status" | "info" if is_in("tidings <") => {
+            "'tidings members' and 'tidings services' show the present, and 'tidings history' the past"
+        }
+        "version" if is_in("tidings <") => "'tidings --version' prints the version",
+        "--join" | "--retry-join" if is_in(" agent ") => {
+            "--seed HOST:PORT names a member to join through; 'tidings join' does that for a running agent"
+        }
+        _ => return error,
+    };
+    let what = if word.starts_with('-') { "flag" } else { "command" };
+    cli.error(error.kind(), format!("there is no {what} '{word}'\n\n  tip: {hint}"))
 }
 
 /// Removes a rejected argument from the error if it may hold a secret, since a service's errors end up in a log.
@@ -55,7 +78,7 @@ pub(crate) enum Command {
     Talk(AgentCommand),
     /// Generate an encryption key for a cluster.
     ///
-    /// All members need it as their key_file. Nodes without it cannot join.
+    /// All members need it as their key_file. Others cannot join.
     #[cfg(feature = "key")]
     #[command(after_help = "Example:\n  tidings keygen cluster.key")]
     Keygen {

@@ -38,6 +38,8 @@ use args::ApiArgs;
 use client::Client;
 use error::CommandError;
 use output::Output;
+pub(crate) use output::columns;
+pub(crate) use text::wrapped;
 
 /// Runs the command, prints any error to stderr, and returns the exit code.
 pub(crate) async fn run(command: AgentCommand) -> ExitCode {

@@ -4,6 +4,8 @@ use std::fmt::Write as _;
 
 use clap::Command;
 
+use crate::commands::wrapped;
+
 /// The headings and their commands, in the order of the help.
 ///
 /// Each heading ends in "commands", which is how the suite `tidings-released` finds the commands of a release.
@@ -28,26 +30,29 @@ const GROUPS: [(&str, &[&str]); 5] = [
     ),
 ];
 
-/// Makes the help of `cli` list its subcommands by group.
-pub(crate) fn grouped(cli: Command) -> Command {
+/// Makes the help of `cli` list its subcommands by group, and wrap at `columns`.
+pub(crate) fn grouped(cli: Command, columns: usize) -> Command {
     // clap adds the subcommand `help` only when it builds a command.
     let mut built = cli.clone();
     built.build();
 
     let (header, literal) = (cli.get_styles().get_header(), cli.get_styles().get_literal());
     let width = GROUPS.iter().flat_map(|(_, names)| *names).map(|name| name.len()).max().unwrap_or(0);
+    let indent = width + 4;
+    let room = columns.saturating_sub(indent);
 
     let mut template = String::from("{about-with-newline}\n{usage-heading} {usage}\n");
     for (heading, names) in GROUPS {
         let _ = writeln!(template, "\n{header}{heading}:{header:#}");
         for command in names.iter().filter_map(|name| built.find_subcommand(name)) {
             let (name, about) = (command.get_name(), command.get_about().cloned().unwrap_or_default());
+            let about = wrapped(&about.to_string(), room).join(&format!("\n{}", " ".repeat(indent)));
             let _ = writeln!(template, "  {literal}{name:width$}{literal:#}  {about}");
         }
     }
     let _ = write!(template, "\n{header}Options:{header:#}\n{{options}}{{after-help}}");
 
-    cli.help_template(template)
+    cli.help_template(template).term_width(columns)
 }
 
 #[cfg(test)]
@@ -78,7 +83,7 @@ mod tests {
 
     #[test]
     fn help_shows_each_command_with_its_description_under_its_heading() {
-        let help = grouped(Cli::command()).render_help().to_string();
+        let help = grouped(Cli::command(), usize::MAX).render_help().to_string();
 
         for (heading, names) in GROUPS {
             assert!(heading.ends_with(" commands"), "{heading}");

@@ -44,7 +44,7 @@ impl Problem {
     }
 
     pub(crate) fn unknown_node(name: &str) -> Problem {
-        let detail = format!("no node named {name:?} is known");
+        let detail = format!("no member named {name:?} is known");
         Problem::new(StatusCode::NOT_FOUND, "unknown-node", detail).hint("GET /v1/members lists all nodes")
     }
 

@@ -88,7 +88,7 @@ async fn node_key(State(api): State<ClusterApi>, OwnPath([name, key]): OwnPath<2
         Some(held) => Ok(Json(ValueJson::of(held)).into_response()),
         None => {
             let problem =
-                Problem::new(StatusCode::NOT_FOUND, "unknown-key", format!("node {name:?} has no key {key:?}"));
+                Problem::new(StatusCode::NOT_FOUND, "unknown-key", format!("member {name:?} has no key {key:?}"));
             Err(problem.hint("GET /v1/nodes/{name}/keys lists its keys"))
         }
     }

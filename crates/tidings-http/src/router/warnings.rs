@@ -146,7 +146,7 @@ fn held(cluster: &Cluster) -> Option<Warning> {
         text: format!("members that have ended are held, and still get requests: {}{more}", names.join(", ")),
         since: None,
         advice: "restore gossip to this node, or start their agents, before the hold runs out; if one is gone for good, \
-                 run 'tidings forget NODE'",
+                 run 'tidings forget MEMBER'",
     })
 }
 

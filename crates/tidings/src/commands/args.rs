@@ -64,10 +64,10 @@ pub(crate) enum AgentCommand {
         #[command(flatten)]
         target: DrainArgs,
     },
-    /// List all key-values, or those of one node.
+    /// List all key-values, or those of one member.
     Keys {
-        /// Show only this node's keys.
-        #[arg(value_name = "NODE")]
+        /// Show only this member's keys.
+        #[arg(value_name = "MEMBER")]
         node: Option<String>,
         #[command(flatten)]
         api: ApiArgs,
@@ -75,8 +75,8 @@ pub(crate) enum AgentCommand {
     /// A former name of `keys`.
     #[command(hide = true)]
     State {
-        /// Show only this node's keys.
-        #[arg(value_name = "NODE")]
+        /// Show only this member's keys.
+        #[arg(value_name = "MEMBER")]
         node: Option<String>,
         #[command(flatten)]
         api: ApiArgs,
@@ -91,20 +91,20 @@ pub(crate) enum AgentCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// Print one value, from the agent's own node or from another.
-    #[command(override_usage = "tidings get [OPTIONS] [NODE] <KEY>")]
+    /// Print one value, of the agent or of another member.
+    #[command(override_usage = "tidings get [OPTIONS] [MEMBER] <KEY>")]
     #[command(after_help = "Examples:\n  \
         tidings get role\n  \
         tidings get web-1 role")]
     Get {
-        /// The key, optionally preceded by the node to read it from. The default is the agent's own node.
+        /// The key, optionally preceded by the member to read it from. The default is the agent.
         // With two arguments, clap takes what follows `--` for the last one.
-        #[arg(value_name = "[NODE] KEY", required = true, num_args = 1..=2)]
+        #[arg(value_name = "[MEMBER] KEY", required = true, num_args = 1..=2)]
         words: Vec<String>,
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// Set a key on the agent's own node.
+    /// Set one of the agent's own keys.
     #[command(after_help = "Examples:\n  \
         tidings set role web\n  \
         tidings set load 0.7 --ttl 30s")]
@@ -121,7 +121,7 @@ pub(crate) enum AgentCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// Delete a key on the agent's own node.
+    /// Delete one of the agent's own keys.
     Delete {
         /// The key to delete.
         #[arg(value_name = "KEY")]
@@ -134,9 +134,11 @@ pub(crate) enum AgentCommand {
     Shared(SharedCommand),
     /// List which members and instances were away, when, and why.
     ///
-    /// This is what one agent saw, with the latest at the bottom. With a data directory, it outlasts restarts.
+    /// This is what one agent saw, with the latest at the bottom. A line that begins with ! is trouble. With a
+    /// data directory, the history outlasts restarts.
     #[command(after_help = "Examples:\n  \
         tidings history --since 12h\n  \
+        tidings history web-1 --since 2026-03-01T08:00:00Z --exact\n  \
         tidings history --service orders")]
     History(HistoryArgs),
     /// List the live members that own a shard key, with the primary owner first.
@@ -168,7 +170,7 @@ pub(crate) enum AgentCommand {
     #[command(after_help = "Example:\n  tidings send web-1 flush-cache")]
     Send {
         /// The name of the recipient.
-        #[arg(value_name = "NODE")]
+        #[arg(value_name = "MEMBER")]
         node: String,
         /// The message, up to about 65,000 bytes. `-` reads standard input.
         #[arg(value_name = "TEXT", allow_negative_numbers = true)]
@@ -192,20 +194,20 @@ pub(crate) enum AgentCommand {
     ///
     /// The agent asks the other agents that run with --http-announce.
     Views(ApiArgs),
-    /// Make the agent join a cluster through one of its nodes. The agent dials it once.
+    /// Make the agent join a cluster through one of its members. The agent dials it once.
     Join {
-        /// The node's gossip address, such as 10.0.0.1:7000, or dnssrv+NAME.
+        /// The member's gossip address, such as 10.0.0.1:7000, or dnssrv+NAME.
         #[arg(value_name = "HOST:PORT", value_parser = address)]
         address: Address,
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// Make the agent forget a dead node, and release its name for another certificate.
+    /// Make the agent forget a dead member, and release its name for another certificate.
     ///
-    /// Each agent forgets for itself, so run this for every agent. Live nodes are not forgotten; stop the node first.
+    /// Each agent forgets for itself, so run this for every agent. A live member is not forgotten; stop it first.
     Forget {
         /// The name of a member that is dead or has left.
-        #[arg(value_name = "NODE")]
+        #[arg(value_name = "MEMBER")]
         node: String,
         #[command(flatten)]
         api: ApiArgs,
@@ -328,8 +330,8 @@ pub(crate) struct OwnersArgs {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct WatchArgs {
-    /// Show only events of this node.
-    #[arg(long, value_name = "NODE")]
+    /// Show only events of this member.
+    #[arg(long, value_name = "MEMBER")]
     pub(crate) member: Option<String>,
 
     /// Show only key changes whose key starts with this prefix.

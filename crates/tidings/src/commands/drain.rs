@@ -5,14 +5,13 @@ use std::time::Duration;
 use axum::body::Bytes;
 use axum::http::Method;
 use serde::Deserialize;
-use tidings_services::internal::keys::DEFAULT_ID;
 use tokio::time::{Instant, sleep};
 
 use super::args::DrainArgs;
 use super::client::{Client, segment};
 use super::error::CommandError;
 use super::output::{Output, complain};
-use super::services::instances;
+use super::services::{instances, spelt};
 use super::text::visible;
 
 const POLL: Duration = Duration::from_millis(200);
@@ -97,7 +96,7 @@ async fn wait_until_serving(
         let obstacle = match instances(client, name).await {
             Ok(all) => match all.iter().find(|instance| instance.member == member && instance.id() == id) {
                 Some(instance) if instance.state == "serving" => return Ok(()),
-                Some(instance) => visible(&instance.describe()).to_string(),
+                Some(instance) => visible(&instance.describe(name)).to_string(),
                 None => "it is not registered, or its check has no result yet".to_owned(),
             },
             Err(error) if error.is_worth_another_try() => error.to_string(),
@@ -128,19 +127,28 @@ async fn call(
         match client.call(method.clone(), &format!("{path}{separator}explain=true"), body.clone()).await {
             // An earlier version refuses the parameter. Any other fault will show again.
             Err(CommandError::Refused(refusal)) if matches!(&*refusal.code, "bad-query" | "unknown-path") => {}
-            answer => return answer,
+            answer => return answer.map_err(|error| explain(error, args)),
         }
     }
-    client.call(method, &path, body).await.map_err(|error| match error {
+    client.call(method, &path, body).await.map_err(|error| explain(error, args))
+}
+
+fn explain(error: CommandError, args: &DrainArgs) -> CommandError {
+    match error {
         CommandError::Refused(refusal) if refusal.code == "unknown-path" => CommandError::CannotDrain,
+        CommandError::Refused(mut refusal) if refusal.code == "unknown-service" => {
+            let instance = args.name.as_ref().and_then(|name| name.rsplit_once('/'));
+            refusal.advice = instance
+                .map(|(name, id)| format!("for an instance, write two arguments: {} {}", visible(name), visible(id)));
+            CommandError::Refused(refusal)
+        }
         error => error,
-    })
+    }
 }
 
 fn target(args: &DrainArgs, member: &str) -> String {
     match (&args.name, &args.id) {
-        (Some(name), Some(id)) if id == DEFAULT_ID => format!("{name} at {member}"),
-        (Some(name), Some(id)) => format!("{name}/{id} at {member}"),
+        (Some(name), Some(id)) => spelt(name, id, member),
         (Some(name), None) => format!("the service {name} at {member}"),
         (None, _) => format!("the host {member}"),
     }

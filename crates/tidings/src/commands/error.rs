@@ -60,6 +60,9 @@ pub(crate) struct Refusal {
     pub(crate) status: u16,
     pub(crate) code: String,
     pub(crate) detail: String,
+    /// Replaces the usual advice for this code.
+    #[serde(skip)]
+    pub(crate) advice: Option<String>,
 }
 
 impl CommandError {
@@ -114,17 +117,18 @@ impl fmt::Display for CommandError {
             {
                 f.write_str(detail)
             }
-            CommandError::Refused(Refusal { status, code, detail }) => {
-                write!(f, "the agent refused the request ({status} {code}): {detail}")?;
-                f.write_str(match (status, &**code) {
+            CommandError::Refused(Refusal { status, code, detail, advice }) => {
+                let usual = match (status, &**code) {
                     (401, _) => "; pass the token with --token-file FILE, TIDINGS_HTTP_TOKEN or TIDINGS_HTTP_TOKEN_FILE",
                     (421, _) => "; use the same name or address in --api as in the agent's --http",
-                    (_, "unknown-node") => "; 'tidings members' lists all nodes",
-                    (_, "unknown-key") => "; 'tidings keys NODE' lists a node's keys",
+                    (_, "unknown-node") => "; 'tidings members' lists all members",
+                    (_, "unknown-key") => "; 'tidings keys MEMBER' lists a member's keys",
                     (_, "unknown-service") => "; 'tidings services' lists all services",
                     (_, "unknown-shared-key") => "; 'tidings shared list' lists the shared keys",
                     _ => "",
-                })
+                };
+                let advice = advice.as_ref().map_or(usual.to_owned(), |advice| format!("; {advice}"));
+                write!(f, "{detail}{advice} ({status} {code})")
             }
             CommandError::TokenFile { origin, path, problem } => {
                 write!(f, "{origin}: {}: {problem}", tidings_tokio::text::shown_path(path))

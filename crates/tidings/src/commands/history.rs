@@ -1,28 +1,28 @@
 //! `tidings history`, and the lines about losses that other commands print.
 
+mod since;
+mod table;
+
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use serde::Deserialize;
 use serde_json::Value as Json;
-use tidings_services::internal::keys::DEFAULT_ID;
 
+use self::since::Since;
+use self::table::second;
+use super::answers::Warning;
 use super::args::ApiArgs;
 use super::client::{Client, segment};
 use super::error::CommandError;
-use super::members::time;
 use super::output::{Output, complain};
-use super::text::{cut, visible, width, wrapped};
-use super::watch::date;
-use crate::words::duration;
+use super::services::instances;
+use super::text::visible;
 
-/// The most names in a list.
-const MAX_NAMES: usize = 5;
-/// One long name does not widen its column beyond this.
-const MAX_COLUMN: usize = 32;
-/// With less room than this, a cause goes below its line.
-const MIN_CAUSE_COLUMN: usize = 30;
+/// `tidings members` leads with at most this many outages of each kind.
+const MAX_OUTAGES: usize = 5;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct HistoryArgs {
@@ -32,9 +32,14 @@ pub(crate) struct HistoryArgs {
     /// Show only the instances of this service, and the members that offered it.
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     service: Option<String>,
-    /// Show only what began or ended within this time, such as 12h. The agent keeps 30 days.
-    #[arg(long, value_name = "TIME", value_parser = duration)]
-    since: Option<Duration>,
+    /// Show only what lasted into this period: a time such as 12h, or a timestamp such as 2026-03-01T08:00:00Z.
+    ///
+    /// With --json and without --exact, show only what began or ended in it. The agent keeps 30 days.
+    #[arg(long, value_name = "TIME", value_parser = Since::parse)]
+    since: Option<Since>,
+    /// List each absence, also those of a deploy, a group or a series.
+    #[arg(long)]
+    exact: bool,
     /// Show only the members that died and never returned.
     #[arg(long)]
     lost: bool,
@@ -45,6 +50,7 @@ pub(crate) struct HistoryArgs {
 #[derive(Default, Deserialize)]
 pub(super) struct History {
     synced: bool,
+    now_ms: u64,
     incidents: Vec<Incident>,
     lost_services: Vec<LostService>,
     lost_members: usize,
@@ -61,7 +67,12 @@ struct LostService {
 struct Incident {
     at_ms: u64,
     text: String,
+    routine: bool,
     total: usize,
+    /// Older agents send neither this nor the next two.
+    length_ms: Option<u64>,
+    until_ms: Option<u64>,
+    ongoing: Option<bool>,
     absences: Vec<Absence>,
 }
 
@@ -73,7 +84,7 @@ struct Absence {
     at_ms: u64,
     length_ms: Option<u64>,
     ongoing: bool,
-    cause: String,
+    times: u64,
     text: String,
 }
 
@@ -89,25 +100,41 @@ pub(super) async fn history(args: &HistoryArgs) -> Result<(), CommandError> {
         return output.document(&document.to_string());
     }
 
-    let mut rows = vec![["BEGAN", "AWAY FOR", "WHO", "CAUSE"].map(String::from)];
-    rows.extend(history.incidents.iter().rev().flat_map(Incident::rows));
-    lines(&rows, output.columns().unwrap_or(usize::MAX)).iter().try_for_each(|line| output.line(line))?;
+    let lines = table::lines(&history.incidents, args.exact, output.columns().unwrap_or(usize::MAX));
+    lines.iter().try_for_each(|line| output.line(line))?;
     history.lost_services(args.service.as_deref()).try_for_each(|line| output.line(&line))?;
 
     if !history.synced {
         complain(&"the agent has not compared its history with the cluster yet, so the latest changes may be missing");
     } else if history.incidents.is_empty() {
-        complain(&"nothing in this agent's history matches");
+        let hint = hint(&client, args.member.as_deref()).await.unwrap_or_default();
+        complain(&format_args!("nothing in this agent's history matches{hint}"));
     }
     Ok(())
 }
 
+/// Returns the end of a sentence, if the name that was taken for a member's is that of a service or an instance.
+async fn hint(client: &Client, member: Option<&str>) -> Option<String> {
+    let name = member?.split('/').next()?;
+    instances(client, name).await.ok()?.first()?;
+    Some(format!("; {0} is a service, so try 'tidings history --service {0}'", visible(name)))
+}
+
 /// Returns one answer with the incidents of all pages.
 async fn all_pages(client: &Client, args: &HistoryArgs) -> Result<Json, CommandError> {
-    let since = args.since.map(|since| since.as_secs_f64().ceil().to_string());
+    let since = match args.since {
+        Some(Since::Ago(time)) => Some(time),
+        Some(Since::At(at)) => {
+            let (_, History { now_ms, .. }) = client.get("/v1/history?limit=0").await?;
+            Some(Duration::from_millis(now_ms).saturating_sub(at))
+        }
+        None => None,
+    };
+    let since = since.map(|since| since.as_secs_f64().ceil().to_string());
     let parameters = [("member", &args.member), ("service", &args.service), ("since_s", &since)];
     let pairs = parameters.iter().filter_map(|(name, value)| Some(format!("&{name}={}", segment(value.as_deref()?))));
-    let path = format!("/v1/history?limit=500&lost={}{}", args.lost, String::from_iter(pairs));
+    let exact = args.exact || !args.api.json;
+    let path = format!("/v1/history?limit=500&exact={exact}&lost={}{}", args.lost, String::from_iter(pairs));
 
     let mut incidents = Vec::new();
     let mut before = u64::MAX;
@@ -127,9 +154,35 @@ async fn all_pages(client: &Client, args: &HistoryArgs) -> Result<Json, CommandE
 }
 
 impl History {
-    /// Asks only for the losses. An agent without a history has none.
-    pub(super) async fn losses(client: &Client) -> History {
-        client.get("/v1/history?limit=0").await.map(|(_, history)| history).unwrap_or_default()
+    /// Asks for the losses, and for the absences that still last. An agent without a history has none.
+    pub(super) async fn present(client: &Client) -> History {
+        client.get("/v1/history?exact=true&since_s=0").await.map(|(_, history)| history).unwrap_or_default()
+    }
+
+    /// Returns for how long each absent member has been away.
+    pub(super) fn ages(&self) -> BTreeMap<&str, Duration> {
+        let absences =
+            self.incidents.iter().flat_map(|it| &it.absences).filter(|it| it.ongoing && it.instance.is_none());
+        absences.filter_map(|it| Some((&*it.member, Duration::from_millis(it.length_ms?)))).collect()
+    }
+
+    /// Returns the services that have no serving instance, and then the groups of members that went away together.
+    pub(super) fn outages(&self) -> Vec<Warning> {
+        let troubles = self.incidents.iter().filter(|it| !it.routine && it.ongoing == Some(true));
+        let warning = |text, at_ms: u64, advice| {
+            let since = Duration::from_millis(self.now_ms.saturating_sub(at_ms));
+            Warning { text, since: Some(since.as_secs_f64()), advice }
+        };
+
+        let unserved = troubles.clone().flat_map(|it| &it.absences).filter(|it| it.member.is_empty()).map(|it| {
+            let name = it.services.concat();
+            let advice = format!("'tidings services {name}' says why each does not serve");
+            warning(format!("{name} has no serving instance"), it.at_ms, advice)
+        });
+        let groups = troubles.filter(|it| it.total > 1 && it.absences.iter().all(|it| it.instance.is_none()));
+        let advice = "look at what they share, such as power or a switch; 'tidings history' has the times";
+        let groups = groups.map(|it| warning(it.text.clone(), it.at_ms, advice.to_owned()));
+        unserved.take(MAX_OUTAGES).chain(groups.take(MAX_OUTAGES)).collect()
     }
 
     /// Returns a line for each lost service, or `only` for one.
@@ -138,7 +191,7 @@ impl History {
             self.lost_services.iter().filter(move |it| only.is_none_or(|only| it.name.eq_ignore_ascii_case(only)));
         lost.map(|LostService { name, at_ms, members }| {
             format!(
-                "! the service {} is lost: it ended with {} at {}. If it is retired, run 'tidings forget NODE' for each",
+                "! the service {} is lost: it ended with {} at {}. If it is retired, run 'tidings forget MEMBER' for each, or after a lapse, delete its key there",
                 visible(name),
                 visible(&members.join(", ")),
                 second(*at_ms)
@@ -152,85 +205,4 @@ impl History {
             format!("{} more {members} died and never returned; see 'tidings history --lost'", self.lost_members)
         })
     }
-}
-
-impl Incident {
-    /// Returns the row of a single absence, or a heading with the absences below it.
-    fn rows(&self) -> Vec<[String; 4]> {
-        let heading = |text: String| [second(self.at_ms), String::new(), String::new(), visible(&text)];
-        if self.total == 1 {
-            return self.absences.iter().map(|absence| absence.row(second(absence.at_ms))).collect();
-        }
-        if self.absences.iter().all(|absence| absence.cause == "joined") {
-            let names = names(self.absences.iter().map(|absence| &*absence.member), self.total);
-            return vec![heading(format!("{} ({names})", self.text))];
-        }
-
-        let mut rows = vec![heading(self.text.clone())];
-        let offset = |absence: &Absence| format!("  +{}s", absence.at_ms.saturating_sub(self.at_ms) / 1_000);
-        rows.extend(self.absences.iter().map(|absence| absence.row(offset(absence))));
-        if self.total > self.absences.len() {
-            rows.push([
-                String::new(),
-                String::new(),
-                format!("and {} more", self.total - self.absences.len()),
-                String::new(),
-            ]);
-        }
-        rows
-    }
-}
-
-impl Absence {
-    fn row(&self, began: String) -> [String; 4] {
-        let length = match self.length_ms.map(|length| time((length as f64 / 1_000.0).round())) {
-            Some(length) if self.ongoing => format!("{length} so far"),
-            length => length.unwrap_or_else(|| "-".to_owned()),
-        };
-
-        let Absence { member, text, .. } = self;
-        let services = names(self.services.iter().map(String::as_str), self.services.len());
-        let (who, text) = match self.instance.as_deref() {
-            Some(DEFAULT_ID) => (format!("{services} at {member}"), text.clone()),
-            Some(id) => (format!("{services}/{id} at {member}"), text.clone()),
-            None if services.is_empty() => (member.clone(), text.clone()),
-            None => (member.clone(), format!("{text}; it offered {services}")),
-        };
-        [began, length, cut(&visible(&who), 4 * MAX_COLUMN), visible(&text)]
-    }
-}
-
-/// Lays out a table whose last column is wrapped, since a truncated cause could mislead. A heading spans the columns.
-fn lines(rows: &[[String; 4]], columns: usize) -> Vec<String> {
-    let widths = [0, 1, 2].map(|at| rows.iter().map(|row| width(&row[at])).max().unwrap_or(0).min(MAX_COLUMN));
-
-    let mut lines = Vec::new();
-    for row @ [_, _, who, cause] in rows {
-        let cells = row.iter().zip(widths).take(if who.is_empty() { 1 } else { widths.len() });
-        let mut start: String =
-            cells.map(|(cell, room)| cell.clone() + &" ".repeat(2 + room.saturating_sub(width(cell)))).collect();
-        if columns.saturating_sub(width(&start)) < MIN_CAUSE_COLUMN.min(width(cause)) {
-            lines.push(std::mem::replace(&mut start, " ".repeat(4)));
-        }
-
-        let indent = width(&start);
-        for part in wrapped(cause, columns.saturating_sub(indent)) {
-            lines.push(std::mem::replace(&mut start, " ".repeat(indent)) + &part);
-        }
-    }
-    lines.iter().map(|line| line.trim_end().to_owned()).collect()
-}
-
-/// Lists the first of `total` names.
-fn names<'a>(names: impl Iterator<Item = &'a str>, total: usize) -> String {
-    let named = Vec::from_iter(names.take(MAX_NAMES));
-    match total.saturating_sub(named.len()) {
-        0 => named.join(", "),
-        more => format!("{} and {more} more", named.join(", ")),
-    }
-}
-
-/// Formats Unix milliseconds as RFC 3339, in whole seconds.
-fn second(at_ms: u64) -> String {
-    date(at_ms - at_ms % 1_000).replace(".000Z", "Z")
 }

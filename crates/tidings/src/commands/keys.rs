@@ -22,11 +22,11 @@ use crate::words::{KEY_IDS, key_value};
 /// The value argument that makes `set` read standard input.
 const STDIN: &str = "-";
 
-/// Prints all key-values, or those of one node.
+/// Prints all key-values, or those of one member.
 pub(crate) async fn keys(node: Option<&str>, api: &ApiArgs) -> Result<(), CommandError> {
     let client = Client::new(api)?;
     let mut table =
-        Table::new([text("NODE"), text("STATE"), text("KEY"), text("VALUE"), number("VERSION"), text("STATUS")]);
+        Table::new([text("MEMBER"), text("STATE"), text("KEY"), text("VALUE"), number("VERSION"), text("STATUS")]);
     let mut add = |name: &str, state: &str, keys: &Keys| {
         for (key, held) in keys {
             table.row([name, state, key, &*held.value, &*held.version.to_string(), &*held.status]);
@@ -35,7 +35,8 @@ pub(crate) async fn keys(node: Option<&str>, api: &ApiArgs) -> Result<(), Comman
     let (document, heading) = match node {
         Some(name) => {
             let (document, keys) = client.get::<Keys>(&format!("/v1/nodes/{}/keys", segment(name))).await?;
-            add(name, "-", &keys);
+            let state = if api.json { None } else { state_of(&client, name).await };
+            add(name, state.as_deref().unwrap_or("-"), &keys);
             (document, None)
         }
         None => {
@@ -64,12 +65,12 @@ pub(crate) async fn key(key: &str, api: &ApiArgs) -> Result<(), CommandError> {
         let values: BTreeMap<_, _> = holders.map(|(member, value)| (&member.name, value)).collect();
         return output.line(&serde_json::json!(values).to_string());
     }
-    let mut table = Table::new([text("NODE"), text("STATE"), text("VALUE")]);
+    let mut table = Table::new([text("MEMBER"), text("STATE"), text("VALUE")]);
     holders.for_each(|(member, value)| table.row([&*member.name, &*member.state, &**value]));
     output.table(&table)
 }
 
-/// Prints one value. `words` is `[NODE, KEY]`, or `[KEY]` for the agent's own node.
+/// Prints one value. `words` is `[MEMBER, KEY]`, or `[KEY]` for the agent's own node.
 pub(crate) async fn get(words: &[String], api: &ApiArgs) -> Result<(), CommandError> {
     let client = Client::new(api)?;
     let own;
@@ -91,16 +92,14 @@ pub(crate) async fn get(words: &[String], api: &ApiArgs) -> Result<(), CommandEr
 
 /// Says on standard error if a value's owner is not live. The value is printed even if this request fails.
 async fn warn_unless_live(client: &Client, node: &str) {
-    if let Ok((_, members)) = client.get::<Members<u64>>("/v1/members").await
-        && let Some(owner) = members.members.iter().find(|member| member.name == node)
-        && owner.state != "live"
-    {
-        complain(&format_args!(
-            "{} is not live ({}); this is its last known value",
-            visible(node),
-            visible(&owner.state)
-        ));
+    if let Some(state) = state_of(client, node).await.filter(|state| state != "live") {
+        complain(&format_args!("{} is not live ({}); this is its last known value", visible(node), visible(&state)));
     }
+}
+
+async fn state_of(client: &Client, name: &str) -> Option<String> {
+    let (_, members) = client.get::<Members<u64>>("/v1/members").await.ok()?;
+    members.members.into_iter().find(|member| member.name == name).map(|member| member.state)
 }
 
 pub(crate) async fn set(

@@ -14,7 +14,7 @@ use super::client::{Client, segment};
 use super::error::CommandError;
 use super::history::History;
 use super::output::{NOT_SYNCED, Output, complain};
-use super::table::{Table, address, number, text};
+use super::table::{Table, address, number, prose, text};
 use super::text::{visible, wrapped};
 
 /// The placeholder for an empty cell.
@@ -22,22 +22,31 @@ const NOTHING: &str = "-";
 
 pub(crate) async fn members(args: &MembersArgs) -> Result<(), CommandError> {
     let client = Client::new(&args.api)?;
-    let (document, members) = client.get::<Members<u64>>(&members_path(&args.show, &args.having)).await?;
-    let chosen = chosen(&members.members, args);
+    let (document, mut members) = client.get::<Members<u64>>(&members_path(&args.show, &args.having)).await?;
     let mut output = Output::new();
     if args.api.json {
+        let chosen = chosen(&members.members, args);
         return output.document(&with_members(&document, &chosen).map_err(|error| client.not_an_agent(error))?);
     }
+
+    // The history counts from the start of a silence, and outlasts a restart of the agent.
+    let present = History::present(&client).await;
+    let ages = present.ages();
+    for member in members.members.iter_mut().filter(|it| it.is(State::Dead) || it.is(State::Left)) {
+        member.since = ages.get(&*member.name).map_or(member.since, Duration::as_secs_f64);
+    }
+
     output.line(&summary(&members))?;
     let columns = output.columns().unwrap_or(usize::MAX);
-    let warnings = members.warnings.iter().chain(&members.notices);
+    let outages = present.outages();
+    let warnings = outages.iter().chain(&members.warnings).chain(&members.notices);
     warnings.flat_map(|warning| told(warning, columns)).try_for_each(|line| output.line(&line))?;
     if members.synced == Some(false) {
         complain(&NOT_SYNCED);
     }
-    let chosen: Vec<_> = chosen.iter().map(|&at| &members.members[at]).collect();
+    let chosen: Vec<_> = chosen(&members.members, args).into_iter().map(|at| &members.members[at]).collect();
     output.table(&member_table(&chosen, args))?;
-    History::losses(&client).await.lost_members().iter().try_for_each(|line| output.line(line))?;
+    present.lost_members().iter().try_for_each(|line| output.line(line))?;
 
     if chosen.is_empty() {
         args.having.iter().filter_map(|filter| hint(filter, &members.members)).for_each(|hint| complain(&hint));
@@ -194,8 +203,8 @@ pub(super) fn time(seconds: f64) -> String {
 
 fn member_table(members: &[&Member<u64>], args: &MembersArgs) -> Table {
     let has_why = members.iter().any(|member| member.explanation().is_some());
-    let mut columns = vec![text("NODE"), text("STATE"), number("FOR")];
-    columns.extend(has_why.then(|| text("WHY")));
+    let mut columns = vec![text("MEMBER"), text("STATE"), number("FOR")];
+    columns.extend(has_why.then(|| prose("WHY")));
     columns.extend(args.show.iter().map(|key| text(key)));
     columns.extend([address("ADDRESS"), text("RUN")]);
     if args.wide {
@@ -272,7 +281,7 @@ mod tests {
         assert_eq!(
             shown(&members, &[]),
             [
-                "NODE          STATE      FOR  WHY            ADDRESS                     RUN",
+                "MEMBER        STATE      FOR  WHY            ADDRESS                     RUN",
                 "database-2    dead     1m 1s  timed out      node-with-a-long-nam…:7101  3f2a9c1",
                 "database-1    dead   10m 10s  no connection  node-with-a-long-nam…:7101  3f2a9c1",
                 "a-web-server  live   1day 2h  -              node-with-a-long-nam…:7101  3f2a9c1",

@@ -16,7 +16,15 @@ pub(crate) fn complain(what: &dyn Display) {
     let _ = writeln!(io::stderr(), "tidings: {what}");
 }
 
-/// Standard output. Tables are fitted to `COLUMNS` or else to the terminal's width; JSON is never truncated.
+/// Returns the width of the standard output: `COLUMNS`, or else that of the terminal.
+pub(crate) fn columns() -> Option<usize> {
+    // A serial console of unknown size reports zero columns.
+    let size = io::stdout().is_terminal().then(terminal::size).and_then(Result::ok).filter(|(columns, _)| *columns > 0);
+    let asked = std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok()).filter(|columns: &usize| *columns > 0);
+    asked.or(size.map(|(columns, _)| columns.into()))
+}
+
+/// Standard output. Tables are fitted to its [`columns`]; JSON is never truncated.
 pub(crate) struct Output {
     out: io::Stdout,
     columns: Option<usize>,
@@ -24,12 +32,7 @@ pub(crate) struct Output {
 
 impl Output {
     pub(crate) fn new() -> Output {
-        let out = io::stdout();
-        // A serial console of unknown size reports zero columns.
-        let size = out.is_terminal().then(terminal::size).and_then(Result::ok).filter(|(columns, _)| *columns > 0);
-        let asked =
-            std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok()).filter(|columns: &usize| *columns > 0);
-        Output { out, columns: asked.or(size.map(|(columns, _)| columns.into())) }
+        Output { out: io::stdout(), columns: columns() }
     }
 
     /// Returns the maximum line width, if there is one.

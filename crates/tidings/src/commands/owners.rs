@@ -55,7 +55,7 @@ pub(crate) async fn owners(args: &OwnersArgs) -> Result<(), CommandError> {
     if synced == Some(false) {
         complain(&NOT_SYNCED);
     }
-    let columns = [text("NODE"), text("STATE"), address("ADDRESS")];
+    let columns = [text("MEMBER"), text("STATE"), address("ADDRESS")];
     let shown = args.show.iter().map(|key| text(key));
     let mut table = Table::new(Vec::from_iter(columns.into_iter().chain(shown)));
     for owner in &owners {

@@ -4,12 +4,13 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tidings_services::internal::keys::DEFAULT_ID;
 
+use super::answers::Members;
 use super::args::ApiArgs;
 use super::client::{Client, segment};
 use super::error::CommandError;
 use super::history::History;
 use super::output::{NOT_SYNCED, Output, complain};
-use super::table::{Table, address, number, text};
+use super::table::{Table, address, number, prose, text};
 use super::text::visible;
 
 #[derive(Deserialize)]
@@ -52,7 +53,7 @@ pub(crate) async fn services(name: Option<&str>, api: &ApiArgs) -> Result<(), Co
     };
 
     if !api.json && matches!(listed, Ok(()) | Err(CommandError::Refused(_))) {
-        for line in History::losses(&client).await.lost_services(name) {
+        for line in History::present(&client).await.lost_services(name) {
             if listed.is_ok() { Output::new().line(&line)? } else { complain(&line.trim_start_matches("! ")) }
         }
     }
@@ -66,11 +67,14 @@ async fn all(client: &Client, api: &ApiArgs) -> Result<(), CommandError> {
         return output.document(&document);
     }
     if !synced {
-        complain(&NOT_SYNCED);
+        const REJOINING: &str =
+            "the agent has restarted, and still waits for the members that it knew, so services may be missing";
+        let has_keys = client.get::<Members<u64>>("/v1/members").await.is_ok_and(|(_, it)| it.synced == Some(true));
+        complain(if has_keys { &REJOINING } else { &NOT_SYNCED });
     }
 
     let counts = ["SERVING", "FAILING", "DRAINED", "DEAD", "HELD"].map(number);
-    let columns = [text("SERVICE")].into_iter().chain(counts).chain([text("NOT SERVING")]);
+    let columns = [text("SERVICE")].into_iter().chain(counts).chain([prose("NOT SERVING")]);
     let mut table = Table::new(Vec::from_iter(columns));
     for service in &services {
         let counts = [service.failing, service.drained, service.dead, service.held].map(|count| count.to_string());
@@ -93,9 +97,10 @@ async fn one(name: &str, client: &Client, api: &ApiArgs) -> Result<(), CommandEr
         return output.document(&document);
     }
 
-    let mut table = Table::new([text("NODE"), text("STATE"), address("ADDRESS"), text("WHY")]);
+    let mut table = Table::new([text("INSTANCE"), text("STATE"), address("ADDRESS"), prose("WHY")]);
     for instance @ Instance { state, address, why, .. } in &service.instances {
-        table.row([&instance.name(), state, address.as_deref().unwrap_or("-"), why.as_deref().unwrap_or("-")]);
+        let name = spelt(&service.name, instance.id(), &instance.member);
+        table.row([&name, state, address.as_deref().unwrap_or("-"), why.as_deref().unwrap_or("-")]);
     }
     output.line(&format!("{}: {} serving", visible(&service.name), service.share()))?;
     output.table(&table)
@@ -127,16 +132,15 @@ impl Instance {
         self.id.as_deref().unwrap_or(DEFAULT_ID)
     }
 
-    fn name(&self) -> String {
-        if self.id() == DEFAULT_ID { self.member.clone() } else { format!("{}/{}", self.member, self.id()) }
+    pub(super) fn describe(&self, service: &str) -> String {
+        let why = self.why.as_ref().map(|why| format!(" ({why})")).unwrap_or_default();
+        format!("{} {}{why}", spelt(service, self.id(), &self.member), self.state)
     }
+}
 
-    pub(super) fn describe(&self) -> String {
-        match &self.why {
-            Some(why) => format!("{} {} ({why})", self.name(), self.state),
-            None => format!("{} {}", self.name(), self.state),
-        }
-    }
+/// Spells an instance, as in `orders/blue at web-1`.
+pub(super) fn spelt(service: &str, id: &str, member: &str) -> String {
+    if id == DEFAULT_ID { format!("{service} at {member}") } else { format!("{service}/{id} at {member}") }
 }
 
 impl Service {
@@ -146,7 +150,7 @@ impl Service {
 
     /// Names the instances that do not serve, each with its state and reason, and counts those that have left.
     fn not_serving(&self) -> String {
-        let mut parts: Vec<_> = self.instances.iter().map(Instance::describe).collect();
+        let mut parts: Vec<_> = self.instances.iter().map(|instance| instance.describe(&self.name)).collect();
 
         let unnamed = (self.total + self.invalid).saturating_sub(self.serving + parts.len());
         if unnamed > 0 {

@@ -1,10 +1,12 @@
 //! Formats tables as text.
 
-use super::text::{cut, cut_address, visible, width};
+use super::text::{cut, cut_address, visible, width, wrapped};
 
 const GAP: &str = "  ";
 /// Minimum width to which a column is truncated, even if the lines then overflow.
 const NARROWEST: usize = 8;
+/// The same for a column that is wrapped.
+const NARROWEST_PROSE: usize = 20;
 
 /// A table with a heading above each column.
 #[derive(Clone, Debug)]
@@ -25,6 +27,8 @@ enum Kind {
     Text,
     /// Like `Text`, but truncation keeps the port.
     Address,
+    /// Left-aligned, and wrapped on a narrow terminal.
+    Prose,
     /// Right-aligned, and never truncated.
     Number,
 }
@@ -32,6 +36,11 @@ enum Kind {
 /// Returns a left-aligned text column.
 pub(crate) fn text(head: &str) -> Column {
     Column { head: visible(head), kind: Kind::Text }
+}
+
+/// Returns a column for reasons, which would mislead if they were truncated.
+pub(crate) fn prose(head: &str) -> Column {
+    Column { head: visible(head), kind: Kind::Prose }
 }
 
 /// Returns a column for `host:port` addresses.
@@ -48,6 +57,7 @@ impl Column {
     fn narrowest(&self) -> usize {
         match self.kind {
             Kind::Text | Kind::Address => NARROWEST.max(width(&self.head)),
+            Kind::Prose => NARROWEST_PROSE,
             Kind::Number => usize::MAX,
         }
     }
@@ -67,10 +77,10 @@ impl Table {
         self.rows.push(cells);
     }
 
-    /// Renders the table, truncating text cells to fit a width of `columns` if given.
+    /// Renders the table, truncating or wrapping cells to fit a width of `columns` if given.
     pub(crate) fn lines(&self, columns: Option<usize>) -> impl Iterator<Item = String> {
         let widths = self.widths(columns.unwrap_or(usize::MAX));
-        self.rows.iter().map(move |row| self.line(row, &widths))
+        self.rows.iter().flat_map(move |row| self.lines_of(row, &widths))
     }
 
     fn widths(&self, most: usize) -> Vec<usize> {
@@ -88,22 +98,23 @@ impl Table {
         widths
     }
 
-    fn line(&self, row: &[String], widths: &[usize]) -> String {
-        let mut line = String::new();
-        for (at, (cell, &columns)) in row.iter().zip(widths).enumerate() {
-            if at > 0 {
-                line.push_str(GAP);
-            }
-            let kind = self.columns[at].kind;
-            let cell = if kind == Kind::Address { cut_address(cell, columns) } else { cut(cell, columns) };
-            let room = " ".repeat(columns - width(&cell));
-            match kind {
-                Kind::Text | Kind::Address => line.extend([cell, room]),
-                Kind::Number => line.extend([room, cell]),
-            }
-        }
-        line.truncate(line.trim_end().len());
-        line
+    fn lines_of(&self, row: &[String], widths: &[usize]) -> Vec<String> {
+        let cells = row.iter().zip(&self.columns).zip(widths).map(|((cell, column), &columns)| match column.kind {
+            Kind::Prose => wrapped(cell, columns),
+            Kind::Address => vec![cut_address(cell, columns)],
+            Kind::Text | Kind::Number => vec![cut(cell, columns)],
+        });
+        let cells = Vec::from_iter(cells);
+
+        let line = |number: usize| {
+            let parts = cells.iter().zip(&self.columns).zip(widths).map(|((cell, column), columns)| {
+                let part = cell.get(number).map_or("", String::as_str);
+                let room = " ".repeat(columns.saturating_sub(width(part)));
+                if column.kind == Kind::Number { room + part } else { format!("{part}{room}") }
+            });
+            Vec::from_iter(parts).join(GAP).trim_end().to_owned()
+        };
+        (0..cells.iter().map(Vec::len).max().unwrap_or(0)).map(line).collect()
     }
 }
 
@@ -152,6 +163,14 @@ mod tests {
         let mut table = Table::new([text("A"), address("B")]);
         table.row(["x", "a-long-name.example:7000"]);
         assert_eq!(table.lines(Some(16)).nth(1).unwrap(), "x  a-long-…:7000");
+    }
+
+    #[test]
+    fn reason_is_wrapped_within_its_column() {
+        let mut table = Table::new([text("A"), prose("WHY"), number("N")]);
+        table.row(["x", "check service.orders fails: connection refused", "1"]);
+        let expected = ["x  check service.orders       1", "   fails: connection refused"];
+        assert_eq!(table.lines(Some(31)).skip(1).collect::<Vec<_>>(), expected);
     }
 
     #[test]

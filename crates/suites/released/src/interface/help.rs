@@ -171,7 +171,8 @@ fn bracketed<'a>(line: &'a str, start: &str) -> Option<&'a str> {
 /// Runs `program` and returns its standard output followed by its standard error.
 fn run(program: &Path, arguments: &[&str]) -> Result<String> {
     let mut command = Command::new(program);
-    command.args(arguments).stdin(Stdio::null());
+    // A wrapped help would split a default, or a list of choices.
+    command.args(arguments).env("COLUMNS", "10000").stdin(Stdio::null());
     let output = command.output().with_context(|| format!("cannot run {}", program.display()))?;
     let mut said = String::from_utf8_lossy(&output.stdout).into_owned();
     let _ = write!(said, "{}", String::from_utf8_lossy(&output.stderr));

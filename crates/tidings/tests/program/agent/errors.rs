@@ -24,8 +24,8 @@ fn api_errors_name_the_problem_and_a_remedy() {
     agent.call("PUT", "/v1/keys/big", &[b'x'; 65_508]).is_problem(413, "value-too-large", "one gossip packet");
     agent.call("PUT", "/v1/keys/tidings.left", b"x").is_problem(400, "reserved-key", "choose another");
     agent.call("DELETE", "/v1/keys/none", b"").is_problem(404, "unknown-key", "no key \"none\"");
-    agent.call("GET", "/v1/nodes/none/keys", b"").is_problem(404, "unknown-node", "no node named");
-    agent.call("GET", "/v1/nodes/none/keys/k", b"").is_problem(404, "unknown-node", "no node named");
+    agent.call("GET", "/v1/nodes/none/keys", b"").is_problem(404, "unknown-node", "no member named");
+    agent.call("GET", "/v1/nodes/none/keys/k", b"").is_problem(404, "unknown-node", "no member named");
     agent.call("GET", "/v1/nodes/one/keys/none", b"").is_problem(404, "unknown-key", "has no key");
     agent.call("GET", "/v2/members", b"").is_problem(404, "unknown-path", "/v1/openapi.json");
     agent.call("POST", "/v1/members", b"").is_problem(405, "wrong-method", "another method");

@@ -70,10 +70,19 @@ fn lost_service_outlasts_the_grace_period_and_a_restart_until_it_is_forgotten() 
     assert!(services.contains("orders is lost: it ended with killed") && !services.contains("mail"), "{services}");
     one.run(&["services", "orders"]).failed(1, &["orders is lost"]);
     assert!(one.run(&["members"]).out.contains("1 more member died and never returned"));
-    for filter in [&["--lost"][..], &["--service", "Orders"], &["killed", "--since", "1h"]] {
+    for filter in [
+        &["--lost"][..],
+        &["--service", "Orders"],
+        &["killed", "--since", "1ms"],
+        &["killed", "--since", "2020-01-01T00:00:00Z"],
+    ] {
         let lines = one.run(&[&["history"], filter].concat()).done();
         assert!(lines.contains("port refused: ") && !lines.contains("stopped: "), "{lines}");
     }
+
+    let listed =
+        |flags: &[&str]| one.json(&[&["history", "killed", "--since", "1ms"], flags].concat())["incidents"].take();
+    assert_eq!((listed(&[]), listed(&["--exact"])[0]["ongoing"].take()), (json!([]), json!(true)));
 
     one.run(&["forget", "killed"]).done();
     assert_eq!((one.metric(METRIC), one.get("/v1/history")["lost_members"].take()), (0.0, json!(0)));
@@ -101,6 +110,25 @@ fn sample_keeps_its_absences_and_losses() {
 }
 
 #[test]
+fn dead_member_keeps_its_age_through_a_restart_of_the_agent() {
+    let directory = Directory::new();
+    let witness = Agent::start("witness", &[]);
+    let flags = ["--seed", crate::support::field(&witness.ready, "address"), "--fetch-ended-within", "1h"];
+    let one = watching(directory.agent(&flags));
+    drop(join("killed", &one, &ORDERS));
+    eventually("some age", || {
+        (absence(&one, "killed", "port-refused")["length_ms"].as_u64() > Some(10_000)).then_some(())
+    });
+    stop(one);
+
+    let one = watching(directory.agent(&flags));
+    one.waits_for("killed", "dead");
+    let table = one.run(&["members", "--state", "dead"]).out;
+    let age = table.lines().find(|line| line.starts_with("killed")).and_then(|line| line.split_whitespace().nth(2));
+    assert!(humantime::parse_duration(age.unwrap()).unwrap() >= Duration::from_secs(10), "{table}");
+}
+
+#[test]
 fn crashes_raise_a_notice_and_clean_restarts_do_not() {
     let one = watching(Agent::start("one", &[]));
     let address = own_address();
@@ -115,6 +143,7 @@ fn crashes_raise_a_notice_and_clean_restarts_do_not() {
         let _killed = start();
         one.notice("crash-loop").filter(|text| text.starts_with("two is in a crash loop"))
     });
+    assert!(!stop(one).contains("was forgotten"));
 }
 
 #[test]
@@ -122,9 +151,23 @@ fn failing_check_is_recorded_with_its_reason() {
     let address = own_address();
     let one = Agent::start(
         "one",
-        &["--checks", &format!("{{ 'service.orders' = {{ value = '{address}', tcp = '{address}' }} }}")],
+        &[
+            "--checks",
+            &format!("{{ 'service.orders' = {{ value = '{address}', tcp = '{address}', interval = '200ms' }} }}"),
+        ],
     );
+    absence(&one, "one", "starting");
+    eventually("a failed probe", || (one.get("/v1/services")["services"][0]["failing"] == 1).then_some(()));
+    assert_eq!(one.notice("check-failing"), None);
+
+    let service = std::net::TcpListener::bind(&address).unwrap();
+    eventually("the start", || (one.get("/v1/history?exact=true&since_s=0")["incidents"] == json!([])).then_some(()));
+    drop(service);
     assert!(absence(&one, "one", "failing")["text"].as_str().unwrap().contains("refused"));
+    assert!(one.notice("check-failing").is_some());
+    eventually("the outage", || one.run(&["members"]).out.find("\n! orders has no serving instance"));
+    let hint = one.run(&["history", "orders"]).err;
+    assert!(hint.contains("'tidings history --service orders'"), "{hint}");
 
     let _service = std::net::TcpListener::bind(&address).unwrap();
     eventually("the recovery", || (absence(&one, "one", "failing")["ongoing"] == false).then_some(()));
@@ -138,6 +181,7 @@ fn named_instance_is_recorded_with_its_drain_and_is_not_lost() {
     assert_eq!(two.run(&["drain", "orders", "blue", "--reason", "deploy 7", "--force"]).code, Some(0));
     absence(&one, "two", "drained");
     let lines = one.run(&["history"]).done();
+    two.run(&["drain", "orders/blue"]).failed(1, &["two arguments: orders blue (404 unknown-service)"]);
     assert!(lines.contains("orders/blue at two") && lines.contains("(deploy 7)"), "{lines}");
 
     stop(two);

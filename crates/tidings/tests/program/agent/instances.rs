@@ -44,7 +44,7 @@ fn instances_from_settings_checks_and_leases_each_have_their_state() {
 
     assert_eq!(reader.get("/v1/services/orders")["instances"][0].get("id"), None);
     let table = reader.run(&["services"]).listed();
-    assert!(table.contains("3 of 4") && table.contains("one/red failing"), "{table}");
+    assert!(table.contains("3 of 4") && table.contains("orders/red at one failing"), "{table}");
     assert_eq!(reader.metric(r#"tidings_service_instances{service="orders",state="serving"}"#), 3.0);
 
     let path = "/v1/prometheus/service.orders?instances=true&show=zone";

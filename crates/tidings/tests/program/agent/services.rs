@@ -69,12 +69,17 @@ fn route_command_and_metrics_agree_on_each_state() {
     assert_eq!(observer.get("/v1/services"), json!({"synced": true, "services": [orders]}));
     assert_eq!(observer.waits_for("b", "live")["drained"], true);
 
-    let row =
-        format!("orders 1 of 4 1 1 1 0 e failing ({why}), c dead, observer invalid ({invalid}), b drained, 1 has left");
+    let row = format!(
+        "orders 1 of 4 1 1 1 0 orders at e failing ({why}), orders at c dead, orders at observer invalid ({invalid}), \
+         orders at b drained, 1 has left"
+    );
     assert_eq!(printed(&observer, &[]), ["SERVICE SERVING FAILING DRAINED DEAD HELD NOT SERVING", &row]);
     let instances = printed(&observer, &["ORDERS"]);
-    assert_eq!(instances[..3], ["orders: 1 of 4 serving", "NODE STATE ADDRESS WHY", &format!("e failing - {why}")]);
-    assert_eq!(instances[6..], ["a serving a:80 -", "d left d:80 -"]);
+    assert_eq!(
+        instances[..3],
+        ["orders: 1 of 4 serving", "INSTANCE STATE ADDRESS WHY", &format!("orders at e failing - {why}")]
+    );
+    assert_eq!(instances[6..], ["orders at a serving a:80 -", "orders at d left d:80 -"]);
 
     let states = ["serving", "failing", "drained", "dead", "held"];
     assert_eq!(states.map(|state| instances_metric(&observer, "orders", state)), [1.0, 1.0, 1.0, 1.0, 0.0]);
@@ -122,7 +127,10 @@ fn metrics_cover_the_own_services_and_the_hundred_that_are_worst_off() {
     assert_eq!(instances_metric(&agent, "z\\\"\u{1b}[2j", "failing"), 1.0);
     let metrics = agent.get("/metrics");
     assert_eq!(metrics.as_str().unwrap().matches("\ntidings_service_instances{").count(), 500);
-    assert_eq!(printed(&agent, &[]).pop().unwrap(), "z\"\\u{1b}[2j 0 of 1 1 0 0 0 a failing (refused)");
+    assert_eq!(
+        printed(&agent, &[]).pop().unwrap(),
+        "z\"\\u{1b}[2j 0 of 1 1 0 0 0 z\"\\u{1b}[2j at a failing (refused)"
+    );
 }
 
 /// Members apply a node's writes in the order of their versions.

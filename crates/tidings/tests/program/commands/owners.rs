@@ -63,7 +63,10 @@ fn owners_route_answers_as_documented_and_explains_bad_queries() {
 
     let table = one.run(&["owners", "user:42", "--show", "grpc,zone"]).done();
     let words: Vec<Vec<&str>> = table.lines().map(|line| line.split_whitespace().collect()).collect();
-    assert_eq!(words, [["NODE", "STATE", "ADDRESS", "grpc", "zone"], ["one", "live", address, "10.0.0.7:50051", "-"]]);
+    assert_eq!(
+        words,
+        [["MEMBER", "STATE", "ADDRESS", "grpc", "zone"], ["one", "live", address, "10.0.0.7:50051", "-"]]
+    );
 
     for (query, words) in [("count=-1", "\"-1\""), ("count=1&count=2", "twice"), ("cuont=2", "?count=NUMBER")] {
         let (status, problem) = get(&one, &format!("/v1/owners/key?{query}"));

@@ -22,3 +22,20 @@ fn each_command_has_a_manual_page() {
     std::fs::remove_dir_all(directory.parent().unwrap()).unwrap();
     tidings(&["manual", "/dev/null/man1"]).failed(1, &["/dev/null/man1", "another directory"]);
 }
+
+#[test]
+fn help_of_each_command_wraps() {
+    for words in [&["--help"][..], &["agent", "--help"], &["agent", "-h"], &["history", "--help"], &["follow", "-h"]] {
+        let help = tidings(words).done();
+        let longest = help.lines().max_by_key(|line| line.chars().count()).unwrap();
+        assert!(longest.chars().count() <= 100, "{words:?}: {longest}");
+    }
+}
+
+#[test]
+fn words_from_other_tools_get_a_hint() {
+    tidings(&["status"]).failed(2, &["no command 'status'", "'tidings members'"]);
+    tidings(&["version"]).failed(2, &["'tidings --version'"]);
+    tidings(&["agent", "--name", "a", "--join", "127.0.0.1:1"]).failed(2, &["no flag '--join'", "--seed HOST:PORT"]);
+    tidings(&["membres"]).failed(2, &["'members'"]);
+}

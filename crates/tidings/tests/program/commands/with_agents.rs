@@ -105,7 +105,7 @@ fn members_and_keys_are_tables_with_a_line_each() {
     let members = one.members();
     let lines: Vec<&str> = members.lines().collect();
     assert_eq!(lines[0], "cluster tables, as one sees it: 1 live");
-    assert!(lines[1].starts_with("NODE  STATE  FOR  ADDRESS"), "{members}");
+    assert!(lines[1].starts_with("MEMBER  STATE  FOR  ADDRESS"), "{members}");
     let mut cells: Vec<&str> = lines[2].split_whitespace().collect();
     assert!(cells.remove(2).ends_with('s'), "for some seconds: {members}");
     assert_eq!((lines.len(), &cells[..3]), (3, &["one", "live", field(&one.ready, "address")][..]), "{members}");
@@ -115,12 +115,12 @@ fn members_and_keys_are_tables_with_a_line_each() {
         "{wide}"
     );
 
-    let rows = "NODE  STATE  KEY  VALUE      VERSION  STATUS\n\
-                one   live   a    1                1  set\n\
-                one   live   b    two words        2  set\n";
+    let rows = "MEMBER  STATE  KEY  VALUE      VERSION  STATUS\n\
+                one     live   a    1                1  set\n\
+                one     live   b    two words        2  set\n";
     assert_eq!(one.run(&["keys"]).done(), format!("{}\n{rows}", lines[0]));
-    assert_eq!(one.run(&["keys", "one"]).done(), rows.replace("live ", "-    "));
-    assert_eq!(one.run(&["key", "b"]).done(), "NODE  STATE  VALUE\none   live   two words\n");
+    assert_eq!(one.run(&["keys", "one"]).done(), rows);
+    assert_eq!(one.run(&["key", "b"]).done(), "MEMBER  STATE  VALUE\none     live   two words\n");
     assert_eq!(one.json(&["key", "b"]), json!({"one": "two words"}));
 }
 
@@ -150,10 +150,10 @@ fn dead_members_are_listed_first_with_time_and_cause() {
     let row = eventually("why", || {
         let members = stays.members();
         assert!(members.starts_with("cluster dead, as stays sees it: 1 live, 1 dead\n"), "{members}");
-        let head = members.lines().position(|line| line.starts_with("NODE   STATE")).unwrap();
+        let head = members.lines().position(|line| line.starts_with("MEMBER  STATE")).unwrap();
         members.lines().nth(head + 1).filter(|row| row.contains("connection refused")).map(ToString::to_string)
     });
-    assert!(row.starts_with("dies   dead") && row.contains(&address), "{row}");
+    assert!(row.starts_with("dies    dead") && row.contains(&address), "{row}");
 
     let only = |args: &[&str]| {
         let members = stays.json(&[&["members"], args].concat());

@@ -8,12 +8,13 @@ use tidings_harness::{Agent, Program};
 
 /// The timeout of an HTTP request to an agent.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(5);
-const GOSSIP_INTERVAL: &str = "100ms";
 
 /// The settings that an agent starts with. Port `0` lets the system choose.
 #[derive(Clone, Debug)]
 pub(crate) struct Launch {
     pub(crate) name: String,
+    pub(crate) cluster_id: &'static str,
+    pub(crate) gossip_interval: &'static str,
     pub(crate) listen: String,
     pub(crate) http: String,
     /// The gossip address of another agent.
@@ -33,6 +34,8 @@ impl Launch {
         let any = "127.0.0.1:0".to_owned();
         Launch {
             name: name.to_owned(),
+            cluster_id: "browser-suite",
+            gossip_interval: "100ms",
             listen: any.clone(),
             http: any,
             seed: None,
@@ -51,7 +54,7 @@ impl Launch {
     pub(crate) fn start(&self, program: &Program) -> Result<Agent> {
         let mut command = Command::new(program.path());
         command.args(["agent", "--name", &self.name, "--listen", &self.listen, "--http", &self.http]);
-        command.args(["--cluster-id", "browser-suite", "--gossip-interval", GOSSIP_INTERVAL]);
+        command.args(["--cluster-id", self.cluster_id, "--gossip-interval", self.gossip_interval]);
         command.args(self.seed.iter().flat_map(|seed| ["--seed", seed]));
         command.args(self.role.iter().flat_map(|role| ["--set".to_owned(), format!("role={role}")]));
         command.args(self.checks.iter().flat_map(|checks| ["--checks", checks]));

@@ -6,6 +6,7 @@ mod history;
 mod hostile;
 mod looks;
 mod many;
+mod readme;
 mod services;
 mod shared;
 mod table;
@@ -56,13 +57,18 @@ pub(crate) const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "services",
-        about: "services come first, with their failing, drained and held instances; a drained host is marked",
+        about: "services are listed with their failing, drained and held instances; a drained host is marked",
         play: services::services,
     },
     Scenario {
         name: "history",
         about: "a lost zone: effects come first, and members and services have URLs",
         play: history::history,
+    },
+    Scenario {
+        name: "deploy",
+        about: "a deploy is no problem, and one line that opens to its rows",
+        play: history::deploy,
     },
     Scenario { name: "death", about: "a killed agent is shown and announced as dead", play: cluster::death },
     Scenario {
@@ -75,19 +81,20 @@ pub(crate) const ALL: &[Scenario] = &[
         about: "the observed agent is killed: the page says so; started again, its events go on",
         play: cluster::restart,
     },
-    Scenario { name: "search", about: "500 members are searched and sorted", play: table::search },
+    Scenario { name: "search", about: "1,000 members are searched and sorted", play: table::search },
     Scenario {
         name: "keyboard",
         about: "everything can be reached by keyboard alone, with a visible focus",
         play: table::keyboard,
     },
-    Scenario { name: "many", about: "500 members are shown at a bounded cost of frames", play: many::frames },
+    Scenario { name: "many", about: "1,000 members are shown at a bounded cost", play: many::frames },
     Scenario { name: "still", about: "nothing is animated if the user prefers reduced motion", play: many::still },
     Scenario {
         name: "looks",
-        about: "light, dark and on a phone: enough contrast, no overflow; screenshots are kept",
+        about: "each view of 6 and of 40 agents, light, dark and on a phone: enough contrast, no overflow; screenshots are kept",
         play: looks::looks,
     },
+    Scenario { name: "readme", about: "the overview of a small shop in trouble, as page.png", play: readme::readme },
     Scenario { name: "hostile", about: "names, keys and values that are markup stay texts", play: hostile::hostile },
     Scenario { name: "token", about: "the page asks for the agent's token and sends it", play: token::token },
     Scenario { name: "demo", about: "the demo's page shows all its nodes, and one that it killed", play: demo::demo },

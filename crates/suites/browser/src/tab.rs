@@ -7,12 +7,14 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 use tidings_harness::{Attempt, Wait};
 
-use crate::watch::WATCH;
+use crate::watch::{POOR_CONTRAST, WATCH};
 use crate::webdriver::{Driver, Session};
 
 /// The deadline for changes that the page shows within a second or two. It is generous for busy machines; a passing run
 /// never waits it out.
 pub(crate) const SOON: Duration = Duration::from_secs(30);
+/// The deadline for a death, which takes some rounds, and longer the less is known of the member.
+pub(crate) const DEATH: Duration = Duration::from_secs(90);
 pub(crate) const WAIT: Wait = Wait { timeout: SOON, interval: Duration::from_millis(50) };
 
 /// A tab's emulated viewport and user preferences.
@@ -26,7 +28,7 @@ pub(crate) struct Look {
     pub(crate) is_still: bool,
 }
 
-pub(crate) const DESKTOP: Look = Look { width: 1440, height: 1100, is_dark: false, is_still: false };
+pub(crate) const DESKTOP: Look = Look { width: 1280, height: 800, is_dark: false, is_still: false };
 pub(crate) const PHONE: Look = Look { width: 390, height: 844, is_dark: false, is_still: false };
 
 /// A browser with one page, closed on drop.
@@ -57,6 +59,32 @@ impl Tab {
 
     pub(crate) fn go(&self, url: &str) -> Result<()> {
         self.session.go(url).with_context(|| format!("cannot open {url}"))
+    }
+
+    /// Clicks the link to a view in the navigation.
+    pub(crate) fn view(&self, name: &str) -> Result<()> {
+        self.click(&format!("#nav a[data-for~={name}]"))
+    }
+
+    /// Waits until the first element that matches `selector` is visible, and has this text.
+    pub(crate) fn shows(&self, selector: &str, text: &str) -> Result<()> {
+        let element = format!("document.querySelector({selector:?})");
+        let is_shown = format!("{element}?.checkVisibility() && {element}.textContent.includes({text:?})");
+        self.until_within(DEATH, text, &is_shown).map(drop)
+    }
+
+    /// Checks that nothing overflows or scrolls by itself, and that all text is easy to read. Returns the number of texts.
+    pub(crate) fn is_tidy(&self, look: Look) -> Result<u64> {
+        self.until("the window has the requested width", &format!("innerWidth === {}", look.width))?;
+        self.until("the page does not overflow sideways", "document.documentElement.scrollWidth <= innerWidth")?;
+        self.holds(
+            "no card is cut off, or has a scroll bar",
+            "[...document.querySelectorAll('.card, .body')].every((it) => it.scrollWidth <= it.clientWidth + 1 \
+             && !/auto|scroll/.test(getComputedStyle(it).overflowY))",
+        )?;
+        let found = self.ask(POOR_CONTRAST)?;
+        ensure!(found["poor"] == json!([]), "hard to read: {}", found["poor"]);
+        found["seen"].as_u64().context("no count")
     }
 
     /// Runs `script` in the page as a function body and returns its result.

@@ -19,10 +19,13 @@ use super::problem::Problem;
 
 const SCRIPTS: &[&str] = &[
     include_str!("page/script/text.js"),
+    include_str!("page/script/parts.js"),
     include_str!("page/script/client.js"),
+    include_str!("page/script/route.js"),
     include_str!("page/script/session.js"),
     include_str!("page/script/picture.js"),
-    include_str!("page/script/troubles.js"),
+    include_str!("page/script/present.js"),
+    include_str!("page/script/overview.js"),
     include_str!("page/script/subject.js"),
     include_str!("page/script/timeline.js"),
     include_str!("page/script/views.js"),

@@ -1,23 +1,20 @@
 //! A cluster of real agents, seen in the page of one.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result, ensure};
 
 use crate::agent::Launch;
 use crate::fake::Names;
 use crate::stage::Stage;
-use crate::tab::{DESKTOP, PHONE, Tab, WAIT};
-
-/// The deadline for a death, which takes some rounds, and longer the less is known of the member.
-pub(super) const DEATH: Duration = Duration::from_secs(90);
+use crate::tab::{DEATH, DESKTOP, PHONE, Tab, WAIT};
 
 /// Returns a JavaScript expression for the state that the table shows for a member.
 fn state_of(name: &str) -> String {
     format!("document.querySelector('#rows tr[data-name=\"{name}\"]')?.dataset.state")
 }
 
+/// Opens the table of members, and waits for these.
 fn all_live(tab: &Tab, names: &[&str]) -> Result<()> {
+    tab.view("members")?;
     for name in names {
         tab.until(&format!("{name} is live"), &format!("{} === 'live'", state_of(name)))?;
     }
@@ -38,7 +35,15 @@ pub(super) fn members(stage: &Stage) -> Result<()> {
     let agents = stage.cluster(&["one", "two", "three"])?;
     let tab = stage.open(&agents[0].page(), DESKTOP)?;
     all_live(&tab, &["one", "two", "three"])?;
-    tab.until("three are counted", "document.getElementById('count-live').textContent === '3'")?;
+    tab.view("overview")?;
+    tab.shows("#count-live", "3")?;
+    tab.until(
+        "nothing is wrong, unless the machine is busy",
+        "document.getElementById('troubles-title').textContent === 'Nothing is wrong' \
+         || /CPU-starved/.test(document.getElementById('troubles-list').textContent)",
+    )?;
+    stage.picture(&tab, "overview")?;
+    tab.view("node")?;
     tab.until(
         "the picture is described",
         "document.getElementById('picture').ariaLabel === '3 members in a picture: 3 live, 0 dead, 0 left'",
@@ -52,7 +57,6 @@ pub(super) fn members(stage: &Stage) -> Result<()> {
          return runs === 2; })()",
     )?;
     tab.holds("phi is hidden in this dialect", "!/phi/i.test(document.body.innerText)")?;
-    tab.holds("the members come first", "document.querySelector('main > :not([hidden])').id === 'members'")?;
     tab.until("traffic is drawn", "/L/.test(document.querySelector('#traffic path.sent')?.getAttribute('d'))")?;
     // Set the browser's clock back. Earlier points must not be drawn in the future.
     let drawn = "[...document.querySelector('#traffic path.sent').getAttribute('d').matchAll(/[ML](\\S+)/g)]";
@@ -71,19 +75,19 @@ pub(super) fn keys(stage: &Stage) -> Result<()> {
     all_live(&tab, &["one", "two"])?;
     listening(&tab)?;
 
-    tab.click("#rows tr[data-name=one] button")?;
-    agents[1].api.set("colour", "green")?;
+    tab.ask("document.querySelector('#rows tr[data-name=one] a').focus()")?;
+    agents.iter().try_for_each(|agent| agent.api.set("colour", "green").map(drop))?;
     tab.until("the key's column", "!!document.querySelector('#rows td[data-of=\"key:colour\"]')")?;
-    tab.holds("a new column leaves the focus in its row", "document.activeElement.matches('#rows button')")?;
+    tab.holds("a new column leaves the focus in its row", "document.activeElement.matches('#rows a')")?;
     tab.until("the event", &in_log("two set colour to green"))?;
-    tab.click("#rows tr[data-name=two]")?;
+    tab.click("#rows tr[data-name=two] a")?;
     let shown = "document.querySelector('#key-rows tr[data-key=colour]')?.cells[1].textContent";
     tab.until("the value", &format!("{shown} === 'green'"))?;
     agents[1].api.set("colour", "blue")?;
     tab.until("the next value", &format!("{shown} === 'blue'"))?;
     tab.holds("only own keys can be set", "document.getElementById('setter').hidden")?;
 
-    tab.click("#rows tr[data-name=one]")?;
+    tab.view("node")?;
     tab.until("the form", "!document.getElementById('setter').hidden")?;
     tab.write("#set-key", "a/b c")?;
     tab.write("#set-value", "grün ☘")?;
@@ -118,14 +122,6 @@ pub(super) fn values(stage: &Stage) -> Result<()> {
     }
     let tab = stage.open(&agents[0].page(), DESKTOP)?;
     all_live(&tab, &["one", "two", "three"])?;
-    let troubles = "[...document.getElementById('troubles-list').children].map((item) => item.textContent)";
-    tab.holds(
-        "the troubles panel is hidden, or says only that the machine is busy",
-        &format!(
-            "document.getElementById('troubles').hidden \
-             || {troubles}.length > 0 && {troubles}.every((text) => text.includes('CPU-starved'))"
-        ),
-    )?;
     let foot = "document.querySelector('.about').textContent";
     tab.until(
         "the footer shows dialect and encryption",
@@ -133,8 +129,9 @@ pub(super) fn values(stage: &Stage) -> Result<()> {
     )?;
 
     let heads = "[...document.querySelectorAll('#heads .key')].map((head) => head.textContent).join()";
-    agents[1].api.set("constructor", "x")?;
-    tab.until("common keys get columns", &format!("{heads} === 'constructor,role,zone'"))?;
+    agents[1].api.set("rare", "x")?;
+    agents[1..].iter().try_for_each(|agent| agent.api.set("constructor", "x").map(drop))?;
+    tab.until("the keys of most members get columns", &format!("{heads} === 'constructor,role,zone'"))?;
     tab.write("#columns", "role, zone")?;
     tab.press(['\u{e007}'])?;
     tab.until("named keys replace them", &format!("{heads} === 'role,zone'"))?;
@@ -164,28 +161,28 @@ pub(super) fn death(stage: &Stage) -> Result<()> {
 
     drop(agents.pop().context("three agents")?);
     tab.until_within(DEATH, "three is dead", &format!("{} === 'dead'", state_of("three")))?;
-    tab.until("one dead is counted", "document.getElementById('count-dead').textContent === '1'")?;
-    let troubles = "document.getElementById('troubles')";
-    tab.until(
-        "the troubles panel reports the death",
-        &format!("!{troubles}.hidden && /three has been dead for .* s: /.test({troubles}.textContent)"),
-    )?;
     tab.until("the dead member is first in the table", "document.querySelector('#rows tr').dataset.name === 'three'")?;
+    tab.holds("two is live", &format!("{} === 'live'", state_of("two")))?;
     tab.until("the title counts the death", "document.title.startsWith('(1 dead) ')")?;
     tab.until("the event", &in_log("three is dead"))?;
     tab.until(
         "the death is announced to screen readers",
         "document.getElementById('said').textContent.includes('three is dead')",
     )?;
+    tab.view("node")?;
     tab.until(
         "the picture's label counts the death",
         "document.getElementById('picture').ariaLabel.includes('2 live, 1 dead')",
     )?;
-    tab.holds("two is live", &format!("{} === 'live'", state_of("two")))?;
+
+    tab.view("overview")?;
+    tab.shows("#count-dead", "1")?;
+    tab.shows("#troubles li", "three has been dead for ")?;
     stage.picture(&tab, "a-death")?;
+    tab.click("#troubles a")?;
+    tab.shows("#subject-state", "connection refused")?;
     tab.look(PHONE)?;
-    tab.until("the phone's width", "innerWidth === 390")?;
-    tab.until("the page does not overflow sideways", "document.documentElement.scrollWidth <= innerWidth")?;
+    tab.is_tidy(PHONE)?;
     stage.picture(&tab, "a-death-phone")?;
     tab.has_nothing_wrong()
 }
@@ -194,6 +191,7 @@ pub(super) fn split(stage: &Stage) -> Result<()> {
     let agents = stage.cluster(&["one", "two", "three"])?;
     let tab = stage.open(&agents[0].page(), DESKTOP)?;
     all_live(&tab, &["one", "two", "three"])?;
+    tab.view("overview")?;
     tab.holds("the views panel is hidden", "document.getElementById('views').hidden")?;
 
     // Point agent two's API address at a fake agent that knows neither of the others.
@@ -204,8 +202,7 @@ pub(super) fn split(stage: &Stage) -> Result<()> {
     tab.until("both sides", &format!("/seen by one two one, three live unknown four unknown live/.test({text})"))?;
     stage.picture(&tab, "split")?;
     tab.look(PHONE)?;
-    tab.until("the phone's width", "innerWidth === 390")?;
-    tab.until("the page does not overflow sideways", "document.documentElement.scrollWidth <= innerWidth")?;
+    tab.is_tidy(PHONE)?;
     stage.picture(&tab, "split-phone")?;
 
     agents[1].api.set("agent.http", "none")?;
@@ -228,13 +225,14 @@ pub(super) fn restart(stage: &Stage) -> Result<()> {
     all_live(&tab, &["watched", "other"])?;
     listening(&tab)?;
     let role = "document.querySelector('#key-rows tr[data-key=role]')?.cells[1].textContent";
+    tab.view("node")?;
     tab.until("the agent's role is shown", &format!("{role} === 'old'"))?;
 
     drop(agent);
     let alarm = "document.getElementById('alarm')";
     tab.until("the alarm", &format!("!{alarm}.hidden && {alarm}.textContent.includes('watched does not answer')"))?;
     tab.until("the link indicator shows down", "document.getElementById('link').dataset.link === 'down'")?;
-    tab.holds("the last known state stays", &format!("{} === 'live'", state_of("other")))?;
+    tab.holds("the last known state stays", &format!("{role} === 'old'"))?;
     stage.picture(&tab, "unreachable")?;
 
     tab.ask("performance.clearResourceTimings()")?;
@@ -243,6 +241,7 @@ pub(super) fn restart(stage: &Stage) -> Result<()> {
     listening(&tab)?;
     tab.until("the log reports the missed events", &in_log("Some events were missed; the state was read again"))?;
     all_live(&tab, &["watched", "other"])?;
+    tab.view("node")?;
     // The new value has the same version as the old one.
     tab.until("the new role", &format!("{role} === 'new'"))?;
     other.api.set("after", "restart")?;

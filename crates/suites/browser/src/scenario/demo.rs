@@ -13,15 +13,18 @@ const NEXT_SCENE: Duration = Duration::from_secs(60);
 pub(super) fn demo(stage: &Stage) -> Result<()> {
     let demo = stage.demo()?;
     let tab = stage.open(demo.field("page")?, DESKTOP)?;
+    let is_in_sight = "document.getElementById('picture').checkVisibility() \
+                       && document.getElementById('picture').getBoundingClientRect().top < innerHeight / 2";
+    tab.until("the demo opens on the picture", is_in_sight)?;
+    tab.shows("#picture-note", "3 nodes")?;
+    stage.picture(&tab, "demo")?;
+
+    tab.view("members")?;
     let states = "[...document.querySelectorAll('#rows tr')].map((row) => row.dataset.state).join()";
     tab.until("three are live", &format!("{states} === 'live,live,live'"))?;
     tab.holds(
         "the picker lists all nodes",
         "[...document.getElementById('node').options].map((o) => o.value).join() === 'node1,node2,node3'",
-    )?;
-    tab.until(
-        "the picture shows the exchanges of all nodes",
-        "document.getElementById('picture-note').textContent.includes('3 nodes')",
     )?;
 
     let killed = demo.line_with("event=kill", NEXT_SCENE)?;

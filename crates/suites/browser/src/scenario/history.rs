@@ -1,18 +1,9 @@
 //! The effects of an incident, its timeline, and the views of a service and a member.
 
-use anyhow::{Result, ensure};
-use serde_json::json;
+use anyhow::Result;
 
-use super::cluster::DEATH;
 use crate::stage::Stage;
-use crate::tab::{DESKTOP, PHONE, Tab};
-use crate::watch::POOR_CONTRAST;
-
-fn shows(tab: &Tab, selector: &str, text: &str) -> Result<()> {
-    let element = format!("document.querySelector({selector:?})");
-    let is_shown = format!("{element}?.checkVisibility() && {element}.textContent.includes({text:?})");
-    tab.until_within(DEATH, text, &is_shown).map(drop)
-}
+use crate::tab::{DESKTOP, PHONE};
 
 pub(super) fn history(stage: &Stage) -> Result<()> {
     let mut agents = stage.cluster(&["proxy", "web-1", "web-2", "web-3", "db-1", "db-2"])?;
@@ -21,31 +12,62 @@ pub(super) fn history(stage: &Stage) -> Result<()> {
         agent.api.set("service.postgres", "127.0.0.1:5432")?;
     }
     let tab = stage.open(&agents[0].page(), DESKTOP)?;
-    shows(&tab, "#service-rows", "2 of 2")?;
+    tab.shows("#service-rows", "2 of 2")?;
 
     agents.truncate(4);
-    shows(&tab, "#troubles li", "The service postgres has no instance")?;
-    shows(&tab, "#troubles", "2 members of zone <b> went away together")?;
-    shows(&tab, "#timeline", "db-1 port refused")?;
+    tab.shows("#troubles li", "postgres has had no serving instance for ")?;
+    tab.shows("#troubles", "2 members of zone <b> went away together")?;
+    tab.shows("#timeline", "2 members of zone <b> went away together")?;
     stage.picture(&tab, "history")?;
 
     tab.click("#troubles a")?;
-    shows(&tab, "#instance-rows", "held")?;
+    tab.shows("#instance-rows", "held")?;
     tab.holds("the URL names the service", "location.search === '?service=postgres'")?;
-    tab.click("#instance-rows a")?;
-    shows(&tab, "#keys-of", "db-1")?;
+    tab.click("#instance-rows a[href*=member]")?;
+    tab.shows("#subject-name", "db-1")?;
     tab.ask("history.back()")?;
-    shows(&tab, "#subject-name", "postgres")?;
+    tab.shows("#subject-name", "postgres")?;
 
     tab.look(PHONE)?;
     agents[0].api.call("POST", "/v1/nodes/db-2/forget", "")?;
     tab.go(&format!("{}?member=db-2", agents[0].page()))?;
-    shows(&tab, "#subject-state", "does not list it")?;
-    shows(&tab, "#timeline", "db-2 port refused")?;
+    tab.shows("#subject-state", "does not list it")?;
+    tab.shows("#timeline", "db-2 port refused")?;
     tab.holds("other members are left out", "!document.getElementById('main').innerText.includes('db-1')")?;
-    tab.holds("the page does not overflow sideways", "document.documentElement.scrollWidth <= innerWidth")?;
-    let found = tab.ask(POOR_CONTRAST)?;
-    ensure!(found["poor"] == json!([]), "hard to read: {}", found["poor"]);
+    tab.is_tidy(PHONE)?;
     stage.picture(&tab, "history-of-a-member")?;
+    tab.has_nothing_wrong()
+}
+
+pub(super) fn deploy(stage: &Stage) -> Result<()> {
+    const IDS: [&str; 3] = ["w1", "w2", "w3"];
+    let agents = stage.cluster(&["proxy", "web-1"])?;
+    let web = &agents[1].api;
+    IDS.iter().try_for_each(|id| web.set(&format!("agent.instance.orders/{id}"), "127.0.0.1:80").map(drop))?;
+    let tab = stage.open(&agents[0].page(), DESKTOP)?;
+    tab.shows("#service-rows", "3 of 3")?;
+
+    for id in IDS {
+        let path = format!("/v1/drain?service=orders&id={id}");
+        web.call("PUT", &path, "release 7")?;
+        tab.shows("#service-rows", &format!("orders/{id} at web-1 drained: release 7"))?;
+        tab.holds("a drain is no problem", "!document.getElementById('troubles').textContent.includes('orders')")?;
+        web.call("DELETE", &path, "")?;
+        tab.shows("#service-rows", "3 of 3")?;
+    }
+    tab.holds("a deploy is no trouble", "!document.getElementById('timeline').textContent.includes('orders')")?;
+
+    tab.view("history")?;
+    tab.shows("#history-zone", "times in ")?;
+    tab.write("#history-filter [name=service]", "orders\u{e007}")?;
+    tab.shows("#timeline summary", "orders: 3 instances on 1 host were drained and came back")?;
+    tab.until("one line", "document.querySelectorAll('#timeline .incident').length === 1")?;
+    tab.holds("the URL has the filter", "location.search === '?view=history&service=orders'")?;
+    tab.click("#timeline summary .rows")?;
+    tab.shows("#timeline details p:nth-child(2)", "orders/w2 at web-1 drained")?;
+    stage.picture(&tab, "deploy")?;
+
+    tab.click("#history-filter [name=trouble]")?;
+    tab.shows("#history-empty", "Nothing in this node's history matches")?;
     tab.has_nothing_wrong()
 }

@@ -20,7 +20,7 @@ pub(super) fn hostile(stage: &Stage) -> Result<()> {
     for (i, text) in HOSTILE.iter().enumerate() {
         agent.api.set(text, HOSTILE[(i + 1) % HOSTILE.len()])?;
     }
-    let tab = stage.open(&agent.page(), DESKTOP)?;
+    let tab = stage.open(&format!("{}?view=node", agent.page()), DESKTOP)?;
     tab.until("all key-values", &format!("document.querySelectorAll('#key-rows tr').length === {}", HOSTILE.len()))?;
     tab.until("their events", &format!("document.querySelectorAll('#log li').length >= {}", HOSTILE.len()))?;
     let cells = tab.text("#key-rows")?;
@@ -33,11 +33,19 @@ pub(super) fn hostile(stage: &Stage) -> Result<()> {
 
     agent.api.set(&format!("service.{}", HOSTILE[0]), HOSTILE[1])?;
     agent.api.set("agent.failing.service.\u{202e}x", HOSTILE[0])?;
+    tab.view("services")?;
     tab.until("two services", "document.querySelectorAll('#service-rows tr').length === 2")?;
     let services = tab.text("#service-rows")?;
     for text in [&HOSTILE[0].to_ascii_lowercase(), &format!("failing: {}", HOSTILE[0]), "⟨U+202E⟩x"] {
         ensure!(services.contains(text), "{text:?} is not shown: {services}");
     }
+    stayed_text(&tab)?;
+    tab.click("#service-rows a")?;
+    tab.shows("#instance-rows", HOSTILE[0])?;
+    tab.shows("#timeline", HOSTILE[0])?;
+    stayed_text(&tab)?;
+    tab.view("overview")?;
+    tab.shows("#troubles", HOSTILE[0])?;
     stayed_text(&tab)?;
     stage.picture(&tab, "hostile")?;
 
@@ -54,16 +62,17 @@ pub(super) fn hostile(stage: &Stage) -> Result<()> {
     let texts = HOSTILE.map(str::to_owned);
     let key_values = vec![(texts[0].clone(), texts[1].clone()), (texts[3].clone(), texts[4].clone())];
     let fake = stage.fake(Names { members: texts.into(), key_values })?;
-    let tab = stage.open(&fake.page(), DESKTOP)?;
+    let tab = stage.open(&format!("{}?view=members", fake.page()), DESKTOP)?;
     tab.until("all members", &format!("document.querySelectorAll('#rows tr').length === {}", HOSTILE.len()))?;
     tab.until("an event of each kind", "document.querySelectorAll('#log li').length === 7")?;
     for row in 1..=HOSTILE.len() {
-        tab.click(&format!("#rows tr:nth-child({row})"))?;
-        tab.until(
-            "the row is selected",
-            &format!("document.querySelector('#rows tr:nth-child({row})').ariaSelected === 'true'"),
-        )?;
+        tab.view("members")?;
+        let link = format!("#rows tr:nth-child({row}) a");
+        let name = tab.text(&link)?;
+        tab.click(&link)?;
+        tab.shows("#subject-name", &name)?;
+        tab.until("the member's key-values are shown", "document.querySelectorAll('#key-rows tr').length === 2")?;
+        stayed_text(&tab)?;
     }
-    tab.until("the member's key-values are shown", "document.querySelectorAll('#key-rows tr').length === 2")?;
-    stayed_text(&tab)
+    Ok(())
 }

@@ -1,38 +1,51 @@
 //! Takes screenshots in each size and theme, and checks layout and contrast.
 
 use anyhow::{Result, ensure};
-use serde_json::json;
 
-use crate::stage::{Stage, many_names};
+use super::readme::shop_in_trouble;
+use crate::stage::Stage;
 use crate::tab::{DESKTOP, Look, PHONE, Tab};
-use crate::watch::POOR_CONTRAST;
 
-const SIZES: [usize; 3] = [3, 40, 500];
+/// Each view's name and query, and an element with a text that shows that it is complete.
+const VIEWS: [[&str; 4]; 7] = [
+    ["overview", "", "#timeline", "db-2"],
+    ["services", "?view=services", "#service-rows", "postgres"],
+    ["service", "?service=orders", "#instance-rows", "connection refused"],
+    ["members", "?view=members", "#rows", "eu-1"],
+    ["member", "?member=web-3", "#instance-rows", "connection refused"],
+    ["history", "?view=history", "#timeline", "db-2"],
+    ["node", "?view=node", "#figure-sent", "B/s"],
+];
 
 pub(super) fn looks(stage: &Stage) -> Result<()> {
-    for members in SIZES {
-        let fake = stage.fake(many_names(members))?;
-        let tab = stage.open(&fake.page(), DESKTOP)?;
-        tab.until("all rows", &format!("document.querySelectorAll('#rows tr').length === {members}"))?;
-        tab.until("charts", "/L/.test(document.querySelector('#traffic path.sent')?.getAttribute('d'))")?;
-        for (name, look) in [("desktop", DESKTOP), ("phone", PHONE)] {
-            for is_dark in [false, true] {
-                tab.look(Look { is_dark, ..look })?;
-                let at = format!("{members}-members-{name}-{}", if is_dark { "dark" } else { "light" });
-                look_at(&tab, look, is_dark).map_err(|error| error.context(at.clone()))?;
-                stage.picture(&tab, &at)?;
+    for members in [6, 40] {
+        let (agents, tab) = shop_in_trouble(stage, members)?;
+        for [view, query, selector, text] in VIEWS {
+            tab.go(&format!("{}{query}", agents[0].page()))?;
+            tab.shows(selector, text)?;
+            for (size, look) in [("desktop", DESKTOP), ("phone", PHONE)] {
+                for (theme, is_dark) in [("light", false), ("dark", true)] {
+                    let (name, look) = (format!("{members}-{view}-{size}-{theme}"), Look { is_dark, ..look });
+                    look_at(&tab, view, look).map_err(|error| error.context(name.clone()))?;
+                    stage.picture(&tab, &name)?;
+                }
             }
+            tab.has_nothing_wrong()?;
         }
-        tab.has_nothing_wrong()?;
     }
     Ok(())
 }
 
-fn look_at(tab: &Tab, look: Look, is_dark: bool) -> Result<()> {
-    tab.until("the window has the requested width", &format!("innerWidth === {}", look.width))?;
-    tab.until("the page does not overflow sideways", "document.documentElement.scrollWidth <= innerWidth")?;
+fn look_at(tab: &Tab, view: &str, look: Look) -> Result<()> {
+    tab.look(look)?;
     let ground = "getComputedStyle(document.documentElement).backgroundColor.match(/\\d+/g).map(Number)";
-    tab.until("the background matches the theme", &format!("({ground}[0] < 60) === {is_dark}"))?;
+    tab.until("the background matches the theme", &format!("({ground}[0] < 60) === {}", look.is_dark))?;
+    let texts = tab.is_tidy(look)?;
+    ensure!(texts > 25, "only {texts} texts were looked at");
+    if view != "node" {
+        return Ok(());
+    }
+
     // The canvas has no text to check for contrast, so check that enough of it is drawn.
     tab.until(
         "the picture is drawn",
@@ -42,8 +55,5 @@ fn look_at(tab: &Tab, look: Look, is_dark: bool) -> Result<()> {
          const pixels = canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height).data; \
          let drawn = 0; for (let i = 3; i < pixels.length; i += 4) drawn += pixels[i] > 200; return drawn > 800; })()",
     )?;
-    let found = tab.ask(POOR_CONTRAST)?;
-    ensure!(found["seen"].as_u64() > Some(40), "too few texts were looked at: {found}");
-    ensure!(found["poor"] == json!([]), "hard to read: {}", found["poor"]);
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! Scenarios for rendering cost with many members, and for reduced motion.
 
+use std::io::Write as _;
 use std::thread;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use crate::stage::{Stage, many_names};
 use crate::tab::{DESKTOP, Look, Tab};
 
 const WATCHED: Duration = Duration::from_secs(6);
-/// What a frame's script may cost at 500 members, in milliseconds: a quarter of the time between frames.
+/// What a frame's script may cost at 1,000 members, in milliseconds: a quarter of the time between frames.
 const FRAME_MS: f64 = 4.0;
 /// The fraction of a core that the page may use while it animates.
 const BUSY: f64 = 0.25;
@@ -39,45 +40,49 @@ impl Cost {
 }
 
 pub(super) fn frames(stage: &Stage) -> Result<()> {
-    let fake = stage.fake(many_names(500))?;
-    let tab = stage.open(&fake.page(), DESKTOP)?;
-    tab.until("500 rows", "document.querySelectorAll('#rows tr').length === 500")?;
-    tab.until("the picture is described", "document.getElementById('picture').ariaLabel.startsWith('500 members')")?;
+    let fake = stage.fake(many_names(1_000))?;
+    let tab = stage.open(&format!("{}?view=members", fake.page()), DESKTOP)?;
+    tab.shows("#members-count", "1,000")?;
+    let before = tab.metric("TaskDuration")?;
+    thread::sleep(WATCHED);
+    let busy = (tab.metric("TaskDuration")? - before) / WATCHED.as_secs_f64();
+    writeln!(std::io::stdout(), "    the table takes {:.0} % of a core", busy * 100.0)?;
+    ensure!(busy < BUSY, "the table takes {busy} of a core");
+
+    tab.view("node")?;
+    tab.until("the picture is described", "document.getElementById('picture').ariaLabel.startsWith('1,000 members')")?;
+    tab.ask("document.getElementById('picture').scrollIntoView()")?;
     let cost = Cost::of(&tab)?;
     tell(&cost)?;
     ensure!(cost.frames > 60, "there was too little to measure: {cost:?}");
     ensure!(cost.median < FRAME_MS, "a frame takes more than {FRAME_MS} ms: {cost:?}");
     ensure!(cost.busy < BUSY, "the page takes more than {BUSY} of a core: {cost:?}");
 
-    // Rows out of view are spared, but one that is scrolled into view is kept up to date again.
-    let phi = "document.querySelector('#rows tr:nth-child(300) [data-of=phi]')";
-    tab.ask(&format!("{phi}.scrollIntoView(); watched.phis = new Set()"))?;
-    tab.until("its phi keeps changing", &format!("watched.phis.add({phi}.textContent).size > 2"))?;
-    tab.ask("scrollTo(0, 0)")?;
-
-    // Even with 500 members, a click must select the dot under the pointer.
+    // Even with 1,000 members, a click must open the dot under the pointer.
     let spot = "const box = document.getElementById('picture').getBoundingClientRect(); \
                 return [Math.round(box.left + box.width / 2), Math.round(box.top + box.height / 2)]";
-    tab.ask(&format!(
-        "const [x, y] = (() => {{ {spot} }})(); const canvas = document.getElementById('picture'); \
-         for (const kind of ['pointermove', 'click']) canvas.dispatchEvent(new PointerEvent(kind, {{ clientX: x, clientY: y }}))"
-    ))?;
+    let point = |kind: &str| {
+        tab.ask(&format!(
+            "const [x, y] = (() => {{ {spot} }})(); \
+             document.getElementById('picture').dispatchEvent(new PointerEvent('{kind}', {{ clientX: x, clientY: y }}))"
+        ))
+    };
+    point("pointermove")?;
     tab.until("the tooltip appears", "!document.getElementById('tip').hidden")?;
-    tab.until(
-        "the member under the pointer is selected",
-        "document.getElementById('tip').textContent.startsWith(document.getElementById('keys-of').textContent)",
-    )?;
+    let tip = tab.text("#tip")?;
+    point("click")?;
+    tab.shows("#subject-name", tip.lines().next().context("the tooltip is empty")?)?;
     tab.has_nothing_wrong()
 }
 
 pub(super) fn still(stage: &Stage) -> Result<()> {
     let fake = stage.fake(many_names(12))?;
     let tab = stage.open(&fake.page(), Look { is_still: true, ..DESKTOP })?;
-    tab.until("12 rows", "document.querySelectorAll('#rows tr').length === 12")?;
     tab.until(
         "the cluster-wide warning is shown",
         "/settings differ: gossip_interval 250ms to 1s/.test(document.getElementById('troubles').textContent)",
     )?;
+    tab.view("node")?;
     tab.ask("watched.frames.length = 0")?;
     thread::sleep(WATCHED);
     // A few frames remain, since each chart is redrawn once a second.
@@ -88,7 +93,6 @@ pub(super) fn still(stage: &Stage) -> Result<()> {
 }
 
 fn tell(cost: &Cost) -> Result<()> {
-    use std::io::Write as _;
     let Cost { frames, median, busy } = cost;
     writeln!(std::io::stdout(), "    {frames} frames, {median:.2} ms of script each, {:.0} % of a core", busy * 100.0)?;
     Ok(())

@@ -30,7 +30,7 @@ pub(super) fn shared(stage: &Stage) -> Result<()> {
     other.api.call("PUT", "/v1/shared/settings/log-level", "info")?;
     other.api.call("PUT", "/v1/shared/position?stamp=42", MARKUP)?;
 
-    let tab = stage.open(&observed.page(), DESKTOP)?;
+    let tab = stage.open(&format!("{}?view=node", observed.page()), DESKTOP)?;
     tab.until("the other agent's write", &reads("settings/log-level", "info"))?;
     tab.until("markup as text", &reads("position", MARKUP))?;
     tab.holds("a caller's stamp as a number", &format!("{}.cells[3].textContent === '42'", row("position")))?;
@@ -63,13 +63,13 @@ pub(super) fn shared(stage: &Stage) -> Result<()> {
     tab.until("the missed deletion", &format!("!{} && {}", row("position"), reads("settings/log-level", "debug")))?;
 
     tab.look(PHONE)?;
-    tab.until("no overflow on a phone", "document.documentElement.scrollWidth <= 390")?;
+    tab.is_tidy(PHONE)?;
     tab.holds("nothing ran", "watched.ran === 0")?;
     tab.has_nothing_wrong()?;
 
     let plain = stage.start(&Launch::named("plain"))?;
-    tab.go(&plain.page())?;
-    tab.until("the member", "document.querySelector('#rows tr')?.dataset.name === 'plain'")?;
+    tab.go(&format!("{}?view=node", plain.page()))?;
+    tab.shows("#subject-name", "plain")?;
     tab.holds("no panel without shared keys", "!document.getElementById('shared').checkVisibility()")?;
     let metrics = plain.api.call("GET", "/metrics", "")?;
     ensure!(!metrics.contains("status=\"404\""), "the page has asked for routes that the agent lacks");

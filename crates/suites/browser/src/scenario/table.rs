@@ -17,30 +17,36 @@ const SPACE: char = ' ';
 
 const ROWS: &str = "document.querySelectorAll('#rows tr').length";
 const FIRST: &str = "document.querySelector('#rows tr').dataset.name";
-const CHOSEN: &str = "document.querySelector('#rows tr[aria-selected=true]')?.dataset.name";
 
 fn rows_are(tab: &Tab, count: usize) -> Result<()> {
     tab.until(&format!("{count} rows"), &format!("{ROWS} === {count}")).map(drop)
 }
 
 pub(super) fn search(stage: &Stage) -> Result<()> {
-    let fake = stage.fake(many_names(500))?;
-    let tab = stage.open(&fake.page(), DESKTOP)?;
-    rows_are(&tab, 500)?;
+    let fake = stage.fake(many_names(1_000))?;
+    let tab = stage.open(&format!("{}#members", fake.page()), DESKTOP)?;
+    rows_are(&tab, 100)?;
     tab.holds("the latest death is first", &format!("{FIRST} === 'cache-002'"))?;
     tab.click("th[data-sort=name] button")?;
     tab.until("by name", &format!("{FIRST} === 'cache-001'"))?;
 
     tab.write("#search", "web-07")?;
     rows_are(&tab, 10)?;
-    tab.holds("the count of matches is shown", "document.getElementById('members-count').textContent === '10 of 500'")?;
+    tab.holds(
+        "the count of matches is shown",
+        "document.getElementById('members-count').textContent === '10 of 1,000'",
+    )?;
     tab.press([' ', 'd', 'e', 'a', 'd'])?;
     let dead = "[...document.querySelectorAll('#rows tr')].every((row) => row.dataset.state === 'dead')";
     tab.until("both words count", &format!("{ROWS} < 10 && {dead}"))?;
     tab.press(" nobody".chars())?;
     tab.until("the page reports no match", "!document.getElementById('members-empty').hidden")?;
     tab.press([ESCAPE])?;
-    rows_are(&tab, 500)?;
+    rows_are(&tab, 100)?;
+    for rows in [300, 700, 1_000] {
+        tab.click("#members-more")?;
+        rows_are(&tab, rows)?;
+    }
 
     let phis =
         "[...document.querySelectorAll('#rows tr')].map((row) => row.querySelector('[data-of=phi]').textContent)";
@@ -52,7 +58,7 @@ pub(super) fn search(stage: &Stage) -> Result<()> {
         "document.querySelector('th[data-sort=phi]').ariaSort === 'descending'",
     )?;
     tab.click("th[data-sort=phi] button")?;
-    tab.until("the lowest phi first", &format!("+{phis}[0] < 1 && {phis}[499] === 'self'"))?;
+    tab.until("the lowest phi first", &format!("+{phis}[0] < 1 && {phis}[999] === 'self'"))?;
     tab.click("th[data-sort=state] button")?;
     tab.until("the dead first", "document.querySelector('#rows tr').dataset.state === 'dead'")?;
     tab.has_nothing_wrong()
@@ -67,16 +73,31 @@ fn focus_shows(tab: &Tab) -> Result<()> {
     )
 }
 
+/// Tabs through the view, where each stop must show the focus. Returns the id of each, or of what contains it.
+fn tab_through(tab: &Tab) -> Result<Vec<String>> {
+    tab.ask("document.querySelector('.skip').focus()")?;
+    let mut stops = Vec::new();
+    for _ in 0..60 {
+        tab.press([TAB])?;
+        if tab.ask("return document.activeElement === document.body")? == true {
+            break;
+        }
+        focus_shows(tab)?;
+        stops.extend(tab.ask("return document.activeElement.closest('[id]')?.id")?.as_str().map(str::to_owned));
+    }
+    Ok(stops)
+}
+
 pub(super) fn keyboard(stage: &Stage) -> Result<()> {
     let fake = stage.fake(many_names(12))?;
     let tab = stage.open(&fake.page(), DESKTOP)?;
-    rows_are(&tab, 12)?;
+    tab.shows("#count-dead", "1")?;
 
     tab.press([TAB])?;
     tab.holds("the skip link comes first", "document.activeElement.className === 'skip'")?;
     focus_shows(&tab)?;
     tab.press([ENTER])?;
-    tab.until("the skip link leads to the members", "location.hash === '#members'")?;
+    tab.until("the skip link leads to the content", "document.activeElement.id === 'main'")?;
 
     tab.press(['/'])?;
     tab.until("the search has the focus", "document.activeElement.id === 'search'")?;
@@ -86,8 +107,7 @@ pub(super) fn keyboard(stage: &Stage) -> Result<()> {
     tab.press([DOWN, DOWN])?;
     focus_shows(&tab)?;
     tab.press([ENTER])?;
-    tab.until("the second is chosen", &format!("{CHOSEN} === 'queue-002'"))?;
-    tab.until("the member's keys are shown", "document.getElementById('keys-of').textContent === 'queue-002'")?;
+    tab.shows("#subject-name", "queue-002")?;
 
     tab.press(['/', ESCAPE])?;
     rows_are(&tab, 12)?;
@@ -96,27 +116,21 @@ pub(super) fn keyboard(stage: &Stage) -> Result<()> {
     tab.press([HOME])?;
     tab.holds("at the first row", "document.activeElement.textContent === 'cache-002'")?;
 
-    // Tab through the page: every stop must show the focus, and every part must have a stop.
+    let stops = tab_through(&tab)?;
+    ensure!(stops.iter().any(|stop| stop == "search"), "the search cannot be reached: {stops:?}");
+    ensure!(stops.iter().filter(|stop| *stop == "rows").count() == 1, "each row is a stop: {stops:?}");
+
+    // The fake agent has neither services nor a history, so this node is the third view.
     tab.ask("document.querySelector('.skip').focus()")?;
-    let mut stops = Vec::new();
-    for _ in 0..60 {
-        tab.press([TAB])?;
-        if tab.ask("return document.activeElement === document.body")? == true {
-            break;
-        }
-        focus_shows(&tab)?;
-        stops.push(tab.ask("const at = document.activeElement; return at.id || at.closest('[id]')?.id")?.to_string());
+    tab.press([TAB, TAB, TAB, ENTER])?;
+    tab.shows("#key-rows", "zone")?;
+    let stops = tab_through(&tab)?;
+    for part in ["nav", "keys-search", "set-key", "picture", "show-members", "log"] {
+        ensure!(stops.iter().any(|stop| stop == part), "{part} cannot be reached: {stops:?}");
     }
-    for part in ["picture", "search", "rows", "keys-search", "show-members", "log"] {
-        ensure!(stops.iter().any(|stop| stop.contains(part)), "{part} cannot be reached: {stops:?}");
-    }
-    ensure!(stops.iter().filter(|stop| stop.contains("\"rows\"")).count() == 1, "each row is a stop: {stops:?}");
 
     tab.ask("document.getElementById('picture').focus()")?;
-    tab.press([HOME])?;
-    tab.until("the first in the picture", &format!("{CHOSEN} === 'cache-001'"))?;
-    tab.press([RIGHT, RIGHT, LEFT])?;
-    tab.until("one further", &format!("{CHOSEN} === 'cache-002'"))?;
+    tab.press([HOME, RIGHT, RIGHT, LEFT])?;
     // Retry, since cluster events are announced in the same live region.
     let is_said = "document.getElementById('said').textContent.startsWith('cache-002, dead, phi ')";
     for _ in 0..20 {
@@ -131,5 +145,9 @@ pub(super) fn keyboard(stage: &Stage) -> Result<()> {
     tab.until("a key's event", "!!document.querySelector('#log li[data-kind=key-changed]')")?;
     tab.press([SPACE])?;
     tab.until("no key's event", "!document.querySelector('#log li[data-kind=key-changed]')")?;
+
+    tab.ask("document.getElementById('picture').focus()")?;
+    tab.press([ENTER])?;
+    tab.shows("#subject-name", "cache-002")?;
     tab.has_nothing_wrong()
 }

@@ -15,7 +15,8 @@ pub(super) fn token(stage: &Stage) -> Result<()> {
     let (status, _) = agent.api.request("GET", "/v1/members", "")?;
     ensure!(status == 401, "the agent asks for no token: {status}");
 
-    let tab = stage.open(&agent.page(), DESKTOP)?;
+    let page = format!("{}?view=node", agent.page());
+    let tab = stage.open(&page, DESKTOP)?;
     let asks = "document.getElementById('asks').open";
     tab.until("the question", asks)?;
     tab.holds("its field has the focus", "document.activeElement.id === 'token'")?;
@@ -23,11 +24,11 @@ pub(super) fn token(stage: &Stage) -> Result<()> {
     tab.write("#token", "a-wrong-one")?;
     tab.click("#asks button")?;
     tab.until("the question again, and why", &format!("{asks} && document.getElementById('asks-answer').textContent"))?;
-    tab.holds("nothing is shown", "document.querySelectorAll('#rows tr').length === 0")?;
+    tab.holds("nothing is shown", "document.getElementById('subject-name').textContent === ''")?;
 
     tab.write("#token", TOKEN)?;
     tab.click("#asks button")?;
-    tab.until("the member", "document.querySelector('#rows tr')?.dataset.name === 'guarded'")?;
+    tab.until("the member", "document.getElementById('subject-name').textContent === 'guarded'")?;
     tab.until("the stream is open", "document.getElementById('link').dataset.link === 'up'")?;
     tab.holds("the question is gone", &format!("!{asks}"))?;
 
@@ -36,8 +37,8 @@ pub(super) fn token(stage: &Stage) -> Result<()> {
     tab.write("#set-value", "v")?;
     tab.click("#setter button")?;
     tab.until("the key", "document.querySelector('#key-rows tr[data-key=k]')?.cells[1].textContent === 'v'")?;
-    tab.go(&agent.page())?;
-    tab.until("the member again", "document.querySelector('#rows tr')?.dataset.name === 'guarded'")?;
+    tab.go(&page)?;
+    tab.until("the member again", "document.getElementById('subject-name').textContent === 'guarded'")?;
     tab.holds("the token is not asked for again", &format!("!{asks}"))?;
     tab.holds("the token does not outlive the tab", "localStorage.length === 0 && document.cookie === ''")?;
     tab.holds("the token is not in the URL", "!location.href.includes('token-of')")?;

@@ -1,10 +1,13 @@
 // A table of key-values with a search, a form that sets a key, and buttons that delete one.
 
-const MAX_KEY_ROWS = 400;
+const KEYS_AT_FIRST = 20;
+/** A longer value is shortened until the user asks for all of it. */
+const LONG_VALUE = 400;
 const SURE_FOR_MS = 4000;
 
 class KeyTable {
   #kind;
+  #list;
   #held = [];
   #rows = new Map();
 
@@ -17,6 +20,7 @@ class KeyTable {
    */
   constructor(kind) {
     this.#kind = kind;
+    this.#list = new Shortened(this.#part("keys-more"), KEYS_AT_FIRST, () => this.#arrange());
     this.#part("keys-search").addEventListener("input", () => this.#arrange());
     this.#part("keys-search").addEventListener("keydown", (event) => {
       if (event.key !== "Escape") return;
@@ -32,6 +36,7 @@ class KeyTable {
   clear() {
     this.#held = [];
     this.#rows.clear();
+    this.#list.reset();
     this.#part("keys-search").value = "";
     tell(this.#part("set-answer"), "");
     this.#part("key-rows").replaceChildren();
@@ -67,19 +72,12 @@ class KeyTable {
   }
 
   #arrange() {
-    const body = this.#part("key-rows");
     const word = this.#part("keys-search").value.trim().toLowerCase();
     const found = this.#held.filter(([key, { value }]) => !word || key.toLowerCase().includes(word) || value.toLowerCase().includes(word));
-    const rows = found.slice(0, MAX_KEY_ROWS).map(([key]) => this.#rows.get(key).element);
-    if (rows.length !== body.children.length || rows.some((row, i) => row !== body.children[i])) {
-      const focused = document.activeElement;
-      body.replaceChildren(...rows);
-      if (body.contains(focused)) focused.focus({ preventScroll: true });
-    }
+    arrange(this.#part("key-rows"), this.#list.of(found).map(([key]) => this.#rows.get(key).element));
 
-    tell(this.#part("keys-count"), word ? `${count(found.length)} of ${plural(this.#held.length, "key-value")}` : plural(this.#held.length, "key-value"));
-    if (found.length > MAX_KEY_ROWS) this.note(`and ${count(found.length - MAX_KEY_ROWS)} more; use the search to find them`);
-    else if (found.length) this.note("");
+    tell(this.#part("keys-count"), `${word ? `${count(found.length)} of ` : ""}${count(this.#held.length)}`);
+    if (found.length) this.note("");
     else this.note(this.#held.length ? "No key or value matches." : this.#kind.none);
   }
 
@@ -115,6 +113,7 @@ class KeyTable {
 
 class KeyRow {
   #shown = "";
+  #isWhole = false;
 
   /** Without `remove`, the row has no delete button. */
   constructor(key, remove) {
@@ -132,13 +131,24 @@ class KeyRow {
     const shown = `${details.join(" ")} ${value}`;
     if (shown === this.#shown) return;
     this.#shown = shown;
-    tell(this.value, visible(value));
+    this.#showValue(value);
     details.forEach((text, i) => tell(this.details[i], text));
     this.element.classList.remove("fresh");
     if (!isNews) return;
     // Force a reflow to restart the fade animation.
     void this.element.offsetWidth;
     this.element.classList.add("fresh");
+  }
+
+  #showValue(value) {
+    if (this.#isWhole || value.length <= LONG_VALUE) return tell(this.value, visible(value));
+    const button = make("button", "", "show all");
+    button.type = "button";
+    button.addEventListener("click", () => {
+      this.#isWhole = true;
+      this.#showValue(value);
+    });
+    this.value.replaceChildren(`${visible(value.slice(0, LONG_VALUE))}… `, button);
   }
 
   /** Creates a delete button that asks for confirmation with a second press. */

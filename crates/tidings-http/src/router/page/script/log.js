@@ -1,6 +1,7 @@
 // The event log, newest first.
 
 const MAX_ENTRIES = 300;
+const ENTRIES_AT_FIRST = 14;
 /** Delay for batching screen reader announcements. Key changes are not announced. */
 const GATHERED_FOR_MS = 1200;
 
@@ -10,6 +11,7 @@ class Log {
   #gathered = [];
   #timer = 0;
   #drawn = false;
+  #list = new Shortened(byId("log-more"), ENTRIES_AT_FIRST, () => this.#draw());
 
   constructor(announce) {
     this.announce = announce;
@@ -31,9 +33,7 @@ class Log {
     const at = data.at_ms ?? Date.now();
     const time = make("time", "", clock(at));
     time.dateTime = new Date(at).toISOString();
-    const mark = make("i", `mark ${MARKS[kind] ?? ""}`);
-    mark.setAttribute("aria-hidden", "true");
-    const element = make("li", "", time, mark, make("span", "what", ...said));
+    const element = make("li", "", time, markOf(MARKS[kind] ?? ""), make("span", "what", ...said));
     element.dataset.kind = kind;
     if (id) element.title = `event ${id}`;
     this.#entries.unshift({ isKey, isAlways: kind === "lagged", element });
@@ -66,7 +66,7 @@ class Log {
   #draw() {
     const [members, keys] = ["show-members", "show-keys"].map((id) => byId(id).checked);
     const shown = this.#entries.filter(({ isKey, isAlways }) => isAlways || (isKey ? keys : members));
-    byId("log").replaceChildren(...shown.map(({ element }) => element));
+    arrange(byId("log"), this.#list.of(shown).map(({ element }) => element));
     byId("log-empty").hidden = shown.length > 0;
     tell(byId("log-empty"), this.#entries.length ? "No events of the selected kinds." : "No events yet.");
     tell(byId("events-count"), this.#told > MAX_ENTRIES ? `the last ${count(MAX_ENTRIES)} of ${count(this.#told)}` : "");
@@ -89,16 +89,16 @@ const SAID = {
 function memberSaid(kind, data) {
   if (kind === "isolated" || kind === "reconnected") {
     const again = kind === "reconnected" ? " again" : "";
-    return [make("b", "", make("bdi", "", brief(data.name ?? "?"))), ` reaches ${count(data.reachable)} of ${count(data.known)} known members${again}`];
+    return [linkTo("member", data.name ?? "?", 120), ` reaches ${count(data.reachable)} of ${count(data.known)} known members${again}`];
   }
   if (kind === "dialect-changed") {
-    return [make("b", "", make("bdi", "", brief(data.name ?? "?"))), ` now speaks the ${data.dialect} dialect`];
+    return [linkTo("member", data.name ?? "?", 120), ` now speaks the ${data.dialect} dialect`];
   }
   if (kind === "lagged") {
     const missed = data.missed === null || data.missed === undefined ? "Some events were missed" : `${plural(data.missed, "event was", "events were")} missed`;
     return [`${missed}; the state was read again.`];
   }
-  return [make("b", "", make("bdi", "", brief(data.name ?? "?"))), ` ${SAID[kind] ?? kind}`];
+  return [linkTo("member", data.name ?? "?", 120), ` ${SAID[kind] ?? kind}`];
 }
 
 /** Returns the write of a shared key that a member's key publishes, if it is one. A deletion has the value null. */
@@ -111,7 +111,7 @@ function sharedWrite(key, text) {
 }
 
 function keySaid(kind, data) {
-  const owner = make("b", "", make("bdi", "", brief(data.name ?? "?")));
+  const owner = linkTo("member", data.name ?? "?", 120);
   const shared = sharedWrite(data.key, data.value);
   const { key, value } = shared ?? data;
   const code = (text) => make("code", "", make("bdi", "", text || "(empty)"));

@@ -1,18 +1,21 @@
 // The page's entry point: connects the session with the observed node to all components.
 
-const page = { nodes: [], session: null, seen: null, foremost: new Map(), chosen: "", before: null, failing: null };
+const page = { nodes: [], session: null, seen: null, present: null, foremost: new Map(), chosen: "", before: null, failing: null };
 
-const picture = new Picture(byId("picture"), byId("tip"), choose);
-const members = new Members(choose, () => page.session?.hurry());
-const services = new Services(choose);
-const troubles = new Troubles();
-const subject = new Subject(() => {
+const route = new Route(() => {
+  subject.reset();
+  services.reset(route.view);
   timeline.turnTo(null);
-  if (page.seen) showSubject();
+  show();
+  page.session?.hurry();
 });
-const timeline = new Timeline(subject);
+const picture = new Picture(byId("picture"), byId("tip"), choose, (name) => route.go(`?member=${segment(name)}`));
+const members = new Members(() => page.session?.hurry());
+const services = new Services();
+const keys = new Keys(show);
+const subject = new Subject(route, keys);
+const timeline = new Timeline(route);
 const views = new Views();
-const keys = new Keys();
 const sharedKeys = new SharedKeys();
 const log = new Log((text) => tell(byId("said"), text));
 const traffic = new Chart(byId("traffic"), byId("traffic-legend"), {
@@ -31,24 +34,34 @@ function choose(name) {
     phi.rename(1, brief(name, 24));
   }
   page.chosen = name;
-  members.select(name);
   picture.select(name);
-  keys.select(name);
-  showChosen();
   const member = page.foremost.get(name);
   if (member && document.activeElement === byId("picture")) {
     tell(byId("said"), `${brief(name)}, ${stateText(member)}${phiSuffix(member)}`);
   }
 }
 
-function showChosen() {
-  if (!page.seen) return;
-  keys.show(page.foremost.get(page.chosen), { self: page.seen.self });
-}
+/** Draws the view that the URL names. The others cost nothing meanwhile. */
+function show() {
+  const { seen, present } = page;
+  if (!seen) return;
+  const shared = { self: seen.self, threshold: seen.stats.phi_threshold };
+  const problems = problemsOf(present, views.differ);
+  showHead(seen, problems);
 
-function showSubject() {
-  if (subject.kind === "member" && page.chosen !== subject.name && page.foremost.has(subject.name)) choose(subject.name);
-  subject.show(page.session, page.seen, page.foremost, timeline.latest.lost_services);
+  if (route.view === "overview") showOverview(present, problems);
+  if (route.shows("services")) services.show(present, route.view);
+  if (route.shows("subject")) subject.show(page.session, present);
+  if (route.shows("history")) timeline.refresh();
+  if (route.shows("members")) {
+    members.show(present.members, shared);
+    if (seen.common_keys) members.setCommon(seen.common_keys, present.members);
+  }
+  if (route.shows("gossip")) {
+    picture.show(present.members, shared);
+    byId("picture").setAttribute("aria-label", `${plural(present.members.length, "member")} in a picture: ${counts(present.members)}`);
+    tell(byId("picture-note"), pictureNote(present.members.length));
+  }
 }
 
 const hears = {
@@ -57,26 +70,15 @@ const hears = {
     if (seen.stats.dialect !== "aiocluster") for (const member of seen.members) member.phi = null;
     page.seen = seen;
     page.foremost = foremostOf(seen.members);
-    const shared = { self: seen.self, threshold: seen.stats.phi_threshold };
-    const sorted = [...page.foremost.values()].sort((a, b) => collator.compare(a.name, b.name));
+    page.present = new Present(seen, page.foremost);
     recovered();
-    showHead(seen);
     if (!page.foremost.has(page.chosen)) choose(seen.self);
-    if (seen.common_keys) members.setCommon(seen.common_keys);
-    services.show(seen.services);
-    members.show(sorted, shared);
-    troubles.show(sorted, seen, timeline.latest);
-    timeline.refresh();
-    showSubject();
-    showAbout(seen);
-    picture.show(sorted, shared);
-    picture.exchanged(exchangesOf(seen), page.session.pace);
-    byId("picture").setAttribute("aria-label", `${plural(sorted.length, "member")} in a picture: ${counts(sorted)}`);
-    tell(byId("picture-note"), pictureNote(sorted.length));
-    showFigures(seen, sorted);
-    showChosen();
     byId("main").dataset.dialect = seen.stats.dialect;
     byId("main").setAttribute("aria-busy", "false");
+    show();
+    showAbout(seen);
+    showFigures(seen, page.present.members);
+    if (route.shows("gossip")) picture.exchanged(exchangesOf(seen), page.session.pace);
   },
 
   heard(event) {
@@ -136,11 +138,14 @@ function showLink() {
     : listens ? "live" : "connecting");
 }
 
-function showHead({ cluster_id, self, warnings }) {
+function showHead({ cluster_id, self }, { grave }) {
   tell(byId("cluster"), brief(cluster_id));
   tell(byId("self"), page.nodes.length > 1 ? "" : brief(self));
-  const dead = [...page.foremost.values()].filter(({ state }) => state === "dead").length;
-  document.title = `${dead ? `(${count(dead)} dead) ` : warnings.length ? "(!) " : ""}${subject.kind ? `${brief(subject.name, 40)} · ` : ""}${brief(cluster_id, 40)} · tidings`;
+  byId("nav-problems").hidden = grave.length === 0;
+  tell(byId("nav-problems"), count(grave.length));
+  byId("nav-problems").setAttribute("aria-label", plural(grave.length, "problem"));
+  const dead = page.present.members.filter(({ state }) => state === "dead").length;
+  document.title = `${dead ? `(${count(dead)} dead) ` : grave.length ? "(!) " : ""}${route.title} · ${brief(cluster_id, 40)} · tidings`;
   for (const option of byId("node").options) {
     const state = page.foremost.get(option.value)?.state;
     tell(option, `${brief(option.value, 60)}${state && state !== "live" ? ` (${state})` : ""}`);
@@ -182,11 +187,7 @@ function exchangesOf(seen) {
 
 function showFigures({ stats }, list) {
   const now = performance.now();
-  // Suspects count as live here. The list of problems shows them separately.
-  const asCounted = ({ state }) => (state === "suspect" ? "live" : state);
-  for (const state of ["live", "dead", "left"]) tell(byId(`count-${state}`), count(list.filter((member) => asCounted(member) === state).length));
-  byId("count-dead").dataset.mood = list.some((member) => member.state === "dead") ? "alarm" : "";
-  const phis = list.filter((member) => asCounted(member) === "live" && member.phi !== null).map((member) => member.phi);
+  const phis = list.filter((member) => isUp(member) && member.phi !== null).map((member) => member.phi);
   const highest = phis.length ? Math.max(...phis) : null;
   const threshold = stats.phi_threshold;
   tell(byId("figure-phi"), phiText(highest));
@@ -224,9 +225,10 @@ function observe(node) {
     phi.clear();
     picture.forget();
   }
-  page.session = new Session(node, page.nodes.filter((other) => other !== node), hears, () => members.query);
+  page.session = new Session(node, page.nodes.filter((other) => other !== node), hears, () => (route.shows("members") ? members.query : ""));
+  byId("nav-services").hidden = !node.services;
+  byId("nav-history").hidden = !node.history;
   keys.observe(page.session);
-  keys.select(page.chosen);
   sharedKeys.observe(page.session);
   views.observe(page.session);
   timeline.observe(page.session);
@@ -257,12 +259,14 @@ document.addEventListener("keydown", (event) => {
   const isTyping = event.target.closest("input, select, textarea, dialog");
   if (event.key !== "/" || isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
   event.preventDefault();
+  if (route.view !== "members") route.go("?view=members");
   byId("search").focus();
 });
 
 setInterval(() => page.failing && showLink(), 1000);
 
 async function start() {
+  services.reset(route.view);
   byId("guide").href = address(byId("guide").getAttribute("href"));
   for (let tries = 0; !page.nodes.length; tries += 1) {
     try {
@@ -276,11 +280,14 @@ async function start() {
   byId("alarm").hidden = true;
   const picker = byId("node");
   if (page.nodes.length > 1) {
+    // Only the demo has several nodes. It opens on what moves.
+    for (const id of ["gossip", "events"]) byId(id).dataset.views += " overview";
+    byId("services").before(byId("gossip"), byId("events"));
+    route.apply();
     picker.hidden = false;
     picker.append(...page.nodes.map(({ name }) => new Option(brief(name, 60), name)));
   }
-  const wanted = decodeURIComponent(location.hash.slice(1));
-  const node = page.nodes.find(({ name }) => name === wanted) ?? page.nodes[0];
+  const node = page.nodes.find(({ name }) => `#${segment(name)}` === location.hash) ?? page.nodes[0];
   picker.value = node.name;
   observe(node);
 }

@@ -47,10 +47,12 @@ class Picture {
   #frame = 0;
   #still = matchMedia("(prefers-reduced-motion: reduce)");
 
-  constructor(canvas, tip, choose) {
+  /** `choose` is called for the member at the arrow keys, and `open` for one that is clicked. */
+  constructor(canvas, tip, choose, open) {
     this.canvas = canvas;
     this.tip = tip;
     this.choose = choose;
+    this.open = open;
     this.context = canvas.getContext("2d");
     this.sheet = document.createElement("canvas");
     this.chosen = "";
@@ -61,7 +63,7 @@ class Picture {
     matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => this.#readColours());
     canvas.addEventListener("pointermove", (event) => this.#hover(this.#at(event)));
     canvas.addEventListener("pointerleave", () => this.#hover(-1));
-    canvas.addEventListener("click", (event) => this.#choose(this.#at(event)));
+    canvas.addEventListener("click", (event) => this.#open(this.#at(event)));
     canvas.addEventListener("keydown", (event) => this.#key(event));
   }
 
@@ -134,7 +136,7 @@ class Picture {
   #resize() {
     const { width, height } = this.canvas.getBoundingClientRect();
     const scale = Math.min(devicePixelRatio || 1, 2);
-    // The view of a member or a service hides the picture.
+    // Other views hide the picture.
     this.size = width && height ? { width, height, scale } : null;
     for (const canvas of [this.canvas, this.sheet]) {
       canvas.width = Math.round(width * scale);
@@ -432,9 +434,9 @@ class Picture {
     this.#draw();
   }
 
-  #choose(i) {
+  #open(i) {
     const member = this.#members[i];
-    if (member) this.choose(member.name);
+    if (member) this.open(member.name);
   }
 
   #key(event) {
@@ -442,13 +444,14 @@ class Picture {
     const last = this.#members.length - 1;
     if (last < 0 || event.altKey || event.ctrlKey || event.metaKey) return;
     const at = this.index.get(this.chosen) ?? 0;
+    if (event.key === "Enter") return this.#open(at);
     let next;
     if (step !== undefined) next = this.isGrid ? Math.max(0, Math.min(last, at + step)) : (at + step + last + 1) % (last + 1);
     else if (event.key === "Home") next = 0;
     else if (event.key === "End") next = last;
     else return;
     event.preventDefault();
-    this.#choose(next);
+    this.choose(this.#members[next].name);
   }
 }
 

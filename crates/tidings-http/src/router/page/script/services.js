@@ -1,67 +1,50 @@
-// The table of services at the top of the page. It is hidden if there are none.
+// The table of services, with those in trouble first. The overview has its first rows.
 
-/** Maximum number of rows. Services in trouble come first. */
-const MAX_SERVICE_ROWS = 200;
-/** The states that have a column, besides `serving`. */
-const SERVICE_COLUMNS = ["failing", "drained", "dead", "held"];
+const SERVICES_AT_FIRST = { overview: 8, services: 100 };
+/** Maximum number of instances that a row names. */
+const MAX_NOT_SERVING = 3;
 
-/** Returns a service's sort rank: 0 if nothing serves, 1 if an instance is in trouble, 3 if it has no instance, else 2. */
-function serviceRank({ total, serving, failing, dead, held }) {
-  if (total === 0) return 3;
-  return serving === 0 ? 0 : failing + dead + held > 0 ? 1 : 2;
+/** Returns a service's sort rank: 0 if it is down, 1 if an instance is in trouble, 3 if it has no instance, else 2. */
+function serviceRank({ total, isDown, failing, dead, held }) {
+  return total === 0 ? 3 : isDown ? 0 : failing + dead + held > 0 ? 1 : 2;
 }
 
-const SERVICE_MARKS = ["dead", "live warm", "live", "left"];
+const serviceMark = (service) => (service.serving === 0 && serviceRank(service) === 2 ? "drained" : ["dead", "live warm", "live", "left"][serviceRank(service)]);
 
 class Services {
-  /** By name: the row, and the data from which it was built. */
-  #rows = new Map();
+  #sorted = [];
+  #list = new Shortened(byId("services-more"), SERVICES_AT_FIRST.services, () => this.#draw());
 
-  constructor(choose) {
-    this.choose = choose;
-    this.body = byId("service-rows");
+  reset(view) {
+    this.#list.reset(SERVICES_AT_FIRST[view]);
   }
 
-  /** Shows the answer of `/v1/services`, which is null if the node has no such route. */
-  show(answer) {
-    const all = answer?.services ?? [];
-    const sorted = all.toSorted((a, b) => serviceRank(a) - serviceRank(b) || collator.compare(a.name, b.name));
-    const shown = sorted.slice(0, MAX_SERVICE_ROWS);
-    this.#rows = new Map(shown.map((service) => [service.name, this.#row(service)]));
-    arrange(this.body, [...this.#rows.values()].map(({ element }) => element));
-
-    const part = shown.length < all.length ? `the first ${count(shown.length)} of ` : "";
-    tell(byId("services-count"), `${part}${count(all.length)}${answer?.synced === false ? ", not synced yet" : ""}`);
-    byId("services").hidden = all.length === 0;
+  show({ services, seen }, view) {
+    this.#sorted = services.toSorted((a, b) => serviceRank(a) - serviceRank(b) || collator.compare(a.name, b.name));
+    this.#draw();
+    tell(byId("services-count"), `${count(services.length)}${seen.services?.synced === false ? ", possibly incomplete" : ""}`);
+    byId("services").hidden = services.length === 0 && view === "overview";
+    byId("service-table").hidden = services.length === 0;
+    byId("services-empty").hidden = services.length > 0;
   }
 
-  #row(service) {
-    const data = JSON.stringify(service);
-    const known = this.#rows.get(service.name);
-    if (known?.data === data) return known;
-
-    const mark = make("i", `mark ${service.total && service.drained === service.total ? "drained" : SERVICE_MARKS[serviceRank(service)]}`);
-    mark.setAttribute("aria-hidden", "true");
-    const element = make("tr", "",
-      make("td", "name", linkTo("service", service.name)),
-      make("td", "share", make("span", "badge", mark, `${count(service.serving)} of ${count(service.total)}`)),
-      ...SERVICE_COLUMNS.map((state) => make("td", `number less${service[state] ? "" : " quiet"}`, count(service[state]))),
-      make("td", "not-serving", ...this.#notServing(service)));
-    element.dataset.name = service.name;
-    return { data, element };
-  }
-
-  #notServing({ total, serving, left, invalid, not_serving: named }) {
-    const parts = named.map(({ member, id = "default", state, why }) => {
-      const button = make("button", "", make("bdi", "", brief(member, 60)));
-      button.type = "button";
-      button.addEventListener("click", () => this.choose(member));
-      return make("span", "", button, id === "default" ? "" : `/${id}`, ` ${state}`, ...(why ? [make("span", "quiet", ": ", make("bdi", "", brief(why, 80)))] : []));
+  #draw() {
+    showEach(byId("service-rows"), this.#list.of(this.#sorted), (service) => {
+      const row = make("tr", "",
+        make("td", "", linkTo("service", service.name)),
+        make("td", "", make("span", "badge", markOf(serviceMark(service)), `${count(service.serving)} of ${count(service.total)}`)),
+        make("td", "rest", ...notServing(service)));
+      row.dataset.name = service.name;
+      return row;
     });
-
-    const more = total + invalid - serving - named.length;
-    if (more > 0) parts.push(make("span", "quiet", `and ${count(more)} more`));
-    if (left > 0) parts.push(make("span", "quiet", `${count(left)} ${left === 1 ? "has" : "have"} left`));
-    return parts.flatMap((part) => [part, " "]);
   }
+}
+
+function notServing({ total, serving, left, invalid, named }) {
+  const lines = named.slice(0, MAX_NOT_SERVING).map(({ service, id, member, state, why }) => make("span", "",
+    ...instanceSaid(service, id, member), ` ${state}`, ...(why ? [make("span", "quiet", ": ", make("bdi", "", brief(why, 80)))] : [])));
+
+  const more = total + invalid - serving - lines.length;
+  const rest = [more > 0 && `and ${count(more)} more`, left > 0 && `${count(left)} ${left === 1 ? "has" : "have"} left`].filter(Boolean);
+  return rest.length ? [...lines, make("span", "quiet", rest.join("; "))] : lines;
 }

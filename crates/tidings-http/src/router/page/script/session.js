@@ -82,15 +82,16 @@ class Session {
 
   async #look() {
     const others = this.witnesses.slice(1).filter(({ name }) => !this.#absent.has(name)).map((node) => this.#exchanges(node).catch(() => []));
-    const [services, members, stats, exchanges, ...more] = await Promise.all([
+    const [services, ongoing, members, stats, exchanges, ...more] = await Promise.all([
       this.node.services ? this.request("/v1/services?ids=true") : null,
+      this.node.history ? this.request("/v1/history?exact=true&since_s=0") : null,
       this.request(`/v1/members${this.query()}`), this.request("/v1/stats"), this.#exchanges(this.node), ...others,
     ]);
     this.pace = members.members.length > MANY_MEMBERS ? 2 * PACE_MS : PACE_MS;
     this.#noteGenerations(members);
     this.#absent = new Set(members.members.filter(({ state }) => state !== "live").map(({ name }) => name));
     for (const { name, state } of members.members) if (state === "live") this.#absent.delete(name);
-    return { ...members, services, stats, exchanges: [...exchanges, ...more.flat()] };
+    return { ...members, services, ongoing, stats, exchanges: [...exchanges, ...more.flat()] };
   }
 
   /** Fetches a node's exchanges since the last poll, each tagged with that node's name as `witness`. */

@@ -1,101 +1,125 @@
-// The view of one member or one service. Its URL ends in `?member=NAME` or `?service=NAME`.
+// The head of the view of a member, a service or this node: its verdict, and its instances.
 
-/** Maximum number of instances to render. Those that need attention come first. */
-const MAX_INSTANCE_ROWS = 600;
-const INSTANCE_MARKS = { serving: "live", failing: "live warm", held: "suspect", invalid: "warning" };
-
-/** Returns a link to the view of a member or a service. */
-function linkTo(kind, name, most = 60) {
-  const link = make("a", "to", make("bdi", "", brief(name, most)));
-  link.href = `?${kind}=${segment(name)}`;
-  return link;
-}
-
-const withCommas = (parts) => parts.flatMap((part, i) => (i ? [", ", part] : [part]));
-
-/** Replaces an element's children only if `data` has changed, so that they keep the focus. */
-function rebuild(element, data, children) {
-  const text = JSON.stringify(data);
-  if (element.builtFrom === text) return;
-  element.builtFrom = text;
-  element.replaceChildren(...children());
-}
+const INSTANCES_AT_FIRST = 50;
+/** Maximum number of services whose instances are read for one member. Each takes a request. */
+const MAX_SERVICES_OF_A_MEMBER = 24;
+const MOODS = { dead: "alarm", suspect: "worry", "live warm": "worry", live: "calm" };
 
 class Subject {
-  /** `member` or `service`, or undefined for the whole cluster. */
-  kind;
-  name = "";
+  #instances = [];
+  #isReading = false;
+  #list = new Shortened(byId("instances-more"), INSTANCES_AT_FIRST, () => this.#drawInstances());
 
-  constructor(changed) {
-    const follow = () => {
-      const before = this.query;
-      this.#read();
-      if (this.query !== before) changed();
-    };
-    addEventListener("popstate", follow);
-    document.addEventListener("click", (event) => {
-      const link = event.target.closest("a.to");
-      if (!link || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
-      event.preventDefault();
-      history.pushState(null, "", location.pathname + link.search + location.hash);
-      follow();
-      byId(this.kind ? "subject" : "members").focus({ preventScroll: true });
-      scrollTo(0, 0);
-    });
-    this.#read();
+  constructor(route, keys) {
+    Object.assign(this, { route, keys });
   }
 
-  /** The parameter that selects this subject in `/v1/history`. */
-  get query() {
-    return this.kind ? `&${this.kind}=${segment(this.name)}` : "";
-  }
-
-  #read() {
-    const parameters = new URLSearchParams(location.search);
-    this.kind = ["member", "service"].find((kind) => parameters.get(kind));
-    this.name = this.kind ? parameters.get(this.kind) : "";
-    document.body.dataset.view = this.kind ?? "cluster";
-    byId("subject").hidden = !this.kind;
+  /** Clears what belongs to the previous subject. */
+  reset() {
+    this.#instances = [];
+    this.#list.reset();
     byId("instances").hidden = true;
-    tell(byId("subject-kind"), this.kind ?? "");
+  }
+
+  show(session, present) {
+    const { view } = this.route;
+    this.present = present;
+    this.name = view === "node" ? present.seen.self : this.route.name;
+    tell(byId("subject-kind"), view === "node" ? "this node" : view);
     tell(byId("subject-name"), brief(this.name));
-    this.#say("…");
+
+    const member = view === "service" ? undefined : present.named.get(this.name);
+    showFacts(member, present.seen.self);
+    if (view !== "service") this.keys.show(member, present.seen);
+    this.#draw();
+    if (view !== "node" && session.node.services) this.#read(session);
   }
 
-  #say(...parts) {
-    rebuild(byId("subject-state"), parts.map((part) => part.textContent ?? part), () => parts);
+  #draw() {
+    const entries = this.route.view === "service" ? this.#serviceSaid() : this.#memberSaid();
+    byId("subject").dataset.mood = MOODS[entries[0].mark] ?? "";
+    showEntries(byId("subject-state"), entries);
+    this.#drawInstances();
   }
 
-  /** `members` maps names to members, and `lost` lists the lost services. */
-  show(session, { services }, members, lost) {
-    const member = members.get(this.name);
-    byId("keys").hidden = this.kind === "member" && !member;
-    if (this.kind === "member") this.#say(member ? `It is ${stateText(member)}.` : "This node does not list it.");
-    if (this.kind !== "service") return;
+  #memberSaid() {
+    const { present } = this;
+    const [member, absence] = [present.named.get(this.name), present.absence(this.name)];
+    const evidence = absence ? [{ mark: "none", said: [`Since ${dayAndTime(absence.at_ms)}`], more: `, ${brief(absence.text, 500)}` }] : [];
+    if (!member) return [{ mark: "left", said: ["This node does not list it."] }, ...evidence];
 
+    const { own, checks, drain } = reasonsOf(member);
+    if (member.state !== "live") {
+      return [{ mark: member.state, said: [member.state === "left" ? "It has been away" : `It has been ${member.state}`], since: member.since, more: own && `: ${brief(own, 300)}` }, ...evidence];
+    }
+
+    const troubles = member.isImpaired ? [own, ...checks].filter(Boolean).map((reason) => ({ mark: "live warm", said: [sentence(brief(reason, 300))] })) : [];
+    const drained = member.drained ? [{ mark: "drained", said: ["It is drained"], more: drain && `: ${brief(drain, 200)}` }] : [];
+    const lapses = present.lapsed().filter((lapse) => lapse.member === this.name).slice(0, MAX_OF_A_KIND).map((lapse) => instanceEntry(present, lapse));
+    const entries = [...lapses, ...troubles, ...drained];
+    return entries.length ? entries : [{ mark: "live", said: ["It has been live"], since: member.since }];
+  }
+
+  #serviceSaid() {
+    const { present } = this;
     const isThis = ({ name }) => name.toLowerCase() === this.name.toLowerCase();
-    const [service, loss] = [services?.services.find(isThis), lost.find(isThis)];
-    if (service && !loss) return void this.#showInstances(session);
-    byId("instances").hidden = true;
-    this.#say(...(loss ? ["It", ...lossSaid(loss), "."] : ["No member offers it."]));
+    const [service, loss] = [present.services.find(isThis), present.lost.find(isThis)];
+    if (loss) return [{ mark: "dead", said: ["It", ...lossSaid(loss)] }];
+    if (!service) return [{ mark: "left", said: ["No member offers it."] }];
+    if (service.isDown) return [outageSaid(present, service)];
+    return [{ mark: serviceMark(service), said: [`${count(service.serving)} of ${plural(service.total, "instance")} serving`] }];
   }
 
-  async #showInstances(session) {
-    const asked = this.query;
-    const { serving, total, instances, error } = await session.request(`/v1/services/${segment(this.name)}?ids=true`).catch((error) => ({ error }));
-    if (asked !== this.query || session.ended) return;
-    if (error) return this.#say(`Cannot read its instances: ${error.message}`);
+  /** Reads the instances of the service in view, or of each service that the member in view has a key for. */
+  async #read(session) {
+    if (this.#isReading) return;
+    const [{ view }, { name }] = [this.route, this];
+    const offered = Object.keys(this.keys.held).map((key) => /^(?:agent\.(?:failing\.)?)?service\.(.+)$/s.exec(key)?.[1]);
+    const wanted = new Set((view === "service" ? [name] : offered).map((service) => service?.toLowerCase()));
+    const services = this.present.services.filter((service) => wanted.has(service.name));
 
-    const shown = instances.slice(0, MAX_INSTANCE_ROWS);
-    this.#say(`${count(serving)} of ${count(total)} serving.${shown.length < instances.length ? ` The table has the first ${count(shown.length)}.` : ""}`);
-    byId("instances").hidden = false;
-    rebuild(byId("instance-rows"), shown, () => shown.map(({ member, id, state, address, why }) => make("tr", "",
-      make("td", "", linkTo("member", member), instanceSuffix(id)),
-      make("td", "", make("span", "badge", make("i", `mark ${INSTANCE_MARKS[state] ?? state}`), state)),
-      make("td", "", make("bdi", "", brief([address, why].filter(Boolean).join(": "), 300))))));
+    this.#isReading = true;
+    const read = (service) => session.request(`/v1/services/${segment(service.name)}?ids=true`).catch((error) => ({ error }));
+    const answers = await Promise.all(services.slice(0, MAX_SERVICES_OF_A_MEMBER).map(read));
+    this.#isReading = false;
+    if (session.ended || view !== this.route.view || name !== this.route.name) return;
+
+    const all = answers.flatMap((answer) => (answer.instances ?? []).map((instance) => this.present.instance(answer.name, instance)));
+    const isWanted = ({ service, member }) => (view === "service" ? wanted.has(service) : member === name);
+    this.#instances = [...this.present.lapsed(), ...all].filter(isWanted);
+    const error = answers.find((answer) => answer.error)?.error;
+    const note = error ? `Cannot read all instances: ${error.message}` : services.length > answers.length ? `These are its first ${answers.length} services.` : "";
+    tell(byId("instances-note"), note);
+    byId("instances-note").hidden = !note;
+    byId("instances").hidden = this.#instances.length === 0 && !note;
+    this.#drawInstances();
+  }
+
+  #drawInstances() {
+    const build = ({ service, id, member, state, at, address, why }) => make("tr", "",
+      make("td", "", make("span", "", ...instanceSaid(service, id, member))),
+      make("td", "", make("span", "badge", markOf(instanceMark(state)), state)),
+      make("td", "", make("span", "", at === null ? "" : dayAndTime(at), make("span", "quiet since"))),
+      make("td", "", make("bdi", "", brief(address ?? "", 300))),
+      make("td", "rest", make("bdi", "", brief(why ?? "", 300))));
+    const tick = (row, { at }) => tell(row.querySelector(".since"), at === null ? "" : ` (${age(this.present.since(at))})`);
+    showEach(byId("instance-rows"), this.#list.of(this.#instances), build, { tick });
   }
 }
 
-const instanceSuffix = (id) => (id && id !== "default" ? ` (${brief(id, 63)})` : "");
+function showFacts(member, self) {
+  const facts = !member ? [] : [
+    ["address", brief(member.address)], ["last heard", member.name === self ? null : lastHeard(member)],
+    ["phi", member.phi === null ? null : phiText(member.phi)], ["software", member.software && brief(member.software)], ["run", member.run],
+    ["heartbeat", count(member.heartbeat)], ["version", count(member.max_version)], ["generation", String(member.generation_id)],
+  ];
+  showEach(byId("facts"), facts.filter(([, text]) => text), ([term]) => make("div", "", make("dt", "", term), make("dd")), {
+    identify: ([term]) => term, tick: (fact, [, text]) => tell(fact.lastElementChild, text),
+  });
+}
 
-const lossSaid = ({ members, at_ms: at }) => [" is lost: it ended with ", ...withCommas(members.map((name) => linkTo("member", name))), ` on ${dayAndTime(at)}`];
+/** Formats the time since a member's last sign of life, with the member that relayed it, if any. */
+function lastHeard({ name, silent_for: silentFor, heard_from: from }) {
+  if (silentFor === null) return null;
+  return `${age(silentFor)} ago${from && from !== name ? `, through ${brief(from, 60)}` : ""}`;
+}

@@ -1,30 +1,7 @@
 // Formats text and numbers for display. Text always enters the page as text, never as markup.
 
-const byId = (id) => document.getElementById(id);
-
 const collator = new Intl.Collator("en", { numeric: true });
 const whole = new Intl.NumberFormat("en");
-
-/** Creates an element with the given classes and children. */
-function make(tag, className, ...children) {
-  const element = document.createElement(tag);
-  if (className) element.className = className;
-  element.append(...children);
-  return element;
-}
-
-/** Sets an element's text only if it differs, to avoid needless layout. */
-function tell(element, text) {
-  if (element.textContent !== text) element.textContent = text;
-}
-
-/** Gives `parent` these children. It touches only those that differ, so that the others keep the focus. */
-function arrange(parent, children) {
-  for (const child of [...parent.children]) if (!children.includes(child)) child.remove();
-  children.forEach((child, i) => {
-    if (parent.children[i] !== child) parent.insertBefore(child, parent.children[i] ?? null);
-  });
-}
 
 // Invisible and text-direction characters, which are escaped because names, keys and values come from other nodes.
 const UNSEEN = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u00ad\u061c\u180e\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff\ufff9-\ufffb]/g;
@@ -70,3 +47,15 @@ const clock = (ms) => new Date(ms).toLocaleTimeString("en-GB");
 const dayAndTime = (ms) => `${new Date(ms).toLocaleDateString("en-GB", { day: "numeric", month: "short" })} ${clock(ms)}`;
 
 const plural = (number, one, many = `${one}s`) => `${count(number)} ${number === 1 ? one : many}`;
+
+const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+
+/** Formats a duration in its largest unit, adding the next smaller unit for values below ten. */
+function age(seconds) {
+  const [s, min, h, d] = [1, 60, 3600, 86400].map((unit) => Math.floor(seconds / unit));
+  if (min < 1) return `${s} s`;
+  if (min < 10) return `${min} min ${s % 60} s`;
+  if (h < 1) return `${min} min`;
+  if (h < 10) return `${h} h ${min % 60} min`;
+  return d < 1 ? `${h} h` : d < 10 ? `${d} d ${h % 24} h` : `${d} d`;
+}

@@ -1,107 +1,150 @@
-// The history as a timeline, the latest first. Each incident has a bar from its beginning to its end.
+// The history, the latest first. A deploy, a series or a group is one line, which opens to its absences.
 
 const HISTORY_PACE_MS = 3000;
-const INCIDENTS_PER_PAGE = 50;
-/** Maximum number of services that are named for one absence. */
-const MAX_OFFERED = 5;
-const NO_HISTORY = { incidents: [], lost_services: [] };
+const INCIDENTS_PER_PAGE = { overview: 5, member: 10, service: 10, history: 50 };
+/** The parameters of `/v1/history` that the URL of the view `history` may have. */
+const HISTORY_FILTERS = ["member", "service", "since_s", "trouble"];
 
 class Timeline {
-  /** The first page of the whole cluster's history, whatever is shown. */
-  latest = NO_HISTORY;
-  #entries = new Map();
   #before = null;
   #next = null;
   #askedAt = -Infinity;
 
-  constructor(subject) {
-    this.subject = subject;
+  constructor(route) {
+    this.route = route;
     this.list = byId("timeline");
+    this.form = byId("history-filter");
     byId("history-older").addEventListener("click", () => this.turnTo(this.#next));
     byId("history-latest").addEventListener("click", () => this.turnTo(null));
+    for (const kind of ["change", "submit"]) {
+      this.form.addEventListener(kind, (event) => {
+        event.preventDefault();
+        const filters = [...new FormData(this.form)].map(([name, value]) => [name, value.trim()]).filter(([, value]) => value);
+        route.refine(`?${new URLSearchParams([["view", "history"], ...filters])}`);
+      });
+    }
+    tell(byId("history-zone"), `times in ${Intl.DateTimeFormat().resolvedOptions().timeZone}`);
   }
 
   observe(session) {
     this.session = session;
-    this.latest = NO_HISTORY;
-    byId("history").hidden = !session.node.history;
-    this.#reset(null);
+    this.turnTo(null);
   }
 
   /** Shows the page that ends at `before`, or the latest. */
   turnTo(before) {
-    this.#reset(before);
-    this.refresh();
-  }
-
-  #reset(before) {
+    const { view, name, parameters } = this.route;
     this.#before = before;
     this.#askedAt = -Infinity;
-    this.list.replaceChildren();
+    byId("history").hidden = !this.session?.node.history && view !== "history";
+    showEach(this.list, []);
+    this.#note(this.session && !this.session.node.history ? "This node keeps no history." : "");
+
+    tell(byId("history-title"), view === "overview" ? "Latest trouble" : "History");
+    byId("history-all").href = `?view=history${name ? `&${view}=${segment(name)}` : ""}`;
+    for (const field of this.form.elements) {
+      if (field.type === "checkbox") field.checked = parameters.has(field.name);
+      else field.value = parameters.get(field.name) ?? "";
+    }
+    if (this.route.shows("history")) this.refresh();
   }
 
   /** Reads the history again, unless it has just been read. */
   async refresh() {
     if (!this.session?.node.history || performance.now() - this.#askedAt < HISTORY_PACE_MS) return;
     const askedAt = (this.#askedAt = performance.now());
-    const read = (query) => this.session.request(`/v1/history?limit=${INCIDENTS_PER_PAGE}${query}`);
-    const query = this.subject.query + (this.#before ? `&before_ms=${this.#before}` : "");
+    const { view, parameters } = this.route;
+    const filters = view === "overview" ? [["trouble", "true"]] : [...parameters].filter(([name]) => HISTORY_FILTERS.includes(name));
+    const query = new URLSearchParams([["exact", "true"], ["limit", INCIDENTS_PER_PAGE[view]], ...filters, ...(this.#before ? [["before_ms", this.#before]] : [])]);
 
+    const answer = await this.session.request(`/v1/history?${query}`).catch((error) => ({ error }));
+    if (askedAt !== this.#askedAt) return;
+    if (!answer.error) this.#show(answer, view === "overview" ? "This node has recorded no trouble." : "Nothing in this node's history matches.");
     // The session reports an agent that does not answer.
-    const [latest, chosen] = await Promise.all([read(""), query && read(query)]).catch(() => []);
-    if (!latest || askedAt !== this.#askedAt) return;
-    this.latest = latest;
-    this.#show(chosen || latest);
+    else if (answer.error.status === 400) this.#note(`Cannot read the history: ${answer.error.message}`);
   }
 
-  #show({ incidents, now_ms: now, next_before_ms: next }) {
+  #note(text) {
+    tell(byId("history-empty"), text);
+    byId("history-empty").hidden = text === "";
+  }
+
+  #show({ incidents, now_ms: now, next_before_ms: next }, ifEmpty) {
     const start = incidents.at(-1)?.at_ms ?? now;
     const end = Math.max(this.#before ?? now, start + 1);
-    const percent = (at) => `${Math.max(0, Math.min(100, (100 * (at - start)) / (end - start)))}%`;
+    const percent = (at) => Math.max(0, Math.min(100, (100 * (at - start)) / (end - start)));
 
-    this.#entries = new Map(incidents.map((incident) => {
-      const key = JSON.stringify(incident, (name, value) => (name === "length_ms" ? 0 : value));
-      const entry = this.#entries.get(key) ?? incidentEntry(incident);
-      const { absences } = incident;
-      const longest = absences.reduce((a, b) => (b.at_ms + b.length_ms > a.at_ms + a.length_ms ? b : a));
-      entry.querySelectorAll(".length").forEach((element, i) => tell(element, lengthSaid(i ? absences[i - 1] : longest)));
-      Object.assign(entry.querySelector(".track i").style, {
-        left: percent(incident.at_ms), right: `calc(100% - ${percent(longest.at_ms + longest.length_ms)})`,
-      });
-      return [key, entry];
-    }));
-    arrange(this.list, [...this.#entries.values()]);
+    const items = incidents.flatMap((incident, i) => {
+      const day = dayOf(incident.at_ms);
+      return i > 0 && day === dayOf(incidents[i - 1].at_ms) ? [incident] : [{ day }, incident];
+    });
+    showEach(this.list, items, (item) => (item.day ? make("li", "day", item.day) : incidentEntry()), {
+      identify: ({ day, at_ms: at, absences: [first] = [] }) => day ?? [at, first.member, first.instance, first.services[0]],
+      tick: (entry, item) => item.day || fillEntry(entry, item, percent(item.at_ms), percent(item.until_ms ?? now)),
+    });
 
     this.#next = next;
     byId("history-older").hidden = next === null;
     byId("history-latest").hidden = this.#before === null;
-    byId("history-empty").hidden = incidents.length > 0;
-    tell(byId("history-span"), incidents.length ? `${dayAndTime(start)} to ${this.#before ? dayAndTime(end) : "now"}` : "");
+    this.#note(incidents.length ? "" : ifEmpty);
   }
 }
 
-function incidentEntry({ at_ms: at, text, routine, total, absences }) {
-  let what = make("span", "what", ...absenceSaid(absences[0]));
-  if (total > 1) {
-    const lines = absences.map((absence) => make("p", "", ...absenceSaid(absence), " ", make("span", "length")));
-    if (total > absences.length) lines.push(make("p", "quiet", `and ${count(total - absences.length)} more`));
-    what = make("details", "what", make("summary", "", brief(text, 300)), ...lines);
-    what.open = absences.length === 1;
-  }
+const dayOf = (ms) => new Date(ms).toLocaleDateString("en-GB", { weekday: "long", day: "numeric", month: "long" });
 
+function incidentEntry() {
   const track = make("span", "track", make("i"));
   track.setAttribute("aria-hidden", "true");
-  const entry = make("li", "", make("time", "", dayAndTime(at)), make("span", "length"), what, track);
-  entry.dataset.mood = routine ? "" : absences.some(({ ongoing }) => ongoing) ? "alarm" : "worry";
-  return entry;
+  return make("li", "incident", make("time"), markOf(""), make("div", "what"), make("span", "length"), track);
 }
 
-function absenceSaid({ member, instance, services, text }) {
-  const named = withCommas(services.slice(0, MAX_OFFERED).map((name) => linkTo("service", name)));
-  if (services.length > MAX_OFFERED) named.push(` and ${count(services.length - MAX_OFFERED)} more`);
-  const said = [linkTo("member", member), ` ${brief(text, 500)}`];
-  if (instance !== null) return [...named, `${instanceSuffix(instance)} at `, ...said];
-  return named.length ? [...said, "; it offered ", ...named] : said;
+/** Updates an incident's entry. A fold that is open stays so while the incident grows. */
+function fillEntry(entry, incident, left, right) {
+  const [time, mark, what, length, track] = entry.children;
+  const { at_ms: at, text, routine, ongoing, absences } = incident;
+  entry.classList.toggle("routine", routine);
+  entry.dataset.mood = routine ? "" : ongoing ? "alarm" : "worry";
+  mark.className = `mark ${routine ? "" : ongoing ? "dead" : "warm"}`;
+  tell(time, clock(at));
+  tell(length, lengthSaid(incident));
+  Object.assign(track.firstChild.style, { left: `${left}%`, right: `${100 - right}%` });
+
+  const isFold = absences.length > 1;
+  showEach(what, [isFold], () => (isFold ? make("details", "", make("summary"), make("div")) : make("p")));
+  const [part] = what.children;
+  const rows = isFold ? [" ", make("span", "rows", plural(absences.length, "row"))] : [];
+  showEach(isFold ? part.firstChild : part, [[text, incident.until_ms, absences.length]], () => make("span", "", ...incidentSaid(incident), ...rows));
+  if (!isFold) return;
+
+  // The rows are made only once the fold is open.
+  part.ontoggle = () => showEach(part.lastChild, part.open ? absences : [], absenceEntry, {
+    identify: (absence) => ({ ...absence, length_ms: 0 }), tick: (row, absence) => tell(row.lastChild, lengthSaid(absence) && ` (${lengthSaid(absence)})`),
+  });
+  part.ontoggle();
 }
 
-const lengthSaid = ({ length_ms: length, ongoing }) => (length === null ? "" : `${age(Math.round(length / 1000))}${ongoing ? " so far" : ""}`);
+function incidentSaid({ text, routine, until_ms: until, absences }) {
+  const distinct = (pick) => [...new Set(absences.flatMap(pick))];
+  const subjects = distinct(({ member, instance, services }) => JSON.stringify([member, instance, instance === null ? "" : services]));
+  const times = absences.reduce((sum, absence) => sum + absence.times, 0);
+  const last = times > subjects.length && !routine && until !== null ? `; the last ended on ${dayAndTime(until)}` : "";
+  const services = distinct(({ services }) => services);
+  const offered = (who) => (services.length && !routine && absences[0].instance === null ? [`; ${who} offered `, ...linksTo("service", services)] : []);
+  if (subjects.length === 1) return [...subjectSaid(absences[0]), ` ${brief(text, 600)}${last}`, ...offered("it")];
+
+  if (absences[0].member === "") return [`${brief(text, 600)}${last}: `, ...linksTo("service", services)];
+
+  // The text of a service's instances begins with its name.
+  const [service] = services;
+  const said = text.startsWith(`${service}: `) ? [linkTo("service", service), brief(text.slice(service.length), 600)] : [brief(text, 600)];
+  const names = routine ? [] : [absences[0].instance === null ? "; " : "; at ", ...linksTo("member", distinct(({ member }) => member).sort(collator.compare))];
+  return [...said, last, ...names, ...offered("they")];
+}
+
+const absenceEntry = (absence) => make("p", "", make("time", "", clock(absence.at_ms)), " ", ...subjectSaid(absence), ` ${brief(absence.text, 500)}`, make("span", "quiet"));
+
+function subjectSaid({ member, instance, services: [service] }) {
+  return member === "" ? [linkTo("service", service)] : instance === null ? [linkTo("member", member)] : instanceSaid(service, instance, member);
+}
+
+const lengthSaid = ({ length_ms: length, ongoing }) => (length === null ? "" : `${length < 950 ? `${(length / 1000).toFixed(1)} s` : age(Math.round(length / 1000))}${ongoing ? " so far" : ""}`);

@@ -2,17 +2,16 @@
 
 /** Polling interval. It is long because each poll makes the agent query the other agents. */
 const VIEWS_EVERY_MS = 10000;
-/** A heading with more names than this is shortened to its first two. */
-const MAX_OF_A_SIDE = 3;
-
-/** Lists names as `one, two, three` or `one, two and 7 more`. */
-function some(names, total = names.length) {
-  const named = names.slice(0, total > MAX_OF_A_SIDE ? 2 : MAX_OF_A_SIDE).map((name) => brief(name, 40));
-  return named.join(", ") + (total > named.length ? ` and ${count(total - named.length)} more` : "");
-}
+/** A longer list of names is shortened. */
+const MAX_OF_A_SIDE = 2;
 
 class Views {
   #shown = "";
+
+  /** Whether the agents disagree. */
+  get differ() {
+    return !byId("views").hidden;
+  }
 
   /** Polls `/v1/views` until the session ends. */
   async observe(session) {
@@ -43,14 +42,10 @@ class Views {
       cell.scope = scope;
       return cell;
     };
-    byId("views-heads").replaceChildren(head("col", "seen by"), ...sides.map((side) => head("col", make("bdi", "", some(side)))));
+    byId("views-heads").replaceChildren(head("col", "seen by"), ...sides.map((side) => head("col", ...linksTo("member", side, MAX_OF_A_SIDE))));
     byId("views-rows").replaceChildren(...differences.map(({ members, count: total, states }) => make("tr", "",
-      head("row", make("bdi", "", some(members, total))),
-      ...states.map((state) => {
-        const mark = make("i", `mark ${state === "unknown" ? "none" : state}`);
-        mark.setAttribute("aria-hidden", "true");
-        return make("td", "", make("span", "badge", mark, state));
-      }))));
+      head("row", ...linksTo("member", members, MAX_OF_A_SIDE, total)),
+      ...states.map((state) => make("td", "", make("span", "badge", markOf(state === "unknown" ? "none" : state), state))))));
     const silent = asked.filter(({ problem }) => problem);
     const notes = [
       ...(leftOut ? [`And ${plural(leftOut, "more member")}.`] : []),

@@ -11,7 +11,7 @@ use crate::tab::{DESKTOP, Look, Tab};
 
 pub(super) fn readme(stage: &Stage) -> Result<()> {
     let (_agents, tab) = shop_in_trouble(stage, 6)?;
-    tab.look(Look { height: 720, ..DESKTOP })?;
+    tab.look(Look { height: 860, ..DESKTOP })?;
     stage.picture(&tab, "page")?;
     tab.has_nothing_wrong()
 }

@@ -80,7 +80,7 @@ const MARKS = {
 
 const SAID = {
   "member-live": "is live", "member-dead": "is dead", "member-left": "has left",
-  "member-forgotten": "is forgotten", "member-restarted": "has restarted", "member-moved": "has a new address",
+  "member-forgotten": "had a former process, which is no longer listed", "member-restarted": "has restarted", "member-moved": "has a new address",
   "member-suspected": "is suspected", "member-recovered": "has recovered",
   "name-conflict": "has a name conflict: another process uses its name",
   "name-refused": "keeps its name: a node with another certificate tried to use it",

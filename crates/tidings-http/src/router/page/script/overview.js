@@ -22,6 +22,8 @@ function problemsOf(present, viewsDiffer) {
     ...memberProblems(present),
     ...firstOf(present.services.filter(({ failing, isDown }) => failing > 0 && !isDown).flatMap((service) => failuresSaid(present, service)), "services"),
     ...firstOf(present.lapsed().filter(({ service }) => !present.lost.some(({ name }) => name === service)).map((instance) => instanceEntry(present, instance)), "history"),
+    ...firstOf(present.services.flatMap(({ named }) => named).filter(({ state }) => state === "invalid").map((instance) => instanceEntry(present, instance)), "services"),
+    ...starvedSaid(present.members.filter(({ state, why }) => state === "live" && why?.startsWith(BUSY))),
     ...current.filter((notice) => !isMinor(notice)).map(noticeSaid),
     ...(viewsDiffer ? [{ mark: "warning", said: ["The agents disagree on who is live"] }] : []),
   ];
@@ -96,15 +98,21 @@ function memberProblems(present) {
 }
 
 function memberEntries(member, present) {
-  const { name, state, since, busy_for: busyFor } = member;
+  const { name, state, since } = member;
   const { own, checks } = reasonsOf(member);
   const link = linkTo("member", name);
   if (state !== "live") return [{ mark: state, said: [link, ` has been ${state}`], since, more: own && `: ${brief(own, 200)}` }];
 
   // The check of a service has its instance's entry.
-  const reasons = [own, ...checks.filter((check) => !present.seen.services || !/^check (service|agent\.instance)\./.test(check))].filter(Boolean);
-  if (reasons.join() === BUSY) return [{ mark: "live warm", said: [link, ` has been ${BUSY}`], since: busyFor }];
+  const reasons = [own === BUSY ? "" : own, ...checks.filter((check) => !present.seen.services || !/^check (service|agent\.instance)\./.test(check))].filter(Boolean);
   return reasons.length ? [{ mark: "live warm", said: [link, " has a problem"], more: `: ${brief(reasons.join("; "), 200)}` }] : [];
+}
+
+/** Returns one entry for all members that are CPU-starved, since they tend to share the cause. */
+function starvedSaid(members) {
+  if (members.length === 0) return [];
+  const links = linksTo("member", members.map(({ name }) => name));
+  return [{ mark: "live warm", said: [...links, ` ${members.length === 1 ? "has been" : "are"} ${BUSY}`], since: members.length === 1 ? members[0].busy_for : null }];
 }
 
 const noticeSaid = ({ code, text, since, advice }) => ({

@@ -381,6 +381,18 @@ fn service_that_is_drained_or_withdrawn_at_the_last_moment_is_not_lost() {
 }
 
 #[test]
+fn service_is_not_lost_in_the_moment_before_its_hold_begins() {
+    let mut world = World::new(&["a"], &["a"]);
+    world.end("a", Stopped);
+    let offer = Offer { service: "orders".into(), id: "default".into(), cause: None, why: None, has_ended: true };
+    let unlisted = Survey { offers: [("a".to_owned(), vec![offer])].into(), ..Survey::default() };
+    world.record.look(&Vec::from_iter(world.members.values().cloned()), &unlisted, world.now + 100);
+
+    world.wait(MINUTE);
+    assert_eq!(world.losses(), (None, 0));
+}
+
+#[test]
 fn member_that_vanishes_unseen_is_lost_only_if_nobody_was_left_to_see_it() {
     for (run_of_b, expected) in [(1, (None, 0)), (2, (Some(true), 1))] {
         let mut world = World::new(&["a", "b"], &["a"]);

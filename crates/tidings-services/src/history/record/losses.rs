@@ -12,6 +12,8 @@ use crate::history::survey::Survey;
 pub(super) const SHOWN_FOR: Millis = 3 * DAY;
 /// Members that ended within this time before the last one are among the last members too.
 const TOGETHER: Millis = 30 * SECOND;
+/// The catalogue needs a moment to begin the hold of a member that has left. Until then, it lists nothing.
+const TIME_TO_HOLD: Millis = 3 * SECOND;
 const MAX_LOSSES: usize = 1_024;
 const MAX_MEMBERS: usize = 8;
 
@@ -86,7 +88,9 @@ impl Record {
             let has_lapsed = |name: &str| {
                 survey.undrained(name).any(|it| *it.service == **service && it.cause == Some(Cause::Lapsed))
             };
+            let may_be_held = now.abs_diff(loss.at) < TIME_TO_HOLD && loss.members.iter().any(|name| has_keys(name));
             loss.has_vanished |= !survey.listed.contains(service)
+                && !may_be_held
                 && loss.members.iter().all(|name| live(name).is_none() || has_lapsed(name));
 
             let is_over = offered.contains(&**service) || (before.0 > 0 && loss.members.is_empty());

@@ -19,8 +19,8 @@
 //! The feature `runtime` adds the module `runtime`, which runs a complete service in virtual time: the driver's
 //! `Cluster`, its subscriptions and your own async code.
 //!
-//! The command `tidings-sim` provides `run`, `swarm`, `users`, `life`, `frontier`, `report` and `replay`. Only the
-//! command needs the feature `cli`, which is on by default.
+//! The command `tidings-sim` provides `run`, `swarm`, `users`, `ordinary`, `life`, `frontier`, `report` and `replay`.
+//! Only the command needs the feature `cli`, which is on by default.
 
 mod check;
 mod clock;
@@ -33,6 +33,9 @@ mod host;
 mod host_fault;
 mod link;
 mod measure;
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub mod ordinary;
 mod outcome;
 mod plan;
 mod processor;

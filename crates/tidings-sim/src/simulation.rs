@@ -30,6 +30,8 @@ use crate::uplink::Bottleneck;
 use crate::usage::Meter;
 use crate::world::World;
 use days::Days;
+#[cfg(feature = "cli")]
+pub(crate) use equipment::MAX_DATAGRAM_BYTES;
 use equipment::equip;
 use guests::Visit;
 

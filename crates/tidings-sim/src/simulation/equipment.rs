@@ -11,7 +11,7 @@ use crate::setup::Hosts;
 use crate::world::World;
 
 /// The largest datagram payload that still fits in 1,200 bytes after encryption.
-const MAX_DATAGRAM_BYTES: usize = 1_160;
+pub(crate) const MAX_DATAGRAM_BYTES: usize = 1_160;
 
 /// Configures the world's hosts and datagrams. With ideal hosts, one seed in four gets links that drop datagrams.
 pub(super) fn equip(world: &mut World, scenario: &Scenario, hosts: Option<&Hosts>) {

@@ -12,6 +12,7 @@ use tidings_sim::{
     Checks, Fault, FaultKind, Hosts, Latency, Report, RunOptions, Scenario, Setup, Share, Who, parse_duration,
 };
 
+use crate::ordinary::OrdinaryArgs;
 use crate::say::say;
 use crate::users::UsersArgs;
 
@@ -34,6 +35,8 @@ pub(crate) enum Command {
     Search(SearchArgs),
     /// Check the documented guarantees with random programs, deploys and faults, on the real driver.
     Users(UsersArgs),
+    /// Check that pauses, restarts and deploys leave no trace, against clusters to which nothing happened.
+    Ordinary(OrdinaryArgs),
     /// Run clusters for a long time, and show their size and traffic day by day.
     Life(LifeArgs),
     /// Compare settings of the failure detector: speed of detection against false alarms.

@@ -4,6 +4,7 @@ mod cli;
 mod features;
 mod frontier;
 mod life;
+mod ordinary;
 mod plot;
 mod pool;
 mod replay;
@@ -24,6 +25,7 @@ fn main() -> ExitCode {
         cli::Command::Swarm(args) => swarm::run(&args),
         cli::Command::Search(args) => search::run(&args),
         cli::Command::Users(args) => Ok(users::run(&args)),
+        cli::Command::Ordinary(args) => Ok(ordinary::run(&args)),
         cli::Command::Life(args) => life::run(&args),
         cli::Command::Frontier(args) => frontier::run(&args),
         cli::Command::Report(args) => report::run(&args),

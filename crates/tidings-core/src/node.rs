@@ -244,7 +244,7 @@ impl Node {
             self.knowledge.pacer.due(last_input),
             self.seed_search.due(),
             self.own_seeds.due(),
-            self.leaving.as_ref().map(Leaving::deadline),
+            self.leaving.as_ref().map(Leaving::next_due),
             self.next_hanging_at(last_input),
         ];
         deadlines.into_iter().flatten().min()
@@ -548,8 +548,8 @@ impl Node {
     fn miss_answer(&mut self, address: &Address, outcome: Outcome, carrier: Carrier) {
         let outcome = match outcome {
             Outcome::Cancelled => return,
-            // A full link says nothing about the member. Agents would report it as unreachable, and keep the link full.
-            Outcome::TimedOut if self.knowledge.pacer.allowance.is_throttled() => return,
+            // Congestion says nothing about the member. Agents would report it as unreachable, and add to the congestion.
+            Outcome::TimedOut if self.is_congested(self.now) => return,
             // The exchange ended normally, but none of the peer's packets was accepted.
             Outcome::Done => Outcome::Rejected,
             _ => outcome,

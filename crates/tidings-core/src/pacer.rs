@@ -1,7 +1,7 @@
 //! Decides when this node dials. Every exchange that it opens, in either dialect and over any carrier, passes through here.
 //!
 //! Callers queue a [`Dial`], and the packet is built when the pacer releases it. On a healthy node that happens at
-//! once. Lateness or a full link lowers the [`Allowance`], and dials then wait in the order of their [`Priority`]. Silence
+//! once. Lateness or congestion lowers the [`Allowance`], and dials then wait in the order of their [`Priority`]. Silence
 //! does not lower it, so crashes and packet loss are detected at full speed.
 
 mod allowance;
@@ -144,10 +144,8 @@ impl Pacer {
     /// Queues a dial. Drops it if the queue of its priority is full, or holds one with the same address and purpose.
     /// Deliveries and transfers are always queued.
     pub(crate) fn want(&mut self, now: Instant, mut dial: Dial) {
-        // A full link slows gossip, which catches up later. Messages would time out, and probes have slowed already.
-        let cannot_wait =
-            matches!(dial.purpose, Purpose::Deliver(_)) || matches!(dial.priority, Priority::Probe | Priority::Relay);
-        if cannot_wait && self.allowance.is_throttled() && !self.is_busy(now) {
+        // Gossip catches up after congestion, but a message would time out.
+        if matches!(dial.purpose, Purpose::Deliver(_)) && self.limits_only_gossip(now) {
             dial.priority = Priority::Vital;
         }
         let dials = &mut self.queues[dial.priority as usize].dials;
@@ -203,17 +201,18 @@ impl Pacer {
     pub(crate) fn release(&mut self, now: Instant, is_blocked: impl Fn(&Dial) -> bool) -> Option<Dial> {
         let has_probes = self.probes.opens_at(PROBE_BURST) <= now;
         let is_ready = |dial: &Dial| (has_probes || !dial.purpose.is_in_probe_budget()) && !is_blocked(dial);
-        let first_ready = |queue: &Queue| queue.dials.iter().position(|(_, dial)| is_ready(dial));
+        let first_ready = |queue: &Queue| {
+            queue.dials.front().filter(|(_, dial)| self.admits(now, dial.priority))?;
+            queue.dials.iter().position(|(_, dial)| is_ready(dial))
+        };
 
-        let [vital, others @ ..] = &mut self.queues;
-        if let Some(position) = first_ready(vital) {
-            return vital.dials.remove(position).map(|(_, dial)| dial);
+        if let Some(position) = first_ready(&self.queues[Priority::Vital as usize]) {
+            return self.queues[Priority::Vital as usize].dials.remove(position).map(|(_, dial)| dial);
         }
 
-        if self.allowance.opens_at() > now {
-            return None;
-        }
+        let [_, others @ ..] = &self.queues;
         let ready = others.each_ref().map(first_ready);
+        let [_, others @ ..] = &mut self.queues;
         let is_starved = |index: &usize| others[*index].passed_over >= MAX_PASSED_OVER;
         let mut candidates = (0..others.len()).filter(|index| ready[*index].is_some());
         let chosen = candidates.clone().find(is_starved).or_else(|| candidates.next())?;
@@ -227,17 +226,31 @@ impl Pacer {
         others[chosen].dials.remove(ready[chosen]?).map(|(_, dial)| dial)
     }
 
-    /// Returns whether an open exchange with this priority may repeat its question over a connection now.
+    /// Returns whether the allowance lets a dial with this priority be opened now, or repeated over a connection.
     pub(crate) fn admits(&self, now: Instant, priority: Priority) -> bool {
-        priority == Priority::Vital || self.allowance.opens_at() <= now
+        self.allowance.opens_at() <= now || self.is_free(now, priority)
     }
 
-    /// Charges for a datagram or a connection that opens an exchange. Vital ones are free, so that they cannot starve
-    /// all others.
+    /// Charges for a datagram or a connection that opens an exchange.
     pub(crate) fn charge(&mut self, now: Instant, priority: Priority, carrier: Carrier, config: &Config) {
-        if priority != Priority::Vital {
+        if !self.is_free(now, priority) {
             self.allowance.spend(now, self.cost(carrier), config);
         }
+    }
+
+    /// Returns whether dials with this priority need no allowance. Vital ones never do, so that they cannot starve all
+    /// others. Nor do probes under congestion, because the detector has slowed them already.
+    fn is_free(&self, now: Instant, priority: Priority) -> bool {
+        match priority {
+            Priority::Vital => true,
+            Priority::Probe | Priority::Relay => self.limits_only_gossip(now),
+            Priority::Members | Priority::Data | Priority::Repair => false,
+        }
+    }
+
+    /// Returns whether congestion limits the allowance, while this node has processor time to spare.
+    fn limits_only_gossip(&self, now: Instant) -> bool {
+        self.allowance.is_throttled() && !self.is_busy(now)
     }
 
     /// Counts a probe against `detection.probe_budget`.
@@ -249,7 +262,7 @@ impl Pacer {
 
     /// Returns the processor time that an exchange takes on a carrier, in multiples of an exchange in datagrams.
     /// docs/benchmarks.md has the measurement.
-    fn cost(&self, carrier: Carrier) -> u32 {
+    pub(crate) fn cost(&self, carrier: Carrier) -> u32 {
         match (carrier, self.handshake) {
             (Carrier::Datagrams | Carrier::Reused, _) => 1,
             (Carrier::Connection, Handshake::None) => 2,
@@ -265,9 +278,9 @@ impl Pacer {
         if allowed_at <= now && probes_at <= now {
             return None;
         }
-        // Vital probes wait for the budget only.
-        let mut vital = self.queues[Priority::Vital as usize].dials.iter();
-        if probes_at > now && vital.any(|(_, dial)| dial.purpose.is_in_probe_budget()) {
+        // Free probes wait for the budget only.
+        let mut all = self.queues.iter().flat_map(|queue| &queue.dials);
+        if probes_at > now && all.any(|(_, it)| it.purpose.is_in_probe_budget() && self.is_free(now, it.priority)) {
             return Some(probes_at);
         }
 

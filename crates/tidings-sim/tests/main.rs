@@ -24,6 +24,7 @@ mod long_packets;
 mod messages;
 mod moves;
 mod one_way;
+mod ordinary_days;
 mod outcomes;
 mod pacing;
 mod presets;

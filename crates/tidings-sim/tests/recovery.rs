@@ -164,6 +164,19 @@ fn repeated_cuts_delay_neither_isolation_nor_a_later_verdict() {
 }
 
 #[test]
+fn one_of_a_pair_reports_each_cut_in_time() {
+    let mut world = realistic_cluster(1, 2);
+    world.run_until(secs(30));
+    for cut in 0..5 {
+        world.network().separate(&[1], 1);
+        let is_isolated = |world: &World| world.node(1).expect("it runs").reachable_ratio() < 0.5;
+        assert!(time_until(&mut world, Duration::from_secs(15), is_isolated).is_some(), "cut {cut}");
+        world.network().separate(&[1], 0);
+        pass(&mut world, 10);
+    }
+}
+
+#[test]
 fn clock_that_steps_back_keeps_no_killed_member_listed() {
     let report = run_formed(
         "nodes = 4\nfor = '120s'\nfault = [{ kind = 'crash', at = '90s', who = [3] }]

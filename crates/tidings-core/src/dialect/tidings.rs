@@ -50,6 +50,7 @@ use detector::{Detection, Prober};
 use ended_fetch::EndedFetch;
 pub(crate) use key_values::MAX_REPLY_DATAGRAMS;
 use last_writes::LastWrites;
+pub(crate) use membership::WARM_UP_ROUNDS;
 use membership::{Membership, Moved};
 pub(crate) use messages::Messenger;
 use news::{Change, NewsQueue, Origin};
@@ -144,7 +145,7 @@ impl Tidings {
             self.replication.next_transfer(),
             self.replication.copies_due(),
             self.broadcast_repair.due(),
-            self.detection.doubts.next_due(),
+            self.detection.next_due(),
             self.membership.table.next_due(),
         ]
         .into_iter()

@@ -41,6 +41,8 @@ pub(crate) enum Purpose {
     ListEnded(NodeHash),
     /// Pulls the broadcasts that this member holds and this node lacks.
     PullBroadcasts(NodeHash),
+    /// Checks that this challenger runs at its holder's address, and asks it for its short key-values.
+    Restart(NodeHash),
 }
 
 /// The order in which waiting dials are opened.
@@ -71,7 +73,7 @@ impl Purpose {
         match self {
             Purpose::Farewell { .. } => Priority::Vital,
             Purpose::Probe(_) | Purpose::Ask { .. } => Priority::Probe,
-            Purpose::PullBroadcasts(_) => Priority::Members,
+            Purpose::PullBroadcasts(_) | Purpose::Restart(_) => Priority::Members,
             Purpose::Round(_) | Purpose::News(_) | Purpose::Deliver(_) => Priority::Data,
             Purpose::Offer { .. } | Purpose::Transfer(_) => Priority::Data,
             Purpose::Relay { .. } | Purpose::Report { .. } => Priority::Relay,
@@ -83,7 +85,14 @@ impl Purpose {
     /// Returns whether the opening message always carries this node's full id. A peer that has to ask for it drops the
     /// request, and asks every time while it lists a former process under this node's name.
     pub(crate) fn needs_introduction(self) -> bool {
-        matches!(self, Purpose::Deliver(_) | Purpose::Transfer(_) | Purpose::ListEnded(_) | Purpose::PullBroadcasts(_))
+        matches!(
+            self,
+            Purpose::Deliver(_)
+                | Purpose::Transfer(_)
+                | Purpose::ListEnded(_)
+                | Purpose::PullBroadcasts(_)
+                | Purpose::Restart(_)
+        )
     }
 
     /// Returns whether both sides find out what the other lacks. A leaving node does so to pass on what it knows.
@@ -117,11 +126,12 @@ impl Purpose {
 
     /// Returns whether the packets of both sides nearly always fit in datagrams.
     pub(crate) fn is_brief(self) -> bool {
-        self.is_in_probe_budget()
+        self.is_probe()
             || self.is_about_ended()
             || matches!(
                 self,
                 Purpose::Round(_)
+                    | Purpose::Ask { .. }
                     | Purpose::News(_)
                     | Purpose::Offer { .. }
                     | Purpose::Report { .. }
@@ -161,7 +171,7 @@ impl Purpose {
 
     /// Returns whether the exchange counts against `detection.probe_budget`.
     pub(crate) fn is_in_probe_budget(self) -> bool {
-        self.is_probe() || matches!(self, Purpose::Ask { .. })
+        self.is_probe() || matches!(self, Purpose::Ask { .. } | Purpose::Restart(_))
     }
 
     /// Returns whether the exchange counts against `max_concurrent_gossip`.

@@ -75,6 +75,10 @@ impl Challenger {
         &self.pulse
     }
 
+    pub(crate) fn since(&self) -> Instant {
+        self.since
+    }
+
     pub(crate) fn heard_version(&self) -> u64 {
         self.heard_version
     }

@@ -46,7 +46,10 @@ impl Members {
         let millis = u16::try_from(round_trip.as_millis()).unwrap_or(u16::MAX);
         let changed = self.change_by_id(id, |peer| {
             peer.round_trip = Some(NonZeroU32::new(micros).unwrap_or(NonZeroU32::MIN));
-            peer.pulse.base_round_trip = millis.min(peer.pulse.base_round_trip.saturating_add(1));
+            // No link answers in no time, but a coarse clock or a simulator's shortcut may say so.
+            if !round_trip.is_zero() {
+                peer.pulse.base_round_trip = millis.min(peer.pulse.base_round_trip.saturating_add(1));
+            }
             peer.clear_cold(|cold| cold.failure = None);
         });
         changed.is_some()

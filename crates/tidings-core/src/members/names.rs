@@ -14,6 +14,7 @@ use crate::members::challenger::Challenger;
 use crate::members::conflict::Conflict;
 use crate::members::ended::{EndedRun, RunId};
 use crate::members::hear::is_reported_ended;
+use crate::members::peer::Finding;
 use crate::members::precedence::{History, Provenance, Ruling, is_dated_since, is_later, rule, weigh};
 use crate::members::{Env, Members, NodeReport, Peer};
 use crate::status::event::EventKind;
@@ -166,6 +167,12 @@ impl Members {
     /// Replaces the node at `position` with its challenger. If that is the same process at a new address, it keeps its
     /// key-values; any other run starts with none.
     fn take_over(&mut self, env: &mut Env<'_>, position: usize, challenger: Challenger) {
+        // A run that is replaced can no longer be asked about its farewell.
+        self.change(position, |id, old| {
+            if old.has_doubtful_farewell() && !challenger.is_moved(id, old.run()) {
+                old.conclude(env, id, Finding::Left);
+            }
+        });
         let Some((old_id, old)) = self.peers.at(position) else { return };
 
         let old_id = old_id.clone();

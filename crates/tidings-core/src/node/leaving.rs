@@ -25,6 +25,12 @@ const MIN_FAREWELL_TIME: Duration = Duration::from_secs(4);
 /// How long a node waits, after its farewell, for members to pull its broadcasts.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The time in which news passes from one member to the next, apart from the network.
+const HOP: Duration = Duration::from_millis(75);
+
+/// The longest that a node waits for members to spread its farewell.
+const MAX_SPREADING_TIME: Duration = Duration::from_secs(1);
+
 /// The minimum number of members to notify, if there are that many. One of them may fail before it passes the news on.
 const MIN_NOTIFIED: usize = 3;
 
@@ -61,6 +67,8 @@ pub(crate) struct Leaving {
     behind: BTreeSet<NodeId>,
     began: Instant,
     deadline: Instant,
+    /// When the farewell will have spread, while this node waits for that.
+    spread_at: Option<Instant>,
 }
 
 impl Leaving {
@@ -75,6 +83,7 @@ impl Leaving {
             behind: BTreeSet::new(),
             began: now,
             deadline,
+            spread_at: None,
         }
     }
 
@@ -89,6 +98,23 @@ impl Leaving {
 
     pub(crate) fn deadline(&self) -> Instant {
         self.deadline
+    }
+
+    /// Returns when to check next whether the leave is over.
+    pub(crate) fn next_due(&self) -> Instant {
+        self.spread_at.map_or(self.deadline, |spread_at| spread_at.min(self.deadline))
+    }
+
+    /// Returns whether the farewell may still be on its way to members that this node has not notified. A new process
+    /// that reached one of them first would make the leave look like a crash.
+    pub(crate) fn await_spreading(&mut self, now: Instant, members: &Members, config: &Config) -> bool {
+        let round_trips = self.notified.iter().filter_map(|id| members.get(id)?.round_trip());
+        let hops = members.live_len().max(1).ilog2() + 2;
+        let time = (HOP + round_trips.max().unwrap_or_default()).saturating_mul(hops).min(MAX_SPREADING_TIME);
+
+        let is_known = candidates(members, config).iter().all(|id| self.notified.contains(*id));
+        self.spread_at = Some(self.began + time).filter(|spread_at| !is_known && now < *spread_at);
+        self.spread_at.is_some()
     }
 
     /// Returns whether there is still time for members to pull this node's broadcasts. The first call starts that time.

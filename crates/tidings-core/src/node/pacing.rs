@@ -8,7 +8,7 @@ use crate::basics::id::Address;
 use crate::basics::id::hash::NodeHash;
 use crate::basics::time::{Instant, Moment};
 use crate::config::ExchangeTimeouts;
-use crate::dialect::tidings::MAX_REPLY_DATAGRAMS;
+use crate::dialect::tidings::{MAX_REPLY_DATAGRAMS, WARM_UP_ROUNDS};
 use crate::exchange::{
     ExchangeId, Exchanges, MAX_PENDING_ABORTS, Outcome, Pending, Priority, Purpose, Transmit, Unanswered,
 };
@@ -49,6 +49,17 @@ impl Node {
     #[must_use]
     pub fn busy_since(&self, now: Instant) -> Option<Instant> {
         self.knowledge.pacer.busy_since(self.time_of_read(now)).map(|since| self.caller_clock.caller_time(since))
+    }
+
+    /// Since when this node has been congested, or `None` if it is not. Only in [`Dialect::Tidings`](crate::Dialect).
+    ///
+    /// A node is congested while gossip seems to overfill one of its links: healthy members keep being suspected, and its
+    /// own exchanges fail. It then probes less, may pass writes on more slowly, and waits at least four times
+    /// `detection.suspicion_time` before it declares a silent member dead.
+    #[must_use]
+    pub fn congested_since(&self, now: Instant) -> Option<Instant> {
+        let since = self.tidings.as_ref()?.detection.congestion.since(self.time_of_read(now))?;
+        Some(self.caller_clock.caller_time(since))
     }
 
     /// Handles an input that comes `late` after the node's timer was due: peers get that much longer to answer, and
@@ -120,8 +131,11 @@ impl Node {
     ///
     /// Protocol: `repeat-under-loss`.
     fn may_repeat(&self, now: Instant) -> bool {
-        let is_congested = self.tidings.as_ref().is_some_and(|tidings| tidings.detection.congestion.is_present(now));
-        self.loses_much() && !self.knowledge.pacer.is_busy(now) && !is_congested
+        self.loses_much() && !self.knowledge.pacer.is_busy(now) && !self.is_congested(now)
+    }
+
+    pub(super) fn is_congested(&self, now: Instant) -> bool {
+        self.tidings.as_ref().is_some_and(|tidings| tidings.detection.congestion.is_congested(now))
     }
 
     /// Returns whether many of this node's exchanges fail. Always false in aiocluster's dialect.
@@ -272,12 +286,16 @@ impl Node {
     /// Returns whether connections to two members hang, and nothing suggests that TCP does better than UDP. The kernel
     /// repeats each handshake, so after a cut they would all arrive at once.
     ///
+    /// A new node always falls back. Its questions need tokens, so under heavy loss nearly all would fail, and it does not
+    /// know yet how little that proves.
+    ///
     /// Protocol: `tcp-fallback`.
     fn is_fallback_futile(&self, now: Instant, this: &Unanswered<'_>) -> bool {
         let hangs = |it: &Unanswered<'_>| !self.datagrams.carry(it.id) && it.carried_since + LATE < now;
         let mut hanging = self.exchanges.unanswered().filter(|it| it.purpose.is_brief() && hangs(it));
         this.priority != Priority::Vital
             && !self.knowledge.pacer.is_busy(now)
+            && self.knowledge.rounds >= WARM_UP_ROUNDS
             && hanging.next().is_some_and(|first| hanging.any(|other| other.to != first.to))
             && !self.datagrams.may_be_blocked(now, this.to)
     }

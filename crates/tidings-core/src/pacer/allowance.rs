@@ -41,12 +41,15 @@ const MAX_DEBT: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 enum Cause {
-    /// Answers wait in the queue of a thin link.
-    FullLink,
+    Congestion,
     /// Timers have run late.
-    Late { trial_at: Instant },
+    Late {
+        trial_at: Instant,
+    },
     /// Timers are on time again. This allowance applies, and doubles in each round.
-    WasLate { trial: u32 },
+    WasLate {
+        trial: u32,
+    },
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -93,7 +96,7 @@ impl Allowance {
 
     /// Ends or postpones the trial, because a timer has run late.
     pub(super) fn postpone_trial(&mut self, now: Instant) {
-        if let Some(limit) = self.limit.as_mut().filter(|limit| limit.cause != Cause::FullLink) {
+        if let Some(limit) = self.limit.as_mut().filter(|limit| limit.cause != Cause::Congestion) {
             limit.cause = Cause::Late { trial_at: now + TRIAL_AFTER };
         }
     }
@@ -122,14 +125,14 @@ impl Allowance {
         self.limit = Some(Limit { per_period, lowered_at: now, cause: Cause::Late { trial_at: now + TRIAL_AFTER } });
     }
 
-    /// Drops the allowance to its minimum, because a link is full.
+    /// Drops the allowance to its minimum, because of congestion.
     pub(crate) fn throttle(&mut self, now: Instant) {
-        self.limit = Some(Limit { per_period: MIN_ALLOWANCE, lowered_at: now, cause: Cause::FullLink });
+        self.limit = Some(Limit { per_period: MIN_ALLOWANCE, lowered_at: now, cause: Cause::Congestion });
     }
 
-    /// Returns whether a full link limits the allowance.
-    pub(crate) fn is_throttled(&self) -> bool {
-        self.limit.is_some_and(|limit| limit.cause == Cause::FullLink)
+    /// Returns whether congestion limits the allowance.
+    pub(super) fn is_throttled(&self) -> bool {
+        self.limit.is_some_and(|limit| limit.cause == Cause::Congestion)
     }
 
     /// Raises the allowance unless it was halved within the last period, and lifts the limit at `UNLIMITED`.

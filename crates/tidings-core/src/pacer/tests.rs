@@ -161,8 +161,8 @@ fn dial_queue_is_bounded() {
     assert_eq!(pacer.waiting(), MAX_QUEUED);
 }
 
-/// Returns what a node on a full link releases of news and a message, after a timer that was so late.
-fn released_on_full_link(late: Duration) -> Vec<Purpose> {
+/// Returns what a congested node releases of news and a message, after a timer that was so late.
+fn released_under_congestion(late: Duration) -> Vec<Purpose> {
     let (now, config) = (at(0), config("a"));
     let mut pacer = Pacer::default();
     pacer.allowance.throttle(now);
@@ -176,11 +176,25 @@ fn released_on_full_link(late: Duration) -> Vec<Purpose> {
 }
 
 #[test]
-fn full_link_holds_back_gossip_but_no_messages() {
-    assert_eq!(released_on_full_link(LATE), [Purpose::Deliver(NodeHash(1))]);
+fn congestion_holds_back_gossip_but_no_messages() {
+    assert_eq!(released_under_congestion(LATE), [Purpose::Deliver(NodeHash(1))]);
 }
 
 #[test]
-fn full_link_exempts_nothing_at_a_busy_node() {
-    assert_eq!(released_on_full_link(Duration::from_secs(1)), []);
+fn congestion_exempts_nothing_at_a_busy_node() {
+    assert_eq!(released_under_congestion(Duration::from_secs(1)), []);
+}
+
+#[test]
+fn probes_under_congestion_need_no_allowance_and_keep_their_priority() {
+    let (now, config) = (at(0), config("a"));
+    let mut pacer = Pacer::default();
+    pacer.allowance.throttle(now);
+    pacer.charge(now, Priority::Data, Carrier::Connection, &config);
+
+    (0..100).for_each(|port| pacer.want(now, Dial::new(Address::new("b", port), Purpose::Probe(NodeHash(1)))));
+    let released = drain(&mut pacer, now);
+    assert!(released.len() > 40 && released.iter().all(|dial| dial.priority == Priority::Probe));
+    assert!(pacer.holds_back_probes(at(1)), "the rest wait for the budget");
+    assert!(pacer.due(now).is_some_and(|due| due < at(50)));
 }

@@ -15,7 +15,7 @@ use crate::node::Node;
 ///
 /// Inputs and outputs of all formats in `FIRST_WRITTEN_BY` must stay readable. So add new enum variants at the end, and
 /// if a type gains a field, read older formats with a type that lacks it.
-pub const FORMAT: u32 = 8;
+pub const FORMAT: u32 = 9;
 
 /// The commit that first wrote each released format. That commit can replay such recordings.
 pub(super) const FIRST_WRITTEN_BY: [(u32, &str); 7] =

@@ -98,8 +98,8 @@ fn false_verdicts_add_four_seconds_each_up_to_sixteen() {
 }
 
 #[test]
-fn the_extra_time_after_a_false_verdict_lasts_five_minutes() {
-    for (later, expected) in [(280, 8), (305, 4)] {
+fn the_extra_time_after_one_false_verdict_lasts_half_a_minute() {
+    for (later, expected) in [(15, 8), (35, 4)] {
         let mut world = World::new(peers());
         seconds_to_verdict(&mut world);
         come_back(&mut world);

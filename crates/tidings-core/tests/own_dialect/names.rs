@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use tidings_core::wire::tidings::{Entry, Named, Status, hash_of};
+use tidings_core::reconcile::Delta;
+use tidings_core::wire::tidings::{Entry, Kind, Message, Named, Status, hash_of};
 use tidings_core::{Address, EventKind, Lifetime, NodeId, Run};
 
 use crate::peers::*;
@@ -145,4 +146,47 @@ fn only_an_entry_that_names_the_owner_by_its_hash_confirms_a_copy() {
         world.call(0);
         assert_eq!(world.node.copies(1), copies);
     }
+}
+
+/// The node asks the leaver whether the farewell is real, and its successor answers.
+#[test]
+fn relayed_farewell_is_believed_when_a_successor_takes_over() {
+    let (mut world, holder) = relay_and_holder();
+    let delta = Delta { node_deltas: vec![world.peers[1].farewell()] };
+    let relayed = Message { delta, ..world.peers[0].message(Kind::Open) };
+    world.peers[1] = Peer::new(id("b", 6), 3);
+    world.exchange(relayed);
+    world.pass(Duration::from_secs(1));
+
+    let mut told = world.events();
+    told.retain(|kind| !matches!(kind, EventKind::KeyChanged { .. }));
+    let (left, forgotten) = (EventKind::NodeLeft { node: holder.clone() }, EventKind::NodeForgotten { node: holder });
+    assert_eq!(told, [left, forgotten, EventKind::NodeJoined { node: id("b", 6) }]);
+}
+
+/// The first peer says again and again that the last one has restarted. Returns the id of that run.
+fn hear_of_restart(world: &mut World) -> NodeId {
+    let successor = id(world.peers[19].id.name(), 2);
+    for _ in 0..8 {
+        world.peers[0].says = vec![entry(&successor, Run::new(99).expect("the number of a run"), 0, LIVE)];
+        world.call(0);
+        world.pass(Duration::from_millis(50));
+    }
+    successor
+}
+
+#[test]
+fn reported_restart_at_the_same_address_is_checked_at_once() {
+    let mut world = World::with(in_ring_order(20), |config| config.gossip_count = 1);
+    world.peers[19] = Peer::new(id(world.peers[19].id.name(), 2), 99);
+    let successor = hear_of_restart(&mut world);
+    assert!(world.node.is_live(&successor));
+}
+
+#[test]
+fn invented_restart_costs_one_probe_and_replaces_nobody() {
+    let mut world = World::with(in_ring_order(20), |config| config.gossip_count = 1);
+    let probes = world.node.stats().probes;
+    hear_of_restart(&mut world);
+    assert_eq!((world.node.stats().probes - probes, world.events()), (1, Vec::new()));
 }

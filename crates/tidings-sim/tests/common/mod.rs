@@ -182,7 +182,11 @@ pub(crate) fn formed(rest: &str) -> Setup {
 
 /// Starts nodes with a key on realistic hosts. The first one is the seed.
 pub(crate) fn realistic_cluster(seed: u64, nodes: usize) -> World {
-    let mut world = World::new(seed, LinkConfig::default());
+    realistic_cluster_in(World::new(seed, LinkConfig::default()), nodes)
+}
+
+/// Like [`realistic_cluster`], in an empty `world`.
+pub(crate) fn realistic_cluster_in(mut world: World, nodes: usize) -> World {
     world.set_max_datagram_bytes(1_160);
     world.use_realistic_hosts(true);
     for index in 0..nodes {

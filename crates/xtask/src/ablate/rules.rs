@@ -128,7 +128,7 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "throttle",
-        switches: &[("dialect/tidings/detector/outcomes.rs", "base, is_amid_loss)", "&& !OFF")],
+        switches: &[("dialect/tidings/detector/outcomes.rs", "congestion.note_answer(self.at.now, delay)", "&& !OFF")],
         scenarios: &[THIN_LINK],
     },
     Rule {

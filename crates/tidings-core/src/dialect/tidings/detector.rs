@@ -25,11 +25,21 @@
 //! | What do accusations and refutations change? | [`accounts`] |
 //! | When is a suspect dead? | [`verdict`], after this node's own probe in [`verification`] |
 //! | When is a killed process dead? | [`early_verdict`] |
-//! | What if a node is busy, or a link is full? | [`pace`], from [`busy`] and [`congestion`] |
+//! | What if a member has restarted? | [`restarts`] |
+//! | What if a node is busy, or congested? | [`pace`], from [`busy`] and [`congestion`] |
 //! | Is the fault this node's own? | [`links`] for packet loss, [`reach`] and [`sampling`] for a cut |
 //! | What about members that cannot be dialled? | [`one_way`] and [`watch`] |
 //!
 //! What nodes tell each other about a member is its [`Account`](crate::suspicion::Account).
+//!
+//! | here | in SWIM and Lifeguard |
+//! |---|---|
+//! | a round's call | the periodic ping, but to a fixed member |
+//! | a case, and its relayed probes | what follows one missed ack: pings and ping-reqs, but repeated until the evidence suffices |
+//! | a report of a failed probe | Lifeguard's nack |
+//! | accusation, refutation, incarnation | suspect message, alive message, incarnation |
+//! | verdict | the end of the suspicion timeout. No confirm message binds other nodes |
+//! | the failure ratio, and the pace | Lifeguard's local health multiplier |
 
 mod accounts;
 mod busy;
@@ -47,6 +57,7 @@ mod prober;
 mod probing;
 mod reach;
 mod relay;
+mod restarts;
 mod round_trips;
 mod sampling;
 mod stalls;
@@ -58,7 +69,7 @@ mod watch;
 use alloc::collections::VecDeque;
 use core::time::Duration;
 
-use crate::basics::time::{Instant, Moment};
+use crate::basics::time::{Instant, Moment, Timers};
 use crate::knowledge::Knowledge;
 use crate::wire::tidings::NodeHash;
 
@@ -80,6 +91,8 @@ pub(crate) struct Detection {
     pub(crate) congestion: congestion::Congestion,
     pub(super) one_way: one_way::OneWay,
     damping: damping::Damping,
+    /// When to check whether each of these members has restarted.
+    restarts: Timers<NodeHash>,
     hangup: Option<early_verdict::Hangup>,
     /// How long answers take on each carrier. They are measured apart, because TCP's retransmissions say nothing about the
     /// time that a datagram needs.
@@ -103,6 +116,11 @@ impl Detection {
         self.trust(member);
         self.damping.forget(member);
         self.reach.forget(member);
+        self.restarts.cancel(&member);
+    }
+
+    pub(super) fn next_due(&self) -> Option<Instant> {
+        [self.doubts.next_due(), self.restarts.next()].into_iter().flatten().min()
     }
 
     /// Handles the end of a pause of this process that began at `stopped_at`.

@@ -100,6 +100,7 @@ impl Tidings {
                 message.report = Some(Report::of(target, is_alive, then, at.now));
             }
             Purpose::Keep(_) => message.more = true,
+            Purpose::Restart(successor) => message.wants.push(successor),
             Purpose::Fetch(owner) => self.replicator(knowledge, at).ask_for_short(owner, &mut message),
             // The farewell is this node's last key-value. Earlier ones would leave no room for it.
             Purpose::Farewell { version } => {

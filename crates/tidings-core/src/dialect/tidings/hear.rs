@@ -74,6 +74,8 @@ impl Tidings {
         };
 
         let is_new = known.is_none();
+        // This node has dropped the news of a successor's key-values, which came while it was a challenger.
+        let is_successor = is_new && knowledge.members.holder(from.id.name()).is_some();
         let is_heard = self.hear_report(knowledge, at, from, from.hash, &report);
         if message.settings.if_known().is_some() {
             knowledge.members.hear_settings(from.id, message.settings, from.proof);
@@ -86,7 +88,8 @@ impl Tidings {
         if let Some(own) = &message.own {
             knowledge.members.hear_incarnation(from.id, own.incarnation, from.is_proved());
             let source = VersionSource { hash: from.hash, is_sure: from.is_proved() };
-            self.replication.note_lacking(&self.membership, knowledge, at, from.hash, source, SeenIn::News);
+            let seen_in = if is_successor { SeenIn::Table } else { SeenIn::News };
+            self.replication.note_lacking(&self.membership, knowledge, at, from.hash, source, seen_in);
         }
 
         self.prober(knowledge, at).hear_alive(from, MemberRef { hash: from.hash, id: from.id }, from.seen());
@@ -159,6 +162,9 @@ impl Tidings {
             self.membership.table.enter(hash, report.id);
         }
         self.follow(knowledge, at);
+        if !is_known {
+            self.prober(knowledge, at).hear_of_restart(report.id);
+        }
         is_known
     }
 

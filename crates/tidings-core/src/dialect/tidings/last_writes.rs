@@ -31,9 +31,6 @@ const MAX_COPIES_PER_QUESTION: usize = 24;
 /// In a large cluster, a node asks once in this many rounds unless it has reason to expect a difference.
 const QUIET_ROUNDS: u64 = 60;
 
-/// On a full link, a node asks at most once in this many rounds. The number is odd, so both kinds of question get turns.
-const FULL_LINK_ROUNDS: u64 = 59;
-
 /// With such a reason, it asks in every round until it has compared all copies with this many members.
 const URGENT_MEMBERS: u8 = 8;
 
@@ -175,8 +172,8 @@ impl Tidings {
             self.last_writes.hurry();
         }
 
-        let spares_link =
-            knowledge.pacer.allowance.is_throttled() && !knowledge.rounds.is_multiple_of(FULL_LINK_ROUNDS);
+        // A congested node has one round for each kind of question.
+        let spares_link = self.detection.congestion.is_congested(at.now) && knowledge.rounds % QUIET_ROUNDS > 1;
         if knowledge.catch_up.seeks_goal() || knowledge.own.has_left() || spares_link {
             return;
         }

@@ -27,7 +27,7 @@ const QUIET_ROUNDS: u8 = 3;
 const AGREEING_MESSAGES: u8 = 2;
 
 /// A node is never quiet in this many first rounds, in which it measures its links.
-const WARM_UP_ROUNDS: u64 = 20;
+pub(crate) const WARM_UP_ROUNDS: u64 = 20;
 
 /// The most members to examine when searching for the next member that answers, or for this node's callers.
 pub(super) const MAX_NEIGHBOURS_SCANNED: usize = 16;

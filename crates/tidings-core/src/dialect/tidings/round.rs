@@ -57,6 +57,7 @@ impl Tidings {
         self.replication.begin_round(knowledge, at.now);
         self.detection.one_way.begin_round();
         self.detection.busy.expire(at.now);
+        self.detection.fade_timeouts(knowledge);
         self.broadcast_repair.expire(at.now);
         self.prober(knowledge, at).expire_roles();
         self.membership.agreed = self.membership.agreed.saturating_add(1);
@@ -116,7 +117,7 @@ impl Tidings {
         let is_healthy = self.detection.doubts.undecided_len() == 0 && !self.detection.links.loses_much();
         let follows_surge = self.membership.has_joined() && self.news.is_surge(at.now);
         let has_caught_up = is_healthy && (follows_surge || self.membership.is_up_to_date(knowledge));
-        if !self.membership.is_quiet(knowledge) && !has_caught_up && !self.detection.congestion.is_present(at.now) {
+        if !self.membership.is_quiet(knowledge) && !has_caught_up && !self.detection.congestion.is_congested(at.now) {
             return count;
         }
         let random = count.saturating_sub(1).max(1);
@@ -258,6 +259,7 @@ impl Tidings {
     pub(crate) fn wake(&mut self, knowledge: &mut Knowledge, at: Moment, carrier: Carrier) {
         self.prober(knowledge, at).probe();
         self.prober(knowledge, at).verify_accusations();
+        self.prober(knowledge, at).check_restarts();
         self.prober(knowledge, at).make_last_calls();
         while self.prober(knowledge, at).judge_next() {
             self.follow(knowledge, at);

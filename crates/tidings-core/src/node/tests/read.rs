@@ -45,7 +45,7 @@ fn dead_member_shows_evidence_and_dial_failures_until_revived() {
 }
 
 #[test]
-fn timeout_counts_against_a_member_only_after_a_full_link_has_drained() {
+fn timeout_counts_against_a_member_only_after_congestion() {
     let mut net = Net::new(&["a", "b"], |config| config.dialect = Some(Dialect::Tidings));
     net.run(60);
     let time_out = |net: &mut Net| {
@@ -57,8 +57,8 @@ fn timeout_counts_against_a_member_only_after_a_full_link_has_drained() {
     };
 
     let now = net.now;
-    net.node("a").knowledge.pacer.allowance.throttle(now);
-    assert_eq!(time_out(&mut net), None);
+    net.node("a").tidings.as_mut().unwrap().detection.congestion.hold(now, now + Duration::from_secs(10));
+    assert_eq!((time_out(&mut net), net.node("a").congested_since(now)), (None, Some(now)));
     net.run(15);
     assert_eq!(time_out(&mut net), Some(Outcome::TimedOut));
 }

@@ -42,7 +42,7 @@ impl Detection {
         let has_failed =
             by.is_some_and(|by| *by.id == knowledge.config.node_id || case.map_or(0, Case::unanswered) > 1);
         if let Some(case) = case.filter(|case| account.seen > LastSeen::at(case.start)) {
-            self.note_loss(peer, case.start);
+            self.note_loss(now, peer, case.start);
             self.doubts.apply(member, Input::CaseDropped);
         }
 
@@ -122,9 +122,9 @@ impl Detection {
     /// Ends the suspicion of a member that is alive, and learns from the mistake.
     fn refute(&mut self, knowledge: &Knowledge, now: Instant, member: NodeHash, peer: &Peer, refuted: Suspicion) {
         let account = peer.account();
-        self.congestion.refuted(now);
+        self.congestion.note_sign(now, member, &self.busy);
         if !refuted.is_unverified() {
-            self.note_loss(peer, refuted.failed_at.instant());
+            self.note_loss(now, peer, refuted.failed_at.instant());
         }
         if refuted.is_discounted {
             self.links.exchange_failed();
@@ -144,9 +144,9 @@ impl Detection {
     }
 
     /// Records that a live member has left an exchange unanswered. One that has never answered may be behind a firewall.
-    fn note_loss(&mut self, peer: &Peer, sent: Instant) {
+    fn note_loss(&mut self, now: Instant, peer: &Peer, sent: Instant) {
         if peer.round_trip().is_some() {
-            self.congestion.lost(sent);
+            self.congestion.note_loss(now, sent);
         }
     }
 

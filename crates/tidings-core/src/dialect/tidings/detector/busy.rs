@@ -59,6 +59,11 @@ impl Busy {
         !self.0.is_empty()
     }
 
+    /// Returns whether a member has been busy lately, even if it has recovered.
+    pub(super) fn has_been(&self, member: NodeHash) -> bool {
+        self.0.contains_key(&member)
+    }
+
     pub(crate) fn is_spared(&self, now: Instant, member: NodeHash) -> bool {
         self.since(now, member).is_some()
     }

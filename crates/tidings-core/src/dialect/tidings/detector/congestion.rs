@@ -1,114 +1,236 @@
-//! Tells from false accusations whether gossip overfills a link.
+//! Decides whether this node is *congested*: whether gossip overfills one of its links.
 //!
 //! Loss makes nodes probe harder, which is right unless the probes cause the loss. Random loss hardly ever leads to an
-//! accusation. A full link does so all the time, and the accused then refute.
+//! accusation. A full link does so all the time, and the accused then refute. Those refutations are the *signs* of
+//! congestion.
 //!
-//! On such a link, a single write can start the next storm. So a node that has been congested also reacts to an earlier
-//! sign: an answer that has waited in a queue. That sign also throttles the pacer. Other nodes ignore it, because jitter
-//! looks the same.
-//!
-//! A long queue delays the refutations, too. It shows itself by answers that are far too late while others are missing.
+//! On such a link, a single write can start the next storm. So a node that has seen the link's queue stays *wary*: one
+//! answer that has waited there makes it congested again, and throttles its pacer. Jitter looks the same, but does not
+//! come and go with the storm. So only answers that are slower than in calm times show a queue, unless the storm goes on.
 //!
 //! Protocol: `congestion`.
 
 use core::time::Duration;
 
 use crate::basics::time::Instant;
+use crate::wire::tidings::NodeHash;
 
-/// Refutations within this time are one *sign*. The end of a cut brings many at once.
+use super::busy::Busy;
+
+/// Signs within this time count as one. The end of a cut brings many at once.
 const SIGN_SPACING: Duration = Duration::from_secs(1);
 
-/// Three signs within this time show congestion.
+/// Signs from three members within this time show congestion.
 const SIGN_WINDOW: Duration = Duration::from_secs(5);
 
-/// How long congestion lasts after the signs, or after an answer that has waited in a queue.
+/// How long congestion lasts after the last sign, or after an answer that has waited in a queue.
 const HOLD: Duration = Duration::from_secs(10);
 
-/// For how long after the signs a link counts as thin.
+/// For how long a node stays wary after the signs.
 const MEMORY: Duration = Duration::from_secs(900);
 
-/// An answer has waited in a queue if it takes this much longer than one and a half base round trips.
-const QUEUE_DELAY: Duration = Duration::from_millis(50);
+/// An answer is *slow* if it takes this much longer than one and a half base round trips.
+const SLOW: Duration = Duration::from_millis(50);
 
-/// A datagram that has waited this long on a lossy network shows a thin link. Random loss delays no datagram.
+/// A datagram that is this late on a lossy network is a sign too, because a long queue also delays the refutations.
 const LONG_QUEUE_DELAY: Duration = Duration::from_millis(1_500);
 
-/// So many queued answers with hardly a loss are jitter, and the link no longer counts as thin.
-const MAX_QUEUED: u8 = 32;
+/// A queue makes this many times more answers slow than in calm times, and `MIN_EXCESS` more. It takes `MIN_CALM_ANSWERS`
+/// to tell.
+const EXCESS_FACTOR: u32 = 3;
+const MIN_EXCESS: u32 = 2;
+const MIN_CALM_ANSWERS: u32 = 20;
 
-/// The recent signs of congestion.
+/// A spell that lasts this long is a storm, whatever the link is like in calm times.
+const STORM: Duration = Duration::from_secs(15);
+
+/// Answers are counted in periods of this length.
+const PERIOD: Duration = Duration::from_secs(10);
+
+/// Beyond this many answers in calm times, the older ones count half.
+const MAX_CALM_ANSWERS: u32 = 512;
+
+/// So many slow answers with hardly a loss are jitter, and the node is no longer wary.
+const MAX_SLOW_WITHOUT_LOSS: u8 = 32;
+
+/// How a node treats its links.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum State {
+    Clear,
+    /// The node probes slowly, and gives members more time.
+    Congested {
+        since: Instant,
+    },
+    /// Congestion is over, but one slow answer brings it back.
+    Wary,
+}
+
+/// The evidence of congestion.
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Congestion {
     /// The last two signs, the earlier one first.
-    signs: [Option<Instant>; 2],
+    signs: [Option<(Instant, NodeHash)>; 2],
     /// The latest *spell* of frequent signs: its first sign, and `HOLD` after its last.
     spell: (Instant, Instant),
     /// When this node sent its latest exchange that a live member did not answer.
     lost_at: Instant,
-    /// The count of queued answers. A loss only halves it, because jitter causes some: an overtaken question is ignored.
-    queued: u8,
-    present_until: Instant,
-    thin_until: Instant,
+    answers: Answers,
+    /// A loss only halves this count, because jitter causes some: an overtaken question is ignored.
+    slow_without_loss: u8,
+    since: Instant,
+    until: Instant,
+    wary_until: Instant,
 }
 
 impl Congestion {
-    /// Records the refutation of an accusation.
-    pub(super) fn refuted(&mut self, now: Instant) {
-        let [first, second] = self.signs;
-        if second.is_some_and(|second| now < second + SIGN_SPACING) {
+    pub(super) fn state(&self, now: Instant) -> State {
+        if now < self.until {
+            State::Congested { since: self.since }
+        } else if now < self.wary_until {
+            State::Wary
+        } else {
+            State::Clear
+        }
+    }
+
+    /// Returns since when this node has been congested, if it is.
+    pub(crate) fn since(&self, now: Instant) -> Option<Instant> {
+        if let State::Congested { since } = self.state(now) { Some(since) } else { None }
+    }
+
+    pub(crate) fn is_congested(&self, now: Instant) -> bool {
+        self.since(now).is_some()
+    }
+
+    /// Records a sign from `member`. One that was paused or starved says so, and its silence was then no fault of the link.
+    /// That word may arrive after the sign.
+    pub(super) fn note_sign(&mut self, now: Instant, member: NodeHash, busy: &Busy) {
+        let counts = |(at, member): &(Instant, NodeHash)| now <= *at + SIGN_WINDOW && !busy.has_been(*member);
+        let [first, second] = self.signs.map(|sign| sign.filter(counts));
+        let is_repeat = |(at, other)| other == member || now < at + SIGN_SPACING;
+        if busy.has_been(member) || [first, second].into_iter().flatten().any(is_repeat) {
             return;
         }
-        if let Some(first) = first.filter(|first| now <= *first + SIGN_WINDOW) {
+
+        if let (Some((first, _)), Some(_)) = (first, second) {
             let (start, end) = self.spell;
             self.spell = (if now < end { start } else { first }, now + HOLD);
-            self.confirm_spell();
+            self.confirm_spell(now);
         }
-        self.signs = [second, Some(now)];
+        self.signs = [second.or(first), Some((now, member))];
     }
 
     /// Records that a member is alive, although it did not answer an exchange that was sent at `sent`.
-    pub(super) fn lost(&mut self, sent: Instant) {
+    pub(super) fn note_loss(&mut self, now: Instant, sent: Instant) {
         self.lost_at = self.lost_at.max(sent);
-        self.queued /= 2;
-        self.confirm_spell();
+        self.slow_without_loss /= 2;
+        self.confirm_spell(now);
     }
 
     /// A spell counts only if this node has lost an exchange during it. So neither false refutations nor the end of a cut
     /// slow a node that all members answer.
-    fn confirm_spell(&mut self) {
+    fn confirm_spell(&mut self, now: Instant) {
         let (start, end) = self.spell;
         if start < self.lost_at && self.lost_at < end {
-            self.present_until = self.present_until.max(end);
-            self.thin_until = end + MEMORY;
+            self.hold(now, end);
         }
     }
 
-    /// Records the round trip of a question to a member whose shortest one is `base`. Returns whether it has waited in the
-    /// queue of a thin link. `is_amid_loss` says whether it came in a datagram while other exchanges fail.
-    pub(super) fn answered(&mut self, now: Instant, round_trip: Duration, base: Duration, is_amid_loss: bool) -> bool {
-        let delay = round_trip.saturating_sub(base * 3 / 2);
-        if is_amid_loss && delay > LONG_QUEUE_DELAY {
-            self.thin_until = now + MEMORY;
-            self.queued = 0;
+    /// Makes this node congested until `until`, or longer.
+    pub(crate) fn hold(&mut self, now: Instant, until: Instant) {
+        if self.until <= now {
+            self.since = now;
         }
-
-        let has_waited = self.is_link_thin(now) && delay > QUEUE_DELAY;
-        if has_waited {
-            self.present_until = now + HOLD;
-            self.queued = self.queued.saturating_add(1);
-            if self.queued >= MAX_QUEUED {
-                self.thin_until = now;
-            }
-        }
-        has_waited
+        self.until = self.until.max(until);
     }
 
-    pub(crate) fn is_present(&self, now: Instant) -> bool {
-        now < self.present_until
-    }
+    /// Records an answer with this [`delay`]. Returns whether it has waited in a queue, so that the pacer must slow down.
+    pub(super) fn note_answer(&mut self, now: Instant, delay: Duration) -> bool {
+        let last_sign = self.signs[1].map_or(Instant::ZERO, |(at, _)| at);
+        self.answers.count(now, delay > SLOW, last_sign.max(self.until));
+        if delay <= SLOW {
+            return false;
+        }
 
-    pub(super) fn is_link_thin(&self, now: Instant) -> bool {
-        now < self.thin_until
+        let (start, end) = self.spell;
+        let has_queue = self.answers.show_queue() || start + STORM + HOLD <= end;
+        if self.is_congested(now) && now < end && has_queue {
+            self.wary_until = end + MEMORY;
+        }
+        if self.wary_until <= now {
+            return false;
+        }
+
+        self.hold(now, now + HOLD);
+        self.slow_without_loss = self.slow_without_loss.saturating_add(1);
+        if self.slow_without_loss >= MAX_SLOW_WITHOUT_LOSS {
+            self.wary_until = now;
+        }
+        true
     }
 }
+
+/// Returns by how much a round trip exceeds what is normal for a member whose shortest one is `base`.
+pub(super) fn delay(round_trip: Duration, base: Duration) -> Duration {
+    round_trip.saturating_sub(base * 3 / 2)
+}
+
+/// Returns whether a datagram with this [`delay`] is a sign of congestion, if other exchanges fail. Random loss delays none.
+pub(super) fn shows_long_queue(delay: Duration) -> bool {
+    delay > LONG_QUEUE_DELAY
+}
+
+/// How many answers are slow: now, and in calm times.
+#[derive(Clone, Copy, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+struct Answers {
+    /// The last two periods, the earlier one first. A queue fills before its first sign, so a period counts as calm only
+    /// once the next one has been calm too.
+    recent: [(Instant, Tally); 2],
+    calm: Tally,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+struct Tally {
+    all: u32,
+    slow: u32,
+}
+
+impl Answers {
+    /// Counts an answer. There has been neither a sign nor congestion since `calm_since`.
+    fn count(&mut self, now: Instant, is_slow: bool, calm_since: Instant) {
+        let [(earlier_start, earlier), (start, latest)] = self.recent;
+        if now >= start + PERIOD {
+            if calm_since <= earlier_start {
+                self.calm = self.calm.plus(earlier);
+            }
+            if self.calm.all > MAX_CALM_ANSWERS {
+                self.calm = Tally { all: self.calm.all / 2, slow: self.calm.slow / 2 };
+            }
+            self.recent = [(start, latest), (now, Tally::default())];
+        }
+
+        let (_, latest) = &mut self.recent[1];
+        *latest = latest.plus(Tally { all: 1, slow: is_slow.into() });
+    }
+
+    /// Returns whether far more answers are slow than in calm times.
+    fn show_queue(&self) -> bool {
+        let [(_, earlier), (_, latest)] = self.recent;
+        let recent = earlier.plus(latest);
+        let usual = u64::from(recent.all) * u64::from(self.calm.slow) * u64::from(EXCESS_FACTOR);
+        let excess = u64::from(recent.slow).checked_sub(usual.div_ceil(self.calm.all.max(1).into()));
+        self.calm.all >= MIN_CALM_ANSWERS && excess >= Some(MIN_EXCESS.into())
+    }
+}
+
+impl Tally {
+    fn plus(self, other: Tally) -> Tally {
+        Tally { all: self.all.saturating_add(other.all), slow: self.slow.saturating_add(other.slow) }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,5 +1,7 @@
 //! Says what the outcome of each exchange means for its peer.
 
+use core::time::Duration;
+
 use crate::basics::id::NodeId;
 use crate::basics::time::Instant;
 use crate::dialect::tidings::Sender;
@@ -8,11 +10,11 @@ use crate::members::Peer;
 use crate::pacer::{Carrier, Dial};
 use crate::wire::tidings::NodeHash;
 
-use super::Prober;
 use super::case::{BATCH, Step};
 use super::doubt::Input;
 use super::probing::MASS_FAILURE_MIN;
 use super::relay::{MAX_UNDELIVERED, Undelivered};
+use super::{Detection, Prober, congestion};
 
 /// Unanswered news also opens a case once one in this many members does not answer.
 const MASS_FAILURE_ONE_IN: usize = 8;
@@ -52,15 +54,7 @@ impl Prober<'_> {
             };
             let round_trip = self.at.now.saturating_duration_since(carried_since);
             round_trips.took(round_trip);
-            let is_amid_loss = carrier == Carrier::Datagrams && self.detection.links.is_lossy();
-            if let (Carrier::Datagrams | Carrier::Reused, Some(base)) =
-                (carrier, self.peer(by).map(Peer::base_round_trip))
-                // A busy node cannot tell a queue on the link from its own.
-                && !self.pace(None).is_frugal
-                && self.detection.congestion.answered(self.at.now, round_trip, base, is_amid_loss)
-            {
-                self.knowledge.pacer.allowance.throttle(self.at.now);
-            }
+            self.note_round_trip(by, carrier, round_trip);
         }
 
         match purpose.dialled() {
@@ -90,6 +84,24 @@ impl Prober<'_> {
             }
             Purpose::News(_) => self.detection.unanswered /= 2,
             _ => {}
+        }
+    }
+
+    /// Looks for congestion in the round trip of an answer. A new connection takes too many to compare, and a busy node
+    /// cannot tell a queue on the link from its own.
+    fn note_round_trip(&mut self, by: NodeHash, carrier: Carrier, round_trip: Duration) {
+        let Some(base) = self.peer(by).map(Peer::base_round_trip) else { return };
+        if carrier == Carrier::Connection || self.pace(None).is_frugal {
+            return;
+        }
+
+        let Detection { congestion, links, busy, .. } = &mut *self.detection;
+        let delay = congestion::delay(round_trip, base);
+        if carrier == Carrier::Datagrams && links.is_lossy() && congestion::shows_long_queue(delay) {
+            congestion.note_sign(self.at.now, by, busy);
+        }
+        if congestion.note_answer(self.at.now, delay) {
+            self.knowledge.pacer.allowance.throttle(self.at.now);
         }
     }
 

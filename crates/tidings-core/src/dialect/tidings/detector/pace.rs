@@ -1,4 +1,4 @@
-//! What a shortage of processor time, or a full link, changes about detection.
+//! What a shortage of processor time, or congestion, changes about detection.
 
 use crate::basics::time::Instant;
 use crate::knowledge::Knowledge;
@@ -30,7 +30,7 @@ impl Detection {
         let spares_member = member.is_some_and(|member| self.busy.may_be_busy(now, member));
         let expects_lateness = is_frugal || spares_member;
         Pace {
-            is_slow: expects_lateness || self.congestion.is_present(now),
+            is_slow: expects_lateness || self.congestion.is_congested(now),
             expects_lateness,
             spares_member,
             is_frugal,

@@ -51,8 +51,8 @@ impl Prober<'_> {
             self.accuse_if_complete(hash);
         } else if is_counted {
             // At a slow pace, most losses end here: the member has answered a later call by the time that one fails.
-            if self.detection.congestion.is_present(self.at.now) {
-                self.detection.congestion.lost(sent);
+            if self.detection.congestion.is_congested(self.at.now) {
+                self.detection.congestion.note_loss(self.at.now, sent);
             }
             self.detection.links.exchange_failed();
         }

@@ -28,6 +28,14 @@ impl RoundTrips {
         self.mean = self.mean * 7 / 8 + time / 8;
     }
 
+    /// Lets old measurements count less, by half in about eleven calls, while the timeout exceeds `floor`.
+    pub(super) fn fade(&mut self, floor: Duration) {
+        if self.timeout(Duration::ZERO) > floor {
+            self.mean -= self.mean / 16;
+            self.deviation -= self.deviation / 16;
+        }
+    }
+
     /// Returns whether any exchange has been answered.
     pub(super) fn is_measured(&self) -> bool {
         !self.mean.is_zero()

@@ -7,8 +7,8 @@ use crate::config::Config;
 
 use super::verdict::time_to_refute;
 
-/// The latest series of long stalls. Each stall drops the open cases and postpones the verdicts, so a process that never
-/// runs for long between two of them concludes nothing.
+/// The latest series of long stalls. Each stall postpones the verdicts, and a very long one also drops the open cases. So
+/// a process that never runs for long between two of them may conclude nothing.
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Stalls(Option<Series>);

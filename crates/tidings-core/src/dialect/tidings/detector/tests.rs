@@ -252,9 +252,9 @@ fn false_verdict_temporarily_extends_the_suspicion_time() {
         assert!(judge.see(verdict + lives_after * 1_000));
         (verdict - begin) / 1_000
     };
-    assert_eq!([100, 200, 300, 400, 500].map(|second| verdict_after(second, 1)), [4, 8, 12, 16, 16]);
+    assert_eq!([100, 120, 140, 170, 200].map(|second| verdict_after(second, 1)), [4, 8, 12, 16, 16]);
     assert_eq!(verdict_after(900, 20), 4, "that is long ago");
-    assert_eq!(verdict_after(1_000, 1), 4, "it may have been cut off, and was not slow");
+    assert_eq!(verdict_after(930, 1), 4, "it may have been cut off, and was not slow");
 }
 
 #[test]
@@ -316,45 +316,28 @@ fn deadline_brings_the_verdict_but_confirms_nothing() {
 }
 
 #[test]
-fn congestion_needs_spaced_refutations_and_an_own_loss() {
-    let lasts = |refutations: [u64; 3], lost_at| {
-        let mut congestion = congestion::Congestion::default();
-        refutations.into_iter().for_each(|now| congestion.refuted(at(now)));
-        congestion.lost(at(lost_at));
-        (0..100).filter(|second| congestion.is_present(at(refutations[2] + second * 1_000))).count()
+fn extra_time_after_a_false_verdict_ends_soon_unless_more_follow() {
+    let mut damping = damping::Damping::default();
+    let mut returns = |second: u64| {
+        damping.returned(NodeHash(1), at(second * 1_000), at(second * 1_000));
+        (second..).take_while(|now| damping.multiplier(at(now * 1_000), NodeHash(1)) > 1).count()
     };
-    assert_eq!(lasts([10_000, 10_900, 11_800], 11_000), 0);
-    assert_eq!(lasts([10_000, 13_000, 16_000], 11_000), 0);
-    assert_eq!(lasts([10_000, 11_000, 12_000], 9_000), 0);
-    assert_eq!(lasts([10_000, 11_000, 12_000], 11_000), 10);
-    assert_eq!(lasts([10_000, 11_000, 12_000], 23_000), 0);
+    assert_eq!([0, 100, 200, 400, 650, 2_000].map(&mut returns), [30, 60, 120, 240, 300, 30]);
 }
 
 #[test]
-fn queued_answer_counts_only_after_congestion_and_near_a_loss() {
-    let counts = |mut congestion: congestion::Congestion, now, round_trip| {
-        congestion.answered(at(now), Duration::from_millis(round_trip), Duration::from_millis(100), false);
-        congestion.is_present(at(now + 9_000))
+fn timeout_of_connections_forgets_the_late_handshakes_of_a_cut() {
+    let timeout_after_a_minute = |round_trip_ms| {
+        let Judge { knowledge, mut tidings, .. } = Judge::among(6);
+        let detection = &mut tidings.detection;
+        (0..50).for_each(|_| detection.over_reused.took(Duration::from_millis(round_trip_ms)));
+        (0..50).for_each(|_| detection.over_connections.took(Duration::from_secs(3)));
+
+        (0..60).for_each(|_| detection.fade_timeouts(&knowledge));
+        detection.timeout(&knowledge, crate::pacer::Carrier::Connection).as_millis()
     };
-    let mut congestion = congestion::Congestion::default();
-    assert!(!counts(congestion, 5_000, 900));
-
-    [10_000, 11_000, 12_000].into_iter().for_each(|now| congestion.refuted(at(now)));
-    congestion.lost(at(11_000));
-    assert!(counts(congestion, 100_000, 201));
-    assert!(!counts(congestion, 100_000, 200));
-    assert!(!counts(congestion, 1_000_000, 900));
-
-    (0..32).for_each(|_| _ = congestion.answered(at(50_000), Duration::from_secs(1), Duration::ZERO, false));
-    assert!(!counts(congestion, 100_000, 900), "that is jitter");
-}
-
-#[test]
-fn long_queue_needs_both_loss_and_a_very_late_answer() {
-    let shows = |seconds, is_amid_loss| {
-        congestion::Congestion::default().answered(at(0), Duration::from_secs(seconds), Duration::ZERO, is_amid_loss)
-    };
-    assert_eq!([shows(2, true), shows(2, false), shows(1, true)], [true, false, false]);
+    assert_eq!(timeout_after_a_minute(2), 500);
+    assert!(timeout_after_a_minute(800) >= 3_000, "on a slow link, it is right");
 }
 
 #[test]

@@ -81,11 +81,13 @@ impl Detection {
         self.doubts.set(Timer::Verify, member, now + jitter);
     }
 
-    /// Returns whether so many members are in doubt that the fault is probably on this node's side.
+    /// Returns whether so many members are in doubt that the fault is probably on this node's side. One of a pair cannot
+    /// tell, and assumes so.
     pub(super) fn seems_cut_off(&self, knowledge: &Knowledge, now: Instant) -> bool {
         let accused = self.doubts.suspicions().filter(|(_, it)| it.failed_at.silence(now) <= SAME_OUTAGE).count();
-        let trusted = knowledge.members.live_len().saturating_sub(self.doubts.undecided_len());
-        self.reach.is_failing() || accused + self.doubts.cases_len() > trusted.max(1)
+        let live = knowledge.members.live_len();
+        let trusted = live.saturating_sub(self.doubts.undecided_len());
+        live <= 1 || self.reach.is_failing() || accused + self.doubts.cases_len() > trusted.max(1)
     }
 
     /// Handles the refutation of an accusation. If it was one of many, withholds those that are unverified. If this

@@ -9,13 +9,16 @@ use crate::members::Peer;
 use crate::pacer::{Carrier, Dial};
 use crate::wire::tidings::NodeHash;
 
-use super::{Detection, case::Case};
+use super::{Detection, case::Case, congestion::State, round_trips::RoundTrips};
 
 /// The minimum wait for the answer to a datagram before the question is repeated over a connection.
 const MIN_FALLBACK_DELAY: Duration = Duration::from_millis(100);
 
 /// At a slow pace, a dial waits this many times `probe_timeout` before it counts as failed.
 const SLOW_TIMEOUT_FACTOR: u32 = 6;
+
+/// The most round trips that an exchange on a new connection takes, with TLS.
+const ROUND_TRIPS_TO_CONNECT: u32 = 4;
 
 /// The waits of one dial, from the moment when it is opened.
 #[derive(Clone, Copy, Debug)]
@@ -36,6 +39,20 @@ impl Detection {
         let in_datagrams = carrier == Carrier::Datagrams && self.in_datagrams.is_measured();
         let round_trips = if in_datagrams { &self.in_datagrams } else { &self.over_connections };
         round_trips.timeout(knowledge.config.detection.probe_timeout)
+    }
+
+    /// Lets the timeout for new connections follow that of the usual carrier down. A quiet node opens so few that the late
+    /// handshakes after a cut would delay its verdicts for minutes. Called once per round.
+    ///
+    /// Protocol: `adaptive-timeout`.
+    pub(crate) fn fade_timeouts(&mut self, knowledge: &Knowledge) {
+        let usual = [self.in_datagrams, self.over_reused].into_iter().filter(RoundTrips::is_measured);
+        if let Some(usual) = usual.map(|round_trips| round_trips.timeout(Duration::ZERO)).max()
+            && !self.links.loses_much()
+        {
+            let floor = (usual * ROUND_TRIPS_TO_CONNECT).max(knowledge.config.detection.probe_timeout);
+            self.over_connections.fade(floor);
+        }
     }
 
     /// Returns how long an exchange on a kept connection may take before this node turns to a new one.
@@ -68,7 +85,7 @@ impl Detection {
         }
 
         if is_slow {
-            let is_congested = self.congestion.is_present(now);
+            let is_congested = self.congestion.is_congested(now);
             // A connection costs several times as much as a datagram, so few dials try one.
             let until_late = timeout.max(knowledge.config.detection.probe_timeout * SLOW_TIMEOUT_FACTOR);
             let is_worth_it = match dial.purpose {
@@ -85,8 +102,10 @@ impl Detection {
             return Waits { until_fallback: None, until_late: timeout, is_slow };
         }
 
-        let until_fallback = match peer.and_then(|(_, peer)| peer.round_trip()) {
-            Some(round_trip) if !pace.spares_member && !self.congestion.is_link_thin(now) => {
+        // The member's last answer may have waited out a pause, long ago.
+        let round_trip = peer.and_then(|(_, peer)| Some(peer.round_trip()?.min(timeout.max(peer.base_round_trip()))));
+        let until_fallback = match round_trip {
+            Some(round_trip) if !pace.spares_member && self.congestion.state(now) == State::Clear => {
                 MIN_FALLBACK_DELAY.max(round_trip * 5 / 4)
             }
             _ => self.in_datagrams.timeout(MIN_FALLBACK_DELAY),

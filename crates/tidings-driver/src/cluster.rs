@@ -262,6 +262,15 @@ impl<R: Runtime> Cluster<R> {
         self.shared().read(|node, now| node.busy_since(now).map(|since| now.saturating_duration_since(since)))
     }
 
+    /// Returns how long this node has been congested, or `None` if it is not.
+    ///
+    /// A node is congested while gossip seems to overfill one of its links. It then gossips less, and waits longer before
+    /// it declares a member dead; see [`Node::congested_since`](tidings_core::Node::congested_since).
+    #[must_use]
+    pub fn congested_for(&self) -> Option<Duration> {
+        self.shared().read(|node, now| node.congested_since(now).map(|since| now.saturating_duration_since(since)))
+    }
+
     /// Returns the live member whose newer key-values this node has lacked for longest, and the time since any of them
     /// arrived. Returns `None` if nothing is missing, or while the cluster speaks aiocluster's dialect.
     ///

@@ -1,5 +1,6 @@
 //! A running node: the core behind its mutex, and the state that the node's tasks and handles share.
 
+mod alarm;
 pub(crate) mod background;
 mod busy;
 mod limits;
@@ -179,6 +180,7 @@ pub(crate) struct LoopWork {
     /// Timers are overdue and were not run.
     pub(crate) has_held_timers: bool,
     pub(crate) is_busy: bool,
+    pub(crate) is_congested: bool,
 }
 
 impl Shared {
@@ -353,6 +355,7 @@ impl Shared {
             deadline: core.armed.map(|armed| self.clock.system(armed)),
             has_held_timers,
             is_busy: core.node.busy_since(now).is_some(),
+            is_congested: core.node.congested_since(now).is_some(),
         };
 
         drop(core);

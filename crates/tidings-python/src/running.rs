@@ -206,6 +206,10 @@ impl Running {
         self.with(py, Cluster::busy_for)
     }
 
+    fn congested_for(&self, py: Python<'_>) -> PyResult<Option<Duration>> {
+        self.with(py, Cluster::congested_for)
+    }
+
     fn is_live(&self, py: Python<'_>, id: GivenId) -> PyResult<bool> {
         self.with(py, |cluster| cluster.is_live(&id.into()))
     }

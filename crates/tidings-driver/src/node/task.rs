@@ -12,6 +12,7 @@ use crate::cluster::report::ShutdownReport;
 use crate::exchange;
 use crate::group::task::refresh_groups;
 use crate::network::erased::AnyListener;
+use crate::node::alarm::Alarm;
 use crate::node::busy::BusyLog;
 use crate::node::limits::LimitLog;
 use crate::node::{LoopWork, Shared};
@@ -105,6 +106,7 @@ async fn flush_recording<R: Runtime>(shared: &Shared) {
 async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     let mut carrier = Carrier::new::<R>(shared, port);
     let mut busy_log = BusyLog::default();
+    let mut congestion = Alarm::default();
     let mut limit_log = LimitLog::default();
     let mut held_iterations = 0;
     let mut has_slept = false;
@@ -112,7 +114,8 @@ async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
         // Register the listener before polling the core, so that no wake-up is missed.
         let woken = shared.wake.listen();
         let holds_overdue = held_iterations == 0 || (!has_slept && held_iterations < MAX_HELD_ITERATIONS);
-        let LoopWork { dials, datagrams, deadline, has_held_timers, is_busy } = shared.poll_work(holds_overdue);
+        let LoopWork { dials, datagrams, deadline, has_held_timers, is_busy, is_congested } =
+            shared.poll_work(holds_overdue);
         held_iterations = if has_held_timers { held_iterations + 1 } else { 0 };
 
         for datagram in datagrams {
@@ -124,6 +127,13 @@ async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
 
         busy_log.note(R::now(), is_busy, deadline);
         limit_log.check(R::now(), shared);
+        match congestion.change(R::now(), is_congested) {
+            Some(true) => tracing::warn!(
+                "this node is congested: a link to other members seems full, so it gossips less, and learns of deaths later"
+            ),
+            Some(false) => tracing::info!("this node is no longer congested"),
+            None => {}
+        }
 
         has_slept = false;
         let due = async {

@@ -33,6 +33,7 @@ pub(crate) fn notices(api: &ClusterApi) -> Vec<Warning> {
     held(&api.cluster)
         .into_iter()
         .chain(busy(&api.cluster))
+        .chain(congested(&api.cluster))
         .chain(kept_out(&api.cluster))
         .chain(missing_values(api))
         .chain(shared::notice(api))
@@ -156,6 +157,16 @@ fn busy(cluster: &Cluster) -> Option<Warning> {
         text: "this node is CPU-starved: it gossips less, and learns of deaths later".to_string(),
         since: Some(seconds(cluster.busy_for()?)),
         advice: "check whether its CPU limit throttles it, and what else runs on its host",
+    })
+}
+
+fn congested(cluster: &Cluster) -> Option<Warning> {
+    Some(Warning {
+        code: "congested",
+        text: "a link to other members seems full: this node gossips less, and learns of deaths later".to_string(),
+        since: Some(seconds(cluster.congested_for()?)),
+        advice: "check the links between your sites for drops; give gossip more bandwidth, write less, or set preset to \
+                 wan on all members",
     })
 }
 

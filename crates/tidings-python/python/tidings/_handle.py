@@ -338,6 +338,10 @@ class Handle(ABC):
         """Returns how long this node has been CPU-starved, or `None` if it is not."""
         return self._running.busy_for()
 
+    def congested_for(self) -> timedelta | None:
+        """Returns how long a link to other members has seemed full, or `None` if none does."""
+        return self._running.congested_for()
+
     def is_live(self, node: AnyNode) -> bool:
         """Returns whether a member is live. A name matches its current run; an id or `Member` matches only that run."""
         if isinstance(node, str):

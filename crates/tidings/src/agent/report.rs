@@ -131,7 +131,7 @@ impl Reporter {
         let snapshot = self.cluster.snapshot();
         let members = u32::try_from(snapshot.live().count()).unwrap_or(u32::MAX);
         self.next_scan = now.instant + MIN_SCAN_INTERVAL.max(SCAN_INTERVAL_PER_MEMBER * members);
-        self.links.scan(now, &snapshot);
+        self.links.scan(now, &snapshot, self.cluster.congested_for().is_some());
 
         let others = snapshot.live().filter(|member| member.id != snapshot.self_id);
         let witnesses = Witnesses::new(self.written.as_ref(), others.map(Report::of));

@@ -5,21 +5,13 @@ use std::time::Duration;
 
 use tidings_services::internal::health::{MAX_NAMED, Peer, Peers, Report};
 use tidings_tokio::core::Instant;
-use tidings_tokio::{
-    Cluster, ClusterStats, Direction, ExchangeOutcome, Liveness, Member, NodeId, RecentExchange, Snapshot,
-};
+use tidings_tokio::{Cluster, ClusterStats, Direction, ExchangeOutcome, Member, NodeId, RecentExchange, Snapshot};
 
 use super::Now;
 use super::witnesses::{PeersOf, Witnesses};
 
 /// Trouble counts once it has been seen over this time. A restart, a crash or a lost packet does not last that long.
 const LASTING: Duration = Duration::from_secs(10);
-
-/// The same for a member that becomes unreachable in an *outage*: while this many members are suspect or have just died, or
-/// soon after. Gossip may have filled a link then, and each report and its withdrawal would fill it again.
-const OUTAGE_LASTING: Duration = Duration::from_secs(60);
-const OUTAGE_MEMBERS: usize = 5;
-const OUTAGE_MEMORY: Duration = Duration::from_secs(30);
 
 /// The same for UDP. A few lost datagrams make a node use TCP for a minute, so only its next try shows a firewall.
 const NO_UDP_LASTING: Duration = Duration::from_secs(65);
@@ -46,7 +38,6 @@ pub(super) struct Links {
     last_exchange: u64,
     /// The members that have dialled this node since the last scan, while any member is unreachable.
     callers: Vec<NodeId>,
-    outage_until: Instant,
 }
 
 impl Links {
@@ -80,18 +71,11 @@ impl Links {
         has_cases || self.failures != self.scanned_failures
     }
 
-    /// Looks at how this node reaches each member.
-    pub(super) fn scan(&mut self, now: Now, snapshot: &Snapshot) {
+    /// Looks at how this node reaches each member. Congestion explains any new failure, and each report and its withdrawal
+    /// would add to it.
+    pub(super) fn scan(&mut self, now: Now, snapshot: &Snapshot, is_congested: bool) {
         self.scanned_failures = self.failures;
         let callers = std::mem::take(&mut self.callers);
-
-        let is_in_doubt = |member: &&Member| match member.liveness {
-            Liveness::Dead => member.unchanged_for < LASTING,
-            liveness => liveness == Liveness::Suspect,
-        };
-        if snapshot.members.iter().filter(is_in_doubt).count() >= OUTAGE_MEMBERS {
-            self.outage_until = now.instant + OUTAGE_MEMORY;
-        }
 
         let mut out_of_reach = Vec::new();
         for member in snapshot.live().filter(|member| member.is_out_of_reach() || member.contact.datagrams_fail) {
@@ -104,7 +88,10 @@ impl Links {
             }
         }
 
-        self.unreachable.0.retain(|run, _| out_of_reach.contains(run));
+        self.unreachable.0.retain(|run, case| {
+            let is_explained = is_congested && now.since(case.began.instant) < 2 * LASTING;
+            out_of_reach.contains(run) && !is_explained
+        });
         self.unreachable.expire(now, UNREACHABLE_MEMORY);
         self.no_udp.expire(now, NO_UDP_MEMORY);
         self.wrong_key.expire(now, WRONG_KEY_MEMORY);
@@ -122,7 +109,6 @@ impl Links {
         // Each later change would cost a write.
         if case.lasted() < LASTING || case.peer.failure.is_none() {
             case.peer.failure = Some(failure.outcome);
-            case.began_in_outage |= now.instant < self.outage_until;
         }
         // Calls in the first seconds may be older than the cut.
         case.peer.is_heard |= has_called && now.since(case.began.instant) >= LASTING / 2;
@@ -144,7 +130,6 @@ struct Case {
     peer: Peer,
     began: Now,
     seen_at: Instant,
-    began_in_outage: bool,
 }
 
 impl Case {
@@ -158,7 +143,7 @@ impl Cases {
     fn see(&mut self, now: Now, id: &str, seen_at: Instant) -> Option<&mut Case> {
         if self.0.len() < MAX_CASES && !self.0.contains_key(id) {
             let peer = Peer { id: id.to_owned(), ..Peer::default() };
-            self.0.insert(id.to_owned(), Case { peer, began: now, seen_at, began_in_outage: false });
+            self.0.insert(id.to_owned(), Case { peer, began: now, seen_at });
         }
 
         let case = self.0.get_mut(id)?;
@@ -172,10 +157,7 @@ impl Cases {
 
     /// Returns the peers to report. It names the oldest cases, so that new ones do not change the text.
     fn peers(&self, min_time: Duration, witnesses: &Witnesses<'_>, kind: PeersOf) -> Option<Peers> {
-        let lasting = self
-            .0
-            .values()
-            .filter(|case| case.lasted() >= if case.began_in_outage { OUTAGE_LASTING } else { min_time });
+        let lasting = self.0.values().filter(|case| case.lasted() >= min_time);
         let mut cases: Vec<_> = lasting.filter(|case| witnesses.lack_peer(kind, &case.peer.id)).collect();
         cases.sort_by_key(|case| case.began.instant);
 
@@ -216,7 +198,7 @@ mod tests {
 
         let is_reported = |second: &u64| {
             update(*second, &mut snapshot.members[0]);
-            links.scan(now(*second), &snapshot);
+            links.scan(now(*second), &snapshot, false);
             kind(&report(&links)).is_some()
         };
         (0..1_000).filter(is_reported).collect()
@@ -254,21 +236,18 @@ mod tests {
     }
 
     #[test]
-    fn failures_that_begin_in_an_outage_must_last_for_a_minute() {
-        let first_report = |suspects| {
+    fn failures_count_only_once_congestion_is_over() {
+        let first_report = |congested: std::ops::Range<u64>| {
             let mut snapshot = lone_snapshot();
-            let mut suspect = snapshot.members[0].clone();
-            suspect.liveness = Liveness::Suspect;
-            snapshot.members.extend(vec![suspect; suspects]);
             snapshot.members[0].contact.failure = Some(DialFailure::new(Outcome::TimedOut, Duration::ZERO, 3));
 
             let mut links = Links::default();
             (0..100).find(|second| {
-                links.scan(now(*second), &snapshot);
+                links.scan(now(*second), &snapshot, congested.contains(second));
                 report(&links).unreachable.is_some()
             })
         };
-        assert_eq!([4, 5].map(first_report), [Some(10), Some(60)]);
+        assert_eq!([0..0, 8..40].map(first_report), [Some(10), Some(50)]);
     }
 
     #[test]

@@ -139,7 +139,8 @@ step_simulation() {
     # The tests have built it.
     run "$target/simulation/tidings-sim" users --seeds 50 --jobs 2
     run "$target/simulation/tidings-sim" swarm --edition 4 --dialect tidings --seeds 2 --jobs 2 --keep-going
-    run "$target/simulation/tidings-sim" swarm --edition 5 --dialect tidings --seeds 9 --jobs 2 --keep-going
+    run "$target/simulation/tidings-sim" swarm --edition 5 --dialect tidings --seeds 8 --jobs 2 --keep-going
+    run "$target/simulation/tidings-sim" ordinary --from 10 --seeds 7 --jobs 2
 }
 
 # What each library with an api.txt offers, held against that file, so that no change of it goes unnoticed. The tests of

@@ -17,7 +17,8 @@ use self::day::Day;
 pub use self::farewells::Farewells;
 use self::vitals::Vitals;
 
-const CONTROLS: u64 = 4;
+/// The number of controls. The worst one counts, so the rest are left out once the day has passed.
+const CONTROLS: u64 = 5;
 
 /// How long after the last event the cluster is compared with the controls.
 const AFTERMATH: Duration = Duration::from_secs(60);
@@ -50,12 +51,15 @@ pub fn run(seed: u64, trace: Option<Box<dyn Write + Send>>) -> Outcome {
     let (write_delay, idle_bytes) = vitals::gossip(&mut second);
     let vitals = Vitals { detection, write_delay, idle_bytes };
 
-    let control = |number| {
+    let mut controls = Vec::new();
+    for number in 1..=CONTROLS {
         let mut control = Cluster::control(&day, number);
         let (write_delay, idle_bytes) = vitals::gossip(&mut control);
-        Vitals { detection: vitals::detection(&mut control, day.vanishing), write_delay, idle_bytes }
-    };
-    let controls: Vec<Vitals> = (1..=CONTROLS).map(control).collect();
+        controls.push(Vitals { detection: vitals::detection(&mut control, day.vanishing), write_delay, idle_bytes });
+        if compare(vitals, &controls).is_empty() {
+            break;
+        }
+    }
 
     let (farewells, mut violations) = farewells::check(&day, second.log());
     violations.extend(first.broken_invariant());

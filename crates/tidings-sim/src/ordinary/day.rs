@@ -28,8 +28,14 @@ pub(super) enum Step {
     Mend(Vec<usize>),
     Write(usize),
     /// The member leaves. With a `gap`, it starts again that long after its process has ended.
-    Leave { member: usize, gap: Option<Duration> },
-    Kill { member: usize, gap: Duration },
+    Leave {
+        member: usize,
+        gap: Option<Duration>,
+    },
+    Kill {
+        member: usize,
+        gap: Duration,
+    },
 }
 
 #[derive(Debug)]

@@ -371,7 +371,12 @@ impl<'a> Cluster<'a> {
 
     /// Returns whether the log of the host's agent has a line that contains `text`.
     pub(crate) fn log_has(&self, name: &str, text: &str) -> Result<bool> {
-        Ok(self.agent(name)?.log().iter().any(|line| line.contains(text)))
+        Ok(self.log_lines_with(name, text)? > 0)
+    }
+
+    /// Returns how many lines in the log of the host's agent contain `text`.
+    pub(crate) fn log_lines_with(&self, name: &str, text: &str) -> Result<usize> {
+        Ok(self.agent(name)?.log().iter().filter(|line| line.contains(text)).count())
     }
 
     /// Returns the members that the host's agent has logged as dead, in order. This includes deaths too brief for a

@@ -17,6 +17,7 @@ mod name_servers;
 mod narrow_links;
 mod poor_links;
 mod reports;
+mod restarts;
 mod shared_keys;
 mod simulated;
 mod slow;
@@ -201,6 +202,19 @@ pub(crate) const ALL: &[Scenario] = &[
         about: "an agent that is sent SIGTERM is seen as left on all hosts, never as dead, and comes back",
         setup: Setup::default,
         play: leaving::and_coming_back,
+    },
+    Scenario {
+        name: "deploy-8",
+        about: "8 agents stop in turn, and start again after 0 or 100 ms: each of 250 reports is of a leave",
+        setup: || timed(8),
+        play: restarts::after_leaves,
+    },
+    Scenario { name: "deploy-30", about: "the same among 30", setup: || timed(30), play: restarts::after_leaves },
+    Scenario {
+        name: "kill-restart",
+        about: "one of 30 agents is killed and started again at once: all have its new key within 1 s",
+        setup: || timed(30),
+        play: restarts::after_kills,
     },
     Scenario {
         name: "link-down",

@@ -46,7 +46,8 @@ pub(crate) fn run(args: &OrdinaryArgs) -> ExitCode {
             if let Some(violation) = outcome.violations.first() {
                 failed += 1;
                 pool.bar.set_message(format!("{failed} FAILED"));
-                pool.bar.suspend(|| say!("seed {seed}: {violation}\n{outcome}\n  tidings-sim ordinary --replay {seed}\n"));
+                pool.bar
+                    .suspend(|| say!("seed {seed}: {violation}\n{outcome}\n  tidings-sim ordinary --replay {seed}\n"));
             } else if args.replay.is_some() {
                 pool.bar.suspend(|| say!("{outcome}"));
             }

@@ -7,7 +7,7 @@ use tidings_harness::interrupt;
 
 use crate::linux::cluster::Cluster;
 use crate::linux::fault::Rule;
-use crate::linux::trunk;
+use crate::linux::{agent, trunk};
 
 const KBITS: u32 = 64;
 /// How long the traffic of forming takes to end, and how long the quiet traffic is then measured.
@@ -29,6 +29,7 @@ pub(super) fn short_cut<const QUEUE_MS: u32>(cluster: &mut Cluster<'_>) -> Resul
     cluster.tell(format_args!("the quiet cluster uses {quiet:.1} of {KBITS} kbit/s in each direction"));
     ensure!(quiet > 0.0 && quiet < f64::from(KBITS) / 2.0, "expected some traffic, and less than half of the link");
     cluster.nobody_was_declared_dead()?;
+    ensure!(!shows_congestion(cluster)?, "an agent is congested before the cut");
 
     cluster.break_network("the link is cut", &trunk::ENDS.map(Rule::Mute))?;
     interrupt::sleep(CUT)?;
@@ -37,6 +38,7 @@ pub(super) fn short_cut<const QUEUE_MS: u32>(cluster: &mut Cluster<'_>) -> Resul
     let healed = Instant::now();
     let mut wrong_until = Duration::ZERO;
     let mut loud_until = Duration::ZERO;
+    let mut was_shown = false;
     while healed.elapsed() < WATCHED {
         let offered = offered_kbits(cluster, || {
             let began = Instant::now();
@@ -51,6 +53,7 @@ pub(super) fn short_cut<const QUEUE_MS: u32>(cluster: &mut Cluster<'_>) -> Resul
         })?;
         if offered >= 2.0 * quiet {
             loud_until = healed.elapsed();
+            was_shown = was_shown || shows_congestion(cluster)?;
         }
         cluster.tell(format_args!("after {:.0?}: {offered:.0} kbit/s offered", healed.elapsed()));
     }
@@ -65,7 +68,22 @@ pub(super) fn short_cut<const QUEUE_MS: u32>(cluster: &mut Cluster<'_>) -> Resul
     ));
     ensure!(wrong_until <= RIGHT_WITHIN, "lists were wrong until {wrong_until:.1?}, allowed: {RIGHT_WITHIN:?}");
     ensure!(loud_until <= CALM_WITHIN, "traffic was high until {loud_until:.1?}, allowed: {CALM_WITHIN:?}");
+    ensure!(was_shown, "no agent has shown congestion in its log, its metrics and its notices");
     cluster.everyone_is_live()
+}
+
+/// Returns whether one of the first agents says that it is congested, in all three ways.
+fn shows_congestion(cluster: &Cluster<'_>) -> Result<bool> {
+    for name in cluster.others(&[]).into_iter().take(5) {
+        let host = cluster.host(name)?;
+        if cluster.log_has(name, "this node is congested")?
+            && agent::metric(host, "tidings_congested_seconds")? > 0.0
+            && agent::notices(host)?.iter().any(|(code, _)| code == "congested")
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns the kbit/s that are offered to the link during `wait`, as the mean of both directions.

@@ -605,7 +605,8 @@ step_runtimes() {
     cargo tree --locked --edges normal -p tidings | grep -qw rustls || fail "tidings has no TLS by default"
     without tidings-tokio async-std smol async-executor async-io
     without tidings-smol async-std tokio
-    without tidings-services axum tokio
+    ! cargo tree --locked --edges normal --all-features -p tidings-services | grep -wE 'axum|tokio' ||
+        fail "tidings-services needs these"
     without tidings-async-std smol tokio
 }
 

@@ -244,7 +244,7 @@ impl Node {
             self.knowledge.pacer.due(last_input),
             self.seed_search.due(),
             self.own_seeds.due(),
-            self.leaving.as_ref().map(Leaving::next_due),
+            self.leaving.as_ref().map(|leaving| leaving.next_due(last_input)),
             self.next_hanging_at(last_input),
         ];
         deadlines.into_iter().flatten().min()

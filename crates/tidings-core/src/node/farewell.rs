@@ -15,9 +15,9 @@ use crate::status::event::EventKind;
 impl Node {
     /// Starts to leave gracefully, so that peers report this node as left, not dead. The node notifies several live
     /// nodes itself and then emits [`EventKind::LeaveFinished`]: at once if it knows no other node and awaits no seed's
-    /// answer, and at the latest after four rounds or 4 s, whichever is longer. Among more than five nodes, it also
-    /// gives the farewell up to 1 s to spread. Keep driving the node until then, and stop it afterwards.
-    /// Further calls have no effect.
+    /// answer, and at the latest after four rounds or 4 s, whichever is longer. Among more than five nodes that speak
+    /// [`Dialect::Tidings`](crate::Dialect), that includes up to 1 s in which the farewell spreads. Keep driving the node
+    /// until then, and stop it afterwards. Further calls have no effect.
     pub fn leave(&mut self, now: Instant) {
         self.input(now, |node, at| {
             if node.knowledge.own.has_left() {
@@ -106,17 +106,17 @@ impl Node {
     }
 
     pub(super) fn finish_farewell_if_over(&mut self) {
-        let awaits_seed = self.knowledge.members.live_len() == 0 && self.awaits_earlier_answer();
-        let Knowledge { members, config, messages, .. } = &self.knowledge;
-        let Some(leaving) = &mut self.leaving else { return };
-
-        // In aiocluster's dialect, news takes whole rounds.
-        let is_spreading = leaving.await_spreading(self.now, members, config) && self.tidings.is_some();
-        if awaits_seed || !leaving.is_over(self.now, members, config) {
+        if self.knowledge.members.live_len() == 0 && self.awaits_earlier_answer() {
             return;
         }
+        let Knowledge { members, config, messages, .. } = &self.knowledge;
+        let Some(leaving) = self.leaving.as_mut().filter(|leaving| leaving.is_over(self.now, members, config)) else {
+            return;
+        };
 
         let notified = leaving.notified(members, config);
+        // In aiocluster's dialect, news takes whole rounds.
+        let is_spreading = self.tidings.is_some() && leaving.await_spreading(self.now, members, config);
         let holds_broadcasts = !messages.broadcasts.are_handed_over(self.now);
         if notified > 0 && ((holds_broadcasts && leaving.await_handover(self.now)) || is_spreading) {
             return;

@@ -67,7 +67,7 @@ pub(crate) struct Leaving {
     behind: BTreeSet<NodeId>,
     began: Instant,
     deadline: Instant,
-    /// When the farewell will have spread, while this node waits for that.
+    /// When the farewell will have spread. Set once enough members have it.
     spread_at: Option<Instant>,
 }
 
@@ -100,21 +100,20 @@ impl Leaving {
         self.deadline
     }
 
-    /// Returns when to check next whether the leave is over.
-    pub(crate) fn next_due(&self) -> Instant {
-        self.spread_at.map_or(self.deadline, |spread_at| spread_at.min(self.deadline))
+    /// Returns when to check next whether the leave is over, as of an input at `last_input`.
+    pub(crate) fn next_due(&self, last_input: Instant) -> Instant {
+        self.spread_at.filter(|spread_at| *spread_at > last_input).map_or(self.deadline, |at| at.min(self.deadline))
     }
 
     /// Returns whether the farewell may still be on its way to members that this node has not notified. A new process
-    /// that reached one of them first would make the leave look like a crash.
+    /// that reached one of them first would make the leave look like a crash. The first call starts that time.
     pub(crate) fn await_spreading(&mut self, now: Instant, members: &Members, config: &Config) -> bool {
-        let round_trips = self.notified.iter().filter_map(|id| members.get(id)?.round_trip());
-        let hops = members.live_len().max(1).ilog2() + 2;
-        let time = (HOP + round_trips.max().unwrap_or_default()).saturating_mul(hops).min(MAX_SPREADING_TIME);
-
-        let is_known = candidates(members, config).iter().all(|id| self.notified.contains(*id));
-        self.spread_at = Some(self.began + time).filter(|spread_at| !is_known && now < *spread_at);
-        self.spread_at.is_some()
+        let spread_at = *self.spread_at.get_or_insert_with(|| {
+            let round_trips = self.notified.iter().filter_map(|id| members.get(id)?.round_trip());
+            let hops = members.live_len().max(1).ilog2() + 2;
+            now + (HOP + round_trips.max().unwrap_or_default()).saturating_mul(hops).min(MAX_SPREADING_TIME)
+        });
+        now < spread_at.min(self.deadline) && candidates(members, config).iter().any(|id| !self.notified.contains(*id))
     }
 
     /// Returns whether there is still time for members to pull this node's broadcasts. The first call starts that time.

@@ -88,10 +88,7 @@ impl Links {
             }
         }
 
-        self.unreachable.0.retain(|run, case| {
-            let is_explained = is_congested && now.since(case.began.instant) < 2 * LASTING;
-            out_of_reach.contains(run) && !is_explained
-        });
+        self.unreachable.0.retain(|run, case| out_of_reach.contains(run) && !(is_congested && case.lasted() < LASTING));
         self.unreachable.expire(now, UNREACHABLE_MEMORY);
         self.no_udp.expire(now, NO_UDP_MEMORY);
         self.wrong_key.expire(now, WRONG_KEY_MEMORY);
@@ -236,18 +233,20 @@ mod tests {
     }
 
     #[test]
-    fn failures_count_only_once_congestion_is_over() {
-        let first_report = |congested: std::ops::Range<u64>| {
+    fn congestion_holds_back_new_failures_and_withdraws_no_report() {
+        let reported = |congested: std::ops::Range<u64>| {
             let mut snapshot = lone_snapshot();
             snapshot.members[0].contact.failure = Some(DialFailure::new(Outcome::TimedOut, Duration::ZERO, 3));
 
             let mut links = Links::default();
-            (0..100).find(|second| {
+            let is_reported = |second: &u64| {
                 links.scan(now(*second), &snapshot, congested.contains(second));
                 report(&links).unreachable.is_some()
-            })
+            };
+            (0..100).filter(is_reported).collect::<Vec<_>>()
         };
-        assert_eq!([0..0, 8..40].map(first_report), [Some(10), Some(50)]);
+        assert_eq!(reported(8..40), Vec::from_iter(50..100));
+        assert_eq!(reported(12..40), Vec::from_iter(10..100));
     }
 
     #[test]

@@ -36,7 +36,8 @@ pub(crate) struct Busy(BTreeMap<NodeHash, BusyReport>);
 impl Busy {
     /// Records a member's own word: for how long it has been busy, or `None` if it is not.
     pub(crate) fn hear_own(&mut self, now: Instant, member: NodeHash, busy_for: Option<Duration>) {
-        if busy_for.is_some() || self.0.contains_key(&member) {
+        // Only the first word of a recovery counts, or the record would never expire.
+        if busy_for.is_some() || self.0.get(&member).is_some_and(|report| report.since.is_some()) {
             self.0.insert(member, BusyReport { since: busy_for.map(|time| now - time), said_at: LastSeen::at(now) });
         }
     }
@@ -126,6 +127,18 @@ mod tests {
         assert_eq!(busy.spared(secs(2), MEMBER, 1).next().map(|told| told.age), Some(SECOND * 9));
         assert!(!busy.is_spared(secs(3), MEMBER));
         assert_eq!([22, 23].map(|now| busy.may_be_busy(secs(now), MEMBER)), [true, false]);
+    }
+
+    #[test]
+    fn pause_is_forgotten_although_the_member_keeps_talking() {
+        let mut busy = Busy::default();
+        busy.hear_own(secs(100), MEMBER, Some(SECOND));
+        let has_been = |now: &u64| {
+            busy.hear_own(secs(*now), MEMBER, None);
+            busy.expire(secs(*now));
+            busy.has_been(MEMBER)
+        };
+        assert_eq!((105..200).filter(has_been).max(), Some(114));
     }
 
     #[test]

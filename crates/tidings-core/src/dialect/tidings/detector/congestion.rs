@@ -20,7 +20,7 @@ use super::busy::Busy;
 /// Signs within this time count as one. The end of a cut brings many at once.
 const SIGN_SPACING: Duration = Duration::from_secs(1);
 
-/// Signs from three members within this time show congestion.
+/// Three signs within this time show congestion.
 const SIGN_WINDOW: Duration = Duration::from_secs(5);
 
 /// How long congestion lasts after the last sign, or after an answer that has waited in a queue.
@@ -108,8 +108,7 @@ impl Congestion {
     pub(super) fn note_sign(&mut self, now: Instant, member: NodeHash, busy: &Busy) {
         let counts = |(at, member): &(Instant, NodeHash)| now <= *at + SIGN_WINDOW && !busy.has_been(*member);
         let [first, second] = self.signs.map(|sign| sign.filter(counts));
-        let is_repeat = |(at, other)| other == member || now < at + SIGN_SPACING;
-        if busy.has_been(member) || [first, second].into_iter().flatten().any(is_repeat) {
+        if busy.has_been(member) || second.or(first).is_some_and(|(at, _)| now < at + SIGN_SPACING) {
             return;
         }
 

@@ -39,12 +39,11 @@ fn after_spell(calm: u64) -> Congestion {
 }
 
 #[test]
-fn congestion_needs_spaced_signs_from_three_members_and_an_own_loss() {
-    assert_eq!(seconds_congested([(10_000, 1), (11_000, 2), (12_000, 3)], 11_000), 10);
+fn congestion_needs_three_spaced_signs_and_an_own_loss() {
+    assert_eq!(seconds_congested([(10_000, 1), (11_000, 2), (12_000, 1)], 11_000), 10);
 
     assert_eq!(seconds_congested([(10_000, 1), (10_900, 2), (11_800, 3)], 11_000), 0);
     assert_eq!(seconds_congested([(10_000, 1), (13_000, 2), (16_000, 3)], 11_000), 0);
-    assert_eq!(seconds_congested([(10_000, 1), (11_000, 2), (12_000, 1)], 11_000), 0);
     assert_eq!(seconds_congested([(10_000, 1), (11_000, 2), (12_000, 3)], 9_000), 0);
     assert_eq!(seconds_congested([(10_000, 1), (11_000, 2), (12_000, 3)], 23_000), 0);
 }

@@ -109,8 +109,21 @@ impl Offers {
                 "the list of the instances of {name:?} exceeds a limit; {advice}"
             )));
         }
+        self.warn_of_loopback(key, &new.address);
         offered.insert(key.clone(), new);
         Ok(())
+    }
+
+    /// This node's own lists have such an instance, so the program would not notice.
+    fn warn_of_loopback(&self, key: &Key, address: &Address) {
+        let is_loopback =
+            |address: &Address| address.host() == "localhost" || ip(address).is_some_and(|ip| ip.is_loopback());
+        if is_loopback(address) && !is_loopback(self.cluster.id().gossip_advertise_addr()) {
+            tracing::warn!(
+                "{} is offered at {address}, so other hosts do not list it; listen on 0.0.0.0 to serve them",
+                scope(key)
+            );
+        }
     }
 
     fn check_address(&self, given: &Address) -> Result<(), ServiceError> {

@@ -369,13 +369,13 @@ fn likely_config_mistakes_cause_warnings() {
 
 #[test]
 fn key_values_are_published_as_they_are_written() {
-    let text = "[key_values]\nport = 8080\nready = true\nservice.orders = 'x'\nversion = 1.10\nsince = 2026-01-31\n\
+    let text = "[key_values]\nport = 8080\nready = true\nservice.orders = 'x:1'\nversion = 1.10\nsince = 2026-01-31\n\
                 size = 1_000\n'a.b' = { c = -2.50 }\n[key_values.zone]\nname = 'b'";
     let file = TemporaryFile::new("key-values", text);
     let loaded = load(&["--config", file.path()], &[]).unwrap();
     let pairs: Vec<_> = loaded.settings.key_values.iter().map(|(key, value)| format!("{key}={value}")).collect();
     let expected =
-        "a.b.c=-2.50 port=8080 ready=true service.orders=x since=2026-01-31 size=1000 version=1.10 zone.name=b";
+        "a.b.c=-2.50 port=8080 ready=true service.orders=x:1 since=2026-01-31 size=1000 version=1.10 zone.name=b";
     assert_eq!((pairs.join(" "), loaded.doubts), (expected.to_string(), Vec::new()));
 }
 

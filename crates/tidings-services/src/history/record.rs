@@ -14,6 +14,7 @@ use tracing::info;
 
 use self::instances::KnownInstance;
 use self::losses::Loss;
+use self::outages::LastServed;
 use self::stored::Key;
 use super::cause::Cause;
 use super::row::{MINUTE, Millis, Row, SECOND, in_words};
@@ -38,6 +39,8 @@ pub struct Record {
     /// The members that were seen live, until the node drops them.
     members: BTreeMap<String, Known>,
     losses: BTreeMap<String, Loss>,
+    /// By service.
+    last_served: BTreeMap<Box<str>, LastServed>,
     /// The first look of a synced node, since its start or the last gap.
     watching_since: Option<Millis>,
     /// When this node last stopped watching. After a crash, only the time of its start is known.
@@ -173,7 +176,10 @@ impl Record {
         self.changed.extend(self.losses.keys().cloned().map(Key::Loss));
         let confirmations = self.members.values_mut().filter_map(|known| known.confirmed_at.as_mut());
         let losses = self.losses.values_mut().map(|loss| &mut loss.at);
-        for time in confirmations.chain(losses).chain(&mut self.watching_since).chain([&mut self.blind_from]) {
+        let looks = self.last_served.values_mut().map(|served| &mut served.at);
+        for time in
+            confirmations.chain(losses).chain(looks).chain(&mut self.watching_since).chain([&mut self.blind_from])
+        {
             *time = time.saturating_add_signed(step);
         }
 

@@ -453,3 +453,47 @@ fn deploys_and_long_names_evict_no_death_and_pages_miss_nothing() {
         assert_eq!(listed, rows as u64);
     }
 }
+
+/// `b` has stopped for good, and `a` has served `orders` alone for four days since.
+fn with_retired_member() -> World {
+    let mut world = World::new(&["a", "b", "c"], &["a", "b"]);
+    world.end("b", Stopped);
+    world.pass_grace_period();
+    world.wait(4 * DAY);
+    world
+}
+
+fn starts_of_outages(world: &World) -> Vec<Millis> {
+    let rows = world.record.instance_rows.iter().map(|(_, row)| row);
+    rows.filter(|row| row.cause == Cause::Unserved).map(|row| row.from).collect()
+}
+
+#[test]
+fn clean_restart_is_no_outage_while_its_keys_are_under_way() {
+    let mut world = with_retired_member();
+    world.end("a", Stopped);
+    world.wait(58 * SECOND);
+    world.orders.remove("a");
+    world.live("a", 2);
+    world.wait(3 * SECOND);
+
+    world.orders.insert("a", None);
+    world.wait(MINUTE);
+    assert_eq!(starts_of_outages(&world), [0; 0]);
+}
+
+#[test]
+fn outage_is_not_dated_by_a_stop_that_the_service_outlived() {
+    let mut world = with_retired_member();
+    let last_served = world.now;
+    world.members.get_mut("a").unwrap().is_drained = true;
+    world.orders.insert("a", Some(Drained));
+    world.end("a", Stopped);
+    world.wait(2 * MINUTE);
+    assert_eq!(starts_of_outages(&world), [last_served]);
+
+    let mut world = with_retired_member();
+    world.restart(|members| _ = members.remove("a"));
+    world.wait(2 * MINUTE);
+    assert!(matches!(starts_of_outages(&world)[..], [from] if from >= last_served));
+}

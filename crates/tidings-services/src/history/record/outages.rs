@@ -11,6 +11,14 @@ use crate::history::survey::Survey;
 /// The restart of an agent leaves its services running. So a clean stop counts only once it has lasted this long.
 const RESTART_TIME: Millis = MINUTE;
 
+/// The last look at which a service was served, although some of its instances or members were absent.
+#[derive(Clone, Copy)]
+pub(super) struct LastServed {
+    pub(super) at: Millis,
+    /// When the latest of those absences began. They explain no outage before that look.
+    despite: Millis,
+}
+
 impl Record {
     /// Begins and ends outages. Returns whether time alone may begin one.
     pub(super) fn review_outages(&mut self, survey: &Survey, now: Millis) -> bool {
@@ -20,16 +28,28 @@ impl Record {
             BTreeSet::from_iter(offers.filter(|it| it.cause.is_none() && !it.has_ended).map(|it| &*it.service));
         // The keys of a member that has just returned may be under way.
         let arriving = live.iter().filter(|(_, known)| !has_settled(known.confirmed_at, now));
+        let unheard = arriving.clone().filter(|(name, _)| !survey.offers.contains_key(*name));
+        let unheard = BTreeSet::from_iter(unheard.flat_map(|(_, known)| known.services()));
         let arriving = BTreeSet::from_iter(arriving.flat_map(|(_, known)| known.services()));
 
         let (mut outages, mut absences) = (BTreeMap::new(), BTreeMap::<&str, Vec<&Row>>::new());
+        let mut latest_starts = BTreeMap::<&str, Millis>::new();
         for (id, row) in self.instance_rows.iter().chain(self.member_rows.iter()).filter(|(_, row)| row.is_open()) {
             if row.cause == Cause::Unserved {
                 outages.insert(row.service(), (id, row));
-            } else if !row.is_excused {
-                let unserved = row.services.iter().filter(|service| !served.contains(&***service));
-                unserved.for_each(|service| absences.entry(service).or_default().push(row));
+                continue;
             }
+            for service in &row.services {
+                latest_starts.entry(service).and_modify(|from| *from = row.from.max(*from)).or_insert(row.from);
+                if !row.is_excused && !served.contains(&**service) {
+                    absences.entry(service).or_default().push(row);
+                }
+            }
+        }
+
+        self.last_served.retain(|service, _| latest_starts.contains_key(&**service));
+        for (service, &despite) in latest_starts.iter().filter(|(service, _)| served.contains(*service)) {
+            self.last_served.insert((*service).into(), LastServed { at: now, despite });
         }
 
         let is_expected = |row: &&Row| !matches!(row.cause, Cause::Drained | Cause::Withdrawn);
@@ -52,15 +72,21 @@ impl Record {
             if !has_trouble && latest.cause != Cause::Stopped {
                 continue;
             }
+
+            // A newer absence dates the outage, since a silence begins before the look that finds it.
+            let from = latest_starts.get(service).copied().unwrap_or(latest.from);
+            let served_at = self.last_served.get(*service).filter(|it| from <= it.despite).map(|it| it.at);
+            let length = latest.length(now).min(served_at.map_or(Millis::MAX, |at| now.saturating_sub(at)));
             if !has_settled(self.watching_since, now)
-                || (latest.cause == Cause::Stopped && latest.length(now) < RESTART_TIME)
+                || unheard.contains(*service)
+                || (latest.cause == Cause::Stopped && length < RESTART_TIME)
             {
                 is_impending = true;
                 continue;
             }
 
             let previous = self.instance_rows.about(("", Some((service, "")))).next();
-            let from = previous.map_or(0, |(_, row)| row.changed_at().min(now)).max(latest.from);
+            let from = previous.map_or(0, |(_, row)| row.changed_at().min(now)).max(served_at.unwrap_or(from));
             let (services, instance) = ([(*service).into()].into(), Some("".into()));
             begun.push(Row {
                 services,

@@ -110,6 +110,7 @@ impl Record {
         };
 
         self.blind_from = last.filter(|_| cause.is_none()).map_or(now, |(_, row)| row.from);
+        self.end_orphaned_instances();
         self.end_own_absence(now);
         if let Some(cause) = cause {
             self.note_own(cause, now);

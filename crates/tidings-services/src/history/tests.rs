@@ -497,3 +497,16 @@ fn outage_is_not_dated_by_a_stop_that_the_service_outlived() {
     world.wait(2 * MINUTE);
     assert!(matches!(starts_of_outages(&world)[..], [from] if from >= last_served));
 }
+
+#[test]
+fn absence_of_an_instance_ends_if_its_member_is_no_longer_known() {
+    let mut world = World::new(&["a", "b"], &["a", "b"]);
+    world.orders = [("a", Some(Failing)), ("b", Some(Drained))].into();
+    world.wait(MINUTE);
+    world.record.expect_nobody();
+    world.restart(|members| members.retain(|name, _| name == "own"));
+
+    assert_eq!(world.ask(json!({"exact": true, "since_s": 0}))["incidents"], json!([]));
+    assert_eq!(world.each("a", "length_ms"), json!([MINUTE]));
+    assert!(world.each("a", "text").to_string().contains("missed the rest"));
+}

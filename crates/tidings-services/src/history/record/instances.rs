@@ -108,6 +108,17 @@ impl Record {
         is_any_starting
     }
 
+    /// Ends the stored absences of instances whose members are no longer known. No look would end them.
+    pub(super) fn end_orphaned_instances(&mut self) {
+        self.instance_rows.update_open(
+            |row| row.is_ongoing() && row.cause != Cause::Unserved && !self.members.contains_key(&*row.member),
+            |row| {
+                let gone = self.member_rows.open((&row.member, None)).map(|(_, gone)| gone.from);
+                row.end_unseen(gone.unwrap_or(self.blind_from));
+            },
+        );
+    }
+
     /// Notes that the drained instances of a member that is gone for good went with it, when it `ended`.
     pub(super) fn remove_instances(&mut self, member: &str, ended: Millis) {
         let Some(known) = self.members.get(member) else { return };

@@ -19,9 +19,9 @@ use self::stored::Key;
 use super::cause::Cause;
 use super::row::{MINUTE, Millis, Row, SECOND, in_words};
 use super::rows::{REPEAT_WINDOW, Rows};
-use super::series::{self, times};
+use super::series;
 use super::survey::Survey;
-use super::tally::text;
+use super::tally::{is_crash_loop, text};
 use crate::health::report::{Incident, Report};
 
 /// How long members and their keys get to arrive, before their lack means anything.
@@ -268,7 +268,7 @@ impl Record {
         recent.filter_map(move |(_, row)| {
             let mut rows = Vec::from_iter(self.member_rows.about((&row.member, None)).map(|(_, row)| row));
             rows.reverse();
-            let is_loop = |rows: &&[&Row]| times(rows) >= 3 && is_recent(series::last(rows));
+            let is_loop = |rows: &&[&Row]| is_crash_loop(rows, 1) && is_recent(series::last(rows));
             series::split(&rows, is_crash).into_iter().rfind(is_loop).map(<[_]>::to_vec)
         })
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::cause::Cause;
+use super::rows::REPEAT_WINDOW;
 use super::tally::Tally;
 
 /// A time in Unix milliseconds, or the difference of two.
@@ -37,6 +38,9 @@ pub(super) struct Row {
     /// What is left of the merged absences. Earlier versions merged each series, and kept only its span.
     #[serde(skip_serializing_if = "is_default")]
     pub(super) tally: Option<Box<Tally>>,
+    /// Some of the merged absences were too far apart to be a series.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(super) is_scattered: bool,
     /// Identifies the process that went away.
     #[serde(skip_serializing_if = "is_default")]
     pub(super) run: u64,
@@ -122,10 +126,16 @@ impl Row {
         }
     }
 
+    /// Whether this row and a `later` one hold only absences that followed each other closely.
+    pub(super) fn is_close_to(&self, later: &Row) -> bool {
+        !self.is_scattered && !later.is_scattered && later.from.abs_diff(self.changed_at()) <= REPEAT_WINDOW
+    }
+
     /// Takes in a later row of the same subject and family.
     pub(super) fn absorb(&mut self, later: &Row) {
         self.tally = Some(Box::new(Tally::of([&*self, later])));
         self.repeats = self.repeats.saturating_add(later.times());
+        self.is_scattered = !self.is_close_to(later);
         self.until = later.until;
         self.clock_step = self.clock_step.saturating_add(later.clock_step);
         self.is_noticed_late |= later.is_noticed_late;

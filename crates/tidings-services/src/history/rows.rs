@@ -180,7 +180,7 @@ fn pair_to_merge<'a>(rows: impl Iterator<Item = (RowId, &'a Row)>) -> Option<(Ro
     for (id, row) in rows.filter(|(_, row)| !row.is_open()) {
         let previous = latest.insert(row.cause.family(), (id, row));
         let Some((earlier_id, earlier)) = previous.filter(|(_, it)| subject(it) == subject(row)) else { continue };
-        if !row.cause.is_routine() && row.from.abs_diff(earlier.changed_at()) <= REPEAT_WINDOW {
+        if !row.cause.is_routine() && earlier.is_close_to(row) {
             return Some((earlier_id, id));
         }
         oldest.get_or_insert((earlier_id, id));

@@ -14,11 +14,12 @@ pub(super) type Series<'a> = &'a [&'a Row];
 pub(super) fn split<'a, 'r>(rows: &'a [&'r Row], wanted: impl Fn(Cause) -> bool) -> Vec<&'a [&'r Row]> {
     let mut parts = Vec::<&[&Row]>::new();
     for (at, row) in rows.iter().enumerate() {
-        let common = row.cause.repeated().filter(|_| !row.is_open() && wanted(row.cause));
+        let common = row.cause.repeated().filter(|_| !row.is_open() && !row.is_scattered && wanted(row.cause));
         let is_repeat = |part: &&Series<'_>| {
             let last = part[part.len() - 1];
             let since = if part.len() > 1 || last.repeats > 0 { last.changed_at() } else { last.from };
-            common.is_some() && last.cause.repeated() == common && since.abs_diff(row.changed_at()) <= REPEAT_WINDOW
+            let is_like = common.is_some() && last.cause.repeated() == common && !last.is_scattered;
+            is_like && since.abs_diff(row.changed_at()) <= REPEAT_WINDOW
         };
 
         let repeats = parts.iter().rev().take_while(is_repeat).count();

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::cause::Cause;
 use super::row::{Millis, Row, in_words};
+use super::series::times;
 
 /// With more reasons than this, further ones are counted only by their cause.
 const MAX_REASONS: usize = 6;
@@ -77,15 +78,26 @@ pub(super) fn common_cause(rows: &[&Row]) -> Cause {
         return first.cause;
     }
     let is_shared = Tally::of(rows.iter().copied()).causes.iter().all(|(cause, ..)| *cause == first.cause);
-    if is_shared && first.cause.family() != Cause::CrashLoop { first.cause } else { first.cause.family() }
+    match first.cause.family() {
+        Cause::CrashLoop if is_crash_loop(rows, 1) => Cause::CrashLoop,
+        _ if is_shared => first.cause,
+        Cause::CrashLoop => Cause::Restarted,
+        family => family,
+    }
+}
+
+/// Whether the series of so many `subjects` are crash loops.
+pub(super) fn is_crash_loop(rows: &[&Row], subjects: usize) -> bool {
+    times(rows) >= 3 * subjects as u64
+        && rows.iter().all(|row| row.cause.family() == Cause::CrashLoop && !row.is_scattered)
 }
 
 /// Says what happened to so many `subjects`, as far as the evidence in these rows shows it. They are not empty.
 pub(super) fn text(rows: &[&Row], subjects: usize) -> String {
     let tally = Tally::of(rows.iter().copied());
-    let total: u64 = rows.iter().map(|row| u64::from(row.times())).sum();
+    let total = times(rows);
     let times = if total > subjects as u64 { format!(", {total} times") } else { String::new() };
-    let is_loop = total >= 3 * subjects as u64 && rows.iter().all(|row| row.cause.family() == Cause::CrashLoop);
+    let is_loop = is_crash_loop(rows, subjects);
 
     let causes = BTreeSet::from_iter(tally.causes.iter().map(|(cause, ..)| *cause));
     let (_, name, evidence) = causes.first().unwrap_or(&rows[0].cause).words();

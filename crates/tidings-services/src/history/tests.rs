@@ -510,3 +510,26 @@ fn absence_of_an_instance_ends_if_its_member_is_no_longer_known() {
     assert_eq!(world.each("a", "length_ms"), json!([MINUTE]));
     assert!(world.each("a", "text").to_string().contains("missed the rest"));
 }
+
+#[test]
+fn merged_kills_are_a_crash_loop_only_if_they_were_close_together() {
+    const TIMES: u64 = 2 * MAX_PER_SUBJECT as u64;
+    let mut world = World::new(&["a"], &[]);
+    let kill = |world: &mut World, run, pause| {
+        world.now += pause;
+        world.end("a", Refused);
+        world.live("a", run);
+    };
+    (0..TIMES).for_each(|run| kill(&mut world, run + 2, 60 * MINUTE));
+    world.restart(|_| ());
+
+    for exact in [false, true] {
+        let answer = world.ask(json!({"member": "a", "exact": exact, "limit": 500})).to_string();
+        assert!(answer.contains("restarted, 201 times"), "{answer}");
+        assert!(!answer.contains("crash loop") && !answer.contains("crash-loop"), "{answer}");
+    }
+
+    (0..TIMES).for_each(|run| kill(&mut world, TIMES + run + 2, MINUTE));
+    assert_eq!(world.each("a", "cause")[0], "crash-loop");
+    assert!(world.each("a", "times")[0].as_u64().unwrap() >= TIMES);
+}

@@ -3,7 +3,7 @@
 mod since;
 mod table;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Args;
@@ -166,8 +166,9 @@ impl History {
         absences.filter_map(|it| Some((&*it.member, Duration::from_millis(it.length_ms?)))).collect()
     }
 
-    /// Returns the services that have no serving instance, and then the groups of members that went away together.
-    pub(super) fn outages(&self) -> Vec<Warning> {
+    /// Returns the services that have no serving instance, and then the groups of members that went away together,
+    /// while at least two of a group are still `missed`.
+    pub(super) fn outages(&self, missed: &BTreeSet<&str>) -> Vec<Warning> {
         let troubles = self.incidents.iter().filter(|it| !it.routine && it.ongoing == Some(true));
         let warning = |text, at_ms: u64, advice| {
             let since = Duration::from_millis(self.now_ms.saturating_sub(at_ms));
@@ -179,7 +180,8 @@ impl History {
             let advice = format!("'tidings services {name}' says why each does not serve");
             warning(format!("{name} has no serving instance"), it.at_ms, advice)
         });
-        let groups = troubles.filter(|it| it.total > 1 && it.absences.iter().all(|it| it.instance.is_none()));
+        let is_missed = |it: &&Absence| it.instance.is_none() && missed.contains(&*it.member);
+        let groups = troubles.filter(|it| it.absences.iter().filter(is_missed).count() > 1);
         let advice = "look at what they share, such as power or a switch; 'tidings history' has the times";
         let groups = groups.map(|it| warning(it.text.clone(), it.at_ms, advice.to_owned()));
         unserved.take(MAX_OUTAGES).chain(groups.take(MAX_OUTAGES)).collect()

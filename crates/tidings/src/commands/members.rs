@@ -38,7 +38,8 @@ pub(crate) async fn members(args: &MembersArgs) -> Result<(), CommandError> {
 
     output.line(&summary(&members))?;
     let columns = output.columns().unwrap_or(usize::MAX);
-    let outages = present.outages();
+    let missed = members.members.iter().filter(|it| it.is(State::Dead) && !it.drained);
+    let outages = present.outages(&missed.map(|it| &*it.name).collect());
     let warnings = outages.iter().chain(&members.warnings).chain(&members.notices);
     warnings.flat_map(|warning| told(warning, columns)).try_for_each(|line| output.line(&line))?;
     if members.synced == Some(false) {

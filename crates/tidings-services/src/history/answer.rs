@@ -94,13 +94,15 @@ impl Question {
         // An effect is listed after its cause, even if both began at once.
         matches.sort_by_key(|it| Reverse((it.at, it.wanted[0][0].cause)));
 
+        // Otherwise, newer problems would hide an older one. The size of the tables bounds this page.
+        let is_paged = !self.is_about_present() || self.limit.is_some();
         let context = Context::new(&rows, &groups, now);
         let mut incidents = Vec::<Incident>::new();
         let mut listed = 0;
         for Match { at, group, wanted } in matches {
             // A page never ends within a millisecond, since the next one could not begin there.
             let is_full = incidents.len() >= self.limit.unwrap_or(DEFAULT_LIMIT) || listed >= MAX_PER_PAGE;
-            if let Some(end) = incidents.last().map(|last| last.at_ms).filter(|end| is_full && *end != at) {
+            if let Some(end) = incidents.last().map(|last| last.at_ms).filter(|end| is_paged && is_full && *end != at) {
                 return (incidents, Some(end));
             }
 
@@ -115,11 +117,15 @@ impl Question {
         (incidents, None)
     }
 
+    fn is_about_present(&self) -> bool {
+        self.exact && self.since_s == Some(0)
+    }
+
     fn shows(&self, row: &Row, now: Millis) -> bool {
         // Earlier versions took the drain of a whole service for an instance.
         let is_bookkeeping = row.instance.as_deref() == Some(ALL_IDS);
         // The web UI asks for the present each second. Joins show which stops were for good.
-        let is_past = self.exact && self.since_s == Some(0) && !row.is_open() && row.cause != Cause::Joined;
+        let is_past = self.is_about_present() && !row.is_open() && row.cause != Cause::Joined;
         !is_past && !row.has_expired(now) && !is_bookkeeping && (self.exact || row.cause != Cause::Unserved)
     }
 

@@ -533,3 +533,16 @@ fn merged_kills_are_a_crash_loop_only_if_they_were_close_together() {
     assert_eq!(world.each("a", "cause")[0], "crash-loop");
     assert!(world.each("a", "times")[0].as_u64().unwrap() >= TIMES);
 }
+
+#[test]
+fn present_is_one_page() {
+    let mut world = World::new(&[], &[]);
+    for name in (0..600).map(|number| format!("web-{number}")) {
+        world.now += MINUTE;
+        world.live(&name, 1);
+        world.end(&name, Refused);
+    }
+    world.now += MINUTE;
+    let answer = world.ask(json!({"exact": true, "since_s": 0}));
+    assert_eq!((answer["incidents"].as_array().unwrap().len(), &answer["next_before_ms"]), (600, &Value::Null));
+}

@@ -29,7 +29,8 @@ pub(super) fn after_leaves(cluster: &mut Cluster<'_>) -> Result<()> {
         interrupt::sleep(Duration::from_millis(gap_ms))?;
         restart(cluster, name, SOON)?;
 
-        let missing = hosts.len() - 1 - (reports_of_leave(cluster, name)? - before);
+        let after = reports_of_leave(cluster, name)?;
+        let missing = before.iter().zip(&after).filter(|(before, after)| before == after).count();
         ensure!(missing == 0, "{missing} agents have not logged that {name} left");
     }
     cluster.tell(format_args!("all {} reports were of a leave", leaves * (hosts.len() - 1)));
@@ -44,7 +45,8 @@ pub(super) fn after_kills(cluster: &mut Cluster<'_>) -> Result<()> {
         interrupt::sleep(REST)?;
         cluster.kill(name)?;
         restart(cluster, name, KILL_KNOWN_WITHIN)?;
-        ensure!(reports_of_leave(cluster, name)? == 0, "the kill of {name} was logged as a leave");
+        let reports: usize = reports_of_leave(cluster, name)?.iter().sum();
+        ensure!(reports == 0, "the kill of {name} was logged as a leave");
     }
     Ok(())
 }
@@ -59,8 +61,10 @@ fn restart(cluster: &mut Cluster<'_>, name: &str, within: Duration) -> Result<()
     cluster.until(&format!("the new {name} is known everywhere"), &cluster.others(&[name]), within, is_known)
 }
 
-/// Returns how often the other agents have logged that `name` left.
-fn reports_of_leave(cluster: &Cluster<'_>, name: &str) -> Result<usize> {
+/// Counts the lines that say that `name` left, for each of the other agents.
+///
+/// One leave can take two lines, because the line that sums up a burst quotes one of its events.
+fn reports_of_leave(cluster: &Cluster<'_>, name: &str) -> Result<Vec<usize>> {
     let text = format!(" {name} left");
-    cluster.others(&[name]).iter().map(|other| cluster.log_lines_with(other, &text)).sum()
+    cluster.others(&[name]).iter().map(|other| cluster.log_lines_with(other, &text)).collect()
 }

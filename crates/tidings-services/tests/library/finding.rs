@@ -1,5 +1,7 @@
 //! What a found service lists, and when it says so.
 
+use std::time::Duration;
+
 use tidings_services::internal::{Catalogue, Lookup};
 use tidings_services::{ServiceError, Services};
 use tidings_sim::runtime::{Runtime, Simulated};
@@ -102,7 +104,7 @@ fn cut_off_client_holds_its_instances_for_the_chosen_time() {
         let (client, services) = site.start("client").await;
         let _offer = offers.offer("orders", "seed:1").unwrap();
         let [hour, brief, unheld] =
-            [services, Services::with_hold(&client, MINUTE), Services::with_hold(&client, 0 * SECOND)]
+            [services, Services::with_hold(&client, MINUTE), Services::with_hold(&client, Duration::ZERO)]
                 .map(|services| services.find("orders").unwrap());
         until(&hour, "seed/default seed:1").await;
 

@@ -257,6 +257,7 @@ mod tests {
             seed_port: None,
             local_addr: SocketAddr::from((Ipv4Addr::LOCALHOST, 1)),
             timer: Box::new(|_| Box::pin(future::pending())),
+            report_panic: |_| {},
             names: Names::new(clock, second, [], 0),
             timeouts,
             protection: Protection::None,

@@ -254,6 +254,13 @@ pub trait Runtime: Send + Sync + 'static {
         Self::spawn_blocking(async { work() })
     }
 
+    /// Learns that a hook or a group's condition has panicked, on the thread that ran it. A runtime for tests panics here,
+    /// so that the test fails; a runtime that wraps one must forward this call. Default: does nothing, and the node logs
+    /// the panic and continues.
+    fn report_panic(message: &str) {
+        let _ = message;
+    }
+
     /// The current time of the monotonic clock that [`sleep_until`](Runtime::sleep_until) uses. Default: the system's
     /// clock.
     #[must_use]

@@ -53,6 +53,7 @@
 //! - **Names**: a host's name resolves to its address, and `localhost` to the host itself. The address is that of the
 //!   interface `eth0`. [`Sim::set_name`] adds a name for several hosts. There are no SRV records.
 //! - **Processes**: a host runs one process. It ends with its main task, and takes all spawned tasks with it.
+//! - **Panics** fail the test. That includes those of hooks and of groups' conditions, which a real node survives.
 //! - **Task order**: if several tasks can run, the next one is chosen at random, so each seed tests a different
 //!   order. [`Sim::set_task_delay`] also makes tasks late.
 //!
@@ -178,6 +179,10 @@ impl Runtime for Simulated {
         // The simulation has one thread, and blocking it takes no virtual time.
         Simulated::spawn(task);
         Ok(())
+    }
+
+    fn report_panic(message: &str) {
+        panic!("{message}");
     }
 
     fn now() -> Instant {

@@ -114,6 +114,7 @@ impl<R: Runtime> Builder<R> {
             network: self.network,
             seed_port: seed_port(&listen),
             timer: Box::new(R::timer()),
+            report_panic: R::report_panic,
             names: Names::new(clock, self.resolve_interval, own, u16::from_le_bytes([seed[0], seed[1]]).into())
                 .allowing(is_allowed),
             timeouts: self.timeouts,

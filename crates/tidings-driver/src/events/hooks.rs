@@ -66,7 +66,7 @@ impl Hooks {
             match item {
                 Ok(event) => {
                     if event.sequence > self.members_until || matches!(event.kind, EventKind::KeyChanged { .. }) {
-                        self.dispatch(&event.kind, |node| member(&shared, node), &shared.counters.hooks);
+                        self.dispatch(&event.kind, |node| member(&shared, node), &Guard::of(&shared));
                     }
                 }
                 Err(lagged) => self.catch_up(&shared, &feed, lagged),
@@ -77,51 +77,51 @@ impl Hooks {
     }
 
     /// Calls the hooks for one event. `look` returns a member's current state.
-    fn dispatch(&mut self, event: &EventKind, look: impl Fn(&NodeId) -> Option<Member>, counters: &HookCounters) {
+    fn dispatch(&mut self, event: &EventKind, look: impl Fn(&NodeId) -> Option<Member>, guard: &Guard<'_>) {
         match event {
-            EventKind::NodeJoined { node } => self.joined(node, counters),
-            EventKind::NodeLeft { node } => self.left(node, counters),
+            EventKind::NodeJoined { node } => self.joined(node, guard),
+            EventKind::NodeLeft { node } => self.left(node, guard),
             EventKind::NodeDied { node, evidence } => {
-                self.died(&Death::of(node.clone(), Some(evidence.clone()), look(node).as_ref()), counters);
+                self.died(&Death::of(node.clone(), Some(evidence.clone()), look(node).as_ref()), guard);
             }
             EventKind::NodeRestarted { old, new } => {
-                self.died(&Death::by_restart(old.clone(), new.clone()), counters);
+                self.died(&Death::by_restart(old.clone(), new.clone()), guard);
             }
             EventKind::NodeMoved { old, new } if self.live.contains(old) => {
-                self.left(old, counters);
-                self.joined(new, counters);
+                self.left(old, guard);
+                self.joined(new, guard);
             }
             EventKind::KeyChanged { node, key, old, new } => {
                 let old = old.as_ref().and_then(readable_text);
                 let new = readable_text(new);
                 for (_, hook) in self.key_change.iter_mut().filter(|(prefix, _)| key.starts_with(prefix.as_str())) {
-                    guarded(counters, || hook(node, key, old, new));
+                    guard.call(|| hook(node, key, old, new));
                 }
             }
             _ => {}
         }
     }
 
-    fn joined(&mut self, node: &NodeId, counters: &HookCounters) {
+    fn joined(&mut self, node: &NodeId, guard: &Guard<'_>) {
         if self.live.insert(node.clone()) {
             for hook in &mut self.join {
-                guarded(counters, || hook(node));
+                guard.call(|| hook(node));
             }
         }
     }
 
-    fn left(&mut self, node: &NodeId, counters: &HookCounters) {
+    fn left(&mut self, node: &NodeId, guard: &Guard<'_>) {
         if self.live.remove(node) {
             for hook in &mut self.leave {
-                guarded(counters, || hook(node));
+                guard.call(|| hook(node));
             }
         }
     }
 
-    fn died(&mut self, death: &Death, counters: &HookCounters) {
+    fn died(&mut self, death: &Death, guard: &Guard<'_>) {
         if self.live.remove(&death.node) {
             for hook in &mut self.death {
-                guarded(counters, || hook(death));
+                guard.call(|| hook(death));
             }
         }
     }
@@ -129,8 +129,8 @@ impl Hooks {
     /// Recovers from lost events: compares the live members with those reported to the hooks, and reports the
     /// differences. The subscription is kept, so that buffered key changes are still delivered.
     fn catch_up(&mut self, shared: &Shared, feed: &Feed, Lagged(lost): Lagged) {
-        let counters = &shared.counters.hooks;
-        counters.lost.add(lost);
+        let guard = &Guard::of(shared);
+        guard.counters.lost.add(lost);
         if feed.position() <= self.members_until {
             return;
         }
@@ -149,16 +149,16 @@ impl Hooks {
         for node in self.live.difference(&now).cloned().collect::<Vec<_>>() {
             let member = snapshot.get(&node);
             if member.is_some_and(|member| member.liveness == Liveness::Left) {
-                self.left(&node, counters);
+                self.left(&node, guard);
             } else if let Some(new) = now.iter().find(|new| new.name() == node.name()) {
-                self.died(&Death::by_restart(node, new.clone()), counters);
+                self.died(&Death::by_restart(node, new.clone()), guard);
             } else {
-                self.died(&Death::of(node, None, member), counters);
+                self.died(&Death::of(node, None, member), guard);
             }
         }
 
         for node in &now {
-            self.joined(node, counters);
+            self.joined(node, guard);
         }
     }
 }
@@ -172,16 +172,29 @@ fn member(shared: &Shared, id: &NodeId) -> Option<Member> {
     shared.read(|node, now| node.member(now, id.name())).filter(|member| member.id == *id)
 }
 
-/// Calls a hook, and logs and counts a panic instead of propagating it.
-fn guarded(counters: &HookCounters, hook: impl FnOnce()) {
-    counters.calls.increment();
-    if let Err(panic) = catch_unwind(AssertUnwindSafe(hook)) {
-        counters.panics.increment();
-        error!(message = text_of(&*panic), "a hook panicked; the node and its hooks continue");
+/// Calls hooks on behalf of a node.
+struct Guard<'a> {
+    counters: &'a HookCounters,
+    report_panic: fn(&str),
+}
+
+impl Guard<'_> {
+    fn of(shared: &Shared) -> Guard<'_> {
+        Guard { counters: &shared.counters.hooks, report_panic: shared.report_panic }
+    }
+
+    /// Calls a hook. A panic is counted, reported to the runtime and logged.
+    fn call(&self, hook: impl FnOnce()) {
+        self.counters.calls.increment();
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(hook)) {
+            self.counters.panics.increment();
+            (self.report_panic)(&format!("a hook panicked: {}", text_of(&*panic)));
+            error!(message = text_of(&*panic), "a hook panicked; the node and its hooks continue");
+        }
     }
 }
 
-fn text_of(panic: &(dyn Any + Send)) -> &str {
+pub(crate) fn text_of(panic: &(dyn Any + Send)) -> &str {
     let owned = || panic.downcast_ref::<String>().map(String::as_str);
     panic.downcast_ref::<&str>().copied().or_else(owned).unwrap_or("no text")
 }
@@ -222,7 +235,7 @@ mod tests {
             EventKind::NodeJoined { node: id("a", 3) },
             EventKind::NodeLeft { node: id("a", 3) },
         ] {
-            hooks.dispatch(&event, |_| None, &counters);
+            hooks.dispatch(&event, |_| None, &Guard { counters: &counters, report_panic: |_| {} });
         }
         let expected = ["join 1", "leave 1", "join 2", "death 2", "join 3", "leave 3"];
         assert_eq!(*calls.lock().unwrap(), expected);

@@ -20,6 +20,7 @@ use super::list::{List, MemberList};
 use super::selector::Selector;
 use super::survey::{Sighting, Survey};
 use super::task::Alarm;
+use crate::events::hooks::text_of;
 use crate::events::stale::Observer;
 use crate::node::Shared;
 
@@ -246,6 +247,10 @@ impl Tracker {
         let result = catch_unwind(AssertUnwindSafe(|| (self.selector.condition)(member)));
         IS_IN_CONDITION.set(was_in_condition);
 
+        if let Err(panic) = &result {
+            let (node, member, text) = (self.shared.id.name(), member.name(), text_of(&**panic));
+            (self.shared.report_panic)(&format!("a group's condition on {node:?} panicked for {member:?}: {text}"));
+        }
         if result.is_err() && !self.has_panicked.swap(true, Ordering::Relaxed) {
             let text = "a group's condition panicked; the group leaves out each member for which it does so";
             error!(parent: &self.shared.span, member = member.name(), "{text}");

@@ -80,8 +80,9 @@ def test_bad_arguments_name_the_way_out() -> None:
         ]:
             with pytest.raises(ServiceError, match=advice):
                 services.offer(name, address, id=id)
-        with pytest.raises(ServiceError, match='write "orders"'):
-            services.find("service.orders")
+        for name, advice in [("service.orders", 'write "orders"'), ("Bad name!", "a-z")]:
+            with pytest.raises(ServiceError, match=advice):
+                services.find(name)
 
         with (
             socket.create_server(("127.0.0.1", 0)) as listener,

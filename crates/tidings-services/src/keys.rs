@@ -103,26 +103,27 @@ fn check_name(name: &str) -> Result<(), String> {
     Err(format!("the service's name is {name:?}; write 1 to {MAX_NAME_BYTES} bytes in lower case"))
 }
 
-/// Checks a name that a program looks up. Agents accept any text.
+/// Checks a name that a program looks up, in any letter case.
 pub(crate) fn check_name_to_find(name: &str) -> Result<(), String> {
-    let refuse = |advice: &str| Err(format!("the service's name is {name:?}; {advice}"));
-    match name.strip_prefix(SERVICE_PREFIX) {
-        Some(rest) => refuse(&format!("that is the service's key, so write {rest:?}")),
-        None if !(1..=MAX_NAME_BYTES).contains(&name.len()) => refuse(&format!("write 1 to {MAX_NAME_BYTES} bytes")),
-        None if name.trim() != name => refuse("remove the white space around it"),
-        None => Ok(()),
-    }
+    check_dns_name(name, &name.to_ascii_lowercase())
 }
 
-/// Checks a name that a program offers, which DNS clients must be able to ask for.
+/// Checks a name that a program offers.
 pub(crate) fn check_name_to_offer(name: &str) -> Result<(), String> {
-    check_name_to_find(name)?;
-    if name.split('.').all(|part| check_id(part).is_ok()) {
-        return Ok(());
-    }
-    let advice =
-        format!("write 1 to {MAX_ID_BYTES} of the characters a-z, 0-9, _ and -, or such parts with dots between them");
-    Err(format!("the service's name is {name:?}; {advice}"))
+    check_dns_name(name, name)
+}
+
+/// The libraries take only names that DNS clients can ask for. Agents accept any text, as they always have.
+fn check_dns_name(given: &str, name: &str) -> Result<(), String> {
+    let advice = match name.strip_prefix(SERVICE_PREFIX) {
+        Some(rest) => format!("that is the service's key, so write {rest:?}"),
+        None if name.len() <= MAX_NAME_BYTES && name.split('.').all(|part| check_id(part).is_ok()) => return Ok(()),
+        None => format!(
+            "write 1 to {MAX_ID_BYTES} of the characters a-z, 0-9, _ and -, or such parts with dots between them, up to \
+             {MAX_NAME_BYTES} in all"
+        ),
+    };
+    Err(format!("the service's name is {given:?}; {advice}"))
 }
 
 /// Checks an instance's id.

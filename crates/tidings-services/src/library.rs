@@ -92,7 +92,7 @@ impl Services {
     ///
     /// # Errors
     ///
-    /// Fails if no service can have this name.
+    /// Fails if the name, in lower case, is not one that [`offer`](Services::offer) takes.
     pub fn find(&self, name: &str) -> Result<Service, ServiceError> {
         check_name_to_find(name).map_err(ServiceError::Name)?;
         Ok(Service::new(self.catalogue.request(name)))

@@ -202,5 +202,8 @@ class Services(BaseServices):
         return Offer(*self._offer(name, address, id))
 
     def find(self, name: str) -> Service:
-        """Follows the service `name`. Call it once, and call the result's `load` for each request."""
+        """Follows the service `name`. Call it once, and call the result's `load` for each request.
+
+        Raises `ServiceError` for a bad name.
+        """
         return Service(self._services.find(name))

@@ -181,9 +181,9 @@ fn name_that_no_service_can_have_is_refused() {
     simulate(async |site| {
         let (_node, services) = site.start("seed").await;
         let long = "x".repeat(254);
-        for (name, advice) in
-            [("", "1 to 253"), (&long, "1 to 253"), ("service.orders", r#"write "orders""#), ("a\n", "white space")]
-        {
+        let malformed = ["", &long, "Bad name!", "a\n", "orders/blue", "orders.", "orders:80", "bücher"];
+        let keys = ["service.orders", "Service.orders"].map(|name| (name, r#"write "orders""#));
+        for (name, advice) in malformed.map(|name| (name, "a-z, 0-9, _ and -")).into_iter().chain(keys) {
             let error = services.find(name).unwrap_err();
             assert!(matches!(&error, ServiceError::Name(text) if text.contains(advice)), "{error}");
         }

@@ -253,14 +253,11 @@ step_operations() {
 # The operator's tutorial and the recipes that go on from it, on hosts that run systemd. Then the tutorial's nginx
 # through faults of agents, hosts and a service.
 step_nginx() {
-    local interpreter environment=$target/tutorial wheel
-    interpreter=$(python_since 11) || fail "the tutorial needs Python 3.11 or later; install it, or name one with TIDINGS_PYTHON"
+    local wheel
     need_nginx
     need_network_tools
     need_debian_image
-    rm -rf "$environment"
-    run "$interpreter" -m venv "$environment"
-    wheel=$(PATH=$environment/bin:$PATH debug_wheel "$environment")
+    wheel=$(wheel_in_new_environment "$target/tutorial")
     program tidings-operations tutorial --program "$target/debug/tidings" --image "$target/tools/debian" --wheel "$wheel"
     program tidings-operations nginx --program "$target/debug/tidings"
 }
@@ -289,14 +286,11 @@ step_holding() {
 
 # Services of agents, of a released agent, and of programs in Rust and Python, in one cluster.
 step_library() {
-    local interpreter environment=$target/library wheel
-    interpreter=$(python_since 11) || fail "the step library needs Python 3.11 or later; install it, or name one with TIDINGS_PYTHON"
+    local environment=$target/library wheel
     need_dns_clients
     need_network_tools
     step_released
-    rm -rf "$environment"
-    run "$interpreter" -m venv "$environment"
-    wheel=$(PATH=$environment/bin:$PATH debug_wheel "$environment")
+    wheel=$(wheel_in_new_environment "$environment")
     run "$environment/bin/pip" install --quiet "$wheel"
     program tidings-operations library --program "$target/debug/tidings" --python "$environment/bin/python" \
         --released "$target/released/8c1e255/tidings"
@@ -599,7 +593,11 @@ step_runtimes() {
             fail "$crate needs this without its feature dnssrv"
         ! cargo tree --locked --edges normal -p "$crate" | grep -w serde_json ||
             fail "$crate needs this without its feature json"
+        ! cargo tree --locked --edges normal --all-features -p "$crate" | grep -w tidings-services ||
+            fail "$crate needs this, even in programs without services"
     done
+    ! cargo tree --locked --edges normal -p tidings-tower | grep -w tidings-services ||
+        fail "tidings-tower needs this without its feature services"
     ! cargo tree --locked --edges normal -p tidings --no-default-features | grep -wE "$tls" ||
         fail "tidings needs these without its feature tls"
     cargo tree --locked --edges normal -p tidings | grep -qw rustls || fail "tidings has no TLS by default"
@@ -774,6 +772,15 @@ without() {
             fail "$crate needs $unwanted; 'cargo tree -p $crate -i $unwanted' shows why"
     done
     echo "$crate: nothing of $*"
+}
+
+# Makes this folder an empty environment of Python 3.11 or later, builds the package there, and prints the wheel's path.
+wheel_in_new_environment() {
+    local interpreter
+    interpreter=$(python_since 11) || fail "this step needs Python 3.11 or later; install it, or name one with TIDINGS_PYTHON"
+    rm -rf "$1"
+    run "$interpreter" -m venv "$1" >&2 || return
+    PATH=$1/bin:$PATH debug_wheel "$1"
 }
 
 # Builds the Python package into this folder, and prints the wheel's path. It is not optimised, and so larger than the one

@@ -5,14 +5,17 @@
 
 use std::hash::RandomState;
 use std::sync::Arc;
+use std::time::Duration;
 
 use indexmap::IndexMap;
 use tidings_core::{EventKind, Instant, Liveness, Member, Node, Run};
 
-use super::hold::{HOLD_AFTER_RECONNECT, HOLD_AFTER_RESTART, RESTART_TIME};
+use super::hold::{CONFIRMED_AFTER, HOLD_AFTER_RECONNECT, HOLD_AFTER_RESTART, RESTART_TIME};
 
 /// The most absences that are kept for one name.
 const MAX_ABSENCES: usize = 4;
+/// The least time between two copies of the live members.
+const COPY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The past of one name, across restarts.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -92,12 +95,13 @@ struct Record {
     /// The process that was last live.
     run: Option<Run>,
     timeline: Timeline,
-    /// The last state of a process that ended or was suspected, for as long as its restart can prolong a hold.
+    /// The state of a process when it ended, was suspected, or outlived another member. It is kept for as long as its
+    /// restart can prolong a hold.
     former: Option<Arc<Member>>,
 }
 
 impl Record {
-    fn note_end(&mut self, member: Option<&Member>) {
+    fn keep_state(&mut self, member: Option<&Member>) {
         if let Some(member) = member.filter(|member| member.run == self.run) {
             self.former = Some(Arc::new(member.clone()));
         }
@@ -113,6 +117,8 @@ pub(crate) struct LivenessHistory {
     last_cut: Option<Cut>,
     /// When to drop the former processes that no longer matter.
     next_pruning: Instant,
+    /// When the live members were last copied.
+    copied_at: Option<Instant>,
     /// The number of members that this node expected to find at its start.
     pub(super) remembered: usize,
     /// When it first knew half that number.
@@ -150,7 +156,7 @@ impl LivenessHistory {
             | EventKind::NodeRestarted { new: node, .. } => node.name(),
             EventKind::NodeSuspected { node: suspect, .. } => {
                 if let Some(record) = self.records.get_mut(suspect.name()) {
-                    record.note_end(node.member(now, suspect.name()).as_ref());
+                    record.keep_state(node.member(now, suspect.name()).as_ref());
                 }
                 return false;
             }
@@ -160,6 +166,10 @@ impl LivenessHistory {
         match node.member(now, name) {
             Some(member) => self.observe(&member, node, now),
             None => drop(self.records.swap_remove(name)),
+        }
+
+        if matches!(event, EventKind::NodeLeft { .. } | EventKind::NodeDied { .. }) {
+            self.copy_survivors(node, now);
         }
 
         // A process that took over a name but never became live is forgotten without an event.
@@ -197,8 +207,23 @@ impl LivenessHistory {
         has_changed
     }
 
+    /// Keeps the state of those that outlive an ending. One of them may be replaced before it is even suspected, and the
+    /// core drops its keys then. That matters only until the ending is confirmed.
+    fn copy_survivors(&mut self, node: &Node, now: Instant) {
+        if self.copied_at.is_some_and(|at| now < at + COPY_INTERVAL) {
+            return;
+        }
+        self.copied_at = Some(now);
+        for (name, record) in &mut self.records {
+            let has_restarted = record.timeline.last_restart().is_some_and(|at| now < at + HOLD_AFTER_RESTART);
+            if record.timeline.absence().is_none() && !has_restarted {
+                record.keep_state(node.member(now, name).as_ref());
+            }
+        }
+    }
+
     fn prune(&mut self, now: Instant) {
-        if now < self.next_pruning {
+        if now < self.next_pruning || self.copied_at.is_some_and(|at| now < at + COPY_INTERVAL + CONFIRMED_AFTER) {
             return;
         }
         self.next_pruning = now + HOLD_AFTER_RESTART;
@@ -223,7 +248,7 @@ impl LivenessHistory {
             return;
         };
 
-        record.note_end(Some(member).filter(|member| !member.is_live()));
+        record.keep_state(Some(member).filter(|member| !member.is_live()));
         let Record { run, timeline, .. } = record;
         let has_left = member.liveness == Liveness::Left;
         if timeline.absence().is_none() && (!member.is_live() || member.run != *run) {

@@ -13,7 +13,7 @@ use super::history::{Absence, Cut, Timeline};
 /// Backends that end within this time of each other may have a common cause.
 const COMMON_CAUSE_WINDOW: Duration = Duration::from_secs(60);
 /// An ending is *confirmed* if another backend has outlived it by this time. It was probably a scale-down.
-const CONFIRMED_AFTER: Duration = Duration::from_secs(5);
+pub(super) const CONFIRMED_AFTER: Duration = Duration::from_secs(5);
 /// A shorter outage is a restart of the survivors, and brings no confirmed ending back.
 pub(super) const RESTART_TIME: Duration = Duration::from_secs(10);
 /// How long the others stay held after a backend has restarted. Operators start agents one by one.

@@ -160,7 +160,7 @@ fn held_member_goes_for_good_when_another_takes_its_address() {
 
 #[test]
 fn new_group_sees_that_a_member_has_joined_with_its_restart() {
-    for (end, pause) in ENDINGS.into_iter().flat_map(|end| [(end, 1), (end, 15)]) {
+    for (end, pause) in ENDINGS.into_iter().flat_map(|end| [(end, 0), (end, 1), (end, 15)]) {
         let mut world = World::new("a");
         world.start_with("spare", |builder| builder);
         world.run(10);

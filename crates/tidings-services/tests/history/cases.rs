@@ -62,7 +62,7 @@ fn each_deploy_is_one_line_and_a_bad_release_is_named() {
         &[
             "orders: 10 instances on 5 hosts were drained and came back, in 30s (v1)",
             "orders: 10 instances on 5 hosts were drained and came back, in 30s (v2)",
-            "! orders: 10 instances on 5 hosts failing: its check failed (HTTP 500); the first failed 1m 5*s after its deploy (v2)",
+            "! orders: 10 instances on 5 hosts failing: its check failed (HTTP 500);* the first failed 1m 5*s after its deploy (v2)",
         ],
     );
     assert_eq!(incidents[0]["absences"].as_array().map(Vec::len), Some(20));
@@ -118,6 +118,21 @@ fn series_has_the_time_really_away_and_each_cause() {
 
     let released = &site.ask(json!({"member": "a"}))["incidents"][0]["absences"][0];
     assert_eq!((seconds(&released["length_ms"]), &released["times"]), (81, &json!(4)));
+}
+
+#[test]
+fn rolling_failure_lasts_while_any_instance_is_away() {
+    let mut site = Site::new(4);
+    site.probe("a", "w1", Some("HTTP 500"));
+    site.run(6.0);
+    site.probe("a", "w1", None);
+    site.run(10.0);
+    for (host, why) in [("b", Some("HTTP 500")), ("c", Some("HTTP 500")), ("b", None), ("c", None)] {
+        site.probe(host, "w1", why);
+        site.run(4.0);
+    }
+    let line = "! orders: 3 instances on 3 hosts failing: its check failed (HTTP 500); in turn, each for at most 8s";
+    assert_eq!(seconds(&reads(&site, json!({}), &[line])[0]["length_ms"]), 18);
 }
 
 #[test]

@@ -33,7 +33,7 @@ pub(super) struct Incident {
 /// The fields of an exact answer.
 #[derive(Serialize)]
 struct Extent {
-    /// The longest time for which one of its subjects was away in all.
+    /// The time for which at least one of its subjects was away.
     length_ms: Option<Millis>,
     until_ms: Option<Millis>,
     ongoing: bool,
@@ -129,6 +129,11 @@ impl Incident {
         rows.iter().for_each(|row| by_subject.entry(subject(row)).or_default().push(row));
         let routine = group[0].cause.is_routine();
 
+        let lengths: Option<Vec<Millis>> = by_subject.values().map(|rows| time_away(rows, context.now)).collect();
+        let longest = lengths.and_then(|lengths| lengths.into_iter().max()).filter(|_| !routine || rows.len() == 1);
+        let length_ms = longest
+            .map(|longest| if by_subject.len() > 1 { longest.max(time_any_away(&rows, context.now)) } else { longest });
+
         let text = if routine && rows.len() > 1 {
             let chosen = BTreeSet::from_iter(rows.iter().map(|row| std::ptr::from_ref(*row)));
             let is_chosen = |step: &&Entry<'_>| chosen.contains(&std::ptr::from_ref(step.rows[0]));
@@ -136,12 +141,12 @@ impl Incident {
         } else if routine {
             text(&rows, 1) + &context.own_trouble(rows[0]).unwrap_or_default()
         } else {
-            trouble_text(group, &rows, &Vec::from_iter(by_subject.values().map(|rows| last(rows))), context)
+            let latest = Vec::from_iter(by_subject.values().map(|rows| last(rows)));
+            let each = longest.filter(|longest| length_ms > Some(longest.saturating_add(MAX_GAP)));
+            trouble_text(group, &rows, &latest, each, context)
         };
 
         let ongoing = rows.iter().any(|row| row.is_ongoing());
-        let lengths: Option<Vec<Millis>> = by_subject.values().map(|rows| time_away(rows, context.now)).collect();
-        let length_ms = lengths.and_then(|lengths| lengths.into_iter().max()).filter(|_| !routine || rows.len() == 1);
         let until_ms = rows.iter().map(|row| row.changed_at()).max().filter(|_| !ongoing);
         let absence = |rows: &Series<'_>| Absence::new(rows, time_away(rows, context.now), context);
         Incident {
@@ -157,7 +162,14 @@ impl Incident {
 }
 
 /// Describes some `rows` of a `group`. `latest` has the latest of each subject; a single subject is left out.
-fn trouble_text(group: &Group<'_>, rows: &[&Row], latest: &[&Row], context: &Context<'_>) -> String {
+/// `each` is the longest time that one was away, if the incident lasted clearly longer.
+fn trouble_text(
+    group: &Group<'_>,
+    rows: &[&Row],
+    latest: &[&Row],
+    each: Option<Millis>,
+    context: &Context<'_>,
+) -> String {
     let (first, count, what) = (rows[0], latest.len(), text(rows, latest.len()));
     let zone = shared_zone(group.iter().map(|entry| last(entry.rows))).filter(|_| first.instance.is_none());
     let place = zone.map(|zone| format!(" of zone {zone}")).unwrap_or_default();
@@ -169,7 +181,8 @@ fn trouble_text(group: &Group<'_>, rows: &[&Row], latest: &[&Row], context: &Con
         (_, None) => format!("{count} members{place} went away {}; {what}", manner(group)),
     };
     match latest.iter().filter(|row| row.is_open()).count() {
-        open if open == 0 || open == count => {}
+        0 => text.extend(each.map(|each| format!("; in turn, each for at most {}", in_words(each.max(SECOND))))),
+        open if open == count => {}
         1 => text += "; 1 is not back",
         open => text += &format!("; {open} are not back"),
     }
@@ -214,6 +227,17 @@ fn has_length(row: &Row) -> bool {
 fn time_away(rows: &[&Row], now: Millis) -> Option<Millis> {
     let ongoing: Millis = rows.iter().filter(|row| row.is_ongoing()).map(|row| row.length(now)).sum();
     Some(Tally::of(rows.iter().copied()).away.filter(|_| has_length(rows[0]))?.saturating_add(ongoing))
+}
+
+/// Returns the time that any of these rows covers. They are in order of time. A merged row has lost its times.
+fn time_any_away(rows: &[&Row], now: Millis) -> Millis {
+    let (mut total, mut covered_until): (Millis, Millis) = (0, 0);
+    for row in rows.iter().filter(|row| row.repeats == 0) {
+        let end = row.from.saturating_add(row.length(now));
+        total += end.saturating_sub(covered_until.max(row.from));
+        covered_until = covered_until.max(end);
+    }
+    total
 }
 
 fn subjects(group: &Group<'_>) -> usize {

@@ -100,7 +100,7 @@ class Subject {
       make("td", "", make("span", "", ...instanceSaid(service, id, member))),
       make("td", "", make("span", "badge", markOf(instanceMark(state)), state)),
       make("td", "", make("span", "", at === null ? "" : dayAndTime(at), make("span", "quiet since"))),
-      make("td", "", make("bdi", "", brief(address ?? "", 300))),
+      make("td", "", address === null ? make("span", "quiet", state === "invalid" ? "unusable" : "withdrawn") : make("bdi", "", brief(address, 300))),
       make("td", "rest", make("bdi", "", brief(why ?? "", 300))));
     const tick = (row, { at }) => tell(row.querySelector(".since"), at === null ? "" : ` (${age(this.present.since(at))})`);
     showEach(byId("instance-rows"), this.#list.of(this.#instances), build, { tick });

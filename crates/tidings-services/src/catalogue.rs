@@ -4,7 +4,7 @@
 //! drop these groups. Lookups create nothing.
 
 mod contradiction;
-mod locality;
+pub(crate) mod locality;
 pub(crate) mod request;
 mod restored;
 pub(crate) mod saved;
@@ -177,6 +177,17 @@ impl Catalogue {
         self.lists(|name| name.ends_with(&suffix)).values().any(|instances| !instances.is_empty())
     }
 
+    /// Returns the host names in the addresses of all instances that get requests.
+    #[must_use]
+    pub fn host_names(&self) -> BTreeSet<String> {
+        let lists = self.lists(|_| true);
+        let addresses = lists.values().flat_map(|instances| instances.iter()).map(|instance| &instance.address);
+        addresses
+            .filter(|address| address.to_socket_addr().is_none())
+            .map(|address| address.host().to_owned())
+            .collect()
+    }
+
     /// Returns the instances that get requests, of the services whose names in lower case are `wanted`.
     fn lists(&self, wanted: impl Fn(&str) -> bool) -> BTreeMap<String, Instances> {
         let restored = read(&self.shared.restored);
@@ -236,6 +247,11 @@ impl Catalogue {
     /// Returns the node's name.
     pub fn own_name(&self) -> &str {
         self.shared.cluster.name()
+    }
+
+    /// Returns what this node knows of the members' hosts.
+    pub fn locality(&self) -> Arc<Locality> {
+        Arc::clone(&self.shared.locality)
     }
 
     pub(crate) fn cluster(&self) -> &Cluster {

@@ -54,6 +54,7 @@ pub use crate::library::offer::Offer;
 /// Parts that tidings-http and the `tidings` program share with this crate. They can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::catalogue::locality::Locality;
     pub use crate::catalogue::saved::{Saved, SavedServices};
     pub use crate::catalogue::service::{Instance, Instances};
     pub use crate::catalogue::survey::{InstanceHealth, MAX_REASON_CHARS, ServiceHealth, State, survey};
@@ -69,7 +70,7 @@ pub mod internal {
     /// What this host offers.
     pub mod registry {
         pub use crate::drain::{last_instance, sharing_addresses};
-        pub use crate::library::offers::{registry_of, registry_of_key};
+        pub use crate::library::offers::{Offers, offers_of_key, registry_of};
         pub use crate::registry::registrations::Registrations;
         pub use crate::registry::*;
     }

@@ -1,13 +1,13 @@
 //! State that the request handlers share.
 
 use std::ops::Deref;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use futures_lite::future::Boxed;
 use serde::Deserialize;
 use tidings_services::internal::history::History;
-use tidings_services::internal::registry::{Registrations, registry_of_key};
+use tidings_services::internal::registry::{Offers, Registrations, offers_of_key};
 use tidings_services::internal::{Catalogue, now_ms};
 use tidings_tokio::{Cluster, Lifetime, SharedMap};
 use tokio::time::Instant;
@@ -70,6 +70,8 @@ pub(crate) struct Inner {
     pub(super) inbox: Option<Inbox>,
     /// `None` unless this node derives keys from its instances and drains.
     pub(super) registrations: Option<Arc<Registrations>>,
+    /// The program's registry, once this API has written to it. It ends the leases, so it must outlast the program's offers.
+    pub(super) offers: OnceLock<Arc<Offers>>,
     pub(super) writer: Option<SharedWriter>,
     pub(super) shared_map: Option<SharedMap>,
     pub(super) store_shared: Option<StoreShared>,
@@ -84,8 +86,8 @@ impl ClusterApi {
     pub(super) async fn set_key(&self, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, Problem> {
         match &self.writer {
             Some(writer) => writer.set(key, value, lifetime).await,
-            None => Ok(match registry_of_key(&self.cluster, key) {
-                Some(offers) => offers.set(key, value, lifetime)?,
+            None => Ok(match self.registry_of(key) {
+                Some(registry) => registry.set(key, value, lifetime)?,
                 None => self.cluster.set_with(key, value, lifetime)?,
             }),
         }
@@ -94,11 +96,17 @@ impl ClusterApi {
     pub(super) async fn delete_key(&self, key: &str) -> Result<Option<u64>, Problem> {
         match &self.writer {
             Some(writer) => writer.delete(key).await,
-            None => Ok(match registry_of_key(&self.cluster, key) {
-                Some(offers) => offers.delete(key)?,
+            None => Ok(match self.registry_of(key) {
+                Some(registry) => registry.delete(key)?,
                 None => self.cluster.delete(key)?,
             }),
         }
+    }
+
+    /// Returns the program's registry, if `key` belongs to a service that it offers.
+    fn registry_of(&self, key: &str) -> Option<&Registrations> {
+        let offers = offers_of_key(&self.cluster, key)?;
+        Some(self.offers.get_or_init(|| offers).registrations())
     }
 
     /// Makes the API reject key writes and fail health checks from now on.

@@ -407,6 +407,7 @@ impl ApiBuilder {
             history,
             inbox,
             registrations,
+            offers: Default::default(),
             writer,
             shared_map,
             store_shared,

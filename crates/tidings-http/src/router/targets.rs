@@ -1,6 +1,7 @@
 //! `GET /v1/prometheus/{key}`: scrape targets for Prometheus' HTTP service discovery.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{RawQuery, State};
@@ -8,7 +9,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use tidings_services::internal::keys::{SERVICE_PREFIX, parse_target};
-use tidings_services::internal::{Instances, Lookup};
+use tidings_services::internal::{Catalogue, Instances, Locality, Lookup};
 use tidings_tokio::Member;
 
 use super::api::ClusterApi;
@@ -67,7 +68,10 @@ pub(crate) async fn targets(
     }
 
     let respond = |members: Vec<&Member>| {
-        let groups = members.into_iter().filter_map(|member| target_group(member, &key, &show, hold.is_some()));
+        let locality =
+            api.catalogue.as_ref().map_or_else(|| Arc::new(Locality::new(&api.cluster)), Catalogue::locality);
+        let groups =
+            members.into_iter().filter_map(|member| target_group(member, &key, &show, hold.is_some(), &locality));
         Json(groups.collect::<Vec<_>>()).into_response()
     };
     if filter.names_ended_state() {
@@ -76,12 +80,18 @@ pub(crate) async fn targets(
     Ok(respond(api.list(&query).await?.iter().collect()))
 }
 
-fn target_group<'a>(member: &'a Member, key: &str, show: &[String], has_hold: bool) -> Option<TargetGroup<'a>> {
+fn target_group<'a>(
+    member: &'a Member,
+    key: &str,
+    show: &[String],
+    has_hold: bool,
+    locality: &Locality,
+) -> Option<TargetGroup<'a>> {
     let targets: Vec<_> = member
         .get(key)?
         .split(',')
         .map(str::trim)
-        .filter(|text| parse_target(text).is_ok())
+        .filter(|text| parse_target(text).is_ok_and(|address| locality.can_call(member, &address)))
         .map(str::to_owned)
         .collect();
     if targets.is_empty() {

@@ -25,7 +25,7 @@ const BATCH_TIME: Duration = Duration::from_secs(1);
 const OUT_OF_REACH: &str = "it is a loopback address of another host; publish one that other hosts can call";
 
 /// It holds no handle to the node, so a group's condition may keep it.
-pub(crate) struct Locality {
+pub struct Locality {
     own_name: String,
     hosts: Mutex<Hosts>,
     has_new_name: Event,
@@ -43,7 +43,8 @@ struct Hosts {
 }
 
 impl Locality {
-    pub(crate) fn new<R: Runtime>(cluster: &Cluster<R>) -> Locality {
+    /// Knows this host's present addresses. Only the locality of a catalogue looks up host names.
+    pub fn new<R: Runtime>(cluster: &Cluster<R>) -> Locality {
         let locality =
             Locality { own_name: cluster.name().to_owned(), hosts: Mutex::default(), has_new_name: Event::new() };
         locality.read_own_host(cluster);
@@ -61,7 +62,8 @@ impl Locality {
         offers
     }
 
-    fn can_call(&self, member: &Member, address: &Address) -> bool {
+    /// Returns whether an address that `member` publishes leads to that member from here.
+    pub fn can_call(&self, member: &Member, address: &Address) -> bool {
         let gossip = member.address();
         !is_loopback(address) || member.name() == self.own_name || is_loopback(gossip) || !self.is_other_host(gossip)
     }

@@ -25,7 +25,8 @@ static NODES: Mutex<Vec<(usize, Weak<Offers>)>> = Mutex::new(Vec::new());
 /// The name of a service, and the id of its instance.
 pub(super) type Key = (String, String);
 
-pub(super) struct Offers {
+/// The registry of a program. Its [`Services`](crate::Services) and offers keep it, and so does an API that has written to it.
+pub struct Offers {
     pub(super) cluster: Cluster,
     /// Works outside the runtime.
     pub(super) sleep: Box<dyn Fn(Duration) -> Sleep + Send + Sync>,
@@ -45,10 +46,11 @@ struct Offered {
     is_withheld: bool,
 }
 
-/// Returns the registry through which the program of `cluster` publishes `key`, if the key is that of an offered service.
-pub fn registry_of_key<R: Runtime>(cluster: &tidings_driver::Cluster<R>, key: &str) -> Option<Arc<Registrations>> {
+/// Returns the offers of the program of `cluster`, if `key` belongs to one of their services.
+pub fn offers_of_key<R: Runtime>(cluster: &tidings_driver::Cluster<R>, key: &str) -> Option<Arc<Offers>> {
     let (name, _) = classify(key)?;
-    registry_of(cluster).filter(|registrations| !registrations.keys(Some(&name)).is_empty())
+    let offers = find(&lock(&NODES), cluster)?;
+    (!offers.registrations.keys(Some(&name)).is_empty()).then_some(offers)
 }
 
 /// Returns the registry of the program's offers, if it has [`Services`](crate::Services).
@@ -85,6 +87,11 @@ impl Offers {
         });
         nodes.push((cluster.identity(), Arc::downgrade(&offers)));
         offers
+    }
+
+    /// Returns the registry that publishes the offers.
+    pub fn registrations(&self) -> &Registrations {
+        &self.registrations
     }
 
     pub(super) fn add(&self, key @ (name, id): &Key, address: Address) -> Result<(), ServiceError> {
@@ -222,6 +229,15 @@ impl Offers {
         let key = address_key(name, id);
         // Deletions fail only once the node has stopped.
         let _ = self.registrations.write(&[(&key, None), (&failing_key_of(&key), None), (&drain_key(name, id), None)]);
+    }
+}
+
+impl Drop for Offers {
+    /// Withdraws what an API has added. Its leases would never end, since the keys derived from them have no lifetime.
+    fn drop(&mut self) {
+        let keys = self.registrations.keys(None);
+        // Deletions fail only once the node has stopped.
+        let _ = self.registrations.write(&Vec::from_iter(keys.iter().map(|key| (&**key, None))));
     }
 }
 

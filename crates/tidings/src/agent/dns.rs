@@ -31,6 +31,8 @@ pub(super) const MAX_DESCRIPTORS: usize = sockets::MAX_CONNECTIONS + MAX_LOOKUPS
 /// The pauses of a query that waits for the lookup of a host name, in milliseconds. Together they stay below the
 /// second after which many clients ask again.
 const WAIT_FOR_HOSTS_MS: [u64; 8] = [2, 5, 10, 20, 50, 100, 200, 400];
+/// How often the instances are searched for new host names.
+const PREPARE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A DNS server whose sockets are open.
 pub(super) struct Dns {
@@ -60,7 +62,14 @@ impl Dns {
     /// Answers queries until it is dropped.
     pub(super) async fn serve(self: Arc<Self>, catalogue: Catalogue) {
         self.catalogue.get_or_init(|| catalogue.clone());
-        self.sockets.serve(&Responder { dns: Arc::clone(&self), catalogue }).await;
+        let prepare = async {
+            loop {
+                sleep(PREPARE_INTERVAL).await;
+                self.resolver.prepare(catalogue.host_names(), Instant::now()).await;
+            }
+        };
+        let responder = Responder { dns: Arc::clone(&self), catalogue: catalogue.clone() };
+        tokio::join!(self.sockets.serve(&responder), prepare);
     }
 }
 

@@ -1,10 +1,10 @@
 //! The system's resolver with a memory of its last answers, for checks and for the DNS server.
 //!
-//! A name is looked up only when it is used, and occupies at most one thread.
+//! A name is looked up when it is used, and now and then in case the name servers fail. It occupies at most one thread.
 
 #![cfg_attr(not(feature = "dns"), allow(dead_code, reason = "only the DNS server uses published names"))]
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -37,6 +37,9 @@ const KEEP_DENIED: Duration = Duration::from_secs(3_600);
 const IN_USE: Duration = Duration::from_secs(60);
 /// An unused name is dropped after this time.
 const MAX_IDLE: Duration = Duration::from_secs(86_400);
+
+/// A published name that no query uses is looked up again after this time, or after [`IN_USE`] if that got no answer.
+const REFRESH_UNUSED: Duration = Duration::from_secs(3_600);
 
 /// Looks up a name. It may block.
 type LookUp = dyn Fn(&str) -> Result<Vec<IpAddr>, Failure> + Send + Sync;
@@ -108,6 +111,11 @@ impl Host {
         self.lookup_ended.is_none_or(|ended| now >= ended + if self.has_address(now) { REFRESH } else { RETRY })
     }
 
+    fn is_due_unused(&self, now: Instant) -> bool {
+        let pause = if self.addresses(now).is_some() { REFRESH_UNUSED } else { IN_USE };
+        self.lookup_ended.is_none_or(|ended| now >= ended + pause)
+    }
+
     pub(super) fn record(&mut self, result: Result<Vec<IpAddr>, Failure>, now: Instant) {
         match result {
             Ok(addresses) => {
@@ -147,6 +155,8 @@ struct Entry {
     checked: Option<Instant>,
     /// When a DNS query last used it.
     queried: Option<Instant>,
+    /// When an instance last had it.
+    listed: Option<Instant>,
 }
 
 impl Resolver {
@@ -195,6 +205,28 @@ impl Resolver {
         entry.host.borrow().clone()
     }
 
+    /// Looks up those of the instances' `names` that are due, so that their addresses are known if the name servers fail
+    /// before the first query. It takes one at a time and half of the table, so that queries never wait for it.
+    pub(super) async fn prepare(&self, names: BTreeSet<String>, now: Instant) {
+        for name in names {
+            let mut host = {
+                let mut table = self.lock(now);
+                if !table.entries.contains_key(&name) && table.entries.len() >= MAX_NAMES / 2 {
+                    continue;
+                }
+                let entry = table.entries.entry(name.clone()).or_default();
+                entry.listed = Some(now);
+                if !entry.host.borrow().is_due_unused(now) {
+                    continue;
+                }
+                self.begin_lookup(&name, entry, now.max(Instant::now()));
+                entry.host.subscribe()
+            };
+            // The table keeps the sender during a lookup.
+            let _ = host.wait_for(|host| host.lookup_began.is_none()).await;
+        }
+    }
+
     /// Returns the published names in use whose lookups fail and that are `wanted`, each after how long they have failed.
     pub(super) fn failing(&self, now: Instant, wanted: impl Fn(&Host) -> bool) -> Vec<(Duration, String)> {
         let failing = |(name, entry): (&String, &Entry)| {
@@ -231,7 +263,7 @@ impl Resolver {
             let max_unqueried = if table.entries.len() < MAX_NAMES { MAX_IDLE } else { IN_USE };
             table.entries.retain(|_, entry| {
                 entry.checked.is_some_and(|at| now < at + MAX_IDLE)
-                    || entry.queried.is_some_and(|at| now < at + max_unqueried)
+                    || entry.queried.max(entry.listed).is_some_and(|at| now < at + max_unqueried)
                     || entry.host.borrow().lookup_began.is_some()
             });
             table.swept = now;

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use tidings_http::prometheus_client::encoding::text::encode;
 use tidings_http::prometheus_client::registry::Registry;
 use tidings_http::{Api, ApiBuilder, Metrics, Token};
+use tidings_tokio::network::MemoryNetwork;
 use tidings_tokio::{Builder, Cluster};
 use tokio::net::TcpListener;
 use tokio::runtime::{self, Runtime};
@@ -55,8 +56,12 @@ impl Service {
     }
 
     fn call(&self, method: &str, path: &str) -> (u16, String) {
+        self.send(method, path, "")
+    }
+
+    fn send(&self, method: &str, path: &str, body: &str) -> (u16, String) {
         let request = Request::builder().method(method).uri(format!("http://{}{path}", self.http));
-        let mut response = http_client().run(request.body("").unwrap()).unwrap();
+        let mut response = http_client().run(request.body(body).unwrap()).unwrap();
         (response.status().as_u16(), response.body_mut().read_to_string().unwrap())
     }
 
@@ -313,4 +318,57 @@ fn mounted_api_drains_the_programs_offers() {
     assert_eq!(orders.load().len(), 1);
     assert_eq!(service.call("PUT", &format!("{drain}?ttl_s=0.05")).0, 200);
     eventually("the end of the drain's lifetime", || (orders.load().len() == 1).then_some(()));
+}
+
+#[test]
+fn instances_of_a_mounted_api_outlast_the_programs_services_and_still_end() {
+    let service = Service::start(ApiBuilder::writable);
+    let services = service.runtime.block_on(async { tidings_services::Services::new(&service.cluster) });
+    let offer = services.offer("orders", "127.0.0.1:81").unwrap();
+    let write = |method, id: &str| {
+        service.send(method, &format!("/cluster/v1/keys/agent.instance.orders/{id}"), "127.0.0.1:82").0
+    };
+    let list = || service.cluster.get("agent.service.orders");
+
+    assert_eq!([write("PUT", "a?ttl_s=600"), write("PUT", "b")], [200; 2]);
+    drop((services, offer));
+    assert_eq!(list().as_deref(), Some("a=serving,127.0.0.1:82 b=serving,127.0.0.1:82"));
+
+    assert_eq!([write("PUT", "a?ttl_s=0.05"), write("DELETE", "b")], [200; 2]);
+    eventually("the end of both", || (list().is_none() && service.cluster.get("service.orders").is_none()).then_some(()));
+}
+
+#[tokio::test]
+async fn lease_ends_with_the_last_api_that_could_renew_it() {
+    let cluster = Cluster::builder("shop").network(MemoryNetwork::new().host("shop")).start().await.unwrap();
+    let offer = tidings_services::Services::new(&cluster).offer("orders", "shop:81").unwrap();
+    let api = Api::builder(&cluster).writable().build();
+    let request = Request::put("/v1/keys/agent.instance.orders/a?ttl_s=600").header("host", "localhost");
+    let response = api.router::<()>().call(request.body(Body::from("shop:82")).unwrap()).await.unwrap();
+    assert_eq!(response.status(), 200);
+
+    drop((offer, api, response));
+    assert_eq!(["service.orders", "agent.service.orders"].map(|key| cluster.get(key)), [None, None]);
+}
+
+#[tokio::test]
+async fn prometheus_gets_no_loopback_address_of_another_host() {
+    let network = MemoryNetwork::new();
+    // This machine may have one of the addresses that the network hands out first.
+    (0..200).for_each(|number| drop(network.host(&number.to_string())));
+    let node = |name: &str| {
+        Cluster::builder(name).network(network.host(name)).key_value("metrics", format!("localhost:1,127.0.1.1:2,{name}:3"))
+    };
+    let here = node("here").start().await.unwrap();
+    let _there = node("there").seed(here.local_addr()).start().await.unwrap();
+    here.wait_for_key("there", "metrics", DEADLINE).await.unwrap();
+
+    for api in [Api::builder(&here), Api::builder(&here).services(DEADLINE)] {
+        let request = Request::get("/v1/prometheus/metrics").header("host", "localhost").body(Body::empty());
+        let response = api.build().router::<()>().call(request.unwrap()).await.unwrap();
+        let body = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
+        let groups: Vec<Value> = serde_json::from_slice(&body).unwrap();
+        let targets = Value::from_iter(groups.iter().map(|group| group["targets"].clone()));
+        assert_eq!(targets, json!([["localhost:1", "127.0.1.1:2", "here:3"], ["there:3"]]));
+    }
 }

@@ -117,3 +117,23 @@ async fn published_names_crowd_out_no_check_and_yield_when_idle() {
     assert!(resolver.published("one-more", now).is_pending(now));
     assert!(resolver.published("checked", now).has_address(now));
 }
+
+#[tokio::test]
+async fn name_that_nobody_has_asked_for_outlives_failing_name_servers() {
+    let mut names = Scripted::new();
+    for result in [servfail(), Ok(OLD), Ok(NEW)] {
+        names.results.send(result.map(|ip| vec![ip])).unwrap();
+    }
+
+    // A failure is retried after a minute, and an answer is renewed after an hour.
+    for (seconds, expected) in [(0, None), (59, None), (1, Some(OLD)), (3_599, Some(OLD)), (1, Some(NEW))] {
+        names.now += Duration::from_secs(seconds);
+        names.resolver.prepare(["db".to_owned()].into(), names.now).await;
+        assert_eq!(
+            names.resolver.lock(names.now).entries["db"].host.borrow().last_addresses.first().copied(),
+            expected
+        );
+        assert_eq!(names.resolver.failing(names.now, |_| true), [], "no query has needed it");
+    }
+    assert_eq!(names.query(600, servfail()).await.1, Some(vec![NEW]));
+}

@@ -11,6 +11,7 @@ use rusqlite::Connection;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use tidings_services::internal::now_ms;
 
 use super::Agent;
 use crate::support::{DEADLINE, Running, cluster_id, eventually, field, http_client, run};
@@ -206,6 +207,23 @@ fn full_disk_refuses_changes_but_not_renewals() {
     }
     assert!(agent.notice("data-dir-failing").is_some());
     assert!(agent.metric("tidings_data_dir_failures_total") >= 3.0);
+}
+
+#[test]
+fn lease_that_a_full_disk_has_lost_returns_with_its_next_renewal() {
+    let directory = Directory::new();
+    let renew = |agent: &Agent| agent.call("PUT", "/v1/keys/service.orders?ttl_s=3", b"127.0.0.1:81").status;
+    assert_eq!(renew(&directory.agent(&[])), 200);
+    let stored = directory.stored_expiry("service.orders").unwrap();
+
+    let agent = directory.limited_agent(FULL, &[]);
+    eventually("the stored expiry", || (renew(&agent) == 200 && now_ms() > stored.unsigned_abs()).then_some(()));
+    drop(agent);
+
+    let agent = directory.limited_agent(FULL, &[]);
+    assert_eq!(values(&agent), json!({"agent.absent": "orders/default=lapsed"}));
+    assert_eq!(renew(&agent), 200);
+    assert_eq!(values(&agent), json!({"service.orders": "127.0.0.1:81"}));
 }
 
 #[test]

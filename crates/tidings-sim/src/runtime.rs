@@ -105,6 +105,24 @@ pub async fn stop_requested() {
     .await;
 }
 
+/// Like [`Sim::is_running`], for code that cannot borrow the [`Sim`], such as the condition of [`Sim::run_until`].
+///
+/// ```
+/// # use std::time::Duration;
+/// # use tidings_sim::runtime::{Runtime, Sim, Simulated, is_running};
+/// let mut sim = Sim::new(7);
+/// sim.host("job", || Simulated::sleep(Duration::from_secs(5)));
+/// assert_eq!(sim.run_until(Duration::from_secs(60), || !is_running("job")), Duration::from_secs(5));
+/// ```
+///
+/// # Panics
+///
+/// Panics if this thread has no [`Sim`], or if there is no such host.
+#[must_use]
+pub fn is_running(name: &str) -> bool {
+    engine::existing(|engine| engine.hosts[engine.host_named(name)].is_running())
+}
+
 /// The time since the start of this thread's simulation.
 pub(crate) fn elapsed() -> Duration {
     engine::existing(|engine| engine.elapsed())

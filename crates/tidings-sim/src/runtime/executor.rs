@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
+use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
@@ -41,6 +42,8 @@ struct Task {
     wakeup: Arc<Wakeup>,
     /// The injected delay that must pass before the woken task is polled.
     delayed: Option<Sleep>,
+    /// Makes the host count as running.
+    _process: Rc<()>,
 }
 
 impl Task {
@@ -104,11 +107,8 @@ impl Executor {
         let task = engine::existing(engine::Engine::next_id);
         let wakeup = Arc::new(Wakeup { task, is_ready: AtomicBool::new(false), ready: Arc::clone(&self.ready) });
         wakeup.wake_by_ref();
-        self.tasks.insert(task, Task { host, is_main, program, wakeup, delayed: None });
-    }
-
-    pub(super) fn is_running(&self, host: usize) -> bool {
-        self.tasks.values().any(|task| task.host == host)
+        let process = engine::existing(|engine| Rc::clone(&engine.hosts[host].process));
+        self.tasks.insert(task, Task { host, is_main, program, wakeup, delayed: None, _process: process });
     }
 
     pub(super) fn pause(&mut self, host: usize) {
@@ -125,7 +125,7 @@ impl Executor {
         self.paused.remove(&host);
         engine::existing(|engine| engine.host = host);
         // A task may spawn others as it is dropped.
-        while self.is_running(host) {
+        while engine::existing(|engine| engine.hosts[host].is_running()) {
             let (stopped, others) = mem::take(&mut self.tasks).into_iter().partition(|(_, task)| task.host == host);
             self.tasks = others;
             drop::<BTreeMap<u64, Task>>(stopped);

@@ -147,7 +147,7 @@ impl Sim {
     }
 
     /// Kills the process on a host. Its connections are reset, and new ones are refused until a
-    /// [`restart`](Sim::restart). To simulate the loss of the whole machine, [cut](Sim::partition) it off first.
+    /// [`restart`](Sim::restart). To simulate the loss of the whole machine, [partition](Sim::partition) it off first.
     ///
     /// # Panics
     ///
@@ -188,14 +188,15 @@ impl Sim {
         self.executor.resume(self.index(name));
     }
 
-    /// Whether the software of a host is running, that is, has neither ended nor crashed.
+    /// Whether the software of a host is running, that is, has neither ended nor crashed. In the condition of
+    /// [`run_until`](Sim::run_until), call the function [`is_running`](super::is_running) instead.
     ///
     /// # Panics
     ///
     /// Panics if there is no such host.
     #[must_use]
     pub fn is_running(&self, name: &str) -> bool {
-        self.executor.is_running(self.index(name))
+        super::is_running(name)
     }
 
     /// Drops all packets between the hosts in `one` and those in `other`, in both directions, until
@@ -206,14 +207,21 @@ impl Sim {
     ///
     /// Panics if there is no such host.
     pub fn partition<'a>(&mut self, one: impl IntoIterator<Item = &'a str>, other: impl IntoIterator<Item = &'a str>) {
-        let other: Vec<usize> = other.into_iter().map(|name| self.index(name)).collect();
-        for one in one.into_iter().map(|name| self.index(name)) {
-            engine::existing(|engine| {
-                for other in &other {
-                    engine.network.cut(one, *other);
-                    engine.network.cut(*other, one);
-                }
-            });
+        let (one, other) = (Vec::from_iter(one), Vec::from_iter(other));
+        self.cut(one.clone(), other.clone());
+        self.cut(other, one);
+    }
+
+    /// Like [`partition`](Sim::partition), but drops only the packets from the hosts in `from` to those in `to`. Datagrams
+    /// and the bytes of open connections still travel the other way. New connections hang, whichever side dials.
+    ///
+    /// # Panics
+    ///
+    /// Panics if there is no such host.
+    pub fn cut<'a>(&mut self, from: impl IntoIterator<Item = &'a str>, to: impl IntoIterator<Item = &'a str>) {
+        let to: Vec<usize> = to.into_iter().map(|name| self.index(name)).collect();
+        for from in from.into_iter().map(|name| self.index(name)) {
+            engine::existing(|engine| to.iter().for_each(|to| engine.network.cut(from, *to)));
         }
     }
 
@@ -240,7 +248,7 @@ impl Sim {
         }
     }
 
-    /// Ends all partitions and blocks. The loss rate does not change.
+    /// Ends all partitions, cuts and blocks. The loss rate does not change.
     pub fn heal(&mut self) {
         engine::existing(|engine| {
             engine.network.heal();
@@ -298,7 +306,8 @@ impl Sim {
     }
 
     /// Lets time pass until `is_met` returns `true`, and returns the elapsed time. The condition is checked after
-    /// every event, so it should be fast. It may call methods of a [`Cluster`](super::Cluster).
+    /// every event, so it should be fast. It may call methods of a [`Cluster`](super::Cluster), and
+    /// [`is_running`](super::is_running).
     ///
     /// # Panics
     ///
@@ -311,8 +320,8 @@ impl Sim {
             Stop::Late => panic!("the condition was not met within {limit:?}, {self}"),
             Stop::Still => {
                 let names = engine::existing(|engine| {
-                    let running = engine.hosts.iter().enumerate().filter(|(host, _)| self.executor.is_running(*host));
-                    running.map(|(_, host)| host.name.clone()).collect::<Vec<_>>()
+                    let running = engine.hosts.iter().filter(|host| host.is_running());
+                    running.map(|host| host.name.clone()).collect::<Vec<_>>()
                 });
                 panic!("a deadlock: no events are left, but {names:?} are still waiting, {self}")
             }
@@ -369,11 +378,7 @@ impl Sim {
     }
 
     fn index(&self, name: &str) -> usize {
-        engine::existing(|engine| {
-            let hosts = engine.hosts.iter().map(|host| host.name.as_str());
-            let index = hosts.clone().position(|host| host == name);
-            index.unwrap_or_else(|| panic!("there is no host {name:?}; the hosts are {:?}", hosts.collect::<Vec<_>>()))
-        })
+        engine::existing(|engine| engine.host_named(name))
     }
 }
 

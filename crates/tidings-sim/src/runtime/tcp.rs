@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::rc::Rc;
 use std::task::Waker;
 use std::time::Duration;
 
@@ -33,9 +34,16 @@ pub(super) struct Host {
     /// The UDP sockets.
     pub(super) sockets: BTreeMap<u64, Bound>,
     last_port: u16,
+    /// Each of the host's tasks holds a clone.
+    pub(super) process: Rc<()>,
 }
 
 impl Host {
+    /// Whether the host has any task.
+    pub(super) fn is_running(&self) -> bool {
+        Rc::strong_count(&self.process) > 1
+    }
+
     /// Returns the next ephemeral port.
     pub(super) fn next_port(&mut self) -> u16 {
         self.last_port = self.last_port.checked_add(1).unwrap_or(FIRST_FREE_PORT);
@@ -169,8 +177,15 @@ impl Engine {
         // 10.0.0.1 and so on.
         let ip = Ipv4Addr::from_bits(0x0a00_0001 + u32::try_from(index).unwrap_or(0));
         let (name, listeners, sockets) = (name.to_owned(), BTreeMap::new(), BTreeMap::new());
-        self.hosts.push(Host { name, ip, listeners, sockets, last_port: FIRST_FREE_PORT });
+        self.hosts.push(Host { name, ip, listeners, sockets, last_port: FIRST_FREE_PORT, process: Rc::default() });
         index
+    }
+
+    /// Returns the index of a host, and panics if there is none with this name.
+    pub(super) fn host_named(&self, name: &str) -> usize {
+        let hosts = self.hosts.iter().map(|host| host.name.as_str());
+        let index = hosts.clone().position(|host| host == name);
+        index.unwrap_or_else(|| panic!("there is no host {name:?}; the hosts are {:?}", hosts.collect::<Vec<_>>()))
     }
 
     /// Gives a host an address that no host has had, and returns it.

@@ -4,7 +4,7 @@ use std::future::{pending, poll_fn};
 use std::task::Poll;
 
 use futures_lite::future::yield_now;
-use tidings_sim::runtime::{Runtime, Sim, Simulated};
+use tidings_sim::runtime::{Runtime, Sim, Simulated, is_running, stop_requested};
 
 use super::{MINUTE, SECOND};
 
@@ -109,4 +109,22 @@ fn run_fingerprint_exposes_nondeterminism() {
         sim.fingerprint()
     };
     assert_ne!(run(2), run(3));
+}
+
+#[test]
+fn condition_sees_when_a_host_ends() {
+    let mut sim = Sim::new(7);
+    sim.host("web-1", || async {
+        Simulated::spawn(pending());
+        stop_requested().await;
+        Simulated::sleep(3 * SECOND).await;
+    });
+    for _ in 0..2 {
+        sim.run_for(SECOND);
+        sim.request_stop("web-1");
+        assert_eq!(sim.run_until(MINUTE, || !is_running("web-1")), 3 * SECOND);
+        sim.restart("web-1");
+    }
+    sim.pause("web-1");
+    assert!(is_running("web-1"));
 }

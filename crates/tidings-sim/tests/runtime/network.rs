@@ -1,7 +1,9 @@
-//! Names with several addresses, and blocks of one carrier.
+//! Names with several addresses, blocks of one carrier, and cuts in one direction.
 
+use std::cell::Cell;
 use std::future::{pending, poll_fn};
 use std::io::{self, ErrorKind};
+use std::rc::Rc;
 
 use tidings_sim::runtime::{Carrier, Runtime, Sim, Simulated};
 
@@ -31,12 +33,14 @@ fn dns_name_clashing_with_a_host_is_refused() {
     Sim::new(1).set_name("test", []);
 }
 
-async fn echo() -> io::Result<()> {
+/// Answers datagrams, and counts them.
+async fn echo(questions: Rc<Cell<u32>>) -> io::Result<()> {
     let address = Simulated::resolve("echo", 7).await?[0];
     let _listener = Simulated::bind(address).await?;
     let socket = Simulated::bind_datagrams(address).await?;
     loop {
         let (_, from) = poll_fn(|context| socket.poll_receive(context, &mut [0])).await?;
+        questions.set(questions.get() + 1);
         socket.send(b"x", from)?;
     }
 }
@@ -59,11 +63,27 @@ async fn carriers_that_reach_echo() -> io::Result<Vec<Carrier>> {
 #[test]
 fn blocked_transport_drops_traffic_until_healed() {
     let mut sim = Sim::new(1);
-    sim.host("echo", echo);
+    sim.host("echo", || echo(Rc::default()));
     for (blocked, open) in [(Carrier::Tcp, Carrier::Udp), (Carrier::Udp, Carrier::Tcp)] {
         sim.block(blocked, ["echo"], ["test"]);
         assert_eq!(sim.block_on(MINUTE, carriers_that_reach_echo()).unwrap(), [open]);
         sim.heal();
     }
     assert_eq!(sim.block_on(MINUTE, carriers_that_reach_echo()).unwrap(), [Carrier::Tcp, Carrier::Udp]);
+}
+
+#[test]
+fn cut_drops_datagrams_in_one_direction_and_prevents_connections() {
+    for (from, to, expected) in [("echo", "test", 1), ("test", "echo", 0)] {
+        let mut sim = Sim::new(1);
+        let questions = Rc::new(Cell::new(0));
+        let counter = Rc::clone(&questions);
+        sim.host("echo", move || echo(Rc::clone(&counter)));
+        sim.cut([from], [to]);
+        assert_eq!(sim.block_on(MINUTE, carriers_that_reach_echo()).unwrap(), []);
+        assert_eq!(questions.get(), expected);
+
+        sim.heal();
+        assert_eq!(sim.block_on(MINUTE, carriers_that_reach_echo()).unwrap(), [Carrier::Tcp, Carrier::Udp]);
+    }
 }

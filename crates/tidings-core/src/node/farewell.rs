@@ -32,6 +32,11 @@ impl Node {
         });
     }
 
+    /// Returns whether the node has emitted [`EventKind::LeaveFinished`].
+    pub(super) fn has_finished_leaving(&self) -> bool {
+        self.knowledge.own.has_left() && self.leaving.is_none()
+    }
+
     /// Returns after how long without an answer a leaving node stops counting on a dial.
     fn farewell_patience(&self) -> Duration {
         let shortest = self.config().detection.probe_timeout;

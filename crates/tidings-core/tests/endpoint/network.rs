@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use tidings_core::Channels::{SecuredStreams, Streams, StreamsAndDatagrams};
 use tidings_core::test_network::Input;
-use tidings_core::{Address, Config, EndpointConfig, Lifetime, NodeId, Output, TestNetwork};
+use tidings_core::{Address, Config, EndpointConfig, EventKind, Lifetime, NodeId, Outcome, Output, TestNetwork};
 
-use crate::common::{SECOND, add, config, formed, keys, live, start, warnings};
+use crate::common::{SECOND, add, config, events, formed, keys, live, start, warnings};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -39,10 +39,183 @@ fn seed_decides_a_run_with_all_faults() {
         net.run_until(MINUTE, |net| live(net) == [1, 2, 2]);
         net.heal();
         net.run_until(MINUTE, |net| live(net) == [3; 3]);
-        net.take_outputs(1)
+        (net.take_outputs(1), net.fingerprint())
     };
-    assert_eq!(outputs(1), outputs(1));
-    assert_ne!(outputs(1), outputs(2));
+    let (one, two) = (outputs(1), outputs(2));
+    assert_eq!(one, outputs(1));
+    assert!(one.0 != two.0 && one.1 != two.1);
+}
+
+#[test]
+fn fingerprint_shows_one_different_byte() {
+    for channels in [StreamsAndDatagrams, Streams] {
+        let fingerprint = |value| {
+            let mut net = formed(1, channels, None);
+            set(&mut net, 0, value);
+            net.run_for(SECOND);
+            net.fingerprint()
+        };
+        assert_eq!(fingerprint("a"), fingerprint("a"));
+        assert_ne!(fingerprint("a"), fingerprint("b"));
+    }
+}
+
+#[test]
+fn timers_of_the_program_fire_on_time_and_leave_the_run_as_it_is() {
+    let (mut net, mut undisturbed) = (formed(1, StreamsAndDatagrams, None), formed(1, StreamsAndDatagrams, None));
+    let start = net.now();
+    let timers: Vec<_> = (1..=300).map(|frame| start + SECOND / 60 * frame).collect();
+    timers.iter().rev().for_each(|time| net.wake_at(*time));
+    let mut calls = Vec::new();
+    let elapsed = net.run_until(MINUTE, |net| {
+        net.wake_at(start);
+        net.wake_at(net.now());
+        calls.push(net.now());
+        Some(&net.now()) >= timers.last()
+    });
+    assert!(timers.iter().all(|time| calls.contains(time)));
+
+    undisturbed.run_for(elapsed);
+    assert_eq!(net.fingerprint(), undisturbed.fingerprint());
+}
+
+#[test]
+#[should_panic(expected = "not met within 1s")]
+fn timer_beyond_the_limit_does_not_extend_a_wait() {
+    let mut net = TestNetwork::new(1);
+    let timer = net.now() + MINUTE;
+    net.wake_at(timer);
+    net.run_until(SECOND, |net| net.now() == timer);
+}
+
+#[test]
+fn member_runs_until_it_has_finished_leaving() {
+    let mut net = formed(1, StreamsAndDatagrams, None);
+    let now = net.now();
+    net[2].node_mut().leave(now);
+    assert_eq!(net.running().count(), 3);
+    net.run_until(MINUTE, |net| live(net) == [2, 2]);
+    assert!(matches!(events(&net, 2).last(), Some(EventKind::LeaveFinished { notified: 2, .. })));
+}
+
+#[test]
+fn cut_drops_datagrams_in_one_direction() {
+    let mut net = TestNetwork::new(1);
+    (0..2).for_each(|_| add(&mut net, StreamsAndDatagrams, None));
+    net.run_for(SECOND * 15);
+    let received = |net: &TestNetwork| [0, 1].map(|host| net[host].node().stats().datagrams_received);
+    let before = received(&net);
+    net.cut([0], [1]);
+    net.run_for(SECOND * 3);
+    let after = received(&net);
+    assert!(after[0] > before[0] && after[1] == before[1], "{before:?}, then {after:?}");
+
+    net.heal();
+    net.run_until(MINUTE, |net| received(net)[1] > before[1]);
+}
+
+#[test]
+fn cut_lets_bytes_travel_the_other_way() {
+    for (from, to, unread) in [(0, 1, 1), (1, 0, 0)] {
+        let mut net = with_message_on_its_way(1);
+        net.cut([from], [to]);
+        net.run_for(SECOND / 4);
+        assert_eq!(net[0].node().unread_messages(), unread);
+    }
+}
+
+#[test]
+fn cut_in_either_direction_keeps_a_dial_from_connecting() {
+    for (from, to) in [(0, 1), (1, 0)] {
+        let mut net = TestNetwork::new(1);
+        (0..2).for_each(|_| add(&mut net, Streams, None));
+        net.cut([from], [to]);
+        net.run_for(SECOND * 10);
+        assert_eq!(net[0].node().stats().exchanges_accepted, 0);
+        net.heal();
+        net.run_until(MINUTE, |net| live(net) == [2, 2]);
+    }
+}
+
+#[test]
+fn paused_member_does_nothing_is_declared_dead_and_returns() {
+    for (channels, keys) in [(StreamsAndDatagrams, Some(keys("1"))), (Streams, None), (SecuredStreams, None)] {
+        let mut net = formed(1, channels, keys);
+        let before = *net[2].node().stats();
+        net.take_outputs(2);
+        net.pause(2);
+        set(&mut net, 0, "meanwhile");
+        net.run_for(MINUTE);
+        assert_eq!((*net[2].node().stats(), net.outputs(2)), (before, &[][..]));
+        assert_eq!(live(&net), [2, 2, 3], "{channels:?}");
+
+        net.resume(2);
+        net.run_until(MINUTE, |net| live(net) == [3; 3] && all_hold(net, "n0", "meanwhile"));
+        assert_eq!(net[2].node().stats().pauses, 1);
+        assert!(!events(&net, 2).iter().any(|event| matches!(event, EventKind::NodeDied { .. })), "{channels:?}");
+    }
+}
+
+/// The dialler pauses too, and resumes before or after the acceptor.
+#[test]
+fn connection_to_a_paused_host_waits_for_it() {
+    for (channels, keys) in [(Streams, None), (Streams, Some(keys("1"))), (SecuredStreams, None)] {
+        for order in [[0, 1], [1, 0]] {
+            let mut net = TestNetwork::new(1);
+            (0..2).for_each(|_| add(&mut net, channels, keys.clone()));
+            net.pause(0);
+            net.run_for(SECOND / 5);
+            net.pause(1);
+            assert_eq!(net[0].node().stats().exchanges_accepted, 0);
+
+            order.into_iter().for_each(|host| net.resume(host));
+            assert_eq!(net[0].node().stats().exchanges_accepted, 1);
+            net.run_until(SECOND / 5, |net| live(net) == [2, 2]);
+            assert_eq!(net[1].node().stats().exchanges_failed, 0);
+            assert_eq!((warnings(&net, 0), warnings(&net, 1)), (vec![], vec![]));
+        }
+    }
+}
+
+#[test]
+fn paused_host_keeps_a_limited_number_of_datagrams_and_connections() {
+    let mut net = formed(1, StreamsAndDatagrams, None);
+    net.run_until(MINUTE, |net| net.flights().iter().any(|it| it.to == 0 && matches!(it.input, Input::Datagram(_))));
+    let datagram = net.flights().iter().find(|flight| flight.to == 0).unwrap().clone();
+    let before = *net[0].node().stats();
+    net.pause(0);
+    (0..300).for_each(|_| net.deliver(datagram.clone()));
+    let open = net.connections(0).len();
+    let address = net[0].node().id().gossip_advertise_addr().clone();
+    for _ in 0..150 {
+        let now = net.now();
+        net[1].node_mut().dial(now, &address).unwrap();
+        net.run_for(Duration::ZERO);
+        for connection in net.connections(1) {
+            net[1].handle_failed(now, connection, Outcome::Cancelled);
+        }
+    }
+    assert_eq!(net.connections(0).len(), open + 128);
+
+    net.resume(0);
+    let after = net[0].node().stats();
+    assert_eq!(after.datagrams_received - before.datagrams_received, 256);
+    net.run_until(MINUTE, |net| live(net) == [3; 3]);
+}
+
+#[test]
+fn crash_ends_a_pause_and_discards_what_waited() {
+    let mut net = with_message_on_its_way(1);
+    net.pause(0);
+    net.run_for(SECOND * 20);
+    let before = *net[0].node().stats();
+    net.crash(0);
+    net.resume(0);
+    assert_eq!(*net[0].node().stats(), before);
+
+    restart(&mut net, 0);
+    net.run_until(MINUTE, |net| live(net) == [3; 3]);
+    assert_eq!(net[0].node().unread_messages(), 0);
 }
 
 /// With a key, a gap or a swap in a stream causes a warning.

@@ -37,10 +37,10 @@ pub fn endpoint(data: &[u8]) {
         take_step(&mut net, channels, &mut cuts, *step, &mut steps);
     }
     run_in_pieces(&mut net, SECOND * 4, &cuts);
-    for endpoint in net.running() {
-        let node = endpoint.node();
+    let nodes = [0, 1, 2].map(|host| net[host].node());
+    for node in nodes {
         assert_eq!(invariants::check(node), Ok(()));
-        let is_member = |id| net.running().any(|endpoint| endpoint.node().id() == id);
+        let is_member = |id| nodes.iter().any(|member| member.id() == id);
         assert!(!has_key || node.heartbeats().all(|(id, _)| is_member(id)), "a stranger has got in");
     }
 }

@@ -1,6 +1,7 @@
 //! A network in memory and in virtual time, for tests of endpoints.
 
 mod delivery;
+mod pauses;
 mod steps;
 
 use alloc::collections::{BTreeSet, VecDeque};
@@ -15,12 +16,13 @@ use rand_core::{CryptoRng, SeedableRng};
 pub use delivery::{Flight, Input};
 
 use super::{Endpoint, Output};
+use crate::basics::id::hash::Mixer;
 use crate::basics::rng::Random;
 use crate::basics::time::Instant;
 use delivery::Host;
 
-/// Runs any number of [`Endpoint`]s in virtual time, through packet loss, partitions and crashes. The same seed and the same
-/// calls give the same run. The [crate's documentation](crate#example) has an example.
+/// Runs any number of [`Endpoint`]s in virtual time, through packet loss, partitions, pauses and crashes. The same seed and the
+/// same calls give the same run. The [crate's documentation](crate#example) has an example.
 ///
 /// Each endpoint has a host. Hosts are numbered from 0, and `network[host]` is the endpoint, for reading and for commands.
 /// Leave its `accept`, `handle_*` and `poll_output` to the network. To restart an endpoint, use [`add`](Self::add) and
@@ -48,6 +50,9 @@ pub struct TestNetwork {
     cuts: BTreeSet<(usize, usize)>,
     loss: f64,
     latency: RangeInclusive<Duration>,
+    /// The times for which the application has set a timer.
+    alarms: BTreeSet<Instant>,
+    fingerprint: Mixer,
 }
 
 impl TestNetwork {
@@ -63,6 +68,8 @@ impl TestNetwork {
             cuts: BTreeSet::new(),
             loss: 0.0,
             latency: Duration::from_millis(1)..=Duration::from_millis(20),
+            alarms: BTreeSet::new(),
+            fingerprint: Mixer::default(),
         }
     }
 
@@ -93,9 +100,11 @@ impl TestNetwork {
         host
     }
 
-    /// The endpoints that have not crashed, in the order of their hosts.
+    /// The endpoints that have neither crashed nor finished [leaving](crate::Node::leave), in the order of their hosts.
+    /// One that has left still answers its peers, until you end its process with [`crash`](Self::crash).
     pub fn running(&self) -> impl Iterator<Item = &Endpoint> {
-        self.hosts.iter().filter(|host| host.is_running).map(|host| &host.endpoint)
+        let endpoints = self.hosts.iter().filter(|host| host.has_process).map(|host| &host.endpoint);
+        endpoints.filter(|endpoint| !endpoint.node().has_finished_leaving())
     }
 
     /// A host's events, warnings and other outputs that ask for no I/O, oldest first. They are collected while the network
@@ -111,9 +120,10 @@ impl TestNetwork {
     }
 
     /// Kills the process on a host. Its connections end, and new ones are refused. Its last state can still be read.
-    /// To simulate the loss of the whole machine, [cut](Self::partition) it off first.
+    /// To simulate the loss of the whole machine, [partition](Self::partition) it off first.
     pub fn crash(&mut self, host: usize) {
-        self.hosts[host].is_running = false;
+        self.hosts[host].has_process = false;
+        self.hosts[host].backlog = None;
         while let Some(&connection) = self.hosts[host].sockets.keys().next() {
             self.close(host, connection);
         }
@@ -124,16 +134,24 @@ impl TestNetwork {
     /// Drops all packets between the hosts in `one` and those in `other`, in both directions, until [`heal`](Self::heal).
     /// That includes the packets on their way. A host in neither group still reaches both.
     pub fn partition(&mut self, one: impl IntoIterator<Item = usize>, other: impl IntoIterator<Item = usize>) {
-        let other: Vec<usize> = other.into_iter().collect();
-        for one in one {
-            for &other in &other {
-                assert!(one.max(other) < self.hosts.len(), "there is no host {}", one.max(other));
-                self.cuts.extend([(one, other), (other, one)]);
+        let (one, other) = (Vec::from_iter(one), Vec::from_iter(other));
+        self.cut(one.clone(), other.clone());
+        self.cut(other, one);
+    }
+
+    /// Like [`partition`](Self::partition), but drops only the packets from the hosts in `from` to those in `to`. Datagrams
+    /// and the bytes of open connections still travel the other way. New connections hang, whichever side dials.
+    pub fn cut(&mut self, from: impl IntoIterator<Item = usize>, to: impl IntoIterator<Item = usize>) {
+        let to = Vec::from_iter(to);
+        for from in from {
+            for &to in &to {
+                assert!(from.max(to) < self.hosts.len(), "there is no host {}", from.max(to));
+                self.cuts.insert((from, to));
             }
         }
     }
 
-    /// Ends all partitions. The loss rate does not change.
+    /// Ends all partitions and cuts. The loss rate does not change.
     pub fn heal(&mut self) {
         self.cuts.clear();
     }
@@ -163,7 +181,8 @@ impl TestNetwork {
     }
 
     /// Lets time pass until `is_met` returns `true`, and returns the elapsed time. It is called after every packet and timer,
-    /// so it can also run your program: take the outputs, read messages and give commands.
+    /// so it can also run your program: take the outputs, read messages and give commands. For the program's own timers,
+    /// use [`wake_at`](Self::wake_at).
     ///
     /// # Panics
     /// Panics if the condition is not met within `limit`. The message names the seed.
@@ -173,9 +192,48 @@ impl TestNetwork {
         let mut has_time = true;
         while !is_met(self) {
             assert!(has_time, "the condition was not met within {limit:?}, in {self:?}");
-            has_time = self.step(start + limit);
+            self.alarms.retain(|alarm| *alarm > self.now);
+            let alarm = self.alarms.first().copied().unwrap_or(Instant::FAR_FUTURE);
+            has_time = self.step(alarm.min(start + limit));
         }
         self.now.saturating_duration_since(start)
+    }
+
+    /// Sets a timer for your program: [`run_until`](Self::run_until) also calls its condition at exactly this time. Any number
+    /// of timers may be set. One for the present or the past has no effect.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # let mut network = tidings_core::TestNetwork::new(7);
+    /// let (mut frames, mut next_frame) = (0, network.now());
+    /// let elapsed = network.run_until(Duration::from_secs(2), |network| {
+    ///     if network.now() == next_frame {
+    ///         frames += 1;
+    ///         next_frame += Duration::from_millis(20);
+    ///         network.wake_at(next_frame);
+    ///     }
+    ///     frames > 50
+    /// });
+    /// assert_eq!(elapsed, Duration::from_secs(1));
+    /// ```
+    pub fn wake_at(&mut self, time: Instant) {
+        self.alarms.insert(time);
+    }
+
+    /// A hash of every packet that has arrived and every endpoint's timer that has fired, with their times. If two runs with the
+    /// same seed have different fingerprints, they depend on something besides the seed. Other versions of this crate give other
+    /// values.
+    #[must_use]
+    pub fn fingerprint(&self) -> u64 {
+        self.fingerprint.finish()
+    }
+
+    /// Adds something that happens on a host now to the fingerprint.
+    fn note(&mut self, host: usize, what: u8, bytes: &[u8]) {
+        for number in [self.now.as_nanos(), host as u64, what.into()] {
+            self.fingerprint.number(number);
+        }
+        self.fingerprint.bytes(bytes);
     }
 }
 

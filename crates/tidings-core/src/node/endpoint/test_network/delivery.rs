@@ -11,6 +11,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::TestNetwork;
+use super::pauses::{Backlog, Held};
 use crate::basics::id::Address;
 use crate::basics::identity::{CertificateNames, PeerIdentity};
 use crate::basics::time::Instant;
@@ -49,14 +50,17 @@ pub enum Input {
 }
 
 impl Flight {
-    fn is_read_of(&self, host: usize, connection: ConnectionId) -> bool {
+    pub(super) fn is_read_of(&self, host: usize, connection: ConnectionId) -> bool {
         self.to == host && matches!(self.input, Input::Read(id, _) if id == connection)
     }
 }
 
 pub(super) struct Host {
     pub(super) endpoint: Endpoint,
-    pub(super) is_running: bool,
+    /// `false` after a crash.
+    pub(super) has_process: bool,
+    /// `Some` while the process is paused.
+    pub(super) backlog: Option<Backlog>,
     /// When the endpoint's timer is due, in the network's time. `None` while its outputs have yet to be drained.
     pub(super) timer: Option<Instant>,
     /// How far the host's clock is behind the network's.
@@ -72,7 +76,7 @@ pub(super) struct Host {
 #[derive(Default)]
 pub(super) struct Socket {
     /// The peer's socket, while that is open.
-    far_end: Option<(usize, ConnectionId)>,
+    pub(super) far_end: Option<(usize, ConnectionId)>,
     is_writing: bool,
     is_finished: bool,
 }
@@ -91,13 +95,26 @@ impl Host {
             source: address.to_socket_addr().unwrap_or((assigned, address.port()).into()),
             identity: names.map(Arc::new).map_or(PeerIdentity::Anonymous, PeerIdentity::RequiredCertificate),
             endpoint,
-            is_running: true,
+            has_process: true,
+            backlog: None,
             timer: None,
             lag: Duration::ZERO,
             outputs: Vec::new(),
             sockets: BTreeMap::new(),
             used_ids: BTreeSet::new(),
         }
+    }
+
+    /// Whether the process runs its code: it has not crashed, and is not paused.
+    pub(super) fn is_awake(&self) -> bool {
+        self.has_process && self.backlog.is_none()
+    }
+
+    /// Opens a socket that the endpoint has yet to accept. Its id counts down, where those of endpoints count up.
+    pub(super) fn open_unaccepted(&mut self) -> ConnectionId {
+        let connection = ConnectionId(u64::MAX - self.used_ids.len() as u64);
+        self.open(connection);
+        connection
     }
 
     pub(super) fn open(&mut self, connection: ConnectionId) {
@@ -108,7 +125,7 @@ impl Host {
         self.sockets.insert(connection, Socket::default());
     }
 
-    fn socket(&mut self, connection: ConnectionId) -> &mut Socket {
+    pub(super) fn socket(&mut self, connection: ConnectionId) -> &mut Socket {
         self.sockets.get_mut(&connection).expect("the connection is open, and was opened on this network")
     }
 }
@@ -119,7 +136,7 @@ impl TestNetwork {
     }
 
     pub(super) fn next_timer(&self) -> Instant {
-        let timers = self.hosts.iter().filter(|host| host.is_running).filter_map(|host| host.timer);
+        let timers = self.hosts.iter().filter(|host| host.is_awake()).filter_map(|host| host.timer);
         timers.min().unwrap_or(Instant::FAR_FUTURE).max(self.now)
     }
 
@@ -128,7 +145,7 @@ impl TestNetwork {
     /// Drains the endpoints that have had an input or a command.
     pub(super) fn collect(&mut self) {
         for host in 0..self.hosts.len() {
-            if self.hosts[host].is_running && self.hosts[host].timer.is_none() {
+            if self.hosts[host].is_awake() && self.hosts[host].timer.is_none() {
                 let now = self.clock(host);
                 while let Some(output) = self[host].poll_output(now) {
                     self.carry_out(host, output);
@@ -215,7 +232,9 @@ impl TestNetwork {
         let Some(flight) = self.flights.pop_front() else { return false };
         self.now = self.now.max(flight.at);
 
-        let is_cut = self.cuts.contains(&(flight.from, flight.to));
+        // A dial stands for a whole handshake, which needs both directions.
+        let is_cut = self.cuts.contains(&(flight.from, flight.to))
+            || (matches!(flight.input, Input::Dialled(..)) && self.cuts.contains(&(flight.to, flight.from)));
         let draw = f64::from(self.random.number()) / (f64::from(u32::MAX) + 1.0);
         if flight.from != flight.to && (is_cut || draw < self.loss) {
             self.repeat(flight, is_cut);
@@ -247,12 +266,18 @@ impl TestNetwork {
 
     // ---- inputs ----
 
-    pub(super) fn hand_over(&mut self, Flight { from, to, input, .. }: Flight) {
+    pub(super) fn hand_over(&mut self, flight: Flight) {
+        if let Some(backlog) = &mut self.hosts[flight.to].backlog {
+            return backlog.push(Held::Flight(flight));
+        }
+
+        let Flight { from, to, input, .. } = flight;
         let (now, source) = (self.clock(to), self.hosts[from].source);
         match input {
-            _ if !self.hosts[to].is_running => {}
+            _ if !self.hosts[to].has_process => {}
             Input::Datagram(bytes) => self[to].handle_datagram(now, source, &mut bytes.to_vec()),
-            Input::Dialled(id, Some(peer)) if self.hosts[peer].is_running => self.connect(to, id, peer),
+            Input::Dialled(_, Some(peer)) if self.hosts[peer].backlog.as_ref().is_some_and(Backlog::ignores_dials) => {}
+            Input::Dialled(id, Some(peer)) if self.hosts[peer].has_process => self.connect(to, id, peer),
             Input::Dialled(id, _) => self[to].handle_failed(now, id, Outcome::Refused),
             Input::Read(id, bytes) => self[to].handle_read(now, id, &bytes),
             Input::Written(id) => {
@@ -267,20 +292,30 @@ impl TestNetwork {
     fn connect(&mut self, dialler: usize, dialled: ConnectionId, acceptor: usize) {
         let now = self.clock(dialler);
         self[dialler].handle_connected(now, dialled);
-        let Some(accepted) = self.accept(acceptor, self.hosts[dialler].source) else {
+        let Some(accepted) = self.accept_or_hold(acceptor, self.hosts[dialler].source) else {
             return self.send(acceptor, dialler, Input::Read(dialled, Bytes::new()));
         };
         if !self.hosts[dialler].sockets.contains_key(&dialled) {
             return self.send(dialler, acceptor, Input::Read(accepted, Bytes::new()));
         }
 
-        for (host, id, peer, peer_id) in
-            [(dialler, dialled, acceptor, accepted), (acceptor, accepted, dialler, dialled)]
-        {
-            self.hosts[host].socket(id).far_end = Some((peer, peer_id));
-            if self[host].channels == Channels::SecuredStreams {
-                let (now, identity) = (self.clock(host), self.hosts[peer].identity.clone());
-                self[host].handle_secured(now, id, identity);
+        self.hosts[dialler].socket(dialled).far_end = Some((acceptor, accepted));
+        self.hosts[acceptor].socket(accepted).far_end = Some((dialler, dialled));
+        if self.hosts[acceptor].is_awake() {
+            self.secure((dialler, dialled), (acceptor, accepted));
+        }
+    }
+
+    /// Completes the handshake of a connection, on each side that has secured streams.
+    pub(super) fn secure(&mut self, dialler: (usize, ConnectionId), acceptor: (usize, ConnectionId)) {
+        for ((host, id), (peer, _)) in [(dialler, acceptor), (acceptor, dialler)] {
+            if self[host].channels != Channels::SecuredStreams {
+                continue;
+            }
+            let (now, identity) = (self.clock(host), self.hosts[peer].identity.clone());
+            match &mut self.hosts[host].backlog {
+                Some(backlog) => backlog.push(Held::Secured(id, identity)),
+                None => self[host].handle_secured(now, id, identity),
             }
         }
     }

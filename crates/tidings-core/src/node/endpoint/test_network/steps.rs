@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use super::{Flight, TestNetwork};
+use super::{Flight, Input, TestNetwork};
 use crate::basics::identity::PeerIdentity;
 use crate::basics::time::Instant;
 use crate::node::endpoint::ConnectionId;
@@ -31,7 +31,8 @@ impl TestNetwork {
         self.collect();
         self.now = self.next_timer().min(end);
         for host in 0..self.hosts.len() {
-            if self.hosts[host].is_running && self.hosts[host].timer <= Some(self.now) {
+            if self.hosts[host].is_awake() && self.hosts[host].timer <= Some(self.now) {
+                self.note(host, b'T', &[]);
                 let now = self.clock(host);
                 self[host].handle_timeout(now);
             }
@@ -52,6 +53,12 @@ impl TestNetwork {
 
     /// Delivers a flight now, in spite of loss and partitions.
     pub fn deliver(&mut self, flight: Flight) {
+        match &flight.input {
+            Input::Datagram(bytes) => self.note(flight.to, b'D', bytes),
+            Input::Dialled(..) => self.note(flight.to, b'C', &[]),
+            Input::Read(_, bytes) => self.note(flight.to, b'R', bytes),
+            Input::Written(_) => {}
+        }
         self.hand_over(flight);
         self.collect();
     }

@@ -100,6 +100,9 @@
 extern crate alloc;
 #[cfg(any(test, feature = "std"))]
 extern crate std;
+// For the files that unit tests share with other crates.
+#[cfg(test)]
+extern crate self as tidings_core;
 
 mod basics;
 mod config;

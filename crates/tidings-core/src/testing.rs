@@ -1,5 +1,8 @@
 //! What many unit tests need: short names for ids, key-values, instants and configs.
 
+#[path = "../tests/net/mod.rs"]
+pub(crate) mod net;
+
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;

@@ -1,30 +1,46 @@
 //! Exchanges in datagrams, between nodes whose network is a function call.
 
+mod net;
+
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use net::{Packet, Rules};
 use tidings_core::{
-    Address, Config, Datagram, Dialect, Instant, Lifetime, Next, Node, NodeId, Outcome, PeerIdentity, Recipient,
-    Transmit, Via,
+    Address, Config, Datagram, Dialect, Instant, Lifetime, Next, Node, NodeId, Outcome, PeerIdentity, Recipient, Via,
 };
 
 const MAX_BYTES: usize = 1_160;
 
-/// What a network does with a datagram on its way from one node to another.
-type Fate = fn(usize, &Datagram) -> bool;
+type Net = net::Net<Links>;
 
-struct Net {
-    now: Instant,
-    nodes: Vec<Node>,
-    /// Whether a datagram arrives.
-    arrives: Fate,
+/// The faults of the network, and what it has carried.
+struct Links {
+    /// Whether a datagram from this node arrives.
+    arrives: fn(usize, &Datagram) -> bool,
     /// The node in front of which something sends every datagram back.
     echo: Option<usize>,
     /// The node whose connections fail in both directions, and how.
     without_tcp: Option<(usize, Outcome)>,
-    /// Connections so far, and what datagrams have carried: who sent it, and where it went.
     connections: usize,
+    /// Each datagram so far, with its sender and its destination.
     datagrams: Vec<(usize, SocketAddr, Datagram)>,
+}
+
+impl Rules for Links {
+    fn route(&mut self, from: usize, to: Option<usize>, datagram: &Datagram) -> Option<(usize, usize)> {
+        let to = to?;
+        self.datagrams.push((from, socket(to), datagram.clone()));
+        (self.arrives)(from, datagram).then_some(if self.echo == Some(to) { (to, from) } else { (from, to) })
+    }
+
+    fn dial(&mut self, _: &mut Node, _: Instant, &Packet { from, to, .. }: &Packet) -> Result<(), Outcome> {
+        self.connections += 1;
+        match self.without_tcp {
+            Some((node, outcome)) if [from, to].contains(&node) => Err(outcome),
+            _ => Ok(()),
+        }
+    }
 }
 
 fn socket(index: usize) -> SocketAddr {
@@ -49,87 +65,18 @@ impl Net {
             }
             node
         };
-        let nodes = (0..count).map(node).collect();
-        let mut net = Net {
-            now: Instant::ZERO,
-            nodes,
-            arrives: |_, _| true,
-            echo: None,
-            without_tcp: None,
-            connections: 0,
-            datagrams: Vec::new(),
-        };
-        net.run(Duration::from_secs(20));
+        let links =
+            Links { arrives: |_, _| true, echo: None, without_tcp: None, connections: 0, datagrams: Vec::new() };
+        let mut net = Net::of(links, (0..count).map(node));
+        net.run_for(Duration::from_secs(20));
         assert!(net.nodes.iter().all(|node| node.live_nodes().len() == count));
         net.forget();
         net
     }
 
     fn forget(&mut self) {
-        self.connections = 0;
-        self.datagrams.clear();
-    }
-
-    fn run(&mut self, time: Duration) {
-        let end = self.now + time;
-        loop {
-            let due = self.nodes.iter().enumerate().filter_map(|(index, node)| Some((node.poll_timeout()?, index)));
-            let Some((deadline, index)) = due.min().filter(|(deadline, _)| *deadline <= end) else { break };
-            self.now = self.now.max(deadline);
-            self.nodes[index].handle_timeout(self.now);
-            self.carry();
-        }
-        self.now = end;
-    }
-
-    /// Carries all that any node has to send.
-    fn carry(&mut self) {
-        loop {
-            let datagram = |(index, node): (usize, &mut Node)| Some((index, node.poll_datagram()?));
-            if let Some((from, datagram)) = self.nodes.iter_mut().enumerate().find_map(datagram) {
-                self.post(from, datagram);
-                continue;
-            }
-            let transmit = |(index, node): (usize, &mut Node)| Some((index, node.poll_transmit()?));
-            let Some((from, transmit)) = self.nodes.iter_mut().enumerate().find_map(transmit) else { break };
-            self.connect(from, transmit);
-        }
-    }
-
-    fn post(&mut self, from: usize, datagram: Datagram) {
-        let to = match &datagram.to {
-            Recipient::Node(address) => address.to_socket_addr().expect("an IP address"),
-            Recipient::Source(source) => *source,
-        };
-        self.datagrams.push((from, to, datagram.clone()));
-        let is_lost = !(self.arrives)(from, &datagram);
-        if let Some(to) = (0..self.nodes.len()).find(|index| socket(*index) == to && !is_lost) {
-            let (from, to) = if self.echo == Some(to) { (to, from) } else { (from, to) };
-            assert_eq!(self.nodes[to].handle_datagram(self.now, socket(from), &datagram.payload), None);
-        }
-    }
-
-    fn connect(&mut self, dialler: usize, Transmit { exchange, to, mut packet, .. }: Transmit) {
-        self.connections += 1;
-        let now = self.now;
-        let acceptor = (0..self.nodes.len()).find(|index| Address::from(socket(*index)) == to).expect("a node");
-        if let Some((_, outcome)) = self.without_tcp.filter(|(node, _)| [dialler, acceptor].contains(node)) {
-            return self.nodes[dialler].handle_closed(now, exchange, outcome);
-        }
-        let accepted = self.nodes[acceptor].accept(now, socket(dialler).ip()).expect("a free place");
-        assert!(self.nodes[dialler].handle_connected(now, exchange));
-        for (index, via) in [(acceptor, Via::Accepted(accepted)), (dialler, Via::Dialled(exchange))].into_iter().cycle()
-        {
-            let reply = self.nodes[index].handle_packet(now, via, &packet, &PeerIdentity::Plaintext);
-            assert_eq!(reply.rejected, None);
-            match (reply.packet, reply.next) {
-                (Some(answer), _) => packet = answer,
-                (None, Next::Read) => unreachable!("a side that reads on has said something"),
-                (None, Next::Close) => break,
-            }
-        }
-        self.nodes[dialler].handle_closed(now, exchange, Outcome::Done);
-        self.nodes[acceptor].handle_closed(now, accepted, Outcome::Done);
+        self.rules.connections = 0;
+        self.rules.datagrams.clear();
     }
 
     fn get(&self, index: usize, owner: usize, key: &str) -> Option<&str> {
@@ -140,17 +87,17 @@ impl Net {
 #[test]
 fn idle_cluster_and_short_updates_need_no_connections() {
     let mut net = Net::new(4, |_| true);
-    net.run(Duration::from_secs(300));
-    assert_eq!(net.connections, 0);
-    assert!(net.datagrams.len() > 100, "{}", net.datagrams.len());
-    let longest = net.datagrams.iter().map(|(_, _, datagram)| datagram.payload.len()).max();
+    net.run_for(Duration::from_secs(300));
+    assert_eq!(net.rules.connections, 0);
+    assert!(net.rules.datagrams.len() > 100, "{}", net.rules.datagrams.len());
+    let longest = net.rules.datagrams.iter().map(|(_, _, datagram)| datagram.payload.len()).max();
     assert!(longest < Some(120), "{longest:?}");
 
     net.forget();
     net.nodes[1].set(net.now, "port", "8080", Lifetime::Forever).expect("a valid key");
-    net.run(Duration::from_secs(5));
+    net.run_for(Duration::from_secs(5));
     assert!((0..4).all(|index| net.get(index, 1, "port") == Some("8080")));
-    assert!(net.connections <= 2, "{}", net.connections);
+    assert!(net.rules.connections <= 2, "{}", net.rules.connections);
     let carried = std::iter::from_fn(|| net.nodes[1].poll_carried()).last().expect("some were carried");
     assert_eq!(carried.outcome, Outcome::Done);
     assert!(carried.peer.is_some() && carried.sent > 0 && carried.received > 0, "{carried:?}");
@@ -163,9 +110,9 @@ fn idle_node_sends_at_most_350_bytes_per_second() {
     // IPv4, UDP, nonce and tag.
     const OVERHEAD: usize = 20 + 8 + 24 + 16;
     let mut net = Net::new(NODES, |_| true);
-    net.run(Duration::from_secs(SECONDS as u64));
-    let bytes: usize = net.datagrams.iter().map(|(_, _, datagram)| OVERHEAD + datagram.payload.len()).sum();
-    assert_eq!(net.connections, 0);
+    net.run_for(Duration::from_secs(SECONDS as u64));
+    let bytes: usize = net.rules.datagrams.iter().map(|(_, _, datagram)| OVERHEAD + datagram.payload.len()).sum();
+    assert_eq!(net.rules.connections, 0);
     assert!(bytes <= 350 * NODES * SECONDS, "{} bytes a second", bytes / NODES / SECONDS);
 }
 
@@ -174,47 +121,47 @@ fn payload_too_long_for_udp_uses_a_connection() {
     let mut net = Net::new(3, |_| true);
     let long = "x".repeat(20_000);
     net.nodes[2].set(net.now, "long", &long, Lifetime::Forever).expect("a valid key");
-    net.run(Duration::from_secs(10));
+    net.run_for(Duration::from_secs(10));
     assert!((0..3).all(|index| net.get(index, 2, "long") == Some(&long)));
-    assert!(net.connections > 0);
-    assert!(net.datagrams.iter().all(|(_, _, datagram)| datagram.payload.len() <= MAX_BYTES));
+    assert!(net.rules.connections > 0);
+    assert!(net.rules.datagrams.iter().all(|(_, _, datagram)| datagram.payload.len() <= MAX_BYTES));
     assert!(net.nodes.iter().all(|node| node.stats().datagrams_unanswered == 0));
 }
 
 #[test]
 fn blocked_udp_backs_off_and_causes_no_suspicion() {
     let mut net = Net::new(3, |_| true);
-    net.arrives = |_, _| false;
-    net.run(Duration::from_secs(600));
+    net.rules.arrives = |_, _| false;
+    net.run_for(Duration::from_secs(600));
     assert!(net.nodes.iter().all(|node| node.live_nodes().len() == 3 && node.stats().accusations == 0));
     assert!(net.nodes.iter().all(|node| node.stats().datagrams_unanswered > 0));
-    assert!(net.connections > 1_000, "{}", net.connections);
+    assert!(net.rules.connections > 1_000, "{}", net.rules.connections);
     // Four in a row for each pair, and then one after 1, 2, 4 and 8 minutes.
-    assert!(net.datagrams.len() <= 6 * 8, "{}", net.datagrams.len());
+    assert!(net.rules.datagrams.len() <= 6 * 8, "{}", net.rules.datagrams.len());
     net.forget();
-    net.arrives = |_, _| true;
-    net.run(Duration::from_secs(3_600));
+    net.rules.arrives = |_, _| true;
+    net.run_for(Duration::from_secs(3_600));
     net.forget();
-    net.run(Duration::from_secs(60));
-    assert!(net.connections <= 6, "{}: they find out when datagrams pass again", net.connections);
+    net.run_for(Duration::from_secs(60));
+    assert!(net.rules.connections <= 6, "{}: they find out when datagrams pass again", net.rules.connections);
 }
 
 #[test]
 fn blocked_tcp_is_reported_and_short_values_still_arrive() {
     for outcome in [Outcome::Refused, Outcome::Unreachable, Outcome::Failed] {
         let mut net = Net::new(3, |_| true);
-        net.without_tcp = Some((2, outcome));
+        net.rules.without_tcp = Some((2, outcome));
         net.nodes[2].set(net.now, "long", &"x".repeat(3_000), Lifetime::Forever).expect("a valid key");
         net.nodes[2].set(net.now, "short", "behind it", Lifetime::Forever).expect("a valid key");
-        net.run(Duration::from_secs(60));
+        net.run_for(Duration::from_secs(60));
         assert_eq!([0, 1].map(|index| net.get(index, 2, "short")), [Some("behind it"); 2], "{outcome}");
         let shown = |net: &Net| net.nodes[0].member(net.now, "node2").expect("a member").failing_connections();
         for _ in 0..60 {
-            net.run(Duration::from_secs(1));
+            net.run_for(Duration::from_secs(1));
             assert_eq!(shown(&net), Some(outcome));
         }
-        net.without_tcp = None;
-        net.run(Duration::from_secs(180));
+        net.rules.without_tcp = None;
+        net.run_for(Duration::from_secs(180));
         assert_eq!((net.get(0, 2, "long").is_some(), shown(&net)), (true, None));
     }
 }
@@ -222,7 +169,7 @@ fn blocked_tcp_is_reported_and_short_values_still_arrive() {
 #[test]
 fn member_unreachable_by_udp_is_reported() {
     let mut net = Net::new(2, |index| index == 0);
-    net.run(Duration::from_secs(10));
+    net.run_for(Duration::from_secs(10));
     let contact = net.nodes[0].member(net.now, "node1").expect("a member").contact;
     assert_eq!((contact.datagrams_fail, contact.connection_failure), (true, None));
 }
@@ -230,16 +177,16 @@ fn member_unreachable_by_udp_is_reported() {
 #[test]
 fn node_without_udp_support_stays_a_member() {
     let mut net = Net::new(3, |index| index != 1);
-    net.run(Duration::from_secs(120));
+    net.run_for(Duration::from_secs(120));
     assert!(net.nodes.iter().all(|node| node.live_nodes().len() == 3 && node.stats().accusations == 0));
-    assert!(net.datagrams.iter().all(|(from, ..)| *from != 1), "it sends none");
+    assert!(net.rules.datagrams.iter().all(|(from, ..)| *from != 1), "it sends none");
 }
 
 #[test]
 fn replayed_datagram_is_ignored_and_unanswered() {
     let mut net = Net::new(3, |_| true);
-    net.run(Duration::from_secs(10));
-    for (from, to, datagram) in net.datagrams.clone() {
+    net.run_for(Duration::from_secs(10));
+    for (from, to, datagram) in net.rules.datagrams.clone() {
         let Some(to) = (0..3).find(|index| socket(*index) == to) else { continue };
         let before = format!("{:?}", net.nodes[to].snapshot(net.now));
         net.nodes[to].handle_datagram(net.now, socket(from), &datagram.payload);
@@ -251,8 +198,8 @@ fn replayed_datagram_is_ignored_and_unanswered() {
 #[test]
 fn datagram_replayed_to_another_member_proves_no_liveness() {
     let mut net = Net::new(8, |_| true);
-    net.run(Duration::from_secs(10));
-    for (from, to, datagram) in net.datagrams.clone() {
+    net.run_for(Duration::from_secs(10));
+    for (from, to, datagram) in net.rules.datagrams.clone() {
         for other in (0..8).filter(|other| socket(*other) != to && *other != from) {
             let node = &mut net.nodes[other];
             let before = format!("{:?}", node.snapshot(net.now));
@@ -265,10 +212,10 @@ fn datagram_replayed_to_another_member_proves_no_liveness() {
 #[test]
 fn reflected_datagram_is_not_accepted_as_an_answer() {
     let mut net = Net::new(3, |_| true);
-    net.echo = Some(1);
-    net.run(Duration::from_secs(300));
+    net.rules.echo = Some(1);
+    net.run_for(Duration::from_secs(300));
     assert!(net.nodes.iter().all(|node| node.live_nodes().len() == 3 && node.stats().accusations == 0));
-    let echoed = net.datagrams.iter().filter(|(_, _, datagram)| datagram.to == Recipient::Node(socket(1).into()));
+    let echoed = net.rules.datagrams.iter().filter(|(_, _, datagram)| datagram.to == Recipient::Node(socket(1).into()));
     assert!(echoed.count() <= 12, "connections take over");
 }
 
@@ -292,19 +239,15 @@ fn oversized_datagram_answer_waits_for_a_slow_connection() {
     net.nodes[1].set(net.now, "long", &"x".repeat(50_000), Lifetime::Forever).expect("a valid key");
     // The sums of its table are longer than this.
     net.nodes[1].set_max_datagram_bytes(net.now, 256);
+    net.rules.arrives = |from, datagram| from == 0 || matches!(datagram.to, Recipient::Source(_));
     let (resume, began) = loop {
         net.now += Duration::from_millis(10);
-        net.nodes[0].handle_timeout(net.now);
-        while let Some(datagram) = net.nodes[0].poll_datagram() {
-            net.post(0, datagram);
-            while let Some(answer) = net.nodes[1].poll_datagram() {
-                if matches!(answer.to, Recipient::Source(_)) {
-                    net.post(1, answer);
-                }
-            }
+        net.wake(0);
+        while let Some(flight) = net.datagrams.pop_front() {
+            net.deliver_datagram(&flight);
         }
-        if let Some(transmit) = net.nodes[0].poll_transmit().filter(|transmit| transmit.packet[0] == 0x37) {
-            break (transmit.packet, net.now);
+        if let Some(packet) = net.packets.iter().find(|packet| packet.from == 0 && packet.bytes[0] == 0x37) {
+            break (packet.bytes.clone(), net.now);
         }
         assert!(net.now < Instant::from_secs(60), "no exchange moves to a connection");
     };
@@ -323,13 +266,14 @@ fn request_without_a_clock_needs_a_token_first() {
     const CLOCK: usize = 6;
     let mut net = Net::new(2, |_| true);
     net.now += Duration::from_secs(1);
-    net.nodes[0].handle_timeout(net.now);
+    net.wake(0);
     let mut answers = Vec::new();
-    while let Some(Datagram { payload, .. }) = net.nodes[0].poll_datagram() {
-        net.nodes[1].handle_datagram(net.now, socket(0), &payload[..payload.len() - CLOCK]);
-        let answer = net.nodes[1].poll_datagram().expect("an answer");
+    while let Some(mut question) = net.datagrams.pop_front() {
+        question.payload.truncate(question.payload.len() - CLOCK);
+        net.deliver_datagram(&question);
+        let answer = net.datagrams.pop_back().filter(|flight| flight.from == 1).expect("an answer");
         answers.push(answer.payload[0]);
-        net.post(1, answer);
+        net.deliver_datagram(&answer);
     }
     assert_eq!(answers, [0x27, 0x17]);
 }
@@ -338,10 +282,10 @@ fn request_without_a_clock_needs_a_token_first() {
 fn machine_restored_from_a_snapshot_is_still_heard() {
     let mut net = Net::new(3, |_| true);
     let snapshot = net.nodes[1].clone();
-    net.run(Duration::from_secs(120));
+    net.run_for(Duration::from_secs(120));
     net.nodes[1] = snapshot;
     net.nodes[1].set(net.now, "restored", "yes", Lifetime::Forever).expect("a valid key");
-    net.run(Duration::from_secs(30));
+    net.run_for(Duration::from_secs(30));
     assert!(net.nodes.iter().all(|node| node.live_nodes().len() == 3 && node.stats().accusations == 0));
     assert!((0..3).all(|index| net.get(index, 1, "restored") == Some("yes")));
 }
@@ -370,11 +314,11 @@ fn garbage_datagram_is_counted_and_otherwise_ignored() {
 fn unproven_address_gets_no_amplified_reply() {
     let mut net = Net::new(3, |_| true);
     // Somebody holds a question back, so that it is new to its reader, and sends it from another's address.
-    net.arrives = |_, _| false;
-    net.run(Duration::from_secs(1));
+    net.rules.arrives = |_, _| false;
+    net.run_for(Duration::from_secs(1));
     let victim: SocketAddr = "10.9.9.9:53".parse().expect("an address");
     let mut challenges = 0;
-    for (_, to, datagram) in net.datagrams.clone() {
+    for (_, to, datagram) in net.rules.datagrams.clone() {
         let Some(to) = (0..3).find(|index| socket(*index) == to) else { continue };
         net.nodes[to].handle_datagram(net.now, victim, &datagram.payload);
         while let Some(answer) = net.nodes[to].poll_datagram() {

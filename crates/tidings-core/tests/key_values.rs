@@ -9,6 +9,7 @@ use tidings_core::{Batch, Config, Dialect, EventKind, Lifetime, Node, NodeId, No
 
 use crate::world::World;
 
+mod net;
 #[allow(dead_code, reason = "no packet is repeated here")]
 mod world;
 
@@ -73,7 +74,7 @@ fn hundreds_of_keys_replicate_intact() {
                 world.nodes[0].set(world.now, &key, &value, Lifetime::Forever).expect("a valid key");
                 written.insert(key, value);
             }
-            world.drain(0);
+            world.collect(0);
             if step % 400 == 0 {
                 world.run(Duration::from_secs(1)).expect("no violation");
             }
@@ -124,7 +125,7 @@ fn long_absent_node_drops_keys_deleted_meanwhile() {
         }
         for _ in 0..300 {
             world.advance(Duration::from_millis(100));
-            while world.in_flight() > 0 {
+            while !world.packets.is_empty() {
                 world.lose(0);
             }
         }
@@ -147,7 +148,7 @@ fn multi_key_write_is_atomic() {
     let version = world.nodes[0].write(world.now, &batch).expect("valid keys");
     let refused = Batch::new().set("a", 3).if_version("b", version + 9).set("b", 4);
     assert!(matches!(world.nodes[0].write(world.now, &refused), Err(SetError::VersionMismatch { .. })));
-    world.drain(0);
+    world.collect(0);
     world.run(Duration::from_secs(5)).expect("no violation");
     let expected: Map = [("a", "1"), ("b", "2")].map(|(key, value)| (key.to_owned(), value.to_owned())).into();
     assert_eq!(copy(&world.nodes[1], &owner), expected);

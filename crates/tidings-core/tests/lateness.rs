@@ -1,48 +1,65 @@
 //! Nodes whose processes stall, on a network that loses nothing.
 
-use std::collections::VecDeque;
+mod net;
+
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use net::{Mishap, Packet, Rules};
 use tidings_core::{
-    Address, Config, Deadline, Dialect, EventKind, Handshake, Instant, Lifetime, Next, Node, NodeId, Outcome,
-    PeerIdentity, Recipient, Transmit, Via, invariants,
+    Abort, Address, Config, Datagram, Deadline, Dialect, EventKind, Handshake, Instant, Lifetime, Node, NodeId,
+    Outcome, invariants,
 };
 
 const STEP: Duration = Duration::from_millis(10);
 const SECOND: Duration = Duration::from_secs(1);
 
-/// What the kernel keeps for a process until it runs.
-enum Input {
-    Datagram { from: usize, payload: Vec<u8> },
-    Connection { from: usize, transmit: Transmit },
-}
+type Net = net::Net<Vec<Host>>;
 
+#[derive(Clone, Default)]
 struct Host {
-    node: Node,
     /// The process runs for one step at a time, and then stalls for this long.
     stall: Duration,
     runs_at: Instant,
-    has_descriptors: bool,
-    backlog: VecDeque<Input>,
+    lacks_descriptors: bool,
     /// The exchanges that others have opened to this host, and those that it has opened.
     dialled_by_others: usize,
     dials: usize,
     aborts: Vec<Deadline>,
-    events: Vec<EventKind>,
 }
 
-struct Net {
-    now: Instant,
-    hosts: Vec<Host>,
+impl Rules for Vec<Host> {
+    const TOLERATED: &[Mishap] = &[Mishap::Unwanted];
+
+    fn runs(&self, index: usize, now: Instant) -> bool {
+        self[index].runs_at <= now
+    }
+
+    fn route(&mut self, from: usize, to: Option<usize>, datagram: &Datagram) -> Option<(usize, usize)> {
+        let opens = usize::from(datagram.payload[0] == 0x07);
+        self[from].dials += opens;
+        self[to?].dialled_by_others += opens;
+        Some((from, to?))
+    }
+
+    fn dial(&mut self, dialler: &mut Node, now: Instant, opening: &Packet) -> Result<(), Outcome> {
+        self[opening.from].dials += 1;
+        if self[opening.from].lacks_descriptors {
+            return Err(Outcome::NotOpened);
+        }
+        // The peer's kernel accepts the connection, even while the process stalls.
+        dialler.handle_established(now, opening.sender.exchange());
+        self[opening.to].dialled_by_others += 1;
+        Ok(())
+    }
+
+    fn aborted(&mut self, index: usize, abort: &Abort) {
+        self[index].aborts.push(abort.deadline);
+    }
 }
 
 fn socket(index: usize) -> SocketAddr {
     format!("10.0.0.{}:7000", index + 1).parse().expect("an address")
-}
-
-fn index_of(socket: SocketAddr) -> usize {
-    (0..255).find(|index| self::socket(*index) == socket).expect("a host")
 }
 
 impl Net {
@@ -52,7 +69,7 @@ impl Net {
     }
 
     fn with_rounds_of(interval: Duration, count: u8, dialect: Dialect, datagram_bytes: usize) -> Net {
-        let host = |index: u8| {
+        let node = |index: u8| {
             let mut config = Config::new(NodeId::new(format!("node{index}"), 1, Address::from(socket(index.into()))));
             (config.dialect, config.seeds) = (Some(dialect), vec![Address::from(socket(0))]);
             config.gossip_interval = interval;
@@ -60,35 +77,25 @@ impl Net {
             node.set_max_datagram_bytes(Instant::ZERO, datagram_bytes);
             node.set_handshake(Instant::ZERO, Handshake::Key);
             node.detect_lateness(Instant::ZERO, true);
-            Host {
-                node,
-                stall: Duration::ZERO,
-                runs_at: Instant::ZERO,
-                has_descriptors: true,
-                backlog: VecDeque::new(),
-                dialled_by_others: 0,
-                dials: 0,
-                aborts: Vec::new(),
-                events: Vec::new(),
-            }
+            node
         };
-        let mut net = Net { now: Instant::ZERO, hosts: (0..count).map(host).collect() };
+        let mut net = Net::of(vec![Host::default(); count.into()], (0..count).map(node));
         net.run(SECOND * 30);
-        assert!(net.hosts.iter().all(|host| host.node.live_nodes().len() == usize::from(count)));
+        assert!(net.nodes.iter().all(|node| node.live_nodes().len() == usize::from(count)));
         net.forget();
         net
     }
 
     fn forget(&mut self) {
-        for host in &mut self.hosts {
+        for host in &mut self.rules {
             (host.dialled_by_others, host.dials) = (0, 0);
             host.aborts.clear();
-            host.events.clear();
         }
+        self.events.iter_mut().for_each(Vec::clear);
     }
 
     fn stop(&mut self, index: usize, time: Duration) {
-        self.hosts[index].runs_at = self.now + time;
+        self.rules[index].runs_at = self.now + time;
     }
 
     fn run(&mut self, time: Duration) {
@@ -100,92 +107,48 @@ impl Net {
         let end = self.now + time;
         while self.now < end {
             self.now += STEP;
-            let running: Vec<usize> =
-                (0..self.hosts.len()).filter(|index| self.hosts[*index].runs_at <= self.now).collect();
-            for index in running.iter().copied() {
-                while let Some(input) = self.hosts[index].backlog.pop_front() {
-                    self.read(index, input);
+            for index in 0..self.nodes.len() {
+                if self.rules.runs(index, self.now) {
+                    self.read_backlog(index);
+                    self.input(index, &user);
+                    if self.nodes[index].poll_timeout() <= Some(self.now) {
+                        self.wake(index);
+                    }
+                    self.stop(index, self.rules[index].stall);
                 }
-                let host = &mut self.hosts[index];
-                user(&mut host.node, self.now);
-                if host.node.poll_timeout() <= Some(self.now) {
-                    host.node.handle_timeout(self.now);
-                }
-                host.runs_at = self.now + host.stall;
-                self.drain(index);
             }
         }
-        self.hosts.iter().for_each(|host| invariants::check(&host.node).expect("it holds at any time"));
+        self.nodes.iter().for_each(|node| invariants::check(node).expect("it holds at any time"));
     }
 
-    fn drain(&mut self, from: usize) {
-        while let Some(datagram) = self.hosts[from].node.poll_datagram() {
-            let to = match datagram.to {
-                Recipient::Node(address) => index_of(address.to_socket_addr().expect("an IP address")),
-                Recipient::Source(source) => index_of(source),
-            };
-            let opens = datagram.payload[0] == 0x07;
-            self.hosts[from].dials += usize::from(opens);
-            self.hosts[to].dialled_by_others += usize::from(opens);
-            self.hosts[to].backlog.push_back(Input::Datagram { from, payload: datagram.payload.to_vec() });
+    /// Hands a node what its kernel has kept. A connection's exchange runs to its end at once.
+    fn read_backlog(&mut self, index: usize) {
+        while let Some(position) = self.datagrams.iter().position(|flight| flight.to == index) {
+            let flight = self.datagrams.remove(position).expect("a position in the queue");
+            self.deliver_datagram(&flight);
         }
-        while let Some(transmit) = self.hosts[from].node.poll_transmit() {
-            let host = &mut self.hosts[from];
-            host.dials += 1;
-            if !host.has_descriptors {
-                host.node.handle_closed(self.now, transmit.exchange, Outcome::NotOpened);
-                continue;
-            }
-            host.node.handle_established(self.now, transmit.exchange);
-            let to = &mut self.hosts[index_of(transmit.to.to_socket_addr().expect("an IP address"))];
-            to.dialled_by_others += 1;
-            to.backlog.push_back(Input::Connection { from, transmit });
+        while let Some(position) = self.packets.iter().position(|packet| packet.to == index) {
+            let packet = self.packets.remove(position);
+            self.finish_exchange(packet);
         }
-        let host = &mut self.hosts[from];
-        host.aborts.extend(std::iter::from_fn(|| host.node.poll_abort()).map(|abort| abort.deadline));
-        host.events.extend(std::iter::from_fn(|| host.node.poll_event()).map(|event| event.kind));
-    }
-
-    /// Hands an input to a node. A connection's exchange runs to its end at once.
-    fn read(&mut self, index: usize, input: Input) {
-        let now = self.now;
-        let (from, Transmit { exchange, mut packet, .. }) = match input {
-            Input::Datagram { from, payload } => {
-                return drop(self.hosts[index].node.handle_datagram(now, socket(from), &payload));
-            }
-            Input::Connection { from, transmit } => (from, transmit),
-        };
-        if !self.hosts[from].node.handle_connected(now, exchange) {
-            return self.hosts[from].node.handle_closed(now, exchange, Outcome::Failed);
-        }
-        let accepted = self.hosts[index].node.accept(now, socket(from).ip()).expect("a free place");
-        for (side, via) in [(index, Via::Accepted(accepted)), (from, Via::Dialled(exchange))].into_iter().cycle() {
-            let reply = self.hosts[side].node.handle_packet(now, via, &packet, &PeerIdentity::Plaintext);
-            match (reply.packet, reply.next) {
-                (Some(answer), _) => packet = answer,
-                (None, Next::Read | Next::Close) => break,
-            }
-        }
-        self.hosts[from].node.handle_closed(now, exchange, Outcome::Done);
-        self.hosts[index].node.handle_closed(now, accepted, Outcome::Done);
     }
 
     /// Returns the suspicions and deaths that any node has reported.
     fn alarms(&self) -> Vec<&EventKind> {
         let is_alarm =
             |event: &&EventKind| matches!(event, EventKind::NodeSuspected { .. } | EventKind::NodeDied { .. });
-        self.hosts.iter().flat_map(|host| &host.events).filter(is_alarm).collect()
+        self.events.iter().flatten().map(|event| &event.kind).filter(is_alarm).collect()
     }
 
     /// Returns how many nodes list this one as live, including itself.
     fn live_at(&self, index: usize) -> usize {
-        self.hosts.iter().filter(|host| host.node.is_live(self.hosts[index].node.id())).count()
+        self.nodes.iter().filter(|node| node.is_live(self.nodes[index].id())).count()
     }
 
     /// Returns for how long each node shows this one as busy.
     fn busy_for(&self, index: usize) -> Vec<Option<Duration>> {
-        let name = self.hosts[index].node.id().name();
-        self.hosts.iter().map(|host| host.node.member(self.now, name)?.busy_for).collect()
+        let name = self.nodes[index].id().name();
+        self.nodes.iter().map(|node| node.member(self.now, name)?.busy_for).collect()
     }
 }
 
@@ -199,16 +162,16 @@ fn writes(node: &mut Node, now: Instant) {
 #[test]
 fn late_datagram_answer_cancels_the_fallback_connection() {
     let mut net = Net::new(2, Dialect::Tidings, 1_160);
-    let before = *net.hosts[0].node.stats();
-    while net.hosts[0].node.stats().connections_opened == before.connections_opened {
+    let before = *net.nodes[0].stats();
+    while net.nodes[0].stats().connections_opened == before.connections_opened {
         net.stop(1, STEP * 2);
         net.run(STEP);
     }
     // The process runs again, and reads only its datagrams.
-    net.hosts[1].backlog.retain(|input| matches!(input, Input::Datagram { .. }));
+    net.packets.retain(|packet| packet.to != 1);
     net.run(STEP * 5);
-    let stats = net.hosts[0].node.stats();
-    assert_eq!(net.hosts[0].aborts, [Deadline::Superseded]);
+    let stats = net.nodes[0].stats();
+    assert_eq!(net.rules[0].aborts, [Deadline::Superseded]);
     assert!(stats.exchanges_completed > before.exchanges_completed);
     assert_eq!((stats.exchanges_failed, stats.probes), (before.exchanges_failed, before.probes));
 }
@@ -221,7 +184,7 @@ fn pending_connection_prevents_redial_and_counts_as_evidence() {
         net.run(SECOND * 3);
         // Each peer has at most a round's exchange, a probe and a second probe after the first has timed out.
         let peers = usize::from(nodes) - 1;
-        assert!(net.hosts[1].dialled_by_others <= 3 * peers, "{} from {peers}", net.hosts[1].dialled_by_others);
+        assert!(net.rules[1].dialled_by_others <= 3 * peers, "{} from {peers}", net.rules[1].dialled_by_others);
         // Without other members to ask, the evidence grows by one failure in each timeout.
         net.run(SECOND * if nodes == 2 { 7 } else { 4 });
         assert_eq!(net.live_at(1), 1, "among {nodes}");
@@ -231,10 +194,10 @@ fn pending_connection_prevents_redial_and_counts_as_evidence() {
 #[test]
 fn node_out_of_file_descriptors_accuses_nobody() {
     let mut net = Net::new(4, Dialect::Tidings, 0);
-    net.hosts[0].has_descriptors = false;
+    net.rules[0].lacks_descriptors = true;
     net.run(SECOND * 120);
-    assert!(net.hosts[0].dials > 100 && net.alarms().is_empty(), "{:?}", net.alarms());
-    assert_eq!(net.hosts[0].node.stats().probes, 0);
+    assert!(net.rules[0].dials > 100 && net.alarms().is_empty(), "{:?}", net.alarms());
+    assert_eq!(net.nodes[0].stats().probes, 0);
 }
 
 #[test]
@@ -244,24 +207,24 @@ fn all_members_spare_a_busy_node_until_it_recovers() {
         net.forget();
         net.run_with(SECOND * 10, writes);
         assert!(net.alarms().is_empty(), "{:?}", net.alarms());
-        net.hosts[3].dialled_by_others
+        net.rules[3].dialled_by_others
     };
     dialled_in_ten_seconds(&mut net);
-    let usual = net.hosts.iter().map(|host| host.dialled_by_others).sum::<usize>() / net.hosts.len();
+    let usual = net.rules.iter().map(|host| host.dialled_by_others).sum::<usize>() / net.rules.len();
     assert_eq!(net.busy_for(3), [None; 12]);
 
-    net.hosts[3].stall = SECOND * 3 / 2;
+    net.rules[3].stall = SECOND * 3 / 2;
     dialled_in_ten_seconds(&mut net);
     let spared = dialled_in_ten_seconds(&mut net);
     assert!(usual > 50 && spared <= 12, "{usual}, then {spared}");
     let since_the_start = |time: &Option<Duration>| time.is_some_and(|time| (17..=21).contains(&time.as_secs()));
     assert!(net.busy_for(3).iter().all(since_the_start), "{:?}", net.busy_for(3));
     let second = |reader: usize, owner: usize| -> Option<u64> {
-        net.hosts[reader].node.node_state(net.hosts[owner].node.id())?.get("second")?.parse().ok()
+        net.nodes[reader].node_state(net.nodes[owner].id())?.get("second")?.parse().ok()
     };
     assert!(second(0, 3) >= Some(55) && second(3, 0) >= Some(50), "key-values still flow both ways");
 
-    net.hosts[3].stall = Duration::ZERO;
+    net.rules[3].stall = Duration::ZERO;
     dialled_in_ten_seconds(&mut net);
     assert!(dialled_in_ten_seconds(&mut net) > usual * 3 / 4);
     assert_eq!(net.busy_for(3), [None; 12]);
@@ -271,7 +234,7 @@ fn all_members_spare_a_busy_node_until_it_recovers() {
 fn busy_member_gets_a_longer_but_finite_timeout() {
     for (stall, lives_for) in [(Duration::ZERO, 2), (SECOND / 2, 14)] {
         let mut net = Net::new(6, Dialect::Tidings, 1_160);
-        net.hosts[3].stall = stall;
+        net.rules[3].stall = stall;
         net.run(SECOND * 10);
         net.stop(3, SECOND * 100);
         net.run(SECOND * lives_for);
@@ -286,10 +249,10 @@ fn node_reading_answers_late_after_stalls_accuses_nobody() {
     for datagram_bytes in [0, 1_160] {
         let mut net = Net::new(5, Dialect::Tidings, datagram_bytes);
         // That is longer than an exchange may take, and too short to count as a pause.
-        net.hosts[0].stall = SECOND * 9 / 10;
+        net.rules[0].stall = SECOND * 9 / 10;
         net.run(SECOND * 120);
         assert!(net.alarms().is_empty(), "{:?}", net.alarms());
-        assert_eq!(net.hosts[0].node.stats().accusations, 0);
+        assert_eq!(net.nodes[0].stats().accusations, 0);
     }
 }
 
@@ -301,18 +264,18 @@ fn repeatedly_stalling_node_still_detects_a_dead_member() {
         net.stop(0, SECOND * 2 / 5);
         net.run(SECOND * 5 / 2);
     }
-    assert!(net.hosts[0].node.stats().pauses > 5, "each stall is longer than a round");
+    assert!(net.nodes[0].stats().pauses > 5, "each stall is longer than a round");
     assert_eq!(net.live_at(1), 1);
 }
 
 #[test]
 fn fixed_rate_polling_is_busy_only_with_lateness_detection() {
     let mut net = Net::new(2, Dialect::Tidings, 1_160);
-    net.hosts[0].node.detect_lateness(net.now, false);
-    net.hosts.iter_mut().for_each(|host| host.stall = SECOND * 3 / 10);
+    net.nodes[0].detect_lateness(net.now, false);
+    net.rules.iter_mut().for_each(|host| host.stall = SECOND * 3 / 10);
     net.run(SECOND * 20);
-    let is_busy = |host: &Host| host.node.busy_since(net.now).is_some();
-    assert_eq!(net.hosts.iter().map(is_busy).collect::<Vec<_>>(), [false, true]);
+    let is_busy = |node: &Node| node.busy_since(net.now).is_some();
+    assert_eq!(net.nodes.iter().map(is_busy).collect::<Vec<_>>(), [false, true]);
 }
 
 /// The node has every reason to dial: it writes, sends and broadcasts all the time, and half of its peers and all but one
@@ -322,7 +285,7 @@ fn no_dial_bypasses_the_pacer() {
     for (dialect, datagram_bytes) in [(Dialect::Tidings, 1_160), (Dialect::Tidings, 0), (Dialect::Aiocluster, 0)] {
         let mut net = Net::new(16, dialect, datagram_bytes);
         let seeds = (7..16).map(|index| Address::from(socket(index))).collect();
-        net.hosts[0].node.set_seeds(seeds).expect("valid seeds");
+        net.nodes[0].set_seeds(seeds).expect("valid seeds");
         let user = |node: &mut Node, now: Instant| {
             if node.id().name() == "node0" {
                 node.set(now, "now", &format!("{now:?}"), Lifetime::Forever).expect("a valid key");
@@ -330,15 +293,15 @@ fn no_dial_bypasses_the_pacer() {
                 drop(node.broadcast(now, b"hello"));
             }
         };
-        net.hosts[0].stall = SECOND / 4;
+        net.rules[0].stall = SECOND / 4;
         net.run_with(SECOND * 10, user);
         (8..16).for_each(|index| net.stop(index, SECOND * 100));
         net.forget();
         net.run_with(SECOND * 30, user);
         // The floor of the allowance is two datagrams a second. Vital dials come on top: the call, which may need a
         // connection too, or in aiocluster's dialect the three exchanges of a round.
-        let dials = net.hosts[0].dials;
+        let dials = net.rules[0].dials;
         assert!((30..=30 * 4).contains(&dials), "{dialect:?}, {datagram_bytes}: {dials}");
-        assert!(net.hosts[0].node.stats().dials_shed > 0 || dialect == Dialect::Aiocluster);
+        assert!(net.nodes[0].stats().dials_shed > 0 || dialect == Dialect::Aiocluster);
     }
 }

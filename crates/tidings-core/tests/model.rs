@@ -3,6 +3,7 @@
 //! The model of a node's key-values is a map; that of a replica is "some value the owner once had, and in the end the
 //! one it has". Payloads are tiny, so that nearly every digest and delta is cut short.
 
+mod net;
 mod world;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -130,12 +131,12 @@ impl Run {
                     Err(SetError::TooLargeForPacket { .. }) => {}
                     Err(error) => return Err(error.to_string()),
                 }
-                self.world.drain(node);
+                self.world.collect(node);
             }
             Op::Delete { node, key } => {
                 self.world.nodes[node].delete(now, &name(key)).map_err(|error| error.to_string())?;
                 self.models[node].keys.remove(&name(key));
-                self.world.drain(node);
+                self.world.collect(node);
             }
             Op::DeleteAfterTtl { node, key } => {
                 let version = self.world.nodes[node].delete_after_ttl(now, &name(key));
@@ -144,15 +145,15 @@ impl Run {
                 {
                     told.until = now + GRACE;
                 }
-                self.world.drain(node);
+                self.world.collect(node);
             }
             Op::Advance { millis } => self.world.advance(Duration::from_millis(millis)),
-            Op::Deliver { position } if self.world.in_flight() > 0 => {
-                let position = position % self.world.in_flight();
+            Op::Deliver { position } if !self.world.packets.is_empty() => {
+                let position = position % self.world.packets.len();
                 self.world.deliver(position).map_err(|violation| violation.to_string())?;
             }
-            Op::Lose { position } if self.world.in_flight() > 0 => {
-                let position = position % self.world.in_flight();
+            Op::Lose { position } if !self.world.packets.is_empty() => {
+                let position = position % self.world.packets.len();
                 self.world.lose(position);
             }
             Op::Replay { position } => self.world.replay(position).map_err(|violation| violation.to_string())?,

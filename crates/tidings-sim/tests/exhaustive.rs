@@ -6,36 +6,25 @@
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use bytes::Bytes;
 use tidings_core::invariants::{self, Monitor};
-use tidings_core::{Config, Dialect, Instant, Lifetime, Next, Node, NodeId, Outcome, PeerIdentity, Via};
+use tidings_core::{Config, Dialect, Instant, Lifetime, Node, NodeId, Outcome};
 use tidings_sim::{Random, address};
 
-const FROM: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+use crate::net::{Mishap, Net, Packet, Rules};
 
-/// A packet on its way.
-#[derive(Clone, Debug)]
-struct Packet {
-    from: usize,
-    to: usize,
-    sender: Via,
-    /// The receiver's exchange. `None` if the receiver has not accepted the connection yet.
-    receiver: Option<Via>,
-    bytes: Bytes,
-    is_last: bool,
-    is_copied: bool,
+type State = Net<Past>;
+
+/// What a state keeps of the path that led to it.
+#[derive(Clone)]
+struct Past {
+    monitors: Vec<Monitor>,
+    writes: usize,
 }
 
-#[derive(Clone)]
-struct State {
-    now: Instant,
-    nodes: Vec<Node>,
-    monitors: Vec<Monitor>,
-    flying: Vec<Packet>,
-    writes: usize,
+impl Rules for Past {
+    const TOLERATED: &[Mishap] = &[Mishap::NoRoom, Mishap::Unwanted, Mishap::Rejected];
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -60,20 +49,19 @@ impl State {
             config.max_payload_size = 512;
             config
         };
-        let nodes: Vec<Node> =
-            (0..count).map(|i| Node::new(config(i), Instant::ZERO, random.seed()).expect("a valid config")).collect();
-        State { now: Instant::ZERO, monitors: vec![Monitor::default(); count], nodes, flying: Vec::new(), writes: 0 }
+        let nodes = (0..count).map(|i| Node::new(config(i), Instant::ZERO, random.seed()).expect("a valid config"));
+        Net::of(Past { monitors: vec![Monitor::default(); count], writes: 0 }, nodes)
     }
 
     fn steps(&self) -> Vec<Step> {
-        let mut steps: Vec<Step> = (0..self.flying.len()).flat_map(|p| [Step::Deliver(p), Step::Lose(p)]).collect();
-        steps.extend((0..self.flying.len()).filter(|p| !self.flying[*p].is_copied).map(Step::DeliverTwice));
+        let mut steps: Vec<Step> = (0..self.packets.len()).flat_map(|p| [Step::Deliver(p), Step::Lose(p)]).collect();
+        steps.extend((0..self.packets.len()).filter(|p| !self.packets[*p].is_copied).map(Step::DeliverTwice));
         // Limit concurrent exchanges: more of them only widen the search.
-        if self.flying.len() < 2 {
+        if self.packets.len() < 2 {
             steps.extend((0..self.nodes.len()).map(Step::Wake));
         }
-        if self.writes < 4 {
-            steps.push(Step::Write(self.writes % 2));
+        if self.rules.writes < 4 {
+            steps.push(Step::Write(self.rules.writes % 2));
         }
         steps
     }
@@ -82,12 +70,12 @@ impl State {
         match step {
             Step::Wake(index) => {
                 self.now = self.now.max(self.nodes[index].poll_timeout().expect("a node always has a deadline"));
-                self.nodes[index].handle_timeout(self.now);
+                self.wake(index);
             }
             Step::Write(index) => {
                 // Node 0 sets and then deletes its key `a`. Node 1 sets its key `b` twice.
                 let node = &mut self.nodes[index];
-                match self.writes {
+                match self.rules.writes {
                     0 => {
                         node.set(self.now, "a", "1", Lifetime::Forever).expect("a key within limits");
                     }
@@ -101,80 +89,35 @@ impl State {
                         node.set(self.now, "b", "3", Lifetime::GracePeriod).expect("a key within limits");
                     }
                 }
-                self.writes += 1;
+                self.rules.writes += 1;
+                self.collect(index);
             }
             Step::Deliver(position) => {
-                let packet = self.flying.swap_remove(position);
-                self.deliver(packet);
+                let packet = self.packets.swap_remove(position);
+                self.deliver(&packet);
             }
             Step::DeliverTwice(position) => {
-                self.flying[position].is_copied = true;
-                self.deliver(self.flying[position].clone());
+                self.packets[position].is_copied = true;
+                self.deliver(&self.packets[position].clone());
             }
-            Step::Lose(position) => self.lose(position),
-        }
-        for index in 0..self.nodes.len() {
-            self.drain(index);
-        }
-    }
-
-    fn deliver(&mut self, packet: Packet) {
-        let Packet { from, to, sender, is_last, .. } = packet;
-        let Some(via) = packet.receiver.or_else(|| self.nodes[to].accept(self.now, FROM).map(Via::Accepted)) else {
-            return self.close(from, sender, Outcome::Refused);
-        };
-        if packet.receiver.is_none() && !self.nodes[from].handle_connected(self.now, sender.exchange()) {
-            return self.close(from, sender, Outcome::Failed);
-        }
-        let reply = self.nodes[to].handle_packet(self.now, via, &packet.bytes, &PeerIdentity::default());
-        let is_over = reply.next == Next::Close;
-        if let Some(bytes) = reply.packet {
-            invariants::budget(&self.nodes[to], &bytes).expect("within its budget");
-            let receiver = Some(sender);
-            let answer =
-                Packet { from: to, to: from, sender: via, receiver, bytes, is_last: is_over, is_copied: false };
-            self.flying.push(answer);
-        } else {
-            self.close(to, via, Outcome::Done);
-        }
-        if is_last {
-            self.close(from, sender, Outcome::Done);
-        }
-    }
-
-    /// Drops a packet, and times out its exchange on both sides.
-    fn lose(&mut self, position: usize) {
-        let packet = self.flying.swap_remove(position);
-        self.close(packet.from, packet.sender, Outcome::TimedOut);
-        if let Some(receiver) = packet.receiver {
-            self.close(packet.to, receiver, Outcome::TimedOut);
-        }
-    }
-
-    fn close(&mut self, index: usize, via: Via, outcome: Outcome) {
-        self.nodes[index].handle_closed(self.now, via.exchange(), outcome);
-    }
-
-    fn drain(&mut self, from: usize) {
-        while let Some(transmit) = self.nodes[from].poll_transmit() {
-            let sender = Via::Dialled(transmit.exchange);
-            let to = (0..self.nodes.len()).find(|index| address(*index) == transmit.to).expect("a node there");
-            let (bytes, receiver) = (transmit.packet, None);
-            self.flying.push(Packet { from, to, sender, receiver, bytes, is_last: false, is_copied: false });
-        }
-        while let Some(abort) = self.nodes[from].poll_abort() {
-            let has = |node, via: Via| node == from && via.exchange() == abort.exchange;
-            let is_cut = |p: &Packet| has(p.from, p.sender) || p.receiver.is_some_and(|via| has(p.to, via));
-            if let Some(position) = self.flying.iter().position(is_cut) {
-                self.lose(position);
+            Step::Lose(position) => {
+                let packet = self.packets.swap_remove(position);
+                self.lose_packet(&packet, Outcome::TimedOut);
             }
         }
-        while self.nodes[from].poll_event().is_some() {}
+        self.events.iter_mut().for_each(Vec::clear);
+    }
+
+    fn deliver(&mut self, packet: &Packet) {
+        if let Some(answer) = self.deliver_packet(packet) {
+            invariants::budget(&self.nodes[answer.from], &answer.bytes).expect("within its budget");
+            self.packets.push(answer);
+        }
     }
 
     /// Checks the invariants that must hold in every state.
     fn check(&mut self) -> Result<(), invariants::Violation> {
-        for (node, monitor) in self.nodes.iter().zip(&mut self.monitors) {
+        for (node, monitor) in self.nodes.iter().zip(&mut self.rules.monitors) {
             invariants::check(node)?;
             monitor.observe(self.now, node)?;
             for owner in self.nodes.iter().filter(|owner| owner.id() != node.id()) {
@@ -190,7 +133,7 @@ impl State {
         for node in &self.nodes {
             format!("{node:?}").hash(&mut hasher);
         }
-        format!("{:?} {:?}", self.now, self.flying).hash(&mut hasher);
+        format!("{:?} {:?}", self.now, self.packets).hash(&mut hasher);
         hasher.finish()
     }
 }

@@ -23,6 +23,8 @@ mod load;
 mod long_packets;
 mod messages;
 mod moves;
+#[path = "../../tidings-core/tests/net/mod.rs"]
+mod net;
 mod one_way;
 mod ordinary_days;
 mod outcomes;

@@ -19,6 +19,8 @@ mod endpoint;
 mod generated;
 mod key_file;
 mod link;
+#[path = "../../../tidings-core/tests/net/mod.rs"]
+mod net;
 pub mod recordings;
 mod scenario;
 mod sealed_datagrams;

@@ -1,7 +1,7 @@
 //! A node from outside: what it is handed, what it answers, and what it counts.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::ToString;
 use alloc::vec;
@@ -20,6 +20,7 @@ use crate::exchange::{Next, Rejected, Reply, Via};
 use crate::reconcile::Delta;
 use crate::state::{Lifetime, SetError};
 use crate::status::snapshot::Liveness;
+use crate::testing::net::{self, Mishap, Rules};
 use crate::testing::{config, drawn, entry, id, secs, seed, told};
 use crate::wire::aiocluster::{Digest, Message, NodeDigest, Packet, encode};
 
@@ -62,102 +63,70 @@ fn digest_from(name: &str) -> Digest {
     Digest { entries: vec![entry(&id(name, 1), 1)], partial: false }
 }
 
-/// Nodes by address, and the network between them: a function call.
-struct Net {
-    now: Instant,
-    nodes: BTreeMap<Address, Node>,
-    /// Who cannot be reached.
-    down: BTreeSet<Address>,
+type Net = net::Net<Outages>;
+
+/// The nodes that neither run nor can be reached.
+struct Outages {
+    down: BTreeSet<usize>,
     /// How exchanges with those end.
     unreached: Outcome,
-    events: BTreeMap<Address, Vec<String>>,
+}
+
+impl Rules for Outages {
+    const TOLERATED: &[Mishap] = Mishap::ALL;
+
+    fn runs(&self, index: usize, _: Instant) -> bool {
+        !self.down.contains(&index)
+    }
+
+    fn dial(&mut self, _: &mut Node, _: Instant, opening: &net::Packet) -> Result<(), Outcome> {
+        if self.down.contains(&opening.to) { Err(self.unreached) } else { Ok(()) }
+    }
 }
 
 impl Net {
     /// Nodes of these names, all with the first for a seed.
     fn new(names: &[&str], tweak: impl Fn(&mut Config)) -> Net {
         let mut rng = ChaCha8Rng::seed_from_u64(7);
-        let mut net = Net {
-            now: Instant::ZERO,
-            nodes: BTreeMap::new(),
-            down: BTreeSet::new(),
-            unreached: Outcome::Refused,
-            events: BTreeMap::new(),
-        };
-        for name in names {
+        let nodes = names.iter().map(|name| {
             let mut config = config(name);
             config.seeds = vec![address(names[0])];
             tweak(&mut config);
-            net.nodes.insert(address(name), Node::new(config, Instant::ZERO, drawn(&mut rng)).unwrap());
-        }
-        net
+            Node::new(config, Instant::ZERO, drawn(&mut rng)).unwrap()
+        });
+        Net::of(Outages { down: BTreeSet::new(), unreached: Outcome::Refused }, nodes)
+    }
+
+    fn index(&self, name: &str) -> usize {
+        self.find(&address(name)).unwrap()
     }
 
     fn node(&mut self, name: &str) -> &mut Node {
-        self.nodes.get_mut(&address(name)).unwrap()
+        let index = self.index(name);
+        &mut self.nodes[index]
     }
 
-    /// Wakes every node at its deadlines, for so many seconds.
+    fn stop(&mut self, name: &str) {
+        self.rules.down.insert(self.index(name));
+    }
+
     fn run(&mut self, seconds: u64) {
-        self.run_until(self.now + Duration::from_secs(seconds));
+        self.run_for(Duration::from_secs(seconds));
     }
 
-    fn run_until(&mut self, end: Instant) {
-        loop {
-            let running = self.nodes.iter().filter(|(address, _)| !self.down.contains(*address));
-            let due = running.filter_map(|(address, node)| Some((node.poll_timeout()?, address.clone()))).min();
-            let Some((deadline, address)) = due.filter(|(deadline, _)| *deadline <= end) else { break };
-            self.now = self.now.max(deadline);
-            let now = self.now;
-            self.nodes.get_mut(&address).unwrap().handle_timeout(now);
-            self.carry(&address);
-        }
-        self.now = end;
-    }
-
-    /// Carries what `from` wants to open, and tells it how each ended.
-    fn carry(&mut self, from: &Address) {
-        while let Some(syn) = self.nodes.get_mut(from).unwrap().poll_transmit() {
-            let outcome = if self.exchange(from, &syn) { Outcome::Done } else { self.unreached };
-            let now = self.now;
-            self.nodes.get_mut(from).unwrap().handle_closed(now, syn.exchange, outcome);
-        }
-        for (address, node) in &mut self.nodes {
-            self.events.entry(address.clone()).or_default().extend(events(node));
-        }
-    }
-
-    /// Both sides' packets until one closes; false: there is nobody to answer.
-    fn exchange(&mut self, from: &Address, syn: &Transmit) -> bool {
-        let (now, plain) = (self.now, PeerIdentity::Plaintext);
-        if self.down.contains(&syn.to) || from == &syn.to {
-            return false;
-        }
-        let Some(there) = self.nodes.get_mut(&syn.to) else { return false };
-        let Some(accepted) = there.accept(now, PEER) else { return false };
-        let (mut bytes, mut is_there) = (syn.packet.clone(), true);
-        loop {
-            let (address, via) = match is_there {
-                true => (&syn.to, Via::Accepted(accepted)),
-                false => (from, Via::Dialled(syn.exchange)),
-            };
-            let reply = self.nodes.get_mut(address).unwrap().handle_packet(now, via, &bytes, &plain);
-            is_there = !is_there;
-            match reply.packet {
-                Some(answer) => bytes = answer,
-                None => break,
-            }
-        }
-        self.nodes.get_mut(&syn.to).unwrap().handle_closed(now, accepted, Outcome::Done);
-        true
+    /// Delivers what a command has made this node send.
+    fn carry(&mut self, name: &str) {
+        self.collect(self.index(name));
+        self.settle();
     }
 
     fn events(&mut self, name: &str) -> Vec<String> {
-        self.events.remove(&address(name)).unwrap_or_default()
+        let index = self.index(name);
+        self.events[index].drain(..).map(|event| told(&event.kind)).collect()
     }
 
     fn live(&self, name: &str) -> Vec<String> {
-        self.nodes[&address(name)].live_nodes().iter().map(|node| node.name().to_string()).collect()
+        self.nodes[self.index(name)].live_nodes().iter().map(|node| node.name().to_string()).collect()
     }
 }
 
@@ -204,11 +173,11 @@ fn three_nodes_join_and_detect_death_and_recovery() {
     for name in ["a", "b", "c"] {
         assert_eq!(net.live(name).len(), 3, "at {name}");
     }
-    net.down.insert(address("c"));
+    net.stop("c");
     net.events("a");
     net.run(60);
     assert_eq!(net.events("a"), ["c-1-c:7000 died"]);
-    net.down.clear();
+    net.rules.down.clear();
     net.run(10);
     assert_eq!(net.events("a"), ["c-1-c:7000 joined"]);
     let c = net.node("c").stats();
@@ -277,9 +246,9 @@ fn a_local_pause_accuses_nobody_and_counts_once() {
         net.events("a");
         // The whole machine of "a" stops, and what comes first afterwards may be the timeout or a peer.
         let others = [address("b"), address("c")];
-        net.down.insert(address("a"));
+        net.stop("a");
         net.run(120);
-        net.down.clear();
+        net.rules.down.clear();
         let now = net.now;
         if by_packet {
             net.node("a").accept(now, PEER).unwrap();
@@ -352,24 +321,24 @@ fn leaving_node_is_reported_left_and_not_dead() {
     let now = net.now;
     net.node("e").leave(now);
     assert_eq!(net.node("e").left_nodes(), [id("e", 1)]);
-    net.carry(&address("e"));
+    net.carry("e");
     // At once, without waiting for a round: all four were told by itself.
     assert_eq!(net.events("e"), ["left; notified 4 nodes"]);
     let has_left = |net: &Net| {
         let names = ["a", "b", "c", "d"].into_iter();
-        names.filter(|name| net.nodes[&address(name)].left_nodes() == [id("e", 1)]).count()
+        names.filter(|name| net.nodes[net.index(name)].left_nodes() == [id("e", 1)]).count()
     };
     // It dialled them, as anybody might have; they believe it when it does not beat on.
     assert_eq!(has_left(&net), 0);
     let now = net.now;
     net.node("e").leave(now);
     assert_eq!(net.node("e").poll_transmit(), None, "a second time does nothing");
-    net.down.insert(address("e"));
+    net.stop("e");
     net.run(6);
     assert_eq!(has_left(&net), 4);
     net.run(60);
     for name in ["a", "b", "c", "d"] {
-        assert_eq!(net.nodes[&address(name)].left_nodes(), [id("e", 1)], "at {name}");
+        assert_eq!(net.nodes[net.index(name)].left_nodes(), [id("e", 1)], "at {name}");
     }
     assert_eq!(net.events("a"), ["e-1-e:7000 left"]);
 }
@@ -378,11 +347,12 @@ fn leaving_node_is_reported_left_and_not_dead() {
 fn a_farewell_that_reaches_nobody_ends_after_some_rounds() {
     let mut net = Net::new(&["a", "b", "c"], |_| {});
     net.run(10);
-    net.down.extend([address("b"), address("c")]);
+    net.stop("b");
+    net.stop("c");
     net.events("a");
     let now = net.now;
     net.node("a").leave(now);
-    net.carry(&address("a"));
+    net.carry("a");
     net.run(u64::from(leaving::ROUNDS) - 1);
     assert_eq!(net.events("a"), [""; 0]);
     net.run(1);

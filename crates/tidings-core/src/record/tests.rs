@@ -12,9 +12,11 @@ use chacha20::rand_core::SeedableRng;
 
 use super::*;
 use crate::basics::identity::CertificateNames;
-use crate::exchange::{Deadline, Next};
+use crate::exchange::Deadline;
 use crate::messages::MessageKind;
 use crate::status::event::EventKind;
+use crate::testing::net::driven::{Driven, driven};
+use crate::testing::net::{self, Mishap, Rules};
 use crate::testing::{config, drawn, id, secs};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -22,11 +24,20 @@ const NO_LIMIT: usize = usize::MAX;
 const PREAMBLE_LEN: usize = 12;
 const HEADER_LEN: usize = 16;
 
-/// Nodes that all dial the first, and the network between them: a function call. The first one can be recorded.
-struct Net {
-    now: Instant,
-    nodes: Vec<Recorder>,
-    peer: PeerIdentity,
+/// Nodes that all dial the first. The first one can be recorded.
+type Net = net::Net<Peers, Recorder>;
+
+driven!(Recorder);
+
+/// What every connection proves about the peer.
+struct Peers(PeerIdentity);
+
+impl Rules<Recorder> for Peers {
+    const TOLERATED: &[Mishap] = &[Mishap::UnknownAddress, Mishap::Rejected];
+
+    fn handle_packet(&mut self, node: &mut Recorder, now: Instant, via: Via, packet: &[u8]) -> Reply {
+        node.handle_packet(now, via, packet, &self.0)
+    }
 }
 
 impl Net {
@@ -38,50 +49,11 @@ impl Net {
             config.marked_for_deletion_grace_period = Duration::from_secs(5);
             Recorder::new(Node::new(config, Instant::ZERO, drawn(&mut rng)).unwrap())
         });
-        Net { now: Instant::ZERO, nodes: nodes.collect(), peer: PeerIdentity::Plaintext }
+        Net::of(Peers(PeerIdentity::Plaintext), nodes)
     }
 
     fn run(&mut self, seconds: u64) {
-        let end = self.now + Duration::from_secs(seconds);
-        loop {
-            let due = self.nodes.iter().enumerate().filter_map(|(index, node)| Some((node.poll_timeout()?, index)));
-            let Some((deadline, index)) = due.min().filter(|(deadline, _)| *deadline <= end) else { break };
-            self.now = self.now.max(deadline);
-            self.nodes[index].handle_timeout(self.now);
-            self.carry(index);
-        }
-        self.now = end;
-    }
-
-    /// Carries what a node has to send, and drains it.
-    fn carry(&mut self, index: usize) {
-        while let Some(syn) = self.nodes[index].poll_transmit() {
-            self.exchange(index, syn);
-        }
-        while self.nodes[index].poll_abort().is_some() {}
-        while self.nodes[index].poll_event().is_some() {}
-    }
-
-    fn exchange(&mut self, dialler: usize, syn: Transmit) {
-        let (now, dialled) = (self.now, syn.exchange);
-        let acceptor = self.nodes.iter().position(|node| *node.id().gossip_advertise_addr() == syn.to);
-        let Some(acceptor) = acceptor else {
-            return self.nodes[dialler].handle_closed(now, dialled, Outcome::Refused);
-        };
-        let accepted = self.nodes[acceptor].accept(now, LOCALHOST).unwrap();
-        assert!(self.nodes[dialler].handle_connected(now, dialled));
-        let sides = [(acceptor, Via::Accepted(accepted)), (dialler, Via::Dialled(dialled))];
-        let mut packet = syn.packet;
-        for (index, via) in sides.into_iter().cycle() {
-            let reply = self.nodes[index].handle_packet(now, via, &packet, &self.peer);
-            match (reply.packet, reply.next) {
-                (Some(answer), _) => packet = answer,
-                (None, Next::Read) => unreachable!("a side that reads on has said something"),
-                (None, Next::Close) => break,
-            }
-        }
-        self.nodes[dialler].handle_closed(now, dialled, Outcome::Done);
-        self.nodes[acceptor].handle_closed(now, accepted, Outcome::Done);
+        self.run_for(Duration::from_secs(seconds));
     }
 
     /// Every command there is, with rounds between.
@@ -170,9 +142,8 @@ fn recording_replays_identically_from_any_starting_point() {
         let mut recording = net.begin();
         net.use_all_commands();
         net.take(&mut recording);
-        let (now, node) = (net.now, &mut net.nodes[0]);
-        node.leave(now);
-        net.carry(0);
+        net.input(0, Recorder::leave);
+        net.settle();
         net.take(&mut recording);
 
         let replayed = replay(&recording).unwrap();
@@ -195,7 +166,7 @@ fn recorded_inputs_and_outputs_round_trip() {
         PeerIdentity::RequiredCertificate(Arc::new(names)),
     ] {
         let mut net = Net::new(&["a", "b"]);
-        net.peer = peer.clone();
+        net.rules.0 = peer.clone();
         let mut bytes = net.begin();
         net.run(4);
         net.use_all_commands();

@@ -4,42 +4,55 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use bytes::Bytes;
 use chacha20::ChaCha8Rng;
 use chacha20::rand_core::{Rng as _, SeedableRng};
 use tidings_core::invariants::{self, Monitor, Violation};
 use tidings_core::{
-    Address, Config, Dialect, Event, EventKind, Instant, Next, Node, NodeId, Outcome, PeerIdentity, Via, Work,
+    Address, Config, Dialect, EventKind, Instant, Node, NodeId, Outcome, PeerIdentity, Reply, Via, Work,
 };
+
+use super::net::{Mishap, Net, Packet, Rules};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-/// A packet on its way.
-#[derive(Clone, Debug)]
-struct InFlight {
-    from: usize,
-    to: usize,
-    /// The exchange at the sender.
-    sender: Via,
-    /// The exchange at the receiver; `None`: still to be accepted.
-    receiver: Option<Via>,
-    packet: Bytes,
-    /// The receiver need not read on: it is the last packet.
-    is_last: bool,
-}
+pub(crate) type World = Net<Checks>;
 
-pub(crate) struct World {
-    pub(crate) now: Instant,
-    pub(crate) nodes: Vec<Node>,
-    pub(crate) events: Vec<Vec<Event>>,
+/// Checks every input against the invariants, and keeps what restarts and replays need.
+pub(crate) struct Checks {
     make: Box<dyn Fn(usize, u64) -> Config>,
     monitors: Vec<Monitor>,
-    in_flight: Vec<InFlight>,
     /// Packets that were delivered and when, to be delivered again.
-    delivered: Vec<(Instant, InFlight)>,
+    delivered: Vec<(Instant, Packet)>,
     /// Every packet was written by the node that sent it, so nobody holds anything of a node that it did not say.
     is_honest: bool,
     rng: ChaCha8Rng,
+}
+
+impl Checks {
+    fn new_node(&mut self, now: Instant, index: usize, generation: u64) -> Node {
+        let mut seed = [0; 32];
+        self.rng.fill_bytes(&mut seed);
+        Node::new((self.make)(index, generation), now, seed).expect("a valid config")
+    }
+}
+
+impl Rules for Checks {
+    const TOLERATED: &[Mishap] = Mishap::ALL;
+
+    fn handle_timeout(&mut self, node: &mut Node, now: Instant) {
+        let before = node.stats().work;
+        node.handle_timeout(now);
+        // There are few nodes to look at.
+        let work = node.stats().work - before;
+        assert!(work.total() <= Work::MAX_PER_INPUT, "a timer of {} costs {work:?}", node.id());
+    }
+
+    fn handle_packet(&mut self, node: &mut Node, now: Instant, via: Via, packet: &[u8]) -> Reply {
+        let (after, reply) = invariants::rejection(now, node, via, packet).unwrap_or_else(|found| panic!("{found}"));
+        node.handle_packet(now, via, packet, &PeerIdentity::default());
+        invariants::determinism(now, &after, node).unwrap_or_else(|found| panic!("{found}"));
+        reply
+    }
 }
 
 /// The address of the node with this index.
@@ -58,109 +71,56 @@ pub(crate) fn config(index: usize, generation: u64, nodes: usize) -> Config {
 impl World {
     /// `count` nodes, whose configs `make` gives from their index and generation.
     pub(crate) fn new(count: usize, seed: u64, make: impl Fn(usize, u64) -> Config + 'static) -> World {
-        let mut world = World {
-            now: Instant::ZERO,
-            nodes: Vec::new(),
-            events: vec![Vec::new(); count],
+        let mut checks = Checks {
             make: Box::new(make),
             monitors: vec![Monitor::default(); count],
-            in_flight: Vec::new(),
             delivered: Vec::new(),
             is_honest: true,
             rng: ChaCha8Rng::seed_from_u64(seed),
         };
-        for index in 0..count {
-            let node = world.new_node(index, 1);
-            world.nodes.push(node);
-        }
-        world
-    }
-
-    fn new_node(&mut self, index: usize, generation: u64) -> Node {
-        let mut seed = [0; 32];
-        self.rng.fill_bytes(&mut seed);
-        Node::new((self.make)(index, generation), self.now, seed).expect("a valid config")
+        let nodes: Vec<Node> = (0..count).map(|index| checks.new_node(Instant::ZERO, index, 1)).collect();
+        Net::of(checks, nodes)
     }
 
     /// Stops a node at once and starts it again with nothing but its config.
     pub(crate) fn restart(&mut self, index: usize, generation: u64) {
-        while let Some(position) = self.in_flight.iter().position(|p| p.from == index || p.to == index) {
+        while let Some(position) = self.packets.iter().position(|p| p.from == index || p.to == index) {
             self.lose(position);
         }
-        self.nodes[index] = self.new_node(index, generation);
-        self.monitors[index] = Monitor::default();
+        self.nodes[index] = self.rules.new_node(self.now, index, generation);
+        self.rules.monitors[index] = Monitor::default();
         self.events[index].clear();
-    }
-
-    pub(crate) fn in_flight(&self) -> usize {
-        self.in_flight.len()
     }
 
     /// Lets time pass and the timers fire that come due in it. Packets stay where they are.
     pub(crate) fn advance(&mut self, duration: Duration) {
         let (end, mut fired) = (self.now + duration, 0);
-        loop {
-            let due = (0..self.nodes.len()).filter_map(|i| Some((self.nodes[i].poll_timeout()?, i))).min();
-            let Some((deadline, index)) = due.filter(|(deadline, _)| *deadline <= end) else { break };
-            self.now = deadline.max(self.now);
-            let before = self.nodes[index].stats().work;
-            self.nodes[index].handle_timeout(self.now);
-            // There are few nodes to look at.
-            let work = self.nodes[index].stats().work - before;
-            assert!(work.total() <= Work::MAX_PER_INPUT, "a timer of node {index} costs {work:?}");
+        while self.wake_next(end) {
             fired += 1;
-            assert!(fired <= 1_000 + duration.as_millis(), "the timer of node {index} fires again and again");
-            self.drain(index);
-        }
-        self.now = end;
-    }
-
-    /// Takes what a node has to say. Call it after every command.
-    pub(crate) fn drain(&mut self, index: usize) {
-        while let Some(transmit) = self.nodes[index].poll_transmit() {
-            let dialled = Via::Dialled(transmit.exchange);
-            match (0..self.nodes.len()).find(|other| address(*other) == transmit.to) {
-                Some(to) => self.in_flight.push(InFlight {
-                    from: index,
-                    to,
-                    sender: dialled,
-                    receiver: None,
-                    packet: transmit.packet,
-                    is_last: false,
-                }),
-                None => self.nodes[index].handle_closed(self.now, transmit.exchange, Outcome::Refused),
-            }
-        }
-        while let Some(abort) = self.nodes[index].poll_abort() {
-            let has = |node, via: Via| node == index && via.exchange() == abort.exchange;
-            let is_cut = |p: &InFlight| has(p.from, p.sender) || p.receiver.is_some_and(|via| has(p.to, via));
-            if let Some(position) = self.in_flight.iter().position(is_cut) {
-                self.lose(position);
-            }
-        }
-        while let Some(event) = self.nodes[index].poll_event() {
-            self.events[index].push(event);
+            assert!(fired <= 1_000 + duration.as_millis(), "a timer fires again and again");
         }
     }
 
     /// Delivers one of the packets on their way.
     pub(crate) fn deliver(&mut self, position: usize) -> Result<(), Violation> {
-        let packet = self.in_flight.swap_remove(position);
         const MAX_REPLAYS: usize = 64;
-        if self.delivered.len() < MAX_REPLAYS {
-            self.delivered.push((self.now, packet.clone()));
+        let packet = self.packets.swap_remove(position);
+        if self.rules.delivered.len() < MAX_REPLAYS {
+            self.rules.delivered.push((self.now, packet.clone()));
         }
-        self.hand_in(packet)
+        let answer = self.deliver_packet(&packet);
+        self.packets.extend(answer);
+        self.check(packet.to)
     }
 
     /// Delivers a packet of the past once more: on its old exchange if that is still open, else on one of its own.
     pub(crate) fn replay(&mut self, position: usize) -> Result<(), Violation> {
-        if self.delivered.is_empty() {
+        if self.rules.delivered.is_empty() {
             return Ok(());
         }
-        let (_, packet) = self.delivered[position % self.delivered.len()].clone();
+        let (_, packet) = self.rules.delivered[position % self.rules.delivered.len()].clone();
         let old = packet.receiver.filter(|_| position.is_multiple_of(2));
-        self.hand_in_alone(packet.to, old, &packet.packet)
+        self.hand_in_alone(packet.to, old, &packet.bytes)
     }
 
     /// Starts the monitors again if the packet that `replay` would deliver is older than a grace period. A node is
@@ -169,28 +129,29 @@ impl World {
     #[allow(dead_code, reason = "most tests end before nodes forget the forgotten")]
     pub(crate) fn excuse_replay(&mut self, position: usize) {
         let grace = self.nodes[0].config().failure_detector.dead_node_grace_period;
-        let delivered = position.checked_rem(self.delivered.len()).map(|position| self.delivered[position].0);
+        let delivered =
+            position.checked_rem(self.rules.delivered.len()).map(|position| self.rules.delivered[position].0);
         if delivered.is_some_and(|at| self.now > at + grace) {
-            self.monitors.fill(Monitor::default());
+            self.rules.monitors.fill(Monitor::default());
         }
     }
 
     /// Changes a packet on its way: the byte at this place, counted round and round.
     #[allow(dead_code, reason = "most tests know only honest nodes")]
     pub(crate) fn alter(&mut self, position: usize, place: usize, by: u8) {
-        let mut packet = self.in_flight[position].packet.to_vec();
+        let mut packet = self.packets[position].bytes.to_vec();
         let len = packet.len().max(1);
         if let Some(byte) = packet.get_mut(place % len) {
             *byte ^= by;
         }
-        self.in_flight[position].packet = packet.into();
-        self.is_honest = false;
+        self.packets[position].bytes = packet.into();
+        self.rules.is_honest = false;
     }
 
     /// Somebody who is no node connects and sends this.
     #[allow(dead_code, reason = "most tests know only honest nodes")]
     pub(crate) fn inject(&mut self, index: usize, packet: &[u8]) -> Result<(), Violation> {
-        self.is_honest = false;
+        self.rules.is_honest = false;
         self.hand_in_alone(index, None, packet)
     }
 
@@ -208,70 +169,24 @@ impl World {
         if old.is_none() {
             self.nodes[index].handle_closed(self.now, via.exchange(), Outcome::Failed);
         }
-        self.drain(index);
+        self.collect(index);
         self.check(index)
-    }
-
-    fn hand_in(&mut self, packet: InFlight) -> Result<(), Violation> {
-        let InFlight { from, to, sender, .. } = packet;
-        let via = packet.receiver.or_else(|| Some(Via::Accepted(self.nodes[to].accept(self.now, LOCALHOST)?)));
-        let Some(via) = via else {
-            self.nodes[from].handle_closed(self.now, sender.exchange(), Outcome::Refused);
-            return Ok(());
-        };
-        if packet.receiver.is_none() && !self.nodes[from].handle_connected(self.now, sender.exchange()) {
-            self.nodes[from].handle_closed(self.now, sender.exchange(), Outcome::Failed);
-            return Ok(());
-        }
-        let (after, reply) = invariants::rejection(self.now, &self.nodes[to], via, &packet.packet)?;
-        let mut again = self.nodes[to].clone();
-        again.handle_packet(self.now, via, &packet.packet, &PeerIdentity::default());
-        invariants::determinism(self.now, &after, &again)?;
-        self.nodes[to] = after;
-        match reply.packet {
-            Some(answer) => self.in_flight.push(InFlight {
-                from: to,
-                to: from,
-                sender: via,
-                receiver: Some(sender),
-                packet: answer,
-                is_last: reply.next == Next::Close,
-            }),
-            None => {
-                self.nodes[to].handle_closed(self.now, via.exchange(), Outcome::Done);
-                if !packet.is_last {
-                    self.nodes[from].handle_closed(self.now, sender.exchange(), Outcome::Failed);
-                }
-            }
-        }
-        // Who sent its last packet is done; a rejected one is no reason to wait.
-        if packet.is_last {
-            self.nodes[from].handle_closed(self.now, sender.exchange(), Outcome::Done);
-        }
-        self.drain(to);
-        self.drain(from);
-        self.check(to)
     }
 
     /// Loses one of the packets on their way; both sides see the connection break.
     pub(crate) fn lose(&mut self, position: usize) {
-        let packet = self.in_flight.swap_remove(position);
-        self.nodes[packet.from].handle_closed(self.now, packet.sender.exchange(), Outcome::Failed);
-        if let Some(receiver) = packet.receiver {
-            self.nodes[packet.to].handle_closed(self.now, receiver.exchange(), Outcome::Failed);
-        }
-        self.drain(packet.from);
-        self.drain(packet.to);
+        let packet = self.packets.swap_remove(position);
+        self.lose_packet(&packet, Outcome::Failed);
     }
 
     /// What holds for one node at any time, and between it and its owners.
     pub(crate) fn check(&mut self, index: usize) -> Result<(), Violation> {
         let node = &self.nodes[index];
         invariants::check(node)?;
-        if !self.is_honest {
+        if !self.rules.is_honest {
             return Ok(());
         }
-        self.monitors[index].observe(self.now, node)?;
+        self.rules.monitors[index].observe(self.now, node)?;
         for owner in self.nodes.iter().filter(|owner| owner.id() != node.id()) {
             invariants::isolation(owner, node)?;
             let run = |node: &Node| node.id().generation_id() < SAME_GENERATION;
@@ -288,7 +203,7 @@ impl World {
         let end = self.now + duration;
         while self.now < end {
             self.advance(Duration::from_millis(100));
-            while self.in_flight() > 0 {
+            while !self.packets.is_empty() {
                 self.deliver(0)?;
             }
         }

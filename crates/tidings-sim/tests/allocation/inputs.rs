@@ -2,7 +2,7 @@
 
 use tidings_core::{Dialect, Lifetime, invariants};
 
-use crate::net::{Cost, Net};
+use crate::meter::{Cost, Net};
 
 /// An input may allocate `factor` times the bytes that it receives and sends, plus `constant` bytes.
 #[derive(Clone, Copy, Debug)]

@@ -6,4 +6,6 @@
 
 mod inputs;
 mod leaks;
+mod meter;
+#[path = "../../../tidings-core/tests/net/mod.rs"]
 mod net;

@@ -63,12 +63,12 @@ impl Run {
     fn step(&mut self, what: u8, node: usize, a: u8, b: u8, packet: &[u8]) {
         let Run { world, generation } = self;
         let (now, index, number) = (world.now, node % world.nodes.len(), usize::from(a));
-        let position = number.checked_rem(world.in_flight());
+        let position = number.checked_rem(world.packets.len());
         let other = world.nodes[number % world.nodes.len()].id().clone();
         match (what, position) {
             (0..=9, _) => {
                 command(&mut world.nodes[index], now, what, &other, (a, b));
-                world.drain(index);
+                world.collect(index);
             }
             (10, _) => {
                 *generation += 1;

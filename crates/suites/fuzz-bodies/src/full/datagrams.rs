@@ -7,17 +7,16 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use tidings_core::{
-    Config, Datagram, Dialect, Instant, Lifetime, Node, NodeId, Outcome, PeerIdentity, Recipient, Transmit, Via,
-    invariants,
+    Config, Datagram, Dialect, Instant, Lifetime, Node, NodeId, Outcome, PeerIdentity, Recipient, Via, invariants,
 };
 
-const NODES: u8 = 3;
+use super::net::{self, Flight, Mishap, Rules};
+
+const NODES: usize = 3;
 /// A small datagram limit, so that short inputs make exchanges fall back to connections.
 const MAX_BYTES: usize = 300;
 /// The most steps read from one input. Longer inputs are slower and find nothing more.
 const MOST_STEPS: usize = 100;
-/// The most deliveries without time passing. More means that the nodes answer each other endlessly.
-const MOST_AT_ONCE: usize = 10_000;
 /// The length of a datagram's header: its kind and its exchange number.
 const HEADER: usize = 5;
 
@@ -38,13 +37,12 @@ const RESUME: u8 = 11;
 const KINDS: u8 = 12;
 
 static FORMED: LazyLock<Net> = LazyLock::new(|| {
-    let nodes = (0..NODES).map(|number| node(number, 1, Instant::ZERO)).collect();
-    let mut net = Net { now: Instant::ZERO, nodes, flights: Vec::new(), transmits: Vec::new() };
+    let mut net = Net::of(SizeLimit, (0..NODES).map(|number| node(number, 1, Instant::ZERO)));
     for _ in 0..200 {
         net.wait(Duration::from_millis(100));
         net.settle();
     }
-    let is_formed = |node: &Node| node.live_nodes().len() == usize::from(NODES) && node.stats().datagrams_received > 0;
+    let is_formed = |node: &Node| node.live_nodes().len() == NODES && node.stats().datagrams_received > 0;
     assert!(net.nodes.iter().all(is_formed));
     net
 });
@@ -69,48 +67,47 @@ pub fn datagrams(mut data: &[u8]) {
     net.check();
 }
 
-#[derive(Clone)]
-struct Net {
-    now: Instant,
-    nodes: Vec<Node>,
-    flights: Vec<Flight>,
-    /// The pending dials, each with the number of the dialling node.
-    transmits: Vec<(u8, Transmit)>,
-}
+type Net = net::Net<SizeLimit>;
 
-/// A datagram in flight.
+/// Checks the size of every datagram.
 #[derive(Clone)]
-struct Flight {
-    from: u8,
-    to: u8,
-    payload: Vec<u8>,
+struct SizeLimit;
+
+impl Rules for SizeLimit {
+    const TOLERATED: &[Mishap] = Mishap::ALL;
+
+    fn route(&mut self, from: usize, to: Option<usize>, datagram: &Datagram) -> Option<(usize, usize)> {
+        assert!(datagram.payload.len() <= MAX_BYTES, "a datagram of {} bytes", datagram.payload.len());
+        Some((from, to?))
+    }
 }
 
 impl Net {
     fn step(&mut self, what: u8, which: u8, (a, b): (u8, u8), bytes: &[u8]) {
-        match (what, usize::from(which).checked_rem(self.flights.len())) {
+        let index = |byte| usize::from(byte) % NODES;
+        match (what, usize::from(which).checked_rem(self.datagrams.len())) {
             (WRITE, _) => {
                 let (key, value) = (format!("key{}", a % 4), "v".repeat(usize::from(b) * 2));
-                let _ = self.input(which % NODES, |node, now| node.set(now, &key, &value, Lifetime::Forever));
+                let _ = self.input(index(which), |node, now| node.set(now, &key, &value, Lifetime::Forever));
             }
             (WAIT, _) => (0..=b % 8).for_each(|_| self.wait(Duration::from_millis(u64::from(a) * 4))),
             (SETTLE, _) => self.settle(),
             (RESTART, _) => {
-                let number = which % NODES;
-                self.transmits.retain(|(dialler, _)| *dialler != number);
+                let number = index(which);
+                self.packets.retain(|opening| opening.from != number);
                 self.input(number, |old, now| *old = node(number, old.id().generation_id() + 1, now));
             }
-            (DELIVER, Some(at)) => self.deliver(at),
-            (LOSE, Some(at)) => drop(self.flights.remove(at)),
-            (REPEAT, Some(at)) => self.flights.push(self.flights[at].clone()),
-            (MISDIRECT, Some(at)) => (self.flights[at].from, self.flights[at].to) = (a % NODES, b % NODES),
-            (FORGE_SOURCE, Some(at)) => self.forge_source(&self.flights[at].clone()),
-            (FLIP, Some(at)) => self.flights[at].payload.iter_mut().skip(a.into()).take(1).for_each(|byte| *byte ^= b),
+            (DELIVER, Some(at)) => self.datagrams.remove(at).iter().for_each(|flight| self.deliver_datagram(flight)),
+            (LOSE, Some(at)) => drop(self.datagrams.remove(at)),
+            (REPEAT, Some(at)) => self.datagrams.push_back(self.datagrams[at].clone()),
+            (MISDIRECT, Some(at)) => (self.datagrams[at].from, self.datagrams[at].to) = (index(a), index(b)),
+            (FORGE_SOURCE, Some(at)) => self.forge_source(&self.datagrams[at].clone()),
+            (FLIP, Some(at)) => self.datagrams[at].payload.get_mut(usize::from(a)).into_iter().for_each(|it| *it ^= b),
             (REPLACE_END, Some(at)) => {
-                self.flights[at].payload.truncate(a.into());
-                self.flights[at].payload.extend(bytes);
+                self.datagrams[at].payload.truncate(a.into());
+                self.datagrams[at].payload.extend(bytes);
             }
-            (RESUME, Some(at)) => self.resume(&self.flights[at].clone(), a, bytes),
+            (RESUME, Some(at)) => self.resume(&self.datagrams[at].clone(), a, bytes),
             _ => {}
         }
     }
@@ -122,45 +119,9 @@ impl Net {
         }
     }
 
-    /// Applies `input` to a node, and queues the datagrams and dials that result.
-    fn input<T>(&mut self, number: u8, input: impl FnOnce(&mut Node, Instant) -> T) -> T {
-        let node = &mut self.nodes[usize::from(number)];
-        let output = input(node, self.now);
-        for Datagram { to, payload, .. } in from_fn(|| node.poll_datagram()) {
-            assert!(payload.len() <= MAX_BYTES, "a datagram of {} bytes", payload.len());
-            let to = match to {
-                Recipient::Node(address) => address.to_socket_addr(),
-                Recipient::Source(source) => Some(source),
-            };
-            self.flights.extend(to.and_then(node_at).map(|to| Flight { from: number, to, payload: payload.to_vec() }));
-        }
-        self.transmits.extend(from_fn(|| node.poll_transmit()).map(|transmit| (number, transmit)));
-        while node.poll_event().is_some() || node.poll_abort().is_some() || node.poll_carried().is_some() {}
-        output
-    }
-
     fn wait(&mut self, time: Duration) {
         self.now += time;
-        (0..NODES).for_each(|number| self.input(number, Node::handle_timeout));
-    }
-
-    /// Delivers all pending datagrams and dials, and everything that they trigger.
-    fn settle(&mut self) {
-        for _ in 0..MOST_AT_ONCE {
-            if !self.flights.is_empty() {
-                self.deliver(0);
-            } else if let Some((dialler, transmit)) = self.transmits.pop() {
-                self.connect(dialler, transmit);
-            } else {
-                return;
-            }
-        }
-        panic!("the nodes never stop sending");
-    }
-
-    fn deliver(&mut self, at: usize) {
-        let Flight { from, to, payload } = self.flights.remove(at);
-        self.input(to, |node, now| node.handle_datagram(now, socket(from), &payload));
+        (0..NODES).for_each(|number| self.wake(number));
     }
 
     /// Delivers a copy of a datagram from a forged address, and checks that the reply is no larger. Datagrams to other
@@ -184,42 +145,21 @@ impl Net {
             node.handle_closed(now, exchange, Outcome::Failed);
         });
     }
-
-    fn connect(&mut self, dialler: u8, Transmit { exchange, to, packet, .. }: Transmit) {
-        let accept = |to| Some((to, self.input(to, |node, now| node.accept(now, socket(dialler).ip()))?));
-        let Some((acceptor, accepted)) = to.to_socket_addr().and_then(node_at).and_then(accept) else {
-            return self.input(dialler, |node, now| node.handle_closed(now, exchange, Outcome::Refused));
-        };
-        let sides = [(acceptor, Via::Accepted(accepted)), (dialler, Via::Dialled(exchange))];
-        let mut next = self.input(dialler, |node, now| node.handle_connected(now, exchange)).then_some(packet);
-        for (number, via) in sides.into_iter().cycle() {
-            let Some(packet) = next else { break };
-            next =
-                self.input(number, |node, now| node.handle_packet(now, via, &packet, &PeerIdentity::Plaintext)).packet;
-        }
-        for (number, via) in sides {
-            self.input(number, |node, now| node.handle_closed(now, via.exchange(), Outcome::Done));
-        }
-    }
 }
 
-fn node(number: u8, generation: u64, now: Instant) -> Node {
+fn node(number: usize, generation: u64, now: Instant) -> Node {
     let mut config = Config::new(NodeId::new(format!("node{number}"), generation, socket(number).into()));
     config.dialect = Some(Dialect::Tidings);
     config.seeds = vec![socket((number + 1) % NODES).into()];
-    let mut seed = [number; 32];
+    let mut seed = [u8::try_from(number).expect("few nodes"); 32];
     seed[..8].copy_from_slice(&generation.to_le_bytes());
     let mut node = Node::new(config, now, seed).expect("a valid config");
     node.set_max_datagram_bytes(now, MAX_BYTES);
     node
 }
 
-fn socket(number: u8) -> SocketAddr {
-    (Ipv4Addr::new(10, 0, 0, number + 1), 7_000).into()
-}
-
-fn node_at(address: SocketAddr) -> Option<u8> {
-    (0..NODES).find(|number| socket(*number) == address)
+fn socket(number: usize) -> SocketAddr {
+    (Ipv4Addr::new(10, 0, 0, u8::try_from(number + 1).expect("few nodes")), 7_000).into()
 }
 
 pub(crate) fn seeds() -> Vec<(&'static str, Vec<u8>)> {

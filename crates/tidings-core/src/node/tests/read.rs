@@ -27,7 +27,7 @@ fn dead_member_shows_evidence_and_dial_failures_until_revived() {
     for (dialect, strength) in [(Dialect::Aiocluster, 6.0), (Dialect::Tidings, 12.0)] {
         let mut net = Net::new(&["a", "b"], |config| config.dialect = Some(dialect));
         net.run(60);
-        net.down.insert(address("b"));
+        net.stop("b");
         net.run(30);
         let b = member(&mut net, "a", "b");
         let evidence = b.evidence.unwrap();
@@ -37,7 +37,7 @@ fn dead_member_shows_evidence_and_dial_failures_until_revived() {
         let failure = b.contact.failure.unwrap();
         assert!(failure.outcome == Outcome::Refused && failure.consecutive_failures > 2, "{dialect}: {failure:?}");
 
-        net.down.clear();
+        net.rules.down.clear();
         net.run(90);
         let b = member(&mut net, "a", "b");
         assert_eq!((b.liveness, b.evidence, b.contact.failure), (Liveness::Live, None, None), "{dialect}");
@@ -67,7 +67,7 @@ fn timeout_counts_against_a_member_only_after_congestion() {
 fn death_evidence_names_its_reporter() {
     let mut net = Net::new(&["a", "b", "c", "d"], |config| config.dialect = Some(Dialect::Tidings));
     net.run(60);
-    net.down.insert(address("d"));
+    net.stop("d");
     net.run(30);
     let evidence = ["a", "b", "c"].map(|name| (id(name, 1), member(&mut net, name, "d").evidence.unwrap()));
     let (own, told): (Vec<_>, Vec<_>) =
@@ -102,19 +102,17 @@ fn lookup_of_own_name_returns_self_despite_duplicates() {
         let mut net = Net::new(&["a", "b"], |config| config.dialect = Some(dialect));
         net.run(30);
         // It started later, so that it counts at the others, if anything counts.
-        let elsewhere = Address::new("elsewhere", 7000);
         let mut config = config("a");
-        config.node_id = NodeId::new("a", 2, elsewhere.clone());
+        config.node_id = NodeId::new("a", 2, address("elsewhere"));
         (config.seeds, config.dialect) = (vec![address("b")], Some(dialect));
         let namesake = Node::new(config, net.now, seed(9)).unwrap();
-        net.nodes.insert(elsewhere.clone(), namesake);
+        net.add(namesake);
         let now = net.now;
-        for (at, value) in [(address("a"), "first"), (elsewhere, "second")] {
-            let node = net.nodes.get_mut(&at).unwrap();
-            node.set(now, "which", value, Lifetime::Forever).unwrap();
+        for (host, value) in [("a", "first"), ("elsewhere", "second")] {
+            net.node(host).set(now, "which", value, Lifetime::Forever).unwrap();
         }
         net.run(60);
-        for (at, node) in &net.nodes {
+        for (at, node) in net.nodes.iter().enumerate() {
             let snapshot = node.snapshot(net.now);
             let named = snapshot.members.iter().filter(|member| member.name() == "a").count();
             assert_eq!((named, snapshot.members.len()), (1, 2), "{dialect}: {at}");
@@ -144,7 +142,8 @@ fn write_is_unconfirmed_until_a_peer_holds_it() {
         assert_eq!(stats.writes_confirmed, before + 1, "{dialect}");
         assert!((1..10_000_000).contains(&stats.confirmation_micros), "{dialect}: {stats:?}");
 
-        net.down.extend([address("b"), address("c")]);
+        net.stop("b");
+        net.stop("c");
         let now = net.now;
         net.node("a").set(now, "role", "db", Lifetime::Forever).unwrap();
         net.run(30);
@@ -160,7 +159,7 @@ fn unresponsive_member_is_probed_and_accused() {
     let count =
         |net: &mut Net, of: fn(&Stats) -> u64| ["a", "b", "d"].map(|name| of(net.node(name).stats())).iter().sum();
     assert_eq!((count(&mut net, |stats| stats.probes), count(&mut net, |stats| stats.accusations)), (0_u64, 0_u64));
-    net.down.insert(address("c"));
+    net.stop("c");
     net.run(10);
     let (probes, accusations): (u64, u64) =
         (count(&mut net, |stats| stats.probes), count(&mut net, |stats| stats.accusations));

@@ -9,8 +9,8 @@ fn without_c(unreached: Outcome) -> Net {
     let mut net = Net::new(&["a", "b", "c"], |_| {});
     net.run(60);
     net.events("a");
-    net.unreached = unreached;
-    net.down.insert(address("c"));
+    net.rules.unreached = unreached;
+    net.stop("c");
     net
 }
 
@@ -56,14 +56,14 @@ fn heartbeat_just_before_the_deadline_prevents_death() {
 #[test]
 fn hanging_exchanges_delay_death_verdicts() {
     let mut refused = without_c(Outcome::Refused);
-    refused.down.insert(address("b"));
+    refused.stop("b");
     assert!(refused.node("a").failure_ratio() < 0.01);
     refused.run(8);
     assert_eq!(refused.live("a"), ["a"]);
     assert!(refused.node("a").failure_ratio() < 0.01, "the network has carried the refusals");
 
     let mut hanging = without_c(Outcome::TimedOut);
-    hanging.down.insert(address("b"));
+    hanging.stop("b");
     hanging.run(8);
     assert_eq!(hanging.live("a").len(), 3);
     let share = hanging.node("a").failure_ratio();

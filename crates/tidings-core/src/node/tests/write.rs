@@ -67,7 +67,7 @@ fn explicit_dial_adds_the_node_as_a_member() {
         let (now, b) = (net.now, address("b"));
         let exchange = net.node("a").dial(now, &b).unwrap();
         assert_eq!(net.node("a").dial(now, &b), Ok(exchange), "it is under way");
-        net.carry(&address("a"));
+        net.carry("a");
         net.run(5);
         assert_eq!((net.node("a").live_nodes().len(), net.node("b").live_nodes().len()), (2, 2), "{dialect:?}");
     }

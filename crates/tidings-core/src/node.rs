@@ -163,7 +163,13 @@ impl Node {
     /// Reports that an exchange has ended, because its connection is closed or was never established. Call this
     /// exactly once per exchange. After an [`Abort`] it has no effect.
     pub fn handle_closed(&mut self, now: Instant, exchange: ExchangeId, outcome: Outcome) {
-        self.input(now, |node, at| {
+        let at = self.observe(now);
+        self.handle_closed_at(at, exchange, outcome);
+    }
+
+    /// Like [`Node::handle_closed`], in the node's own time.
+    fn handle_closed_at(&mut self, at: Moment, exchange: ExchangeId, outcome: Outcome) {
+        self.input_at(at, |node, at| {
             node.lose_pooled(at, exchange, outcome);
             node.close(exchange, outcome);
             let watched = node.knowledge.pool.watch.remove(exchange);
@@ -388,15 +394,25 @@ impl Node {
 
     // ---- wiring ----
 
-    /// Advances the time to `now`, and runs `act`. Afterwards, the fingerprint and the news follow all changes, and the
-    /// queued dials are opened as far as the pacer allows.
+    /// Advances the time to the caller's `now`, and runs `act` as an input.
     fn input<T>(&mut self, now: Instant, act: impl FnOnce(&mut Node, Moment) -> T) -> T {
-        let now = self.caller_clock.observe(now);
-        let at = self.advance_time(now);
+        let at = self.observe(now);
+        self.input_at(at, act)
+    }
+
+    /// Runs `act`. Afterwards, the fingerprint and the news follow all changes, and the queued dials are opened as far as
+    /// the pacer allows. One input may run within another.
+    fn input_at<T>(&mut self, at: Moment, act: impl FnOnce(&mut Node, Moment) -> T) -> T {
         let done = act(self, at);
         self.follow_and_dial();
         self.pass_over_hanging(at);
         done
+    }
+
+    /// Converts the caller's time to the node's, and advances to it.
+    fn observe(&mut self, now: Instant) -> Moment {
+        let now = self.caller_clock.observe(now);
+        self.advance_time(now)
     }
 
     /// Advances the node's time, never backwards, and detects a pause of this process.

@@ -97,11 +97,6 @@ impl CallerClock {
         }
     }
 
-    /// The last reading. Code that calls a public input from within another passes this, never the node's time.
-    pub(super) fn reading(&self) -> Instant {
-        self.reading
-    }
-
     pub(super) fn latest(&self) -> Instant {
         self.latest
     }

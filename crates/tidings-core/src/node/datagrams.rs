@@ -93,8 +93,7 @@ impl Node {
     /// Handles a packet that came in a datagram. If the reply does not fit in one, the exchange moves to a connection.
     fn answer_datagram(&mut self, at: Moment, via: Via, packet: &[u8]) -> Option<Rejected> {
         let exchange = via.exchange();
-        let Reply { packet, next, rejected } =
-            self.handle_packet(self.caller_clock.reading(), via, packet, &PeerIdentity::Plaintext);
+        let Reply { packet, next, rejected } = self.handle_packet_at(at, via, packet, &PeerIdentity::Plaintext);
         if let Via::Accepted(exchange) = via {
             self.allow_for_connecting(at, exchange);
         }
@@ -107,7 +106,7 @@ impl Node {
             }
         } else if next == Next::Close {
             let outcome = if rejected.is_some() { Outcome::Rejected } else { Outcome::Done };
-            self.handle_closed(self.caller_clock.reading(), exchange, outcome);
+            self.handle_closed_at(at, exchange, outcome);
         }
         rejected
     }
@@ -266,7 +265,7 @@ impl Node {
         match (via, datagram::decode(packet)?) {
             (Via::Accepted(connection), (number, Body::Resume(rest))) => {
                 let last = Reply { packet: None, next: Next::Close, rejected: None };
-                let reply = self.take_over(connection, number, rest, peer).unwrap_or(last);
+                let reply = self.take_over(at, connection, number, rest, peer).unwrap_or(last);
                 let packet = reply.packet.unwrap_or_else(|| datagram::encode(number, &Body::End));
                 Some(Reply { packet: Some(packet), ..reply })
             }
@@ -280,13 +279,20 @@ impl Node {
 
     /// Continues the exchange with this number on `connection`. Returns `None` if it has expired, or began at another
     /// node or before a restart.
-    fn take_over(&mut self, connection: ExchangeId, number: u32, packet: &[u8], peer: &PeerIdentity) -> Option<Reply> {
+    fn take_over(
+        &mut self,
+        at: Moment,
+        connection: ExchangeId,
+        number: u32,
+        packet: &[u8],
+        peer: &PeerIdentity,
+    ) -> Option<Reply> {
         let (begun, held) = self.datagrams.hand_over(number)?;
         self.exchanges.take_over(connection, begun);
         if packet.is_empty() {
             return held.map(|(packet, next)| Reply { packet: Some(packet), next, rejected: None });
         }
-        Some(self.handle_packet(self.caller_clock.reading(), Via::Accepted(connection), packet, peer))
+        Some(self.handle_packet_at(at, Via::Accepted(connection), packet, peer))
     }
 
     /// Handles the acceptor's word that it has nothing to send. If this node came to fetch an answer, the datagram has

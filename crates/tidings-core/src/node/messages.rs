@@ -38,7 +38,13 @@ impl Node {
     /// Returns an error, and sends nothing, if the message is too long, the member is not live, too many messages are
     /// waiting, or the cluster speaks the other dialect.
     pub fn send(&mut self, now: Instant, to: &NodeId, body: &[u8]) -> Result<MessageId, MessageError> {
-        self.with_messages(now, |messenger| messenger.send(to, body))
+        let at = self.observe(now);
+        self.send_at(at, to, body)
+    }
+
+    /// Like [`Node::send`], in the node's own time.
+    pub(super) fn send_at(&mut self, at: Moment, to: &NodeId, body: &[u8]) -> Result<MessageId, MessageError> {
+        self.with_messages(at, |messenger| messenger.send(to, body))
     }
 
     /// Sends a message to all other live members. It spreads like other news, usually within a second, and reaches
@@ -50,7 +56,8 @@ impl Node {
     /// [`MAX_BROADCAST_BYTES`](crate::MAX_BROADCAST_BYTES), if this node has sent 100 broadcasts in the last minute,
     /// or if the cluster speaks the other dialect.
     pub fn broadcast(&mut self, now: Instant, body: &[u8]) -> Result<MessageId, MessageError> {
-        self.with_messages(now, |messenger| messenger.broadcast(body, None))
+        let at = self.observe(now);
+        self.with_messages(at, |messenger| messenger.broadcast(body, None))
     }
 
     /// Sends a query to all other live members, and collects their answers for `timeout`, at most one hour. Each
@@ -60,7 +67,8 @@ impl Node {
     /// # Errors
     /// Returns the same errors as [`broadcast`](Node::broadcast), and an error if 64 queries are already open.
     pub fn query(&mut self, now: Instant, body: &[u8], timeout: Duration) -> Result<MessageId, MessageError> {
-        self.with_messages(now, |messenger| messenger.broadcast(body, Some(timeout)))
+        let at = self.observe(now);
+        self.with_messages(at, |messenger| messenger.broadcast(body, Some(timeout)))
     }
 
     /// Ends a query before its timeout, and frees capacity for another one. Its later answers are dropped, and
@@ -76,13 +84,20 @@ impl Node {
     /// [`send`](Node::send).
     pub fn answer(&mut self, now: Instant, query: &Message, body: &[u8]) -> Result<(), MessageError> {
         let query = query.clone().map_deadline(|until| self.caller_clock.node_time(until));
-        self.with_messages(now, |messenger| messenger.answer_query(&query, body))
+        let at = self.observe(now);
+        self.with_messages(at, |messenger| messenger.answer_query(&query, body))
     }
 
     /// Takes the next message out of the inbox. [`max_queued_message_bytes`](crate::Limits::max_queued_message_bytes)
     /// limits the size of the inbox. While it is full, senders get an error.
     pub fn receive(&mut self, now: Instant) -> Option<Message> {
-        let message = self.input(now, |node, _| node.knowledge.messages.receive())?;
+        let at = self.observe(now);
+        self.receive_at(at)
+    }
+
+    /// Like [`Node::receive`], in the node's own time.
+    pub(super) fn receive_at(&mut self, at: Moment) -> Option<Message> {
+        let message = self.input_at(at, |node, _| node.knowledge.messages.receive())?;
         Some(message.map_deadline(|until| self.caller_clock.caller_time(until)))
     }
 
@@ -100,10 +115,10 @@ impl Node {
     /// Runs `act` as an input. Returns an error instead if this node has left, or speaks aiocluster's dialect.
     fn with_messages<T>(
         &mut self,
-        now: Instant,
+        at: Moment,
         act: impl FnOnce(&mut Messenger<'_>) -> Result<T, MessageError>,
     ) -> Result<T, MessageError> {
-        self.input(now, |node, at| {
+        self.input_at(at, |node, at| {
             if node.knowledge.own.has_left() {
                 return Err(MessageError::Stopped);
             }

@@ -25,7 +25,13 @@ impl Node {
     /// Handles a packet on an open exchange. `peer` is what the connection proves about the peer's identity. Do what
     /// the reply says.
     pub fn handle_packet(&mut self, now: Instant, via: Via, packet: &[u8], peer: &PeerIdentity) -> Reply {
-        self.input(now, |node, at| {
+        let at = self.observe(now);
+        self.handle_packet_at(at, via, packet, peer)
+    }
+
+    /// Like [`Node::handle_packet`], in the node's own time.
+    pub(super) fn handle_packet_at(&mut self, at: Moment, via: Via, packet: &[u8], peer: &PeerIdentity) -> Reply {
+        self.input_at(at, |node, at| {
             if let Some(reply) = node.take_resumed(at, via, packet, peer) {
                 return reply;
             }

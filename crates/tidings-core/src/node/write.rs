@@ -22,7 +22,13 @@ impl Node {
     /// Returns an error if the key is reserved, if the key or value exceeds a limit, or after [`Node::leave`]. Nothing
     /// changes in that case.
     pub fn set(&mut self, now: Instant, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, SetError> {
-        self.input(now, |node, at| {
+        let at = self.observe(now);
+        self.set_at(at, key, value, lifetime)
+    }
+
+    /// Like [`Node::set`], in the node's own time.
+    pub(super) fn set_at(&mut self, at: Moment, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, SetError> {
+        self.input_at(at, |node, at| {
             check_set(&node.knowledge, &node.knowledge.own, key, value, lifetime)?;
             make_room(&mut node.knowledge, at, key, value);
             Ok(node.knowledge.change_own(at, |own, changes| own.set(at.now, key, value, lifetime, changes)))

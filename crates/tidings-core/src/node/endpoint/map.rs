@@ -228,7 +228,7 @@ impl EndpointMap {
     }
 }
 
-/// Gives the node the caller's time again, in place of the participant's.
+/// The endpoint's node, for a participant that runs in the node's own time.
 struct EndpointHost<'a> {
     node: &'a mut Node,
     sending: &'a mut BTreeSet<MessageId>,
@@ -239,20 +239,23 @@ impl MapHost for EndpointHost<'_> {
         self.node
     }
 
-    fn set(&mut self, _: Instant, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, SetError> {
+    fn set(&mut self, now: Instant, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, SetError> {
+        let at = self.node.advance_time(now);
         self.node.knowledge.own.reserves_map_keys = false;
-        let version = self.node.set(self.node.caller_clock.reading(), key, value, lifetime);
+        let version = self.node.set_at(at, key, value, lifetime);
         self.node.knowledge.own.reserves_map_keys = true;
         version
     }
 
-    fn send(&mut self, _: Instant, to: &NodeId, body: &[u8]) -> Result<MessageId, MessageError> {
-        let message = self.node.send(self.node.caller_clock.reading(), to, body)?;
+    fn send(&mut self, now: Instant, to: &NodeId, body: &[u8]) -> Result<MessageId, MessageError> {
+        let at = self.node.advance_time(now);
+        let message = self.node.send_at(at, to, body)?;
         self.sending.insert(message);
         Ok(message)
     }
 
-    fn receive(&mut self, _: Instant) -> Option<Message> {
-        self.node.receive(self.node.caller_clock.reading())
+    fn receive(&mut self, now: Instant) -> Option<Message> {
+        let at = self.node.advance_time(now);
+        self.node.receive_at(at)
     }
 }

@@ -64,7 +64,7 @@ use peers::Peers;
 use positions::Positions;
 pub(crate) use precedence::Provenance;
 pub(crate) use rank::Rank;
-pub(crate) use report::NodeReport;
+pub(crate) use report::{NodeReport, ReportedVersions};
 pub use room::KeptOut;
 use room::Room;
 use unproven::Unproven;

@@ -36,8 +36,8 @@ impl Knowledge {
     /// past the claim, in steps that all peers believe, which supersedes the false data. `is_of_earlier_run` means that
     /// the peer knows an earlier run of this node and cannot tell the two apart.
     pub(crate) fn hear_own_held(&mut self, at: Moment, by: &NodeId, held: &NodeReport<'_>, is_of_earlier_run: bool) {
-        let known = Known::new(held.complete_version, held.last_gc_version);
-        self.hear_own_version_held(at, by, held.max_version, known, is_of_earlier_run);
+        let known = Known::new(held.versions.complete, held.versions.last_gc);
+        self.hear_own_version_held(at, by, held.versions.max, known, is_of_earlier_run);
     }
 
     /// Like `hear_own_held`, for a peer that has heard of the version `heard`, and whose copy is at `held`.

@@ -51,7 +51,7 @@ impl Challenger {
             id: report.id.clone(),
             run: report.run,
             pulse: Pulse::new(env, report),
-            heard_version: report.max_version,
+            heard_version: report.versions.max,
             since: env.active,
             proof: LastProof::default(),
             may_be_predecessor: true,
@@ -102,7 +102,7 @@ impl Challenger {
     pub(super) fn hear(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>, is_current: bool) {
         self.pulse.hear(env, report);
         self.run = self.run.or(report.run);
-        self.heard_version = self.heard_version.max(report.max_version);
+        self.heard_version = self.heard_version.max(report.versions.max);
         self.hear_proof(env, report.provenance, is_current);
     }
 

@@ -248,7 +248,7 @@ impl EndedRuns {
         env.stats.forgotten_ignored += u64::from(!is_back);
 
         if report.provenance == Provenance::UnmarkedRelay {
-            let NodeReport { max_version, last_gc_version, .. } = *report;
+            let (max_version, last_gc_version) = (report.versions.max, report.versions.last_gc);
             self.relayed.insert(report.id.clone(), Relayed { at: env.active, max_version, last_gc_version });
         }
         is_back

@@ -60,10 +60,10 @@ impl Members {
         }
 
         if report.provenance.is_proved() {
-            self.correct(env, position, report.max_version);
+            self.correct(env, position, report.versions.max);
         }
         if report.provenance.is_trusted() {
-            self.follow_gc(env, position, report.last_gc_version);
+            self.follow_gc(env, position, report.versions.last_gc);
         }
 
         let Some((_, peer)) = self.peers.at(position) else { return };
@@ -187,7 +187,7 @@ impl Peer {
             self.hear_who_it_is(env, report);
         }
         if report.heartbeat == self.pulse.heartbeat() && report.provenance.is_trusted() {
-            self.release(report.released_version);
+            self.release(report.versions.released);
         }
 
         self.hear_version(env, report);
@@ -198,10 +198,10 @@ impl Peer {
     /// also lower it.
     pub(super) fn hear_version(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) {
         if report.provenance.is_proved() {
-            self.heard_version = report.max_version.max(self.complete_version);
-        } else if report.max_version > self.heard_version {
-            if self.believes_version(report.max_version, env) {
-                self.heard_version = report.max_version;
+            self.heard_version = report.versions.max.max(self.complete_version);
+        } else if report.versions.max > self.heard_version {
+            if self.believes_version(report.versions.max, env) {
+                self.heard_version = report.versions.max;
             } else {
                 env.stats.versions_refused += 1;
                 self.is_doubted = true;

@@ -88,11 +88,11 @@ pub(super) enum Ruling {
 ///
 /// Protocol: `dated-proof`.
 pub(super) fn is_dated_since(env: &Env<'_>, report: &NodeReport<'_>, first_heard: Instant) -> bool {
-    let Some(silence) = report.silence else {
+    let Some(seen) = report.last_seen() else {
         // aiocluster's relays never state an age. A tidings node omits it only if it has no sign of life to report.
         return report.provenance == Provenance::UnmarkedRelay;
     };
-    let age = LastSeen::reported(report.written, silence).silence(env.now);
+    let age = seen.silence(env.now);
     age <= env.active.saturating_duration_since(first_heard)
 }
 

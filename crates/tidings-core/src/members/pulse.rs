@@ -39,13 +39,12 @@ pub(super) enum LifeSign {
 impl Pulse {
     /// Creates a pulse from the first report. Its heartbeat is no proof of life, because it may be old.
     pub(super) fn new(env: &Env<'_>, report: &NodeReport<'_>) -> Pulse {
-        let reported_at = report.silence.map(|silence| LastSeen::reported(report.written, silence));
         Pulse {
             heartbeat: report.heartbeat,
             window: HeartbeatWindow::default(),
             base_round_trip: u16::MAX,
             // aiocluster relays report no age. Assuming "now" is harmless: without heartbeats, the node soon expires.
-            last_seen: reported_at.unwrap_or(LastSeen::at(env.now)),
+            last_seen: report.last_seen().unwrap_or(LastSeen::at(env.now)),
             heard_from: env.speaker.cloned(),
             is_by_verdict: report.is_declared_live,
             first_heard: env.active,
@@ -66,8 +65,8 @@ impl Pulse {
             return LifeSign::Doubtful;
         }
 
-        match report.silence {
-            Some(silence) => self.see(LastSeen::reported(report.written, silence), env.speaker),
+        match report.last_seen() {
+            Some(seen) => self.see(seen, env.speaker),
             None if is_beat => self.see(LastSeen::at(env.now), env.speaker),
             None => {}
         }

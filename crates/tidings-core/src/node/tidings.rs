@@ -18,7 +18,7 @@ use crate::config::ExchangeTimeouts;
 use crate::dialect::aiocluster;
 use crate::dialect::tidings::{MAX_REPLY_DATAGRAMS, Opened, Progress, Sender, Step};
 use crate::exchange::{Outcome, Priority, Purpose, Rejected, Reply, Stage, Timing, Transmit, Via};
-use crate::members::{NodeReport, Provenance};
+use crate::members::{NodeReport, Provenance, ReportedVersions};
 use crate::pacer::{Carrier, Dial};
 use crate::status::snapshot::Liveness;
 use crate::transport::pool::Route;
@@ -444,10 +444,7 @@ impl Node {
             allowance: Duration::ZERO,
             is_declared_live: false,
             heartbeat: message.counter,
-            max_version: 0,
-            complete_version: 0,
-            last_gc_version: 0,
-            released_version: None,
+            versions: ReportedVersions::default(),
         };
         self.hear_itself(at, via, dialled, &report);
     }

@@ -9,7 +9,7 @@ use crate::basics::time::{Instant, Moment, millis};
 use crate::config::Config;
 use crate::config::limits::MAX_VERSION;
 use crate::knowledge::Knowledge;
-use crate::members::{Challenger, Echo, Env, Members, NodeReport, Peer, Provenance, Rank};
+use crate::members::{Challenger, Echo, Env, Members, NodeReport, Peer, Provenance, Rank, ReportedVersions};
 use crate::reconcile::Known;
 use crate::status::event::EventKind;
 use crate::status::snapshot::Liveness;
@@ -101,10 +101,12 @@ impl NodeDigest {
             allowance,
             is_declared_live: false,
             heartbeat: self.heartbeat,
-            max_version: self.max_version,
-            complete_version: self.complete_version(),
-            last_gc_version: self.last_gc_version,
-            released_version: self.released_version,
+            versions: ReportedVersions {
+                max: self.max_version,
+                complete: self.complete_version(),
+                last_gc: self.last_gc_version,
+                released: self.released_version,
+            },
         }
     }
 }
@@ -387,7 +389,7 @@ impl Aiocluster {
                 Subject::Reader | Subject::Stranger => {
                     // After the holder of its name, this node is listed as a challenger, of which the sender holds nothing.
                     if is_name_taken && sender.is_marked() {
-                        report.complete_version = 0;
+                        report.versions.complete = 0;
                     }
                     is_name_taken = true;
                     self.refute(knowledge, at, sender.id, &report);

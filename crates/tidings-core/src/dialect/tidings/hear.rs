@@ -8,7 +8,7 @@ use crate::basics::id::{NodeId, Run};
 use crate::basics::identity::Proof;
 use crate::basics::time::Moment;
 use crate::knowledge::Knowledge;
-use crate::members::{self, NodeReport, Peer, Provenance};
+use crate::members::{self, NodeReport, Peer, Provenance, ReportedVersions};
 use crate::suspicion::{Account, Accusation, Accuser};
 use crate::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Receipt, Report, Status};
 
@@ -67,10 +67,7 @@ impl Tidings {
             allowance: from.slack,
             is_declared_live: true,
             heartbeat: message.counter,
-            max_version,
-            complete_version: max_version,
-            last_gc_version,
-            released_version: None,
+            versions: ReportedVersions::complete_to(max_version, last_gc_version),
         };
 
         let is_new = known.is_none();
@@ -369,8 +366,9 @@ impl Tidings {
         }
 
         // Older versions name a challenger by its id, with a version that they have only heard of.
-        let complete_version = if matches!(entry.node, Named::Hash(_)) { entry.max_version } else { 0 };
-        knowledge.hear_own_held(at, from.id, &NodeReport { complete_version, ..report }, false);
+        let complete = if matches!(entry.node, Named::Hash(_)) { entry.max_version } else { 0 };
+        let versions = ReportedVersions { complete, ..report.versions };
+        knowledge.hear_own_held(at, from.id, &NodeReport { versions, ..report }, false);
 
         let is_accused = !matches!(entry.status, Status::Live { .. } | Status::Left { .. });
         let own = knowledge.own.incarnation;
@@ -423,9 +421,6 @@ pub(super) fn report_of<'a>(entry: &Entry, id: &'a NodeId, from: Sender<'_>, see
         allowance: from.transit,
         is_declared_live: false,
         heartbeat: 0,
-        max_version: entry.max_version,
-        complete_version: entry.max_version,
-        last_gc_version: entry.last_gc_version,
-        released_version: None,
+        versions: ReportedVersions::complete_to(entry.max_version, entry.last_gc_version),
     }
 }

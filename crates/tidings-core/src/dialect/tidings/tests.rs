@@ -12,7 +12,7 @@ use crate::basics::time::LastSeen;
 use crate::config::limits::DecodeLimits;
 use crate::config::{Config, Dialect};
 use crate::exchange::{ExchangeId, Source};
-use crate::members::{NodeReport, Provenance};
+use crate::members::{NodeReport, Provenance, ReportedVersions};
 use crate::pacer::Dial;
 use crate::status::snapshot::Liveness;
 use crate::suspicion::{Account, Accusation, Accuser};
@@ -66,10 +66,7 @@ pub(super) fn first_report(id: &NodeId, run: Run, now: Instant) -> NodeReport<'_
         allowance: Duration::ZERO,
         is_declared_live: true,
         heartbeat: 1,
-        max_version: 0,
-        complete_version: 0,
-        last_gc_version: 0,
-        released_version: None,
+        versions: ReportedVersions::default(),
     }
 }
 

@@ -203,10 +203,7 @@ impl<'a> State<'a> {
             allowance,
             is_declared_live: is_probed && !(is_relayed && is_known),
             heartbeat: if is_probed && is_relayed { 0 } else { self.heartbeat },
-            max_version: 1,
-            complete_version: 1,
-            last_gc_version: 0,
-            released_version: None,
+            versions: ReportedVersions::complete_to(1, 0),
         };
         self.observe(|members, env| deliver(members, env, &report));
     }

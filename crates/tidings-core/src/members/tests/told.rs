@@ -14,10 +14,7 @@ fn told(id: &NodeId, run: Run, seen_ago: u64, now: Instant) -> NodeReport<'_> {
         allowance: Duration::ZERO,
         is_declared_live: true,
         heartbeat: 0,
-        max_version: 0,
-        complete_version: 0,
-        last_gc_version: 0,
-        released_version: None,
+        versions: ReportedVersions::default(),
     }
 }
 

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use tidings_core::{Dialect, EventKind, Instant, NodeId};
 
-use crate::check::{Calm, Checker, Containment, Departure, Precedence, Rule, Trouble, Violation, Words};
+use crate::check::{CalmReturns, Checker, Containment, Departure, LieCheck, Precedence, Rule, Trouble, Violation};
 use crate::fault::FaultKind;
 use crate::measure::Measure;
 use crate::outcome::Report;
@@ -106,14 +106,14 @@ struct Simulation<'a> {
     /// The hosts of guests that will not return, each with the time at which it can be removed.
     retiring: Vec<(Instant, usize)>,
     /// The checker of the rule about lies. `None` if the rule does not apply to the scenario.
-    words: Option<Words>,
+    lie_check: Option<LieCheck>,
     /// The checker of the precedence rule. `None` if the rule does not apply to the scenario.
     precedence: Option<Precedence>,
     /// The checker of the containment rule. `None` if the rule does not apply to the scenario.
     containment: Option<Containment>,
     /// The checkers of the rules that the dead go, and that calm returns. `None` if they do not apply.
     departure: Option<Departure>,
-    calm: Option<Calm>,
+    calm: Option<CalmReturns>,
     days: Days,
     next_write: Instant,
     staleness: Vec<Staleness>,
@@ -224,8 +224,8 @@ impl<'a> Simulation<'a> {
             containment: Containment::new(scenario, &targets, &starved).filter(|_| has_sound_hosts),
             departure: troubles.clone().map(Departure::new),
             calm: troubles
-                .filter(|_| is_idle && uplink.is_none_or(|uplink| uplink.queue <= Calm::LONGEST_QUEUE))
-                .map(Calm::new),
+                .filter(|_| is_idle && uplink.is_none_or(|uplink| uplink.queue <= CalmReturns::LONGEST_QUEUE))
+                .map(CalmReturns::new),
             meter: hosts.map(|hosts| Meter::new(scenario, hosts, starved)),
             world,
             checker,
@@ -236,7 +236,7 @@ impl<'a> Simulation<'a> {
             refusing: BTreeSet::new(),
             guests: BTreeMap::new(),
             retiring: Vec::new(),
-            words: Words::new(scenario).filter(|_| is_fed),
+            lie_check: LieCheck::new(scenario).filter(|_| is_fed),
             precedence: Precedence::new(scenario, &touched).filter(|_| is_watched && are_few_starved),
             days: Days::new(scenario),
             next_write: Instant::FAR_FUTURE,
@@ -381,7 +381,7 @@ impl<'a> Simulation<'a> {
         }
         self.retire_the_long_gone();
         self.days.look(&self.world, &running);
-        self.checker.ages(&self.world)?;
+        self.checker.check_ages(&self.world)?;
         if let Some(precedence) = &mut self.precedence {
             let (measure, scenario) = (&self.measure, self.scenario);
             precedence.settle(self.converged_at.is_some());
@@ -397,16 +397,16 @@ impl<'a> Simulation<'a> {
         if let Some(calm) = self.calm.as_mut().filter(|_| self.world.now() <= Instant::ZERO + self.scenario.duration) {
             calm.check(&self.world)?;
         }
-        self.words()
+        self.check_lies()
     }
 
     /// Checks that a stranger's lies affect only a few nodes, and that the cluster agrees again soon afterwards.
-    fn words(&mut self) -> Result<(), Violation> {
-        let Some(words) = &mut self.words else { return Ok(()) };
+    fn check_lies(&mut self) -> Result<(), Violation> {
+        let Some(lie_check) = &mut self.lie_check else { return Ok(()) };
         let now = self.world.now();
-        let is_due = words.is_due(now);
+        let is_due = lie_check.is_due(now);
         let (measure, scenario) = (&self.measure, self.scenario);
-        words.check(&self.world, |index| measure.live(index), |index| scenario.cluster_of(index))?;
+        lie_check.check(&self.world, |index| measure.live(index), |index| scenario.cluster_of(index))?;
         if !is_due {
             return Ok(());
         }
@@ -435,8 +435,8 @@ impl<'a> Simulation<'a> {
         for (index, event) in self.world.take_events() {
             self.days.events += 1;
             self.checker.event(&self.world, index, &event)?;
-            if let Some(words) = &self.words {
-                words.event(&self.world, &self.checker.runs, index, &event.kind)?;
+            if let Some(lie_check) = &self.lie_check {
+                lie_check.event(&self.world, &self.checker.runs, index, &event.kind)?;
             }
             if let Some(precedence) = &self.precedence {
                 precedence.event(&self.world, &self.checker.runs, index, &event.kind)?;
@@ -512,7 +512,8 @@ mod tests {
         for seed in 0..99 {
             let Setup { scenario, hosts } = crate::swarm::recovery(seed);
             let simulation = Simulation::new(&scenario, hosts.as_ref()).unwrap();
-            let has_long_queue = hosts.iter().flat_map(|hosts| &hosts.uplink).any(|it| it.queue > Calm::LONGEST_QUEUE);
+            let has_long_queue =
+                hosts.iter().flat_map(|hosts| &hosts.uplink).any(|it| it.queue > CalmReturns::LONGEST_QUEUE);
             assert!(simulation.departure.is_some() && (simulation.calm.is_some() || has_long_queue), "seed {seed}");
         }
     }

@@ -56,8 +56,8 @@ impl Simulation<'_> {
                     self.checker.end(self.world.now(), &id);
                 }
                 self.world.retire(index);
-                if let (What::Stranger, Some(words)) = (what, &mut self.words) {
-                    words.end(self.world.now());
+                if let (What::Stranger, Some(lie_check)) = (what, &mut self.lie_check) {
+                    lie_check.end(self.world.now());
                 }
             }
         }
@@ -162,8 +162,8 @@ impl Simulation<'_> {
             self.world.set_identity(index, certificate(tls_name));
         }
         self.guests.insert(guest, Visit { index, what: What::Stranger });
-        if let Some(words) = &mut self.words {
-            words.begin(self.converged_at.is_some());
+        if let Some(lie_check) = &mut self.lie_check {
+            lie_check.begin(self.converged_at.is_some());
         }
     }
 

@@ -39,7 +39,7 @@ impl Simulation<'_> {
     fn send_from(&mut self, index: usize, is_for_all: bool) {
         let Some(node) = self.world.node(index) else { return };
         let (from, live) = (node.id().clone(), node.live_nodes());
-        let text = self.checker.post.len().to_string();
+        let text = self.checker.messages.len().to_string();
         let to = self.senders.choose(&live).filter(|_| !is_for_all);
         let sent = match to {
             Some(to) => self.world.send(index, to, text.as_bytes()),
@@ -47,7 +47,7 @@ impl Simulation<'_> {
         };
         // Sending fails if the node has left or has sent too many messages.
         if let Some(Ok(message)) = sent {
-            self.checker.post.sent(index, &from, to, message);
+            self.checker.messages.sent(index, &from, to, message);
         }
     }
 
@@ -72,7 +72,7 @@ impl Simulation<'_> {
 
     fn judge_message(&mut self, index: usize, message: &Message) -> Result<(), Violation> {
         let Some(reader) = self.world.node(index).map(|node| node.id()) else { return Ok(()) };
-        let read = self.checker.post.read(index, reader, message);
+        let read = self.checker.messages.read(index, reader, message);
         // Two processes with one id may both read the same message.
         let is_doubtful = [reader, &message.from].into_iter().any(|id| self.checker.history.is_doubtful(id));
         if is_doubtful { Ok(()) } else { read.or_else(|what| self.wrong_message(index, &what)) }
@@ -82,7 +82,7 @@ impl Simulation<'_> {
     pub(super) fn responses(&mut self) -> Result<(), Violation> {
         for (index, response) in self.world.take_responses() {
             let Response::Sent { message, result } = response else { continue };
-            let Some((number, to)) = self.checker.post.answered(index, message) else {
+            let Some((number, to)) = self.checker.messages.answered(index, message) else {
                 self.wrong_message(index, &format!("got a duplicate or unexpected result for {message:?}"))?;
                 continue;
             };
@@ -106,7 +106,7 @@ impl Simulation<'_> {
         let reader = self.world.running().find(|index| self.world.node(*index).is_some_and(|node| node.id() == to));
         let Some(reader) = reader else { return Ok(()) };
         self.read(reader)?;
-        if self.checker.post.has_read(reader, to, number) || self.checker.history.is_doubtful(to) {
+        if self.checker.messages.has_read(reader, to, number) || self.checker.history.is_doubtful(to) {
             return Ok(());
         }
         self.wrong_message(reader, &format!("never received message {number}, but its delivery was confirmed"))
@@ -117,25 +117,25 @@ impl Simulation<'_> {
         if !self.has_messages() || self.scenario.has_undialable() {
             return Ok(());
         }
-        self.must_arrive = self.checker.post.len();
+        self.must_arrive = self.checker.messages.len();
         let running: Vec<usize> = self.world.running().collect();
         running.iter().for_each(|index| self.send_from(*index, false));
-        let for_all = self.checker.post.len();
+        let for_all = self.checker.messages.len();
         let Some((sender, others)) = running.split_first() else { return Ok(()) };
         self.send_from(*sender, true);
         self.advance(self.world.now() + LONGEST)?;
         self.read_all()?;
-        if let Some(number) = self.checker.post.unanswered(self.must_arrive) {
+        if let Some(number) = self.checker.messages.unanswered(self.must_arrive) {
             return self.wrong_message(*sender, &format!("no delivery result was reported for message {number}"));
         }
-        if for_all == self.checker.post.len() {
+        if for_all == self.checker.messages.len() {
             return Ok(());
         }
         let cluster = self.scenario.cluster_of(*sender);
         let lacks = |index: &usize| {
             let reader = self.world.node(*index).map(|node| node.id());
             self.scenario.cluster_of(*index) == cluster
-                && reader.is_some_and(|reader| !self.checker.post.has_read(*index, reader, for_all))
+                && reader.is_some_and(|reader| !self.checker.messages.has_read(*index, reader, for_all))
         };
         let lacking: Vec<usize> = others.iter().copied().filter(lacks).collect();
         if lacking.len() <= most_missed(running.len()) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings_core::{Dialect, Instant, Lifetime};
 
 use super::Simulation;
-use crate::check::{Rule, Violation, Words};
+use crate::check::{LieCheck, Rule, Violation};
 use crate::fault::{Fault, FaultKind};
 
 /// The time in which a write reaches a healthy cluster, except for a few nodes that get it in the next round.
@@ -39,14 +39,14 @@ impl Simulation<'_> {
     }
 
     fn may_write(&self, index: usize) -> bool {
-        !self.words.as_ref().is_some_and(Words::is_recovering)
+        !self.lie_check.as_ref().is_some_and(LieCheck::is_recovering)
             && !self.leaving.contains(&index)
             && !self.is_clone(index)
     }
 
     /// Picks a user and performs its write. On a realistic host, the write waits for the processor.
     pub(super) fn write(&mut self) -> Result<(), Violation> {
-        if self.words.as_ref().is_some_and(Words::is_recovering) {
+        if self.lie_check.as_ref().is_some_and(LieCheck::is_recovering) {
             return Ok(());
         }
         let running: Vec<usize> = self.world.running().filter(|index| self.may_write(*index)).collect();

@@ -18,7 +18,7 @@ const WINDOW: usize = 30;
 const QUIET_FROM: Instant = Instant::from_secs(22);
 
 #[derive(Debug)]
-pub(crate) struct Calm {
+pub(crate) struct CalmReturns {
     troubles: Vec<Trouble>,
     /// The bytes that all hosts had put on the wire by each sample, since the cluster last had to become calm.
     totals: Vec<u64>,
@@ -26,12 +26,12 @@ pub(crate) struct Calm {
     quiet: Option<u64>,
 }
 
-impl Calm {
+impl CalmReturns {
     /// The longest queue of an uplink that the guarantee covers.
     pub(crate) const LONGEST_QUEUE: Duration = Duration::from_millis(500);
 
-    pub(crate) fn new(troubles: Vec<Trouble>) -> Calm {
-        Calm { troubles, totals: Vec::new(), quiet: None }
+    pub(crate) fn new(troubles: Vec<Trouble>) -> CalmReturns {
+        CalmReturns { troubles, totals: Vec::new(), quiet: None }
     }
 
     /// Takes a sample. Fails if the traffic of the last window is too high.

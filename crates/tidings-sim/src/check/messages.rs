@@ -7,7 +7,7 @@ use tidings_core::{Message, MessageId, NodeId};
 
 /// The messages that users have sent. The body of each message is its number.
 #[derive(Debug, Default)]
-pub(crate) struct Post {
+pub(crate) struct SentMessages {
     /// The sender's name and the recipient of each message. The recipient is `None` for a broadcast.
     sent: Vec<(String, Option<NodeId>)>,
     /// The numbers of the direct messages that still await a result, by sender and message id.
@@ -16,7 +16,7 @@ pub(crate) struct Post {
     read: BTreeSet<(usize, NodeId, usize)>,
 }
 
-impl Post {
+impl SentMessages {
     /// Returns the number of messages sent so far, which is also the number of the next message.
     pub(crate) fn len(&self) -> usize {
         self.sent.len()

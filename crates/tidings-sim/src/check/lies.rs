@@ -17,17 +17,17 @@ const MOST_SUSPECTS: usize = 3;
 
 /// Checks the rule about lies in scenarios whose only faults are strangers that lie one at a time.
 #[derive(Debug)]
-pub(crate) struct Words {
+pub(crate) struct LieCheck {
     /// Whether the cluster had converged before a stranger began to lie.
     is_settled: bool,
     /// The deadline by which the cluster must have recovered from the last stranger.
-    right_by: Option<Instant>,
-    soon: Duration,
+    recovery_deadline: Option<Instant>,
+    recovery_time: Duration,
 }
 
-impl Words {
+impl LieCheck {
     /// Returns `None` if the rule does not apply to the scenario.
-    pub(crate) fn new(scenario: &Scenario) -> Option<Words> {
+    pub(crate) fn new(scenario: &Scenario) -> Option<LieCheck> {
         let stranger = |kind: &FaultKind| match kind {
             FaultKind::Stranger { duration, .. } => Some(*duration),
             _ => None,
@@ -37,31 +37,31 @@ impl Words {
             lies.push((fault.at, fault.at + stranger(&fault.kind)? + fault.every * fault.times));
         }
         lies.sort_unstable();
-        let soon = Duration::from_secs(30).max(scenario.protocol.interval * 30);
-        let is_one_at_a_time = lies.windows(2).all(|pair| pair[0].1 + soon < pair[1].0);
+        let recovery_time = Duration::from_secs(30).max(scenario.protocol.interval * 30);
+        let is_one_at_a_time = lies.windows(2).all(|pair| pair[0].1 + recovery_time < pair[1].0);
         let is_strict = !lies.is_empty() && is_one_at_a_time && scenario.is_clean() && scenario.boot_over.is_zero();
-        is_strict.then_some(Words { is_settled: false, right_by: None, soon })
+        is_strict.then_some(LieCheck { is_settled: false, recovery_deadline: None, recovery_time })
     }
 
     /// Records that a stranger starts to lie.
     pub(crate) fn begin(&mut self, is_converged: bool) {
         self.is_settled |= is_converged;
-        self.right_by = None;
+        self.recovery_deadline = None;
     }
 
     /// Records that the stranger is gone, and starts the time limit for recovery.
     pub(crate) fn end(&mut self, now: Instant) {
-        self.right_by = Some(now + self.soon);
+        self.recovery_deadline = Some(now + self.recovery_time);
     }
 
     /// Returns whether the time limit for recovery is running. Users do not write during that time.
     pub(crate) fn is_recovering(&self) -> bool {
-        self.right_by.is_some()
+        self.recovery_deadline.is_some()
     }
 
     /// Returns `true` once when the time limit for recovery has passed, if the cluster had converged before the lies.
     pub(crate) fn is_due(&mut self, now: Instant) -> bool {
-        self.right_by.take_if(|at| *at <= now).is_some() && self.is_settled
+        self.recovery_deadline.take_if(|at| *at <= now).is_some() && self.is_settled
     }
 
     /// Fails if the event reports a running node as dead, left or restarted.

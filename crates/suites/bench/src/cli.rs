@@ -10,6 +10,7 @@ use tidings_bench::{Kind, Outcome, count};
 use tidings_sim::{Fault, FaultKind, Latency, Scenario, Share, Who};
 
 use crate::fleets::FleetArgs;
+use crate::freshness::{DrawArgs, FreshnessArgs};
 use crate::lookup_tables::LookupsArgs;
 use crate::processes::WireArgs;
 use crate::timetables::{CostsArgs, QuotaArgs, WritesArgs};
@@ -39,6 +40,11 @@ pub(crate) enum Command {
     /// Run real processes with steady writes, heavy writes or large states, and print one table. Needs Linux, root and
     /// cgroups.
     Writes(WritesArgs),
+    /// Measure what tidings and chitchat cost against the age of values, at several intervals. Needs Linux, root and
+    /// cgroups.
+    Freshness(FreshnessArgs),
+    /// Compare the results that `freshness` has saved at equal ages, and draw them.
+    Draw(DrawArgs),
     /// Measure the CPU time of datagrams, connections and handshakes. Needs Linux, root and cgroups.
     Costs(CostsArgs),
     /// Remove the control groups and files of a run once standard input ends.

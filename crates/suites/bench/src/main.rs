@@ -4,6 +4,7 @@
 mod cli;
 mod compare;
 mod fleets;
+mod freshness;
 mod lookup_tables;
 mod processes;
 mod timetables;
@@ -22,6 +23,8 @@ fn main() -> ExitCode {
         cli::Command::Fleet(args) => fleets::run(&args),
         cli::Command::Quota(args) => timetables::quota(&args),
         cli::Command::Writes(args) => timetables::writes(&args),
+        cli::Command::Freshness(args) => freshness::measure(&args),
+        cli::Command::Draw(args) => freshness::draw(&args),
         cli::Command::Costs(args) => timetables::costs(&args),
         cli::Command::WireJanitor { name } => tidings_bench::wire::clean_up(&name),
         cli::Command::WireCluster { inside } => processes::cluster(&inside),

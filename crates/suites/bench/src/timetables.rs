@@ -46,11 +46,7 @@ pub(crate) struct QuotaArgs {
 #[derive(Args, Debug)]
 pub(crate) struct WritesArgs {
     /// The cases to run. The light ones run side by side, and the others one after another.
-    #[arg(
-        long,
-        value_delimiter = ',',
-        default_value = "quiet,ten,twenty,forty,seldom,hundred,greedy,patient,join,together,join-large"
-    )]
+    #[arg(long, value_delimiter = ',', default_value = "quiet,ten,seldom,greedy,patient,join,together,join-large")]
     cases: Vec<writes::Case>,
 
     /// The systems to compare. They run side by side.
@@ -130,7 +126,7 @@ pub(crate) fn costs(args: &CostsArgs) -> Result<()> {
     Ok(())
 }
 
-fn span(text: &str) -> Result<Duration> {
+pub(crate) fn span(text: &str) -> Result<Duration> {
     let allowed = Duration::from_secs(5)..=Duration::from_secs(3_600);
     Some(humantime::parse_duration(text)?).filter(|time| allowed.contains(time)).context("allowed: 5s to 1h")
 }

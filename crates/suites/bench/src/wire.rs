@@ -7,13 +7,14 @@
 //! The command re-executes itself for each cluster ([`Plan::run`]), and that process does so for each node
 //! ([`Member::run`]). Each process dies with its parent, however the parent ends.
 //!
-//! [`quota`], [`costs`] and [`writes`] run many such clusters side by side, on one timetable. [`fleet`] runs one
-//! whose members come and go.
+//! [`quota`], [`costs`], [`writes`] and [`freshness`] run many such clusters side by side, on one timetable. [`fleet`]
+//! runs one whose members come and go.
 
 mod cluster;
 pub mod costs;
 mod counters;
 pub mod fleet;
+pub mod freshness;
 mod groups;
 mod member;
 mod namespace;

@@ -29,6 +29,11 @@ impl Running {
         Ok(f64::from(self.status("VmRSS:")?) * 1024.0)
     }
 
+    /// Returns the process's anonymous resident memory in bytes: its heap, stacks and variables, without its code.
+    pub fn heap(&self) -> Result<f64> {
+        Ok(f64::from(self.status("RssAnon:")?) * 1024.0)
+    }
+
     /// Returns the process's thread count.
     pub fn threads(&self) -> Result<u32> {
         self.status("Threads:")

@@ -72,8 +72,10 @@ pub(super) struct Role {
     pub(super) greed: Option<Greed>,
     /// The index of the node's seed (tidings only).
     pub(super) seed: Option<usize>,
-    /// The gossip interval (tidings only).
+    /// The gossip interval (tidings and chitchat only).
     pub(super) interval: Duration,
+    /// The replication interval, if not the default (tidings only).
+    pub(super) replication_interval: Option<Duration>,
     /// The length of a message that the node sends to every other member in each round (tidings only).
     pub(super) message_bytes: Option<usize>,
     /// Whether a connection carries many exchanges (tidings only).
@@ -102,6 +104,7 @@ impl Default for Role {
             greed: None,
             seed: Some(0),
             interval: second,
+            replication_interval: None,
             message_bytes: None,
             reuses_connections: true,
             fleet: None,

@@ -81,6 +81,8 @@ pub(super) struct Usage {
     pub(super) cores: Vec<f64>,
     /// The resident memory of each running node at the end, in bytes.
     pub(super) memory: Vec<f64>,
+    /// The anonymous part of that memory.
+    pub(super) heap: Vec<f64>,
 }
 
 /// The kernel's counters at one time.
@@ -91,6 +93,7 @@ struct Reading {
     datagrams: u64,
     cpu: Vec<Duration>,
     memory: Vec<f64>,
+    heap: Vec<f64>,
 }
 
 /// The nodes' processes (`None` once killed) and their reports.
@@ -118,6 +121,16 @@ impl Trial {
     /// Creates a trial with no starved nodes and no kills.
     pub(super) fn new(setup: Setup, roles: Vec<Role>, window: Window) -> Trial {
         Trial { setup, roles, starved: 0, window, kills: Vec::new(), afterwards: None }
+    }
+
+    /// Creates a trial that runs on after its window, until each writer has reported the ages that it saw.
+    pub(super) fn with_writers(setup: Setup, roles: Vec<Role>, window: Window) -> Trial {
+        // Each writer reports with its first write after the window.
+        let reported = window.end + roles.iter().map(|role| role.period).max().unwrap_or_default();
+        Trial {
+            afterwards: Some(Window::starting(reported, Duration::from_secs(1))),
+            ..Trial::new(setup, roles, window)
+        }
     }
 
     pub(super) fn is_starved(&self, node: usize) -> bool {
@@ -194,8 +207,10 @@ impl Nodes {
         let (connections, datagrams) = (counters::connections()?, counters::datagrams()?);
         self.listen()?;
         let cpu = self.processes.iter().map(|process| process.as_ref().map_or(Ok(Duration::ZERO), Running::cpu_time));
+        let cpu = cpu.collect::<Result<_>>()?;
         let memory = self.processes.iter().flatten().map(Running::memory).collect::<Result<_>>()?;
-        Ok(Reading { at, traffic, connections, datagrams, cpu: cpu.collect::<Result<_>>()?, memory })
+        let heap = self.processes.iter().flatten().map(Running::heap).collect::<Result<_>>()?;
+        Ok(Reading { at, traffic, connections, datagrams, cpu, memory, heap })
     }
 }
 
@@ -217,6 +232,7 @@ impl Reading {
             datagrams: rate(self.datagrams, before.datagrams),
             cores: cpu.map(|(after, before)| after.saturating_sub(*before).as_secs_f64() / seconds).collect(),
             memory: self.memory.clone(),
+            heap: self.heap.clone(),
         }
     }
 }

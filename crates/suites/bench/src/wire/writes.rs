@@ -27,14 +27,8 @@ pub enum Case {
     Quiet,
     /// 10 nodes, each writing once a second
     Ten,
-    /// 20 nodes, each writing once a second
-    Twenty,
-    /// 40 nodes, each writing once a second
-    Forty,
     /// 100 nodes, each writing every 10 s
     Seldom,
-    /// 100 nodes, each writing once a second
-    Hundred,
     /// 10 nodes that write once a second, and one of them also 300 kB a second
     Greedy,
     /// Like `greedy`, but the heavy writer waits until each 100 kB is replicated (tidings only)
@@ -91,10 +85,7 @@ impl Case {
         match self {
             Case::Quiet => vec![Role::default(); 40],
             Case::Ten => vec![writer; 10],
-            Case::Twenty => vec![writer; 20],
-            Case::Forty => vec![writer; 40],
             Case::Seldom => vec![Role { period: Duration::from_secs(10), ..writer }; 100],
-            Case::Hundred => vec![writer; 100],
             Case::Greedy => with(vec![writer; OWNERS - 1], Role { greed: Some(Greed::Steady), ..Role::default() }),
             Case::Patient => with(vec![writer; OWNERS - 1], Role { greed: Some(Greed::Patient), ..Role::default() }),
             Case::Join | Case::JoinLarge => {
@@ -124,11 +115,7 @@ impl Plan {
         for &case in cases {
             let is_for_all = !matches!(case, Case::Patient | Case::JoinLarge);
             for &setup in self.setups.iter().filter(|setup| is_for_all || setup.is_tidings()) {
-                let roles = case.roles(window);
-                // Each writer reports with its first write after the window.
-                let reported = window.end + roles[0].period;
-                let afterwards = Some(Window::starting(reported, Duration::from_secs(1)));
-                let trial = Trial { afterwards, ..Trial::new(setup, roles, window) };
+                let trial = Trial::with_writers(setup, case.roles(window), window);
                 ongoing.push((case, groups.start(&format!("{case}-{setup}"), trial)?));
             }
         }

@@ -1,7 +1,6 @@
 //! chitchat, with its own server and transport.
 
 use std::convert::Infallible;
-use std::time::Duration;
 
 use anyhow::{Result, bail};
 use chitchat::transport::UdpTransport;
@@ -14,7 +13,7 @@ use crate::system::chitchat::{config, index_of_id};
 use crate::wire::report::Report;
 
 pub(super) async fn run(member: &Member, version: ProtocolVersion) -> Result<Infallible> {
-    let config = config(member.index, Duration::from_secs(1), version);
+    let config = config(member.index, member.role.interval, version);
     let node = spawn_chitchat(config, member.key_values(), &UdpTransport).await?;
     let mut watcher = node.chitchat().lock().await.live_nodes_watcher();
     if let Some(mut writer) = Writer::of(member) {

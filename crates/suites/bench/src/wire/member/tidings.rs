@@ -62,6 +62,9 @@ pub(super) async fn start(member: &Member) -> Result<Cluster> {
     let (name, setup) = (member.name(), member.setup);
     let mut builder = Cluster::builder(&*name).listen(member.address()).gossip_interval(member.role.interval);
     builder = builder.reuse_connections(member.role.reuses_connections);
+    if let Some(interval) = member.role.replication_interval {
+        builder = builder.replication_interval(interval);
+    }
     if let Some(seed) = member.role.seed {
         builder = builder.seed(socket_address(seed));
     }

@@ -4,6 +4,7 @@
 //! `--nocapture` shows the figures.
 #![expect(clippy::print_stdout, reason = "the figures of README.md")]
 
+mod endpoint;
 mod inputs;
 mod leaks;
 mod meter;

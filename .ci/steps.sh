@@ -184,8 +184,6 @@ step_docs() {
     run cargo doc --locked --no-deps --all-features -p tidings-core
     run cargo doc --locked --no-deps --all-features -p tidings-driver
     run cargo doc --locked --no-deps --all-features "${others[@]}"
-    # The program has no API. Its pages show private items, which name items that tidings-http hides.
-    rm -r "$doc/tidings" "$doc/src/tidings"
     xtask site reference --at "$doc"
 }
 

@@ -4,11 +4,12 @@
 //! already run on async-std, and `tidings-smol` in new ones. Both have the same types and methods, so to switch you
 //! only change the crate's name.
 //!
-//! A [`Cluster`] is a handle to one member. Members gossip over UDP and TCP, detect which of them are live, and replicate
-//! each member's key-values to all others. A member can also join a cluster of Python aiocluster nodes.
+//! Members gossip over UDP and TCP, detect which of them are live, and replicate each member's key-values to all others.
+//! A member can also join a cluster of Python aiocluster nodes.
 //!
-//! **Start here:** the overviews of [`Builder`](tidings_driver::Builder#start-here) and
-//! [`Cluster`](tidings_driver::Cluster#start-here) list the methods that most programs need, and the others by task.
+#![doc = include_str!("start.md")]
+//!
+//! # Example
 //!
 //! ```
 //! use std::time::Duration;
@@ -39,6 +40,9 @@
 //! number). So you can use a [`Cluster`] from any executor.
 //!
 //! [RUSTSEC-2025-0052]: https://rustsec.org/advisories/RUSTSEC-2025-0052.html
+//!
+#![doc = include_str!("features.md")]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod datagrams;
 
@@ -113,12 +117,12 @@ pub mod network {
 
 /// A handle to a running member of a cluster, on async-std.
 ///
-/// [Start here](tidings_driver::Cluster#start-here) for the ten methods that most programs need, and the others by task.
+#[doc = include_str!("cluster.md")]
 pub type Cluster = tidings_driver::Cluster<AsyncStd>;
 
 /// Configures a member and starts it.
 ///
-/// [Start here](tidings_driver::Builder#start-here) for the ten methods that most programs need, and the others by task.
+#[doc = include_str!("builder.md")]
 pub type Builder = tidings_driver::Builder<AsyncStd>;
 
 /// Instantiates the generic driver for this runtime in this crate. A program's dev build then links that code instead

@@ -16,6 +16,7 @@
 //! finds seeds by SRV records: see [`Builder::seed`].
 
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests run in real time"))]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod builder;
 mod changes;

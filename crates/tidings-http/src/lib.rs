@@ -8,6 +8,7 @@
 
 // The large `json!` objects of `/v1/stats` exceed the default recursion limit.
 #![recursion_limit = "256"]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod exposition;
 mod metrics;

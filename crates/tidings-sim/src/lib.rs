@@ -21,6 +21,7 @@
 //!
 //! The command `tidings-sim` provides `run`, `swarm`, `users`, `ordinary`, `life`, `frontier`, `report` and `replay`.
 //! Only the command needs the feature `cli`, which is on by default.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod check;
 mod clock;

@@ -1,10 +1,11 @@
 //! Cluster membership by gossip, on tokio.
 //!
-//! A [`Cluster`] is a handle to one member. Members gossip over UDP and TCP, detect which of them are live, and replicate
-//! each member's key-values to all others. A member can also join a cluster of Python aiocluster nodes.
+//! Members gossip over UDP and TCP, detect which of them are live, and replicate each member's key-values to all others.
+//! A member can also join a cluster of Python aiocluster nodes.
 //!
-//! **Start here:** the overviews of [`Builder`](tidings_driver::Builder#start-here) and
-//! [`Cluster`](tidings_driver::Cluster#start-here) list the methods that most programs need, and the others by task.
+#![doc = include_str!("start.md")]
+//!
+//! # Example
 //!
 //! ```
 //! use std::time::Duration;
@@ -32,6 +33,9 @@
 //!
 //! Call [`Builder::start`] inside a tokio runtime, single- or multi-threaded, with its I/O and time drivers enabled
 //! (`enable_all`).
+//!
+#![doc = include_str!("features.md")]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod datagrams;
 mod stream;
@@ -111,12 +115,12 @@ pub mod network {
 
 /// A handle to a running member of a cluster, on tokio.
 ///
-/// [Start here](tidings_driver::Cluster#start-here) for the ten methods that most programs need, and the others by task.
+#[doc = include_str!("cluster.md")]
 pub type Cluster = tidings_driver::Cluster<Tokio>;
 
 /// Configures a member and starts it.
 ///
-/// [Start here](tidings_driver::Builder#start-here) for the ten methods that most programs need, and the others by task.
+#[doc = include_str!("builder.md")]
 pub type Builder = tidings_driver::Builder<Tokio>;
 
 /// Instantiates the generic driver for this runtime in this crate. A program's dev build then links that code instead

@@ -24,7 +24,9 @@ pub fn dead_links(folder: &Path, skipped: &[&str]) -> Result<Vec<String>> {
                 folders.push(path);
             } else if path.extension().is_some_and(|extension| extension == "html") {
                 let text = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
-                documents.insert(path, Document::new(&text));
+                let mut document = Document::new(&text);
+                document.ids.extend(ids_of_aliased_type(&folder, &text)?);
+                documents.insert(path, document);
             }
         }
     }
@@ -44,6 +46,16 @@ pub fn dead_links(folder: &Path, skipped: &[&str]) -> Result<Vec<String>> {
         }
     }
     Ok(dead.into_iter().collect())
+}
+
+/// Returns the ids of the methods on the page of a type alias in `folder`. rustdoc keeps those methods in a script.
+fn ids_of_aliased_type(folder: &Path, page: &str) -> Result<Vec<String>> {
+    let Some(script) = values(page, "src=\"").find(|source| source.contains("/type.impl/")) else {
+        return Ok(Vec::new());
+    };
+    let path = folder.join(script);
+    let text = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
+    Ok(values(&text, " id=\\\"").map(|id| id.trim_end_matches('\\').to_owned()).collect())
 }
 
 /// The path of rustdoc's lists of trait implementors. rustdoc refers to them even if they do not exist.
@@ -135,6 +147,17 @@ mod tests {
                 "page.html: core::Node: there is no such file",
             ]
         );
+        Ok(())
+    }
+
+    #[test]
+    fn page_of_an_alias_has_the_anchors_of_its_type() -> Result<()> {
+        let folder = tempfile::tempdir()?;
+        fs::create_dir(folder.path().join("type.impl"))?;
+        fs::write(folder.path().join("type.impl/struct.A.js"), r#"["<section id=\"method.get\">"]"#)?;
+        let page = r##"<a href="#method.get"></a><a href="#method.set"></a><script src="./type.impl/struct.A.js">"##;
+        fs::write(folder.path().join("type.B.html"), page)?;
+        assert_eq!(dead_links(folder.path(), &[])?, ["type.B.html: #method.set: there is no such anchor"]);
         Ok(())
     }
 }

@@ -99,6 +99,14 @@ pub use tidings_driver::{Tls, TlsError, rustls};
 /// # })
 /// # }
 /// ```
+///
+/// Prefer it to `use tidings_async_std::*`, with which this crate's `core` would shadow Rust's:
+///
+/// ```compile_fail,E0433
+/// use tidings_async_std::*;
+///
+/// let second = core::time::Duration::from_secs(1);
+/// ```
 pub mod prelude {
     pub use tidings_driver::prelude::*;
 
@@ -124,6 +132,9 @@ pub type Cluster = tidings_driver::Cluster<AsyncStd>;
 ///
 #[doc = include_str!("builder.md")]
 pub type Builder = tidings_driver::Builder<AsyncStd>;
+
+/// A handle that does not keep its node running; see [`weak_handle`](tidings_driver::Builder::weak_handle).
+pub type WeakCluster = tidings_driver::WeakCluster<AsyncStd>;
 
 /// Instantiates the generic driver for this runtime in this crate. A program's dev build then links that code instead
 /// of recompiling it after each change. Optimised builds share no generic code between crates, so they omit this.

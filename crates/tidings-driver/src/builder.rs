@@ -13,7 +13,6 @@ mod start;
 mod value;
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,6 +23,7 @@ use tidings_core::{
 };
 
 use crate::cluster::Cluster;
+use crate::cluster::weak::WeakCluster;
 use crate::events::hooks::Hooks;
 use crate::network::Network;
 use crate::network::erased::AnyNetwork;
@@ -92,7 +92,7 @@ pub struct Builder<R> {
     #[cfg(feature = "key")]
     allows_world_readable_key: bool,
     record: Option<record::Target>,
-    runtime: PhantomData<fn() -> R>,
+    weak_handle: WeakCluster<R>,
 }
 
 impl<R: Runtime> Builder<R> {
@@ -131,7 +131,7 @@ impl<R: Runtime> Builder<R> {
             #[cfg(feature = "key")]
             allows_world_readable_key: false,
             record: None,
-            runtime: PhantomData,
+            weak_handle: WeakCluster::new(),
         }
     }
 

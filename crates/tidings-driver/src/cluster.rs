@@ -11,6 +11,7 @@ pub(crate) mod responses;
 #[cfg(feature = "tls-no-provider")]
 mod tls;
 mod wait;
+pub(crate) mod weak;
 mod write;
 
 use std::collections::BTreeMap;
@@ -59,6 +60,7 @@ pub use write::WriteError;
 /// After a shutdown, the handle still answers from the node's last state, and rejects writes.
 ///
 #[doc = include_str!("cluster/overview.md")]
+#[must_use = "the node stops when its last handle is dropped"]
 pub struct Cluster<R: Runtime> {
     handle: Arc<Handle>,
     runtime: PhantomData<fn() -> R>,
@@ -96,7 +98,6 @@ impl<R: Runtime> Cluster<R> {
     /// Returns a handle to the same node with another runtime as its type parameter, for code that is not generic. This
     /// is safe because a handle takes its clock and timers from the node, never from its type.
     #[doc(hidden)]
-    #[must_use]
     pub fn retyped<Other: Runtime>(&self) -> Cluster<Other> {
         Cluster { handle: Arc::clone(&self.handle), runtime: PhantomData }
     }
@@ -435,6 +436,9 @@ impl<R: Runtime> Cluster<R> {
     /// The stream begins with the present members, including this node and suspects. It reports a restart as a removal
     /// and an addition, and it never lags. The condition is checked when a member's keys or liveness change, but not
     /// merely because time passes.
+    ///
+    /// The task that reads the stream runs the condition, as it would run an iterator's filter. So a panic there
+    /// reaches that task, and does not affect the node. With [`hold`](Changes::hold), it is treated as in a group.
     ///
     /// ```
     /// # use tidings_driver::{Change, Cluster, Runtime};

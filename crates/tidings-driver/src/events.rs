@@ -6,6 +6,7 @@ pub(crate) mod hooks;
 mod key_index;
 mod pace;
 pub(crate) mod stale;
+pub(crate) mod stuck;
 pub(crate) mod watch;
 
 use std::collections::VecDeque;

@@ -50,6 +50,7 @@ pub use builder::{Builder, IntoValue};
 pub use builder::{Life, life};
 pub use changes::{Change, Changes};
 pub use cluster::report::{LeaveReport, ShutdownReport};
+pub use cluster::weak::WeakCluster;
 pub use cluster::{Answer, Answers, Cluster, JoinError, WaitError, WriteError};
 pub use encryption::Encryption;
 #[cfg(feature = "key")]

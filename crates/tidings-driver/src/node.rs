@@ -25,6 +25,7 @@ use crate::cluster::report::ShutdownReport;
 use crate::cluster::responses::Responses;
 use crate::encryption::Protection;
 use crate::events::EventBus;
+use crate::events::stuck::HookWatch;
 use crate::exchange::control::Control;
 use crate::exchange::kept::Leases;
 use crate::exchange::log_limiter::LogLimiter;
@@ -88,6 +89,7 @@ pub(crate) struct Shared {
     pub(crate) seeds: Seeds,
     pub(crate) names: Names,
     pub(crate) bus: EventBus,
+    pub(crate) hook_watch: HookWatch,
     /// Wakes the gossip loop: there is something to send, or an earlier deadline than it waits for.
     pub(crate) wake: Event,
     pub(crate) groups: Groups,
@@ -207,6 +209,7 @@ impl Shared {
             report_panic: settings.report_panic,
             counters: Counters::default(),
             history: History::default(),
+            hook_watch: HookWatch::default(),
             notices: Notices::default(),
             unconnected: Unconnected::default(),
             seeds: Seeds::default(),

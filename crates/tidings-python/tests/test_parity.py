@@ -55,6 +55,7 @@ BUILDER_LACKS = {
     "seed": "seeds",
     "strict_node_names": PROTOCOL,
     "wan": PRESET,
+    "weak_handle": "a Python node runs until it is stopped, whoever refers to it",
     "write_timeout": FORMER,
 }
 

@@ -94,6 +94,14 @@ pub use tidings_driver::{Tls, TlsError, rustls};
 /// # })
 /// # }
 /// ```
+///
+/// Prefer it to `use tidings_smol::*`, with which this crate's `core` would shadow Rust's:
+///
+/// ```compile_fail,E0433
+/// use tidings_smol::*;
+///
+/// let second = core::time::Duration::from_secs(1);
+/// ```
 pub mod prelude {
     pub use tidings_driver::prelude::*;
 
@@ -119,6 +127,9 @@ pub type Cluster = tidings_driver::Cluster<Smol>;
 ///
 #[doc = include_str!("builder.md")]
 pub type Builder = tidings_driver::Builder<Smol>;
+
+/// A handle that does not keep its node running; see [`weak_handle`](tidings_driver::Builder::weak_handle).
+pub type WeakCluster = tidings_driver::WeakCluster<Smol>;
 
 /// Instantiates the generic driver for this runtime in this crate. A program's dev build then links that code instead
 /// of recompiling it after each change. Optimised builds share no generic code between crates, so they omit this.

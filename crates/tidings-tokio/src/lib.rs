@@ -97,6 +97,14 @@ pub use tidings_driver::{Tls, TlsError, rustls};
 /// # Ok(())
 /// # }
 /// ```
+///
+/// Prefer it to `use tidings_tokio::*`, with which this crate's `core` would shadow Rust's:
+///
+/// ```compile_fail,E0433
+/// use tidings_tokio::*;
+///
+/// let second = core::time::Duration::from_secs(1);
+/// ```
 pub mod prelude {
     pub use tidings_driver::prelude::*;
 
@@ -122,6 +130,9 @@ pub type Cluster = tidings_driver::Cluster<Tokio>;
 ///
 #[doc = include_str!("builder.md")]
 pub type Builder = tidings_driver::Builder<Tokio>;
+
+/// A handle that does not keep its node running; see [`weak_handle`](tidings_driver::Builder::weak_handle).
+pub type WeakCluster = tidings_driver::WeakCluster<Tokio>;
 
 /// Instantiates the generic driver for this runtime in this crate. A program's dev build then links that code instead
 /// of recompiling it after each change. Optimised builds share no generic code between crates, so they omit this.

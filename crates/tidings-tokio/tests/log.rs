@@ -381,3 +381,36 @@ async fn ignoring_all_keys_warns_once_unless_it_is_explicit() {
     node.changes(|_| true).ignore_other_keys().next().await;
     assert_eq!(warnings(), 2);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn hook_that_blocks_is_logged_once_with_its_kind() {
+    let (log, _guard) = collect_from(tracing::Level::WARN);
+    let (release, released) = std::sync::mpsc::channel::<()>();
+    let builder = real_node::<Tokio>("noted").on_key_change("", move |_, _, _, _| _ = released.recv());
+    let node = builder.start().await.unwrap();
+    node.set("key", "value").unwrap();
+
+    wait::until::<Tokio>("a warning", || !log.lines().is_empty()).await;
+    // Each write wakes the task that has warned.
+    for number in 0..5 {
+        node.set("key", number).unwrap();
+        tokio::time::sleep(Duration::from_millis(60)).await;
+    }
+    drop(release);
+    node.shutdown().await;
+    assert!(warning_about(&log.lines(), "on_key_change").contains("has not returned"));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn node_without_udp_says_so_once_unless_it_was_told_to_use_tcp() {
+    for (transport, expected) in [(tidings_tokio::Transport::Auto, 1), (tidings_tokio::Transport::Tcp, 0)] {
+        let (log, _guard) = collect_from(tracing::Level::INFO);
+        let sockets =
+            tidings_tokio::network::BoundSockets::new(std::net::TcpListener::bind("127.0.0.1:0").unwrap(), None);
+        let builder = tidings_tokio::Cluster::builder("noted").network(sockets.unwrap()).transport(transport);
+        builder.start().await.unwrap().shutdown().await;
+
+        let lines = log.lines();
+        assert_eq!(lines.iter().filter(|line| line.contains("has no UDP")).count(), expected, "{lines:#?}");
+    }
+}

@@ -6,6 +6,7 @@ mod conformance;
 mod former_names;
 mod groups;
 mod joining;
+mod mistakes;
 mod porting;
 mod reading;
 mod readme;

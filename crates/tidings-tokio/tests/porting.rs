@@ -55,5 +55,5 @@ fn wait_until_stopped_ends_with_the_node_and_does_not_stop_it() {
         tokio::join!(stopped, node.leave());
     });
     // The port is free.
-    start(&mut sim, builder());
+    drop(start(&mut sim, builder()));
 }

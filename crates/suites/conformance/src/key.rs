@@ -281,7 +281,7 @@ pub async fn a_bad_key_file_is_refused_with_a_reason<R: Runtime>() {
             assert_eq!(allowing().is_ok(), is_taken, "{mode:o}");
         }
         public.allow(0o440);
-        start(node::<R>("started").key_file(public.path())).await;
+        start(node::<R>("started").key_file(public.path())).await.shutdown().await;
     }
 
     // A failed reload keeps the current keys.

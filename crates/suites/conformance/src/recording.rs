@@ -255,7 +255,7 @@ pub async fn a_recording_that_can_not_be_begun_is_refused<R: Runtime>() {
     fs::write(folder.path(), "kept").expect("a file");
     node::<R>("first").record(folder.path(), NO_LIMIT).start().await.expect_err("the former one cannot be replaced");
     assert_eq!(folder.read(), b"kept");
-    soon::<R, _>("another can be started", started::<R>("second")).await;
+    soon::<R, _>("another can be started", started::<R>("second")).await.shutdown().await;
 }
 
 /// The core learns when a rotation turns encryption on, because connections then cost more.

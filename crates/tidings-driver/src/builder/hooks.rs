@@ -3,6 +3,7 @@
 use tidings_core::NodeId;
 
 use super::Builder;
+use crate::cluster::weak::WeakCluster;
 use crate::events::death::Death;
 use crate::runtime::Runtime;
 
@@ -14,8 +15,9 @@ impl<R: Runtime> Builder<R> {
     /// A separate thread calls the hooks one at a time, in the order of events, so they never delay gossip, even if they
     /// block. Hooks should return quickly: if they fall more than [`event_buffer`](Builder::event_buffer) events behind, the
     /// oldest events are dropped. A hook that panics is called again for the next event. Dropped events and panics are
-    /// logged and counted in [`HookStats`](crate::HookStats). For work that has to wait, call
-    /// [`subscribe`](crate::Cluster::subscribe) and read events in your own task.
+    /// logged and counted in [`HookStats`](crate::HookStats). The node also warns of a hook that has not
+    /// returned after 5 s. For work that has to wait, call [`subscribe`](crate::Cluster::subscribe) and read events in
+    /// your own task. A hook reaches its own node through [`weak_handle`](Builder::weak_handle).
     ///
     /// After dropped events, the hooks receive the changes in the set of live members since their last event. These
     /// calls may come before older key changes. Dropped key changes are not reported, nor is a node that both joined
@@ -67,5 +69,25 @@ impl<R: Runtime> Builder<R> {
     ) -> Self {
         self.hooks.key_change.push((prefix.into(), Box::new(hook)));
         self
+    }
+
+    /// Returns a handle through which a hook or a group's condition can use the node that this builder starts. A
+    /// captured [`Cluster`](crate::Cluster) would keep that node running for ever.
+    ///
+    /// ```
+    /// # use tidings_driver::{Cluster, Runtime};
+    /// # fn example<R: Runtime>() {
+    /// let builder = Cluster::<R>::builder("node1");
+    /// let node = builder.weak_handle();
+    /// let builder = builder.on_died(move |death| {
+    ///     if let Some(node) = node.upgrade() {
+    ///         println!("{} is gone, and {} members remain", death.node, node.live_nodes().len());
+    ///     }
+    /// });
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn weak_handle(&self) -> WeakCluster<R> {
+        self.weak_handle.clone()
     }
 }

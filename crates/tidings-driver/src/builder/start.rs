@@ -132,6 +132,8 @@ impl<R: Runtime> Builder<R> {
         // If a later step fails, dropping `run` stops the tasks that the earlier steps have started.
         let port = Arc::new(Port::new(accept::<R>(Arc::clone(&shared), listener), datagrams));
         let run = run::<R>(Arc::clone(&shared), Arc::clone(&port));
+        let cluster = Cluster::new(Arc::clone(&shared), port);
+        self.weak_handle.attach(&cluster);
 
         if let Some(record) = record {
             record.write_in_background::<R>(&shared)?;
@@ -164,7 +166,7 @@ impl<R: Runtime> Builder<R> {
             R::spawn(advertise::look_up::<R>(address).instrument(shared.span.clone()));
         }
 
-        Ok(Cluster::new(shared, port))
+        Ok(cluster)
     }
 
     /// Validates each setting, and loads the TLS files.

@@ -10,7 +10,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_lite::future::or;
-use tidings_core::{Instant, Liveness, MAX_COPIES, Member, Node, NodeId, Snapshot, compact};
+use tidings_core::{Conflict, Instant, Liveness, MAX_COPIES, Member, Node, NodeId, Snapshot, compact};
 
 use super::Cluster;
 use crate::events::stale::{Interest, Stale};
@@ -29,7 +29,7 @@ pub enum WaitError {
     TimedOut {
         /// The awaited condition.
         awaited: String,
-        /// The members at the end of the wait, and the seeds that could not be reached.
+        /// The members at the end of the wait, any conflict of names, and the seeds that could not be reached.
         found: String,
         /// The timeout.
         after: Duration,
@@ -38,7 +38,7 @@ pub enum WaitError {
     Stopped {
         /// The awaited condition.
         awaited: String,
-        /// The members at the end of the wait, and the seeds that could not be reached.
+        /// The members at the end of the wait, any conflict of names, and the seeds that could not be reached.
         found: String,
     },
     /// [`wait_for_copies`](Cluster::wait_for_copies) got a count outside 1 to [`MAX_COPIES`], and did not wait.
@@ -370,7 +370,7 @@ impl<R: Runtime> Cluster<R> {
         }
 
         let (awaited, found) = explain(&self.snapshot());
-        let found = found + &crate::seeds::failures(&self.seeds());
+        let found = found + &describe_conflicts(&self.conflicts()) + &crate::seeds::failures(&self.seeds());
         if shared.stopped.is_raised() {
             Err(WaitError::Stopped { awaited, found })
         } else {
@@ -419,4 +419,12 @@ fn describe(members: &[Member]) -> String {
         0 => format!("members: {named}"),
         more => format!("members: {named}, and {more} more"),
     }
+}
+
+/// Names the first conflict, as the end of an error text.
+fn describe_conflicts(conflicts: &[Conflict]) -> String {
+    let Some(Conflict { node, other, .. }) = conflicts.first() else { return String::new() };
+    let (name, one, other) = (node.name(), node.gossip_advertise_addr(), other.gossip_advertise_addr());
+    let more = if conflicts.len() > 1 { format!(" (one of {} such names)", conflicts.len()) } else { String::new() };
+    format!("; two processes use the name {name:?}{more}, at {one} and {other}, and count as one: give each its own")
 }

@@ -14,6 +14,7 @@ use crate::cluster::live;
 use crate::events::Lagged;
 use crate::events::death::Death;
 use crate::events::feed::Feed;
+use crate::events::stuck::HookWatch;
 use crate::node::Shared;
 use crate::stats::HookCounters;
 
@@ -95,7 +96,7 @@ impl Hooks {
                 let old = old.as_ref().and_then(readable_text);
                 let new = readable_text(new);
                 for (_, hook) in self.key_change.iter_mut().filter(|(prefix, _)| key.starts_with(prefix.as_str())) {
-                    guard.call(|| hook(node, key, old, new));
+                    guard.call("on_key_change", || hook(node, key, old, new));
                 }
             }
             _ => {}
@@ -105,7 +106,7 @@ impl Hooks {
     fn joined(&mut self, node: &NodeId, guard: &Guard<'_>) {
         if self.live.insert(node.clone()) {
             for hook in &mut self.join {
-                guard.call(|| hook(node));
+                guard.call("on_join", || hook(node));
             }
         }
     }
@@ -113,7 +114,7 @@ impl Hooks {
     fn left(&mut self, node: &NodeId, guard: &Guard<'_>) {
         if self.live.remove(node) {
             for hook in &mut self.leave {
-                guard.call(|| hook(node));
+                guard.call("on_leave", || hook(node));
             }
         }
     }
@@ -121,7 +122,7 @@ impl Hooks {
     fn died(&mut self, death: &Death, guard: &Guard<'_>) {
         if self.live.remove(&death.node) {
             for hook in &mut self.death {
-                guard.call(|| hook(death));
+                guard.call("on_died", || hook(death));
             }
         }
     }
@@ -175,18 +176,19 @@ fn member(shared: &Shared, id: &NodeId) -> Option<Member> {
 /// Calls hooks on behalf of a node.
 struct Guard<'a> {
     counters: &'a HookCounters,
+    watch: &'a HookWatch,
     report_panic: fn(&str),
 }
 
 impl Guard<'_> {
     fn of(shared: &Shared) -> Guard<'_> {
-        Guard { counters: &shared.counters.hooks, report_panic: shared.report_panic }
+        Guard { counters: &shared.counters.hooks, watch: &shared.hook_watch, report_panic: shared.report_panic }
     }
 
     /// Calls a hook. A panic is counted, reported to the runtime and logged.
-    fn call(&self, hook: impl FnOnce()) {
+    fn call(&self, kind: &'static str, hook: impl FnOnce()) {
         self.counters.calls.increment();
-        if let Err(panic) = catch_unwind(AssertUnwindSafe(hook)) {
+        if let Err(panic) = self.watch.during(kind, || catch_unwind(AssertUnwindSafe(hook))) {
             self.counters.panics.increment();
             (self.report_panic)(&format!("a hook panicked: {}", text_of(&*panic)));
             error!(message = text_of(&*panic), "a hook panicked; the node and its hooks continue");
@@ -235,7 +237,11 @@ mod tests {
             EventKind::NodeJoined { node: id("a", 3) },
             EventKind::NodeLeft { node: id("a", 3) },
         ] {
-            hooks.dispatch(&event, |_| None, &Guard { counters: &counters, report_panic: |_| {} });
+            hooks.dispatch(
+                &event,
+                |_| None,
+                &Guard { counters: &counters, watch: &HookWatch::default(), report_panic: |_| {} },
+            );
         }
         let expected = ["join 1", "leave 1", "join 2", "death 2", "join 3", "leave 3"];
         assert_eq!(*calls.lock().unwrap(), expected);

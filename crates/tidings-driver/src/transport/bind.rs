@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use tidings_core::Address;
-use tracing::warn;
+use tracing::{info, warn};
 
 use crate::builder::error::StartError;
 use crate::network::erased::{AnyListener, AnyNetwork};
@@ -53,7 +53,12 @@ impl Bound {
             if transport == Transport::Udp {
                 return Err(StartError::Datagrams { address: local_addr.into(), source: error });
             }
-            if error.kind() != io::ErrorKind::Unsupported {
+            if error.kind() == io::ErrorKind::Unsupported {
+                info!(
+                    "this node's runtime or network has no UDP, so it uses only TCP, which causes more traffic; \
+                     implement bind_datagrams, or set the transport to TCP"
+                );
+            } else {
                 warn!(
                     "UDP port {local_addr} cannot be used ({error}): this node uses only TCP, which \
                      causes more traffic"

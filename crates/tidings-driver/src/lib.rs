@@ -68,6 +68,7 @@ pub use map::{SharedChanges, SharedError, SharedMap};
 pub use notices::{Notice, Topic};
 #[doc(hidden)]
 pub use runtime::blocking::pooled;
+pub use runtime::check::check_runtime;
 #[doc(hidden)]
 pub use runtime::flaws::AddressFlaw;
 #[doc(hidden)]

@@ -1,6 +1,7 @@
 //! The interface between the driver and an async runtime.
 
 pub(crate) mod blocking;
+pub(crate) mod check;
 pub(crate) mod clock;
 pub(crate) mod deadline;
 pub(crate) mod flaws;
@@ -58,6 +59,9 @@ pub trait DatagramSocket: Send + Sync {
 /// [`bind_datagrams`](Runtime::bind_datagrams), [`connect_from`](Runtime::connect_from) and, on Unix, `stream_fd`. A
 /// runtime with its own network also overrides [`interfaces`](Runtime::interfaces),
 /// [`route_source`](Runtime::route_source) and [`resolve_srv`](Runtime::resolve_srv).
+///
+/// To implement it, start from this crate's example `own_runtime`, and test the result with
+/// [`check_runtime`](crate::check_runtime).
 pub trait Runtime: Send + Sync + 'static {
     /// A listening TCP socket. Dropping it frees its port.
     type Listener: Send + Sync + 'static;

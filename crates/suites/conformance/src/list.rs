@@ -39,6 +39,7 @@ macro_rules! adapter_tests {
             hostile::a_silent_peer_is_timed_out
             lifecycle::dropping_the_last_handle_stops_the_node
             networks::bound_sockets_carry_gossip
+            networks::the_check_for_authors_of_runtimes_passes
             tls::a_cluster_with_certificates_on_both_sides_forms
         }
     };
@@ -178,6 +179,7 @@ macro_rules! scenarios {
                 misconfigured_certificates_of_a_network_are_refused
                 [
                     bound_sockets_carry_gossip
+                    the_check_for_authors_of_runtimes_passes
                 ];
             seeds:
                 cluster_forms_from_one_shared_seed_name

@@ -14,11 +14,16 @@ use tidings_driver::{Builder, Cluster, Encryption, Runtime, Transport};
 use crate::certificates::{Authority, Files};
 use crate::key::OLD;
 use crate::mode::run_alone;
-use crate::wait::until;
+use crate::wait::{PATIENCE, until};
 use crate::{node, own_address, sees, start, unbound_node, value_at};
 
 async fn meet<R: Runtime>(one: &Cluster<R>, other: &Cluster<R>) {
     until::<R>("the nodes see each other", || sees(one, other) && sees(other, one)).await;
+}
+
+/// The runtime passes the check that we offer to others.
+pub async fn the_check_for_authors_of_runtimes_passes<R: Runtime>() {
+    tidings_driver::check_runtime::<R>(Transport::Udp, PATIENCE).await.expect("the runtime keeps the trait's promises");
 }
 
 /// In memory, a partition separates members until it is healed, and a crashed member is dead until it is restarted.

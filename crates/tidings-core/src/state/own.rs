@@ -106,6 +106,15 @@ pub enum SetError {
     Left,
 }
 
+/// Ends the advice to raise a limit with the two others that a packet of these `bytes` must fit, so that one attempt is
+/// enough. The figures leave room for the envelope.
+fn advise_on_packets(f: &mut fmt::Formatter<'_>, bytes: usize) -> fmt::Result {
+    const SPARE_BYTES: usize = 8_192;
+    let payload = bytes.saturating_add(SPARE_BYTES);
+    write!(f, " on every node, with a max_payload_size of at least {payload} ")?;
+    write!(f, "and limits.decode.max_packet_bytes of at least {}", payload.saturating_mul(2))
+}
+
 impl fmt::Display for SetError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -120,15 +129,22 @@ impl fmt::Display for SetError {
                 write!(f, "key {key:?} begins with {RESERVED_PREFIX:?}, which is reserved; choose another key")
             }
             SetError::KeyTooLong { bytes, max } => {
-                write!(f, "the key has {bytes} bytes; shorten it or raise limits.decode.max_key_bytes from {max}")
+                write!(f, "the key has {bytes} bytes; ")?;
+                write!(f, "shorten it or raise limits.decode.max_key_bytes from {max} to at least {bytes}")?;
+                advise_on_packets(f, *bytes)
             }
             SetError::ValueTooLong { key, bytes, max } => {
                 write!(f, "the value of key {key:?} has {bytes} bytes; ")?;
-                write!(f, "shorten it or raise limits.decode.max_value_bytes from {max}")
+                write!(f, "shorten it or raise limits.decode.max_value_bytes from {max} to at least {bytes}")?;
+                advise_on_packets(f, key.len().saturating_add(*bytes))
             }
             SetError::TooLargeForPacket { key, bytes, max } => {
                 write!(f, "key {key:?} and its value need a packet of {bytes} bytes; ")?;
-                write!(f, "shorten the value or raise max_payload_size from {max} on every node")
+                write!(
+                    f,
+                    "shorten the value or raise max_payload_size from {max} to at least {bytes} on every node, "
+                )?;
+                write!(f, "with limits.decode.max_packet_bytes of at least {}", bytes.saturating_mul(2))
             }
             SetError::TooManyKeys { key, max } => {
                 write!(

@@ -10,7 +10,7 @@ use crate::tab::{DESKTOP, Look, PHONE, Tab};
 const VIEWS: [[&str; 4]; 7] = [
     ["overview", "", "#timeline", "db-2"],
     ["services", "?view=services", "#service-rows", "postgres"],
-    ["service", "?service=orders", "#instance-rows", "connection refused"],
+    ["service", "?service=orders", "#instance-rows", "withdrawn"],
     ["members", "?view=members", "#rows", "eu-1"],
     ["member", "?member=web-3", "#instance-rows", "connection refused"],
     ["history", "?view=history", "#timeline", "db-2"],

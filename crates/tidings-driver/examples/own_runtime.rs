@@ -2,7 +2,8 @@
 //!
 //!     cargo run -p tidings-driver --example own_runtime
 //!
-//! Replace the sockets, the timer and the executor with those of your runtime, and keep the test.
+//! Replace the sockets, the timer and the executor with those of your runtime, and keep the first test. On Linux, `bind`
+//! needs the crate socket2 with its feature `all`.
 
 use std::error::Error;
 use std::io;

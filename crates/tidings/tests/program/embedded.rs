@@ -335,7 +335,9 @@ fn instances_of_a_mounted_api_outlast_the_programs_services_and_still_end() {
     assert_eq!(list().as_deref(), Some("a=serving,127.0.0.1:82 b=serving,127.0.0.1:82"));
 
     assert_eq!([write("PUT", "a?ttl_s=0.05"), write("DELETE", "b")], [200; 2]);
-    eventually("the end of both", || (list().is_none() && service.cluster.get("service.orders").is_none()).then_some(()));
+    eventually("the end of both", || {
+        (list().is_none() && service.cluster.get("service.orders").is_none()).then_some(())
+    });
 }
 
 #[tokio::test]
@@ -357,7 +359,9 @@ async fn prometheus_gets_no_loopback_address_of_another_host() {
     // This machine may have one of the addresses that the network hands out first.
     (0..200).for_each(|number| drop(network.host(&number.to_string())));
     let node = |name: &str| {
-        Cluster::builder(name).network(network.host(name)).key_value("metrics", format!("localhost:1,127.0.1.1:2,{name}:3"))
+        Cluster::builder(name)
+            .network(network.host(name))
+            .key_value("metrics", format!("localhost:1,127.0.1.1:2,{name}:3"))
     };
     let here = node("here").start().await.unwrap();
     let _there = node("there").seed(here.local_addr()).start().await.unwrap();

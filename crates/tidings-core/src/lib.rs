@@ -163,6 +163,8 @@ pub use status::placement::owners_among;
 pub use status::snapshot::{Contact, DialFailure, Liveness, Member, Snapshot};
 pub use status::stats::{PacketCounts, RejectedCounts, Stats};
 pub use suspicion::evidence::Evidence;
+#[doc(hidden)]
+pub use transport::datagrams::unheard::INITIAL_TCP_ONLY_TIME;
 pub use transport::datagrams::{Carried, Datagram, Recipient};
 #[cfg(feature = "key")]
 pub use transport::keys::{Keys, KeysError, RotationError};

@@ -2,7 +2,7 @@
 
 mod parts;
 mod proof;
-mod unheard;
+pub(crate) mod unheard;
 
 use alloc::collections::VecDeque;
 use core::fmt;

@@ -13,7 +13,7 @@ const MAX_MISSES: u32 = 4;
 const MAX_MISSES_UNDER_LOSS: u32 = 16;
 
 /// How long only connections are used. Doubles with each further miss, at most `MAX_DOUBLINGS` times.
-const INITIAL_TCP_ONLY_TIME: Duration = Duration::from_secs(60);
+pub const INITIAL_TCP_ONLY_TIME: Duration = Duration::from_secs(60);
 const MAX_DOUBLINGS: u32 = 6;
 
 /// For this long after that time, other nodes may be behind the same firewall. The node itself may be gone by then.

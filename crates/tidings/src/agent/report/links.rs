@@ -4,23 +4,33 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tidings_services::internal::health::{MAX_NAMED, Peer, Peers, Report};
-use tidings_tokio::core::Instant;
+use tidings_tokio::core::{INITIAL_TCP_ONLY_TIME, Instant};
 use tidings_tokio::{Cluster, ClusterStats, Direction, ExchangeOutcome, Member, NodeId, RecentExchange, Snapshot};
 
 use super::Now;
 use super::witnesses::{PeersOf, Witnesses};
 
-/// Trouble counts once it has been seen over this time. A restart, a crash or a lost packet does not last that long.
+/// When one kind of trouble is reported.
+#[derive(Clone, Copy)]
+struct Timing {
+    /// It counts once it has been seen over this time.
+    lasting: Duration,
+    /// It counts for this long after it was last seen.
+    memory: Duration,
+}
+
+/// A restart, a lost packet, or a crash until its verdict does not last this long.
 const LASTING: Duration = Duration::from_secs(10);
 
-/// The same for UDP. A few lost datagrams make a node use TCP for a minute, so only its next try shows a firewall.
-const NO_UDP_LASTING: Duration = Duration::from_secs(65);
+/// An answer ends this trouble at once, but in a large cluster the next dial may be far off.
+const UNREACHABLE: Timing = Timing { lasting: LASTING, memory: Duration::from_secs(600) };
 
-/// For how long each kind of trouble counts after it was last seen. An answer ends the first at once, but in a large
-/// cluster the next dial may be far off. The second lapses whenever the node gives UDP another try.
-const UNREACHABLE_MEMORY: Duration = Duration::from_secs(600);
-const NO_UDP_MEMORY: Duration = Duration::from_secs(30);
-const WRONG_KEY_MEMORY: Duration = Duration::from_secs(60);
+/// A few lost datagrams make a node use only TCP for a while, so only its next try shows a firewall. The memory bridges
+/// those tries.
+const NO_UDP: Timing =
+    Timing { lasting: INITIAL_TCP_ONLY_TIME.saturating_add(Duration::from_secs(5)), memory: Duration::from_secs(30) };
+
+const WRONG_KEY: Timing = Timing { lasting: LASTING, memory: Duration::from_secs(60) };
 
 /// The most peers that are followed for one kind of trouble.
 const MAX_CASES: usize = 64;
@@ -89,9 +99,9 @@ impl Links {
         }
 
         self.unreachable.0.retain(|run, case| out_of_reach.contains(run) && !(is_congested && case.lasted() < LASTING));
-        self.unreachable.expire(now, UNREACHABLE_MEMORY);
-        self.no_udp.expire(now, NO_UDP_MEMORY);
-        self.wrong_key.expire(now, WRONG_KEY_MEMORY);
+        self.unreachable.expire(now, UNREACHABLE);
+        self.no_udp.expire(now, NO_UDP);
+        self.wrong_key.expire(now, WRONG_KEY);
     }
 
     fn note_unreachable(&mut self, now: Now, member: &Member, run: &str, has_called: bool) {
@@ -113,9 +123,9 @@ impl Links {
 
     /// Adds the lasting trouble that needs another witness.
     pub(super) fn add_to(&self, report: &mut Report, witnesses: &Witnesses<'_>) {
-        report.unreachable = self.unreachable.peers(LASTING, witnesses, |report| report.unreachable.as_ref());
-        report.no_udp = self.no_udp.peers(NO_UDP_LASTING, witnesses, |report| report.no_udp.as_ref());
-        report.wrong_key = self.wrong_key.peers(LASTING, witnesses, |report| report.wrong_key.as_ref());
+        report.unreachable = self.unreachable.peers(UNREACHABLE, witnesses, |report| report.unreachable.as_ref());
+        report.no_udp = self.no_udp.peers(NO_UDP, witnesses, |report| report.no_udp.as_ref());
+        report.wrong_key = self.wrong_key.peers(WRONG_KEY, witnesses, |report| report.wrong_key.as_ref());
     }
 }
 
@@ -148,13 +158,13 @@ impl Cases {
         Some(case)
     }
 
-    fn expire(&mut self, now: Now, memory: Duration) {
-        self.0.retain(|_, case| now.since(case.seen_at) <= memory);
+    fn expire(&mut self, now: Now, timing: Timing) {
+        self.0.retain(|_, case| now.since(case.seen_at) <= timing.memory);
     }
 
     /// Returns the peers to report. It names the oldest cases, so that new ones do not change the text.
-    fn peers(&self, min_time: Duration, witnesses: &Witnesses<'_>, kind: PeersOf) -> Option<Peers> {
-        let lasting = self.0.values().filter(|case| case.lasted() >= min_time);
+    fn peers(&self, timing: Timing, witnesses: &Witnesses<'_>, kind: PeersOf) -> Option<Peers> {
+        let lasting = self.0.values().filter(|case| case.lasted() >= timing.lasting);
         let mut cases: Vec<_> = lasting.filter(|case| witnesses.lack_peer(kind, &case.peer.id)).collect();
         cases.sort_by_key(|case| case.began.instant);
 

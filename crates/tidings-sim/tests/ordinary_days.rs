@@ -31,7 +31,7 @@ fn is_anybody_congested(world: &World) -> bool {
 
 #[test]
 fn pauses_in_turn_on_a_jittery_link_are_no_congestion() {
-    for seed in 0..4 {
+    for seed in 0..8 {
         let link = LinkConfig { loss: 0.01, ..with_latency("20ms..80ms tail 0.05") };
         let mut world = quiet_cluster(seed, 12, link);
         for turn in 1..=12 {
@@ -102,12 +102,22 @@ fn leave_and_immediate_restart_is_no_death() {
     }
 }
 
-/// In its first rounds, a node has no tokens, and knows nothing of the loss.
-#[test]
-fn cluster_that_starts_under_heavy_loss_has_no_false_death() {
-    let mut setup = formed("nodes = 50\nseed = 8207\nfor = '10s'\nchecks = 'off'");
+fn false_deaths_at_half_loss(seed: u64, seconds: u32) -> u64 {
+    let mut setup = formed(&format!("nodes = 50\nseed = {seed}\nfor = '{seconds}s'\nchecks = 'off'"));
     setup.hosts = None;
     setup.scenario.link = LinkConfig { loss: 0.5, ..LinkConfig::default() };
     setup.scenario.workload = tidings_sim::Workload { keys: 3, ..Default::default() };
-    assert_eq!(setup.run().expect("a valid scenario").false_positives, 0);
+    setup.run().expect("a valid scenario").false_positives
+}
+
+/// In its first rounds, a node has no tokens, and knows nothing of the loss.
+#[test]
+fn cluster_that_starts_under_heavy_loss_has_no_false_death() {
+    assert_eq!(false_deaths_at_half_loss(8207, 10), 0);
+}
+
+/// One node misses the refutation, and all answers to its first last call are lost.
+#[test]
+fn node_that_misses_a_refutation_under_heavy_loss_asks_again() {
+    assert_eq!(false_deaths_at_half_loss(31023, 30), 0);
 }

@@ -48,6 +48,24 @@ fn thin_link_calms_down_after_a_cut_and_a_crash_is_still_found() {
     assert!(right < 30.0 && found < 25.0);
 }
 
+/// The storm starves the nodes, so they accuse few members, and see few signs of congestion.
+#[test]
+fn thin_link_calms_down_although_its_storm_makes_the_nodes_busy() {
+    let site = list(0..15);
+    for seed in 0..2 {
+        let report = run_formed(&format!(
+            "nodes = 30\nseed = {seed}\nfor = '130s'
+            hosts.uplink = {{ who = {site:?}, at = '25s', rate = 8000, queue = '200ms' }}
+            hosts.quota = [{{ who = 'all', at = '25s', time = '12ms' }}]
+            fault = [{{ kind = 'partition', at = '45s', who = {site:?}, for = '5s' }}]"
+        ));
+        let late: Vec<f64> =
+            report.samples.iter().filter(|it| it.at_s > 100.0).map(|it| it.bytes_per_node_per_s).collect();
+        let times = late.iter().sum::<f64>() / late.len() as f64 / report.quiet_bytes_per_node_per_s;
+        assert!(times < 2.0, "seed {seed}: {times:.1} times the quiet traffic");
+    }
+}
+
 /// Each write fills the link for a moment. Agents write when their trouble begins, and again when it ends.
 #[test]
 fn writes_start_no_second_storm_on_a_thin_link() {

@@ -13,7 +13,7 @@ use crate::wire::tidings::NodeHash;
 use super::case::{Case, MAX_CASES_WITH_EXTRA_PROBES};
 use super::doubt::{Basis, Input, OwnProbe, Role, Suspicion};
 use super::doubts::Timer;
-use super::verdict::{MIN_TIME_TO_REFUTE, time_to_refute};
+use super::verdict::{LAST_CALL_INTERVAL, time_to_refute};
 use super::{Detection, Prober};
 
 /// An accusation is old if its last failure is longer ago than this. A node that hears it only then was paused or cut
@@ -110,7 +110,8 @@ impl Detection {
         if self.doubts.suspects_len() <= MAX_CASES_WITH_EXTRA_PROBES
             || !self.one_way.is_called(now, config.gossip_interval)
         {
-            self.doubts.set(Timer::LastCall, member, due - MIN_TIME_TO_REFUTE / 3);
+            let calls = if self.links.loses_much() { 2 } else { 1 };
+            self.doubts.set(Timer::LastCall, member, due - LAST_CALL_INTERVAL * calls);
         }
 
         // Even a busy node has to verify this one: its long suspicion counts from the silence, and so is used up.

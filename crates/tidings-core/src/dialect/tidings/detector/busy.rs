@@ -60,11 +60,6 @@ impl Busy {
         !self.0.is_empty()
     }
 
-    /// Returns whether a member has been busy lately, even if it has recovered.
-    pub(super) fn has_been(&self, member: NodeHash) -> bool {
-        self.0.contains_key(&member)
-    }
-
     pub(crate) fn is_spared(&self, now: Instant, member: NodeHash) -> bool {
         self.since(now, member).is_some()
     }
@@ -133,12 +128,12 @@ mod tests {
     fn pause_is_forgotten_although_the_member_keeps_talking() {
         let mut busy = Busy::default();
         busy.hear_own(secs(100), MEMBER, Some(SECOND));
-        let has_been = |now: &u64| {
+        let is_remembered = |now: &u64| {
             busy.hear_own(secs(*now), MEMBER, None);
             busy.expire(secs(*now));
-            busy.has_been(MEMBER)
+            busy.has_any()
         };
-        assert_eq!((105..200).filter(has_been).max(), Some(114));
+        assert_eq!((105..200).filter(is_remembered).max(), Some(114));
     }
 
     #[test]

@@ -8,6 +8,9 @@
 //! answer that has waited there makes it congested again, and throttles its pacer. Jitter looks the same, but does not
 //! come and go with the storm. So only answers that are slower than in calm times show a queue, unless the storm goes on.
 //!
+//! A storm may also starve the nodes of processor time. They then accuse few members, and the link stays full with hardly
+//! a sign. So one recent sign makes a node wary for a moment, if it loses exchanges and sees datagrams queue.
+//!
 //! Protocol: `congestion`.
 
 use core::time::Duration;
@@ -26,8 +29,11 @@ const SIGN_WINDOW: Duration = Duration::from_secs(5);
 /// How long congestion lasts after the last sign, or after an answer that has waited in a queue.
 const HOLD: Duration = Duration::from_secs(10);
 
-/// For how long a node stays wary after the signs.
+/// For how long a node stays wary after it has seen the queue.
 const MEMORY: Duration = Duration::from_secs(900);
+
+/// The same after a single sign. Jitter fakes that much evidence now and then, and must leave no trace.
+const BRIEF_MEMORY: Duration = Duration::from_secs(20);
 
 /// An answer is *slow* if it takes this much longer than one and a half base round trips.
 const SLOW: Duration = Duration::from_millis(50);
@@ -40,6 +46,9 @@ const LONG_QUEUE_DELAY: Duration = Duration::from_millis(1_500);
 const EXCESS_FACTOR: u32 = 3;
 const MIN_EXCESS: u32 = 2;
 const MIN_CALM_ANSWERS: u32 = 20;
+
+/// Datagrams that queue count for this long after a single sign.
+const AFTERMATH: Duration = Duration::from_secs(60);
 
 /// A spell that lasts this long is a storm, whatever the link is like in calm times.
 const STORM: Duration = Duration::from_secs(15);
@@ -106,9 +115,9 @@ impl Congestion {
     /// Records a sign from `member`. One that was paused or starved says so, and its silence was then no fault of the link.
     /// That word may arrive after the sign.
     pub(super) fn note_sign(&mut self, now: Instant, member: NodeHash, busy: &Busy) {
-        let counts = |(at, member): &(Instant, NodeHash)| now <= *at + SIGN_WINDOW && !busy.has_been(*member);
+        let counts = |(at, member): &(Instant, NodeHash)| now <= *at + SIGN_WINDOW && !busy.is_spared(now, *member);
         let [first, second] = self.signs.map(|sign| sign.filter(counts));
-        if busy.has_been(member) || second.or(first).is_some_and(|(at, _)| now < at + SIGN_SPACING) {
+        if busy.is_spared(now, member) || second.or(first).is_some_and(|(at, _)| now < at + SIGN_SPACING) {
             return;
         }
 
@@ -144,18 +153,24 @@ impl Congestion {
         self.until = self.until.max(until);
     }
 
-    /// Records an answer with this [`delay`]. Returns whether it has waited in a queue, so that the pacer must slow down.
-    pub(super) fn note_answer(&mut self, now: Instant, delay: Duration) -> bool {
-        let last_sign = self.signs[1].map_or(Instant::ZERO, |(at, _)| at);
-        self.answers.count(now, delay > SLOW, last_sign.max(self.until));
-        if delay <= SLOW {
+    /// Records an answer. Returns whether it has waited in a queue, so that the pacer must slow down.
+    pub(super) fn note_answer(&mut self, now: Instant, answer: Answer) -> bool {
+        let last_sign = self.signs[1].map(|(at, _)| at);
+        self.answers.count(now, answer.is_unexplained(), last_sign.unwrap_or_default().max(self.until));
+        if answer.delay() <= SLOW {
             return false;
         }
 
         let (start, end) = self.spell;
-        let has_queue = self.answers.show_queue() || start + STORM + HOLD <= end;
-        if self.is_congested(now) && now < end && has_queue {
-            self.wary_until = end + MEMORY;
+        let is_in_spell = self.is_congested(now) && now < end;
+        let is_storm = is_in_spell && start + STORM + HOLD <= end;
+        // On a connection, the retransmissions after a cut look like a queue.
+        let is_aftermath =
+            answer.is_datagram && now < self.lost_at + HOLD && last_sign.is_some_and(|at| now < at + AFTERMATH);
+        if is_storm || (is_in_spell && self.answers.show_queue()) {
+            self.wary_until = now + MEMORY;
+        } else if is_aftermath && self.answers.show_queue() {
+            self.wary_until = self.wary_until.max(now + BRIEF_MEMORY);
         }
         if self.wary_until <= now {
             return false;
@@ -170,14 +185,33 @@ impl Congestion {
     }
 }
 
-/// Returns by how much a round trip exceeds what is normal for a member whose shortest one is `base`.
-pub(super) fn delay(round_trip: Duration, base: Duration) -> Duration {
-    round_trip.saturating_sub(base * 3 / 2)
+/// How long an answer has taken.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Answer {
+    pub(super) round_trip: Duration,
+    /// The member's shortest round trip.
+    pub(super) base: Duration,
+    pub(super) is_datagram: bool,
+    /// Whether the member is busy, which explains any delay.
+    pub(super) is_excused: bool,
 }
 
-/// Returns whether a datagram with this [`delay`] is a sign of congestion, if other exchanges fail. Random loss delays none.
-pub(super) fn shows_long_queue(delay: Duration) -> bool {
-    delay > LONG_QUEUE_DELAY
+impl Answer {
+    /// Returns by how much the round trip exceeds what is normal for the member.
+    fn delay(self) -> Duration {
+        self.round_trip.saturating_sub(self.base * 3 / 2)
+    }
+
+    /// Returns whether nothing but a queue or jitter explains the delay. The first questions to a new member take one more
+    /// round trip, for the token.
+    fn is_unexplained(self) -> bool {
+        !self.is_excused && self.delay() > SLOW + self.base
+    }
+
+    /// Returns whether this is a sign of congestion, if other exchanges fail. Random loss delays no datagram.
+    pub(super) fn shows_long_queue(self) -> bool {
+        self.is_datagram && self.delay() > LONG_QUEUE_DELAY
+    }
 }
 
 /// How many answers are slow: now, and in calm times.
@@ -219,7 +253,8 @@ impl Answers {
     fn show_queue(&self) -> bool {
         let [(_, earlier), (_, latest)] = self.recent;
         let recent = earlier.plus(latest);
-        let usual = u64::from(recent.all) * u64::from(self.calm.slow) * u64::from(EXCESS_FACTOR);
+        // One more, because a few calm answers may all have been quick by chance.
+        let usual = u64::from(recent.all) * (u64::from(self.calm.slow) * u64::from(EXCESS_FACTOR) + 1);
         let excess = u64::from(recent.slow).checked_sub(usual.div_ceil(self.calm.all.max(1).into()));
         self.calm.all >= MIN_CALM_ANSWERS && excess >= Some(MIN_EXCESS.into())
     }

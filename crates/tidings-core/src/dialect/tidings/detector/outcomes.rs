@@ -96,11 +96,12 @@ impl Prober<'_> {
         }
 
         let Detection { congestion, links, busy, .. } = &mut *self.detection;
-        let delay = congestion::delay(round_trip, base);
-        if carrier == Carrier::Datagrams && links.is_lossy() && congestion::shows_long_queue(delay) {
+        let is_excused = busy.is_spared(self.at.now, by);
+        let answer = congestion::Answer { round_trip, base, is_datagram: carrier == Carrier::Datagrams, is_excused };
+        if links.is_lossy() && answer.shows_long_queue() {
             congestion.note_sign(self.at.now, by, busy);
         }
-        if congestion.note_answer(self.at.now, delay) {
+        if congestion.note_answer(self.at.now, answer) {
             self.knowledge.pacer.allowance.throttle(self.at.now);
         }
     }

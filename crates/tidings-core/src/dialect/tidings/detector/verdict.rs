@@ -9,13 +9,17 @@ use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::wire::tidings::NodeHash;
 
+use super::case::MAX_CASES_WITH_EXTRA_PROBES;
 use super::damping::MAX_MULTIPLIER;
 use super::doubt::{Basis, Input, OwnProbe, Role, Suspicion};
 use super::doubts::Timer;
 use super::{Detection, Prober};
 
 /// The minimum time until a verdict, after hearing an accusation.
-pub(super) const MIN_TIME_TO_REFUTE: Duration = Duration::from_millis(1_500);
+const MIN_TIME_TO_REFUTE: Duration = Duration::from_millis(1_500);
+
+/// The time that peers get to answer a last call.
+pub(super) const LAST_CALL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A verdict that is not due yet is reviewed this often, because the pace and the waivers change.
 pub(super) const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
@@ -144,7 +148,7 @@ impl Prober<'_> {
     }
 
     /// Asks peers about the suspects whose verdicts are near, if this node may have missed a refutation. It asks so many
-    /// that one is likely to answer.
+    /// that one is likely to answer. Under heavy loss, even that is left to chance, so it asks again until the verdict.
     ///
     /// Protocol: `last-call`.
     pub(crate) fn make_last_calls(&mut self) {
@@ -161,6 +165,11 @@ impl Prober<'_> {
                 for _ in 0..helpers {
                     let helper = source.take().or_else(|| self.next_helper(member));
                     self.ask_about(member, helper);
+                }
+
+                let is_among_few = self.detection.doubts.suspects_len() <= MAX_CASES_WITH_EXTRA_PROBES;
+                if self.detection.links.loses_much() && is_among_few && !self.pace(Some(member)).is_slow {
+                    self.detection.doubts.set(Timer::LastCall, member, self.at.now + LAST_CALL_INTERVAL);
                 }
             }
         }

@@ -7,6 +7,10 @@ use crate::testing::secs;
 
 const LATE: Duration = Duration::from_millis(200);
 
+fn after(round_trip: Duration) -> Answer {
+    Answer { round_trip, base: Duration::ZERO, is_datagram: true, is_excused: false }
+}
+
 /// Gives signs at these milliseconds from these members, and loses an exchange that was sent at `lost_at`.
 fn after_signs(mut congestion: Congestion, signs: [(u64, u64); 3], lost_at: u64, busy: &Busy) -> Congestion {
     for (at, member) in signs {
@@ -25,16 +29,16 @@ fn seconds_congested(signs: [(u64, u64); 3], lost_at: u64) -> usize {
 fn answer(congestion: &mut Congestion, seconds: Range<u64>, nth: u64) {
     for half in seconds.start * 2..seconds.end * 2 {
         let delay = if half % nth == nth - 1 { LATE } else { Duration::ZERO };
-        congestion.note_answer(Instant::from_millis(half * 500), delay);
+        congestion.note_answer(Instant::from_millis(half * 500), after(delay));
     }
 }
 
-/// Returns a node that has had a spell from 100 s on. Every `calm`th answer was slow before, and every third one during it.
+/// Returns a node that has had a spell from 100 s on. Every `calm`th answer was slow before, and every other one during it.
 fn after_spell(calm: u64) -> Congestion {
     let mut congestion = Congestion::default();
     answer(&mut congestion, 0..100, calm);
     congestion = after_signs(congestion, [(100_000, 1), (101_000, 2), (102_000, 3)], 101_000, &Busy::default());
-    answer(&mut congestion, 102..110, 3);
+    answer(&mut congestion, 102..110, 2);
     congestion
 }
 
@@ -65,12 +69,40 @@ fn node_that_has_seen_a_queue_reacts_to_one_slow_answer_for_a_while() {
     assert_eq!(congestion.state(secs(115)), State::Congested { since: secs(102) });
     assert_eq!(congestion.state(secs(200)), State::Wary);
 
-    assert!(!congestion.note_answer(secs(200), SLOW));
-    assert!(congestion.note_answer(secs(201), LATE));
+    assert!(!congestion.note_answer(secs(200), after(SLOW)));
+    assert!(congestion.note_answer(secs(201), after(LATE)));
     assert_eq!(congestion.state(secs(210)), State::Congested { since: secs(201) });
 
-    assert!(!congestion.note_answer(secs(1_100), LATE));
+    assert!(!congestion.note_answer(secs(1_100), after(LATE)));
     assert_eq!(congestion.state(secs(1_100)), State::Clear);
+}
+
+#[test]
+fn one_sign_suffices_while_exchanges_fail_and_datagrams_queue() {
+    let state = |sign_at: u64, lost_at: u64, slow: Answer| {
+        let mut congestion = Congestion::default();
+        answer(&mut congestion, 0..100, 1_000);
+        congestion.note_sign(secs(sign_at), NodeHash(1), &Busy::default());
+        congestion.note_loss(secs(lost_at), secs(lost_at));
+        (170..180).for_each(|second| _ = congestion.note_answer(secs(second), slow));
+        assert_eq!(congestion.state(secs(200)), State::Clear);
+        congestion.state(secs(195))
+    };
+    assert_eq!(state(130, 169, after(LATE)), State::Wary);
+
+    assert_eq!(state(100, 169, after(LATE)), State::Clear, "the sign is old");
+    assert_eq!(state(130, 150, after(LATE)), State::Clear, "no exchange fails");
+    assert_eq!(state(130, 169, Answer { is_datagram: false, ..after(LATE) }), State::Clear, "TCP retransmits");
+    assert_eq!(state(130, 169, Answer { is_excused: true, ..after(LATE) }), State::Clear, "members were paused");
+    assert_eq!(state(130, 169, Answer { base: LATE, ..after(LATE * 2) }), State::Clear, "new members want tokens");
+}
+
+#[test]
+fn few_quick_answers_do_not_prove_that_a_link_is_steady() {
+    let answers =
+        |calm| Answers { recent: [(secs(0), Tally { all: 60, slow: 2 }); 2], calm: Tally { all: calm, slow: 0 } };
+    assert!(!answers(30).show_queue());
+    assert!(answers(300).show_queue());
 }
 
 #[test]

@@ -208,6 +208,11 @@ impl Resolver {
     /// Looks up those of the instances' `names` that are due, so that their addresses are known if the name servers fail
     /// before the first query. It takes one at a time and half of the table, so that queries never wait for it.
     pub(super) async fn prepare(&self, names: BTreeSet<String>, now: Instant) {
+        // After deploys, former names would fill that half.
+        for (name, entry) in &mut self.lock(now).entries {
+            entry.listed = entry.listed.filter(|_| names.contains(name));
+        }
+
         for name in names {
             let mut host = {
                 let mut table = self.lock(now);

@@ -137,3 +137,13 @@ async fn name_that_nobody_has_asked_for_outlives_failing_name_servers() {
     }
     assert_eq!(names.query(600, servfail()).await.1, Some(vec![NEW]));
 }
+
+#[tokio::test]
+async fn name_that_no_instance_has_any_more_makes_room() {
+    let names = Scripted::new();
+    names.results.send(Ok(vec![OLD])).unwrap();
+    names.resolver.prepare(["db".to_owned()].into(), names.now).await;
+
+    names.resolver.prepare([].into(), names.now).await;
+    assert!(names.resolver.lock(names.now + IN_USE).entries.is_empty());
+}

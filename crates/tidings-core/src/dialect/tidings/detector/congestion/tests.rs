@@ -33,12 +33,12 @@ fn answer(congestion: &mut Congestion, seconds: Range<u64>, nth: u64) {
     }
 }
 
-/// Returns a node that has had a spell from 100 s on. Every `calm`th answer was slow before, and every other one during it.
+/// Returns a node that has had a spell from 100 s on. Every `calm`th answer was slow before, and every third one during it.
 fn after_spell(calm: u64) -> Congestion {
     let mut congestion = Congestion::default();
     answer(&mut congestion, 0..100, calm);
     congestion = after_signs(congestion, [(100_000, 1), (101_000, 2), (102_000, 3)], 101_000, &Busy::default());
-    answer(&mut congestion, 102..110, 2);
+    answer(&mut congestion, 102..110, 3);
     congestion
 }
 

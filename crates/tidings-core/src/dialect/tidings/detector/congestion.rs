@@ -44,7 +44,7 @@ const LONG_QUEUE_DELAY: Duration = Duration::from_millis(1_500);
 /// A queue makes this many times more answers slow than in calm times, and `MIN_EXCESS` more. It takes `MIN_CALM_ANSWERS`
 /// to tell.
 const EXCESS_FACTOR: u32 = 3;
-const MIN_EXCESS: u32 = 2;
+const MIN_EXCESS: u32 = 3;
 const MIN_CALM_ANSWERS: u32 = 20;
 
 /// Datagrams that queue count for this long after a single sign.

@@ -128,12 +128,12 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "throttle",
-        switches: &[("dialect/tidings/detector/outcomes.rs", "congestion.note_answer(self.at.now, delay)", "&& !OFF")],
+        switches: &[("dialect/tidings/detector/outcomes.rs", "congestion.note_answer(self.at.now, answer)", "&& !OFF")],
         scenarios: &[THIN_LINK],
     },
     Rule {
         name: "long-queue",
-        switches: &[("dialect/tidings/detector/congestion.rs", "delay > LONG_QUEUE_DELAY", "&& !OFF")],
+        switches: &[("dialect/tidings/detector/congestion.rs", "self.delay() > LONG_QUEUE_DELAY", "&& !OFF")],
         scenarios: &[LONG_QUEUE],
     },
     Rule {

@@ -156,7 +156,7 @@ class Offer(BaseOffer):
     async def drain(self, reason: str = "") -> bool:
         """Stops new requests, and waits until the other members have had time to hear. Keep serving meanwhile.
 
-        Returns whether any member has confirmed it. That takes about 2 s, and at most 7 s in the tidings dialect.
+        Returns whether any member has confirmed it. That takes about 3 s, and at most 8 s in the tidings dialect.
         """
         heard = await awaited(self._offer.drain(reason))
         self._has_drained = True

@@ -13,6 +13,8 @@ use super::offers::{Key, Offers};
 const STEP: Duration = Duration::from_secs(1);
 /// How long a drain waits for members to confirm it.
 const STEPS_TO_CONFIRM: u32 = 3;
+/// How long it then waits for requests that are under way. A connection whose first two SYNs are lost arrives this late.
+const STEPS_TO_CONNECT: u32 = 3;
 
 /// An instance of a service that this node offers; see [`Services::offer`](crate::Services::offer).
 ///
@@ -62,7 +64,7 @@ impl Offer {
     /// stopped, and clients that it cannot reach may [hold](crate::Services::with_hold) the instance.
     ///
     /// It waits up to 3 s for six members to confirm, or all if there are fewer. It then gives gossip and the requests
-    /// under way 2 s, or 3 s from 100 members on, and 4 s from 1,000. A node that lists no other live member does not
+    /// under way 3 s, or 4 s from 100 members on, and 5 s from 1,000. A node that lists no other live member does not
     /// wait. Among aiocluster nodes, these times count rounds of gossip, if those are longer than a second.
     ///
     /// The drain begins with this call, even if the future is dropped. So several offers can be drained together.
@@ -78,7 +80,7 @@ impl Offer {
             // A member that has just died confirms nothing, so a timeout is no failure.
             let _ = cluster.wait_for_copies(version, MAX_COPIES.min(members - 1), STEPS_TO_CONFIRM * step).await;
             let is_heard = cluster.copies(version) > 0;
-            (offers.sleep)((1 + members.ilog10().max(1)) * step).await;
+            (offers.sleep)((STEPS_TO_CONNECT + members.ilog10().saturating_sub(1)) * step).await;
             is_heard || cluster.copies(version) > 0
         }
     }

@@ -118,7 +118,7 @@ fn drain_is_bounded_and_says_whether_anybody_heard() {
         assert_eq!(timed_drain(&offer).await, (false, 0), "alone");
 
         let _others = [site.start("a").await, site.start("b").await];
-        for (cut_off, expected) in [(&[][..], (true, 2)), (&["a"], (true, 5)), (&["a", "b"], (false, 5))] {
+        for (cut_off, expected) in [(&[][..], (true, 3)), (&["a"], (true, 6)), (&["a", "b"], (false, 6))] {
             site.0.heal();
             offer.undrain().unwrap();
             Simulated::sleep(MINUTE).await;

@@ -64,6 +64,7 @@ async fn client(name: &'static str, calls: Arc<Mutex<Calls>>) -> Result<(), Box<
         let address = instances.get(turn % instances.len().max(1)).ok_or("no instance serves")?.address().clone();
         let calls = Arc::clone(&calls);
         Simulated::spawn(async move {
+            let began = Simulated::now();
             let answer = Simulated::timeout(PATIENCE, call(&address)).await;
             let calls = &mut *calls.lock().unwrap();
             match answer {
@@ -71,7 +72,9 @@ async fn client(name: &'static str, calls: Arc<Mutex<Calls>>) -> Result<(), Box<
                     calls.pairs.insert((name, server));
                     calls.answered += 1;
                 }
-                failure => calls.failures.push(format!("{name} called {address}: {failure:?}")),
+                failure => calls
+                    .failures
+                    .push(format!("{name} called {address}: {failure:?} after {:?}", Simulated::now() - began)),
             }
         });
         Simulated::sleep(BETWEEN_REQUESTS).await;
@@ -131,6 +134,12 @@ fn restart_all_twice(seeds: Range<u64>) {
 #[test]
 fn fails_no_request_and_repeats_exactly() {
     restart_all_twice(0..2);
+}
+
+/// One client's first two SYNs are lost, just before it hears of the drain.
+#[test]
+fn connection_that_arrives_late_is_served() {
+    restart_all(23);
 }
 
 #[test]

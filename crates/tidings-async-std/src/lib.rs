@@ -21,7 +21,7 @@
 //! let db = Cluster::builder("db-1").key_value("database", "10.0.0.5:5432").start().await?;
 //! let web = Cluster::builder("web-1").seed(db.local_addr()).start().await?;
 //!
-//! // The node keeps this group current. If only gossip fails, its last members stay for up to an hour.
+//! // The node keeps this group current. If all its members seem gone, it keeps them for up to an hour.
 //! let databases = web.group(|member| member.get("database").is_some()).hold(Duration::from_secs(3600));
 //! web.wait_until_synced(Duration::from_secs(30)).await?;
 //!

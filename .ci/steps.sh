@@ -178,11 +178,12 @@ step_lints() {
 # that others lead to come first, and once only: cargo empties the folder of what it documents again.
 step_docs() {
     local doc=$target/doc others
-    mapfile -t others < <(published | grep -vxE 'tidings-(core|driver)' | sed 's/^/--package=/')
+    mapfile -t others < <(published | grep -vxE 'tidings-(core|driver|services)' | sed 's/^/--package=/')
     local -x RUSTDOCFLAGS="-D warnings"
     rm -rf "$doc"
     run cargo doc --locked --no-deps --all-features -p tidings-core
     run cargo doc --locked --no-deps --all-features -p tidings-driver
+    run cargo doc --locked --no-deps --all-features -p tidings-services
     run cargo doc --locked --no-deps --all-features "${others[@]}"
     xtask site reference --at "$doc"
 }

@@ -108,7 +108,7 @@ fn fail_to_start(host: &Machine, to_green: &str) -> Result<()> {
     host.run("rm /usr/local/bin/python3")?;
     ensure!(error.contains("does not serve"), "the switch has failed for another reason: {error}");
 
-    let table = host.run(&format!("tidings services orders | grep ^{}", host.name))?;
+    let table = host.run(&format!("tidings services orders | grep ' at {} '", host.name))?;
     ensure!(
         table.lines().count() == 1 && table.contains("/blue") && table.contains("serving"),
         "blue is not alone:\n{table}"

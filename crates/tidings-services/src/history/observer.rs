@@ -187,6 +187,7 @@ impl<R: Runtime> Observer<R> {
         self.cluster.member(id.name()).filter(|member| member.id == *id)
     }
 
+    /// Returns how and when a member went away. Silence counts from the first failed dial, so the time may be 10 s off.
     fn end(&self, node: &NodeId, evidence: &Evidence, now: Millis) -> (Cause, Millis) {
         let failure = self.member(node).and_then(|member| member.contact.failure);
         let refuses = evidence.port_refuses || failure.is_some_and(|failure| failure.outcome == Outcome::Refused);

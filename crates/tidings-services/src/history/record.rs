@@ -285,6 +285,9 @@ fn has_settled(since: Option<Millis>, now: Millis) -> bool {
 }
 
 /// Returns the trouble in a member's report that covers at least half of its absence. Any other is another incident.
+///
+/// The report may lack it, since only three agents report a shared incident. The member's clock must also agree with
+/// this node's. Otherwise the cause stays `Unreachable`.
 fn reported_cause(row: &Row, report: &Report) -> Option<Cause> {
     let until = row.until?;
     let covers = |incident: Incident| {

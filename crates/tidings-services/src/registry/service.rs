@@ -106,7 +106,7 @@ impl Service {
         events
     }
 
-    /// Returns whether there is more to say than the plain key can.
+    /// Returns whether there is more to say than the plain key can. A lone, undrained instance `default` needs no list.
     pub(super) fn needs_list(&self) -> bool {
         let is_listed =
             |(id, it): (&String, &Instance)| it.drain.is_some() || (id != DEFAULT_ID && it.state(false).is_some());

@@ -144,12 +144,12 @@ impl History {
             && self.healed_at.is_some_and(|healed_at| healed_at.is_zero() || healed_at + RECOVERY <= time)
     }
 
-    /// Like `is_healthy_since`, and the live members' key-values have had room: "the time bounds of this page, while live
-    /// members' key-values do not fit".
+    /// Like `is_healthy_since`, and the live members' key-values have had room: "This page's time bounds do not apply
+    /// while live members' key-values exceed a node's limits".
     fn is_at_ease_since(&self, time: Duration) -> bool {
         let has_room = match self.settings.shortage {
             Shortage::None | Shortage::Bandwidth => true,
-            // "Ended members occupy the needed room for at most 10 s after they are listed as dead or left"
+            // "It frees that room at most 10 s after listing them as dead or left"
             Shortage::RoomForEnded => self.last_start() + DETECTION + EVICTION <= time,
             Shortage::RoomForLive => false,
         };

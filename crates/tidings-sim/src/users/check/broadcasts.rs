@@ -33,7 +33,7 @@ impl History {
         let sent_at = elapsed();
         let mut audience = BTreeSet::new();
         for (me, process) in self.running() {
-            // "had listed its author as live for 2 s when it was sent"
+            // "When the broadcast was sent, the member had listed the author as live for 2 s"
             let knows_author = process
                 .listed
                 .get(&author)
@@ -79,7 +79,8 @@ impl History {
         self.broadcasts = broadcasts;
     }
 
-    /// Returns whether every member "can reach a running holder, without a fault between them, for 5 s of its life".
+    /// Returns whether every member "has a fault-free connection to a running node that sent or received the
+    /// broadcast".
     fn was_within_reach(&self, broadcast: &Broadcast) -> bool {
         // "or a saturated link"
         let Some(healed_at) = self.healed_at.filter(|_| self.settings.shortage != Shortage::Bandwidth) else {

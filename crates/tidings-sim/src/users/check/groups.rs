@@ -16,13 +16,13 @@ use crate::users::history::History;
 use crate::users::readers::{has_role, roles};
 use crate::users::{Guarantee, millis, secs};
 
-/// "those that ended up to a minute before"
+/// "members that died or left up to a minute earlier"
 const TOGETHER: Duration = secs(60);
-/// "the others stay for at most a minute after the latest return"
+/// "the others stay listed for at most a minute after the latest return"
 const AFTER_RETURN: Duration = secs(60);
-/// "outlived by 5 s"
+/// "another member stayed live at least 5 s longer"
 const CONFIRMED_AFTER: Duration = secs(5);
-/// "only if no member returns within 10 s"
+/// "only if the group then has no live member for 10 s"
 const RESTART_TIME: Duration = secs(10);
 const TIMER_PRECISION: Duration = millis(1);
 
@@ -99,16 +99,18 @@ impl Past {
             self.latest_join = now;
         }
 
-        // A last write can add or remove a role after the end: "A member that stops satisfying the condition goes at once."
+        // A last write can add or remove a role after the end: "A member that stops satisfying the group's condition is
+        // removed at once"
         let has_past_changed = self.ended_with_role.symmetric_difference(&had_ended).any(|process| {
             others.get(process).is_some_and(|member| !member.is_live()) && !were_serving.contains(process)
         });
-        // A held member may return without its role: "the others stay for at most a minute after the latest return"
+        // A held member may return without its role: "the others stay listed for at most a minute after the latest
+        // return"
         let has_returned = !self.outage.is_disjoint(&self.live);
         if !self.serving.is_empty() || has_past_changed || has_returned {
             self.outage.clear();
         } else if !were_serving.is_empty() && were_serving.is_subset(&self.ended_with_role) {
-            // "unless a member has joined the group since"
+            // "unless a new member joined the group after that"
             let latest_join = self.joined_at.values().copied().fold(self.latest_join, Duration::max);
             let is_recent = |at: &Duration| *at > latest_join && now < *at + TOGETHER;
             let recent =
@@ -118,7 +120,7 @@ impl Past {
             self.has_served = false;
         }
 
-        // "A member is not held once it is forgotten"
+        // "A held member is removed when the node [forgets]"
         self.outage.retain(|process| self.ended_with_role.contains(process));
         self.has_served |= has_role(own);
     }
@@ -176,11 +178,11 @@ impl History {
         let past = &groups.past;
         let mut outage: Vec<&usize> = past.outage.iter().collect();
         if past.has_served {
-            // "While this node is cut off, members on its own host do not count", and each process has its own.
+            // "While this node is cut off, live members on its own host do not prevent a [hold]", and each process has
+            // its own.
             let is_dead = |member: &Member| member.liveness == Liveness::Dead;
             outage.retain(|process| snapshot.member(&self.processes[**process].name).is_some_and(is_dead));
-            // "a member whose port refuses is not counted among those dead members, once another host has answered
-            // since its death"
+            // "its port refuses connections, and another host has answered since the member died"
             let refuses = |member: &Member| member.evidence.as_ref().is_some_and(|evidence| evidence.port_refuses);
             outage.retain(|process| {
                 let was_outlived =
@@ -202,7 +204,7 @@ impl History {
             {
                 continue;
             }
-            // "no member is held for longer than the hold's time after its end"
+            // "held for at most the duration passed to `hold`, counted from its death or leave"
             if elapsed() < past.ended_at[process] + groups.hold_time && list.get(&subject.name).is_none() {
                 self.violate(Guarantee::Holding, me, format_args!("does not hold {subject}"));
             }
@@ -234,12 +236,12 @@ impl History {
             violate("although a new name has joined since");
         }
 
-        // "one that has left is never held beside a member that has stayed"
+        // "A member that has left is never held while the group has a member that stayed live"
         if member.liveness == Liveness::Left && past.serving_since.values().any(|since| *since < ended_at) {
             violate("which has left beside a member that has stayed");
         }
 
-        // "In a healthy cluster, no member is held beside a live one"
+        // "In a healthy cluster, a group with a live member [holds](holding.md) no members"
         let has_settled = now > ended_at.max(past.returned_at) + AFTER_RETURN + TIMER_PRECISION;
         if !past.serving.is_empty() && has_settled && self.is_healthy_since(now) {
             violate("although another member has long answered");

@@ -57,7 +57,7 @@ impl History {
         for write in owner.writes.missing_in(state) {
             let guarantee =
                 if write.lifetime == Lifetime::Forever { Guarantee::KeyValues } else { Guarantee::Lifetimes };
-            // "may show the key until it has caught up"
+            // "Until the node has caught up, it may still show the deleted key"
             let is_collected = write.value.is_none() && write.version <= state.last_gc_version();
             let is_pending = is_collected && state.max_version() < owner_version;
             if !write.has_expired(grace) && !is_pending {
@@ -73,7 +73,7 @@ impl History {
     pub(super) fn check_deletions(&self, me: usize, owner: usize, old: &NodeState, new: &NodeState) {
         let owner = &self.processes[owner];
         for (key, shown) in old.iter().filter(|(key, _)| new.get(key).is_none() && !SharedMap::is_internal_key(key)) {
-            // "such a copy can also drop an overwritten key for a moment, if it is at a limit"
+            // "an overwritten key can also vanish briefly, if the node is at a [storage limit]"
             let needs_room = shown.version <= new.last_gc_version() && self.settings.is_short_of_room();
             if !needs_room && !owner.writes.has_ended_since(key, shown.version, self.settings.tombstone_grace) {
                 self.violate(Guarantee::KeyValues, me, format_args!("drops {key:?}, which {owner} has not deleted"));
@@ -103,7 +103,7 @@ impl History {
         }
         for (owner, listed) in &observer.listed {
             let process = &self.processes[*owner];
-            // "for at most 10 s after they are listed as dead or left"
+            // "at most 10 s after listing them as dead or left"
             let is_due = elapsed() > listed.since.max(observer.lost_member_at + EVICTION) + DELIVERY;
             let is_missing = process.is_running() && listed.member.is_live() && observer.holds(*owner) == 0;
             if is_due && is_missing && node.kept_out().iter().all(|kept_out| kept_out.owner != listed.member.id) {
@@ -114,7 +114,7 @@ impl History {
 
     /// Returns whether a change that `owner` made at `changed_at` must have reached `me` by now.
     fn is_overdue(&self, me: usize, owner: usize, changed_at: Duration) -> bool {
-        // "Between faults"; "counted from when that member and the owner list each other as live"
+        // "While no fault is active"; "only once that member and the owner list each other as live"
         let Some(healed_at) = self.healed_at else { return false };
         let Some(listed) = self.processes[me].listed.get(&owner) else { return false };
         let is_served = listed.member.is_live() && self.processes[owner].is_running();
@@ -130,15 +130,15 @@ impl History {
     /// a quick subscriber.
     pub(super) fn has_had_time(&self, me: usize, mut start: Duration, bound: Duration) -> bool {
         let mut rate = None;
-        // "A subscriber that reads slowly can slow their transfer to 120 KiB a second"
+        // "A slow event subscriber can limit that transfer to 120 KiB a second"
         if self.processes[me].habits.reader == Reader::Slow {
             rate = Some(SLOWEST_FETCH);
         }
         match self.settings.shortage {
             Shortage::None => {}
-            // "the time bounds of this page, while live members' key-values do not fit"
+            // "This page's time bounds do not apply while live members' key-values exceed a node's limits"
             Shortage::RoomForLive => return false,
-            // "Ended members occupy the needed room for at most 10 s after they are listed as dead or left"
+            // "It frees that room at most 10 s after listing them as dead or left"
             Shortage::RoomForEnded => {
                 let observer = &self.processes[me];
                 if observer
@@ -150,7 +150,7 @@ impl History {
                 }
                 start = start.max(observer.lost_member_at + EVICTION);
             }
-            // "Add the time that the link needs for large states."
+            // "For large amounts of data, add the time that the link needs to transfer them."
             Shortage::Bandwidth => {
                 rate = Some(THIN / 2);
                 // A newcomer's requests queue behind its own state, which its peers fetch at the same time.
@@ -175,10 +175,10 @@ impl History {
     pub(super) fn check_expiry(&self, me: usize, snapshot: &Snapshot) {
         /// "at most 2 s after the grace period"
         const ROUNDS: Duration = secs(2);
-        /// "within its timer's precision of 1 ms at best"
+        /// "as precisely as the owner's timer allows (1 ms at best)"
         const TIMER: Duration = Duration::from_millis(1);
 
-        // "A paused process does neither until it runs again."
+        // "A paused process removes no values until it resumes."
         let resumed_at = self.processes[me].resumed_at;
         let has_run_rounds = resumed_at.is_none_or(|at| elapsed() > at + ROUNDS);
         let has_just_resumed = resumed_at == Some(elapsed());
@@ -221,7 +221,8 @@ impl History {
             if state.get(&keys[0]) == state.get(&keys[1]) {
                 continue;
             }
-            // "provided that no member, even a newcomer, lacks more than 400 bytes"; "at a limit, or while the writer leaves"
+            // "every member is at most 400 bytes behind the writer"; "at a [storage limit](#13-limits), or while the
+            // writer is leaving"
             // A newcomer begins at version 0, and so may any member after a fault or for want of room.
             let may_start_over = !self.is_at_ease_since(*at) || self.processes.iter().any(|new| new.started_at >= *at);
             let behind = process.writes.bytes_after(if may_start_over { 0 } else { *base });
@@ -237,7 +238,7 @@ impl History {
     }
 
     pub(super) fn check_limits(&self, me: usize, snapshot: &Snapshot) {
-        /// The reserved key with which a member leaves: "apart from their farewells".
+        /// The reserved key with which a member leaves: "not counting the key that marks a peer as left".
         const FAREWELL: &str = "tidings.left";
         let limits = self.settings.limits();
         let mut total = 0;

@@ -22,13 +22,13 @@ const TRANSIT: Duration = secs(1);
 impl History {
     /// Checks that `me` has what the other members have of ended ones.
     pub(super) fn check_ended(&self, me: usize) {
-        // "Between faults"; "Key-values that exceed a node's limits"
+        // "While no fault is active"; "does not fetch key-values that exceed its limits"
         let Some(healed_at) = self.healed_at else { return };
         if self.settings.shortage != Shortage::None {
             return;
         }
         let observer = &self.processes[me];
-        // "Count from when the survivors are synced, list each other as live"
+        // "The 30 s start once the survivors are [synced](#6-synced) and list each other as live"
         let Some(synced_at) = observer.synced_at else { return };
         for (holder, process) in self.running() {
             if holder == me || !observer.lists_as_live(holder) || !process.lists_as_live(me) {
@@ -45,15 +45,15 @@ impl History {
     }
 
     fn check_last_writes(&self, me: usize, holder: usize, owner: usize, start: Duration) {
-        // "or whose owner it has forgotten"
+        // "or those of a member that it has forgotten"
         let Some(ours) = self.processes[me].listed.get(&owner) else { return };
         let theirs = &self.processes[holder].listed[&owner];
         let held = ours.member.state.max_version();
         let version = theirs.member.state.max_version();
-        // "does not complete a partial copy from one that is out of date by `marked_for_deletion_grace_period`"
+        // "from a peer whose copy is out of date by `marked_for_deletion_grace_period`"
         let is_outdated = version < ours.member.state.last_gc_version();
         let mut due = start.max(ours.since.max(theirs.since) + SETTLING) + HANDOVER;
-        // "A subscriber that reads slowly can slow their transfer"
+        // "A slow event subscriber can limit that transfer"
         if self.processes[me].habits.reader == Reader::Slow {
             due += secs(theirs.member.state.bytes() as u64 / SLOWEST_FETCH);
         }
@@ -73,17 +73,17 @@ impl History {
             return;
         }
 
-        // "those that were last alive at most that long before its start, if a live member lists them"
+        // "members that were last alive in that window, if a live member lists them"
         let age = if self.is_healthy_since(stopped_at) {
             elapsed() - stopped_at + LAST_CONTACT
         } else {
-            // "A fault can shift the start of that period"
+            // "a fault can make it start earlier or later"
             theirs.member.silent_for.unwrap_or_default() + TRANSIT
         };
         let is_recent = age < window + (elapsed() - observer.started_at) && age < self.settings.dead_grace;
         let is_witness = holder.started_at < stopped_at && self.is_healthy_since(stopped_at);
         let was_listed = theirs.since < observer.started_at || is_witness;
-        // "A member whose name another process has taken"
+        // "if another process has taken its name"
         let has_name = observer.ever_held.keys().any(|other| self.processes[*other].name == owner.name);
         if is_recent && was_listed && !has_name {
             self.violate(Guarantee::EndedMembers, me, format_args!("has not fetched {owner}, which {holder} lists"));
@@ -95,7 +95,7 @@ impl History {
         let [observer, subject] = [me, other].map(|index| &self.processes[index]);
         let Some(stopped_at) = subject.stopped_at() else { return };
         let window = if liveness.is_live() { Duration::ZERO } else { ended_window(me) };
-        // "In a healthy cluster:"; "A member that stops is live nowhere after 20 s."
+        // "In a healthy cluster:"; "Within 20 s after a member stops, no node lists it as live."
         if self.is_healthy_since(stopped_at) && stopped_at + DETECTION + window < observer.started_at {
             let text = format!("lists {subject} as {liveness}, which stopped at {stopped_at:.1?}");
             self.violate(Guarantee::EndedMembers, me, text);

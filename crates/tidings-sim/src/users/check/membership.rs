@@ -17,7 +17,7 @@ const HEALTHY_STOP: Duration = secs(2);
 const LENIENCY: Duration = secs(300);
 /// For how long after a pause a member that has stopped may stay live, because its peers take it for busy.
 const AFTER_PAUSE: Duration = secs(40);
-/// By how much the grace period of a member may begin before its stop: "counts from up to 3 s before the stop".
+/// By how much the grace period of a member may begin before its stop: "at most 3 s before the member stops".
 pub(super) const LAST_CONTACT: Duration = secs(3);
 
 impl History {
@@ -37,7 +37,7 @@ impl History {
             None if self.is_healthy_since(elapsed()) || self.moving.is_some() => {
                 self.violate(Guarantee::Membership, me, format_args!("declares {subject} dead in a healthy cluster"));
             }
-            // "Unless others stop at the same time, no member reports a death."
+            // "No member reports the leaving node as dead, unless other members stop at the same time."
             Some((at, Stop::Leave)) if self.is_healthy_since(at) && self.stops_around(at) == 1 => {
                 self.violate(Guarantee::Leaving, me, format_args!("declares {subject} dead, which has left"));
             }
@@ -71,7 +71,7 @@ impl History {
             }
 
             let Some(listed) = observer.listed.get(&other) else { continue };
-            // "A fault can shift the start of that period"
+            // "a fault can make it start earlier or later"
             let grace_from = if self.is_healthy_since(stopped_at) { stopped_at } else { stopped_at.max(listed.since) };
             if now > grace_from + self.settings.dead_grace + RECOVERY {
                 self.violate(Guarantee::Membership, me, format_args!("has not forgotten {subject}"));
@@ -84,11 +84,11 @@ impl History {
         let [observer, subject] = [me, other].map(|index| &self.processes[index]);
         self.trace(format_args!("{observer} forgets {subject}"));
 
-        // "unless another process takes its name, or live members need the room"
+        // "unless another process takes its name, or live members [need the room]"
         if self.is_replaced(me, other) || self.settings.is_short_of_room() {
             return;
         }
-        // "A fault can shift the start of that period"
+        // "a fault can make it start earlier or later"
         let stopped_at = subject.stopped_at().unwrap_or(elapsed());
         let kept_for = elapsed() - stopped_at;
         if self.is_healthy_since(stopped_at) && kept_for + LAST_CONTACT < self.settings.dead_grace {
@@ -123,8 +123,7 @@ impl History {
     }
 
     /// Returns whether `me` may still give the benefit of the doubt to a former process with the name of `successor`:
-    /// "Within five minutes of a fault, a member that restarts at another address may have to wait until its former process
-    /// is no longer live."
+    /// "The exception is a member that restarts at another address in the five minutes after a fault."
     fn may_await_name(&self, me: usize, successor: usize) -> bool {
         let successor = &self.processes[successor];
         let is_lenient = self.healed_at.is_some_and(|at| !at.is_zero() && successor.started_at < at + LENIENCY);
@@ -168,8 +167,8 @@ impl History {
             self.violate(Guarantee::Leaving, me, format_args!("{summary}, but {copies} hold its last write"));
         }
 
-        // "In a healthy cluster that no member is joining"; "With six members or more, that holds even if one has just gone
-        // silent."
+        // "In a healthy cluster that no member is joining"; "With six members or more, that holds even if one other
+        // member has just stopped answering."
         let silent = self.stops_around(began).saturating_sub(1);
         let has_enough_peers = silent == 0 || (silent == 1 && self.running().count() >= 4);
         if self.is_settled_since(began) && has_enough_peers && (timed_out || took > HEALTHY_STOP) {

@@ -82,7 +82,8 @@ impl History {
 
         let expected = match write.own_stamp {
             Some(stamp) => stamp.max(held.map_or(0, |held| held.stamp)).into(),
-            // The later write wins "whatever happened to other keys", and "replaces what its writer held".
+            // The later write wins: "Writes to other keys do not affect the result"; "a write replaces the value that
+            // the writing node had".
             None => write.unix_time.as_millis().max(held.map_or(0, |held| held.stamp + 1).into()),
         };
         if u128::from(entry.stamp) != expected {
@@ -127,11 +128,11 @@ impl History {
         }
 
         let Some(opened_at) = ours.opened_at else { return self.check_opening_time(me) };
-        // "Between faults"
+        // "While no fault is active"
         let Some(healed_at) = self.healed_at else { return };
         for (other, theirs) in &self.sharing.participants {
             let [observer, holder] = [me, *other].map(|index| &self.processes[index]);
-            // "counted from when both are open and list each other as live"
+            // "only once both maps are open and both participants list each other as live"
             let Some(other_opened_at) = theirs.opened_at else { continue };
             if !holder.is_running() || !observer.lists_as_live(*other) || !holder.lists_as_live(me) {
                 continue;
@@ -147,7 +148,7 @@ impl History {
         }
     }
 
-    /// "In a healthy cluster, a map opens within 20 s of its node being synced, or of the last stop of a member."
+    /// "within 20 s after the node is [synced](#6-synced). The 20 s start again whenever a member stops."
     fn check_opening_time(&self, me: usize) {
         let Some(synced_at) = self.processes[me].synced_at else { return };
         let start = elapsed().saturating_sub(DETECTION);
@@ -165,17 +166,17 @@ impl History {
             participant.opened_at = Some(elapsed());
         }
 
-        // "A node with no seed but itself opens once it is"
+        // "If the seeds include no other node, the map opens as soon as the node is [synced]"
         if self.is_sole_seed(me) {
             return;
         }
         let ours = &self.sharing.participants[&me];
         for ((entry, confirmed_at), holders) in self.sharing.confirmed.iter().zip(&ours.holders_at_start) {
-            // "each write that was confirmed before its start, if the cluster has been healthy since"
+            // "This requires that the cluster has been healthy since"
             if !self.is_healthy_since(*confirmed_at) {
                 continue;
             }
-            // "and an open participant that holds it is still running"
+            // "and that a running member has the write in its open map"
             let is_kept =
                 holders.iter().any(|holder| self.processes[*holder].is_running() && self.must_await(me, *holder));
             if is_kept && !ours.covers(entry) {
@@ -200,7 +201,7 @@ impl History {
         self.observe_tables();
         let others = self.sharing.participants.iter().filter(|(other, _)| **other != me);
         if let Err(error) = result {
-            // "In a healthy cluster with enough open participants, where no member has just stopped"
+            // "if enough members have an [open map](shared-keys.md#read-and-write), and no member has just stopped"
             let open = others.filter(|(other, theirs)| {
                 self.processes[**other].is_running() && theirs.opened_at.is_some_and(|at| at < began)
             });

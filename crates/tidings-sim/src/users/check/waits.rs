@@ -48,12 +48,14 @@ impl History {
         let newcomer = &self.processes[me];
         self.trace(format_args!("{newcomer} is synced"));
 
-        // "A node with no seed but itself is synced at once, unless it remembers members."
+        // "A node whose seeds include no other node is synced at once, unless `remember_members` has saved former
+        // peers."
         if self.is_sole_seed(me) && !newcomer.goal.remembered.iter().any(|other| self.processes[*other].is_running()) {
             return;
         }
 
-        // "A node is not synced alone while one of its seeds leads to an older running member, even during a fault."
+        // "A node must meet another member before it becomes synced, if an older member is running at one of its seed
+        // addresses. This holds even during a fault."
         let older = self.running().find(|(other, seed)| *other < me && self.settings.is_seed(seed.host));
         if let Some((_, older)) = older.filter(|_| newcomer.ever_held.keys().all(|met| *met == me)) {
             self.violate(Guarantee::Synced, me, format_args!("is synced alone, but its seeds lead to {older}"));
@@ -76,21 +78,22 @@ impl History {
         let was_synced = |process: &Process| process.synced_at.is_some_and(|at| at < start);
         let stop = self.processes[owner].stop.map(|(_, how)| how);
 
-        // "the keys of a member that has left, was replaced, forgotten or found killed, or has been dead for 60 s."
+        // "may lack the keys of a member that has left or has been dead for 60 s. The same goes for a member that was
+        // [forgotten](concepts.md#terms), [detected as killed](protocol.md#a-killed-process), or replaced"
         let has_ended = stop.is_some_and(|how| how != Stop::Vanish) || self.is_replaced(me, owner);
         let is_forgotten = newcomer.ever_held.contains_key(&owner) && !newcomer.listed.contains_key(&owner);
         if !newcomer.lists_as_live(owner) && (has_ended || is_forgotten || elapsed() >= start + HOPE) {
             return false;
         }
 
-        // "It may know nothing about members that the seeds do not lead to."
+        // "A synced node may know nothing about members that it cannot discover through its seeds."
         if stop.is_none() && self.is_healthy_since(start) {
             let is_seed = |index, host| self.settings.is_seed(host) || newcomer.goal.remembered.contains(&index);
             return self.running().any(|(index, seed)| is_seed(index, seed.host) && was_synced(seed));
         }
 
-        // Any process that it has met may be the peer: "For each member that the peer listed as live"; "Nodes that meet
-        // only unsynced nodes for two rounds start a new cluster."
+        // Any process that it has met may be the peer: "every member that the peer listed as live or suspect"; "Nodes
+        // that meet only unsynced nodes for two gossip rounds assume that the cluster is new"
         let mut met = newcomer.ever_held.keys().filter(|met| **met != me).map(|met| &self.processes[*met]);
         met.all(|met| {
             was_synced(met) && met.listed.get(&owner).is_some_and(|it| it.member.is_live() && it.since <= start)

@@ -3,6 +3,13 @@
 //! Callers queue a [`Dial`], and the packet is built when the pacer releases it. On a healthy node that happens at
 //! once. Lateness or congestion lowers the [`Allowance`], and dials then wait in the order of their [`Priority`]. Silence
 //! does not lower it, so crashes and packet loss are detected at full speed.
+//!
+//! Three principles keep a shortage of processor time from escalating:
+//!
+//! 1. A node sends less when its timers run late. It sends more only to check on silent peers, and only if it is not
+//!    congested.
+//! 2. A node repeats an unanswered request only if the request was probably lost.
+//! 3. Work is not wasted: late answers are read, and late handshakes are completed.
 
 mod allowance;
 pub(crate) mod backoff;

@@ -19,7 +19,8 @@ const MIN_ALLOWANCE: u32 = 2;
 /// The allowance doubles in each round once it has not been halved for this long. Until then it grows by a quarter.
 const FAST_GROWTH_AFTER: Duration = Duration::from_secs(5);
 
-/// The allowance with which a [trial](Cause) begins, unless the limit is higher.
+/// The allowance with which a [trial](Cause) begins, unless the limit is higher. Probes over new connections
+/// can use up even this much.
 const TRIAL_ALLOWANCE: u32 = 32;
 
 /// A trial begins once no timer has been late for this long.

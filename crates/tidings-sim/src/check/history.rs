@@ -174,7 +174,7 @@ impl History {
             if told.until > now + slack && shown != Some(&told.value.as_str()) {
                 return Err(format!("key {key:?} of {id} is {shown:?} and should be {:?}", told.value));
             }
-            // Guarantee 5 does not promise "that a `Lifetime::For` value expires while its owner is [...] departed".
+            // Guarantee 5: a value "may outlive its lifetime if the owner [...] has died or left".
             let expires_until = left_at.filter(|_| told.needs_tombstone).unwrap_or(now);
             if let Some(shown) = shown.filter(|_| told.until + slack <= expires_until) {
                 return Err(format!("key {key:?} of {id} is {shown:?} but expired at {:?}", told.until));

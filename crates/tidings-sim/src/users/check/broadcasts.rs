@@ -79,8 +79,7 @@ impl History {
         self.broadcasts = broadcasts;
     }
 
-    /// Returns whether every member "has a fault-free connection to a running node that sent or received the
-    /// broadcast".
+    /// Returns whether every member "can reach a running node that sent or received the broadcast".
     fn was_within_reach(&self, broadcast: &Broadcast) -> bool {
         // "or a saturated link"
         let Some(healed_at) = self.healed_at.filter(|_| self.settings.shortage != Shortage::Bandwidth) else {

@@ -16,13 +16,13 @@ use crate::users::history::History;
 use crate::users::readers::{has_role, roles};
 use crate::users::{Guarantee, millis, secs};
 
-/// "members that died or left up to a minute earlier"
+/// "Members that died or left during the preceding minute"
 const TOGETHER: Duration = secs(60);
-/// "the others stay listed for at most a minute after the latest return"
+/// "the remaining held members stay listed for at most a minute"
 const AFTER_RETURN: Duration = secs(60);
-/// "another member stayed live at least 5 s longer"
+/// "another member outlived it by at least 5 s"
 const CONFIRMED_AFTER: Duration = secs(5);
-/// "only if the group then has no live member for 10 s"
+/// "only after the group has had no live member for 10 s"
 const RESTART_TIME: Duration = secs(10);
 const TIMER_PRECISION: Duration = millis(1);
 
@@ -104,13 +104,12 @@ impl Past {
         let has_past_changed = self.ended_with_role.symmetric_difference(&had_ended).any(|process| {
             others.get(process).is_some_and(|member| !member.is_live()) && !were_serving.contains(process)
         });
-        // A held member may return without its role: "the others stay listed for at most a minute after the latest
-        // return"
+        // A held member may return without its role: "the remaining held members stay listed for at most a minute"
         let has_returned = !self.outage.is_disjoint(&self.live);
         if !self.serving.is_empty() || has_past_changed || has_returned {
             self.outage.clear();
         } else if !were_serving.is_empty() && were_serving.is_subset(&self.ended_with_role) {
-            // "unless a new member joined the group after that"
+            // "if another member has joined the group since its death or leave"
             let latest_join = self.joined_at.values().copied().fold(self.latest_join, Duration::max);
             let is_recent = |at: &Duration| *at > latest_join && now < *at + TOGETHER;
             let recent =
@@ -178,11 +177,10 @@ impl History {
         let past = &groups.past;
         let mut outage: Vec<&usize> = past.outage.iter().collect();
         if past.has_served {
-            // "While this node is cut off, live members on its own host do not prevent a [hold]", and each process has
-            // its own.
+            // "even if its own host has live members", and each process has its own.
             let is_dead = |member: &Member| member.liveness == Liveness::Dead;
             outage.retain(|process| snapshot.member(&self.processes[**process].name).is_some_and(is_dead));
-            // "its port refuses connections, and another host has answered since the member died"
+            // "port refuses connections, although gossip with another host has worked since the member died"
             let refuses = |member: &Member| member.evidence.as_ref().is_some_and(|evidence| evidence.port_refuses);
             outage.retain(|process| {
                 let was_outlived =
@@ -204,7 +202,7 @@ impl History {
             {
                 continue;
             }
-            // "held for at most the duration passed to `hold`, counted from its death or leave"
+            // "held for at most the duration passed to `hold`, counted from that member's death or leave"
             if elapsed() < past.ended_at[process] + groups.hold_time && list.get(&subject.name).is_none() {
                 self.violate(Guarantee::Holding, me, format_args!("does not hold {subject}"));
             }
@@ -236,12 +234,12 @@ impl History {
             violate("although a new name has joined since");
         }
 
-        // "A member that has left is never held while the group has a member that stayed live"
+        // "A member that has left is never held if another member of the group has been live ever since."
         if member.liveness == Liveness::Left && past.serving_since.values().any(|since| *since < ended_at) {
             violate("which has left beside a member that has stayed");
         }
 
-        // "In a healthy cluster, a group with a live member [holds](holding.md) no members"
+        // "In a healthy cluster, a group with a live member lists no [held](holding.md) members"
         let has_settled = now > ended_at.max(past.returned_at) + AFTER_RETURN + TIMER_PRECISION;
         if !past.serving.is_empty() && has_settled && self.is_healthy_since(now) {
             violate("although another member has long answered");

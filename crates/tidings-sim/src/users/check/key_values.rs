@@ -73,7 +73,7 @@ impl History {
     pub(super) fn check_deletions(&self, me: usize, owner: usize, old: &NodeState, new: &NodeState) {
         let owner = &self.processes[owner];
         for (key, shown) in old.iter().filter(|(key, _)| new.get(key).is_none() && !SharedMap::is_internal_key(key)) {
-            // "an overwritten key can also vanish briefly, if the node is at a [storage limit]"
+            // "an overwritten key can also vanish briefly"; "only if the node is at a [storage limit]"
             let needs_room = shown.version <= new.last_gc_version() && self.settings.is_short_of_room();
             if !needs_room && !owner.writes.has_ended_since(key, shown.version, self.settings.tombstone_grace) {
                 self.violate(Guarantee::KeyValues, me, format_args!("drops {key:?}, which {owner} has not deleted"));
@@ -130,7 +130,7 @@ impl History {
     /// a quick subscriber.
     pub(super) fn has_had_time(&self, me: usize, mut start: Duration, bound: Duration) -> bool {
         let mut rate = None;
-        // "A slow event subscriber can limit that transfer to 120 KiB a second"
+        // "A node may slow that transfer to 120 KiB a second, so that its own event subscribers can keep up."
         if self.processes[me].habits.reader == Reader::Slow {
             rate = Some(SLOWEST_FETCH);
         }
@@ -221,8 +221,8 @@ impl History {
             if state.get(&keys[0]) == state.get(&keys[1]) {
                 continue;
             }
-            // "every member is at most 400 bytes behind the writer"; "at a [storage limit](#13-limits), or while the
-            // writer is leaving"
+            // "no member lacks more than 400 bytes of the writer's changes"; "at a [storage limit](#13-limits), or
+            // while the writer is leaving"
             // A newcomer begins at version 0, and so may any member after a fault or for want of room.
             let may_start_over = !self.is_at_ease_since(*at) || self.processes.iter().any(|new| new.started_at >= *at);
             let behind = process.writes.bytes_after(if may_start_over { 0 } else { *base });
@@ -238,7 +238,7 @@ impl History {
     }
 
     pub(super) fn check_limits(&self, me: usize, snapshot: &Snapshot) {
-        /// The reserved key with which a member leaves: "not counting the key that marks a peer as left".
+        /// The reserved key with which a member leaves: "The only exception is the reserved key".
         const FAREWELL: &str = "tidings.left";
         let limits = self.settings.limits();
         let mut total = 0;

@@ -50,10 +50,10 @@ impl History {
         let theirs = &self.processes[holder].listed[&owner];
         let held = ours.member.state.max_version();
         let version = theirs.member.state.max_version();
-        // "from a peer whose copy is out of date by `marked_for_deletion_grace_period`"
+        // "If a peer's copy has been out of date for longer than `marked_for_deletion_grace_period`"
         let is_outdated = version < ours.member.state.last_gc_version();
         let mut due = start.max(ours.since.max(theirs.since) + SETTLING) + HANDOVER;
-        // "A slow event subscriber can limit that transfer"
+        // "so that its own event subscribers can keep up"
         if self.processes[me].habits.reader == Reader::Slow {
             due += secs(theirs.member.state.bytes() as u64 / SLOWEST_FETCH);
         }
@@ -73,17 +73,17 @@ impl History {
             return;
         }
 
-        // "members that were last alive in that window, if a live member lists them"
+        // "members that were last alive in the hour before its start. A live member must still list them."
         let age = if self.is_healthy_since(stopped_at) {
             elapsed() - stopped_at + LAST_CONTACT
         } else {
-            // "a fault can make it start earlier or later"
+            // "A fault can make the period start earlier or later."
             theirs.member.silent_for.unwrap_or_default() + TRANSIT
         };
         let is_recent = age < window + (elapsed() - observer.started_at) && age < self.settings.dead_grace;
         let is_witness = holder.started_at < stopped_at && self.is_healthy_since(stopped_at);
         let was_listed = theirs.since < observer.started_at || is_witness;
-        // "if another process has taken its name"
+        // "if another process has taken that member's name"
         let has_name = observer.ever_held.keys().any(|other| self.processes[*other].name == owner.name);
         if is_recent && was_listed && !has_name {
             self.violate(Guarantee::EndedMembers, me, format_args!("has not fetched {owner}, which {holder} lists"));

@@ -33,7 +33,7 @@ impl History {
             return;
         }
         match subject.stop {
-            // "During a fault, running members are declared dead"
+            // "During a fault, running members may be declared dead"
             None if self.is_healthy_since(elapsed()) || self.moving.is_some() => {
                 self.violate(Guarantee::Membership, me, format_args!("declares {subject} dead in a healthy cluster"));
             }
@@ -64,14 +64,14 @@ impl History {
                 continue;
             };
 
-            // "just before, it may stay live until 40 s after that fault"
+            // "Nodes may list that member as live until 40 s after the pause or starvation ended."
             let may_seem_busy = subject.resumed_at.is_some_and(|at| at <= stopped_at && now <= at + AFTER_PAUSE);
             if is_live && !may_seem_busy && now > stopped_at + DETECTION {
                 self.violate(Guarantee::Membership, me, format_args!("still lists {subject} as live"));
             }
 
             let Some(listed) = observer.listed.get(&other) else { continue };
-            // "a fault can make it start earlier or later"
+            // "A fault can make the period start earlier or later."
             let grace_from = if self.is_healthy_since(stopped_at) { stopped_at } else { stopped_at.max(listed.since) };
             if now > grace_from + self.settings.dead_grace + RECOVERY {
                 self.violate(Guarantee::Membership, me, format_args!("has not forgotten {subject}"));
@@ -88,7 +88,7 @@ impl History {
         if self.is_replaced(me, other) || self.settings.is_short_of_room() {
             return;
         }
-        // "a fault can make it start earlier or later"
+        // "A fault can make the period start earlier or later."
         let stopped_at = subject.stopped_at().unwrap_or(elapsed());
         let kept_for = elapsed() - stopped_at;
         if self.is_healthy_since(stopped_at) && kept_for + LAST_CONTACT < self.settings.dead_grace {

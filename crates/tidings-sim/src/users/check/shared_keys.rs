@@ -82,8 +82,8 @@ impl History {
 
         let expected = match write.own_stamp {
             Some(stamp) => stamp.max(held.map_or(0, |held| held.stamp)).into(),
-            // The later write wins: "Writes to other keys do not affect the result"; "a write replaces the value that
-            // the writing node had".
+            // The later write wins: "Writes to other keys do not affect the result"; "a node gives a write a higher
+            // timestamp than its current entry for that key".
             None => write.unix_time.as_millis().max(held.map_or(0, |held| held.stamp + 1).into()),
         };
         if u128::from(entry.stamp) != expected {
@@ -172,11 +172,11 @@ impl History {
         }
         let ours = &self.sharing.participants[&me];
         for ((entry, confirmed_at), holders) in self.sharing.confirmed.iter().zip(&ours.holders_at_start) {
-            // "This requires that the cluster has been healthy since"
+            // "the cluster has been healthy ever since"
             if !self.is_healthy_since(*confirmed_at) {
                 continue;
             }
-            // "and that a running member has the write in its open map"
+            // "a member with that write in its [open map](shared-keys.md#read-and-write) is still running"
             let is_kept =
                 holders.iter().any(|holder| self.processes[*holder].is_running() && self.must_await(me, *holder));
             if is_kept && !ours.covers(entry) {

@@ -54,8 +54,8 @@ impl History {
             return;
         }
 
-        // "A node must meet another member before it becomes synced, if an older member is running at one of its seed
-        // addresses. This holds even during a fault."
+        // "Suppose that one of a node's seeds leads to a running member that started earlier. Then the node does not
+        // become synced until it has heard from another member, even during a fault."
         let older = self.running().find(|(other, seed)| *other < me && self.settings.is_seed(seed.host));
         if let Some((_, older)) = older.filter(|_| newcomer.ever_held.keys().all(|met| *met == me)) {
             self.violate(Guarantee::Synced, me, format_args!("is synced alone, but its seeds lead to {older}"));
@@ -92,8 +92,8 @@ impl History {
             return self.running().any(|(index, seed)| is_seed(index, seed.host) && was_synced(seed));
         }
 
-        // Any process that it has met may be the peer: "every member that the peer listed as live or suspect"; "Nodes
-        // that meet only unsynced nodes for two gossip rounds assume that the cluster is new"
+        // Any process that it has met may be the peer: "every member that the peer listed as live or suspect"; "If it
+        // reaches only unsynced nodes for two gossip rounds, it assumes that the cluster is new."
         let mut met = newcomer.ever_held.keys().filter(|met| **met != me).map(|met| &self.processes[*met]);
         met.all(|met| {
             was_synced(met) && met.listed.get(&owner).is_some_and(|it| it.member.is_live() && it.since <= start)
@@ -108,7 +108,8 @@ impl History {
                 self.violate(Guarantee::Synced, me, "is no longer synced");
             }
         } else if self.is_healthy_since(elapsed()) {
-            // "In a healthy cluster with a running seed"; "If a member dies meanwhile, the node waits up to 60 s more for it."
+            // "In a healthy cluster with a running seed"; "If a member dies meanwhile, the node waits up to 60 s
+            // longer"
             let mut start = self.joinable_at(me).max(self.healed_at.unwrap_or_default());
             for (at, how) in self.processes.iter().filter_map(|other| other.stop) {
                 if at + DETECTION > process.started_at || !self.is_healthy_since(at) {

@@ -33,7 +33,7 @@ impl History {
         let sent_at = elapsed();
         let mut audience = BTreeSet::new();
         for (me, process) in self.running() {
-            // "When the broadcast was sent, the member had listed the author as live for 2 s"
+            // "had listed the broadcast's author as live for 2 s at the time of sending"
             let knows_author = process
                 .listed
                 .get(&author)

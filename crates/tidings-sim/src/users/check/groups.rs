@@ -16,7 +16,7 @@ use crate::users::history::History;
 use crate::users::readers::{has_role, roles};
 use crate::users::{Guarantee, millis, secs};
 
-/// "Members that died or left during the preceding minute"
+/// "members that died or left during the preceding minute"
 const TOGETHER: Duration = secs(60);
 /// "the remaining held members stay listed for at most a minute"
 const AFTER_RETURN: Duration = secs(60);
@@ -119,7 +119,7 @@ impl Past {
             self.has_served = false;
         }
 
-        // "A held member is removed when the node [forgets]"
+        // "One member's hold also ends when the node [forgets]"
         self.outage.retain(|process| self.ended_with_role.contains(process));
         self.has_served |= has_role(own);
     }
@@ -177,10 +177,10 @@ impl History {
         let past = &groups.past;
         let mut outage: Vec<&usize> = past.outage.iter().collect();
         if past.has_served {
-            // "even if its own host has live members", and each process has its own.
+            // "even if members on its own host are live", and each process has its own.
             let is_dead = |member: &Member| member.liveness == Liveness::Dead;
             outage.retain(|process| snapshot.member(&self.processes[**process].name).is_some_and(is_dead));
-            // "port refuses connections, although gossip with another host has worked since the member died"
+            // "port refuses connections, and another host has answered since its death"
             let refuses = |member: &Member| member.evidence.as_ref().is_some_and(|evidence| evidence.port_refuses);
             outage.retain(|process| {
                 let was_outlived =
@@ -234,12 +234,12 @@ impl History {
             violate("although a new name has joined since");
         }
 
-        // "A member that has left is never held if another member of the group has been live ever since."
+        // "If one member leaves and another stays live throughout, the group never holds the member that left."
         if member.liveness == Liveness::Left && past.serving_since.values().any(|since| *since < ended_at) {
             violate("which has left beside a member that has stayed");
         }
 
-        // "In a healthy cluster, a group with a live member lists no [held](holding.md) members"
+        // "In a healthy cluster, a group lists [held](holding.md) members only while it has no live member"
         let has_settled = now > ended_at.max(past.returned_at) + AFTER_RETURN + TIMER_PRECISION;
         if !past.serving.is_empty() && has_settled && self.is_healthy_since(now) {
             violate("although another member has long answered");

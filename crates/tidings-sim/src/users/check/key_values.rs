@@ -103,7 +103,7 @@ impl History {
         }
         for (owner, listed) in &observer.listed {
             let process = &self.processes[*owner];
-            // "at most 10 s after listing them as dead or left"
+            // "within 10 s of being listed as dead or left"
             let is_due = elapsed() > listed.since.max(observer.lost_member_at + EVICTION) + DELIVERY;
             let is_missing = process.is_running() && listed.member.is_live() && observer.holds(*owner) == 0;
             if is_due && is_missing && node.kept_out().iter().all(|kept_out| kept_out.owner != listed.member.id) {
@@ -138,7 +138,7 @@ impl History {
             Shortage::None => {}
             // "This page's time bounds do not apply while live members' key-values exceed a node's limits"
             Shortage::RoomForLive => return false,
-            // "It frees that room at most 10 s after listing them as dead or left"
+            // "A member that occupies needed room is forgotten within 10 s"
             Shortage::RoomForEnded => {
                 let observer = &self.processes[me];
                 if observer
@@ -173,7 +173,7 @@ impl History {
 
     /// Checks that `me` shows no value beyond its lifetime.
     pub(super) fn check_expiry(&self, me: usize, snapshot: &Snapshot) {
-        /// "at most 2 s after the grace period"
+        /// "The node drops the value at most 2 s later"
         const ROUNDS: Duration = secs(2);
         /// "as precisely as the owner's timer allows (1 ms at best)"
         const TIMER: Duration = Duration::from_millis(1);

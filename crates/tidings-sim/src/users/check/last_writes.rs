@@ -73,7 +73,7 @@ impl History {
             return;
         }
 
-        // "members that were last alive in the hour before its start. A live member must still list them."
+        // "last alive in the hour before its start, provided that a live member still lists them"
         let age = if self.is_healthy_since(stopped_at) {
             elapsed() - stopped_at + LAST_CONTACT
         } else {

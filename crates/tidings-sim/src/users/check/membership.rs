@@ -17,7 +17,7 @@ const HEALTHY_STOP: Duration = secs(2);
 const LENIENCY: Duration = secs(300);
 /// For how long after a pause a member that has stopped may stay live, because its peers take it for busy.
 const AFTER_PAUSE: Duration = secs(40);
-/// By how much the grace period of a member may begin before its stop: "at most 3 s before the member stops".
+/// By how much the grace period of a member may begin before its stop: "within the 3 s before the member stops".
 pub(super) const LAST_CONTACT: Duration = secs(3);
 
 impl History {
@@ -123,7 +123,7 @@ impl History {
     }
 
     /// Returns whether `me` may still give the benefit of the doubt to a former process with the name of `successor`:
-    /// "The exception is a member that restarts at another address in the five minutes after a fault."
+    /// "One exception applies for five minutes after any fault"
     fn may_await_name(&self, me: usize, successor: usize) -> bool {
         let successor = &self.processes[successor];
         let is_lenient = self.healed_at.is_some_and(|at| !at.is_zero() && successor.started_at < at + LENIENCY);

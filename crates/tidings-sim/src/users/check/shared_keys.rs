@@ -82,8 +82,8 @@ impl History {
 
         let expected = match write.own_stamp {
             Some(stamp) => stamp.max(held.map_or(0, |held| held.stamp)).into(),
-            // The later write wins: "Writes to other keys do not affect the result"; "a node gives a write a higher
-            // timestamp than its current entry for that key".
+            // The later write wins: "Writes to other keys do not affect the result"; "a write's timestamp exceeds the
+            // key's previous timestamp on the writing node".
             None => write.unix_time.as_millis().max(held.map_or(0, |held| held.stamp + 1).into()),
         };
         if u128::from(entry.stamp) != expected {
@@ -166,7 +166,7 @@ impl History {
             participant.opened_at = Some(elapsed());
         }
 
-        // "If the seeds include no other node, the map opens as soon as the node is [synced]"
+        // "If a node has no seed but itself, that call succeeds as soon as the node is [synced]"
         if self.is_sole_seed(me) {
             return;
         }

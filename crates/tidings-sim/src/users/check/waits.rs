@@ -54,8 +54,8 @@ impl History {
             return;
         }
 
-        // "Suppose that one of a node's seeds leads to a running member that started earlier. Then the node does not
-        // become synced until it has heard from another member, even during a fault."
+        // "Suppose that one of a node's seeds is the address of a running member that started before the node. Then the
+        // node does not become synced until it has heard from another member, even during a fault."
         let older = self.running().find(|(other, seed)| *other < me && self.settings.is_seed(seed.host));
         if let Some((_, older)) = older.filter(|_| newcomer.ever_held.keys().all(|met| *met == me)) {
             self.violate(Guarantee::Synced, me, format_args!("is synced alone, but its seeds lead to {older}"));
@@ -92,8 +92,8 @@ impl History {
             return self.running().any(|(index, seed)| is_seed(index, seed.host) && was_synced(seed));
         }
 
-        // Any process that it has met may be the peer: "every member that the peer listed as live or suspect"; "If it
-        // reaches only unsynced nodes for two gossip rounds, it assumes that the cluster is new."
+        // Any process that it has met may be the peer: "every member that the peer listed as live or suspect"; "If a
+        // starting node reaches only unsynced nodes for two gossip rounds, it assumes that the cluster is new."
         let mut met = newcomer.ever_held.keys().filter(|met| **met != me).map(|met| &self.processes[*met]);
         met.all(|met| {
             was_synced(met) && met.listed.get(&owner).is_some_and(|it| it.member.is_live() && it.since <= start)
@@ -147,7 +147,7 @@ impl History {
         result: Result<(), WaitError>,
     ) {
         if let Err(error) = result {
-            // "In a healthy cluster with enough members, none of which is joining or has just stopped"
+            // "in a healthy cluster with at least `count` other members"; "no member is joining or has just stopped"
             if self.is_settled_since(began) && self.stops_around(began) == 0 && count < self.running().count() {
                 self.violate(Guarantee::Replicated, me, format_args!("is in a healthy cluster, but {error}"));
             }

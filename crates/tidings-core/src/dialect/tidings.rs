@@ -141,7 +141,7 @@ impl Tidings {
     pub(crate) fn next_due(&self, knowledge: &Knowledge, carrier: Carrier) -> Option<Instant> {
         [
             self.news.due(knowledge, carrier),
-            self.replication.changes.due(knowledge, carrier),
+            self.replication.changes.due(knowledge, self.membership.own, carrier),
             self.replication.next_transfer(),
             self.replication.copies_due(),
             self.broadcast_repair.due(),

@@ -125,10 +125,11 @@ async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
             exchange::dial::<R>(shared, dial);
         }
 
-        busy_log.note(R::now(), is_busy, deadline);
-        limit_log.check(R::now(), shared);
-        shared.hook_watch.check(R::now());
-        match congestion.change(R::now(), is_congested) {
+        let now = R::now();
+        busy_log.note(now, is_busy, deadline);
+        limit_log.check(now, shared);
+        shared.hook_watch.check(now);
+        match congestion.change(now, is_congested) {
             Some(true) => tracing::warn!(
                 "this node is congested: a link to other members seems full, so it gossips less, and learns of deaths later"
             ),

@@ -1,8 +1,10 @@
 //! Offers that are lost, that mislead, or that cannot list all members.
 
+use std::collections::BTreeSet;
+
 use tidings_core::wire::tidings::hash_of;
 use tidings_core::{Config, Dialect};
-use tidings_sim::LinkConfig;
+use tidings_sim::{LinkConfig, World};
 
 use super::{SECOND, empty, settled, time_of};
 use crate::common::*;
@@ -37,6 +39,33 @@ fn rounds_of_steady_writers_replace_offers_unless_they_are_frequent() {
         let rate = (total(&world, |stats| stats.exchanges_opened) - before) as f64 / 12.0 / 10.0;
         assert!(expected.contains(&rate), "{rate} exchanges a second with rounds of {gossip_interval:?}");
     }
+}
+
+#[test]
+fn steady_writers_offer_changes_without_waiting_for_a_timer() {
+    const NODES: usize = 20;
+    let mut world = settled(1, NODES, LinkConfig::default());
+    write_steadily(&mut world, 0..NODES, 2);
+    world.take_events();
+
+    // Count the exchanges that a node opens in the same millisecond in which it writes, or learns of a write.
+    let opened = |world: &World, node| world.node(node).expect("a running node").stats().exchanges_opened;
+    let (mut at_own_writes, mut at_others) = (0, 0);
+    for millisecond in 0..5_000 {
+        let before: Vec<u64> = (0..NODES).map(|node| opened(&world, node)).collect();
+        let writer = (millisecond % 50 == 0).then_some(millisecond / 50 % NODES);
+        if let Some(writer) = writer {
+            set(&mut world, writer, "time", &millisecond.to_string());
+        }
+        world.run_until(world.now() + SECOND / 1_000);
+
+        let changed: BTreeSet<usize> = world.take_events().into_iter().map(|(node, _)| node).collect();
+        for node in changed.into_iter().filter(|node| opened(&world, *node) > before[*node]) {
+            *if writer == Some(node) { &mut at_own_writes } else { &mut at_others } += 1;
+        }
+    }
+    // There were 100 writes, and 400 offers.
+    assert!(at_own_writes >= 90 && at_others >= 80, "{at_own_writes} and {at_others}");
 }
 
 /// Versions that differ by 128 have the same abbreviation, and steady writes keep nodes from comparing full fingerprints.

@@ -55,6 +55,8 @@ pub(in super::super) struct Changes {
     of: BTreeMap<NodeHash, RecentChange>,
     /// Since when changes have waited for a wave.
     waiting: Option<Instant>,
+    /// When the latest change came.
+    changed_at: Instant,
     waves: Bucket,
     /// Where the next wave begins, if not all slices fit in one.
     next: NodeHash,
@@ -97,6 +99,7 @@ impl Changes {
         change.at = now;
         change.offers = OFFERS_PER_CHANGE;
         self.waiting.get_or_insert(now);
+        self.changed_at = now;
     }
 
     pub(super) fn expire(&mut self, knowledge: &Knowledge, now: Instant) {
@@ -147,13 +150,25 @@ impl Changes {
         self.unanswered = if is_answered { 0 } else { self.unanswered.saturating_add(1) };
     }
 
-    /// Returns when the next wave is due, if changes wait. `carrier` is the usual one.
-    pub(in super::super) fn due(&self, knowledge: &Knowledge, carrier: Carrier) -> Option<Instant> {
-        let since = self.waiting?;
-        Some(
-            (since + COALESCE_DELAY)
-                .max(self.waves.opens_at(pause(knowledge, carrier) * u32::from(OFFERS_PER_CHANGE - 1))),
-        )
+    /// Returns when the next wave is due, if changes wait. `own` is this node, and `carrier` is the usual one.
+    ///
+    /// While many owners write, a change brings the next wave forward: the change spreads sooner, and the process need not
+    /// wake up again. Later waves keep their times, so the rate stays the same. This node's own write may move the wave
+    /// further, because no other node can pass that write on yet.
+    ///
+    /// Protocol: `slices`.
+    pub(in super::super) fn due(&self, knowledge: &Knowledge, own: NodeHash, carrier: Carrier) -> Option<Instant> {
+        let coalesced = self.waiting? + COALESCE_DELAY;
+        let pause = pause(knowledge, carrier);
+        let regular = self.waves.opens_at(pause * u32::from(OFFERS_PER_CHANGE - 1));
+        if self.are_lone() {
+            return Some(regular.max(coalesced));
+        }
+
+        let for_change = Some(self.changed_at).filter(|at| *at >= regular - pause / 2);
+        let own_write = self.get(own).filter(|change| change.offers == OFFERS_PER_CHANGE);
+        let for_write = own_write.map(|write| write.at.max(regular - pause * 3 / 2));
+        Some([for_change, for_write].into_iter().flatten().fold(regular, Instant::min).max(coalesced))
     }
 
     /// Returns up to `MAX_SLICES` slices that have changes to offer, and the most offers that one of these needs. The
@@ -188,7 +203,7 @@ impl Replicator<'_> {
         let now = self.at.now;
         let membership = self.view.membership;
         let changes = &mut self.replication.changes;
-        if changes.due(self.knowledge, carrier).is_none_or(|due| due > now) {
+        if changes.due(self.knowledge, membership.own, carrier).is_none_or(|due| due > now) {
             return;
         }
         changes.expire(self.knowledge, now);
@@ -220,10 +235,10 @@ impl Replicator<'_> {
         let pause = if rounds_help { pause.max(pause_beside_rounds(self.knowledge)) } else { pause };
         let mut drawn = Vec::new();
         for _ in 0..waves {
-            if self.replication.changes.due(self.knowledge, carrier).is_some_and(|due| due > now) {
+            if self.replication.changes.due(self.knowledge, membership.own, carrier).is_some_and(|due| due > now) {
                 break;
             }
-            self.replication.changes.waves.add(now, pause, pause * u32::from(OFFERS_PER_CHANGE));
+            self.replication.changes.waves.add(now, pause, pause * u32::from(OFFERS_PER_CHANGE + 2));
             if membership.has_joined() {
                 self.queue_wave(&slices, successor.take(), &mut drawn);
             }

@@ -1,4 +1,4 @@
-//! Times single operations. Run `cargo bench` in this folder; `docs/benchmarks.md` explains which ones are comparable.
+//! Times single operations. Run `cargo bench` in this folder.
 
 use std::cell::RefCell;
 

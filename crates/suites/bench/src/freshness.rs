@@ -12,12 +12,12 @@ use crate::timetables::{CROWDED, span};
 
 #[derive(Args, Debug)]
 pub(crate) struct FreshnessArgs {
-    /// The cluster sizes to run. Each node writes once a second.
+    /// The cluster sizes to run. Each node writes about once a second.
     #[arg(long, value_delimiter = ',', default_value = "20,100", value_parser = clap::value_parser!(u16).range(2..=1000))]
     nodes: Vec<u16>,
 
     /// The replication intervals of tidings.
-    #[arg(long, value_name = "TIMES", value_delimiter = ',', default_value = "700ms,400ms,200ms,100ms", value_parser = milliseconds)]
+    #[arg(long, value_name = "TIMES", value_delimiter = ',', default_value = "800ms,400ms,200ms,125ms", value_parser = milliseconds)]
     tidings: Vec<u64>,
 
     /// The gossip intervals of chitchat. The first runs beside the first interval of tidings, and so on. The defaults

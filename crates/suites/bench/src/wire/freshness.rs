@@ -22,6 +22,11 @@ use super::report::percentiles;
 use super::trial::{Record, Trial, Window, time_until};
 use super::{Setup, median};
 
+/// How often a node writes, and how often it reads the others' values. The periods drift against each other and against
+/// rounds of 1 s. Otherwise writes and reads would keep their places between two exchanges, and ages would depend on luck.
+const WRITE_PERIOD: Duration = Duration::from_millis(1_050);
+const READ_PERIOD: Duration = Duration::from_millis(1_618);
+
 /// A library, in the setup in which it is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -32,7 +37,7 @@ pub enum Library {
     Chitchat,
 }
 
-/// A cluster in which each node writes once a second.
+/// A cluster in which each node writes about once a second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cluster {
     /// The number of nodes.
@@ -60,8 +65,7 @@ pub struct Point {
     /// The cluster that ran.
     #[serde(flatten)]
     pub cluster: Cluster,
-    /// The mean age of the values that nodes read. Nodes read when they write, so among 20 nodes all ages are multiples
-    /// of 50 ms, and the median is too coarse for a curve.
+    /// The mean age of the values that nodes read.
     pub mean_age_s: f64,
     /// The median age.
     pub median_age_s: f64,
@@ -99,7 +103,8 @@ pub fn measure(clusters: &[Cluster], warm_up: Duration, length: Duration) -> Res
 
 impl Cluster {
     fn trial(self, window: Window) -> Trial {
-        let (writer, interval) = (Role { writes: true, ..Role::default() }, Duration::from_millis(self.interval_ms));
+        let writer = Role { writes: true, period: WRITE_PERIOD, read_period: Some(READ_PERIOD), ..Role::default() };
+        let interval = Duration::from_millis(self.interval_ms);
         let (setup, role) = match self.library {
             Library::Tidings => (Setup::TidingsKey, Role { replication_interval: Some(interval), ..writer }),
             Library::Chitchat => (Setup::ChitchatV1, Role { interval, ..writer }),
@@ -120,7 +125,8 @@ impl Point {
 
         // A value that has never arrived has no age, so a cluster that is still forming would look too fresh.
         let reads = ages().count() as f64;
-        let due = (cluster.nodes * (cluster.nodes - 1)) as f64 * trial.window.seconds().floor();
+        let rounds = (trial.window.seconds() / READ_PERIOD.as_secs_f64()).floor();
+        let due = (cluster.nodes * (cluster.nodes - 1)) as f64 * rounds;
         ensure!(reads >= 0.95 * due, "the nodes read {reads} of {due} values; raise --warm-up, or lower --processes");
 
         let [median_age, p99_age] = percentiles(told).context("no node has read a value")?;

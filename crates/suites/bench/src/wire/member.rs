@@ -65,6 +65,8 @@ pub(super) struct Role {
     /// Whether the node overwrites a key once per `period`, if its system has key-values.
     pub(super) writes: bool,
     pub(super) period: Duration,
+    /// How often a writer reads the others' values. By default it reads when it writes, which adds no wake-up.
+    pub(super) read_period: Option<Duration>,
     /// The size of the node's initial large state, in bytes.
     pub(super) bulk_bytes: usize,
     /// The node reports when it has the large states of this many other members.
@@ -99,6 +101,7 @@ impl Default for Role {
             starts_at: None,
             writes: false,
             period: second,
+            read_period: None,
             bulk_bytes: 0,
             awaited_states: 0,
             greed: None,

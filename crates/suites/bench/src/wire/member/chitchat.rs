@@ -7,7 +7,7 @@ use chitchat::transport::UdpTransport;
 use chitchat::{ProtocolVersion, spawn_chitchat};
 
 use super::bulk::{Bulk, CHUNK_PERIOD, LAST_KEY, await_states};
-use super::writer::{KEY, Writer};
+use super::writer::{KEY, Step, Writer};
 use super::{Member, beside};
 use crate::system::chitchat::{config, index_of_id};
 use crate::wire::report::Report;
@@ -20,9 +20,12 @@ pub(super) async fn run(member: &Member, version: ProtocolVersion) -> Result<Inf
         let node = node.chitchat();
         beside(async move {
             loop {
-                let value = writer.next().await?;
+                let step = writer.next().await?;
                 let mut node = node.lock().await;
-                node.self_node_state().set(KEY, value);
+                if let Step::Write(value) = step {
+                    node.self_node_state().set(KEY, value);
+                    continue;
+                }
                 let others = node.node_states().iter().filter(|(id, _)| *id != node.self_chitchat_id());
                 others.for_each(|(_, state)| writer.look_at(|key| state.get(key)));
             }

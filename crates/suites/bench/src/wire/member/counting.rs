@@ -117,6 +117,10 @@ impl Runtime for Counting {
         Tokio::spawn_blocking(task)
     }
 
+    fn report_panic(message: &str) {
+        Tokio::report_panic(message);
+    }
+
     fn now() -> Instant {
         Tokio::now()
     }

@@ -10,7 +10,7 @@ use tidings_tokio::{Batch, EventKind, Transport};
 
 use super::bulk::{Bulk, CHUNK_PERIOD, Greed, LAST_KEY, await_states};
 use super::counting::{Counting, tell_connections};
-use super::writer::{KEY, Writer};
+use super::writer::{KEY, Step, Writer};
 use super::{Member, Role, beside, secrets};
 use crate::system::{Change, index_of_id, socket_address};
 use crate::wire::Setup;
@@ -87,7 +87,10 @@ pub(super) async fn start(member: &Member) -> Result<Cluster> {
 async fn write(cluster: Cluster, mut writer: Writer) -> Result<()> {
     let (own, mut others) = (cluster.id(), Vec::new());
     loop {
-        cluster.set(KEY, writer.next().await?)?;
+        if let Step::Write(value) = writer.next().await? {
+            cluster.set(KEY, value)?;
+            continue;
+        }
         // Cache the list, so that it still includes members that are later declared dead.
         if others.len() < writer.others() {
             others = cluster.live_nodes().into_iter().filter(|id| *id != own).collect();

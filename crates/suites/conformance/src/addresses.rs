@@ -228,6 +228,10 @@ impl<R: Runtime, const MILLIS: u64> Runtime for ThreeAddresses<R, MILLIS> {
         R::spawn(task);
     }
 
+    fn report_panic(message: &str) {
+        R::report_panic(message);
+    }
+
     fn now() -> Instant {
         R::now()
     }

@@ -211,6 +211,10 @@ impl<R: Runtime> Runtime for Replayed<R> {
         R::spawn(task);
     }
 
+    fn report_panic(message: &str) {
+        R::report_panic(message);
+    }
+
     fn now() -> Instant {
         R::now()
     }

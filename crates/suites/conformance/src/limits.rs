@@ -221,6 +221,10 @@ impl<R: Runtime> Runtime for Flaky<R> {
         R::spawn(task);
     }
 
+    fn report_panic(message: &str) {
+        R::report_panic(message);
+    }
+
     fn now() -> Instant {
         R::now()
     }

@@ -117,6 +117,10 @@ impl<R: Runtime> Runtime for Named<R> {
         R::spawn_blocking(task)
     }
 
+    fn report_panic(message: &str) {
+        R::report_panic(message);
+    }
+
     fn now() -> Instant {
         R::now()
     }

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::pending;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -92,6 +93,23 @@ fn change_stream_starts_with_current_members_and_follows_condition() {
     hosts.node("b").set_with("address", "5", Lifetime::For(SETTLE + SETTLE / 2)).unwrap();
     assert_eq!(hosts.read(&mut changes), ["added b 5"]);
     assert_eq!(hosts.read(&mut changes), ["removed b 5"]);
+}
+
+#[test]
+fn panic_in_the_condition_reaches_the_reader_and_spares_the_node() {
+    let mut hosts = Hosts::start(1, &["a", "b"], |builder| builder);
+    let mut changes = hosts.node("a").changes(|member| member.get("address").is_some_and(|_| panic!("no address")));
+    assert_eq!(hosts.read(&mut changes), [""; 0]);
+    hosts.set("b", "address", "1");
+    hosts.sim.run_for(SETTLE);
+
+    let panic = catch_unwind(AssertUnwindSafe(|| waiting(&mut changes).count())).unwrap_err();
+    assert_eq!(panic.downcast_ref(), Some(&"no address"));
+    drop(changes);
+
+    let mut changes = hosts.node("a").changes(has_address);
+    hosts.set("b", "address", "2");
+    assert_eq!(hosts.read(&mut changes), ["added b 2"]);
 }
 
 #[test]

@@ -16,6 +16,7 @@ fn saved_regression_cases_still_pass() {
         let (line, setup, edition): (_, fn(u64) -> Setup, _) = match line.split_at_checked("edition N ".len()) {
             Some(("edition 2 ", line)) => (line, swarm::setup, " --edition 2"),
             Some(("edition 3 ", line)) => (line, swarm::third_edition, " --edition 3"),
+            Some(("edition 4 ", line)) => (line, swarm::large, " --edition 4"),
             Some(("edition 5 ", line)) => (line, swarm::recovery, " --edition 5"),
             _ => (line, |seed| swarm::scenario(seed).into(), ""),
         };

@@ -141,7 +141,7 @@ fn measure(text: &str) -> HostReport {
 
 #[test]
 fn simulated_idle_cpu_is_within_a_third_of_measured() {
-    // The measurements of real agents in this crate's README.md, which also cover seconds 30 to 50.
+    // Measurements of real agents on a 2 GHz Xeon, which also cover seconds 30 to 50.
     for (hosts, percent, bytes) in [
         ("[hosts]", 0.050, 199.0),
         ("hosts.key = true", 0.056, 319.0),

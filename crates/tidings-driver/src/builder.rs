@@ -335,9 +335,9 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
-    /// Sets the time between this node's offers of changed key-values while members write steadily, from 10 ms to 10 s.
-    /// Halving it delivers values about twice as fast, for up to twice the traffic. A single write is passed on at
-    /// once, whatever the interval. Default: 200 ms.
+    /// Sets the average time between this node's offers of changed key-values while members write steadily, from 10 ms
+    /// to 10 s. Halving it shortens the delay of values by about a third, for up to twice the traffic. A single write is
+    /// passed on at once, whatever the interval. Default: 200 ms.
     pub fn replication_interval(mut self, interval: Duration) -> Self {
         self.replication_interval = Some(interval);
         self

@@ -15,8 +15,8 @@ use crate::status::snapshot::Liveness;
 use crate::wire::tidings::{Lists, Versions};
 
 impl Node {
-    /// Sets the time between this node's offers of changed key-values while members write steadily, 10 ms to 10 s.
-    /// Default: 200 ms. Half the time gets values to the members about twice as fast, for up to twice the bytes. A
+    /// Sets the average time between this node's offers of changed key-values while members write steadily, 10 ms to
+    /// 10 s. Default: 200 ms. Halving it shortens the delay of values by about a third, for up to twice the bytes. A
     /// lone write is passed on at once, whatever the interval. Only in [`Dialect::Tidings`](crate::Dialect).
     ///
     /// # Errors

@@ -161,7 +161,8 @@ impl Changes {
         let coalesced = self.waiting? + COALESCE_DELAY;
         let pause = pause(knowledge, carrier);
         let regular = self.waves.opens_at(pause * u32::from(OFFERS_PER_CHANGE - 1));
-        if self.are_lone() {
+        // Under a limited allowance, the gap after an early wave could outlast the recent changes.
+        if self.are_lone() || pause > knowledge.replication_settings.interval {
             return Some(regular.max(coalesced));
         }
 

@@ -149,7 +149,7 @@ impl History {
     fn is_at_ease_since(&self, time: Duration) -> bool {
         let has_room = match self.settings.shortage {
             Shortage::None | Shortage::Bandwidth => true,
-            // "A member that occupies needed room is forgotten within 10 s"
+            // "If its room is needed, a member is forgotten within 10 s"
             Shortage::RoomForEnded => self.last_start() + DETECTION + EVICTION <= time,
             Shortage::RoomForLive => false,
         };

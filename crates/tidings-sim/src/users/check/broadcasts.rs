@@ -33,7 +33,7 @@ impl History {
         let sent_at = elapsed();
         let mut audience = BTreeSet::new();
         for (me, process) in self.running() {
-            // "had listed the broadcast's author as live for 2 s at the time of sending"
+            // "had already listed the author as live for 2 s when the broadcast was sent"
             let knows_author = process
                 .listed
                 .get(&author)

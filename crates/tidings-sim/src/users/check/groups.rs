@@ -20,7 +20,7 @@ use crate::users::{Guarantee, millis, secs};
 const TOGETHER: Duration = secs(60);
 /// "the remaining held members stay listed for at most a minute"
 const AFTER_RETURN: Duration = secs(60);
-/// "another member outlived it by at least 5 s"
+/// "died or left at least 5 s before another"
 const CONFIRMED_AFTER: Duration = secs(5);
 /// "only after the group has had no live member for 10 s"
 const RESTART_TIME: Duration = secs(10);
@@ -119,7 +119,7 @@ impl Past {
             self.has_served = false;
         }
 
-        // "One member's hold also ends when the node [forgets]"
+        // "A member also stops being held when the node [forgets]"
         self.outage.retain(|process| self.ended_with_role.contains(process));
         self.has_served |= has_role(own);
     }
@@ -180,7 +180,7 @@ impl History {
             // "even if members on its own host are live", and each process has its own.
             let is_dead = |member: &Member| member.liveness == Liveness::Dead;
             outage.retain(|process| snapshot.member(&self.processes[**process].name).is_some_and(is_dead));
-            // "port refuses connections, and another host has answered since its death"
+            // "port refuses connections, and some other host has answered this node since the member died"
             let refuses = |member: &Member| member.evidence.as_ref().is_some_and(|evidence| evidence.port_refuses);
             outage.retain(|process| {
                 let was_outlived =

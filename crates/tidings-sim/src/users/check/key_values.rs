@@ -103,7 +103,7 @@ impl History {
         }
         for (owner, listed) in &observer.listed {
             let process = &self.processes[*owner];
-            // "within 10 s of being listed as dead or left"
+            // "within 10 s of being listed as dead or departed"
             let is_due = elapsed() > listed.since.max(observer.lost_member_at + EVICTION) + DELIVERY;
             let is_missing = process.is_running() && listed.member.is_live() && observer.holds(*owner) == 0;
             if is_due && is_missing && node.kept_out().iter().all(|kept_out| kept_out.owner != listed.member.id) {
@@ -114,7 +114,7 @@ impl History {
 
     /// Returns whether a change that `owner` made at `changed_at` must have reached `me` by now.
     fn is_overdue(&self, me: usize, owner: usize, changed_at: Duration) -> bool {
-        // "While no fault is active"; "only once that member and the owner list each other as live"
+        // "While no fault is active"; "from when that member and the writer list each other as live"
         let Some(healed_at) = self.healed_at else { return false };
         let Some(listed) = self.processes[me].listed.get(&owner) else { return false };
         let is_served = listed.member.is_live() && self.processes[owner].is_running();
@@ -138,7 +138,7 @@ impl History {
             Shortage::None => {}
             // "This page's time bounds do not apply while live members' key-values exceed a node's limits"
             Shortage::RoomForLive => return false,
-            // "A member that occupies needed room is forgotten within 10 s"
+            // "If its room is needed, a member is forgotten within 10 s"
             Shortage::RoomForEnded => {
                 let observer = &self.processes[me];
                 if observer
@@ -173,7 +173,7 @@ impl History {
 
     /// Checks that `me` shows no value beyond its lifetime.
     pub(super) fn check_expiry(&self, me: usize, snapshot: &Snapshot) {
-        /// "The node drops the value at most 2 s later"
+        /// "The node removes the expired value within 2 s"
         const ROUNDS: Duration = secs(2);
         /// "as precisely as the owner's timer allows (1 ms at best)"
         const TIMER: Duration = Duration::from_millis(1);
@@ -221,7 +221,7 @@ impl History {
             if state.get(&keys[0]) == state.get(&keys[1]) {
                 continue;
             }
-            // "no member lacks more than 400 bytes of the writer's changes"; "at a [storage limit](#13-limits), or
+            // "every member is at most 400 bytes behind the writer"; "at a [storage limit](#13-limits), or
             // while the writer is leaving"
             // A newcomer begins at version 0, and so may any member after a fault or for want of room.
             let may_start_over = !self.is_at_ease_since(*at) || self.processes.iter().any(|new| new.started_at >= *at);

@@ -22,13 +22,13 @@ const TRANSIT: Duration = secs(1);
 impl History {
     /// Checks that `me` has what the other members have of ended ones.
     pub(super) fn check_ended(&self, me: usize) {
-        // "While no fault is active"; "does not fetch key-values that exceed its limits"
+        // "While no fault is active"; "does not fetch key-values that exceed the node's limits"
         let Some(healed_at) = self.healed_at else { return };
         if self.settings.shortage != Shortage::None {
             return;
         }
         let observer = &self.processes[me];
-        // "The 30 s start once the survivors are [synced](#6-synced) and list each other as live"
+        // "This time counts from when the survivors are [synced](#6-synced) and list each other as live"
         let Some(synced_at) = observer.synced_at else { return };
         for (holder, process) in self.running() {
             if holder == me || !observer.lists_as_live(holder) || !process.lists_as_live(me) {
@@ -45,7 +45,7 @@ impl History {
     }
 
     fn check_last_writes(&self, me: usize, holder: usize, owner: usize, start: Duration) {
-        // "or those of a member that it has forgotten"
+        // "or whose owner it has forgotten"
         let Some(ours) = self.processes[me].listed.get(&owner) else { return };
         let theirs = &self.processes[holder].listed[&owner];
         let held = ours.member.state.max_version();

@@ -123,7 +123,7 @@ impl History {
     }
 
     /// Returns whether `me` may still give the benefit of the doubt to a former process with the name of `successor`:
-    /// "One exception applies for five minutes after any fault"
+    /// "restarts at another address within five minutes after any fault"
     fn may_await_name(&self, me: usize, successor: usize) -> bool {
         let successor = &self.processes[successor];
         let is_lenient = self.healed_at.is_some_and(|at| !at.is_zero() && successor.started_at < at + LENIENCY);

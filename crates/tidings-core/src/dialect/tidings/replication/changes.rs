@@ -48,6 +48,14 @@ pub(super) struct RecentChange {
     pub(super) offers: u8,
 }
 
+impl RecentChange {
+    /// Returns whether this change may bring a wave forward. An owner's first key-values may not: when many nodes start at
+    /// once, regular waves spread them at least as fast.
+    fn is_urgent(&self) -> bool {
+        self.offers == OFFERS_PER_CHANGE && self.earlier > 0
+    }
+}
+
 /// The recent changes, and the timing of offers. A *wave* is one offer for each slice that has changes to tell.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -55,8 +63,8 @@ pub(in super::super) struct Changes {
     of: BTreeMap<NodeHash, RecentChange>,
     /// Since when changes have waited for a wave.
     waiting: Option<Instant>,
-    /// When the latest change came.
-    changed_at: Instant,
+    /// When the latest [urgent](RecentChange::is_urgent) change came.
+    urgent_at: Option<Instant>,
     waves: Bucket,
     /// Where the next wave begins, if not all slices fit in one.
     next: NodeHash,
@@ -98,8 +106,10 @@ impl Changes {
         }
         change.at = now;
         change.offers = OFFERS_PER_CHANGE;
+        if change.is_urgent() {
+            self.urgent_at = Some(now);
+        }
         self.waiting.get_or_insert(now);
-        self.changed_at = now;
     }
 
     pub(super) fn expire(&mut self, knowledge: &Knowledge, now: Instant) {
@@ -166,8 +176,8 @@ impl Changes {
             return Some(regular.max(coalesced));
         }
 
-        let for_change = Some(self.changed_at).filter(|at| *at >= regular - pause / 2);
-        let own_write = self.get(own).filter(|change| change.offers == OFFERS_PER_CHANGE);
+        let for_change = self.urgent_at.filter(|at| *at >= regular - pause / 2);
+        let own_write = self.get(own).filter(|change| change.is_urgent());
         let for_write = own_write.map(|write| write.at.max(regular - pause * 3 / 2));
         Some([for_change, for_write].into_iter().flatten().fold(regular, Instant::min).max(coalesced))
     }

@@ -54,7 +54,7 @@ impl History {
             return;
         }
 
-        // "Suppose that one of a node's seeds is the address of a running member that started before the node. Then the
+        // "Suppose that one of a node's seeds leads to a running member that started before the node. Then the
         // node does not become synced until it has heard from another member, even during a fault."
         let older = self.running().find(|(other, seed)| *other < me && self.settings.is_seed(seed.host));
         if let Some((_, older)) = older.filter(|_| newcomer.ever_held.keys().all(|met| *met == me)) {

@@ -498,7 +498,7 @@ impl<R: Runtime> Cluster<R> {
     /// This takes at most the builder's `leave_timeout` plus its `shutdown_timeout`. If you drop the future, the node
     /// has left but keeps running until it is shut down or its last handle is dropped.
     ///
-    /// Once peers are notified, open exchanges get twice `detection.probe_timeout` (1 s in all) to finish.
+    /// Once peers are notified, open exchanges get `detection.probe_timeout` (500 ms) to finish.
     pub async fn leave(&self) -> LeaveReport {
         let shared = self.shared();
         if self.is_running() {

@@ -81,8 +81,7 @@ fn time_for_exchanges(shared: &Shared) -> Duration {
     if !has_notified_enough {
         return longest;
     }
-    let probe_timeout = shared.read(|node, _| node.config().detection.probe_timeout);
-    longest.min(probe_timeout.saturating_mul(2))
+    longest.min(shared.read(|node, _| node.config().detection.probe_timeout))
 }
 
 /// Returns the part of `shutdown_timeout` that is reserved for the last write of the recording.

@@ -43,7 +43,7 @@ fn notified_member_holds_the_last_write() {
 fn leave_does_not_wait_for_a_silent_caller() {
     let (mut sim, pods) = cluster(1, &["a", "b"], |builder| builder);
     let leaver = pods.node("a");
-    let report = sim.block_on(2 * SECOND, async move {
+    let report = sim.block_on(SECOND, async move {
         let address = Simulated::resolve("a", 7000).await.unwrap()[0];
         let _silent = Simulated::connect(address).await.unwrap();
         Simulated::sleep(SECOND / 10).await;

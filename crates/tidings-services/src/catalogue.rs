@@ -78,7 +78,7 @@ struct Shared {
     domains: RwLock<BTreeSet<String>>,
     /// A group that is always empty, and so tells whether an empty list is an answer.
     nobody: Group,
-    /// When the node was synced, and `services` had what it knew then. It is set while `restored` is locked.
+    /// When the first sweep of the synced node filled `services`. It is set while `restored` is locked.
     ready_at: OnceLock<Instant>,
     /// Some service keys are not followed.
     is_full: AtomicBool,
@@ -126,9 +126,12 @@ impl Catalogue {
             async move {
                 let cluster = shared.cluster.retyped::<R>();
                 let located = shared.locality.keep_current(&cluster, || blocking::<R>(&shared, Shared::regroup));
-                // These two would go on after the node has stopped.
-                or(follow::<R>(Arc::clone(&shared)), async { _ = zip(keep_reviewed::<R>(&shared), located).await })
-                    .await;
+                let upkeep = async {
+                    zip(keep_reviewed::<R>(&shared), located).await;
+                };
+
+                // Only `follow` ends when the node stops, so it has to cancel the upkeep.
+                or(follow::<R>(Arc::clone(&shared)), upkeep).await;
             }
         };
         Catalogue { shared, _task: Arc::new(Task::spawn::<R>(task)) }
@@ -144,12 +147,21 @@ impl Catalogue {
 
         // Each list is read before the flags, because a node that leaves drops out of its own lists.
         let is_answering = self.is_answering();
+        if self.shared.is_leaving.load(Ordering::SeqCst) {
+            return Lookup::NoAnswer;
+        }
+
+        let has_instances = instances.as_ref().is_some_and(|instances| !instances.is_empty());
+        let can_answer = if has_instances {
+            is_answering || restored.covers(&name)
+        } else {
+            is_answering && (restored.is_complete() || self.shared.knows_cluster())
+        };
+        if !can_answer {
+            return Lookup::NoAnswer;
+        }
+
         match instances {
-            _ if self.shared.is_leaving.load(Ordering::SeqCst) => Lookup::NoAnswer,
-            Some(instances) if !instances.is_empty() && (is_answering || restored.covers(&name)) => {
-                Lookup::Found(instances)
-            }
-            _ if !(is_answering && (restored.is_complete() || self.shared.knows_cluster())) => Lookup::NoAnswer,
             Some(instances) => Lookup::Found(instances),
             None if self.is_full() => Lookup::NoAnswer,
             None => Lookup::Unknown,
@@ -180,19 +192,30 @@ impl Catalogue {
     /// Returns the host names in the addresses of all instances that get requests.
     #[must_use]
     pub fn host_names(&self) -> BTreeSet<String> {
-        let lists = self.lists(|_| true);
-        let addresses = lists.values().flat_map(|instances| instances.iter()).map(|instance| &instance.address);
-        addresses
-            .filter(|address| address.to_socket_addr().is_none())
-            .map(|address| address.host().to_owned())
-            .collect()
+        let mut names = BTreeSet::new();
+        for instances in self.lists(|_| true).values() {
+            for instance in instances.iter() {
+                if instance.address.to_socket_addr().is_none() {
+                    names.insert(instance.address.host().to_owned());
+                }
+            }
+        }
+        names
     }
 
     /// Returns the instances that get requests, of the services whose names in lower case are `wanted`.
     fn lists(&self, wanted: impl Fn(&str) -> bool) -> BTreeMap<String, Instances> {
         let restored = read(&self.shared.restored);
-        let names = self.names(&wanted).into_iter().chain(restored.names().filter(|name| wanted(name)).cloned());
-        names.filter_map(|name| self.shared.answer(&restored, &name).map(|instances| (name, instances))).collect()
+        let mut names = self.names(&wanted);
+        names.extend(restored.names().filter(|name| wanted(name)).cloned());
+
+        let mut lists = BTreeMap::new();
+        for name in names {
+            if let Some(instances) = self.shared.answer(&restored, &name) {
+                lists.insert(name, instances);
+            }
+        }
+        lists
     }
 
     /// Returns the names of the services that are `wanted`, in lower case and in order.
@@ -216,12 +239,16 @@ impl Catalogue {
     /// Returns a warning if this node offers addresses that members on other hosts must leave out.
     #[must_use]
     pub fn loopback_notice(&self) -> Option<Warning> {
-        let own = self.cluster().member(self.own_name()).filter(|own| !is_loopback(own.address()))?;
-        let names = Vec::from_iter(BTreeSet::from_iter(loopback_services(&own)));
+        let own = self.cluster().member(self.own_name())?;
+        let names: Vec<_> = loopback_services(&own).into_iter().collect();
+        if names.is_empty() || is_loopback(own.address()) {
+            return None;
+        }
+
         let text =
             format!("other hosts do not list this host's loopback addresses of these services: {}", names.join(", "));
         let advice = "publish an address that other hosts can call, such as {ip}:PORT in a check's value_template";
-        (!names.is_empty()).then(|| Warning::new("instances-on-loopback", text, None, advice))
+        Some(Warning::new("instances-on-loopback", text, None, advice))
     }
 
     /// Returns whether this node has restarted, and has yet to find most of the members that it remembers.
@@ -261,9 +288,10 @@ impl Catalogue {
     /// Returns the services that are followed, by name: all, or `only` the one with this name in lower case.
     fn services(&self, only: Option<&str>) -> BTreeMap<String, Arc<Service>> {
         let services = read(&self.shared.services);
-        match only {
-            Some(name) => BTreeMap::from_iter(services.get(name).map(|service| (name.to_owned(), Arc::clone(service)))),
-            None => services.clone(),
+        let Some(name) = only else { return services.clone() };
+        match services.get(name) {
+            Some(service) => BTreeMap::from([(name.to_owned(), Arc::clone(service))]),
+            None => BTreeMap::new(),
         }
     }
 }
@@ -356,9 +384,11 @@ impl Shared {
         }
     }
 
-    /// Gives the services with loopback addresses new groups, since a group judges a member only when that changes.
+    /// Gives the services with loopback addresses new groups, after a change of [`Locality`]. An existing group would
+    /// not notice, because it runs its condition only when a member changes.
     fn regroup(&self) {
-        for name in BTreeSet::from_iter(self.cluster.snapshot().members.iter().flat_map(loopback_services)) {
+        let names: BTreeSet<_> = self.cluster.snapshot().members.iter().flat_map(loopback_services).collect();
+        for name in names {
             let Some(keys) = read(&self.services).get(&name).map(|service| service.keys().clone()) else { continue };
             let service = Service::new(&self.cluster, &self.locality, name.clone(), keys, self.hold);
             write(&self.services).insert(name, Arc::new(service));
@@ -379,9 +409,11 @@ impl Shared {
             write(&self.services).insert(name, service);
         }
 
-        let fit = new_keys.next().is_none();
-        self.is_full.fetch_or(!fit, Ordering::SeqCst);
-        fit
+        let all_fit = new_keys.next().is_none();
+        if !all_fit {
+            self.is_full.store(true, Ordering::SeqCst);
+        }
+        all_fit
     }
 }
 

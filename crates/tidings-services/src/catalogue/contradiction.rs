@@ -1,8 +1,9 @@
 //! Decides which stored instances are out of date: a pure function of the file and of what is known.
 //!
-//! A member speaks for itself once its keys are here. For the absent speaks a *witness*: a member of the same service
-//! that is new to it, or that kept running while they went. One that has restarted is none, since the others' agents
-//! may be about to start too.
+//! Once a member's keys have arrived, they decide about its own instances. The instances of an absent member are dropped
+//! if the service has a *witness*: a live member that is new to the service, or that has kept running since the file was
+//! written. A witness shows that gossip works, so the absent members have really gone. A member that has restarted is no
+//! witness, because the others may be about to start too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
@@ -16,7 +17,7 @@ use crate::keys::offers::{Offer, instance_offers};
 
 /// How long a member's keys may take to follow its join.
 const TIME_FOR_KEYS: Duration = Duration::from_secs(3);
-/// How long the absent stay after a member has restarted, as in a group that holds.
+/// How long absent members stay listed after another member has restarted, as in a group that holds.
 const HOLD_AFTER_RESTART: Duration = Duration::from_secs(60);
 
 /// What this run knows at one moment.
@@ -25,9 +26,9 @@ pub(super) struct Known<'a> {
     pub(super) wall_clock: SystemTime,
     /// `None` until this node is synced.
     pub(super) synced_for: Option<Duration>,
-    /// It has the last keys of the members that ended before its start.
+    /// This node has the last keys of the members that ended before its start.
     pub(super) has_fetched_ended: bool,
-    /// It has yet to find most of the members that it remembers.
+    /// This node has yet to find most of the members that it remembers.
     pub(super) is_cut_off: bool,
 }
 
@@ -57,33 +58,39 @@ impl Known<'_> {
         settled.map(|member| (member.address().to_string(), member.name())).collect()
     }
 
-    /// Returns the places of a service's stored instances that must not be listed.
+    /// Returns the indexes of a service's stored instances that must not be listed.
     pub(super) fn contradicted(&self, case: &Case<'_>, in_use: &BTreeMap<String, &str>) -> BTreeSet<usize> {
         let listed: BTreeSet<_> = case.listed.iter().map(|instance| &*instance.member).collect();
         let of_all = self.testimony(case, |_| true);
         let of_other_hosts = self.testimony(case, |address| self.is_remote(address));
 
-        let is_contradicted = |stored: &SavedInstance| {
+        let mut contradicted = BTreeSet::new();
+        for (index, stored) in case.stored.iter().enumerate() {
             let member = self.snapshot.member(&stored.member);
-            if listed.contains(&*stored.member)
-                || in_use.get(&stored.gossip).is_some_and(|name| *name != stored.member)
-                || member.is_some_and(|member| self.has_spoken(member, case.name, stored))
-            {
-                return true;
+            let is_displaced = in_use.get(&stored.gossip).is_some_and(|name| *name != stored.member);
+            let has_withdrawn = member.is_some_and(|member| self.has_withdrawn(member, case.name, stored));
+            if listed.contains(&*stored.member) || is_displaced || has_withdrawn {
+                contradicted.insert(index);
+                continue;
+            }
+            if member.is_some_and(Member::is_live) {
+                continue;
             }
 
-            // This host's members answer even while it is cut off.
+            // Members on this host answer even during a partition, so they prove nothing about other hosts.
             let may_be_behind_cut = self.is_cut_off
                 && member.is_none_or(|member| member.liveness != Liveness::Left)
                 && stored.gossip.parse().is_ok_and(|address| self.is_remote(&address));
             let testimony = if may_be_behind_cut { &of_other_hosts } else { &of_all };
-            !member.is_some_and(Member::is_live) && testimony.contradicts(stored, member)
-        };
-        places(case.stored, is_contradicted).collect()
+            if testimony.contradicts(stored, member) {
+                contradicted.insert(index);
+            }
+        }
+        contradicted
     }
 
     /// Returns whether a member's own keys show that a stored instance no longer serves, given that it is not listed.
-    fn has_spoken(&self, member: &Member, service: &str, stored: &SavedInstance) -> bool {
+    fn has_withdrawn(&self, member: &Member, service: &str, stored: &SavedInstance) -> bool {
         if self.is_settled(member) || is_drained(member) {
             return true;
         }
@@ -102,7 +109,10 @@ impl Known<'_> {
 
     /// Returns whether a member is live, and its keys have had time to arrive.
     fn is_settled(&self, member: &Member) -> bool {
-        let Some(synced_for) = self.synced_for.filter(|_| member.is_live()) else { return false };
+        let Some(synced_for) = self.synced_for else { return false };
+        if !member.is_live() {
+            return false;
+        }
         member.unchanged_for >= TIME_FOR_KEYS || (member.unchanged_for >= synced_for && member.state.max_version() > 0)
     }
 
@@ -110,7 +120,7 @@ impl Known<'_> {
         address.host() != self.snapshot.self_id.gossip_advertise_addr().host()
     }
 
-    /// Hears the members at the gossip addresses that `count`.
+    /// Looks for witnesses and restarts among the members whose gossip address `counts`.
     fn testimony(&self, case: &Case<'_>, counts: impl Fn(&Address) -> bool) -> Testimony {
         let own = &self.snapshot.self_id;
         let find = |name: &str| self.snapshot.member(name).filter(|it| it.id != *own && counts(it.address()));
@@ -118,24 +128,30 @@ impl Known<'_> {
 
         let is_new = |instance: &Instance| !stored.contains_key(&*instance.member) && find(&instance.member).is_some();
         let mut testimony = Testimony { has_witness: case.listed.iter().any(is_new), ..Testimony::default() };
+        let Some(synced_for) = self.synced_for else { return testimony };
         if case.has_served && counts(own.gossip_advertise_addr()) {
-            testimony.returns.extend(self.synced_for);
+            testimony.returns.insert(synced_for);
         }
 
         for (name, stored) in stored {
-            let Some(member) = find(name).filter(|member| member.is_live() && self.synced_for.is_some()) else {
+            let Some(member) = find(name) else { continue };
+            if !member.is_live() {
                 continue;
-            };
-            if stored.run.zip(member.run).is_some_and(|(before, now)| before != now.number()) {
+            }
+
+            if let (Some(before), Some(now)) = (stored.run, member.run)
+                && before != now.number()
+            {
                 testimony.returns.insert(self.running_for(member, stored));
-            } else {
-                testimony.has_witness |= self.is_settled(member);
+            } else if self.is_settled(member) {
+                testimony.has_witness = true;
             }
         }
         testimony
     }
 
-    /// A generation is the time of the start, unless the user chooses it or a clock is wrong.
+    /// Estimates how long ago a member restarted. Its generation is its start time, unless the user chose the generation
+    /// or a clock is wrong. So a start before the file was written is ignored.
     fn running_for(&self, member: &Member, stored: &SavedInstance) -> Duration {
         let now = self.wall_clock.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let by_generation = now.saturating_sub(Duration::from_nanos(member.id.generation_id()));
@@ -152,9 +168,4 @@ impl Testimony {
         // A return cancels the holds that have yet to begin.
         self.has_witness || was_outlived || *latest >= HOLD_AFTER_RESTART || !stored.held_in.is_zero()
     }
-}
-
-/// Returns the places of the `chosen` instances.
-pub(super) fn places(stored: &[SavedInstance], chosen: impl Fn(&SavedInstance) -> bool) -> impl Iterator<Item = usize> {
-    (0..stored.len()).filter(move |place| chosen(&stored[*place]))
 }

@@ -19,12 +19,12 @@ const MAX_NAMES: usize = 4_096;
 /// How often this host's addresses are read again, and the names looked up again.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
-/// While many names wait, the lists take the verdicts so far at this interval.
+/// How often the lists are updated while many names still wait for their lookup.
 const BATCH_TIME: Duration = Duration::from_secs(1);
 
 const OUT_OF_REACH: &str = "it is a loopback address of another host; publish one that other hosts can call";
 
-/// It holds no handle to the node, so a group's condition may keep it.
+/// Knows which members share this host. It holds no handle to the node, so a group's condition may keep it.
 pub struct Locality {
     own_name: String,
     hosts: Mutex<Hosts>,
@@ -99,7 +99,8 @@ impl Locality {
             let has_new_name = self.has_new_name.listen();
             let mut has_changed = false;
             let batch_end = R::now() + BATCH_TIME;
-            while let Some(name) = (R::now() < batch_end).then(|| self.lock().to_look_up.pop()).flatten() {
+            while R::now() < batch_end {
+                let Some(name) = self.lock().to_look_up.pop() else { break };
                 has_changed |= self.look_up::<R>(name).await;
             }
 
@@ -121,7 +122,7 @@ impl Locality {
     /// Returns whether the verdict has changed. A lookup that fails leaves the last one.
     async fn look_up<R: Runtime>(&self, name: String) -> bool {
         let Some(Ok(found)) = R::timeout(LOOKUP_TIMEOUT, R::resolve(&name, 0)).await else { return false };
-        let ips = Vec::from_iter(found.iter().map(|socket| socket.ip()));
+        let ips: Vec<_> = found.iter().map(|socket| socket.ip()).collect();
 
         let mut hosts = self.lock();
         let is_foreign = hosts.are_foreign(&ips);
@@ -132,11 +133,13 @@ impl Locality {
     /// Returns whether this host's addresses have changed.
     fn read_own_host<R: Runtime>(&self, cluster: &Cluster<R>) -> bool {
         let own = cluster.id().gossip_advertise_addr().host().to_owned();
-        let ips = Vec::from_iter(R::interfaces().unwrap_or_default().into_iter().map(|(_, ip)| ip.to_canonical()));
+        let interfaces = R::interfaces().unwrap_or_default();
+        let ips: Vec<_> = interfaces.into_iter().map(|(_, ip)| ip.to_canonical()).collect();
 
         let mut hosts = self.lock();
-        let has_changed = (&hosts.own, &hosts.own_ips) != (&own, &ips);
-        (hosts.own, hosts.own_ips) = (own, ips);
+        let has_changed = hosts.own != own || hosts.own_ips != ips;
+        hosts.own = own;
+        hosts.own_ips = ips;
         has_changed
     }
 
@@ -146,7 +149,7 @@ impl Locality {
             return;
         }
         let snapshot = cluster.snapshot();
-        let in_use = BTreeSet::from_iter(snapshot.members.iter().map(|member| member.address().host()));
+        let in_use: BTreeSet<_> = snapshot.members.iter().map(|member| member.address().host()).collect();
 
         let hosts = &mut *self.lock();
         hosts.names.retain(|name, _| in_use.contains(&**name));
@@ -167,9 +170,12 @@ impl Hosts {
 }
 
 /// Returns the services in which a member has an instance with a loopback address.
-pub(crate) fn loopback_services(member: &Member) -> impl Iterator<Item = String> {
-    let offers = instance_offers(member, None).into_iter();
-    offers
-        .filter(|(_, offer)| matches!(offer, Offer::Address(address) if is_loopback(address)))
-        .map(|((name, _), _)| name)
+pub(crate) fn loopback_services(member: &Member) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for ((name, _), offer) in instance_offers(member, None) {
+        if matches!(&offer, Offer::Address(address) if is_loopback(address)) {
+            names.insert(name);
+        }
+    }
+    names
 }

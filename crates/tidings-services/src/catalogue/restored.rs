@@ -9,7 +9,7 @@ use tidings_driver::Runtime;
 use tidings_driver::core::Instant;
 use tidings_driver::{Run, Snapshot};
 
-use super::contradiction::{Case, Known, places};
+use super::contradiction::{Case, Known};
 use super::locality::Locality;
 use super::saved::{Saved, SavedInstance};
 use super::{Catalogue, Shared, blocking, read, service_keys, write};
@@ -31,13 +31,19 @@ pub(super) struct Restored {
     has_fetched_ended: bool,
 }
 
-/// What has become of the stored instances of one service, by their places in the file.
+/// What has become of the stored instances of one service, by their indexes in the file.
 #[derive(Default)]
 struct Verdict {
     gone: BTreeSet<usize>,
-    /// Contradicted by what a node knows that is not synced.
+    /// Contradicted before this node was synced. They come back if the contradiction does not last.
     hidden: BTreeSet<usize>,
     has_served: bool,
+}
+
+impl Verdict {
+    fn drops(&self, index: usize) -> bool {
+        self.gone.contains(&index) || self.hidden.contains(&index)
+    }
 }
 
 impl Restored {
@@ -60,11 +66,11 @@ impl Restored {
     fn remaining<'a>(&'a self, name: &str, known: &'a [Instance]) -> impl Iterator<Item = &'a SavedInstance> + use<'a> {
         let verdict = self.verdicts.get(name);
         let stored = self.file.services.get(name).into_iter().flatten().enumerate();
-        let remaining = stored.filter(move |(place, SavedInstance { member, .. })| {
-            verdict.is_none_or(|verdict| !verdict.gone.contains(place) && !verdict.hidden.contains(place))
-                && known.binary_search_by(|instance| instance.member.cmp(member)).is_err()
-        });
-        remaining.map(|(_, instance)| instance)
+        stored.filter_map(move |(index, instance)| {
+            let is_dropped = verdict.is_some_and(|verdict| verdict.drops(index));
+            let is_known = known.binary_search_by(|known| known.member.cmp(&instance.member)).is_ok();
+            if is_dropped || is_known { None } else { Some(instance) }
+        })
     }
 
     fn held_services(&self) -> impl Iterator<Item = &String> {
@@ -99,14 +105,23 @@ impl Catalogue {
             saved.complete_ago = Some(Duration::ZERO);
         }
 
-        for name in BTreeSet::from_iter(groups.keys().chain(restored.names())) {
+        let names: BTreeSet<_> = groups.keys().chain(restored.names()).collect();
+        for name in names {
             let known = self.shared.known(&restored, name).unwrap_or_default();
-            let mut instances = Vec::from_iter(restored.remaining(name, &known).cloned());
-            instances.iter_mut().for_each(|instance| instance.add_age(unreviewed));
+            let mut instances: Vec<_> = restored.remaining(name, &known).cloned().collect();
+            for instance in &mut instances {
+                instance.add_age(unreviewed);
+            }
 
-            let upcoming = groups.get(name).map(|service| service.upcoming()).unwrap_or_default();
-            let current = known.iter().map(|instance| (instance.clone(), snapshot.at)).chain(upcoming);
-            instances.extend(current.filter_map(|(instance, from)| to_saved(instance, from, &snapshot)));
+            for instance in known.iter() {
+                instances.extend(to_saved(instance.clone(), snapshot.at, &snapshot));
+            }
+            if let Some(service) = groups.get(name) {
+                for (instance, held_from) in service.upcoming() {
+                    instances.extend(to_saved(instance, held_from, &snapshot));
+                }
+            }
+
             if !instances.is_empty() {
                 saved.services.insert(name.clone(), instances);
             }
@@ -141,8 +156,10 @@ impl Catalogue {
         let Restored { file, verdicts, .. } = &mut *write(&self.shared.restored);
         let mut had_any = false;
         for (name, stored) in &file.services {
-            for place in places(stored, |instance| instance.member == member) {
-                had_any |= verdicts.entry(name.clone()).or_default().gone.insert(place);
+            for (index, instance) in stored.iter().enumerate() {
+                if instance.member == member {
+                    had_any |= verdicts.entry(name.clone()).or_default().gone.insert(index);
+                }
             }
         }
         had_any
@@ -211,7 +228,11 @@ impl Shared {
         let synced_for = self.ready_at.get().map(|at| snapshot.at.saturating_duration_since(*at));
         restored.early = if synced_for.is_some() { BTreeMap::new() } else { live_instances(&snapshot, &self.locality) };
         restored.file.add_age(snapshot.at.saturating_duration_since(restored.reviewed_at));
-        restored.file.complete_ago.take_if(|ago| *ago >= self.hold || self.knows_cluster());
+        if let Some(ago) = restored.file.complete_ago
+            && (ago >= self.hold || self.knows_cluster())
+        {
+            restored.file.complete_ago = None;
+        }
         restored.reviewed_at = snapshot.at;
 
         let known = Known {
@@ -227,7 +248,11 @@ impl Shared {
             let listed = self.known(restored, &name).unwrap_or_default();
             let mut verdict = restored.verdicts.remove(&name).unwrap_or_default();
             verdict.has_served |= listed.iter().any(|instance| instance.member == self.cluster.name());
-            verdict.gone.extend(places(&stored, |it| it.age >= self.hold));
+            for (index, instance) in stored.iter().enumerate() {
+                if instance.age >= self.hold {
+                    verdict.gone.insert(index);
+                }
+            }
 
             let case = Case { name: &name, stored: &stored, listed: &listed, has_served: verdict.has_served };
             verdict.hidden = known.contradicted(&case, &in_use);
@@ -249,7 +274,8 @@ impl Shared {
 fn live_instances(snapshot: &Snapshot, locality: &Locality) -> BTreeMap<String, Vec<Instance>> {
     let mut services = BTreeMap::<_, Vec<_>>::new();
     for member in snapshot.live().filter(|member| member.id != snapshot.self_id) {
-        for name in BTreeSet::from_iter(service_keys(member).map(service_name)) {
+        let names: BTreeSet<_> = service_keys(member).map(service_name).collect();
+        for name in names {
             let instances = serving(member, &name, locality);
             services.entry(name).or_default().extend(instances);
         }

@@ -13,7 +13,7 @@ pub type SavedServices = BTreeMap<String, Vec<SavedInstance>>;
 pub struct Saved {
     /// The instances that got requests, or were about to be held.
     pub services: SavedServices,
-    /// How long ago a run last knew that there were no others, if any did.
+    /// How long ago the agent last knew that the cluster had no other instances. `None` if it never did.
     pub complete_ago: Option<Duration>,
 }
 
@@ -45,7 +45,9 @@ impl Saved {
     /// Accounts for time that has passed.
     pub fn add_age(&mut self, time: Duration) {
         self.complete_ago = self.complete_ago.map(|ago| ago.saturating_add(time));
-        self.services.values_mut().flatten().for_each(|instance| instance.add_age(time));
+        for instance in self.services.values_mut().flatten() {
+            instance.add_age(time);
+        }
     }
 
     /// Returns what stays equal while only time passes.

@@ -113,24 +113,30 @@ impl Service {
 
     /// Returns the instances whose holds have yet to begin, each with that time.
     pub(crate) fn upcoming(&self) -> Vec<(Instance, Instant)> {
-        let holds = self.group.upcoming_holds().into_iter();
-        holds
-            .flat_map(|(member, from)| {
-                serving(&member, &self.name, &self.locality).into_iter().map(move |it| (it, from))
-            })
-            .collect()
+        let mut upcoming = Vec::new();
+        for (member, held_from) in self.group.upcoming_holds() {
+            for instance in serving(&member, &self.name, &self.locality) {
+                upcoming.push((instance, held_from));
+            }
+        }
+        upcoming
     }
 }
 
 /// Returns the instances of a service that get requests while their member is listed.
 pub(crate) fn serving(member: &Member, service: &str, locality: &Locality) -> Vec<Instance> {
-    let instance = |((_, id), offer): ((String, &str), Offer<'_>)| match offer {
-        Offer::Address(address) if !is_drained(member) => {
-            Some(Instance { member: member.name().to_owned(), id: id.to_owned(), address, is_held: !member.is_live() })
+    if is_drained(member) {
+        return Vec::new();
+    }
+
+    let mut instances = Vec::new();
+    for ((_, id), offer) in locality.offers(member, Some(service)) {
+        if let Offer::Address(address) = offer {
+            let is_held = !member.is_live();
+            instances.push(Instance { member: member.name().to_owned(), id: id.to_owned(), address, is_held });
         }
-        _ => None,
-    };
-    locality.offers(member, Some(service)).into_iter().filter_map(instance).collect()
+    }
+    instances
 }
 
 fn parse(list: &MemberList, service: &str, locality: &Locality) -> (MemberList, Instances) {

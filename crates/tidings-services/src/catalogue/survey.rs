@@ -169,12 +169,13 @@ pub(crate) fn survey_of(snapshot: &Snapshot, catalogue: &Catalogue, only: Option
         }
     }
 
-    let sorted = services.into_iter().map(|(name, mut instances)| {
+    let mut sorted = Vec::new();
+    for (name, mut instances) in services {
         // The sort is stable, so an instance that is held keeps that state.
         instances.sort_by(|one, other| (&one.member, &one.id).cmp(&(&other.member, &other.id)));
         instances.dedup_by(|one, other| one.member == other.member && one.id == other.id);
         instances.sort_by_key(|instance| instance.state);
-        ServiceHealth { name, instances }
-    });
-    sorted.collect()
+        sorted.push(ServiceHealth { name, instances });
+    }
+    sorted
 }

@@ -1,5 +1,6 @@
 //! The handle to a running node.
 
+mod extensions;
 pub(crate) mod join;
 #[cfg(feature = "key")]
 mod key;
@@ -29,6 +30,7 @@ use tidings_core::{
 use crate::builder::Builder;
 use crate::builder::convert::{self, IntoAddress, IntoAddresses};
 use crate::changes::Changes;
+use crate::cluster::extensions::Extensions;
 use crate::cluster::report::{LeaveReport, ShutdownReport};
 use crate::encryption::Encryption;
 use crate::events::Subscription;
@@ -70,6 +72,7 @@ pub struct Cluster<R: Runtime> {
 struct Handle {
     shared: Arc<Shared>,
     port: Arc<Port>,
+    extensions: Extensions,
 }
 
 impl Drop for Handle {
@@ -92,7 +95,7 @@ impl<R: Runtime> Cluster<R> {
     }
 
     pub(crate) fn new(shared: Arc<Shared>, port: Arc<Port>) -> Cluster<R> {
-        Cluster { handle: Arc::new(Handle { shared, port }), runtime: PhantomData }
+        Cluster { handle: Arc::new(Handle { shared, port, extensions: Extensions::default() }), runtime: PhantomData }
     }
 
     /// Returns a handle to the same node with another runtime as its type parameter, for code that is not generic. This
@@ -102,11 +105,14 @@ impl<R: Runtime> Cluster<R> {
         Cluster { handle: Arc::clone(&self.handle), runtime: PhantomData }
     }
 
-    /// Returns a number that no other node of this process has while this handle exists. For tidings-services.
-    #[doc(hidden)]
+    /// Returns this node's one value of the type `T`, and creates it on first use. A crate that builds on tidings keeps
+    /// its state for each node there, under a private type.
+    ///
+    /// The node keeps the value until its last handle is dropped. So the value must not own a `Cluster`, or the node
+    /// would run for ever.
     #[must_use]
-    pub fn identity(&self) -> usize {
-        Arc::as_ptr(&self.handle).addr()
+    pub fn extension<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
+        self.handle.extensions.get_or_default()
     }
 
     fn shared(&self) -> &Arc<Shared> {

@@ -19,8 +19,9 @@ use crate::registry::registrations::Registrations;
 use crate::registry::{Change, Registry, Scope, check_count};
 use crate::task::Task;
 
-/// The offers of each node of this process, by its identity. With a field for them, all nodes would pay for this crate.
-static NODES: Mutex<Vec<(usize, Weak<Offers>)>> = Mutex::new(Vec::new());
+/// The node's extension. It does not own the offers, because they keep the node running.
+#[derive(Default)]
+struct Slot(Mutex<Weak<Offers>>);
 
 /// The name of a service, and the id of its instance.
 pub(super) type Key = (String, String);
@@ -49,25 +50,25 @@ struct Offered {
 /// Returns the offers of the program of `cluster`, if `key` belongs to one of their services.
 pub fn offers_of_key<R: Runtime>(cluster: &tidings_driver::Cluster<R>, key: &str) -> Option<Arc<Offers>> {
     let (name, _) = classify(key)?;
-    let offers = find(&lock(&NODES), cluster)?;
+    let offers = find(cluster)?;
     (!offers.registrations.keys(Some(&name)).is_empty()).then_some(offers)
 }
 
 /// Returns the registry of the program's offers, if it has [`Services`](crate::Services).
 pub fn registry_of<R: Runtime>(cluster: &tidings_driver::Cluster<R>) -> Option<Arc<Registrations>> {
-    let offers = find(&lock(&NODES), cluster)?;
+    let offers = find(cluster)?;
     Some(Arc::clone(&offers.registrations))
 }
 
-fn find<R: Runtime>(nodes: &[(usize, Weak<Offers>)], cluster: &tidings_driver::Cluster<R>) -> Option<Arc<Offers>> {
-    nodes.iter().filter(|(identity, _)| *identity == cluster.identity()).find_map(|(_, offers)| offers.upgrade())
+fn find<R: Runtime>(cluster: &tidings_driver::Cluster<R>) -> Option<Arc<Offers>> {
+    lock(&cluster.extension::<Slot>().0).upgrade()
 }
 
 impl Offers {
     pub(super) fn of<R: Runtime>(cluster: &tidings_driver::Cluster<R>) -> Arc<Offers> {
-        let mut nodes = lock(&NODES);
-        nodes.retain(|(_, offers)| offers.strong_count() > 0);
-        if let Some(offers) = find(&nodes, cluster) {
+        let slot = cluster.extension::<Slot>();
+        let mut slot = lock(&slot.0);
+        if let Some(offers) = slot.upgrade() {
             return offers;
         }
 
@@ -85,7 +86,7 @@ impl Offers {
                 _task: Task::spawn::<R>(async { _ = work.await }),
             }
         });
-        nodes.push((cluster.identity(), Arc::downgrade(&offers)));
+        *slot = Arc::downgrade(&offers);
         offers
     }
 

@@ -54,8 +54,10 @@ impl Backend {
             return;
         }
 
-        // The former process stands in until the keys of the new one have had time to arrive.
-        self.gone = Some(now + TIME_FOR_KEYS);
+        // The former process stands in until the keys of the new one have had time to arrive, or rule it out.
+        if !sighting.is_ruled_out {
+            self.gone = Some(now + TIME_FOR_KEYS);
+        }
         self.membership.withdrew = self.gone;
         if let Some(absence) = self.membership.timeline.absences.last_mut() {
             absence.returned = None;
@@ -104,9 +106,19 @@ impl Backends {
         self.served_until = if is_serving { Instant::FAR_FUTURE } else { self.served_until.min(now) };
     }
 
+    /// Returns the former process of a restarted member, as long as that may stand in for it.
+    pub(super) fn stand_in(&self, member: &Member, now: Instant) -> Option<Arc<Member>> {
+        let backend = self.by_name.get(member.name())?;
+        if is_same_process(&backend.member, member) || backend.gone.is_some_and(|gone| gone <= now) {
+            return None;
+        }
+        Some(Arc::clone(&backend.member))
+    }
+
     /// Records a member's current state, and returns whether that may change the decision.
     pub(super) fn observe(&mut self, selector: &Selector, sighting: &Sighting, now: Instant) -> bool {
-        let known = self.by_name.get_mut(&sighting.name).filter(|backend| backend.gone.is_none());
+        let known = self.by_name.get_mut(&sighting.name);
+        let known = known.filter(|backend| backend.gone.is_none() || sighting.is_ruled_out);
         let (Some(member), Some(timeline)) = (sighting.matching(), &sighting.timeline) else {
             let Some(known) = known else { return false };
             known.lose(sighting, now);
@@ -250,6 +262,17 @@ fn withdrawal(member: &Member, model: &Member, ended: Instant, chosen: &Interest
     let values = chosen_keys(member, chosen).filter_map(|key| member.state.get_versioned(key));
     let latest = values.map(|value| value.changed_at).fold(latest?, Instant::max);
     (latest > ended).then_some(latest)
+}
+
+/// Returns a restarted member as it would be if it went on to publish the other `chosen` keys of its `former` process.
+pub(super) fn with_former_keys(member: &Member, former: &Member, chosen: &Interest) -> Member {
+    let missing = chosen_keys(former, chosen).filter(|key| member.state.get_versioned(key).is_none());
+    let expected = missing.filter_map(|key| Some((key, former.get(key)?)));
+    let arrived = chosen_keys(member, chosen).filter_map(|key| Some((key, member.get(key)?)));
+
+    let mut completed = member.clone();
+    completed.state = Arc::new(expected.chain(arrived).collect());
+    completed
 }
 
 /// Returns the chosen keys that `member` has.

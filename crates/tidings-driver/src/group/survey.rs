@@ -17,13 +17,22 @@ pub(super) struct Sighting {
     pub(super) timeline: Option<Timeline>,
     /// Whether the member satisfies the condition. It is set once the node is unlocked.
     pub(super) is_match: bool,
+    /// The member has restarted, and fails the condition even with its former process's keys in place of missing ones.
+    pub(super) is_ruled_out: bool,
     /// Its process before a recent restart, if the survey is complete. It stays only if it does not satisfy the condition.
     pub(super) outsider: Option<Arc<Member>>,
 }
 
 impl Sighting {
     pub(super) fn new(name: Arc<str>, member: Option<Member>) -> Sighting {
-        Sighting { name, member: member.map(Arc::new), timeline: None, is_match: false, outsider: None }
+        Sighting {
+            name,
+            member: member.map(Arc::new),
+            timeline: None,
+            is_match: false,
+            is_ruled_out: false,
+            outsider: None,
+        }
     }
 
     /// Returns the member, if it satisfies the condition.

@@ -15,7 +15,7 @@ use litemap::LiteMap;
 use tidings_core::{Instant, Member};
 use tracing::error;
 
-use super::backends::{Backends, Decision};
+use super::backends::{Backends, Decision, with_former_keys};
 use super::list::{List, MemberList};
 use super::selector::Selector;
 use super::survey::{Sighting, Survey};
@@ -180,7 +180,10 @@ impl Tracker {
             self.shared.read_liveness(|node, liveness, now| Survey::new(node, liveness, now, &self.observer, &waker));
 
         let own = (survey.is_complete || self.lacks_own_change()).then(|| self.read_own());
-        survey.others.iter_mut().for_each(|sighting| self.evaluate(sighting));
+        for sighting in &mut survey.others {
+            self.evaluate(sighting);
+            sighting.is_ruled_out = self.is_ruled_out(sighting, survey.now);
+        }
 
         let mut roster = self.roster();
         if survey.is_complete {
@@ -240,6 +243,18 @@ impl Tracker {
         let Some(member) = sighting.member.as_ref().filter(|member| member.is_live() || may_be_held) else { return };
         sighting.is_match = self.satisfies(member);
         sighting.outsider.take_if(|former| !(may_be_held && sighting.is_match) || self.satisfies(former));
+    }
+
+    /// Returns whether a restarted member fails the condition because of a key that has arrived, such as a drain, rather
+    /// than for lack of one that may still follow.
+    fn is_ruled_out(&self, sighting: &Sighting, now: Instant) -> bool {
+        let Some(member) = &sighting.member else { return false };
+        if sighting.is_match || self.selector.hold.is_zero() || member.state.max_version() == 0 {
+            return false;
+        }
+
+        let Some(former) = self.roster().backends.stand_in(member, now) else { return false };
+        !self.satisfies(&with_former_keys(member, &former, &self.selector.interest()))
     }
 
     fn satisfies(&self, member: &Member) -> bool {

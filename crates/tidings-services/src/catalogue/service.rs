@@ -75,16 +75,20 @@ impl Service {
         keys: BTreeSet<String>,
         hold: Duration,
     ) -> Service {
+        let list = list_key(&name);
         let serves = {
-            let (name, keys, locality) = (name.clone(), keys.clone(), Arc::clone(locality));
+            let (name, keys, list, locality) = (name.clone(), keys.clone(), list.clone(), Arc::clone(locality));
             move |member: &Member| {
                 let mut addresses = keys.iter().filter_map(|key| parse_target(member.get(key)?).ok());
-                // The list may have another instance that this node can call.
-                !is_drained(member)
-                    && addresses.any(|it| !is_loopback(&it) || !serving(member, &name, &locality).is_empty())
+                let Some(address) = addresses.next() else { return false };
+
+                // `serving` reads all of a member's services, which the usual case does not need.
+                if member.get(&list).is_none() && !is_loopback(&address) {
+                    return !is_drained(member);
+                }
+                !serving(member, &name, &locality).is_empty()
             }
         };
-        let list = list_key(&name);
         let chosen = keys.iter().map(String::as_str).chain([MODE_KEY, &list]);
         let group = cluster.indexed_group(SERVICE_PREFIX, chosen, hold, serves);
 

@@ -120,6 +120,27 @@ fn cut_off_client_holds_its_instances_for_the_chosen_time() {
 }
 
 #[test]
+fn sole_server_that_restarts_is_listed_until_its_new_keys_rule_it_out() {
+    for (key, value, expected) in [
+        ("mode", "maintenance", ""),
+        ("agent.service.orders", "default=drained,a:2", ""),
+        ("mode", "ready", "a/default a:1 held"),
+    ] {
+        simulate(async move |site| {
+            let (_client, services) = site.start("seed").await;
+            let orders = services.find("orders").unwrap();
+            let (server, _) = synced(site.builder("a").key_value("service.orders", "a:1")).await;
+            until(&orders, "a/default a:1").await;
+
+            server.shutdown().await;
+            let _server = site.builder("a").key_value(key, value).start().await.unwrap();
+            Simulated::sleep(2 * SECOND).await;
+            assert_eq!(described(&orders.load()), expected, "{key}={value}");
+        });
+    }
+}
+
+#[test]
 fn client_that_restarts_while_cut_off_takes_no_empty_list_for_an_answer() {
     simulate(async |site| {
         let folder = tempfile::tempdir().unwrap();

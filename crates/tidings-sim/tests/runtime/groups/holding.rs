@@ -129,6 +129,24 @@ fn returning_agent_stays_listed_until_its_keys_arrive() {
 }
 
 #[test]
+fn sole_backend_that_restarts_drained_goes_when_that_key_arrives() {
+    for (mode, expected) in [("maintenance", ""), ("ready", "a")] {
+        for delay in [0, 1] {
+            let (mut world, group) = proxy_of("a");
+            world.kill("a");
+            world.start_with("a", |builder| builder);
+            world.keeps(delay, &group, "a");
+
+            world.set("a", "mode", mode);
+            let proxy = world.node("proxy");
+            world.sim.run_until(SECOND, || proxy.member("a").unwrap().get("mode").is_some());
+            world.sim.run_for(SECOND / 10);
+            world.keeps(1, &group, expected);
+        }
+    }
+}
+
+#[test]
 fn new_name_ends_the_hold() {
     let (mut world, group) = proxy_of(SIX);
     end_all(&mut world, World::leave);

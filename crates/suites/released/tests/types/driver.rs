@@ -57,6 +57,7 @@ fn types_have_the_traits_that_they_had() {
         each::<tidings_driver::MemberList>();
         each::<tidings_driver::SharedMap>();
         each::<tidings_driver::Tls>();
+        each::<tidings_driver::WeakCluster<tidings_tokio::Tokio>>();
     }
     {
         fn each<

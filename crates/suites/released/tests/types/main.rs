@@ -8,4 +8,5 @@ mod core;
 mod driver;
 mod runtime;
 mod runtimes;
+mod services;
 mod sim;

@@ -129,6 +129,23 @@ fn dead_member_keeps_its_age_through_a_restart_of_the_agent() {
 }
 
 #[test]
+fn sample_keeps_its_lapses_and_outages() {
+    let directory = Directory::from_sample("1-lapses");
+    let one = watching(directory.agent(&[]));
+
+    let keys = super::data_dir::values(&one);
+    assert_eq!([&keys["agent.absent"], &keys["service.orders"]], ["orders/blue=lapsed", "10.0.0.1:82"]);
+    let own = absence(&one, "one", "lapsed");
+    assert_eq!((&own["at_ms"], &own["ongoing"]), (&json!(4_952_492_922_260_u64), &json!(true)));
+    let other = absence(&one, "a", "lapsed");
+    assert_eq!((&other["instance"], &other["length_ms"]), (&json!("w1"), &json!(8_214)));
+
+    let table = one.run(&["history"]).out;
+    assert!(table.lines().any(|line| line.contains(" 8s ") && line.contains("mail had no serving")), "{table}");
+    assert!(!file(&directory).with_extension("sqlite.old").exists());
+}
+
+#[test]
 fn crashes_raise_a_notice_and_clean_restarts_do_not() {
     let one = watching(Agent::start("one", &[]));
     let address = own_address();

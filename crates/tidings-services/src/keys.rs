@@ -21,7 +21,7 @@ pub const SERVICE_PREFIX: &str = "service.";
 pub const MODE_KEY: &str = "mode";
 /// The [mode](MODE_KEY) of a drained member.
 pub const MAINTENANCE: &str = "maintenance";
-/// That of a whole DNS name.
+/// The longest name of a service, which is the limit for a whole DNS name.
 const MAX_NAME_BYTES: usize = 253;
 /// While the check for `KEY` fails, its agent publishes the reason under this prefix followed by `KEY`.
 pub const FAILING_PREFIX: &str = "agent.failing.";
@@ -58,9 +58,14 @@ pub enum Role<'a> {
 #[must_use]
 pub fn classify(key: &str) -> Option<(String, Role<'_>)> {
     let (name, role) = if let Some(name) = key.strip_prefix(LIST_PREFIX) {
-        (name, check_name(name).ok().map(|()| Role::List)?)
+        check_name(name).ok()?;
+        (name, Role::List)
     } else if let Some((name, id)) = split(key, DRAIN_PREFIX) {
-        (name, (check_name(name).is_ok() && (id == ALL_IDS || check_id(id).is_ok())).then_some(Role::Drain(id))?)
+        check_name(name).ok()?;
+        if id != ALL_IDS {
+            check_id(id).ok()?;
+        }
+        (name, Role::Drain(id))
     } else if let Some(checked) = key.strip_prefix(FAILING_PREFIX) {
         registered_by(checked).map(|(name, id)| (name, Role::Failing(id)))?
     } else {
@@ -72,7 +77,8 @@ pub fn classify(key: &str) -> Option<(String, Role<'_>)> {
 fn registered_by(key: &str) -> Option<(&str, &str)> {
     match key.strip_prefix(SERVICE_PREFIX) {
         Some(name) => (1..=MAX_NAME_BYTES).contains(&name.len()).then_some((name, DEFAULT_ID)),
-        None => split(key, INSTANCE_PREFIX).filter(|_| check_instance(key, None).is_ok()),
+        None if check_instance(key, None).is_ok() => split(key, INSTANCE_PREFIX),
+        None => None,
     }
 }
 

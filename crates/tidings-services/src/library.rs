@@ -18,7 +18,7 @@ use self::offers::Offers;
 use crate::catalogue::Catalogue;
 use crate::keys::{DEFAULT_ID, check_id, check_name_to_find, check_name_to_offer};
 
-/// That of an agent.
+/// The same as an agent's default hold.
 const DEFAULT_HOLD: Duration = Duration::from_secs(3_600);
 
 /// Offers and finds services through a node, together with agents and Python programs.

@@ -114,7 +114,9 @@ impl<R: Runtime> Observer<R> {
     /// Records the members that were live before the subscription's first event.
     fn see_first_members(&mut self) {
         let now = self.now();
-        self.events.snapshot().live().for_each(|member| lock(&self.record).see(&sighting(member, now), now));
+        for member in self.events.snapshot().live() {
+            lock(&self.record).see(&sighting(member, now), now);
+        }
     }
 
     /// Hears `first`, and a batch of the events that wait behind it.
@@ -160,7 +162,7 @@ impl<R: Runtime> Observer<R> {
                 (old, Some(self.suspects.get(old.name()).copied().unwrap_or((Cause::Restarted, now))))
             }
             EventKind::NodeSuspected { node, evidence } => {
-                // So short a silence says nothing about the host.
+                // A suspect that is replaced before the verdict was silent too briefly to suggest a power loss.
                 let (cause, from) = self.end(node, evidence, now);
                 let cause = if cause == Cause::Silent { Cause::Restarted } else { cause };
                 self.suspects.insert(node.name().to_owned(), (cause, from));
@@ -228,7 +230,8 @@ impl<R: Runtime> Observer<R> {
     }
 
     fn look(&mut self, survey: &Survey) {
-        // The snapshot must take its place among the events, or it would undo a later one.
+        // Record the events that precede the snapshot first, and the others after it. Otherwise the older of the two
+        // would overwrite the newer.
         let snapshot = self.cluster.snapshot();
         let later = loop {
             match self.events.try_next() {
@@ -243,9 +246,11 @@ impl<R: Runtime> Observer<R> {
         let report_of = |name: &str, wanted| snapshot.member(name).filter(|it| run(it) == wanted).map(Report::of);
         self.needs_look |= lock(&self.record).look(&members, survey, now);
         self.needs_look |= lock(&self.record).read_reports(report_of, now);
-        later.into_iter().for_each(|event| self.hear(event));
+        if let Some(event) = later {
+            self.hear(event);
+        }
 
-        let items = members.len() + survey.offers.values().map(Vec::len).sum::<usize>();
+        let items = members.len() + survey.instances.values().map(Vec::len).sum::<usize>();
         self.next_look = R::now() + LOOK_INTERVAL_PER_ITEM * u32::try_from(items).unwrap_or(u32::MAX);
     }
 }

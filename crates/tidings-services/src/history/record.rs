@@ -193,7 +193,9 @@ impl Record {
         if self.has_stopped {
             return false;
         }
-        members.iter().for_each(|member| self.see(member, now));
+        for member in members {
+            self.see(member, now);
+        }
 
         let listed: BTreeMap<&str, &Sighting> = members.iter().map(|member| (&*member.name, member)).collect();
         let unlisted: Vec<_> =
@@ -208,8 +210,10 @@ impl Record {
 
         // The members that have ended arrive only after the sync.
         let is_settled = has_settled(self.watching_since, now);
-        for name in unlisted.into_iter().filter(|_| is_settled) {
-            self.drop_if_ended(name);
+        if is_settled {
+            for name in unlisted {
+                self.drop_if_ended(name);
+            }
         }
         self.watching_since.get_or_insert(now);
 
@@ -226,19 +230,26 @@ impl Record {
 
     /// Explains recent absences by the reports that `report_of` finds for a name and a run. Returns whether any is awaited.
     pub(super) fn read_reports(&mut self, report_of: impl Fn(&str, u64) -> Option<Report>, now: Millis) -> bool {
-        let is_waiting = |row: &Row| row.cause == Cause::Unreachable && row.changed_at().abs_diff(now) <= REPORT_WAIT;
-        let waiting = self.member_rows.iter().filter(|(_, row)| is_waiting(row) && row.repeats == 0);
-        let causes: Vec<_> = waiting
-            .filter_map(|(id, row)| Some((id, reported_cause(row, &report_of(&row.member, row.run)?))))
-            .collect();
+        let mut explained = Vec::new();
+        let mut is_any_awaited = false;
+        for (id, row) in self.member_rows.iter() {
+            if row.cause != Cause::Unreachable || row.repeats > 0 || row.changed_at().abs_diff(now) > REPORT_WAIT {
+                continue;
+            }
+            let Some(report) = report_of(&row.member, row.run) else { continue };
+            match reported_cause(row, &report) {
+                Some(cause) => explained.push((id, cause)),
+                None => is_any_awaited = true,
+            }
+        }
 
-        for (id, cause) in causes.iter().filter_map(|(id, cause)| Some((*id, (*cause)?))) {
+        for (id, cause) in explained {
             self.member_rows.update(id, |row| {
                 row.cause = cause;
                 log_return(row);
             });
         }
-        causes.iter().any(|(_, cause)| cause.is_none())
+        is_any_awaited
     }
 
     /// Stops expecting a member back. Returns whether it is away.
@@ -248,6 +259,10 @@ impl Record {
             self.member_rows.update(id, |row| row.is_excused = true);
         }
         self.forget_in_losses(name) || open.is_some()
+    }
+
+    fn live_members(&self) -> impl Iterator<Item = (&String, &Known)> {
+        self.members.iter().filter(|(_, known)| known.is_live())
     }
 
     pub(super) fn is_watching(&self) -> bool {
@@ -275,6 +290,10 @@ impl Record {
 }
 
 impl Known {
+    fn is_live(&self) -> bool {
+        self.phase == Phase::Live
+    }
+
     fn row(&self, name: &str, cause: Cause, from: Millis) -> Row {
         Row { run: self.run, zone: self.zone.clone(), services: self.services(), ..Row::new(name, cause, from) }
     }

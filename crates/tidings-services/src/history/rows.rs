@@ -93,7 +93,9 @@ impl Rows {
     /// Changes the rows that are open and `wanted`.
     pub(super) fn update_open(&mut self, wanted: impl Fn(&Row) -> bool, change: impl Fn(&mut Row)) {
         let ids: Vec<_> = self.iter().filter(|(_, row)| row.is_open() && wanted(row)).map(|(id, _)| id).collect();
-        ids.into_iter().for_each(|id| self.update(id, &change));
+        for id in ids {
+            self.update(id, &change);
+        }
     }
 
     pub(super) fn remove(&mut self, id: RowId) -> Option<Row> {
@@ -119,13 +121,15 @@ impl Rows {
     ///
     /// Nothing else removes expired rows, so that a clock that is wrong for a while destroys none.
     fn evict(&mut self, now: Millis) {
-        self.drop_until_room(|_, row| row.has_expired(now));
+        self.free_capacity(|_, row| row.has_expired(now));
 
         let mut counts = BTreeMap::<u64, usize>::new();
-        self.index.iter().for_each(|(hash, _)| *counts.entry(*hash).or_default() += 1);
+        for (hash, _) in &self.index {
+            *counts.entry(*hash).or_default() += 1;
+        }
         let mut counts = BinaryHeap::from_iter(counts.into_iter().map(|(hash, count)| (count, hash)));
         while let Some((count, hash)) =
-            counts.pop().filter(|(count, _)| *count > MIN_PER_SUBJECT && !self.has_room(self.rows.len()))
+            counts.pop().filter(|(count, _)| *count > MIN_PER_SUBJECT && !self.has_capacity(self.rows.len()))
         {
             let limit = MIN_PER_SUBJECT.max(count * 3 / 4);
             self.compact(hash, limit);
@@ -134,16 +138,16 @@ impl Rows {
 
         // Otherwise, a table that is full of trouble would drop each clean stop before its member can return.
         let recent = self.next_id.saturating_sub(self.rows.len() as u64 / 10);
-        self.drop_until_room(|id, row| id < recent && row.cause.is_routine());
-        self.drop_until_room(|id, row| id < recent && !row.is_open());
-        self.drop_until_room(|_, _| true);
+        self.free_capacity(|id, row| id < recent && row.cause.is_routine());
+        self.free_capacity(|id, row| id < recent && !row.is_open());
+        self.free_capacity(|_, _| true);
     }
 
-    fn drop_until_room(&mut self, may_go: impl Fn(RowId, &Row) -> bool) {
+    fn free_capacity(&mut self, may_go: impl Fn(RowId, &Row) -> bool) {
         let mut rows = std::mem::take(&mut self.rows);
         let mut count = rows.len();
         rows.retain(|(id, row)| {
-            let stays = self.has_room(count) || !may_go(*id, row);
+            let stays = self.has_capacity(count) || !may_go(*id, row);
             if !stays {
                 count -= 1;
                 self.note_removal(*id, row);
@@ -153,7 +157,7 @@ impl Rows {
         self.rows = rows;
     }
 
-    fn has_room(&self, count: usize) -> bool {
+    fn has_capacity(&self, count: usize) -> bool {
         count <= MAX_ROWS / 20 * 19 && self.bytes <= MAX_BYTES / 20 * 19
     }
 

@@ -14,7 +14,8 @@ pub(super) type Series<'a> = &'a [&'a Row];
 pub(super) fn split<'a, 'r>(rows: &'a [&'r Row], wanted: impl Fn(Cause) -> bool) -> Vec<&'a [&'r Row]> {
     let mut parts = Vec::<&[&Row]>::new();
     for (at, row) in rows.iter().enumerate() {
-        let common = row.cause.repeated().filter(|_| !row.is_open() && !row.is_scattered && wanted(row.cause));
+        let may_repeat = !row.is_open() && !row.is_scattered && wanted(row.cause);
+        let common = if may_repeat { row.cause.repeated() } else { None };
         let is_repeat = |part: &&Series<'_>| {
             let last = part[part.len() - 1];
             let since = if part.len() > 1 || last.repeats > 0 { last.changed_at() } else { last.from };

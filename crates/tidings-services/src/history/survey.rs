@@ -10,20 +10,20 @@ use crate::keys::{ALL_IDS, Absence, absences, is_drained};
 /// What the catalogue answers at one moment.
 #[derive(Default)]
 pub(super) struct Survey {
-    /// The instances of each member.
-    pub(super) offers: BTreeMap<String, Vec<Offer>>,
+    /// The instances of each member, in order of service and id.
+    pub(super) instances: BTreeMap<String, Vec<SurveyedInstance>>,
     /// The services that have an instance that counts, even a dead or a held one.
     pub(super) listed: BTreeSet<String>,
 }
 
 /// An instance in a [`Survey`].
-pub(super) struct Offer {
+pub(super) struct SurveyedInstance {
     pub(super) service: Box<str>,
     pub(super) id: Box<str>,
     /// Why its member says that it does not serve.
     pub(super) cause: Option<Cause>,
     pub(super) why: Option<Box<str>>,
-    /// The offer is that of a process that has ended.
+    /// The process that published the instance has ended.
     pub(super) has_ended: bool,
 }
 
@@ -45,7 +45,9 @@ impl Survey {
 
         let mut survey = Survey::default();
         for service in survey_of(&snapshot, catalogue, None) {
-            survey.listed.extend((service.total() > 0).then(|| service.name.clone()));
+            if service.total() > 0 {
+                survey.listed.insert(service.name.clone());
+            }
             for instance in service.instances.into_iter().filter(|instance| instance.id != ALL_IDS) {
                 let key = (instance.member, service.name.clone(), instance.id);
                 let cause = match (instance.state, absent.remove(&key)) {
@@ -62,6 +64,9 @@ impl Survey {
         for (key, (cause, has_ended)) in absent {
             survey.add(key, Some(cause), None, has_ended);
         }
+        for instances in survey.instances.values_mut() {
+            instances.sort_by(|one, other| (&one.service, &one.id).cmp(&(&other.service, &other.id)));
+        }
         survey
     }
 
@@ -72,13 +77,18 @@ impl Survey {
         why: Option<String>,
         has_ended: bool,
     ) {
-        let offer = Offer { service: service.into(), id: id.into(), cause, why: why.map(Into::into), has_ended };
-        self.offers.entry(member).or_default().push(offer);
+        let instance =
+            SurveyedInstance { service: service.into(), id: id.into(), cause, why: why.map(Into::into), has_ended };
+        self.instances.entry(member).or_default().push(instance);
+    }
+
+    pub(super) fn of_member(&self, member: &str) -> &[SurveyedInstance] {
+        self.instances.get(member).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the instances of a member that are meant to serve, whether or not they do.
-    pub(super) fn undrained(&self, member: &str) -> impl Iterator<Item = &Offer> {
-        self.offers.get(member).into_iter().flatten().filter(|offer| is_meant_to_serve(offer.cause))
+    pub(super) fn undrained(&self, member: &str) -> impl Iterator<Item = &SurveyedInstance> + use<'_> {
+        self.of_member(member).iter().filter(|instance| is_meant_to_serve(instance.cause))
     }
 }
 

@@ -26,7 +26,9 @@ impl Tally {
         for row in rows {
             let away = match &row.tally {
                 Some(tally) => {
-                    tally.causes.iter().for_each(|(cause, why, times)| sum.count(*cause, why.as_deref(), *times));
+                    for (cause, why, times) in &tally.causes {
+                        sum.count(*cause, why.as_deref(), *times);
+                    }
                     tally.away
                 }
                 None => {
@@ -41,7 +43,7 @@ impl Tally {
 
     fn count(&mut self, cause: Cause, why: Option<&str>, times: u32) {
         let find = |why| self.causes.iter().position(|it| it.0 == cause && it.1.as_deref() == why);
-        let why = why.filter(|_| find(why).is_some() || self.causes.len() < MAX_REASONS);
+        let why = if find(why).is_some() || self.causes.len() < MAX_REASONS { why } else { None };
         match find(why) {
             Some(at) => self.causes[at].2 = self.causes[at].2.saturating_add(times),
             None => self.causes.push((cause, why.map(Into::into), times)),

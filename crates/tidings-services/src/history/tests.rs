@@ -7,7 +7,7 @@ use super::cause::Cause::{self, Drained, Failing, Refused, Restarted, Silent, St
 use super::record::{Record, Sighting};
 use super::row::{DAY, MINUTE, Millis, Row, SECOND};
 use super::rows::{MAX_PER_SUBJECT, MAX_ROWS};
-use super::survey::{Offer, Survey};
+use super::survey::{Survey, SurveyedInstance};
 use crate::health::report::{Incident, Report};
 
 /// What the node `own` lists, its record, and the stored copy of that.
@@ -55,8 +55,9 @@ impl World {
         let mut survey = Survey::default();
         for (name, &cause) in &self.orders {
             let Some(has_ended) = self.members.get(*name).map(|member| member.end.is_some()) else { continue };
-            let offer = Offer { service: "orders".into(), id: "default".into(), cause, why: None, has_ended };
-            survey.offers.insert((*name).into(), vec![offer]);
+            let offer =
+                SurveyedInstance { service: "orders".into(), id: "default".into(), cause, why: None, has_ended };
+            survey.instances.insert((*name).into(), vec![offer]);
             survey.listed.insert("orders".into());
         }
         self.record.look(&Vec::from_iter(self.members.values().cloned()), &survey, self.now);
@@ -384,8 +385,9 @@ fn service_that_is_drained_or_withdrawn_at_the_last_moment_is_not_lost() {
 fn service_is_not_lost_in_the_moment_before_its_hold_begins() {
     let mut world = World::new(&["a"], &["a"]);
     world.end("a", Stopped);
-    let offer = Offer { service: "orders".into(), id: "default".into(), cause: None, why: None, has_ended: true };
-    let unlisted = Survey { offers: [("a".to_owned(), vec![offer])].into(), ..Survey::default() };
+    let offer =
+        SurveyedInstance { service: "orders".into(), id: "default".into(), cause: None, why: None, has_ended: true };
+    let unlisted = Survey { instances: [("a".to_owned(), vec![offer])].into(), ..Survey::default() };
     world.record.look(&Vec::from_iter(world.members.values().cloned()), &unlisted, world.now + 100);
 
     world.wait(MINUTE);

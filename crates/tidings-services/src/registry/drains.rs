@@ -134,10 +134,14 @@ impl Registry {
             drains.insert(Scope::Host, self.host.reason.as_ref().map(|it| it.text.clone()).unwrap_or_default());
         }
         for (name, service) in &self.services {
-            drains.extend(service.drain.as_ref().map(|drain| (Scope::Service(name.to_string()), drain.text.clone())));
+            if let Some(drain) = &service.drain {
+                drains.insert(Scope::Service(name.to_string()), drain.text.clone());
+            }
         }
         for (name, id, instance) in self.instances() {
-            drains.extend(instance.drain.as_ref().map(|it| (Scope::Instance(name.into(), id.into()), it.text.clone())));
+            if let Some(drain) = &instance.drain {
+                drains.insert(Scope::Instance(name.into(), id.into()), drain.text.clone());
+            }
         }
         drains
     }
@@ -153,7 +157,8 @@ impl Registry {
             return vec![(scope.key(), lasting(reason))];
         }
 
-        let mut steps = vec![(HOST_DRAIN_KEY.to_owned(), lasting(reason).filter(|_| !reason.is_empty()))];
+        let reason = if reason.is_empty() { None } else { lasting(reason) };
+        let mut steps = vec![(HOST_DRAIN_KEY.to_owned(), reason)];
         if !self.host.is_drained() {
             let is_configured = |mode: &Entry| self.host.configured_mode.as_ref() == Some(&mode.text);
             let former = self.host.mode.as_ref().filter(|mode| !is_configured(mode));
@@ -179,7 +184,8 @@ impl Registry {
         for (name, id, instance) in self.instances().filter(|(.., it)| it.drain.is_some() && !it.is_registered()) {
             let scope = Scope::Instance(name.to_owned(), id.to_owned());
             match instance.removed_at() {
-                Some(at) => outdated.extend((now >= at + AFTER_REMOVAL).then_some(scope)),
+                Some(at) if now >= at + AFTER_REMOVAL => outdated.push(scope),
+                Some(_) => {}
                 None => waiting.push((instance.since, scope)),
             }
         }

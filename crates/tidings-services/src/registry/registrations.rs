@@ -38,7 +38,9 @@ impl Registrations {
         let (new_deadline, new_round) = (Signal::new(), Signal::new());
         let registrations =
             Registrations { cluster: cluster.retyped(), registry: registry.into(), new_deadline, new_round };
-        events.iter().for_each(|event| registrations.announce(event));
+        for event in &events {
+            registrations.announce(event);
+        }
 
         let mut registry = registrations.lock();
         let names = Vec::from_iter(registry.services.keys().cloned());
@@ -62,7 +64,10 @@ impl Registrations {
 
         let latest = self.write(&[(key, Some((value, lifetime)))])?;
         let has_list = classify(key).is_some_and(|(name, _)| self.needs_list(&name));
-        Ok(self.cluster.get_versioned(key).filter(|_| !has_list).map_or(latest, |held| held.version))
+        match self.cluster.get_versioned(key) {
+            Some(held) if !has_list => Ok(held.version),
+            _ => Ok(latest),
+        }
     }
 
     /// Like [`Cluster::delete`]. Deleting the key of a lapsed instance retires it.
@@ -83,7 +88,9 @@ impl Registrations {
     pub fn handle(&self, inputs: &[Input<'_>]) -> Result<u64, WriteError> {
         let (version, events) = self.lock().handle(self.cluster.now(), inputs, |changes| self.publish(changes))?;
 
-        events.iter().for_each(|event| self.announce(event));
+        for event in &events {
+            self.announce(event);
+        }
         if inputs.iter().any(|input| matches!(input, Input::Write(_, (_, Some((_, Lifetime::For(_))))))) {
             self.new_deadline.notify(usize::MAX);
         }
@@ -203,9 +210,12 @@ impl Registrations {
             BTreeMap::from_iter(registry.get(FORMER_MODE_KEY).map(|it| (it.key.clone(), Some(it.text.clone()))));
         for service in registry.services.values().filter(|service| service.needs_list()) {
             let written = BTreeMap::from_iter(service.written().map(|entry| (&entry.key, entry)));
-            let keys = written.keys().copied().chain(service.published.keys());
-            let keys = keys.filter(|key| written.get(key).copied() != service.published.get(*key));
-            shadowed.extend(keys.map(|key| (key.clone(), written.get(key).map(|entry| entry.text.clone()))));
+            for key in written.keys().copied().chain(service.published.keys()) {
+                let entry = written.get(key).copied();
+                if entry != service.published.get(key) {
+                    shadowed.insert(key.clone(), entry.map(|entry| entry.text.clone()));
+                }
+            }
         }
         shadowed
     }

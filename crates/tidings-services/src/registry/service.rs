@@ -12,16 +12,24 @@ use crate::keys::{ALL_IDS, DEFAULT_ID, List, Listed, MAX_INSTANCES, Role, checke
 /// By key.
 pub(super) type Published = BTreeMap<String, Entry>;
 
-/// Which of the derived keys the node's limits leave room for.
+/// Which of a service's derived keys are published. The node's limits may not allow all.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Room {
-    Both,
+pub(super) enum Derived {
+    /// The list and the plain key.
+    All,
     PlainKey,
-    Neither,
+    Nothing,
+}
+
+/// The drain of the whole host, before and after a step.
+#[derive(Clone, Copy)]
+pub(super) struct HostDrain {
+    pub(super) was_drained: bool,
+    pub(super) is_drained: bool,
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Service {
+pub(super) struct LocalService {
     /// By id.
     pub(super) instances: BTreeMap<String, Instance>,
     /// The drain of all its present and future instances.
@@ -29,11 +37,11 @@ pub(super) struct Service {
     /// A list that the user has written. It is published unless the service needs one of its own.
     list: Option<Entry>,
     pub(super) published: Published,
-    /// Not even the plain key has found room.
+    /// The node's limits do not even allow the plain key.
     pub(super) is_withheld: bool,
 }
 
-impl Service {
+impl LocalService {
     pub(super) fn instance(&mut self, id: &str) -> &mut Instance {
         self.instances.entry(id.to_owned()).or_default()
     }
@@ -77,16 +85,20 @@ impl Service {
         if id == ALL_IDS { &mut self.drain } else { &mut self.instance(id).drain }
     }
 
-    /// Compares the service with what it was before this `step`. The host was drained before it, or is now.
-    pub(super) fn settle(&mut self, name: &str, old: Option<&Service>, host: [bool; 2], step: u64) -> Vec<Event> {
+    /// Compares the service with what it was before this `step`.
+    pub(super) fn settle(&mut self, name: &str, old: Option<&LocalService>, host: HostDrain, step: u64) -> Vec<Event> {
         self.instances.retain(|_, it| it.is_registered() || it.has_lapsed() || it.drain.is_some());
-        self.instances.values_mut().filter(|it| it.since == 0).for_each(|instance| instance.since = step);
+        for instance in self.instances.values_mut() {
+            if instance.since == 0 {
+                instance.since = step;
+            }
+        }
         let newest = self.instances.values().filter(|it| it.is_registered()).map(|it| it.since).max().unwrap_or(0);
 
         let mut events = Vec::new();
         for (id, instance) in &mut self.instances {
-            let was_drained = host[0] || old.is_some_and(|old| old.drains(id));
-            let is_drained = host[1] || self.drain.is_some() || instance.drain.is_some();
+            let was_drained = host.was_drained || old.is_some_and(|old| old.drains(id));
+            let is_drained = host.is_drained || self.drain.is_some() || instance.drain.is_some();
 
             // Its program may have been restarted since the last probe, and not be ready yet.
             if was_drained && !is_drained && instance.start_afresh(step) {
@@ -114,18 +126,18 @@ impl Service {
     }
 
     /// Chooses the keys to publish in place of those `before`.
-    pub(super) fn publish(&mut self, name: &str, room: Room, before: Option<&Published>) {
-        // What the node already has needs no room, whichever other service lacks it.
+    pub(super) fn publish(&mut self, name: &str, derived: Derived, before: Option<&Published>) {
+        // Keys that the node already has need no capacity, so they stay even if another service's keys do not fit.
         let has =
             |(key, entry): (&String, &Entry)| before.and_then(|it| it.get(key)).is_some_and(|it| it.text == entry.text);
-        self.published = self.derive(name, Room::Both, before);
-        let room = if self.published.iter().all(has) { Room::Both } else { room };
-        if room != Room::Both {
-            self.published = self.derive(name, room, before);
+        self.published = self.derive(name, Derived::All, before);
+        let derived = if self.published.iter().all(has) { Derived::All } else { derived };
+        if derived != Derived::All {
+            self.published = self.derive(name, derived, before);
         }
 
-        self.is_withheld = room == Room::Neither;
-        // The end of a drain brings back keys that were written, and must not fail for them.
+        self.is_withheld = derived == Derived::Nothing;
+        // The end of a drain publishes the written keys again. It must succeed even if they no longer fit.
         if self.is_withheld && before.is_some() {
             self.published.retain(|key, entry| has((key, entry)));
         }
@@ -136,32 +148,32 @@ impl Service {
         self.is_withheld || (self.needs_list() && !self.published.contains_key(&list_key(name)))
     }
 
-    fn derive(&self, name: &str, room: Room, before: Option<&Published>) -> Published {
+    fn derive(&self, name: &str, derived: Derived, before: Option<&Published>) -> Published {
         let mut keys = Published::from_iter(self.written().map(|entry| (entry.key.clone(), entry.clone())));
         if !self.needs_list() {
             return keys;
         }
 
         let list = self.list();
-        let derived = |key: &str, text| Entry { key: key.to_owned(), text, expires: None, source: Source::Command };
+        let entry = |key: &str, text| Entry { key: key.to_owned(), text, expires: None, source: Source::Command };
         let key = list_key(name);
         keys.remove(&key);
-        if room == Room::Both && list.0.len() <= MAX_INSTANCES {
-            keys.insert(key.clone(), derived(&key, list.to_string()));
+        if derived == Derived::All && list.0.len() <= MAX_INSTANCES {
+            keys.insert(key.clone(), entry(&key, list.to_string()));
         }
         if matches!(list.0.get(DEFAULT_ID), Some(Listed::Serving(_))) {
             return keys;
         }
 
         let serving = list.0.values().filter_map(|listed| match listed {
-            Listed::Serving(address) if room != Room::Neither => Some(address.to_string()),
+            Listed::Serving(address) if derived != Derived::Nothing => Some(address.to_string()),
             _ => None,
         });
         for key in self.plain_keys(name) {
             // The readers of this key keep their instance for as long as it serves.
             let last = before.and_then(|before| before.get(&key)).map(|entry| &entry.text);
             match serving.clone().min_by_key(|address| last != Some(address)) {
-                Some(address) => keys.insert(key.clone(), derived(&key, address)),
+                Some(address) => keys.insert(key.clone(), entry(&key, address)),
                 None => keys.remove(&key),
             };
         }

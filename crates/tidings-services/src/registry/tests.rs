@@ -9,10 +9,11 @@ use tidings_driver::core::Node;
 use tidings_driver::{Address, Batch, Config, Member, NodeId, SetError};
 
 use self::reference::{Name, Reference, released_reader};
+use super::draft::MAX_LAPSES;
 use super::drains::MAX_WAITING_DRAINS;
 use super::*;
 use crate::keys::offers::{Offer, instance_offers};
-use crate::keys::{FORMER_MODE_KEY, MAINTENANCE, absences, is_drained};
+use crate::keys::{ABSENT_KEY, FORMER_MODE_KEY, MAINTENANCE, MODE_KEY, absences, is_drained};
 
 const SERVICES: [&str; 2] = ["mail", "orders"];
 const IDS: [&str; 3] = ["blue", "default", "green"];

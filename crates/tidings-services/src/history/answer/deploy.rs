@@ -142,9 +142,13 @@ impl Outcome {
 pub(super) fn text(steps: &[&Entry<'_>]) -> String {
     let rows = Vec::from_iter(steps.iter().map(|step| step.rows[0]));
     let mut by_subject = BTreeMap::<_, Vec<&Entry<'_>>>::new();
-    steps.iter().for_each(|step| by_subject.entry(subject(step.rows[0])).or_default().push(step));
+    for step in steps {
+        by_subject.entry(subject(step.rows[0])).or_default().push(step);
+    }
     let mut outcomes = BTreeMap::<Outcome, Vec<&Row>>::new();
-    by_subject.values().for_each(|steps| outcomes.entry(Outcome::of(steps)).or_default().push(steps[0].rows[0]));
+    for steps in by_subject.values() {
+        outcomes.entry(Outcome::of(steps)).or_default().push(steps[0].rows[0]);
+    }
 
     let is_one_service = rows.iter().all(|row| row.instance.is_some() && row.services == rows[0].services);
     let clauses = outcomes.iter().map(|(outcome, rows)| {

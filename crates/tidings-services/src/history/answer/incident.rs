@@ -107,7 +107,9 @@ impl Incident {
         let zone = shared_zone(group.iter().map(|entry| last(entry.rows)));
 
         let mut causes = BTreeMap::<&str, usize>::new();
-        group.iter().for_each(|entry| *causes.entry(entry.cause.words().1).or_default() += 1);
+        for entry in group {
+            *causes.entry(entry.cause.words().1).or_default() += 1;
+        }
         let causes = Vec::from_iter(causes.iter().map(|(name, count)| format!("{count} {name}"))).join(", ");
         let what = match first.rows[0].instance {
             _ if subjects(group) < total => "absences",
@@ -126,13 +128,20 @@ impl Incident {
     pub(super) fn exact(group: &Group<'_>, wanted: &[Series<'_>], count: usize, context: &Context<'_>) -> Incident {
         let rows = Vec::from_iter(wanted.iter().map(|rows| rows[0]));
         let mut by_subject = BTreeMap::<_, Vec<&Row>>::new();
-        rows.iter().for_each(|row| by_subject.entry(subject(row)).or_default().push(row));
+        for row in &rows {
+            by_subject.entry(subject(row)).or_default().push(row);
+        }
         let routine = group[0].cause.is_routine();
 
         let lengths: Option<Vec<Millis>> = by_subject.values().map(|rows| time_away(rows, context.now)).collect();
-        let longest = lengths.and_then(|lengths| lengths.into_iter().max()).filter(|_| !routine || rows.len() == 1);
-        let length_ms = longest
-            .map(|longest| if by_subject.len() > 1 { longest.max(time_any_away(&rows, context.now)) } else { longest });
+        let longest = match lengths {
+            Some(lengths) if !routine || rows.len() == 1 => lengths.into_iter().max(),
+            _ => None,
+        };
+        let length_ms = match longest {
+            Some(longest) if by_subject.len() > 1 => Some(longest.max(time_any_away(&rows, context.now))),
+            _ => longest,
+        };
 
         let text = if routine && rows.len() > 1 {
             let chosen = BTreeSet::from_iter(rows.iter().map(|row| std::ptr::from_ref(*row)));
@@ -147,7 +156,7 @@ impl Incident {
         };
 
         let ongoing = rows.iter().any(|row| row.is_ongoing());
-        let until_ms = rows.iter().map(|row| row.changed_at()).max().filter(|_| !ongoing);
+        let until_ms = if ongoing { None } else { rows.iter().map(|row| row.changed_at()).max() };
         let absence = |rows: &Series<'_>| Absence::new(rows, time_away(rows, context.now), context);
         Incident {
             at_ms: rows[0].from,
@@ -171,8 +180,10 @@ fn trouble_text(
     context: &Context<'_>,
 ) -> String {
     let (first, count, what) = (rows[0], latest.len(), text(rows, latest.len()));
-    let zone = shared_zone(group.iter().map(|entry| last(entry.rows))).filter(|_| first.instance.is_none());
-    let place = zone.map(|zone| format!(" of zone {zone}")).unwrap_or_default();
+    let place = match shared_zone(group.iter().map(|entry| last(entry.rows))) {
+        Some(zone) if first.instance.is_none() => format!(" of zone {zone}"),
+        _ => String::new(),
+    };
 
     let mut text = match (count, &first.instance) {
         (1, _) => what,
@@ -195,7 +206,9 @@ fn trouble_text(
     }
 
     let is_of_service = subjects(group) > 1 && matches!(first.cause, Cause::Failing | Cause::Lapsed);
-    text.extend(is_of_service.then(|| context.deploy_before(group)).flatten());
+    if is_of_service && let Some(deploy) = context.deploy_before(group) {
+        text += &deploy;
+    }
     text.extend(rows.iter().find_map(|row| context.own_trouble(row)));
     text
 }
@@ -209,7 +222,7 @@ impl Absence {
             instance: row.instance.clone(),
             services: row.services.clone(),
             at_ms: first.from,
-            length_ms: length.filter(|_| has_length(row) || times > 1),
+            length_ms: if has_length(row) || times > 1 { length } else { None },
             ongoing: row.is_ongoing(),
             times,
             cause: common_cause(rows).words().0,
@@ -225,8 +238,11 @@ fn has_length(row: &Row) -> bool {
 
 /// Returns the time for which one subject was really away, if it is known.
 fn time_away(rows: &[&Row], now: Millis) -> Option<Millis> {
+    if !has_length(rows[0]) {
+        return None;
+    }
     let ongoing: Millis = rows.iter().filter(|row| row.is_ongoing()).map(|row| row.length(now)).sum();
-    Some(Tally::of(rows.iter().copied()).away.filter(|_| has_length(rows[0]))?.saturating_add(ongoing))
+    Some(Tally::of(rows.iter().copied()).away?.saturating_add(ongoing))
 }
 
 /// Returns the time that any of these rows covers. They are in order of time. A merged row has lost its times.
@@ -252,7 +268,7 @@ fn manner(group: &Group<'_>) -> &'static str {
 
 fn shared_zone<'a>(mut rows: impl Iterator<Item = &'a Row>) -> Option<Box<str>> {
     let zone = &rows.next()?.zone;
-    zone.clone().filter(|_| rows.all(|row| row.zone == *zone))
+    if rows.all(|row| row.zone == *zone) { zone.clone() } else { None }
 }
 
 /// Counts `rows`, which are about several different instances.

@@ -1,6 +1,6 @@
 //! Records when instances of live members stop serving. Those of a member that ends are named in its own row.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
@@ -8,11 +8,11 @@ use super::{Key, Known, Phase, Record, has_settled};
 use crate::history::cause::Cause;
 use crate::history::row::{Millis, Row, millis};
 use crate::history::rows::{REPEAT_WINDOW, Rows, subject};
-use crate::history::survey::{Offer, Survey, is_meant_to_serve};
+use crate::history::survey::{Survey, SurveyedInstance, is_meant_to_serve};
 use crate::keys::STARTING_TIME;
 
 /// The last that was seen of an instance. Data directories store this.
-#[derive(PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct KnownInstance {
     service: Box<str>,
     id: Box<str>,
@@ -39,7 +39,9 @@ struct Change<'a> {
 /// What all changes of one member in one look have in common.
 struct Circumstances<'a> {
     member: &'a str,
-    known: &'a Known,
+    zone: Option<Box<str>>,
+    /// When this run of the member was first seen live.
+    confirmed_at: Option<Millis>,
     /// If the changes may have happened at any time since this node stopped watching, that time.
     unseen_from: Option<Millis>,
     now: Millis,
@@ -51,59 +53,23 @@ impl Record {
         let mut is_any_starting = false;
         let is_watching = self.is_watching();
         for (name, known) in &mut self.members {
-            let offers = survey.offers.get(name).into_iter().flatten();
-            let offers = BTreeMap::from_iter(offers.map(|offer| ((&*offer.service, &*offer.id), offer)));
-            let is_settled = has_settled(known.confirmed_at, now);
-            let is_first = !known.is_compared && (!is_watching || !known.instances.is_empty());
-            let unseen_from = is_first.then_some(self.blind_from);
-
-            if known.phase == Phase::Ending {
-                let ended = self.member_rows.open((name, None)).map_or(now, |(_, row)| row.from);
-                known.end_instances(name, &offers, &mut self.instance_rows, unseen_from, ended);
-            }
-            if known.phase != Phase::Live {
-                continue;
+            let surveyed = survey.of_member(name);
+            let mut circumstances = known.circumstances(name, now);
+            if !known.is_compared && (!is_watching || !known.instances.is_empty()) {
+                circumstances.unseen_from = Some(self.blind_from);
             }
 
-            let mut instances =
-                BTreeMap::from_iter(known.instances.iter().map(|it| ((&*it.service, &*it.id), it.cause)));
-            let mut changes = Vec::new();
-            let mut has_changed = false;
-            for (&(service, id), offer) in offers.iter().filter(|(_, it)| !it.has_ended || it.cause.is_some()) {
-                let before = instances.insert((service, id), offer.cause);
-                let (is_new, is_starting) = (before != Some(offer.cause), offer.cause == Some(Cause::Starting));
-                let is_bookkeeping = before.is_none() && offer.cause == Some(Cause::Withdrawn);
-                if (is_new || is_first || is_starting) && !is_bookkeeping {
-                    changes.push(Change { service, id, cause: offer.cause, why: offer.why.as_deref() });
-                }
-                has_changed |= is_new;
-                is_any_starting |= is_starting;
+            let before = known.instances.clone();
+            if known.is_live() {
+                known.compare(surveyed, &circumstances, &mut self.instance_rows);
+                is_any_starting |= surveyed.iter().any(|instance| instance.cause == Some(Cause::Starting));
+            } else if known.phase == Phase::Ending {
+                circumstances.now = self.member_rows.open((name, None)).map_or(now, |(_, row)| row.from);
+                known.end_instances(surveyed, &circumstances, &mut self.instance_rows);
             }
-            if is_settled {
-                let gone = instances
-                    .iter()
-                    .filter(|(key, cause)| !offers.contains_key(key) && **cause != Some(Cause::Withdrawn));
-                changes.extend(gone.map(|(&(service, id), _)| Change {
-                    service,
-                    id,
-                    cause: Some(Cause::Withdrawn),
-                    why: None,
-                }));
-                has_changed |= instances.keys().any(|key| !offers.contains_key(key));
-                instances.retain(|key, _| offers.contains_key(key));
-            }
-
-            let circumstances = Circumstances { member: name, known, unseen_from, now };
-            changes.iter().for_each(|change| change.record(&circumstances, &mut self.instance_rows));
-            if has_changed {
-                let instances = instances.into_iter();
-                known.instances = instances
-                    .map(|((service, id), cause)| KnownInstance { service: service.into(), id: id.into(), cause })
-                    .collect();
+            if known.instances != before {
                 self.changed.insert(Key::Member(name.clone()));
             }
-            known.is_compared |=
-                is_settled || (known.confirmed_at.is_some() && !offers.is_empty()) || known.instances.is_empty();
         }
         is_any_starting
     }
@@ -122,7 +88,7 @@ impl Record {
     /// Notes that the drained instances of a member that is gone for good went with it, when it `ended`.
     pub(super) fn remove_instances(&mut self, member: &str, ended: Millis) {
         let Some(known) = self.members.get(member) else { return };
-        let circumstances = Circumstances { member, known, unseen_from: None, now: ended };
+        let circumstances = known.circumstances(member, ended);
         for KnownInstance { service, id, .. } in known.instances.iter().filter(|it| it.cause.is_some()) {
             let change = Change { service, id, cause: Some(Cause::Withdrawn), why: None };
             change.record(&circumstances, &mut self.instance_rows);
@@ -131,33 +97,95 @@ impl Record {
 }
 
 impl Known {
-    /// Ends the absences of its instances, since its own has begun at `ended`. Only a drain outlasts that.
-    fn end_instances(
-        &mut self,
-        member: &str,
-        offers: &BTreeMap<(&str, &str), &Offer>,
-        rows: &mut Rows,
-        unseen_from: Option<Millis>,
-        ended: Millis,
-    ) {
-        for instance in self.instances.iter_mut().filter(|it| it.cause.is_some_and(|cause| cause != Cause::Withdrawn)) {
-            let key = (&*instance.service, &*instance.id);
-            let is_drained = offers.get(&key).map_or(unseen_from.is_none(), |offer| !is_meant_to_serve(offer.cause));
-            if instance.cause == Some(Cause::Drained) && is_drained {
-                continue;
+    fn circumstances<'a>(&self, member: &'a str, now: Millis) -> Circumstances<'a> {
+        Circumstances { member, zone: self.zone.clone(), confirmed_at: self.confirmed_at, unseen_from: None, now }
+    }
+
+    /// Returns where an instance is in `instances`, which are sorted, or else where it belongs.
+    fn position(&self, wanted: &SurveyedInstance) -> Result<usize, usize> {
+        self.instances.binary_search_by_key(&(&wanted.service, &wanted.id), |known| (&known.service, &known.id))
+    }
+
+    /// Records how the instances of this live member have changed.
+    fn compare(&mut self, surveyed: &[SurveyedInstance], circumstances: &Circumstances<'_>, rows: &mut Rows) {
+        for instance in surveyed {
+            // An address that is held from the member's former process says nothing about this one.
+            if !instance.has_ended || instance.cause.is_some() {
+                self.compare_one(instance, circumstances, rows);
             }
-            if let Some((id, _)) = rows.open((member, Some(key))) {
-                rows.update(id, |row| row.close(unseen_from, ended));
+        }
+
+        let is_settled = has_settled(self.confirmed_at, circumstances.now);
+        if is_settled {
+            self.remove_missing(surveyed, circumstances, rows);
+        }
+        let has_keys = self.confirmed_at.is_some() && !surveyed.is_empty();
+        self.is_compared |= is_settled || has_keys || self.instances.is_empty();
+    }
+
+    fn compare_one(&mut self, instance: &SurveyedInstance, circumstances: &Circumstances<'_>, rows: &mut Rows) {
+        let SurveyedInstance { service, id, cause, .. } = instance;
+        let needs_record = match self.position(instance) {
+            Ok(position) => {
+                let before = std::mem::replace(&mut self.instances[position].cause, *cause);
+                before != *cause || circumstances.unseen_from.is_some() || *cause == Some(Cause::Starting)
             }
-            instance.cause = None;
+            Err(position) => {
+                self.instances
+                    .insert(position, KnownInstance { service: service.clone(), id: id.clone(), cause: *cause });
+                // A drain of an instance that was never registered is no absence.
+                *cause != Some(Cause::Withdrawn)
+            }
+        };
+        if needs_record {
+            Change { service, id, cause: *cause, why: instance.why.as_deref() }.record(circumstances, rows);
+        }
+    }
+
+    /// Records the instances that the member no longer has as withdrawn, and forgets them.
+    fn remove_missing(&mut self, surveyed: &[SurveyedInstance], circumstances: &Circumstances<'_>, rows: &mut Rows) {
+        for instance in std::mem::take(&mut self.instances) {
+            if instance.find_in(surveyed).is_some() {
+                self.instances.push(instance);
+            } else if instance.cause != Some(Cause::Withdrawn) {
+                let KnownInstance { service, id, .. } = &instance;
+                Change { service, id, cause: Some(Cause::Withdrawn), why: None }.record(circumstances, rows);
+            }
+        }
+    }
+
+    /// Ends the absences of this member's instances, since its own absence has begun. Only a drain outlasts that.
+    fn end_instances(&mut self, surveyed: &[SurveyedInstance], circumstances: &Circumstances<'_>, rows: &mut Rows) {
+        let Circumstances { member, unseen_from, now, .. } = *circumstances;
+        for instance in &mut self.instances {
+            let is_drained = match instance.find_in(surveyed) {
+                Some(last) => !is_meant_to_serve(last.cause),
+                None => unseen_from.is_none(),
+            };
+            match instance.cause {
+                None | Some(Cause::Withdrawn) => continue,
+                Some(Cause::Drained) if is_drained => continue,
+                Some(_) => instance.cause = None,
+            }
+            if let Some((id, _)) = rows.open((member, Some((&instance.service, &instance.id)))) {
+                rows.update(id, |row| row.close(unseen_from, now));
+            }
         }
     }
 }
 
+impl KnownInstance {
+    fn find_in<'a>(&self, surveyed: &'a [SurveyedInstance]) -> Option<&'a SurveyedInstance> {
+        let position = surveyed.binary_search_by_key(&(&self.service, &self.id), |it| (&it.service, &it.id)).ok()?;
+        Some(&surveyed[position])
+    }
+}
+
 impl Change<'_> {
-    fn record(&self, Circumstances { member, known, unseen_from, now }: &Circumstances<'_>, rows: &mut Rows) {
+    fn record(&self, circumstances: &Circumstances<'_>, rows: &mut Rows) {
         use Cause::{Drained, Failing, Starting, Withdrawn};
 
+        let Circumstances { member, zone, confirmed_at, unseen_from, now } = circumstances;
         let mut from = *now;
         if let Some((id, open)) = rows.open((member, Some((self.service, self.id)))) {
             let is_same_drain = unseen_from.is_none() || open.why.as_deref() == self.why;
@@ -171,7 +199,7 @@ impl Change<'_> {
                 (Failing, Some(Starting)) => return,
                 (before, Some(cause)) if before == cause && (cause != Drained || is_same_drain) => return,
                 // The row of its member covers the start of an instance.
-                (Starting, None) if !has_settled(known.confirmed_at, open.from) => return drop(rows.remove(id)),
+                (Starting, None) if !has_settled(*confirmed_at, open.from) => return drop(rows.remove(id)),
                 (Withdrawn, Some(Drained)) if open.length(*now) <= REPEAT_WINDOW => {
                     // It was registered anew within one drain.
                     let drain = rows.about(subject(open)).nth(1);
@@ -189,7 +217,7 @@ impl Change<'_> {
 
         let Some(cause) = self.cause else { return };
         rows.add(Row {
-            zone: known.zone.clone(),
+            zone: zone.clone(),
             services: [self.service.into()].into(),
             instance: Some(self.id.into()),
             why: self.why.filter(|_| matches!(cause, Failing | Drained)).map(Into::into),

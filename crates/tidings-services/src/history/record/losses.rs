@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Key, Phase, Record, has_settled};
+use super::{Key, Known, Phase, Record, has_settled};
 use crate::history::cause::Cause;
 use crate::history::row::{DAY, Millis, RETENTION, SECOND};
 use crate::history::survey::Survey;
@@ -52,53 +52,104 @@ impl Record {
 
     /// Begins and ends losses. `has_keys` tells whether the survey reflects a member's keys.
     pub(super) fn review_losses(&mut self, survey: &Survey, has_keys: impl Fn(&str) -> bool, now: Millis) {
-        let live = self.members.iter().filter(|(_, known)| known.phase == Phase::Live);
-        let (mut offered, mut lapsed) = (BTreeSet::<&str>::new(), BTreeMap::<&str, Loss>::new());
-        for (name, offer) in live.flat_map(|(name, _)| survey.undrained(name).map(move |offer| (name, offer))) {
-            if offer.cause != Some(Cause::Lapsed) {
-                offered.extend((!offer.has_ended).then_some(&*offer.service));
-            } else if let Some((_, row)) = self.instance_rows.open((name, Some((&offer.service, &offer.id)))) {
-                let loss = lapsed.entry(&offer.service).or_default();
-                loss.at = loss.at.max(row.from);
-                loss.members.extend((loss.members.len() < MAX_MEMBERS).then(|| row.member.clone()));
-            }
-        }
-
+        let offered = self.offered_services(survey);
         for (service, at) in self.take_ended_services(survey, &has_keys) {
             if !offered.contains(&*service) {
                 self.begin_loss(service.to_string(), self.loss_with_members(&service, at));
             }
         }
-        for (service, loss) in lapsed {
+        for (service, loss) in self.lapsed_services(survey) {
             if !offered.contains(service) && !self.losses.contains_key(service) {
                 self.begin_loss(service.to_owned(), loss);
             }
         }
 
-        self.losses.retain(|service, loss| {
-            let live = |name: &str| self.members.get(name).filter(|known| known.phase == Phase::Live);
-            // A member's last writes may arrive after its goodbye, or it may return without the service.
-            let has_retired = |name: &str| {
-                live(name).map_or(has_keys(name), |known| has_settled(known.confirmed_at, now))
-                    && !survey.undrained(name).any(|offer| *offer.service == **service)
-            };
+        for (service, mut loss) in std::mem::take(&mut self.losses) {
+            let named = loss.members.len();
+            loss.members.retain(|name| !self.has_retired(name, &service, survey, &has_keys, now));
+            let is_retired = named > 0 && loss.members.is_empty();
+            if is_retired || offered.contains(&*service) {
+                self.changed.insert(Key::Loss(service));
+                continue;
+            }
 
-            let before = (loss.members.len(), loss.has_vanished);
-            loss.members.retain(|name| !has_retired(name));
-            let has_lapsed = |name: &str| {
-                survey.undrained(name).any(|it| *it.service == **service && it.cause == Some(Cause::Lapsed))
-            };
-            let may_be_held = now.abs_diff(loss.at) < TIME_TO_HOLD && loss.members.iter().any(|name| has_keys(name));
-            loss.has_vanished |= !survey.listed.contains(service)
-                && !may_be_held
-                && loss.members.iter().all(|name| live(name).is_none() || has_lapsed(name));
-
-            let is_over = offered.contains(&**service) || (before.0 > 0 && loss.members.is_empty());
-            if is_over || before != (loss.members.len(), loss.has_vanished) {
+            let vanishes = !loss.has_vanished && self.has_vanished(&service, &loss, survey, &has_keys, now);
+            loss.has_vanished |= vanishes;
+            if vanishes || loss.members.len() != named {
                 self.changed.insert(Key::Loss(service.clone()));
             }
-            !is_over
-        });
+            self.losses.insert(service, loss);
+        }
+    }
+
+    /// Returns the services of which a live member has an instance that serves, starts or fails.
+    fn offered_services<'a>(&self, survey: &'a Survey) -> BTreeSet<&'a str> {
+        let mut offered = BTreeSet::new();
+        for (name, _) in self.live_members() {
+            for instance in survey.undrained(name) {
+                if !instance.has_ended && instance.cause != Some(Cause::Lapsed) {
+                    offered.insert(&*instance.service);
+                }
+            }
+        }
+        offered
+    }
+
+    /// Returns the services with lapsed instances at live members, each with the loss that it is if no others remain.
+    fn lapsed_services<'a>(&self, survey: &'a Survey) -> BTreeMap<&'a str, Loss> {
+        let mut lapsed = BTreeMap::<&str, Loss>::new();
+        for (name, _) in self.live_members() {
+            for instance in survey.of_member(name) {
+                if instance.cause == Some(Cause::Lapsed)
+                    && let Some((_, row)) = self.instance_rows.open((name, Some((&instance.service, &instance.id))))
+                {
+                    let loss = lapsed.entry(&instance.service).or_default();
+                    loss.at = loss.at.max(row.from);
+                    if loss.members.len() < MAX_MEMBERS {
+                        loss.members.insert(row.member.clone());
+                    }
+                }
+            }
+        }
+        lapsed
+    }
+
+    /// Returns whether one of a lost service's last members has given it up on purpose after all. A withdrawal may
+    /// arrive after the member's goodbye, or the member may return without the service.
+    fn has_retired(
+        &self,
+        member: &str,
+        service: &str,
+        survey: &Survey,
+        has_keys: impl Fn(&str) -> bool,
+        now: Millis,
+    ) -> bool {
+        let are_keys_known = match self.members.get(member) {
+            Some(known) if known.is_live() => has_settled(known.confirmed_at, now),
+            _ => has_keys(member),
+        };
+        are_keys_known && !survey.undrained(member).any(|instance| *instance.service == *service)
+    }
+
+    /// Returns whether the catalogue no longer lists a lost service, and is not about to list it again.
+    fn has_vanished(
+        &self,
+        service: &str,
+        loss: &Loss,
+        survey: &Survey,
+        has_keys: impl Fn(&str) -> bool,
+        now: Millis,
+    ) -> bool {
+        for member in &loss.members {
+            let has_lapsed =
+                survey.undrained(member).any(|it| *it.service == *service && it.cause == Some(Cause::Lapsed));
+            let may_be_held = now.abs_diff(loss.at) < TIME_TO_HOLD && has_keys(member);
+            let has_returned = self.members.get(&**member).is_some_and(Known::is_live) && !has_lapsed;
+            if may_be_held || has_returned {
+                return false;
+            }
+        }
+        !survey.listed.contains(service)
     }
 
     /// Returns the services of the members that have ended since the last look, each with the time of the latest end.
@@ -112,7 +163,7 @@ impl Record {
             self.member_rows.update(id, |row| {
                 if has_keys(name) {
                     let last = BTreeSet::from_iter(survey.undrained(name).map(|offer| &offer.service));
-                    row.is_excused |= last.is_empty() && survey.offers.contains_key(name);
+                    row.is_excused |= last.is_empty() && survey.instances.contains_key(name);
                     row.services = last.into_iter().cloned().collect();
                 } else if known.confirmed_at.is_none() && self.has_witness {
                     // It may have been drained meanwhile. If not, the witness raises the alert.

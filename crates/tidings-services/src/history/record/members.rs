@@ -17,7 +17,9 @@ impl Record {
             known.zone.clone_from(&member.zone);
             self.changed.insert(Key::Member(member.name.clone()));
         }
-        if let Some((cause, from)) = member.end.filter(|_| member.name != self.own_name) {
+        if let Some((cause, from)) = member.end
+            && member.name != self.own_name
+        {
             match self.members.get(&member.name).map(|known| known.phase) {
                 Some(Phase::Live) => self.see_end(member, cause, from, now),
                 Some(_) => self.see_still_ended(member, cause, from, now),
@@ -65,7 +67,9 @@ impl Record {
             }
             row.cause = row.cause.after_return(row.run == member.run);
         });
-        self.member_rows.get(id).into_iter().for_each(log_return);
+        if let Some(row) = self.member_rows.get(id) {
+            log_return(row);
+        }
     }
 
     fn see_end(&mut self, member: &Sighting, cause: Cause, from: Millis, now: Millis) {
@@ -85,7 +89,8 @@ impl Record {
             known.run = member.run;
         }
 
-        // What became of a member that is not even listed, a witness knows better.
+        // An unlisted member may have left cleanly while this node was down. If another member kept running, that one
+        // has seen how it ended, so this node raises no alarm.
         let is_excused = member.is_drained || (cause == Cause::Missing && self.has_witness);
         let cause = if is_noticed_late && cause == Cause::Silent { Cause::Missing } else { cause };
         // The silence that others report may reach back before a return that this node saw.
@@ -106,7 +111,10 @@ impl Record {
     }
 
     fn see_still_ended(&mut self, member: &Sighting, cause: Cause, from: Millis, now: Millis) {
-        let Some(known) = self.members.get_mut(&member.name).filter(|_| cause != Cause::Missing) else { return };
+        if cause == Cause::Missing {
+            return;
+        }
+        let Some(known) = self.members.get_mut(&member.name) else { return };
         let Some((id, row)) = self.member_rows.open((&member.name, None)) else { return };
         let since = known.listed_end.filter(|(run, _)| *run == member.run).map_or(now, |(_, since)| since);
         known.listed_end = Some((member.run, since));

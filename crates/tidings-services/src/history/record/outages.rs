@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::losses::SHOWN_FOR;
-use super::{Phase, Record, has_settled};
+use super::{Record, has_settled};
 use crate::history::cause::Cause;
 use crate::history::row::{MINUTE, Millis, Row};
+use crate::history::rows::RowId;
 use crate::history::survey::Survey;
 
 /// The restart of an agent leaves its services running. So a clean stop counts only once it has lasted this long.
@@ -19,87 +20,156 @@ pub(super) struct LastServed {
     despite: Millis,
 }
 
+/// What the live members say about the services.
+#[derive(Default)]
+struct Supply<'a> {
+    served: BTreeSet<&'a str>,
+    /// The services of members that have just returned, whose keys may be under way.
+    arriving: BTreeSet<Box<str>>,
+    /// Those of `arriving` whose member shows no instance yet.
+    unheard: BTreeSet<Box<str>>,
+}
+
+/// The open rows that concern one service.
+#[derive(Default)]
+struct OpenRows<'a> {
+    outage: Option<(RowId, &'a Row)>,
+    /// The absences of its instances and members, without the excused ones.
+    absences: Vec<&'a Row>,
+    /// When the latest absence began, even an excused one.
+    latest_start: Option<Millis>,
+}
+
+/// Whether a service that nobody serves has an outage.
+enum Onset {
+    No,
+    /// It has one if nothing changes for a while.
+    Impending,
+    Begun(Row),
+}
+
 impl Record {
     /// Begins and ends outages. Returns whether time alone may begin one.
     pub(super) fn review_outages(&mut self, survey: &Survey, now: Millis) -> bool {
-        let live = Vec::from_iter(self.members.iter().filter(|(_, known)| known.phase == Phase::Live));
-        let offers = live.iter().flat_map(|(name, _)| survey.undrained(name));
-        let served =
-            BTreeSet::from_iter(offers.filter(|it| it.cause.is_none() && !it.has_ended).map(|it| &*it.service));
-        // The keys of a member that has just returned may be under way.
-        let arriving = live.iter().filter(|(_, known)| !has_settled(known.confirmed_at, now));
-        let unheard = arriving.clone().filter(|(name, _)| !survey.offers.contains_key(*name));
-        let unheard = BTreeSet::from_iter(unheard.flat_map(|(_, known)| known.services()));
-        let arriving = BTreeSet::from_iter(arriving.flat_map(|(_, known)| known.services()));
+        let supply = self.supply(survey, now);
+        let services = open_rows(self.instance_rows.iter().chain(self.member_rows.iter()));
+        self.last_served.retain(|service, _| services.get(&**service).is_some_and(|open| open.latest_start.is_some()));
 
-        let (mut outages, mut absences) = (BTreeMap::new(), BTreeMap::<&str, Vec<&Row>>::new());
-        let mut latest_starts = BTreeMap::<&str, Millis>::new();
-        for (id, row) in self.instance_rows.iter().chain(self.member_rows.iter()).filter(|(_, row)| row.is_open()) {
-            if row.cause == Cause::Unserved {
-                outages.insert(row.service(), (id, row));
-                continue;
+        let mut over = Vec::new();
+        let mut given_up = Vec::new();
+        let mut begun = Vec::new();
+        let mut is_impending = false;
+        for (service, open) in services {
+            let is_served = supply.served.contains(service);
+            if is_served && let Some(despite) = open.latest_start {
+                self.last_served.insert(service.into(), LastServed { at: now, despite });
             }
-            for service in &row.services {
-                latest_starts.entry(service).and_modify(|from| *from = row.from.max(*from)).or_insert(row.from);
-                if !row.is_excused && !served.contains(&**service) {
-                    absences.entry(service).or_default().push(row);
+
+            if let Some((id, outage)) = open.outage {
+                if is_served || !self.is_awaited(service, &open, &supply) {
+                    over.push(id);
+                } else if !outage.is_excused && !survey.listed.contains(service) && outage.length(now) > SHOWN_FOR {
+                    given_up.push(id);
+                }
+            } else if !is_served {
+                match self.onset(service, &open, &supply, now) {
+                    Onset::No => {}
+                    Onset::Impending => is_impending = true,
+                    Onset::Begun(row) => begun.push(row),
                 }
             }
         }
 
-        self.last_served.retain(|service, _| latest_starts.contains_key(&**service));
-        for (service, &despite) in latest_starts.iter().filter(|(service, _)| served.contains(*service)) {
-            self.last_served.insert((*service).into(), LastServed { at: now, despite });
+        let unseen_from = if self.is_watching() { None } else { Some(self.blind_from) };
+        for id in over {
+            self.instance_rows.update(id, |row| row.close(unseen_from, now));
         }
-
-        let is_expected = |row: &&Row| !matches!(row.cause, Cause::Drained | Cause::Withdrawn);
-        let (mut over, mut given_up) = (Vec::new(), Vec::new());
-        for (service, (id, row)) in &outages {
-            let is_awaited = arriving.contains(*service)
-                || self.losses.get(*service).is_some_and(|loss| !loss.members.is_empty())
-                || absences.get(service).is_some_and(|it| it.iter().any(is_expected));
-            if served.contains(service) || !is_awaited {
-                over.push(*id);
-            } else if !row.is_excused && !survey.listed.contains(*service) && row.length(now) > SHOWN_FOR {
-                given_up.push(*id);
-            }
+        for id in given_up {
+            self.instance_rows.update(id, |row| row.is_excused = true);
         }
-
-        let (mut begun, mut is_impending) = (Vec::new(), false);
-        for (service, rows) in absences.iter().filter(|(service, _)| !outages.contains_key(*service)) {
-            let Some(latest) = rows.iter().max_by_key(|row| row.from) else { continue };
-            let has_trouble = rows.iter().any(|row| !row.cause.is_routine() && self.is_listed(&row.member));
-            if !has_trouble && latest.cause != Cause::Stopped {
-                continue;
-            }
-
-            // A newer absence dates the outage, since a silence begins before the look that finds it.
-            let from = latest_starts.get(service).copied().unwrap_or(latest.from);
-            let served_at = self.last_served.get(*service).filter(|it| from <= it.despite).map(|it| it.at);
-            let length = latest.length(now).min(served_at.map_or(Millis::MAX, |at| now.saturating_sub(at)));
-            if !has_settled(self.watching_since, now)
-                || unheard.contains(*service)
-                || (latest.cause == Cause::Stopped && length < RESTART_TIME)
-            {
-                is_impending = true;
-                continue;
-            }
-
-            let previous = self.instance_rows.about(("", Some((service, "")))).next();
-            let from = previous.map_or(0, |(_, row)| row.changed_at().min(now)).max(served_at.unwrap_or(from));
-            let (services, instance) = ([(*service).into()].into(), Some("".into()));
-            begun.push(Row {
-                services,
-                instance,
-                is_noticed_late: latest.is_noticed_late,
-                ..Row::new("", Cause::Unserved, from)
-            });
+        for row in begun {
+            self.instance_rows.add(row);
         }
-
-        let unseen_from = (!self.is_watching()).then_some(self.blind_from);
-        over.into_iter().for_each(|id| self.instance_rows.update(id, |row| row.close(unseen_from, now)));
-        given_up.into_iter().for_each(|id| self.instance_rows.update(id, |row| row.is_excused = true));
-        begun.into_iter().for_each(|row| self.instance_rows.add(row));
         is_impending
     }
+
+    fn supply<'a>(&self, survey: &'a Survey, now: Millis) -> Supply<'a> {
+        let mut supply = Supply::default();
+        for (name, known) in self.live_members() {
+            let instances = survey.of_member(name);
+            for instance in instances {
+                if instance.cause.is_none() && !instance.has_ended {
+                    supply.served.insert(&instance.service);
+                }
+            }
+
+            if !has_settled(known.confirmed_at, now) {
+                supply.arriving.extend(known.services());
+                if instances.is_empty() {
+                    supply.unheard.extend(known.services());
+                }
+            }
+        }
+        supply
+    }
+
+    /// Returns whether anybody is still meant to serve a service. If not, it was retired, which ends its outage.
+    fn is_awaited(&self, service: &str, open: &OpenRows<'_>, supply: &Supply<'_>) -> bool {
+        supply.arriving.contains(service)
+            || self.losses.get(service).is_some_and(|loss| !loss.members.is_empty())
+            || open.absences.iter().any(|row| !matches!(row.cause, Cause::Drained | Cause::Withdrawn))
+    }
+
+    fn onset(&self, service: &str, open: &OpenRows<'_>, supply: &Supply<'_>, now: Millis) -> Onset {
+        let Some(latest) = open.absences.iter().max_by_key(|row| row.from) else { return Onset::No };
+        let has_trouble = open.absences.iter().any(|row| !row.cause.is_routine() && self.is_listed(&row.member));
+        if !has_trouble && latest.cause != Cause::Stopped {
+            return Onset::No;
+        }
+
+        // The latest absence dates the outage, unless the service was still served after that had been recorded.
+        let mut from = open.latest_start.unwrap_or(latest.from);
+        let mut length = latest.length(now);
+        if let Some(served) = self.last_served.get(service)
+            && from <= served.despite
+        {
+            from = served.at;
+            length = length.min(now.saturating_sub(served.at));
+        }
+
+        let may_be_restart = latest.cause == Cause::Stopped && length < RESTART_TIME;
+        if may_be_restart || !has_settled(self.watching_since, now) || supply.unheard.contains(service) {
+            return Onset::Impending;
+        }
+
+        if let Some((_, previous)) = self.instance_rows.about(("", Some((service, "")))).next() {
+            from = from.max(previous.changed_at().min(now));
+        }
+        Onset::Begun(Row {
+            services: [service.into()].into(),
+            instance: Some("".into()),
+            is_noticed_late: latest.is_noticed_late,
+            ..Row::new("", Cause::Unserved, from)
+        })
+    }
+}
+
+/// Sorts the open ones among `rows` by service.
+fn open_rows<'a>(rows: impl Iterator<Item = (RowId, &'a Row)>) -> BTreeMap<&'a str, OpenRows<'a>> {
+    let mut services = BTreeMap::<&str, OpenRows<'_>>::new();
+    for (id, row) in rows.filter(|(_, row)| row.is_open()) {
+        for service in &row.services {
+            let open = services.entry(service).or_default();
+            if row.cause == Cause::Unserved {
+                open.outage = Some((id, row));
+                continue;
+            }
+
+            open.latest_start = open.latest_start.max(Some(row.from));
+            if !row.is_excused {
+                open.absences.push(row);
+            }
+        }
+    }
+    services
 }

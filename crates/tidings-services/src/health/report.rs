@@ -101,7 +101,8 @@ impl Report {
             return report;
         }
 
-        for (name, value) in text.split(' ').filter_map(|field| field.split_once('=')) {
+        for field in text.split(' ') {
+            let Some((name, value)) = field.split_once('=') else { continue };
             match name {
                 "software" if is_token(value) => report.software = Some(value.to_owned()),
                 "udp" => report.is_tcp_only = value == "off",
@@ -110,7 +111,13 @@ impl Report {
                 "wrong-key" => report.wrong_key = Peers::parse(value),
                 "isolated" => report.isolated = Incident::parse(value),
                 "paused" => report.paused = Incident::parse(value),
-                _ => report.local.extend(LOCAL_TROUBLES.into_iter().find(|code| *code == name).zip(value.parse().ok())),
+                _ => {
+                    if let Some(code) = LOCAL_TROUBLES.into_iter().find(|code| *code == name)
+                        && let Ok(since) = value.parse()
+                    {
+                        report.local.insert(code, since);
+                    }
+                }
             }
         }
         report
@@ -119,25 +126,40 @@ impl Report {
     /// Returns the text to publish. It names fewer peers if it would be too long.
     #[must_use]
     pub fn encode(&self) -> String {
-        let mut texts = (0..=MAX_NAMED).rev().map(|max_named| self.encode_with(max_named));
-        texts.find(|text| text.len() <= MAX_AGENT_REPORT_BYTES).unwrap_or_default()
+        for max_named in (0..=MAX_NAMED).rev() {
+            let text = self.encode_with(max_named);
+            if text.len() <= MAX_AGENT_REPORT_BYTES {
+                return text;
+            }
+        }
+        String::new()
     }
 
     fn encode_with(&self, max_named: usize) -> String {
-        let peers = |peers: &Option<Peers>| peers.as_ref().map(|peers| peers.encode(max_named));
-        let fields = [
-            ("software", self.software.clone()),
-            ("udp", self.is_tcp_only.then(|| "off".to_owned())),
-            ("unreachable", peers(&self.unreachable)),
-            ("no-udp", peers(&self.no_udp)),
-            ("wrong-key", peers(&self.wrong_key)),
-            ("isolated", self.isolated.map(Incident::encode)),
-            ("paused", self.paused.map(Incident::encode)),
-        ];
+        let mut fields = Vec::new();
+        if let Some(software) = &self.software {
+            fields.push(format!("software={software}"));
+        }
+        if self.is_tcp_only {
+            fields.push("udp=off".to_owned());
+        }
 
-        let fields = fields.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", value?)));
-        let local = self.local.iter().map(|(code, since)| format!("{code}={since}"));
-        fields.chain(local).collect::<Vec<_>>().join(" ")
+        for (name, peers) in
+            [("unreachable", &self.unreachable), ("no-udp", &self.no_udp), ("wrong-key", &self.wrong_key)]
+        {
+            if let Some(peers) = peers {
+                fields.push(format!("{name}={}", peers.encode(max_named)));
+            }
+        }
+        for (name, incident) in [("isolated", self.isolated), ("paused", self.paused)] {
+            if let Some(incident) = incident {
+                fields.push(format!("{name}={}", incident.encode()));
+            }
+        }
+        for (code, since) in &self.local {
+            fields.push(format!("{code}={since}"));
+        }
+        fields.join(" ")
     }
 }
 
@@ -160,8 +182,11 @@ impl Peers {
         let mut text = self.since.to_string();
         for peer in &named {
             let _ = write!(text, ",{}", peer.id);
-            for word in peer.failure.map(Outcome::code).into_iter().chain(peer.is_heard.then_some("heard")) {
-                let _ = write!(text, "/{word}");
+            if let Some(failure) = peer.failure {
+                let _ = write!(text, "/{}", failure.code());
+            }
+            if peer.is_heard {
+                text.push_str("/heard");
             }
         }
         if self.has_more || named.len() < self.named.len() {

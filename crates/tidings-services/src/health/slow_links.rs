@@ -18,12 +18,14 @@ pub fn slow_links<R: Runtime>(cluster: &Cluster<R>, now: Instant) -> Option<Warn
     if cluster.busy_for().is_some() {
         return None;
     }
+
     let limit = cluster.config().detection.probe_timeout;
     let exchanges = cluster.recent_exchanges();
     // The usual case needs no snapshot, whose cost grows with the cluster.
     if exchanges.iter().filter(|exchange| exchange.duration > limit).count() < SAMPLES {
         return None;
     }
+
     let mut measured = 0;
     let mut slow = Vec::new();
     let mut is_still_slow = false;
@@ -34,6 +36,7 @@ pub fn slow_links<R: Runtime>(cluster: &Cluster<R>, now: Instant) -> Option<Warn
         if durations.len() < SAMPLES {
             continue;
         }
+
         measured += 1;
         let shortest = durations.into_iter().fold(round_trip, Ord::min);
         if shortest > limit {
@@ -44,6 +47,7 @@ pub fn slow_links<R: Runtime>(cluster: &Cluster<R>, now: Instant) -> Option<Warn
     if !is_still_slow || slow.len() * 4 < measured {
         return None;
     }
+
     slow.sort_unstable();
     let median = slow.get(slow.len() / 2)?;
     Some(Warning {

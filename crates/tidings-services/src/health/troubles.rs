@@ -24,11 +24,29 @@ const MAX_NAMES: usize = 3;
 const INCIDENT_TOLERANCE: u64 = 10;
 
 /// A live member and its report.
-type Reporter<'a> = (&'a Member, Report);
+struct Reporter<'a> {
+    member: &'a Member,
+    report: Report,
+}
+
+/// The members that have the same trouble.
+#[derive(Default)]
+struct Affected<'a> {
+    members: Vec<&'a Member>,
+    /// The longest time for which one of them has had it.
+    longest: Duration,
+}
+
+impl<'a> Affected<'a> {
+    fn add(&mut self, member: &'a Member, lasted: Duration) {
+        self.members.push(member);
+        self.longest = self.longest.max(lasted);
+    }
+}
 
 /// Returns the trouble that live members report. `now` is in Unix seconds.
 pub fn reported(snapshot: &Snapshot, now: u64) -> Vec<Warning> {
-    let mut reporters: Vec<Reporter<'_>> = snapshot.live().map(|member| (member, Report::of(member))).collect();
+    let mut reporters: Vec<_> = snapshot.live().map(|member| Reporter { member, report: Report::of(member) }).collect();
     drop_explained_isolations(&mut reporters);
 
     let kinds = [
@@ -37,8 +55,8 @@ pub fn reported(snapshot: &Snapshot, now: u64) -> Vec<Warning> {
         links::without_udp(&reporters, now),
         local_troubles(snapshot, &reporters, now),
         failing_checks(snapshot),
-        incidents(snapshot, &reporters, now, &ISOLATED),
-        incidents(snapshot, &reporters, now, &PAUSED),
+        incidents(snapshot, &reporters, now, |report| report.isolated, &ISOLATED),
+        incidents(snapshot, &reporters, now, |report| report.paused, &PAUSED),
     ];
     kinds.into_iter().flat_map(shortened).collect()
 }
@@ -48,7 +66,9 @@ fn shortened(mut warnings: Vec<Warning>) -> Vec<Warning> {
     let left_out = warnings.len().saturating_sub(MAX_SENTENCES);
     warnings.truncate(MAX_SENTENCES);
 
-    if let Some(last) = warnings.last_mut().filter(|_| left_out > 0) {
+    if left_out > 0
+        && let Some(last) = warnings.last_mut()
+    {
         last.text.push_str(&format!("; and {left_out} more like this"));
     }
     warnings
@@ -56,13 +76,11 @@ fn shortened(mut warnings: Vec<Warning>) -> Vec<Warning> {
 
 /// Returns a warning for each host whose key is refused.
 fn wrong_keys(snapshot: &Snapshot, reporters: &[Reporter<'_>], now: u64) -> Vec<Warning> {
-    let mut hosts: BTreeMap<&str, (u64, Vec<&Member>)> = BTreeMap::new();
-    for (member, report) in reporters {
+    let mut hosts: BTreeMap<&str, Affected<'_>> = BTreeMap::new();
+    for Reporter { member, report } in reporters {
         let Some(peers) = &report.wrong_key else { continue };
         for peer in &peers.named {
-            let (since, witnesses) = hosts.entry(&peer.id).or_insert((peers.since, Vec::new()));
-            *since = peers.since.min(*since);
-            witnesses.push(member);
+            hosts.entry(&peer.id).or_default().add(member, elapsed(peers.since, now));
         }
     }
 
@@ -71,136 +89,169 @@ fn wrong_keys(snapshot: &Snapshot, reporters: &[Reporter<'_>], now: u64) -> Vec<
         ended.entry(member.address().host()).or_default().push(member);
     }
 
-    let warnings = hosts.into_iter().map(|(host, (since, witnesses))| {
+    let mut warnings = Vec::new();
+    for (host, witnesses) in hosts {
         // A peer with a wrong key cannot say its name, but it may be a member that has restarted.
         let culprit = match ended.get(host).map(Vec::as_slice) {
             Some([member]) => format!("{host}, the address of {},", name(member)),
             _ => host.to_owned(),
         };
-        Warning::new(
-            "wrong-key",
-            format!("{culprit} has a different encryption key or cluster_id from {}", names(&witnesses, false)),
-            elapsed(since, now),
-            "give that host the key_file and cluster_id of the others, or stop its agent",
-        )
-    });
-    warnings.collect()
+        let witness_names = names(&witnesses.members, false);
+        let text = format!("{culprit} has a different encryption key or cluster_id from {witness_names}");
+        let advice = "give that host the key_file and cluster_id of the others, or stop its agent";
+        warnings.push(Warning::new("wrong-key", text, witnesses.longest, advice));
+    }
+    warnings
 }
 
-/// Returns a warning for each kind of trouble that other agents have with their hosts. This one's has its own notices.
+/// Returns a warning for each kind of trouble that other agents have with their hosts. This agent is left out, since it
+/// has more detailed notices about its own host.
 fn local_troubles(snapshot: &Snapshot, reporters: &[Reporter<'_>], now: u64) -> Vec<Warning> {
-    const WORDING: [(&str, &str, &str); LOCAL_TROUBLES.len()] = [
-        ("member-data-dir-failing", "data_dir cannot be written", "free some space there, or repair the disk"),
-        ("member-data-dir-slow", "data_dir is slow", "find what keeps that disk busy"),
-        ("member-reload-failed", "the last reload failed", "'tidings members' on that host shows the cause"),
-    ];
+    let mut warnings = Vec::new();
+    for (trouble, Wording { code, what, advice }) in LOCAL_TROUBLES.into_iter().zip(LOCAL_WORDINGS) {
+        let mut affected = Affected::default();
+        for Reporter { member, report } in reporters {
+            if member.id != snapshot.self_id
+                && let Some(since) = report.local.get(trouble)
+            {
+                affected.add(member, elapsed(*since, now));
+            }
+        }
 
-    let warnings = LOCAL_TROUBLES.into_iter().zip(WORDING).filter_map(|(trouble, (code, what, advice))| {
-        let others = reporters.iter().filter(|(member, _)| member.id != snapshot.self_id);
-        let (members, began): (Vec<&Member>, Vec<u64>) =
-            others.filter_map(|(member, report)| Some((*member, *report.local.get(trouble)?))).unzip();
-        let lasted = elapsed(began.into_iter().min()?, now);
-        Some(Warning::new(code, format!("{what} at {}", names(&members, false)), lasted, advice))
-    });
-    warnings.collect()
+        if !affected.members.is_empty() {
+            let text = format!("{what} at {}", names(&affected.members, false));
+            warnings.push(Warning::new(code, text, affected.longest, advice));
+        }
+    }
+    warnings
 }
 
 /// Returns a warning for each check that fails somewhere, with the time for which this node has known its reason.
 fn failing_checks(snapshot: &Snapshot) -> Vec<Warning> {
-    let mut checks: BTreeMap<&str, (Duration, Vec<&Member>)> = BTreeMap::new();
+    let mut checks: BTreeMap<&str, Affected<'_>> = BTreeMap::new();
     for member in snapshot.live() {
         for (key, reason) in member.state.iter_prefix(FAILING_PREFIX) {
             let lasted = snapshot.at.saturating_duration_since(reason.changed_at);
             if !is_being_deployed(snapshot, member, key, lasted) {
-                let (longest, members) = checks.entry(&key[FAILING_PREFIX.len()..]).or_default();
-                *longest = lasted.max(*longest);
-                members.push(member);
+                checks.entry(&key[FAILING_PREFIX.len()..]).or_default().add(member, lasted);
             }
         }
     }
 
-    let warnings = checks.into_iter().map(|(key, (longest, members))| {
-        let text = format!("the check {key:.200} fails at {}", names(&members, false));
-        Warning::new("check-failing", text, longest, "look at the service there; the list of members has the reason")
-    });
-    warnings.collect()
+    let mut warnings = Vec::new();
+    for (key, affected) in checks {
+        let text = format!("the check {key:.200} fails at {}", names(&affected.members, false));
+        let advice = "look at the service there; the list of members has the reason";
+        warnings.push(Warning::new("check-failing", text, affected.longest, advice));
+    }
+    warnings
 }
 
-/// Whether the check with this key for its reason is that of an instance that is drained, or has only just started.
+/// Returns whether a failing check belongs to an instance that is drained, or has only just started. `key` is the one
+/// that holds the check's reason.
 fn is_being_deployed(snapshot: &Snapshot, member: &Member, key: &str, failing_for: Duration) -> bool {
     let Some((service, Role::Failing(id))) = classify(key) else { return false };
     if is_drained(member) || [id, ALL_IDS].iter().any(|id| member.get(&drain_key(&service, id)).is_some()) {
         return true;
     }
 
-    // Both keys can change during a start, so the older one tells its age.
-    let absent_for =
-        member.state.get_versioned(ABSENT_KEY).map(|it| snapshot.at.saturating_duration_since(it.changed_at));
-    absent_for.is_some_and(|absent_for| absent_for.max(failing_for) < STARTING_TIME)
-        && absences(member).get(&(service, id)) == Some(&Absence::Starting)
+    // The reason and the list of absences can both change during a start, so the older of them dates the start.
+    let Some(absent) = member.state.get_versioned(ABSENT_KEY) else { return false };
+    let starting_for = failing_for.max(snapshot.at.saturating_duration_since(absent.changed_at));
+    starting_for < STARTING_TIME && absences(member).get(&(service, id)) == Some(&Absence::Starting)
 }
 
 /// An agent also hears nobody while most others are paused, as when one of two is. Its own link is then not at fault.
 fn drop_explained_isolations(reporters: &mut [Reporter<'_>]) {
-    let pauses: Vec<Incident> = reporters.iter().filter_map(|(_, report)| report.paused).collect();
+    let pauses: Vec<Incident> = reporters.iter().filter_map(|reporter| reporter.report.paused).collect();
     let others = reporters.len().saturating_sub(1);
-    let began = |incident: &Incident| incident.ended.saturating_sub(incident.seconds);
 
-    for (_, report) in reporters {
-        report.isolated.take_if(|isolated| {
-            let covering = pauses.iter().filter(|pause| {
-                began(pause).saturating_sub(began(isolated)) <= INCIDENT_TOLERANCE
-                    && isolated.ended.saturating_sub(pause.ended) <= INCIDENT_TOLERANCE
-            });
-            2 * covering.count() > others
-        });
+    for Reporter { report, .. } in reporters {
+        let Some(isolation) = report.isolated else { continue };
+        let paused_meanwhile = pauses.iter().filter(|pause| covers(**pause, isolation)).count();
+        if 2 * paused_meanwhile > others {
+            report.isolated = None;
+        }
     }
 }
 
-/// A kind of incident, and the words for it.
-struct Kind {
-    of: fn(&Report) -> Option<Incident>,
+fn covers(pause: Incident, isolation: Incident) -> bool {
+    let pause_began = pause.ended.saturating_sub(pause.seconds);
+    let isolation_began = isolation.ended.saturating_sub(isolation.seconds);
+    pause_began.saturating_sub(isolation_began) <= INCIDENT_TOLERANCE
+        && isolation.ended.saturating_sub(pause.ended) <= INCIDENT_TOLERANCE
+}
+
+/// The words for one kind of trouble.
+struct Wording {
     code: &'static str,
     what: &'static str,
     advice: &'static str,
 }
 
-const ISOLATED: Kind = Kind {
-    of: |report| report.isolated,
+/// In the order of [`LOCAL_TROUBLES`].
+const LOCAL_WORDINGS: [Wording; LOCAL_TROUBLES.len()] = [
+    Wording {
+        code: "member-data-dir-failing",
+        what: "data_dir cannot be written",
+        advice: "free some space there, or repair the disk",
+    },
+    Wording { code: "member-data-dir-slow", what: "data_dir is slow", advice: "find what keeps that disk busy" },
+    Wording {
+        code: "member-reload-failed",
+        what: "the last reload failed",
+        advice: "'tidings members' on that host shows the cause",
+    },
+];
+
+const ISOLATED: Wording = Wording {
     code: "was-isolated",
     what: "was cut off from the cluster",
     advice: "check that host's link and the network around it; 'tidings history' shows the effects",
 };
 
-const PAUSED: Kind = Kind {
-    of: |report| report.paused,
+const PAUSED: Wording = Wording {
     code: "was-paused",
     what: "was paused",
     advice: "check that host for a CPU limit, swapping, or a frozen virtual machine",
 };
 
 /// Returns a warning for each recent incident of this kind, the latest first.
-fn incidents(snapshot: &Snapshot, reporters: &[Reporter<'_>], now: u64, kind: &Kind) -> Vec<Warning> {
+fn incidents(
+    snapshot: &Snapshot,
+    reporters: &[Reporter<'_>],
+    now: u64,
+    kind: fn(&Report) -> Option<Incident>,
+    wording: &Wording,
+) -> Vec<Warning> {
+    struct Recent<'a> {
+        member: &'a Member,
+        incident: Incident,
+        ago: u64,
+    }
+
     let mut recent = Vec::new();
-    for (member, report) in reporters {
-        let (Some(incident), Some(held)) = ((kind.of)(report), member.state.get_versioned(AGENT_KEY)) else { continue };
+    for Reporter { member, report } in reporters {
+        let Some(incident) = kind(report) else { continue };
+        let Some(held) = member.state.get_versioned(AGENT_KEY) else { continue };
 
         // The incident ended before its report arrived, even if the member's clock is ahead.
         let ago = elapsed(incident.ended, now).max(snapshot.at.saturating_duration_since(held.changed_at)).as_secs();
         if ago < Incident::SHOWN_FOR {
-            recent.push((ago, member, incident));
+            recent.push(Recent { member, incident, ago });
         }
     }
-    recent.sort_by_key(|(ago, ..)| *ago);
+    recent.sort_by_key(|recent| recent.ago);
 
-    let warnings = recent.into_iter().map(|(ago, member, Incident { seconds, times, .. })| {
+    let mut warnings = Vec::new();
+    for Recent { member, incident: Incident { seconds, times, .. }, ago } in recent {
         let lasted = humantime::format_duration(Duration::from_secs(seconds));
         let when = if ago < 60 { "less than a minute".to_owned() } else { format!("{}m", ago / 60) };
         let again = if times > 1 { format!(", the last of {times} times") } else { String::new() };
-        let text = format!("{} {} for about {lasted}, {when} ago{again}", name(member), kind.what);
-        Warning { code: kind.code, text, since: None, advice: kind.advice }
-    });
-    warnings.collect()
+        let text = format!("{} {} for about {lasted}, {when} ago{again}", name(member), wording.what);
+        warnings.push(Warning::new(wording.code, text, None, wording.advice));
+    }
+    warnings
 }
 
 /// Returns the time between two Unix seconds, or zero if the clocks disagree on their order.

@@ -34,8 +34,11 @@ pub(super) fn unreachable(reporters: &[Reporter<'_>], now: u64) -> Vec<Warning> 
     const ADVICE: &str = "check the firewalls and routes between them, and the addresses that they advertise";
 
     let links = links(reporters, |report| report.unreachable.as_ref());
-    let stars = stars(&links);
-    stars.iter().map(|star| Warning::new("unreachable", star.describe_cut(), star.lasted(now), ADVICE)).collect()
+    let mut warnings = Vec::new();
+    for star in stars(&links) {
+        warnings.push(Warning::new("unreachable", star.describe_cut(), star.lasted(now), ADVICE));
+    }
+    warnings
 }
 
 /// Returns the warnings about members that answer only over TCP.
@@ -44,27 +47,35 @@ pub(super) fn without_udp(reporters: &[Reporter<'_>], now: u64) -> Vec<Warning> 
                           transport to tcp";
 
     let links = links(reporters, |report| report.no_udp.as_ref());
-    let warnings = stars(&links).into_iter().map(|star| {
+    let mut warnings = Vec::new();
+    for star in stars(&links) {
         let text =
             format!("UDP is lossy or blocked between {} and {}, so they use TCP", name(star.host), star.other_names());
-        Warning::new("udp-blocked", text, star.lasted(now), ADVICE)
-    });
-    warnings.collect()
+        warnings.push(Warning::new("udp-blocked", text, star.lasted(now), ADVICE));
+    }
+    warnings
 }
 
 /// Returns the reported links of one kind whose other end is still live, in the same run.
 fn links<'a>(reporters: &'a [Reporter<'a>], kind: fn(&Report) -> Option<&Peers>) -> Vec<Link<'a>> {
-    let troubled: Vec<_> = reporters.iter().filter_map(|(member, report)| Some((*member, kind(report)?))).collect();
-    if troubled.is_empty() {
+    if reporters.iter().all(|reporter| kind(&reporter.report).is_none()) {
         return Vec::new();
     }
 
-    let by_run: BTreeMap<_, _> =
-        reporters.iter().filter_map(|(member, _)| Some((member.run?.to_string(), *member))).collect();
+    let mut by_run = BTreeMap::new();
+    for Reporter { member, .. } in reporters {
+        if let Some(run) = member.run {
+            by_run.insert(run.to_string(), *member);
+        }
+    }
+
     let mut links = Vec::new();
-    for (from, peers) in troubled {
+    for Reporter { member: from, report } in reporters {
+        let Some(peers) = kind(report) else { continue };
         for peer in &peers.named {
-            if let Some(to) = by_run.get(&peer.id).filter(|to| to.id != from.id) {
+            if let Some(to) = by_run.get(&peer.id)
+                && to.id != from.id
+            {
                 links.push(Link { from, to, peer, peers });
             }
         }
@@ -108,11 +119,15 @@ impl<'a> Star<'a> {
         by_name.into_values().collect()
     }
 
+    /// Returns whether the host has more broken links than its report names.
+    fn has_more(&self) -> bool {
+        self.outgoing.iter().any(|link| link.peers.has_more)
+    }
+
     fn other_names(&self) -> String {
-        match (&self.others()[..], self.outgoing.iter().any(|link| link.peers.has_more)) {
-            (one @ [_], false) => names(one, false),
-            (others, has_more) => format!("each of {}", names(others, has_more)),
-        }
+        let others = self.others();
+        let listed = names(&others, self.has_more());
+        if others.len() == 1 && !self.has_more() { listed } else { format!("each of {listed}") }
     }
 
     fn lasted(&self, now: u64) -> Duration {
@@ -131,12 +146,13 @@ impl<'a> Star<'a> {
         }
 
         let host = name(self.host);
-        let has_more = self.outgoing.iter().any(|link| link.peers.has_more);
-        let others = names(&self.others(), has_more);
-        let cut = match (self.outgoing.is_empty(), self.incoming.is_empty()) {
-            (false, true) => format!("{host} cannot reach {others}"),
-            (true, _) => format!("{host} is live, but cannot be reached by {others}"),
-            (false, false) => format!("the link is broken between {host} and {}", self.other_names()),
+        let others = names(&self.others(), self.has_more());
+        let cut = if self.outgoing.is_empty() {
+            format!("{host} is live, but cannot be reached by {others}")
+        } else if self.incoming.is_empty() {
+            format!("{host} cannot reach {others}")
+        } else {
+            format!("the link is broken between {host} and {}", self.other_names())
         };
         match self.links().find_map(|link| link.peer.failure) {
             Some(failure) => format!("{cut}: {failure}"),

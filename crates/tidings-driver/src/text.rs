@@ -2,11 +2,14 @@
 //! tidings share these functions.
 
 use std::borrow::Cow;
-use std::fs;
-use std::io::{Error, ErrorKind, Result};
+use std::fs::File;
+use std::io::{Error, ErrorKind, Read, Result};
 use std::path::Path;
 
 pub use tidings_core::pasted::{QUOTES, is_blank, plain};
+
+/// Without this limit, the path of a disk image or of `/dev/zero` would fill the memory.
+const MAX_FILE_BYTES: u64 = 16 << 20;
 
 /// The end of the refusal of a step in a change of keys or CAs.
 #[cfg(any(feature = "key", feature = "tls-no-provider"))]
@@ -28,9 +31,20 @@ pub(crate) fn some_names(names: &[String]) -> String {
 ///
 /// # Errors
 ///
-/// Returns an error if the file cannot be read, or has a UTF-16 byte order mark but invalid UTF-16 content.
+/// Returns an error if the file cannot be read, exceeds 16 MiB, or has a UTF-16 byte order mark but is not UTF-16.
 pub fn read_text(path: impl AsRef<Path>) -> Result<Vec<u8>> {
-    Ok(decode(&fs::read(path)?)?.into_owned())
+    let file = File::open(path)?;
+    // A buffer that had to grow would leave copies of a secret in memory.
+    let expected = file.metadata().map_or(0, |metadata| metadata.len().min(MAX_FILE_BYTES));
+    let mut bytes = Vec::with_capacity(usize::try_from(expected).unwrap_or_default());
+    file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
+
+    if bytes.len() as u64 > MAX_FILE_BYTES {
+        let problem =
+            format!("it exceeds the limit of {} MiB, so check that this is the right file", MAX_FILE_BYTES >> 20);
+        return Err(Error::new(ErrorKind::FileTooLarge, problem));
+    }
+    Ok(decode(&bytes)?.into_owned())
 }
 
 /// Decodes a file's bytes as [`read_text`] does.
@@ -103,6 +117,8 @@ pub fn shown_path(path: &Path) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

@@ -106,7 +106,7 @@ impl PemFiles {
             if fs::metadata(path).is_ok_and(|metadata| !metadata.is_file()) {
                 return None;
             }
-            fs::read(path).ok().hash(&mut hasher);
+            crate::text::read_text(path).ok().hash(&mut hasher);
         }
         Some(hasher.finish())
     }

@@ -10,6 +10,7 @@ mod http;
 mod impairment;
 mod probe;
 mod schedule;
+mod status_log;
 #[cfg_attr(not(feature = "tls"), path = "monitor/tls/disabled.rs")]
 mod tls;
 
@@ -29,6 +30,7 @@ use self::host_ip::HostIp;
 use self::impairment::{Cause, Impairment};
 use self::probe::{Prober, Report};
 use self::schedule::Schedule;
+use self::status_log::StatusLog;
 use self::tls::Connector;
 use super::checks::Check;
 use super::config::{ConfigError, Loaded, Settings};
@@ -76,6 +78,7 @@ struct Entry {
     added: Instant,
     schedule: Schedule,
     health: Health,
+    log: StatusLog,
     /// The registry's round in which `task` began.
     round: u64,
     /// What hindered the last probe, and since when probes have been hindered.
@@ -149,6 +152,7 @@ impl Monitor {
                 if std::mem::replace(&mut entry.round, round) == round {
                     continue;
                 }
+                entry.log = StatusLog::starting(Instant::now());
                 entry.task.abort();
                 entry.task = tokio::spawn(Arc::clone(&self).run(entry.prepared.clone())).abort_handle();
                 if matches!(entry.health.status(), Status::Passing(_)) {
@@ -174,12 +178,15 @@ impl Monitor {
                 Some(entry) if entry.prepared == *prepared => Entry { schedule, ..entry },
                 old => {
                     let registrations = self.registrations.get();
-                    let (round, health) = match old.inspect(|old| old.task.abort()) {
+                    let (round, health, log) = match old.inspect(|old| old.task.abort()) {
                         // Earlier results still count if the service is asked the same question.
-                        Some(old) if old.prepared.check.probe == prepared.check.probe => (old.round, old.health),
+                        Some(old) if old.prepared.check.probe == prepared.check.probe => {
+                            (old.round, old.health, old.log)
+                        }
                         _ => (
                             registrations.map_or(0, |it| it.round(key)),
                             Health::new(registrations.and_then(|it| it.get(key))),
+                            StatusLog::starting(Instant::now()),
                         ),
                     };
                     let task = tokio::spawn(Arc::clone(self).run(prepared.clone())).abort_handle();
@@ -189,6 +196,7 @@ impl Monitor {
                         added: Instant::now(),
                         schedule,
                         health,
+                        log,
                         round,
                         impairment: None,
                     }
@@ -221,14 +229,8 @@ impl Monitor {
         let mut entries = self.entries();
         let entry = entries.get_mut(key).filter(|entry| entry.task.id() == tokio::task::id())?;
 
-        let before = entry.health.status().clone();
         entry.health.record(&entry.prepared.check, report.outcome, now);
-        match entry.health.status() {
-            status if *status == before => {}
-            Status::Unknown => {}
-            Status::Passing(_) => info!(key, "the check passes, and its key is published"),
-            Status::Failing(reason) => warn!(key, reason, "the check fails, and its key is not published"),
-        }
+        entry.log.note(key, entry.health.status(), self.registrations.get().map(Arc::as_ref), now);
 
         // An unchanged result causes no gossip, and one that was over a limit gets another try.
         let unpublished = self.registrations.get().and_then(|keys| entry.publish(keys).err());

@@ -1,0 +1,72 @@
+//! Logs the status of a check. A failure is no warning while its instance is drained or starting, as in any deploy.
+
+use tidings_services::internal::keys::{Role, STARTING_TIME, classify};
+use tidings_services::internal::registry::Registrations;
+use tokio::time::Instant;
+use tracing::{info, warn};
+
+use super::health::Status;
+
+pub(super) struct StatusLog {
+    logged: Status,
+    /// Why the logged failure was to be expected.
+    excuse: Option<&'static str>,
+    /// When the check was added or its instance undrained, unless it has passed since.
+    starting_since: Option<Instant>,
+}
+
+impl StatusLog {
+    pub(super) fn starting(now: Instant) -> StatusLog {
+        StatusLog { logged: Status::Unknown, excuse: None, starting_since: Some(now) }
+    }
+
+    /// Logs a change of the status, and a failure that has outlasted its excuse.
+    pub(super) fn note(&mut self, key: &str, status: &Status, registrations: Option<&Registrations>, now: Instant) {
+        let excuse = match status {
+            Status::Failing(_) => self.excuse(key, registrations, now),
+            Status::Unknown | Status::Passing(_) => None,
+        };
+        if *status == self.logged && excuse == self.excuse {
+            return;
+        }
+
+        match (status, excuse) {
+            (Status::Unknown, _) => {}
+            (Status::Passing(_), _) => {
+                self.starting_since = None;
+                info!(key, "the check passes, and its key is published");
+            }
+            (Status::Failing(reason), Some(excuse)) => {
+                info!(key, reason, "the check fails while its instance is {excuse}")
+            }
+            (Status::Failing(reason), None) => warn!(key, reason, "the check fails, and its key is not published"),
+        }
+        self.logged = status.clone();
+        self.excuse = excuse;
+    }
+
+    fn excuse(&self, key: &str, registrations: Option<&Registrations>, now: Instant) -> Option<&'static str> {
+        let (service, Role::Address(id)) = classify(key)? else { return None };
+        let drains = registrations.map(Registrations::drains).unwrap_or_default();
+        if drains.keys().any(|scope| scope.covers(&service, id)) {
+            return Some("drained");
+        }
+        if now - self.starting_since? < STARTING_TIME { Some("starting") } else { None }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn start_excuses_an_instance_for_a_minute() {
+        let began = Instant::now();
+        let mut log = StatusLog::starting(began);
+        for (after, excuse) in [(STARTING_TIME / 2, Some("starting")), (STARTING_TIME, None)] {
+            log.note("service.orders", &Status::Failing("refused".to_owned()), None, began + after);
+            assert_eq!(log.excuse, excuse);
+        }
+        assert_eq!(log.excuse("disk", None, began), None);
+    }
+}

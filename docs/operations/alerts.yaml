@@ -368,7 +368,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot run checks as usual: {{ $labels.cause }}"
           why: "Published keys stay, but may be out of date. After 5 minutes without any probe, a key is withdrawn."
-          action: "`tidings members` on that host names the check, the cause and the remedy."
+          action: "`tidings status` on that host names the check, the cause and the remedy."
 
       - alert: TidingsEventsLost
         expr: increase(tidings_events_lost_total{job="tidings"}[15m]) > 0

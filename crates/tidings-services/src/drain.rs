@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use tidings_driver::Address;
+
 use crate::catalogue::Catalogue;
 use crate::catalogue::survey::{InstanceHealth, State, survey};
-use crate::keys::DEFAULT_ID;
+use crate::keys::{is_loopback, parse_target, spelt};
 use crate::registry::Scope;
 
 /// Returns a service that has no serving instance outside `scope`, but one within it.
@@ -18,22 +20,47 @@ pub fn last_instance(catalogue: &Catalogue, scope: &Scope) -> Option<String> {
     last.map(|service| service.name)
 }
 
-/// Describes the instances that still get requests at the addresses of those in a drained `scope`.
+/// Describes the instances that still get requests, although an operator may take a drained `scope` to cover them: those
+/// at the same addresses, and those that other members offer on this host.
 #[must_use]
-pub fn sharing_addresses(catalogue: &Catalogue, scope: &Scope) -> Vec<String> {
+pub fn still_serving(catalogue: &Catalogue, scope: &Scope) -> Vec<String> {
     let services = survey(catalogue, None);
-    let all = services.iter().flat_map(|service| service.instances.iter().map(|instance| (&*service.name, instance)));
-    let (drained, others): (Vec<_>, Vec<_>) = all.partition(|(name, it)| is_within(catalogue, scope, name, it));
+    let mut addresses = BTreeSet::new();
+    let mut hosts = BTreeSet::from([catalogue.cluster().id().gossip_advertise_addr().host().to_ascii_lowercase()]);
+    for service in &services {
+        for instance in &service.instances {
+            if is_within(catalogue, scope, &service.name, instance)
+                && let Some(address) = address_of(instance)
+            {
+                hosts.insert(address.host().to_owned());
+                addresses.insert(address.to_string());
+            }
+        }
+    }
 
-    let address = |instance: &InstanceHealth| instance.address.as_deref().map(str::to_ascii_lowercase);
-    let addresses = BTreeSet::from_iter(drained.into_iter().filter_map(|(_, instance)| address(instance)));
-    let listed = others.into_iter().filter(|(_, instance)| matches!(instance.state, State::Serving | State::Held));
-    let sharing = listed.filter_map(|(name, instance)| {
-        let address = address(instance).filter(|address| addresses.contains(address))?;
-        let id = if instance.id == DEFAULT_ID { String::new() } else { format!("/{}", instance.id) };
-        Some(format!("{address} still gets requests as {name}{id} at {}", instance.member))
-    });
-    sharing.collect()
+    let mut sentences = Vec::new();
+    for service in &services {
+        for instance in &service.instances {
+            let gets_requests = matches!(instance.state, State::Serving | State::Held);
+            if !gets_requests || is_within(catalogue, scope, &service.name, instance) {
+                continue;
+            }
+            let Some(address) = address_of(instance) else { continue };
+
+            // The loopback addresses of other hosts get no requests from here.
+            let is_on_this_host = hosts.contains(address.host()) || is_loopback(&address);
+            let seems_covered = is_on_this_host && scope.id().is_none() && scope.covers(&service.name, &instance.id);
+            if seems_covered || addresses.contains(&address.to_string()) {
+                let name = spelt(&service.name, &instance.id, &instance.member);
+                sentences.push(format!("{address} still gets requests as {name}"));
+            }
+        }
+    }
+    sentences
+}
+
+fn address_of(instance: &InstanceHealth) -> Option<Address> {
+    parse_target(&instance.address.as_ref()?.to_ascii_lowercase()).ok()
 }
 
 fn is_within(catalogue: &Catalogue, scope: &Scope, service: &str, instance: &InstanceHealth) -> bool {

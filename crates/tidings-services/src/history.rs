@@ -6,6 +6,7 @@
 mod answer;
 mod cause;
 mod observer;
+pub(crate) mod present;
 mod record;
 mod row;
 mod rows;
@@ -20,6 +21,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use tidings_driver::{Cluster, Runtime};
 
+pub(crate) use self::answer::groups::{MAX_GAP, MAX_SPAN};
 pub use self::answer::{Answer, Question};
 pub use self::record::Record;
 pub use self::record::stored::Key;
@@ -86,10 +88,10 @@ fn crash_loop(rows: Series<'_>, now: Millis) -> Warning {
         let (span, minutes) = (in_words(span), quiet / MINUTE);
         let text =
             format!("{name:.100} was in a crash loop for {span}, {minutes}m ago: {times} restarts without a goodbye");
-        return Warning::new("crash-loop", text, None, ADVICE);
+        return Warning::new("crash-loop", text, None, ADVICE).about([&**name]);
     }
     let text = format!("{name:.100} is in a crash loop: {times} restarts without a goodbye");
-    Warning::new("crash-loop", text, Duration::from_millis(span.saturating_add(quiet)), ADVICE)
+    Warning::new("crash-loop", text, Duration::from_millis(span.saturating_add(quiet)), ADVICE).about([&**name])
 }
 
 fn wall_clock<R: Runtime>() -> Millis {

@@ -141,6 +141,12 @@ pub fn check_id(id: &str) -> Result<(), String> {
     Err(format!("the instance's id is {id:?}; write 1 to {MAX_ID_BYTES} of the characters a-z, 0-9, _ and -"))
 }
 
+/// Spells an instance, as in `orders/blue at web-1`.
+#[must_use]
+pub fn spelt(service: &str, id: &str, member: &str) -> String {
+    if id == DEFAULT_ID { format!("{service} at {member}") } else { format!("{service}/{id} at {member}") }
+}
+
 /// Returns the key with one address of a service, which readers of all versions know.
 #[must_use]
 pub fn plain_key(service: &str) -> String {

@@ -39,6 +39,8 @@ mod health;
 mod history;
 mod keys;
 mod library;
+#[cfg(feature = "history")]
+mod problems;
 mod registry;
 mod task;
 mod time;
@@ -70,7 +72,7 @@ pub mod internal {
 
     /// What this host offers.
     pub mod registry {
-        pub use crate::drain::{last_instance, sharing_addresses};
+        pub use crate::drain::{last_instance, still_serving};
         pub use crate::library::offers::{Offers, offers_of_key, registry_of};
         pub use crate::registry::registrations::Registrations;
         pub use crate::registry::*;
@@ -80,6 +82,12 @@ pub mod internal {
     #[cfg(feature = "history")]
     pub mod health {
         pub use crate::health::*;
+    }
+
+    /// What is wrong now.
+    #[cfg(feature = "history")]
+    pub mod problems {
+        pub use crate::problems::{Line, OutageLog, Problem, Problems, Severity, Sources, Verdict, why_in_state};
     }
 
     /// Which members and instances were away, when, and why.

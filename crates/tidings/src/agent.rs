@@ -10,6 +10,7 @@ mod error;
 mod log;
 mod monitor;
 mod open_files;
+mod outages;
 mod print_config;
 mod reconfigure;
 mod reload;
@@ -158,6 +159,7 @@ async fn run_node(
     }
     beside.spawn(service::keep_alive(cluster.clone(), api.clone()));
     beside.spawn(report::publish(cluster.clone(), vec![writer.clone(), failures.clone()]));
+    beside.spawn(outages::log(api.clone()));
     beside.spawn(slow_links::log(cluster.clone()));
     beside.spawn(Arc::clone(&writer).keep_stored());
     beside.spawn(Arc::clone(&writer).keep_expiring_drains());

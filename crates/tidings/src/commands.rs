@@ -9,6 +9,7 @@ mod error;
 mod feed;
 mod follow;
 mod history;
+mod input;
 mod join;
 mod keys;
 mod listen;
@@ -21,6 +22,7 @@ mod runner;
 mod services;
 mod shared;
 mod sse;
+mod status;
 mod table;
 mod text;
 mod token;
@@ -39,12 +41,12 @@ use client::Client;
 use error::CommandError;
 use output::Output;
 pub(crate) use output::columns;
-pub(crate) use text::wrapped;
+pub(crate) use text::{visible, wrapped};
 
 /// Runs the command, prints any error to stderr, and returns the exit code.
 pub(crate) async fn run(command: AgentCommand) -> ExitCode {
     match carry_out(command).await {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(code) => code,
         Err(error) => {
             if !error.is_silent() {
                 output::complain(&error);
@@ -54,15 +56,16 @@ pub(crate) async fn run(command: AgentCommand) -> ExitCode {
     }
 }
 
-async fn carry_out(command: AgentCommand) -> Result<(), CommandError> {
+async fn carry_out(command: AgentCommand) -> Result<ExitCode, CommandError> {
     if let Some(deprecation) = deprecation(&command) {
         output::complain(&deprecation);
     }
-    match command {
+    let done = match command {
+        AgentCommand::Status(api) => return status::status(&api).await,
         AgentCommand::Members(args) => members::members(&args).await,
         AgentCommand::Services { name, api } => services::services(name.as_deref(), &api).await,
-        AgentCommand::Drain { target, reason, force } => drain::drain(&target, reason, force).await,
-        AgentCommand::Undrain { target, wait } => drain::undrain(&target, wait).await,
+        AgentCommand::Drain { target, reason, force } => drain::drain(target, reason, force).await,
+        AgentCommand::Undrain { target, wait } => drain::undrain(target, wait).await,
         AgentCommand::Keys { node, api } | AgentCommand::State { node, api } => keys::keys(node.as_deref(), &api).await,
         AgentCommand::Key { key, api } => keys::key(&key, &api).await,
         AgentCommand::Get { words, api } => keys::get(&words, &api).await,
@@ -82,7 +85,8 @@ async fn carry_out(command: AgentCommand) -> Result<(), CommandError> {
         AgentCommand::Forget { node, api } => members::forget(&node, &api).await,
         AgentCommand::Reload { settings, force, api } => reload::reload(settings, force, &api).await,
         AgentCommand::Leave(api) => order(&api, "/v1/leave", "the agent is leaving the cluster and will stop").await,
-    }
+    };
+    done.map(|()| ExitCode::SUCCESS)
 }
 
 /// Returns a warning if the command or one of its flags is deprecated.

@@ -13,7 +13,10 @@ const GROUPS: [(&str, &[&str]); 5] = [
     ("Agent commands", &["agent", "join", "reload", "leave"]),
     (
         "Cluster commands",
-        &["members", "services", "history", "drain", "undrain", "owners", "views", "watch", "follow", "forget"],
+        &[
+            "status", "members", "services", "history", "drain", "undrain", "owners", "views", "watch", "follow",
+            "forget",
+        ],
     ),
     ("Key-value commands", &["keys", "key", "get", "set", "delete", "shared"]),
     ("Messaging commands", &["broadcast", "send", "query", "listen"]),

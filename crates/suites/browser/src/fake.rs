@@ -163,8 +163,30 @@ async fn members(State(world): State<Arc<World>>) -> Json<Value> {
     let warnings = if members.len() > 3 { vec![warning] } else { Vec::new() };
     Json(json!({
         "cluster_id": "production-eu", "self": world.names[0], "sequence": 0, "members": members, "warnings": warnings, "notices": [],
-        "seeds": [seed],
+        "seeds": [seed], "problems": problems(&world, &warnings),
     }))
+}
+
+/// Returns a problem for each dead member, and a note for each warning.
+fn problems(world: &World, warnings: &[Value]) -> Value {
+    let mut present = Vec::new();
+    for (i, name) in world.names.iter().enumerate() {
+        if World::state(i) == "dead" {
+            present.push(json!({
+                "code": "member-dead", "severity": "critical", "service": null, "instance": null, "members": [name],
+                "text": format!("{name} is dead"), "cause": World::why(i), "at_ms": 0, "advice": "start its agent",
+            }));
+        }
+    }
+    let verdict = if present.is_empty() { "ok" } else { "problems" };
+
+    for warning in warnings {
+        present.push(json!({
+            "code": warning["code"], "severity": "note", "service": null, "instance": null, "members": [],
+            "text": warning["text"], "cause": null, "at_ms": null, "advice": warning["advice"],
+        }));
+    }
+    json!({"verdict": verdict, "now_ms": 1_000 * world.started.elapsed().as_secs(), "present": present, "earlier": []})
 }
 
 async fn stats(State(world): State<Arc<World>>) -> Json<Value> {

@@ -9,6 +9,7 @@ mod many;
 mod readme;
 mod services;
 mod shared;
+mod status;
 mod table;
 mod token;
 
@@ -59,6 +60,11 @@ pub(crate) const ALL: &[Scenario] = &[
         name: "services",
         about: "services are listed with their failing, drained and held instances; a drained host is marked",
         play: services::services,
+    },
+    Scenario {
+        name: "status",
+        about: "the headline and 'tidings status' list the same problems, and red means the same in each card",
+        play: status::status,
     },
     Scenario {
         name: "history",

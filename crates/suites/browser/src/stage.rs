@@ -49,6 +49,13 @@ impl Stage {
         Ok(agents)
     }
 
+    /// Returns a command that talks to `agent`, and does not wrap its lines.
+    pub(crate) fn command(&self, agent: &Agent, name: &str) -> Command {
+        let mut command = Command::new(self.program.path());
+        command.args([name, "--api", &agent.page()]).env_remove("COLUMNS");
+        command
+    }
+
     /// Starts `tidings demo` with its web page. The start line has the page's URL in the field `page`.
     pub(crate) fn demo(&self) -> Result<Running> {
         let mut command = Command::new(self.program.path());

@@ -24,9 +24,6 @@ use super::views::Views;
 use super::writer::SharedWriter;
 use crate::Metrics;
 
-/// Maximum size of a request body. The limit for a value is slightly lower, because key and value must fit in a packet.
-pub(super) const MAX_BODY_BYTES: usize = 65_507;
-
 /// The application's callback for `POST /v1/leave`.
 pub(super) type OnLeave = Box<dyn Fn() + Send + Sync>;
 /// The application's callback for `POST /v1/reload`.

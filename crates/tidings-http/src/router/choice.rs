@@ -31,6 +31,7 @@ pub(crate) struct Choice {
     common: Option<usize>,
     pub(crate) filter: MemberFilter,
     hold: Option<Duration>,
+    pub(crate) wants_problems: bool,
 }
 
 impl Choice {
@@ -45,10 +46,11 @@ impl Choice {
                 "common" => choice.common = Some(common_count(&value)?),
                 "having" => choice.filter.add_condition(&value),
                 "state" => choice.filter.add_states(&value)?,
+                "problems" => choice.wants_problems = wants_problems(&value)?,
                 "hold_s" => choice.hold = Some(parse_hold(&value)?),
                 _ => {
-                    let known =
-                        "?having=FILTER, ?state=STATE, ?hold_s=SECONDS, ?common=NUMBER, ?show=KEY or ?search=WORD";
+                    let known = "?having=FILTER, ?state=STATE, ?hold_s=SECONDS, ?common=NUMBER, ?problems=true, \
+                                 ?show=KEY or ?search=WORD";
                     let detail = format!("unknown parameter {name:?}; use {known}");
                     return Err(Problem::new(StatusCode::BAD_REQUEST, "bad-query", detail));
                 }
@@ -105,6 +107,13 @@ impl Choice {
         let shown = self.keys.iter().filter_map(|key| Some((key.clone(), state.get(key)?)));
         found.map(|(key, value)| (key.to_owned(), value)).chain(shown).collect()
     }
+}
+
+fn wants_problems(text: &str) -> Result<bool, Problem> {
+    text.parse().map_err(|_| {
+        let detail = format!("problems is {text:?}; write true or false");
+        Problem::new(StatusCode::BAD_REQUEST, "bad-query", detail).field("problems")
+    })
 }
 
 fn common_count(text: &str) -> Result<usize, Problem> {

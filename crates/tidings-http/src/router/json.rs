@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use serde::Serialize;
 use tidings_services::internal::keys::is_drained;
+use tidings_services::internal::problems::Problems;
 use tidings_services::internal::{Warning, seconds};
 use tidings_tokio::{DialFailure, Member, MemberList, NodeId, NodeState, Seed, SeedState};
 
@@ -32,6 +33,9 @@ pub(crate) struct MembersJson<'a, K> {
     warnings: &'a [Warning],
     /// Problems with the host, the network or the settings.
     notices: &'a [Warning],
+    /// All that is wrong now, if the `problems` parameter asks for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) problems: Option<Problems>,
     seeds: Vec<SeedJson<'a>>,
     members: Vec<MemberJson<'a, K>>,
 }
@@ -186,6 +190,7 @@ fn describe<'a, K>(
         common_keys: None,
         warnings: &view.warnings,
         notices: &view.notices,
+        problems: None,
         seeds: view.seeds.iter().map(|seed| SeedJson::of(seed, view.at)).collect(),
         members: members.map(member).collect(),
     }

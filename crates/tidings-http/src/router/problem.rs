@@ -7,6 +7,9 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use tidings_tokio::{SetError, WriteError};
 
+/// Maximum size of a request body. The limit for a value is slightly lower, because key and value must fit in a packet.
+pub(super) const MAX_BODY_BYTES: usize = 65_507;
+
 /// An error response: an HTTP status, a stable machine-readable code, and a message with the cause and the remedy.
 #[derive(Clone, Debug)]
 pub struct Problem {
@@ -120,14 +123,17 @@ impl From<QueryRejection> for Problem {
 /// Reports a request body that is too large or truncated.
 impl From<BytesRejection> for Problem {
     fn from(rejection: BytesRejection) -> Problem {
-        let (code, advice) = match rejection.status() {
-            StatusCode::PAYLOAD_TOO_LARGE => (
-                "value-too-large",
-                "a key and its value must fit in one gossip packet; store a reference to larger data instead",
-            ),
-            _ => ("bad-body", "send the complete body with a correct Content-Length"),
+        let problem = if rejection.status() == StatusCode::PAYLOAD_TOO_LARGE {
+            let detail = format!(
+                "the value exceeds the limit of {MAX_BODY_BYTES} bytes; a key and its value must fit in one gossip \
+                 packet; store a reference to larger data instead"
+            );
+            Problem::new(rejection.status(), "value-too-large", detail)
+        } else {
+            let detail = format!("{}; send the complete body with a correct Content-Length", rejection.body_text());
+            Problem::new(rejection.status(), "bad-body", detail)
         };
-        Problem::new(rejection.status(), code, format!("{}; {advice}", rejection.body_text())).field("value")
+        problem.field("value")
     }
 }
 

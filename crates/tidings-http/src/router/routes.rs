@@ -11,10 +11,10 @@ use axum::{Json, Router};
 use serde_json::json;
 use tidings_tokio::{ForgetError, NodeId, SeedState};
 
-use super::api::{ClusterApi, MAX_BODY_BYTES, ReloadRequest};
+use super::api::{ClusterApi, ReloadRequest};
 use super::choice::Choice;
 use super::path::OwnPath;
-use super::problem::Problem;
+use super::problem::{MAX_BODY_BYTES, Problem};
 use super::value::ValueJson;
 use super::view::View;
 use super::{exchanges, join, json, keys, messages, owners, scrape, shared, stats, stream, targets, views};
@@ -70,7 +70,14 @@ async fn members(State(api): State<ClusterApi>, RawQuery(query): RawQuery) -> Re
         Some(query) => Some(api.list(&query).await?),
         None => None,
     };
-    Ok(Json(json::members(&View::of(&api), choice, list.as_ref())).into_response())
+
+    let view = View::of(&api);
+    let wants_problems = choice.wants_problems;
+    let mut answer = json::members(&view, choice, list.as_ref());
+    if wants_problems {
+        answer.problems = Some(view.problems(&api));
+    }
+    Ok(Json(answer).into_response())
 }
 
 async fn state(State(api): State<ClusterApi>) -> Result<Response, Problem> {

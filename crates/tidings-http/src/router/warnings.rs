@@ -51,6 +51,7 @@ fn of_the_host(api: &ClusterApi) -> impl Iterator<Item = Warning> {
         code: notice.topic.code,
         text: notice.text,
         since: Some(seconds(now.saturating_duration_since(notice.since))),
+        members: None,
         advice: notice.topic.advice,
     })
 }
@@ -74,6 +75,7 @@ fn conflicts(api: &ClusterApi) -> Vec<Warning> {
             code: "name-conflict",
             text,
             since: Some(seconds(conflict.active_for)),
+            members: Some(vec![name.to_owned()]),
             advice: "stop one of them, or restart it with another --name",
         }
     });
@@ -102,6 +104,7 @@ fn isolated(api: &ClusterApi) -> Option<Warning> {
             share * 100.0
         ),
         since: api.events.isolated_for().map(seconds),
+        members: None,
         advice: "check its network, and ask an agent on the other side",
     })
 }
@@ -130,6 +133,7 @@ fn silent_seeds(seeds: &[Seed], is_alone: bool, now: Instant) -> Option<Warning>
         code: "seeds-silent",
         text: format!("{what}; {}{more}", reasons.join("; ")),
         since: Some(seconds(now.saturating_duration_since(since))),
+        members: None,
         advice: "check the address, the node there and the firewall, or try another address with 'tidings join HOST:PORT'",
     })
 }
@@ -146,6 +150,7 @@ fn held(cluster: &Cluster) -> Option<Warning> {
         code: "members-held",
         text: format!("members that have ended are held, and still get requests: {}{more}", names.join(", ")),
         since: None,
+        members: Some(held.iter().map(|id| id.name().to_owned()).collect()),
         advice: "restore gossip to this node, or start their agents, before the hold runs out; if one is gone for good, \
                  run 'tidings forget MEMBER'",
     })
@@ -156,6 +161,7 @@ fn busy(cluster: &Cluster) -> Option<Warning> {
         code: "busy",
         text: "this node is CPU-starved: it gossips less, and learns of deaths later".to_string(),
         since: Some(seconds(cluster.busy_for()?)),
+        members: None,
         advice: "check whether its CPU limit throttles it, and what else runs on its host",
     })
 }
@@ -165,6 +171,7 @@ fn congested(cluster: &Cluster) -> Option<Warning> {
         code: "congested",
         text: "a link to other members seems full: this node gossips less, and learns of deaths later".to_string(),
         since: Some(seconds(cluster.congested_for()?)),
+        members: None,
         advice: "check the links between your sites for drops; give gossip more bandwidth, write less, or set preset to \
                  wan on all members",
     })
@@ -185,6 +192,7 @@ fn kept_out(cluster: &Cluster) -> Vec<Warning> {
             code: "key-values-over-limit",
             text,
             since: Some(seconds(longest.kept_out_for)),
+            members: None,
             advice: "restart this node with a higher limit, or have the members publish less",
         });
     }
@@ -209,6 +217,7 @@ fn missing_values(api: &ClusterApi) -> Option<Warning> {
         code: "key-values-missing",
         text: format!("key-values of {} do not arrive: {cause}", owner.name()),
         since: Some(seconds(missing_for)),
+        members: None,
         advice,
     })
 }
@@ -220,6 +229,7 @@ pub fn open_to_all(cluster: &Cluster) -> Option<Warning> {
         code: "open-to-all",
         text: format!("whoever reaches {address} can join this cluster, and read and write in it"),
         since: None,
+        members: None,
         advice: "give all members a key_file, which 'tidings keygen' makes, or certificates; a service mesh does not \
                  protect UDP, so behind one set transport to tcp",
     })
@@ -245,6 +255,7 @@ fn differing_settings(snapshot: &Snapshot) -> Option<Warning> {
         code: "settings-differ",
         text: format!("the members' settings differ: {}", texts.join(", ")),
         since: None,
+        members: None,
         advice: "give all agents the same settings; 'tidings agent --print-config' shows them",
     })
 }

@@ -80,7 +80,7 @@ pub struct InstanceHealth {
     pub state: State,
     /// `None` while the check fails, and for an invalid value.
     pub address: Option<String>,
-    /// The reason of a drain, or else what is wrong with the check or the value.
+    /// The reason of a drain or a hold, or else what is wrong with the check or the value.
     pub why: Option<String>,
     /// The state does not show this once the member has left.
     pub is_drained: bool,
@@ -151,12 +151,13 @@ pub(crate) fn survey_of(snapshot: &Snapshot, catalogue: &Catalogue, only: Option
     for (name, instances) in catalogue.lists(|name| only.is_none_or(|only| only == name)) {
         for Instance { member, id, address, .. } in instances.iter().filter(|instance| instance.is_held).cloned() {
             let address = Some(address.to_string());
+            let why = Some(why_held(snapshot.member(&member)).to_owned());
             let held = InstanceHealth {
                 member,
                 id,
                 state: State::Held,
                 address,
-                why: None,
+                why,
                 is_drained: false,
                 is_unregistered: false,
             };
@@ -178,4 +179,13 @@ pub(crate) fn survey_of(snapshot: &Snapshot, catalogue: &Catalogue, only: Option
         sorted.push(ServiceHealth { name, instances });
     }
     sorted
+}
+
+fn why_held(member: Option<&Member>) -> &'static str {
+    match member.map(|member| member.liveness) {
+        Some(Liveness::Dead) => "its member is dead",
+        Some(Liveness::Left) => "its member has left",
+        Some(Liveness::Live | Liveness::Suspect) => "its member is back, but has not offered it again",
+        None => "its member is not listed",
+    }
 }

@@ -60,6 +60,7 @@ pub fn slow_links<R: Runtime>(cluster: &Cluster<R>, now: Instant) -> Option<Warn
             limit.as_millis()
         ),
         since: None,
+        members: None,
         advice: "set preset to wan on all members; if they have it, raise detection.probe_timeout and \
                  detection.suspicion_time",
     })

@@ -8,10 +8,8 @@ use std::time::Duration;
 use tidings_driver::core::AGENT_KEY;
 use tidings_driver::{Member, Snapshot};
 
+use super::checks::failing_checks;
 use super::report::{Incident, LOCAL_TROUBLES, Report};
-use crate::keys::{
-    ABSENT_KEY, ALL_IDS, Absence, FAILING_PREFIX, Role, STARTING_TIME, absences, classify, drain_key, is_drained,
-};
 use crate::warning::Warning;
 
 /// The most sentences for one kind of trouble.
@@ -54,7 +52,7 @@ pub fn reported(snapshot: &Snapshot, now: u64) -> Vec<Warning> {
         links::unreachable(&reporters, now),
         links::without_udp(&reporters, now),
         local_troubles(snapshot, &reporters, now),
-        failing_checks(snapshot),
+        check_warnings(snapshot),
         incidents(snapshot, &reporters, now, |report| report.isolated, &ISOLATED),
         incidents(snapshot, &reporters, now, |report| report.paused, &PAUSED),
     ];
@@ -92,14 +90,17 @@ fn wrong_keys(snapshot: &Snapshot, reporters: &[Reporter<'_>], now: u64) -> Vec<
     let mut warnings = Vec::new();
     for (host, witnesses) in hosts {
         // A peer with a wrong key cannot say its name, but it may be a member that has restarted.
-        let culprit = match ended.get(host).map(Vec::as_slice) {
-            Some([member]) => format!("{host}, the address of {},", name(member)),
+        let owners = ended.remove(host).unwrap_or_default();
+        let culprit = match owners[..] {
+            [member] => format!("{host}, the address of {},", name(member)),
             _ => host.to_owned(),
         };
         let witness_names = names(&witnesses.members, false);
         let text = format!("{culprit} has a different encryption key or cluster_id from {witness_names}");
         let advice = "give that host the key_file and cluster_id of the others, or stop its agent";
-        warnings.push(Warning::new("wrong-key", text, witnesses.longest, advice));
+        warnings.push(
+            Warning::new("wrong-key", text, witnesses.longest, advice).about(owners.into_iter().map(Member::name)),
+        );
     }
     warnings
 }
@@ -120,22 +121,20 @@ fn local_troubles(snapshot: &Snapshot, reporters: &[Reporter<'_>], now: u64) -> 
 
         if !affected.members.is_empty() {
             let text = format!("{what} at {}", names(&affected.members, false));
-            warnings.push(Warning::new(code, text, affected.longest, advice));
+            warnings.push(
+                Warning::new(code, text, affected.longest, advice)
+                    .about(affected.members.into_iter().map(Member::name)),
+            );
         }
     }
     warnings
 }
 
-/// Returns a warning for each check that fails somewhere, with the time for which this node has known its reason.
-fn failing_checks(snapshot: &Snapshot) -> Vec<Warning> {
+/// Returns a warning for each check that fails somewhere.
+fn check_warnings(snapshot: &Snapshot) -> Vec<Warning> {
     let mut checks: BTreeMap<&str, Affected<'_>> = BTreeMap::new();
-    for member in snapshot.live() {
-        for (key, reason) in member.state.iter_prefix(FAILING_PREFIX) {
-            let lasted = snapshot.at.saturating_duration_since(reason.changed_at);
-            if !is_being_deployed(snapshot, member, key, lasted) {
-                checks.entry(&key[FAILING_PREFIX.len()..]).or_default().add(member, lasted);
-            }
-        }
+    for check in failing_checks(snapshot) {
+        checks.entry(check.key).or_default().add(check.member, check.lasted);
     }
 
     let mut warnings = Vec::new();
@@ -145,20 +144,6 @@ fn failing_checks(snapshot: &Snapshot) -> Vec<Warning> {
         warnings.push(Warning::new("check-failing", text, affected.longest, advice));
     }
     warnings
-}
-
-/// Returns whether a failing check belongs to an instance that is drained, or has only just started. `key` is the one
-/// that holds the check's reason.
-fn is_being_deployed(snapshot: &Snapshot, member: &Member, key: &str, failing_for: Duration) -> bool {
-    let Some((service, Role::Failing(id))) = classify(key) else { return false };
-    if is_drained(member) || [id, ALL_IDS].iter().any(|id| member.get(&drain_key(&service, id)).is_some()) {
-        return true;
-    }
-
-    // The reason and the list of absences can both change during a start, so the older of them dates the start.
-    let Some(absent) = member.state.get_versioned(ABSENT_KEY) else { return false };
-    let starting_for = failing_for.max(snapshot.at.saturating_duration_since(absent.changed_at));
-    starting_for < STARTING_TIME && absences(member).get(&(service, id)) == Some(&Absence::Starting)
 }
 
 /// An agent also hears nobody while most others are paused, as when one of two is. Its own link is then not at fault.
@@ -200,7 +185,7 @@ const LOCAL_WORDINGS: [Wording; LOCAL_TROUBLES.len()] = [
     Wording {
         code: "member-reload-failed",
         what: "the last reload failed",
-        advice: "'tidings members' on that host shows the cause",
+        advice: "'tidings status' on that host shows the cause",
     },
 ];
 

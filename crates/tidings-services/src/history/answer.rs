@@ -1,7 +1,7 @@
 //! The answer of `GET /v1/history`. Absences are stored one by one, and summarised here.
 
 mod deploy;
-mod groups;
+pub(super) mod groups;
 mod incident;
 
 use std::cmp::Reverse;

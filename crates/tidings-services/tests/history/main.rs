@@ -1,5 +1,6 @@
 //! The history of one agent in virtual time, held against what really happened.
 
 mod cases;
+mod problems;
 mod random;
 mod site;

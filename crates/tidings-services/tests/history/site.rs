@@ -24,6 +24,7 @@ const HOUR: Duration = Duration::from_secs(3_600);
 #[derive(Default)]
 struct Shared {
     agents: BTreeMap<&'static str, Arc<Registrations>>,
+    catalogue: Option<Catalogue>,
     history: Option<History>,
     file: BTreeMap<String, String>,
     /// The members whose end the observer's node has reported, each with that time.
@@ -117,6 +118,10 @@ impl Site {
         self.probe(host, id, None);
     }
 
+    pub(crate) fn catalogue(&self) -> Catalogue {
+        self.shared.lock().catalogue.clone().expect("the observer has started")
+    }
+
     pub(crate) fn history(&self) -> History {
         self.shared.lock().history.clone().expect("the observer has started")
     }
@@ -169,7 +174,9 @@ async fn observe(shared: Handle, members: std::path::PathBuf, window: Duration) 
     let node = start(OBSERVER, |builder| builder.fetch_ended_within(window).remember_members(members)).await;
     let mut record = Record::default();
     shared.lock().file.iter().for_each(|(key, value)| record.restore(key, value).expect("an entry of this version"));
-    let history = History::start(&node, Some(Catalogue::start(&node, HOUR)), async { record });
+    let catalogue = Catalogue::start(&node, HOUR);
+    let history = History::start(&node, Some(catalogue.clone()), async { record });
+    shared.lock().catalogue = Some(catalogue);
     shared.lock().history = Some(history.clone());
 
     let (mut events, witness) = (node.subscribe(), shared.clone());

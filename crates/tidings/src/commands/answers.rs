@@ -5,6 +5,7 @@ use std::fmt;
 
 use base64ct::{Base64, Encoding};
 use serde::Deserialize;
+use tidings_services::internal::problems::Problems;
 
 use super::text::visible;
 
@@ -20,6 +21,8 @@ pub(crate) struct Members<K> {
     /// Empty for older agents, which do not send this field.
     #[serde(default)]
     pub(crate) notices: Vec<Warning>,
+    /// `None` unless the request asks for them.
+    pub(crate) problems: Option<Problems>,
     pub(crate) members: Vec<Member<K>>,
 }
 

@@ -23,6 +23,11 @@ const KINDS: [&str; 3] = ["broadcast", "direct", "query"];
 /// The commands that talk to a running agent.
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum AgentCommand {
+    /// Say what is wrong in the cluster now, worst first, and what to do.
+    ///
+    /// The exit code is 0 if nothing is wrong, and 6 if there are problems. It is 7 if the agent cannot tell, is too old
+    /// for this command, or cannot be asked. Drains, deploys and notes do not count as problems.
+    Status(ApiArgs),
     /// List the members as the agent sees them, with problems first.
     #[command(after_help = "Examples:\n  \
         tidings members --state suspect,dead\n  \
@@ -59,7 +64,7 @@ pub(crate) enum AgentCommand {
     #[command(after_help = "Example:\n  tidings undrain orders green --wait 30s")]
     Undrain {
         /// Wait until the instance serves, and fail after this time. It need not have been drained.
-        #[arg(long, value_name = "TIME", value_parser = some_time, requires = "id")]
+        #[arg(long, value_name = "TIME", value_parser = some_time, requires = "name")]
         wait: Option<Duration>,
         #[command(flatten)]
         target: DrainArgs,
@@ -232,7 +237,7 @@ pub(crate) enum AgentCommand {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct DrainArgs {
-    /// The service. The default is the whole host.
+    /// The service, or an instance as NAME/ID. The default is the whole host.
     #[arg(value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) name: Option<String>,
 

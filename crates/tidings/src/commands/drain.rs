@@ -5,13 +5,14 @@ use std::time::Duration;
 use axum::body::Bytes;
 use axum::http::Method;
 use serde::Deserialize;
+use tidings_services::internal::keys::spelt;
 use tokio::time::{Instant, sleep};
 
 use super::args::DrainArgs;
 use super::client::{Client, segment};
 use super::error::CommandError;
 use super::output::{Output, complain};
-use super::services::{instances, spelt};
+use super::services::instances;
 use super::text::visible;
 
 const POLL: Duration = Duration::from_millis(200);
@@ -33,24 +34,28 @@ struct Drain {
     id: Option<String>,
 }
 
-pub(crate) async fn drain(args: &DrainArgs, reason: Option<String>, force: bool) -> Result<(), CommandError> {
+pub(crate) async fn drain(mut args: DrainArgs, reason: Option<String>, force: bool) -> Result<(), CommandError> {
     let body = Bytes::from(reason.unwrap_or_default());
-    let (document, answer) = call(&Client::new(&args.api)?, Method::PUT, args, force, body).await?;
+    let (document, answer) = call(&Client::new(&args.api)?, Method::PUT, &mut args, force, body).await?;
     answer.warnings.iter().for_each(|warning| complain(&visible(warning)));
 
-    let target = target(args, &answer.member);
+    let target = target(&args, &answer.member);
     let line = if answer.changed == Some(false) {
         format!("drained {target}, as it already was")
     } else {
         format!("drained {target}")
     };
-    report(args, &document, &line)
+    report(&args, &document, &line)
 }
 
-pub(crate) async fn undrain(args: &DrainArgs, wait: Option<Duration>) -> Result<(), CommandError> {
+pub(crate) async fn undrain(mut args: DrainArgs, wait: Option<Duration>) -> Result<(), CommandError> {
+    if wait.is_some() && args.id.is_none() && !split_instance(&mut args) {
+        return Err(CommandError::NoInstance(visible(&args.name.unwrap_or_default())));
+    }
+
     let client = Client::new(&args.api)?;
     let (document, Drains { member, drains, changed, .. }) =
-        call(&client, Method::DELETE, args, false, Bytes::new()).await?;
+        call(&client, Method::DELETE, &mut args, false, Bytes::new()).await?;
 
     let overlap = |one: &Option<String>, other: &Option<String>| {
         one.as_ref().zip(other.as_ref()).is_none_or(|(one, other)| one.eq_ignore_ascii_case(other))
@@ -66,7 +71,7 @@ pub(crate) async fn undrain(args: &DrainArgs, wait: Option<Duration>) -> Result<
         wait_until_serving(&client, name, &member, id, time).await?;
     }
 
-    let target = target(args, &member);
+    let target = target(&args, &member);
     let wider = others.iter().find_map(|drain| match drain {
         Drain { service: None, .. } => Some("its host"),
         Drain { id: None, .. } if args.id.is_some() => Some("its service"),
@@ -81,7 +86,7 @@ pub(crate) async fn undrain(args: &DrainArgs, wait: Option<Duration>) -> Result<
         (_, Some(wider)) => format!("ended the drain of {target}, but {wider} is still drained"),
         (_, None) => format!("undrained {target}"),
     };
-    report(args, &document, &line)
+    report(&args, &document, &line)
 }
 
 async fn wait_until_serving(
@@ -109,7 +114,31 @@ async fn wait_until_serving(
     }
 }
 
+/// A service's name may contain a slash. So `NAME/ID` means an instance only if the host has no service of that name.
 async fn call(
+    client: &Client,
+    method: Method,
+    args: &mut DrainArgs,
+    force: bool,
+    body: Bytes,
+) -> Result<(String, Drains), CommandError> {
+    let answer = request(client, method.clone(), args, force, body.clone()).await;
+    let is_unknown = matches!(&answer, Err(CommandError::Refused(refusal)) if refusal.code == "unknown-service");
+    if is_unknown && args.id.is_none() && split_instance(args) {
+        return request(client, method, args, force, body).await;
+    }
+    answer
+}
+
+/// Moves the id out of a name such as `orders/blue`. Returns whether there was one.
+fn split_instance(args: &mut DrainArgs) -> bool {
+    let Some((name, id)) = args.name.as_ref().and_then(|name| name.rsplit_once('/')) else { return false };
+    args.id = Some(id.to_owned());
+    args.name = Some(name.to_owned());
+    true
+}
+
+async fn request(
     client: &Client,
     method: Method,
     args: &DrainArgs,
@@ -127,21 +156,15 @@ async fn call(
         match client.call(method.clone(), &format!("{path}{separator}explain=true"), body.clone()).await {
             // An earlier version refuses the parameter. Any other fault will show again.
             Err(CommandError::Refused(refusal)) if matches!(&*refusal.code, "bad-query" | "unknown-path") => {}
-            answer => return answer.map_err(|error| explain(error, args)),
+            answer => return answer.map_err(explain),
         }
     }
-    client.call(method, &path, body).await.map_err(|error| explain(error, args))
+    client.call(method, &path, body).await.map_err(explain)
 }
 
-fn explain(error: CommandError, args: &DrainArgs) -> CommandError {
+fn explain(error: CommandError) -> CommandError {
     match error {
         CommandError::Refused(refusal) if refusal.code == "unknown-path" => CommandError::CannotDrain,
-        CommandError::Refused(mut refusal) if refusal.code == "unknown-service" => {
-            let instance = args.name.as_ref().and_then(|name| name.rsplit_once('/'));
-            refusal.advice = instance
-                .map(|(name, id)| format!("for an instance, write two arguments: {} {}", visible(name), visible(id)));
-            CommandError::Refused(refusal)
-        }
         error => error,
     }
 }

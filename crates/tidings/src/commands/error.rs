@@ -44,6 +44,10 @@ pub(crate) enum CommandError {
     NoSharedKeys,
     /// The agent has no route for the history.
     NoHistory,
+    /// The agent does not know the parameter `problems`.
+    NoStatus,
+    /// `undrain --wait` was given this service, and no instance.
+    NoInstance(String),
     /// Connecting to the agent failed.
     NotReached { api: ApiAddress, problem: String },
     /// The connection broke or timed out before the response was complete. A write may have been applied.
@@ -60,9 +64,6 @@ pub(crate) struct Refusal {
     pub(crate) status: u16,
     pub(crate) code: String,
     pub(crate) detail: String,
-    /// Replaces the usual advice for this code.
-    #[serde(skip)]
-    pub(crate) advice: Option<String>,
 }
 
 impl CommandError {
@@ -77,10 +78,12 @@ impl CommandError {
             | CommandError::NotServing { .. }
             | CommandError::NoSharedKeys
             | CommandError::NoHistory
+            | CommandError::NoStatus
             | CommandError::CannotHold => 1.into(),
             CommandError::TokenFile { .. }
             | CommandError::TokenVariable
             | CommandError::NoValue(_)
+            | CommandError::NoInstance(_)
             | CommandError::NotRun { .. }
             | CommandError::Input(_) => 2.into(),
             CommandError::NotReached { .. } | CommandError::Interrupted { .. } => 3.into(),
@@ -117,8 +120,8 @@ impl fmt::Display for CommandError {
             {
                 f.write_str(detail)
             }
-            CommandError::Refused(Refusal { status, code, detail, advice }) => {
-                let usual = match (status, &**code) {
+            CommandError::Refused(Refusal { status, code, detail }) => {
+                let advice = match (status, &**code) {
                     (401, _) => "; pass the token with --token-file FILE, TIDINGS_HTTP_TOKEN or TIDINGS_HTTP_TOKEN_FILE",
                     (421, _) => "; use the same name or address in --api as in the agent's --http",
                     (_, "unknown-node") => "; 'tidings members' lists all members",
@@ -127,7 +130,6 @@ impl fmt::Display for CommandError {
                     (_, "unknown-shared-key") => "; 'tidings shared list' lists the shared keys",
                     _ => "",
                 };
-                let advice = advice.as_ref().map_or(usual.to_owned(), |advice| format!("; {advice}"));
                 write!(f, "{detail}{advice} ({status} {code})")
             }
             CommandError::TokenFile { origin, path, problem } => {
@@ -156,6 +158,8 @@ impl fmt::Display for CommandError {
             ),
             CommandError::NoSharedKeys => f.write_str("the agent has no shared keys; start it with --shared"),
             CommandError::NoHistory => f.write_str("the agent keeps no history; upgrade it, or ask another"),
+            CommandError::NoStatus => f.write_str("the agent is too old to list problems; upgrade it, or ask another"),
+            CommandError::NoInstance(name) => write!(f, "--wait needs an instance; write {name}/ID, or {name}/default"),
             CommandError::NoValue(advice) => write!(f, "set: {advice}, or KEY VALUE"),
             CommandError::Input(error) => {
                 write!(f, "cannot read the value from standard input: {error}; it must be UTF-8")

@@ -3,7 +3,7 @@
 mod since;
 mod table;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
@@ -13,16 +13,12 @@ use serde_json::Value as Json;
 
 use self::since::Since;
 use self::table::second;
-use super::answers::Warning;
 use super::args::ApiArgs;
 use super::client::{Client, segment};
 use super::error::CommandError;
 use super::output::{Output, complain};
 use super::services::instances;
 use super::text::visible;
-
-/// `tidings members` leads with at most this many outages of each kind.
-const MAX_OUTAGES: usize = 5;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct HistoryArgs {
@@ -32,7 +28,9 @@ pub(crate) struct HistoryArgs {
     /// Show only the instances of this service, and the members that offered it.
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     service: Option<String>,
-    /// Show only what lasted into this period: a time such as 12h, or a timestamp such as 2026-03-01T08:00:00Z.
+    /// Show only what lasted into this period: a time such as 12h, a date, or a timestamp such as '2026-03-01 08:00'.
+    ///
+    /// A date or a timestamp is in UTC, as the table is, unless the timestamp ends in an offset such as +01:00.
     ///
     /// With --json and without --exact, show only what began or ended in it. The agent keeps 30 days.
     #[arg(long, value_name = "TIME", value_parser = Since::parse)]
@@ -53,7 +51,6 @@ pub(super) struct History {
     now_ms: u64,
     incidents: Vec<Incident>,
     lost_services: Vec<LostService>,
-    lost_members: usize,
 }
 
 #[derive(Deserialize)]
@@ -166,27 +163,6 @@ impl History {
         absences.filter_map(|it| Some((&*it.member, Duration::from_millis(it.length_ms?)))).collect()
     }
 
-    /// Returns the services that have no serving instance, and then the groups of members that went away together,
-    /// while at least two of a group are still `missed`.
-    pub(super) fn outages(&self, missed: &BTreeSet<&str>) -> Vec<Warning> {
-        let troubles = self.incidents.iter().filter(|it| !it.routine && it.ongoing == Some(true));
-        let warning = |text, at_ms: u64, advice| {
-            let since = Duration::from_millis(self.now_ms.saturating_sub(at_ms));
-            Warning { text, since: Some(since.as_secs_f64()), advice }
-        };
-
-        let unserved = troubles.clone().flat_map(|it| &it.absences).filter(|it| it.member.is_empty()).map(|it| {
-            let name = it.services.concat();
-            let advice = format!("'tidings services {name}' says why each does not serve");
-            warning(format!("{name} has no serving instance"), it.at_ms, advice)
-        });
-        let is_missed = |it: &&Absence| it.instance.is_none() && missed.contains(&*it.member);
-        let groups = troubles.filter(|it| it.absences.iter().filter(is_missed).count() > 1);
-        let advice = "look at what they share, such as power or a switch; 'tidings history' has the times";
-        let groups = groups.map(|it| warning(it.text.clone(), it.at_ms, advice.to_owned()));
-        unserved.take(MAX_OUTAGES).chain(groups.take(MAX_OUTAGES)).collect()
-    }
-
     /// Returns a line for each lost service, or `only` for one.
     pub(super) fn lost_services(&self, only: Option<&str>) -> impl Iterator<Item = String> {
         let lost =
@@ -198,13 +174,6 @@ impl History {
                 visible(&members.join(", ")),
                 second(*at_ms)
             )
-        })
-    }
-
-    pub(super) fn lost_members(&self) -> Option<String> {
-        let members = if self.lost_members == 1 { "member" } else { "members" };
-        (self.lost_members > 0).then(|| {
-            format!("{} more {members} died and never returned; see 'tidings history --lost'", self.lost_members)
         })
     }
 }

@@ -1,7 +1,6 @@
 //! `tidings keys`, `key`, `get`, `set` and `delete`.
 
 use std::collections::BTreeMap;
-use std::io::{self, Read};
 use std::time::Duration;
 
 use axum::body::Bytes;
@@ -12,6 +11,7 @@ use super::answers::{Keys, Members, Value};
 use super::args::ApiArgs;
 use super::client::{Client, segment};
 use super::error::CommandError;
+use super::input;
 use super::members::summary;
 use super::output::{Output, complain};
 use super::table::{Table, number, text};
@@ -154,11 +154,5 @@ pub(super) fn key_and_value(key: String, value: Option<String>) -> Result<(Strin
         Some(value) => (key, value),
         None => key_value(&key).map_err(CommandError::NoValue)?,
     };
-    Ok((key, if value == STDIN { from_stdin()? } else { value }))
-}
-
-fn from_stdin() -> Result<String, CommandError> {
-    let mut value = String::new();
-    io::stdin().lock().read_to_string(&mut value).map_err(CommandError::Input)?;
-    Ok(value)
+    Ok((key, if value == STDIN { input::text()? } else { value }))
 }

@@ -14,20 +14,28 @@ use super::client::{Client, segment};
 use super::error::CommandError;
 use super::history::History;
 use super::output::{NOT_SYNCED, Output, complain};
+use super::status;
 use super::table::{Table, address, number, prose, text};
-use super::text::{visible, wrapped};
+use super::text::{hanging, lasting, time, visible};
 
 /// The placeholder for an empty cell.
 const NOTHING: &str = "-";
 
 pub(crate) async fn members(args: &MembersArgs) -> Result<(), CommandError> {
     let client = Client::new(&args.api)?;
-    let (document, mut members) = client.get::<Members<u64>>(&members_path(&args.show, &args.having)).await?;
+    let path = members_path(&args.show, &args.having);
     let mut output = Output::new();
     if args.api.json {
+        let (document, members) = client.get::<Members<u64>>(&path).await?;
         let chosen = chosen(&members.members, args);
         return output.document(&with_members(&document, &chosen).map_err(|error| client.not_an_agent(error))?);
     }
+
+    let (_, mut members) = match client.get::<Members<u64>>(&format!("{path}&problems=true")).await {
+        // An earlier version refuses the parameter, and has only its warnings and notices to show.
+        Err(CommandError::Refused(refusal)) if refusal.code == "bad-query" => client.get(&path).await?,
+        answer => answer?,
+    };
 
     // The history counts from the start of a silence, and outlasts a restart of the agent.
     let present = History::present(&client).await;
@@ -38,16 +46,21 @@ pub(crate) async fn members(args: &MembersArgs) -> Result<(), CommandError> {
 
     output.line(&summary(&members))?;
     let columns = output.columns().unwrap_or(usize::MAX);
-    let missed = members.members.iter().filter(|it| it.is(State::Dead) && !it.drained);
-    let outages = present.outages(&missed.map(|it| &*it.name).collect());
-    let warnings = outages.iter().chain(&members.warnings).chain(&members.notices);
-    warnings.flat_map(|warning| told(warning, columns)).try_for_each(|line| output.line(&line))?;
+    if let Some(problems) = &members.problems {
+        output.lines(&status::in_brief(problems, columns))?;
+    } else {
+        for warning in members.warnings.iter().chain(&members.notices) {
+            output.lines(&told(warning, columns))?;
+        }
+    }
     if members.synced == Some(false) {
         complain(&NOT_SYNCED);
     }
     let chosen: Vec<_> = chosen(&members.members, args).into_iter().map(|at| &members.members[at]).collect();
     output.table(&member_table(&chosen, args))?;
-    present.lost_members().iter().try_for_each(|line| output.line(line))?;
+    if let Some(problems) = &members.problems {
+        output.lines(&status::earlier(problems, columns))?;
+    }
 
     if chosen.is_empty() {
         args.having.iter().filter_map(|filter| hint(filter, &members.members)).for_each(|hint| complain(&hint));
@@ -104,14 +117,9 @@ pub(crate) fn summary<K>(members: &Members<K>) -> String {
 
 /// Formats a warning as wrapped lines: `!`, the problem and its duration, then the advice.
 fn told(warning: &Warning, columns: usize) -> Vec<String> {
-    let texts = [visible(&warning.text) + &lasting(warning.since), visible(&warning.advice)];
-    let lines = texts.iter().flat_map(|text| wrapped(text, columns.saturating_sub(2)));
-    lines.enumerate().map(|(at, line)| format!("{} {line}", if at == 0 { '!' } else { ' ' })).collect()
-}
-
-/// Formats a duration as the suffix ` (for 5s)`, or returns an empty string if it is unknown.
-fn lasting(seconds: Option<f64>) -> String {
-    seconds.map(|seconds| format!(" (for {})", time(seconds))).unwrap_or_default()
+    let mut lines = hanging("! ", &(visible(&warning.text) + &lasting(warning.since)), columns);
+    lines.extend(hanging("  ", &visible(&warning.advice), columns));
+    lines
 }
 
 /// Returns the indices of the members that match the filters, in display order.
@@ -193,13 +201,6 @@ fn with_members(document: &str, chosen: &[usize]) -> Result<String, serde_json::
         *members = chosen.iter().filter_map(|&at| members.get(at).cloned()).collect();
     }
     serde_json::to_string(&document)
-}
-
-/// Formats a duration in whole seconds, keeping only its two largest units.
-pub(super) fn time(seconds: f64) -> String {
-    let seconds = Duration::try_from_secs_f64(seconds.trunc()).unwrap_or_default();
-    let text = humantime::format_duration(seconds).to_string();
-    text.split(' ').take(2).collect::<Vec<_>>().join(" ")
 }
 
 fn member_table(members: &[&Member<u64>], args: &MembersArgs) -> Table {

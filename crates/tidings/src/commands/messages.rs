@@ -1,6 +1,5 @@
 //! `tidings broadcast`, `send` and `query`.
 
-use std::io::{self, Read};
 use std::time::Duration;
 
 use axum::body::Bytes;
@@ -12,11 +11,10 @@ use super::answers::Content;
 use super::args::{ApiArgs, QueryArgs};
 use super::client::{Client, segment};
 use super::error::CommandError;
+use super::input;
 use super::output::{NOT_SYNCED, Output, complain};
 use super::text::visible;
 
-/// More than the agent accepts. It reports the limit, and an endless input is not read to its end.
-const INPUT_BYTES: u64 = 1 << 16;
 /// For how long an agent with default settings tries to deliver a message.
 const DELIVERY: Duration = Duration::from_secs(10);
 
@@ -71,7 +69,5 @@ fn body(text: &str) -> Result<Bytes, CommandError> {
     if text != "-" {
         return Ok(Bytes::copy_from_slice(text.as_bytes()));
     }
-    let mut body = Vec::new();
-    io::stdin().lock().take(INPUT_BYTES).read_to_end(&mut body).map_err(CommandError::Input)?;
-    Ok(body.into())
+    Ok(input::bytes()?.into())
 }

@@ -54,6 +54,10 @@ impl Output {
         if self.columns.is_some() { self.line(&visible(value)) } else { self.line(value) }
     }
 
+    pub(crate) fn lines(&mut self, lines: &[String]) -> Result<(), CommandError> {
+        lines.iter().try_for_each(|line| self.line(line))
+    }
+
     pub(crate) fn line(&mut self, line: &str) -> Result<(), CommandError> {
         writeln!(self.out, "{line}").and_then(|()| self.out.flush()).map_err(CommandError::Output)
     }

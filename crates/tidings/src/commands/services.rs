@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use tidings_services::internal::keys::DEFAULT_ID;
+use tidings_services::internal::keys::{DEFAULT_ID, spelt};
 
 use super::answers::Members;
 use super::args::ApiArgs;
@@ -136,11 +136,6 @@ impl Instance {
         let why = self.why.as_ref().map(|why| format!(" ({why})")).unwrap_or_default();
         format!("{} {}{why}", spelt(service, self.id(), &self.member), self.state)
     }
-}
-
-/// Spells an instance, as in `orders/blue at web-1`.
-pub(super) fn spelt(service: &str, id: &str, member: &str) -> String {
-    if id == DEFAULT_ID { format!("{service} at {member}") } else { format!("{service}/{id} at {member}") }
 }
 
 impl Service {

@@ -1,5 +1,7 @@
 //! Makes text from other nodes safe to print on a terminal, or to pass to a script.
 
+use std::time::Duration;
+
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
@@ -91,6 +93,29 @@ pub(crate) fn wrapped(text: &str, columns: usize) -> Vec<String> {
         }
     }
     lines
+}
+
+/// Wraps `text` after an ASCII `label`, and indents the further lines to match.
+pub(super) fn hanging(label: &str, text: &str, columns: usize) -> Vec<String> {
+    let indent = " ".repeat(label.len());
+    let mut lines = Vec::new();
+    for line in wrapped(text, columns.saturating_sub(label.len())) {
+        let start = if lines.is_empty() { label } else { &indent };
+        lines.push(format!("{start}{line}"));
+    }
+    lines
+}
+
+/// Formats a duration as the suffix ` (for 5s)`, or returns an empty string if it is unknown.
+pub(super) fn lasting(seconds: Option<f64>) -> String {
+    seconds.map(|seconds| format!(" (for {})", time(seconds))).unwrap_or_default()
+}
+
+/// Formats a duration in whole seconds, keeping only its two largest units.
+pub(super) fn time(seconds: f64) -> String {
+    let seconds = Duration::try_from_secs_f64(seconds.trunc()).unwrap_or_default();
+    let text = humantime::format_duration(seconds).to_string();
+    text.split(' ').take(2).collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ mod owners;
 mod runner;
 mod shared;
 mod shell;
+mod status;
 mod trouble;
 mod unreachable;
 mod watch;

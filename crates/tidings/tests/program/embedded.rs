@@ -88,6 +88,16 @@ fn services_are_served_only_on_request() {
 }
 
 #[test]
+fn status_needs_neither_services_nor_a_history() {
+    let service = Service::start(|api| api);
+    eventually("a good status", || (service.command(&["status"]).0 == Some(0)).then_some(()));
+
+    service.cluster.set("agent.failing.service.shop", "HTTP 500").unwrap();
+    let (code, out, err) = service.command(&["status"]);
+    assert!(code == Some(6) && out.contains("the check service.shop fails at shop"), "{out}{err}");
+}
+
+#[test]
 fn cli_commands_read_an_embedded_api() {
     let service = Service::start(|api| api);
     let _agent = service.agent();

@@ -124,6 +124,7 @@ fn alike(page: &[String], shown: &[String]) -> bool {
 
 /// Returns whether a word varies between runs: a duration such as `4s`, or a run id such as `90da541`.
 fn varies(word: &str) -> bool {
+    let word = word.trim_end_matches([')', ':']);
     let is_time = word.strip_suffix(['s', 'm', 'h']).is_some_and(|count| count.parse::<u32>().is_ok());
     is_time || word.len() == 7 && word.bytes().all(|byte| byte.is_ascii_hexdigit())
 }

@@ -177,7 +177,7 @@ pub(super) fn death(stage: &Stage) -> Result<()> {
 
     tab.view("overview")?;
     tab.shows("#count-dead", "1")?;
-    tab.shows("#troubles li", "three has been dead for ")?;
+    tab.shows("#troubles li", "three is dead (for ")?;
     stage.picture(&tab, "a-death")?;
     tab.click("#troubles a")?;
     tab.shows("#subject-state", "connection refused")?;

@@ -15,7 +15,7 @@ pub(super) fn history(stage: &Stage) -> Result<()> {
     tab.shows("#service-rows", "2 of 2")?;
 
     agents.truncate(4);
-    tab.shows("#troubles li", "postgres has had no serving instance for ")?;
+    tab.shows("#troubles li", "postgres has no serving instance (for ")?;
     tab.shows("#troubles", "2 members of zone <b> went away together")?;
     tab.shows("#timeline", "2 members of zone <b> went away together")?;
     stage.picture(&tab, "history")?;

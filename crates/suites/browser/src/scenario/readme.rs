@@ -12,7 +12,10 @@ use crate::tab::{DESKTOP, Look, Tab};
 pub(super) fn readme(stage: &Stage) -> Result<()> {
     let (_agents, tab) = shop_in_trouble(stage, 6)?;
     tab.look(Look { height: 770, ..DESKTOP })?;
-    tab.until("some age", "/failing for (\\d\\d s|\\d+ min)/.test(document.getElementById('troubles').textContent)")?;
+    tab.until(
+        "some age",
+        "/failing \\(for (\\d\\d s|\\d+ min)/.test(document.getElementById('troubles').textContent)",
+    )?;
     stage.picture(&tab, "page")?;
     tab.has_nothing_wrong()
 }
@@ -43,8 +46,8 @@ pub(super) fn shop_in_trouble(stage: &Stage, members: usize) -> Result<(Vec<Agen
 
     drop((agents.pop(), worker));
     agents[2].api.call("PUT", "/v1/drain", "new kernel")?;
-    tab.shows("#troubles", "db-2 has been dead for ")?;
-    tab.shows("#troubles", "orders at web-3 has been failing for ")?;
+    tab.shows("#troubles", "db-2 is dead (for ")?;
+    tab.shows("#troubles", "orders at web-3 is failing (for ")?;
     tab.shows("#service-rows", "orders at web-2 drained")?;
     tab.shows("#timeline", "db-2 port refused")?;
     tab.shows("#timeline", "orders at web-3 failing")?;

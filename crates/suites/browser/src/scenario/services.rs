@@ -55,7 +55,7 @@ pub(super) fn services(stage: &Stage) -> Result<()> {
     tab.shows("#service-rows", "2 of 3")?;
     drop(worker);
     reads(&tab, "orders", "orders|1 of 3|orders at web-3 failing: connection refusedorders at web-2 drained")?;
-    tab.shows("#troubles", "orders at web-3 has been failing for ")?;
+    tab.shows("#troubles", "orders at web-3 is failing (for ")?;
     tab.holds(
         "one check is one entry",
         "document.getElementById('troubles').textContent.split('orders').length === 2",

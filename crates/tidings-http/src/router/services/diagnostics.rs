@@ -16,6 +16,7 @@ impl Diagnostics for Catalogue {
             code: "too-many-services",
             text: format!("the members publish over {MAX_SERVICES} services; the rest are neither held nor in DNS"),
             since: None,
+            members: None,
             advice: "keep ids and versions out of the services' names, or split the cluster",
         });
         full.into_iter().chain(self.restored_notice()).chain(self.loopback_notice()).collect()

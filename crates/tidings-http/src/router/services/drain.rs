@@ -12,17 +12,17 @@ use axum::routing::put;
 use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 use tidings_services::internal::keys::{MAINTENANCE, MODE_KEY, check_id};
-use tidings_services::internal::registry::{Registrations, Scope, Step, last_instance, sharing_addresses};
+use tidings_services::internal::registry::{Registrations, Scope, Step, last_instance, still_serving};
 use tidings_services::internal::{Catalogue, MAX_REASON_CHARS};
 use tidings_tokio::Lifetime;
 use tokio::sync::Mutex;
 
-use crate::router::api::{ClusterApi, MAX_BODY_BYTES};
+use crate::router::api::ClusterApi;
 use crate::router::keys::{not_leaving, text};
-use crate::router::problem::Problem;
+use crate::router::problem::{MAX_BODY_BYTES, Problem};
 
-/// An answer names this many instances that share an address with the drained ones.
-const MAX_SHARING: usize = 10;
+/// An answer names this many instances that still get requests beside the drained ones.
+const MAX_STILL_SERVING: usize = 10;
 
 struct Drains {
     api: ClusterApi,
@@ -196,9 +196,9 @@ impl Drains {
     }
 
     fn warnings(&self, scope: &Scope) -> Vec<String> {
-        let mut warnings = sharing_addresses(&self.catalogue, scope);
-        if let Some(more) = warnings.len().checked_sub(MAX_SHARING).filter(|more| *more > 0) {
-            warnings.splice(MAX_SHARING.., [format!("so do {more} more instances")]);
+        let mut warnings = still_serving(&self.catalogue, scope);
+        if let Some(more) = warnings.len().checked_sub(MAX_STILL_SERVING).filter(|more| *more > 0) {
+            warnings.splice(MAX_STILL_SERVING.., [format!("so do {more} more instances")]);
         }
         if !self.api.writer.as_ref().is_some_and(|writer| writer.keys.is_durable()) {
             warnings.push("the drain ends if the agent restarts, because it has no data directory".to_owned());

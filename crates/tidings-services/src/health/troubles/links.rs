@@ -36,7 +36,8 @@ pub(super) fn unreachable(reporters: &[Reporter<'_>], now: u64) -> Vec<Warning> 
     let links = links(reporters, |report| report.unreachable.as_ref());
     let mut warnings = Vec::new();
     for star in stars(&links) {
-        warnings.push(Warning::new("unreachable", star.describe_cut(), star.lasted(now), ADVICE));
+        warnings
+            .push(Warning::new("unreachable", star.describe_cut(), star.lasted(now), ADVICE).about([star.host.name()]));
     }
     warnings
 }
@@ -51,7 +52,7 @@ pub(super) fn without_udp(reporters: &[Reporter<'_>], now: u64) -> Vec<Warning> 
     for star in stars(&links) {
         let text =
             format!("UDP is lossy or blocked between {} and {}, so they use TCP", name(star.host), star.other_names());
-        warnings.push(Warning::new("udp-blocked", text, star.lasted(now), ADVICE));
+        warnings.push(Warning::new("udp-blocked", text, star.lasted(now), ADVICE).about([star.host.name()]));
     }
     warnings
 }

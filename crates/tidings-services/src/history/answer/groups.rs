@@ -9,8 +9,8 @@ use crate::history::series::Series;
 use crate::history::tally::common_cause;
 
 /// An absence joins an incident if it began this soon after the previous one, and within [`MAX_SPAN`] of the first.
-pub(super) const MAX_GAP: Millis = 5 * SECOND;
-pub(super) const MAX_SPAN: Millis = 30 * SECOND;
+pub(crate) const MAX_GAP: Millis = 5 * SECOND;
+pub(crate) const MAX_SPAN: Millis = 30 * SECOND;
 /// The same for the instances of one service. A bad release fails at the pace at which it was deployed.
 const MAX_GAP_IN_A_SERVICE: Millis = MINUTE;
 const MAX_SPAN_IN_A_SERVICE: Millis = 30 * MINUTE;

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use tidings_services::internal::keys::spelt;
+
 use super::{Absence, Incident};
-use crate::commands::members::time;
-use crate::commands::services::spelt;
+use crate::commands::text::time;
 use crate::commands::text::{cut, visible, width, wrapped};
 use crate::commands::watch::date;
 

@@ -69,7 +69,7 @@ fn lost_service_outlasts_the_grace_period_and_a_restart_until_it_is_forgotten() 
     let services = one.run(&["services"]).out;
     assert!(services.contains("orders is lost: it ended with killed") && !services.contains("mail"), "{services}");
     one.run(&["services", "orders"]).failed(1, &["orders is lost"]);
-    assert!(one.run(&["members"]).out.contains("1 more member died and never returned"));
+    assert!(one.run(&["members"]).out.contains("1 member died and never returned"));
     for filter in [
         &["--lost"][..],
         &["--service", "Orders"],
@@ -198,7 +198,6 @@ fn named_instance_is_recorded_with_its_drain_and_is_not_lost() {
     assert_eq!(two.run(&["drain", "orders", "blue", "--reason", "deploy 7", "--force"]).code, Some(0));
     absence(&one, "two", "drained");
     let lines = one.run(&["history"]).done();
-    two.run(&["drain", "orders/blue"]).failed(1, &["two arguments: orders blue (404 unknown-service)"]);
     assert!(lines.contains("orders/blue at two") && lines.contains("(deploy 7)"), "{lines}");
 
     stop(two);

@@ -165,7 +165,7 @@ fn follower_gets_each_instance_that_serves_or_is_held() {
     assert_eq!(follower.next_line(), "[one blue 127.0.0.1:81;]");
 
     stop(one, &reader);
-    waits_for(&reader, "blue held, green left");
+    waits_for(&reader, "blue held its member has left, green left");
     let document: Value = serde_json::from_str(&follow(&["--json", "--", "cat"]).next_line()).unwrap();
     assert_eq!(
         document,

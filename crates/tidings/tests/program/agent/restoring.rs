@@ -230,7 +230,10 @@ fn named_instances_are_stored_with_their_ids() {
         fs::read_to_string(directory.path().join("services.json")).ok()?.find("green")
     });
     drop((first, backend));
-    assert_eq!(super::instances::states(&proxy(directory.path(), &[])), "blue held, green held");
+    assert_eq!(
+        super::instances::states(&proxy(directory.path(), &[])),
+        "blue held its member is not listed, green held its member is not listed"
+    );
 }
 
 #[test]

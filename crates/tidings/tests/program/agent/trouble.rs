@@ -1,10 +1,12 @@
 //! Tests that an operator is told of a host's trouble, and of the way out.
 
 use std::fs;
+use std::io::Seek;
 
 use rustix::process::Signal;
 
 use super::Agent;
+use crate::support::tidings::{command, tidings};
 use crate::support::{eventually, run};
 
 #[test]
@@ -67,6 +69,91 @@ fn members_marks_a_drained_host() {
     let agent = Agent::start("one", &["--set", "mode=maintenance"]);
     let (_, out, _) = run(&["members", "--api", &agent.http()]);
     assert!(out.lines().any(|line| line.starts_with("one ") && line.contains(" drained ")), "{out}");
+}
+
+#[test]
+fn drain_of_a_host_names_what_other_members_serve_there() {
+    let one = Agent::start("one", &["--set", "service.orders=10.0.0.1:80"]);
+    let other = Agent::joining("other", &one, &[]);
+    other.set("service.mail", "10.0.0.1:25");
+    other.set("service.orders", "10.0.0.2:80");
+    eventually("both services", || (one.get("/v1/services")["services"][1]["serving"] == 2).then_some(()));
+
+    assert!(!one.run(&["drain", "orders"]).err.contains("still gets requests"));
+    let ended = one.run(&["drain"]);
+    assert_eq!((ended.code, &*ended.out), (Some(0), "drained the host one\n"));
+    assert!(ended.err.contains("10.0.0.1:25 still gets requests as mail at other"), "{ended:?}");
+    assert!(!ended.err.contains("10.0.0.2"), "{ended:?}");
+}
+
+#[test]
+fn drain_takes_an_instance_as_the_tables_spell_it() {
+    let one =
+        Agent::start("one", &["--set", "agent.instance.orders/w1=127.0.0.1:81", "--set", "service.a/b=127.0.0.1:82"]);
+    for undrain in [&["undrain", "orders/w1"][..], &["undrain", "orders/w1", "--wait", "30s"]] {
+        assert_eq!(one.run(&["drain", "orders/w1", "--force"]).out, "drained orders/w1 at one\n");
+        assert_eq!(one.run(undrain).done(), "undrained orders/w1 at one\n");
+    }
+
+    assert_eq!(one.run(&["drain", "a/b", "--force"]).out, "drained the service a/b at one\n");
+    one.run(&["drain", "orders/w2"]).failed(1, &["choose among: w1"]);
+    one.run(&["drain", "orders/", "--force"]).failed(1, &["the instance's id"]);
+    one.run(&["undrain", "orders", "--wait", "1s"]).failed(2, &["orders/ID"]);
+}
+
+#[test]
+fn history_takes_dates_and_short_timestamps() {
+    let one = Agent::start("one", &[]);
+    for since in ["2026-03-01", "2026-03-01 08:00", "2026-03-01T08:00:00+0100"] {
+        assert_eq!(one.run(&["history", "--since", since]).code, Some(0), "{since}");
+    }
+}
+
+#[test]
+fn held_instance_has_a_reason() {
+    let one = Agent::start("one", &[]);
+    let web = Agent::joining("web", &one, &["--set", "service.orders=127.0.0.1:80"]);
+    let shows = |word| eventually(word, || Some(one.run(&["services", "orders"]).out).filter(|out| out.contains(word)));
+    shows("1 of 1");
+
+    drop(web);
+    let table = shows(" held ");
+    assert!(table.contains("its member is dead"), "{table}");
+}
+
+#[test]
+fn huge_settings_and_token_files_are_refused() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let path = file.path().to_str().unwrap();
+    for (bytes, words) in [((16 << 20) + 1, "limit of 16 MiB"), (16 << 20, "NUL characters")] {
+        file.as_file().set_len(bytes).unwrap();
+        tidings(&["agent", "--print-config", "--config", path]).failed(2, &[path, words]);
+        tidings(&[
+            "agent",
+            "--name",
+            "one",
+            "--listen",
+            "127.0.0.1:0",
+            "--http",
+            "127.0.0.1:0",
+            "--http-token-file",
+            path,
+        ])
+        .failed(2, &[path, words]);
+        tidings(&["members", "--api", &crate::support::own_address(), "--token-file", path]).failed(2, &[path, words]);
+    }
+}
+
+#[test]
+fn huge_value_is_refused_without_being_read() {
+    let one = Agent::start("one", &[]);
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, "€".repeat(100_000)).unwrap();
+
+    let input = file.as_file().try_clone().unwrap();
+    let output = command(&["set", "k", "-", "--api", &one.api()]).stdin(input).output().unwrap();
+    assert!(file.stream_position().unwrap() < 100_000);
+    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("65507"), "{output:?}");
 }
 
 #[cfg(feature = "data-dir")]

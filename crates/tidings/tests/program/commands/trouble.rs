@@ -15,7 +15,9 @@ fn shows(agent: &Agent, words: &[&str], quoted: &[&str]) -> String {
     }
     eventually(&format!("{words:?} {quoted:?}"), || {
         let members = agent.run(&["members"]).listed();
-        let found = members.lines().find(|line| words.iter().chain(quoted).all(|word| line.contains(word)));
+        // The list above the table also names members, and must not stand in for their rows.
+        let mut lines = members.lines().filter(|line| line.starts_with("! ") == words.contains(&"! "));
+        let found = lines.find(|line| words.iter().chain(quoted).all(|word| line.contains(word)));
         found.map(ToString::to_string)
     })
 }

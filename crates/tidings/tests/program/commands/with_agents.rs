@@ -10,14 +10,15 @@ use crate::support::{Running, eventually, field};
 
 /// Runs client commands against the agent.
 impl Agent {
-    /// Returns the output of `members`, without the two-line notice that an agent adds on a loaded machine.
+    /// Returns the output of `members`, without the lines that an agent adds on a loaded machine.
     fn members(&self) -> String {
         let out = self.run(&["members"]).listed();
-        let mut lines: Vec<&str> = out.split_inclusive('\n').collect();
-        if let Some(at) = lines.iter().position(|line| line.starts_with("! this node is CPU-starved")) {
-            lines.drain(at..at + 2);
-        }
-        lines.concat()
+        let is_of_load = |line: &str| {
+            (line.starts_with("! ") && line.contains("CPU-starved"))
+                || line.starts_with("  'tidings status'")
+                || line.contains("was paused")
+        };
+        out.split_inclusive('\n').filter(|line| !is_of_load(line)).collect()
     }
 
     pub(crate) fn json(&self, args: &[&str]) -> Value {

@@ -158,6 +158,10 @@ fn has_just(output: &str, texts: &[&str]) -> bool {
     warnings(output).count() == texts.len() && texts.iter().all(|text| warnings(output).any(|line| line.contains(text)))
 }
 
+/// Returns the present and earlier problems, except those that only repeat a member's state from the table.
 pub(super) fn warnings(output: &str) -> impl Iterator<Item = &str> {
-    output.lines().filter(|line| line.starts_with("! "))
+    let problems = output.lines().filter(|line| line.starts_with("! ") || line.starts_with("earlier:"));
+    problems.filter(|line| {
+        ![" dead (for ", " suspect (for ", " live, but dials fail"].iter().any(|state| line.contains(state))
+    })
 }

@@ -12,9 +12,10 @@ const route = new Route(() => {
 const picture = new Picture(byId("picture"), byId("tip"), choose, (name) => route.go(`?member=${segment(name)}`));
 const members = new Members(() => page.session?.hurry());
 const services = new Services();
+const problemList = new Shortened(byId("troubles-more"), PROBLEMS_AT_FIRST, show);
 const keys = new Keys(show);
 const subject = new Subject(route, keys);
-const timeline = new Timeline(route);
+const timeline = new Timeline(route, (absence) => page.present?.isCritical(absence));
 const views = new Views();
 const sharedKeys = new SharedKeys();
 const log = new Log((text) => tell(byId("said"), text));
@@ -46,10 +47,9 @@ function show() {
   const { seen, present } = page;
   if (!seen) return;
   const shared = { self: seen.self, threshold: seen.stats.phi_threshold };
-  const problems = problemsOf(present, views.differ);
-  showHead(seen, problems);
+  showHead(seen, present.problems);
 
-  if (route.view === "overview") showOverview(present, problems);
+  if (route.view === "overview") showOverview(present, problemList, views.differ);
   if (route.shows("services")) services.show(present, route.view);
   if (route.shows("subject")) subject.show(page.session, present);
   if (route.shows("history")) timeline.refresh();
@@ -138,14 +138,14 @@ function showLink() {
     : listens ? "live" : "connecting");
 }
 
-function showHead({ cluster_id, self }, { grave }) {
+function showHead({ cluster_id, self }, problems) {
   tell(byId("cluster"), brief(cluster_id));
   tell(byId("self"), page.nodes.length > 1 ? "" : brief(self));
-  byId("nav-problems").hidden = grave.length === 0;
-  tell(byId("nav-problems"), count(grave.length));
-  byId("nav-problems").setAttribute("aria-label", plural(grave.length, "problem"));
+  byId("nav-problems").hidden = problems.length === 0;
+  tell(byId("nav-problems"), count(problems.length));
+  byId("nav-problems").setAttribute("aria-label", plural(problems.length, "problem"));
   const dead = page.present.members.filter(({ state }) => state === "dead").length;
-  document.title = `${dead ? `(${count(dead)} dead) ` : grave.length ? "(!) " : ""}${route.title} · ${brief(cluster_id, 40)} · tidings`;
+  document.title = `${dead ? `(${count(dead)} dead) ` : problems.length ? "(!) " : ""}${route.title} · ${brief(cluster_id, 40)} · tidings`;
   for (const option of byId("node").options) {
     const state = page.foremost.get(option.value)?.state;
     tell(option, `${brief(option.value, 60)}${state && state !== "live" ? ` (${state})` : ""}`);

@@ -54,11 +54,11 @@ class Members {
     this.#readKeys();
   }
 
-  /** The query string that selects the key-values to fetch with each member. */
+  /** The parameters that select the key-values to fetch with each member. */
   get query() {
     const parts = [...this.keys.map((key) => `show=${segment(key)}`), ...this.#words().map((word) => `search=${segment(word)}`)];
     if (!this.keys.length) parts.push(`common=${COMMON_KEYS}`);
-    return `?${parts.join("&")}`;
+    return parts.map((part) => `&${part}`).join("");
   }
 
   /** Updates the table. The members must have distinct names. */

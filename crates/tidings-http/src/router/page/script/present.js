@@ -1,19 +1,9 @@
-// What holds now: the members and services of one poll, joined with the absences that the history says still last.
+// What holds now: the members and services of one poll, joined with the node's problems and the times in its history.
 
-/** The agent's `why` text for a member that is CPU-starved. */
-const BUSY = "CPU-starved";
-const INSTANCE_MARKS = { serving: "live", failing: "live warm", lapsed: "dead", held: "suspect", invalid: "warning" };
+const INSTANCE_MARKS = { serving: "live", failing: "live warm", lapsed: "live warm", held: "suspect", invalid: "warning" };
 
 const isUp = ({ state }) => state === "live" || state === "suspect";
 const instanceMark = (state) => INSTANCE_MARKS[state] ?? state;
-
-/** Splits a member's `why` into its own trouble, its failing checks and the reason for its drain. */
-function reasonsOf({ why, drained }) {
-  const [, rest, drain = ""] = (drained ? /^(.*?)(?:(?:^|; )drained: (.*))?$/s : /^(.*)$/s).exec(why ?? "");
-  const parts = rest.split(/; (?=check \S+ fails: )/).filter(Boolean);
-  const checks = parts.filter((part) => part.startsWith("check "));
-  return { own: parts.find((part) => !checks.includes(part)) ?? "", checks, drain };
-}
 
 /** Returns a member's sort rank, most severe first. */
 const gravity = ({ state, isImpaired }) => (isImpaired ? 2 : { dead: 0, suspect: 1, left: 4 }[state] ?? 3);
@@ -31,15 +21,22 @@ class Present {
 
   /** `seen` is a session's poll, and `named` maps names to its members. */
   constructor(seen, named) {
-    const { incidents = [], lost_services: lost = [], now_ms: now = Date.now() } = seen.ongoing ?? {};
-    Object.assign(this, { seen, named, incidents, lost, now });
+    const { incidents = [] } = seen.ongoing ?? {};
+    const problems = seen.problems.present.filter(({ severity }) => severity !== "note");
+    Object.assign(this, { seen, named, problems, now: seen.problems.now_ms });
     for (const absence of incidents.flatMap(({ absences }) => absences).filter(({ ongoing }) => ongoing)) {
       const { member, instance, services } = absence;
       this.#absences.set(JSON.stringify(instance === null ? [member] : [member, services[0], instance]), absence);
     }
 
     this.members = [...named.values()].sort((a, b) => collator.compare(a.name, b.name));
-    for (const member of this.members) this.#explain(member);
+    const troubled = new Set(problems.flatMap(({ members }) => members));
+    for (const member of this.members) {
+      member.isImpaired = member.state === "live" && troubled.has(member.name);
+      // The history counts from the start of the silence, and outlasts a restart of this node.
+      const absence = isUp(member) ? undefined : this.absence(member.name);
+      if (absence?.length_ms) member.since = absence.length_ms / 1000;
+    }
     this.services = (seen.services?.services ?? []).map((service) => this.#service(service));
   }
 
@@ -48,9 +45,10 @@ class Present {
     return this.#absences.get(JSON.stringify(subject));
   }
 
-  /** Returns the time in which a service has had no serving instance. */
-  outage(service) {
-    return this.absence("", service, "");
+  /** Returns whether an absence in the history is a critical problem now. */
+  isCritical({ ongoing, member, instance, services }) {
+    const isSame = (problem) => (member === "" ? problem.service === services[0] : instance === null && problem.service === null && problem.members.includes(member));
+    return ongoing && this.problems.some((problem) => problem.severity === "critical" && isSame(problem));
   }
 
   /** Adds to an instance its service, and since when it is in its state. One that starts does not count as failing. */
@@ -67,7 +65,7 @@ class Present {
   /** Returns the instances whose lease has lapsed. Only the history knows them. */
   lapsed() {
     const lapses = [...this.#absences.values()].filter(({ cause }) => cause === "lapsed");
-    return lapses.map(({ member, services, instance, at_ms: at }) => ({ service: services[0], id: instance, member, state: "lapsed", address: null, why: "its lease was not renewed", at }));
+    return lapses.map(({ member, services, instance, at_ms: at }) => ({ service: services[0], id: instance, member, state: "lapsed", address: null, why: "its program crashed, or stopped renewing its lease", at }));
   }
 
   /** Returns the seconds since `at`, by the agent's clock. */
@@ -78,27 +76,14 @@ class Present {
   #whyAway(name) {
     const member = this.named.get(name);
     if (!member) return null;
-    return member.state === "left" ? "its member has left" : `its member is ${member.state}: ${reasonsOf(member).own}`;
-  }
-
-  #explain(member) {
-    // The history counts from the start of the silence, and outlasts a restart of this node.
-    const absence = isUp(member) ? undefined : this.absence(member.name);
-    if (absence?.length_ms) member.since = absence.length_ms / 1000;
-
-    const { own, checks } = reasonsOf(member);
-    const isExpected = (check) => {
-      const [, service, id = "default"] = /^check (?:service\.|agent\.instance\.)(\S+?)(?:\/(\S+))? fails/.exec(check) ?? [];
-      return ["starting", "drained"].includes(this.absence(member.name, service?.toLowerCase(), id)?.cause);
-    };
-    member.isImpaired = member.state === "live" && (own !== "" || (!member.drained && !checks.every(isExpected)));
+    return member.state === "left" ? "its member has left" : `its member is ${member.state}: ${member.why}`;
   }
 
   #service(service) {
     const named = service.not_serving.map((instance) => this.instance(service.name, instance));
     const starting = [...this.#absences.values()].filter(({ cause, services }) => cause === "starting" && services[0] === service.name).length;
     const failing = Math.max(0, service.failing - starting);
-    const isDown = service.serving === 0 && failing + service.dead + service.held > 0;
-    return { ...service, named, failing, isDown };
+    const severity = this.problems.find((problem) => problem.service === service.name)?.severity;
+    return { ...service, named, failing, severity };
   }
 }

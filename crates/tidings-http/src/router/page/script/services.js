@@ -5,8 +5,8 @@ const SERVICES_AT_FIRST = { overview: 8, services: 100 };
 const MAX_NOT_SERVING = 3;
 
 /** Returns a service's sort rank: 0 if it is down, 1 if an instance is in trouble, 3 if it has no instance, else 2. */
-function serviceRank({ total, isDown, failing, dead, held }) {
-  return total === 0 ? 3 : isDown ? 0 : failing + dead + held > 0 ? 1 : 2;
+function serviceRank({ total, severity, dead, held }) {
+  return severity === "critical" ? 0 : severity || dead + held > 0 ? 1 : total === 0 ? 3 : 2;
 }
 
 const serviceMark = (service) => (service.serving === 0 && serviceRank(service) === 2 ? "drained" : ["dead", "live warm", "live", "left"][serviceRank(service)]);

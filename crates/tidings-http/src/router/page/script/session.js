@@ -19,7 +19,7 @@ class Session {
   #hasHeard = false;
   #wake = () => {};
 
-  /** `query` returns the query string for `/v1/members`. */
+  /** `query` returns further parameters for `/v1/members`, each after an `&`. */
   constructor(node, witnesses, hears, query) {
     this.node = node;
     this.witnesses = [node, ...witnesses.slice(0, MAX_WITNESSES)];
@@ -85,7 +85,7 @@ class Session {
     const [services, ongoing, members, stats, exchanges, ...more] = await Promise.all([
       this.node.services ? this.request("/v1/services?ids=true") : null,
       this.node.history ? this.request("/v1/history?exact=true&since_s=0") : null,
-      this.request(`/v1/members${this.query()}`), this.request("/v1/stats"), this.#exchanges(this.node), ...others,
+      this.request(`/v1/members?problems=true${this.query()}`), this.request("/v1/stats"), this.#exchanges(this.node), ...others,
     ]);
     this.pace = members.members.length > MANY_MEMBERS ? 2 * PACE_MS : PACE_MS;
     this.#noteGenerations(members);

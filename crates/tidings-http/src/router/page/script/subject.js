@@ -38,7 +38,7 @@ class Subject {
   #draw() {
     const entries = this.route.view === "service" ? this.#serviceSaid() : this.#memberSaid();
     byId("subject").dataset.mood = MOODS[entries[0].mark] ?? "";
-    showEntries(byId("subject-state"), entries);
+    showEntries(byId("subject-state"), entries.slice(0, 2 * PROBLEMS_AT_FIRST));
     this.#drawInstances();
   }
 
@@ -46,28 +46,27 @@ class Subject {
     const { present } = this;
     const [member, absence] = [present.named.get(this.name), present.absence(this.name)];
     const evidence = absence ? [{ mark: "none", said: [`Since ${dayAndTime(absence.at_ms)}`], more: `, ${brief(absence.text, 500)}` }] : [];
-    if (!member) return [{ mark: "left", said: ["This node does not list it."] }, ...evidence];
+    const problems = this.#problems(({ members }) => members.includes(this.name));
+    if (!member) return [...problems, { mark: "left", said: ["This node does not list it."] }, ...evidence];
 
-    const { own, checks, drain } = reasonsOf(member);
-    if (member.state !== "live") {
-      return [{ mark: member.state, said: [member.state === "left" ? "It has been away" : `It has been ${member.state}`], since: member.since, more: own && `: ${brief(own, 300)}` }, ...evidence];
-    }
-
-    const troubles = member.isImpaired ? [own, ...checks].filter(Boolean).map((reason) => ({ mark: "live warm", said: [sentence(brief(reason, 300))] })) : [];
-    const drained = member.drained ? [{ mark: "drained", said: ["It is drained"], more: drain && `: ${brief(drain, 200)}` }] : [];
-    const lapses = present.lapsed().filter((lapse) => lapse.member === this.name).slice(0, MAX_OF_A_KIND).map((lapse) => instanceEntry(present, lapse));
-    const entries = [...lapses, ...troubles, ...drained];
-    return entries.length ? entries : [{ mark: "live", said: ["It has been live"], since: member.since }];
+    const { state, drained, since, why } = member;
+    const more = why ? `: ${brief(why.replace(/^drained: /, ""), 300)}` : "";
+    if (state === "left") return [...problems, { mark: state, said: ["It has left"], since, more }, ...evidence];
+    if (drained) return [...problems, { mark: "drained", said: [state === "live" ? "It is drained" : `It is drained, and ${state}`], more }, ...evidence];
+    return [...(problems.length ? problems : [{ mark: state, said: [`It is ${state}`], since }]), ...evidence];
   }
 
   #serviceSaid() {
-    const { present } = this;
-    const isThis = ({ name }) => name.toLowerCase() === this.name.toLowerCase();
-    const [service, loss] = [present.services.find(isThis), present.lost.find(isThis)];
-    if (loss) return [{ mark: "dead", said: ["It", ...lossSaid(loss)] }];
-    if (!service) return [{ mark: "left", said: ["No member offers it."] }];
-    if (service.isDown) return [outageSaid(present, service)];
-    return [{ mark: serviceMark(service), said: [`${count(service.serving)} of ${plural(service.total, "instance")} serving`] }];
+    const isThis = (name) => name?.toLowerCase() === this.name.toLowerCase();
+    const problems = this.#problems(({ service }) => isThis(service));
+    const service = this.present.services.find(({ name }) => isThis(name));
+    if (!service) return problems.length ? problems : [{ mark: "left", said: ["No member offers it."] }];
+    if (service.severity === "critical") return problems;
+    return [{ mark: serviceMark(service), said: [`${count(service.serving)} of ${plural(service.total, "instance")} serving`] }, ...problems];
+  }
+
+  #problems(isWanted) {
+    return this.present.problems.filter(isWanted).map((problem) => problemEntry(this.present, problem));
   }
 
   /** Reads the instances of the service in view, or of each service that the member in view has a key for. */

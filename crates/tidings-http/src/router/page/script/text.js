@@ -48,8 +48,6 @@ const dayAndTime = (ms) => `${new Date(ms).toLocaleDateString("en-GB", { day: "n
 
 const plural = (number, one, many = `${one}s`) => `${count(number)} ${number === 1 ? one : many}`;
 
-const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1);
-
 /** Formats a duration in its largest unit, adding the next smaller unit for values below ten. */
 function age(seconds) {
   const [s, min, h, d] = [1, 60, 3600, 86400].map((unit) => Math.floor(seconds / unit));

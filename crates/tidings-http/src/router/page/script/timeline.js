@@ -10,8 +10,9 @@ class Timeline {
   #next = null;
   #askedAt = -Infinity;
 
-  constructor(route) {
-    this.route = route;
+  /** `isCritical` tells whether an absence is a critical problem now. */
+  constructor(route, isCritical) {
+    Object.assign(this, { route, isCritical });
     this.list = byId("timeline");
     this.form = byId("history-filter");
     byId("history-older").addEventListener("click", () => this.turnTo(this.#next));
@@ -80,7 +81,7 @@ class Timeline {
     });
     showEach(this.list, items, (item) => (item.day ? make("li", "day", item.day) : incidentEntry()), {
       identify: ({ day, at_ms: at, absences: [first] = [] }) => day ?? [at, first.member, first.instance, first.services[0]],
-      tick: (entry, item) => item.day || fillEntry(entry, item, percent(item.at_ms), percent(item.until_ms ?? now)),
+      tick: (entry, item) => item.day || fillEntry(entry, item, item.absences.some(this.isCritical), percent(item.at_ms), percent(item.until_ms ?? now)),
     });
 
     this.#next = next;
@@ -99,12 +100,12 @@ function incidentEntry() {
 }
 
 /** Updates an incident's entry. A fold that is open stays so while the incident grows. */
-function fillEntry(entry, incident, left, right) {
+function fillEntry(entry, incident, isCritical, left, right) {
   const [time, mark, what, length, track] = entry.children;
-  const { at_ms: at, text, routine, ongoing, absences } = incident;
+  const { at_ms: at, text, routine, absences } = incident;
   entry.classList.toggle("routine", routine);
-  entry.dataset.mood = routine ? "" : ongoing ? "alarm" : "worry";
-  mark.className = `mark ${routine ? "" : ongoing ? "dead" : "warm"}`;
+  entry.dataset.mood = routine ? "" : isCritical ? "alarm" : "worry";
+  mark.className = `mark ${routine ? "" : isCritical ? "dead" : "warm"}`;
   tell(time, clock(at));
   tell(length, lengthSaid(incident));
   Object.assign(track.firstChild.style, { left: `${left}%`, right: `${100 - right}%` });

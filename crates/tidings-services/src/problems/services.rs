@@ -1,0 +1,260 @@
+//! The problems of services and their instances.
+//!
+//! The members' keys show what serves now. The history adds the times, and what the keys no longer show.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tidings_driver::{Liveness, Member, Snapshot};
+
+use super::problem::{Problem, Severity, before, distinct, first_few};
+use crate::catalogue::Catalogue;
+use crate::catalogue::survey::{InstanceHealth, State, survey_of};
+use crate::health::FailingCheck;
+use crate::history::present::{Failure, Ongoing};
+use crate::keys::spelt;
+
+/// If more instances of a service have the same fault, they form one problem.
+const MAX_APART: usize = 2;
+
+/// What the problems of all services are derived from.
+pub(super) struct Evidence<'a> {
+    pub(super) snapshot: &'a Snapshot,
+    pub(super) ongoing: Option<&'a Ongoing>,
+    /// `ongoing` is also `None` while a history is starting.
+    pub(super) has_history: bool,
+    pub(super) now_ms: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Fault {
+    Failing,
+    Crashed,
+    Lapsed,
+    Invalid,
+}
+
+/// An instance that should serve, and does not.
+struct Faulty<'a> {
+    fault: Fault,
+    member: &'a str,
+    id: &'a str,
+    why: &'a str,
+    at_ms: Option<u64>,
+}
+
+/// When each failing check of a service began to fail, by member and id.
+type CheckStarts<'a> = BTreeMap<(&'a str, &'a str), u64>;
+
+impl<'a> Evidence<'a> {
+    /// A service that is down is one problem, whose cause names its instances.
+    pub(super) fn problems(&self, catalogue: &Catalogue, checks: &[FailingCheck<'_>]) -> Vec<Problem> {
+        let mut services = BTreeMap::new();
+        for service in survey_of(self.snapshot, catalogue, None) {
+            services.insert(service.name, service.instances);
+        }
+        if let Some(ongoing) = self.ongoing {
+            for name in ongoing.outages.keys().chain(ongoing.instances.keys()) {
+                services.entry(name.clone()).or_default();
+            }
+        }
+
+        let mut check_starts = BTreeMap::<String, CheckStarts<'_>>::new();
+        for check in checks {
+            if let Some((service, id)) = check.instance() {
+                let at_ms = before(self.now_ms, check.lasted);
+                check_starts.entry(service).or_default().insert((check.member.name(), id), at_ms);
+            }
+        }
+
+        let mut problems = Vec::new();
+        for (service, instances) in &services {
+            let faulty = self.faulty(service, instances, &check_starts.remove(service).unwrap_or_default());
+            if let Some(outage) = self.outage(service, instances, &faulty) {
+                problems.push(outage);
+                continue;
+            }
+
+            for alike in faulty.chunk_by(|one, other| one.fault == other.fault) {
+                let per_problem = if alike.len() > MAX_APART { alike.len() } else { 1 };
+                for together in alike.chunks(per_problem) {
+                    problems.push(of_instances(service, together));
+                }
+            }
+        }
+        problems
+    }
+
+    /// Returns the faulty instances of a service, in order of fault, member and id.
+    fn faulty(&self, service: &str, instances: &'a [InstanceHealth], checks: &CheckStarts<'_>) -> Vec<Faulty<'a>> {
+        let mut unrecorded: BTreeMap<_, _> = instances.iter().map(|it| ((&*it.member, &*it.id), it)).collect();
+        let mut faulty = Vec::new();
+
+        let recorded = self.ongoing.and_then(|ongoing| ongoing.instances.get(service));
+        for absent in recorded.into_iter().flatten() {
+            let why = match unrecorded.remove(&(&*absent.member, &*absent.id)) {
+                // The history follows the keys with a delay.
+                Some(InstanceHealth { state: State::Serving | State::Drained, .. }) => continue,
+                Some(InstanceHealth { state: State::Failing, why, .. }) => why.as_deref(),
+                _ => absent.why.as_deref(),
+            };
+            let (fault, why) = match absent.failure {
+                Some(Failure::Check) => (Fault::Failing, why.unwrap_or("its check has not passed")),
+                // Only a program that ends its own offer can give a reason.
+                Some(Failure::Lapse) => match why {
+                    Some(why) => (Fault::Crashed, why),
+                    None => (Fault::Lapsed, "its lease was not renewed"),
+                },
+                None => continue,
+            };
+            faulty.push(Faulty { fault, member: &absent.member, id: &absent.id, why, at_ms: Some(absent.at_ms) });
+        }
+
+        for ((member, id), instance) in unrecorded {
+            let at_ms = checks.get(&(member, id)).copied();
+            let fault = match instance.state {
+                // `checks` leaves out the instances that are starting.
+                State::Failing if at_ms.is_some() => Fault::Failing,
+                State::Invalid if self.snapshot.member(member).is_some_and(Member::is_live) => Fault::Invalid,
+                _ => continue,
+            };
+            faulty.push(Faulty { fault, member, id, why: instance.why.as_deref().unwrap_or_default(), at_ms });
+        }
+
+        faulty.sort_by_key(|it| (it.fault, it.member, it.id));
+        faulty
+    }
+
+    /// Returns the problem of a service that has no serving instance, unless somebody meant it to have none.
+    fn outage(&self, service: &str, instances: &[InstanceHealth], faulty: &[Faulty<'_>]) -> Option<Problem> {
+        if instances.iter().any(|instance| instance.state == State::Serving) {
+            return None;
+        }
+        let recorded = self.ongoing.and_then(|ongoing| ongoing.outages.get(service));
+        let has_failed = faulty.iter().any(|it| it.fault != Fault::Invalid)
+            || instances.iter().any(|instance| self.has_lost_member(instance));
+        if recorded.is_none() && !has_failed {
+            return None;
+        }
+
+        let mut causes = Vec::new();
+        let mut members = BTreeSet::new();
+        let mut last_failure = None;
+        for instance in faulty {
+            causes.push(format!("{} ({})", instance.text(service), instance.why));
+            members.insert(instance.member);
+            last_failure = last_failure.max(instance.at_ms);
+        }
+
+        for instance in instances {
+            let absent = self.ongoing.and_then(|ongoing| ongoing.members.get(&instance.member));
+            let went_with_member = absent.is_some_and(|absent| absent.services.iter().any(|it| **it == *service));
+            let what = match instance.state {
+                State::Dead => "went with its member, which is dead".to_owned(),
+                State::Held => format!("is held ({})", instance.why.as_deref().unwrap_or_default()),
+                State::Left if went_with_member => "went with its member, which has left".to_owned(),
+                State::Failing if faulty.is_empty() => "has not passed its check yet".to_owned(),
+                _ => continue,
+            };
+            causes.push(format!("{} {what}", spelt(service, &instance.id, &instance.member)));
+            members.insert(&instance.member);
+            last_failure = last_failure.max(absent.map(|absent| absent.at_ms));
+        }
+
+        let lost_with = recorded.map_or(&[][..], |outage| &outage.lost_with);
+        for member in lost_with {
+            if members.insert(member) {
+                causes.push(format!("it ended with {member}"));
+            }
+        }
+        let advice = if lost_with.is_empty() {
+            "restore an instance, or its agent; 'tidings services' has the state of each"
+        } else {
+            "start it again. If it is retired, run 'tidings forget MEMBER' for each of its last members, or after a \
+             lease has lapsed, delete its key on that host"
+        };
+
+        Some(Problem {
+            service: Some(service.to_owned()),
+            members: distinct(members),
+            cause: if causes.is_empty() { None } else { Some(first_few(&causes, "; ")) },
+            at_ms: recorded.map(|outage| outage.at_ms).or(last_failure),
+            ..Problem::new("service-down", Severity::Critical, format!("{service} has no serving instance"), advice)
+        })
+    }
+
+    fn has_lost_member(&self, instance: &InstanceHealth) -> bool {
+        match instance.state {
+            State::Dead => true,
+            // An agent that has left may only be restarting. The history begins an outage once that is overdue.
+            State::Held if self.has_history => {
+                self.snapshot.member(&instance.member).is_some_and(|member| member.liveness == Liveness::Dead)
+            }
+            State::Held => true,
+            _ => false,
+        }
+    }
+}
+
+/// Returns one problem for instances that have the same fault. There is at least one.
+fn of_instances(service: &str, instances: &[Faulty<'_>]) -> Problem {
+    let Wording { code, plural, advice, .. } = instances[0].fault.wording();
+    let members = distinct(instances.iter().map(|instance| instance.member));
+    let (text, instance) = match instances {
+        [only] => (only.text(service), Some(only.id.to_owned())),
+        _ => (format!("{} instances of {service} {plural} at {}", instances.len(), first_few(&members, ", ")), None),
+    };
+
+    Problem {
+        service: Some(service.to_owned()),
+        instance,
+        members,
+        cause: Some(first_few(&distinct(instances.iter().map(|instance| instance.why)), "; ")),
+        at_ms: instances.iter().filter_map(|instance| instance.at_ms).min(),
+        ..Problem::new(code, Severity::Warning, text, advice)
+    }
+}
+
+impl Faulty<'_> {
+    fn text(&self, service: &str) -> String {
+        format!("{} {}", spelt(service, self.id, self.member), self.fault.wording().singular)
+    }
+}
+
+struct Wording {
+    code: &'static str,
+    singular: &'static str,
+    plural: &'static str,
+    advice: &'static str,
+}
+
+impl Fault {
+    fn wording(self) -> Wording {
+        match self {
+            Fault::Failing => Wording {
+                code: "instance-failing",
+                singular: "is failing",
+                plural: "are failing",
+                advice: "look at the program there, or drain the instance while you repair it",
+            },
+            Fault::Lapsed => Wording {
+                code: "instance-lapsed",
+                singular: "has lapsed",
+                plural: "have lapsed",
+                advice: "restart the program. If it is retired, run 'tidings delete KEY' on that host, or if the host is \
+                         gone, 'tidings forget MEMBER'",
+            },
+            Fault::Crashed => Wording {
+                code: "instance-crashed",
+                singular: "has crashed",
+                plural: "have crashed",
+                advice: "read the program's log, and restart it; if it is retired, run 'tidings forget MEMBER'",
+            },
+            Fault::Invalid => Wording {
+                code: "instance-invalid",
+                singular: "is invalid",
+                plural: "are invalid",
+                advice: "correct or delete its key on that host",
+            },
+        }
+    }
+}

@@ -1,0 +1,24 @@
+//! Logs when a service loses its last serving instance, and when that ends.
+
+use tidings_http::Api;
+use tidings_services::internal::problems::{Line, OutageLog};
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use crate::commands::visible;
+
+pub(super) async fn log(api: Api) {
+    let (Some(catalogue), Some(history)) = (api.catalogue(), api.history()) else { return };
+    let mut outages = OutageLog::new(catalogue, history);
+
+    // An agent that is leaving drops out of its own lists, which is no outage.
+    while !api.is_leaving() {
+        for line in outages.tick() {
+            match line {
+                Line::Began(text) => warn!("{}", visible(&text)),
+                Line::Ended(text) => info!("{}", visible(&text)),
+            }
+        }
+        sleep(OutageLog::INTERVAL).await;
+    }
+}

@@ -6,6 +6,7 @@
 
 mod draft;
 mod drains;
+pub(crate) mod ending;
 mod instance;
 pub(crate) mod registrations;
 mod service;
@@ -21,9 +22,11 @@ use tidings_driver::core::Instant;
 use self::draft::Draft;
 use self::drains::Host;
 pub use self::drains::{Scope, Step};
+use self::ending::Ending;
 use self::instance::{Entry, Instance};
 use self::service::{Derived, LocalService};
-use crate::keys::{Absence, MAX_INSTANCES, Role, classify, failing_key_of};
+use crate::keys::absent::AbsentInstance;
+use crate::keys::{MAX_INSTANCES, Role, classify, failing_key_of};
 
 /// A key with its new value and lifetime, or `None` to delete it.
 pub type Change<'a> = (&'a str, Option<(&'a str, Lifetime)>);
@@ -57,6 +60,13 @@ pub enum Input<'a> {
     },
     /// The lease of this key has ended in an earlier run, or since.
     Lapsed(&'a str),
+    /// A program has given up an instance because of a failure. Earlier inputs of the same step delete its keys.
+    Abandoned {
+        /// The key that registered it.
+        key: &'a str,
+        /// What has failed.
+        reason: &'a str,
+    },
     /// The deadline has passed.
     Timeout,
 }
@@ -66,9 +76,9 @@ pub enum Input<'a> {
 pub(crate) enum Event {
     Drained(Scope, String),
     Undrained(Scope),
-    Lapsed {
-        service: String,
-        id: String,
+    Ended {
+        instance: Scope,
+        ending: Ending,
         is_routine: bool,
     },
     /// A check must probe again, because its instance is no longer drained.
@@ -156,7 +166,8 @@ impl Registry {
 
     /// Returns when to pass [`Input::Timeout`].
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.written().filter_map(|(_, entry)| entry.expires).min()
+        let verdicts = self.instances().filter_map(|(.., instance)| instance.pending_until());
+        self.written().filter_map(|(_, entry)| entry.expires).chain(verdicts).min()
     }
 
     fn service_mut(&mut self, name: &str) -> &mut LocalService {
@@ -185,9 +196,17 @@ impl Registry {
     }
 
     /// Returns the instances that neither serve nor have been taken out on purpose.
-    fn absences(&self) -> impl Iterator<Item = (&str, &str, Absence)> {
+    fn absences(&self) -> impl Iterator<Item = AbsentInstance<'_>> {
         let undrained = self.instances().filter(|(name, id, _)| !self.is_drained(name, id));
-        undrained.filter_map(|(name, id, instance)| Some((name, id, instance.absence()?)))
+        undrained.filter_map(|(service, id, instance)| {
+            Some(AbsentInstance { service, id, absence: instance.absence()?, reason: instance.abandoned_for() })
+        })
+    }
+
+    /// Returns the instances that get requests.
+    pub(crate) fn serving(&self) -> impl Iterator<Item = Scope> {
+        let serving = self.instances().filter(|(name, id, instance)| instance.serves() && !self.is_drained(name, id));
+        serving.map(|(name, id, _)| Scope::Instance(name.to_owned(), id.to_owned()))
     }
 
     /// Returns what was written to a key of a service or of the host.

@@ -3,6 +3,7 @@
 mod deploy;
 pub(super) mod groups;
 mod incident;
+mod replaced;
 
 use std::cmp::Reverse;
 
@@ -10,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use self::groups::{Entry, Group};
 use self::incident::{Context, Incident};
+use self::replaced::Replaced;
 use super::cause::Cause;
 use super::record::Record;
 use super::row::{Millis, Row, SECOND};
@@ -89,14 +91,16 @@ impl Question {
         let entries = self.entries(&rows);
         let groups = if self.exact { groups::exact(&entries) } else { groups::plain(&entries) };
 
-        let mut matches = Vec::from_iter(groups.iter().filter_map(|group| self.matching(group, record, now)));
+        let replaced = Replaced::find(record);
+        let mut matches =
+            Vec::from_iter(groups.iter().filter_map(|group| self.matching(group, record, &replaced, now)));
         matches.retain(|it| self.before_ms.is_none_or(|end| it.at < end));
         // An effect is listed after its cause, even if both began at once.
         matches.sort_by_key(|it| Reverse((it.at, it.wanted[0][0].cause)));
 
         // Otherwise, newer problems would hide an older one. The size of the tables bounds this page.
         let is_paged = !self.is_about_present() || self.limit.is_some();
-        let context = Context::new(&rows, &groups, now);
+        let context = Context::new(&rows, &groups, replaced, now);
         let mut incidents = Vec::<Incident>::new();
         let mut listed = 0;
         for Match { at, group, wanted } in matches {
@@ -124,8 +128,8 @@ impl Question {
     fn shows(&self, row: &Row, now: Millis) -> bool {
         // Earlier versions took the drain of a whole service for an instance.
         let is_bookkeeping = row.instance.as_deref() == Some(ALL_IDS);
-        // The web UI asks for the present each second. Joins show which stops were for good.
-        let is_past = self.is_about_present() && !row.is_open() && row.cause != Cause::Joined;
+        // The web UI asks for the present each second.
+        let is_past = self.is_about_present() && !row.is_open();
         !is_past && !row.has_expired(now) && !is_bookkeeping && (self.exact || row.cause != Cause::Unserved)
     }
 
@@ -137,16 +141,23 @@ impl Question {
             let nexts = parts.iter().skip(1).map(|part| Some(part[0])).chain([None]);
             entries.extend(parts.iter().zip(nexts).map(|(rows, next)| Entry::new(rows, subject, next)));
         }
-        entries.sort_by_key(|entry| (entry.from(), &entry.rows[0].member, &entry.rows[0].instance));
+        entries.sort_by_key(|entry| {
+            (entry.from(), &entry.rows[0].member, &entry.rows[0].instance, subject(entry.rows[0]))
+        });
         entries
     }
 
-    fn matching<'a>(&self, group: &'a Group<'a>, record: &Record, now: Millis) -> Option<Match<'a>> {
-        // A deploy under new names leaves members behind that nobody waits for.
-        let has_successors = group.iter().any(|entry| entry.cause == Cause::Joined);
+    fn matching<'a>(
+        &self,
+        group: &'a Group<'a>,
+        record: &Record,
+        replaced: &Replaced<'_>,
+        now: Millis,
+    ) -> Option<Match<'a>> {
         let lasts = |row: &Row| {
-            let is_given_up = row.is_excused || (row.cause == Cause::Stopped && has_successors);
-            row.is_ongoing() && (!is_given_up || record.is_listed(&row.member))
+            // Otherwise, each scale-in would be part of every answer for a month.
+            let is_given_up = row.is_excused || (row.cause == Cause::Stopped && !record.is_named_in_loss(row));
+            replaced.is_ongoing(row) && (!is_given_up || record.is_listed(&row.member))
         };
         let is_wanted = |rows: &Series<'_>| {
             let row = last(rows);

@@ -198,6 +198,7 @@ impl<R: Runtime> Observer<R> {
 
     async fn tick(&mut self) {
         let now = self.now();
+        lock(&self.record).note_watching(now);
         let is_isolated = self.cluster.reachable_ratio() < 0.5;
         match (std::mem::replace(&mut self.is_isolated, is_isolated), is_isolated) {
             (false, true) => lock(&self.record).note_isolation(now),

@@ -2,6 +2,7 @@
 
 mod instances;
 pub(super) mod losses;
+mod marks;
 mod members;
 mod outages;
 pub(super) mod stored;
@@ -43,8 +44,12 @@ pub struct Record {
     last_served: BTreeMap<Box<str>, LastServed>,
     /// The first look of a synced node, since its start or the last gap.
     watching_since: Option<Millis>,
-    /// When this node last stopped watching. After a crash, only the time of its start is known.
+    /// When this node last stopped watching.
     blind_from: Millis,
+    /// A recent time at which this node was watching. It stands in for the time of a crash.
+    watched_until: Option<Millis>,
+    /// When the latest absence began that still lasted at the last look.
+    latest_absence: Option<Millis>,
     /// Another member has run all through the time in which this node was not watching.
     has_witness: bool,
     has_stopped: bool,
@@ -109,11 +114,35 @@ impl Record {
             _ => Some(Cause::OwnCrash),
         };
 
-        self.blind_from = last.filter(|_| cause.is_none()).map_or(now, |(_, row)| row.from);
+        self.blind_from = match last {
+            Some((_, stop)) if cause.is_none() => stop.from,
+            _ => self.last_sign_of_watching().map_or(now, |at| at.min(now)),
+        };
         self.end_orphaned_instances();
         self.end_own_absence(now);
         if let Some(cause) = cause {
             self.note_own(cause, now);
+        }
+    }
+
+    pub(super) fn rows(&self) -> impl Iterator<Item = &Row> {
+        self.member_rows.iter().chain(self.instance_rows.iter()).map(|(_, row)| row)
+    }
+
+    fn last_sign_of_watching(&self) -> Option<Millis> {
+        let seen = self.rows().filter(|row| row.instance.is_some() || *row.member != self.own_name);
+        seen.map(Row::changed_at).max().max(self.watched_until)
+    }
+
+    /// Notes that this node still watches, so that after a crash its own downtime is not added to the open absences.
+    ///
+    /// Each note costs a write to the disk. So it is renewed only when the latest absence has grown by a tenth.
+    pub(super) fn note_watching(&mut self, now: Millis) {
+        let Some(began) = self.latest_absence else { return };
+        let is_due = self.watched_until.is_none_or(|noted| noted.abs_diff(now) > now.saturating_sub(began) / 10);
+        if is_due && self.is_watching() && !self.has_stopped {
+            self.watched_until = Some(now);
+            self.changed.insert(Key::Watched);
         }
     }
 
@@ -175,12 +204,16 @@ impl Record {
         }
 
         self.changed.extend(self.losses.keys().cloned().map(Key::Loss));
-        let confirmations = self.members.values_mut().filter_map(|known| known.confirmed_at.as_mut());
-        let losses = self.losses.values_mut().map(|loss| &mut loss.at);
-        let looks = self.last_served.values_mut().map(|served| &mut served.at);
-        for time in
-            confirmations.chain(losses).chain(looks).chain(&mut self.watching_since).chain([&mut self.blind_from])
-        {
+        self.changed.extend(self.members.keys().cloned().map(Key::Member));
+        let mut times = vec![&mut self.blind_from];
+        times.extend(&mut self.watching_since);
+        for known in self.members.values_mut() {
+            times.extend(&mut known.confirmed_at);
+            times.extend(known.instances.iter_mut().filter_map(|instance| instance.new_since.as_mut()));
+        }
+        times.extend(self.losses.values_mut().map(|loss| &mut loss.at));
+        times.extend(self.last_served.values_mut().map(|served| &mut served.at));
+        for time in times {
             *time = time.saturating_add_signed(step);
         }
 
@@ -204,9 +237,12 @@ impl Record {
             self.see(&Sighting { name: name.clone(), end: Some((Cause::Missing, now)), ..Sighting::default() }, now);
         }
 
-        let is_any_starting = self.compare_instances(survey, now);
-        self.review_losses(survey, |name| listed.get(name).is_some_and(|member| member.has_keys), now);
+        let has_keys = |name: &str| listed.get(name).is_some_and(|member| member.has_keys);
+        let is_any_starting = self.compare_instances(survey, has_keys, now);
+        self.review_marks(now);
+        self.review_losses(survey, has_keys, now);
         let is_outage_impending = self.review_outages(survey, now);
+        self.latest_absence = self.rows().filter(|row| row.is_ongoing()).map(|row| row.from).max();
 
         // The members that have ended arrive only after the sync.
         let is_settled = has_settled(self.watching_since, now);
@@ -258,7 +294,8 @@ impl Record {
         if let Some(id) = open {
             self.member_rows.update(id, |row| row.is_excused = true);
         }
-        self.forget_in_losses(name) || open.is_some()
+        let had_marks = self.excuse_marks(|row| *row.member == *name);
+        self.forget_in_losses(name) || had_marks || open.is_some()
     }
 
     fn live_members(&self) -> impl Iterator<Item = (&String, &Known)> {
@@ -267,6 +304,19 @@ impl Record {
 
     pub(super) fn is_watching(&self) -> bool {
         self.watching_since.is_some()
+    }
+
+    /// Returns the services of which a listed member has an instance, in any state.
+    pub(super) fn services_of(&self, name: &str) -> impl Iterator<Item = &str> + use<'_> {
+        self.members.get(name).into_iter().flat_map(|known| &known.instances).map(|instance| &*instance.service)
+    }
+
+    /// Returns whether a member that has stopped was among the last of a lost service.
+    pub(super) fn is_named_in_loss(&self, stop: &Row) -> bool {
+        stop.services
+            .iter()
+            .filter_map(|service| self.losses.get(&**service))
+            .any(|loss| loss.members.contains(&stop.member))
     }
 
     pub(super) fn is_listed(&self, name: &str) -> bool {

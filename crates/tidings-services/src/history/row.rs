@@ -64,6 +64,9 @@ pub(super) struct Row {
     /// The member is not expected back, for example because it was drained or forgotten.
     #[serde(skip_serializing_if = "Not::not")]
     pub(super) is_excused: bool,
+    /// The instance was removed before its check had passed.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(super) has_never_passed: bool,
 }
 
 impl Row {
@@ -140,6 +143,7 @@ impl Row {
         self.clock_step = self.clock_step.saturating_add(later.clock_step);
         self.is_noticed_late |= later.is_noticed_late;
         self.is_end_missed |= later.is_end_missed;
+        self.has_never_passed &= later.has_never_passed;
     }
 
     pub(super) fn times(&self) -> u32 {

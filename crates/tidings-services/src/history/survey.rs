@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::cause::Cause;
 use crate::catalogue::Catalogue;
 use crate::catalogue::survey::{State, survey_of};
-use crate::keys::{ALL_IDS, Absence, absences, is_drained};
+use crate::keys::absent::read_absences;
+use crate::keys::{ALL_IDS, Absence, is_drained};
 
 /// What the catalogue answers at one moment.
 #[derive(Default)]
@@ -17,6 +18,7 @@ pub(super) struct Survey {
 }
 
 /// An instance in a [`Survey`].
+#[derive(Default)]
 pub(super) struct SurveyedInstance {
     pub(super) service: Box<str>,
     pub(super) id: Box<str>,
@@ -25,6 +27,8 @@ pub(super) struct SurveyedInstance {
     pub(super) why: Option<Box<str>>,
     /// The process that published the instance has ended.
     pub(super) has_ended: bool,
+    /// Its check passes, even if it is drained.
+    pub(super) has_address: bool,
 }
 
 impl Survey {
@@ -33,14 +37,22 @@ impl Survey {
         let snapshot = catalogue.cluster().snapshot();
         let mut absent = BTreeMap::new();
         for member in &snapshot.members {
-            for ((service, id), absence) in absences(member) {
+            read_absences(member, |service, id, absence, reason| {
                 let cause = match absence {
                     _ if is_drained(member) => Cause::Drained,
                     Absence::Starting => Cause::Starting,
                     Absence::Lapsed => Cause::Lapsed,
                 };
-                absent.insert((member.name().to_owned(), service, id.to_owned()), (cause, !member.is_live()));
-            }
+                let instance = SurveyedInstance {
+                    service: service.as_str().into(),
+                    id: id.into(),
+                    cause: Some(cause),
+                    why: reason.map(Into::into),
+                    has_ended: !member.is_live(),
+                    has_address: false,
+                };
+                absent.insert((member.name().to_owned(), service, id.to_owned()), instance);
+            });
         }
 
         let mut survey = Survey::default();
@@ -50,36 +62,31 @@ impl Survey {
             }
             for instance in service.instances.into_iter().filter(|instance| instance.id != ALL_IDS) {
                 let key = (instance.member, service.name.clone(), instance.id);
-                let cause = match (instance.state, absent.remove(&key)) {
+                let cause = match (instance.state, absent.remove(&key).and_then(|absent| absent.cause)) {
                     (State::Invalid, _) => continue,
-                    (State::Failing, Some((Cause::Starting, _))) => Some(Cause::Starting),
+                    (State::Failing, Some(Cause::Starting)) => Some(Cause::Starting),
                     (State::Failing, _) => Some(Cause::Failing),
                     (_, None) if instance.is_unregistered => Some(Cause::Withdrawn),
                     _ => instance.is_drained.then_some(Cause::Drained),
                 };
-                let has_ended = matches!(instance.state, State::Dead | State::Held | State::Left);
-                survey.add(key, cause, instance.why, has_ended);
+                let (member, service, id) = key;
+                survey.instances.entry(member).or_default().push(SurveyedInstance {
+                    service: service.into(),
+                    id: id.into(),
+                    cause,
+                    why: instance.why.map(Into::into),
+                    has_ended: matches!(instance.state, State::Dead | State::Held | State::Left),
+                    has_address: instance.address.is_some(),
+                });
             }
         }
-        for (key, (cause, has_ended)) in absent {
-            survey.add(key, Some(cause), None, has_ended);
+        for ((member, ..), instance) in absent {
+            survey.instances.entry(member).or_default().push(instance);
         }
         for instances in survey.instances.values_mut() {
             instances.sort_by(|one, other| (&one.service, &one.id).cmp(&(&other.service, &other.id)));
         }
         survey
-    }
-
-    fn add(
-        &mut self,
-        (member, service, id): (String, String, String),
-        cause: Option<Cause>,
-        why: Option<String>,
-        has_ended: bool,
-    ) {
-        let instance =
-            SurveyedInstance { service: service.into(), id: id.into(), cause, why: why.map(Into::into), has_ended };
-        self.instances.entry(member).or_default().push(instance);
     }
 
     pub(super) fn of_member(&self, member: &str) -> &[SurveyedInstance] {

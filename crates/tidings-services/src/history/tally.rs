@@ -103,6 +103,13 @@ pub(super) fn text(rows: &[&Row], subjects: usize) -> String {
 
     let causes = BTreeSet::from_iter(tally.causes.iter().map(|(cause, ..)| *cause));
     let (_, name, evidence) = causes.first().unwrap_or(&rows[0].cause).words();
+    let evidence = if rows.iter().all(|row| row.has_never_passed) {
+        "it never passed its check"
+    } else if rows.iter().all(|row| row.cause == Cause::Lapsed && row.why.is_some()) {
+        "its program gave it up after a failure"
+    } else {
+        evidence
+    };
     let name = if is_loop { Cause::CrashLoop.words().1 } else { name };
     let mut text = match &tally.causes[..] {
         _ if rows[0].is_removal() && total == 1 => "removed: its member no longer offers it".to_owned(),

@@ -55,8 +55,13 @@ impl World {
         let mut survey = Survey::default();
         for (name, &cause) in &self.orders {
             let Some(has_ended) = self.members.get(*name).map(|member| member.end.is_some()) else { continue };
-            let offer =
-                SurveyedInstance { service: "orders".into(), id: "default".into(), cause, why: None, has_ended };
+            let offer = SurveyedInstance {
+                service: "orders".into(),
+                id: "default".into(),
+                cause,
+                has_ended,
+                ..Default::default()
+            };
             survey.instances.insert((*name).into(), vec![offer]);
             survey.listed.insert("orders".into());
         }
@@ -385,8 +390,13 @@ fn service_that_is_drained_or_withdrawn_at_the_last_moment_is_not_lost() {
 fn service_is_not_lost_in_the_moment_before_its_hold_begins() {
     let mut world = World::new(&["a"], &["a"]);
     world.end("a", Stopped);
-    let offer =
-        SurveyedInstance { service: "orders".into(), id: "default".into(), cause: None, why: None, has_ended: true };
+    let offer = SurveyedInstance {
+        service: "orders".into(),
+        id: "default".into(),
+        cause: None,
+        has_ended: true,
+        ..Default::default()
+    };
     let unlisted = Survey { instances: [("a".to_owned(), vec![offer])].into(), ..Survey::default() };
     world.record.look(&Vec::from_iter(world.members.values().cloned()), &unlisted, world.now + 100);
 

@@ -1,13 +1,15 @@
 //! One instance that a program offers.
 
 use std::fmt;
+use std::net::Ipv6Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tidings_driver::{Address, Dialect, MAX_COPIES};
 
 use super::error::ServiceError;
-use super::offers::{Key, Offers};
+use super::offers::{Key, Offers, shortened};
+use crate::registry::ending::Ending;
 
 /// A drain counts its waits in steps of this length.
 const STEP: Duration = Duration::from_secs(1);
@@ -19,7 +21,10 @@ const STEPS_TO_CONNECT: u32 = 3;
 /// An instance of a service that this node offers; see [`Services::offer`](crate::Services::offer).
 ///
 /// It gets requests unless it [fails](Offer::fail) or is [drained](Offer::drain). The two are independent, so a health
-/// check that recovers does not undo a drain. Dropping the offer withdraws it.
+/// check that recovers does not undo a drain.
+///
+/// Dropping the offer withdraws it. If it is dropped by a panic or while it fails, and is not drained, agents report it as
+/// *lapsed* until another instance takes its place. So call `fail` before you return an error.
 ///
 /// To stop without a failed request: await `drain`, finish the open requests, and then let the node leave.
 #[must_use = "an offer is withdrawn when it is dropped"]
@@ -27,13 +32,20 @@ pub struct Offer {
     offers: Arc<Offers>,
     key: Key,
     address: Address,
+    /// Another offer may have its key by the time that it is dropped.
+    has_ended: bool,
 }
 
 impl Offer {
     pub(super) fn new(offers: &Arc<Offers>, name: &str, id: &str, address: Address) -> Result<Offer, ServiceError> {
         let key = (name.to_owned(), id.to_owned());
+        // The host of a pair such as `("[::]", 80)` still has its brackets.
+        let address = match address.host().strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+            Some(host) if host.parse::<Ipv6Addr>().is_ok() => Address::new(host, address.port()),
+            _ => address,
+        };
         offers.add(&key, address.clone())?;
-        Ok(Offer { offers: Arc::clone(offers), key, address })
+        Ok(Offer { offers: Arc::clone(offers), key, address, has_ended: false })
     }
 
     /// The address that clients get, with the node's advertised host in place of an unspecified one.
@@ -69,11 +81,19 @@ impl Offer {
     ///
     /// The drain begins with this call, even if the future is dropped. So several offers can be drained together.
     pub fn drain(&self, reason: &str) -> impl Future<Output = bool> + Send + use<> {
-        let (offers, version) = (Arc::clone(&self.offers), self.offers.drain(&self.key, reason));
+        self.spread(self.offers.drain(&self.key, reason))
+    }
+
+    /// Waits until the other members have had time to hear of a `version`, and returns whether any has confirmed it.
+    fn spread(&self, version: Option<u64>) -> impl Future<Output = bool> + Send + use<> {
+        let offers = Arc::clone(&self.offers);
         async move {
             let cluster = &offers.cluster;
             let members = cluster.live_nodes().len();
-            let Some(version) = version.filter(|_| members > 1) else { return false };
+            let Some(version) = version else { return false };
+            if members <= 1 {
+                return false;
+            }
             let waits_for_rounds = cluster.dialect() == Dialect::Aiocluster;
             let step = if waits_for_rounds { cluster.config().gossip_interval.max(STEP) } else { STEP };
 
@@ -94,13 +114,35 @@ impl Offer {
         self.offers.undrain(&self.key).map_err(ServiceError::Write)
     }
 
-    /// Ends the offer, as dropping it does. Unless it was drained, clients may call for a moment longer.
-    pub fn withdraw(self) {}
+    /// Ends the offer on purpose, so agents report no lapse even if it fails. Unless it was drained, clients may call for a
+    /// moment longer.
+    pub fn withdraw(mut self) {
+        self.end(&Ending::Withdrawn);
+    }
+
+    fn end(&mut self, ending: &Ending) -> Option<u64> {
+        self.has_ended = true;
+        self.offers.end(&self.key, ending)
+    }
+}
+
+/// Ends an offer at once, as if it were dropped while it fails for `reason`. The future is like that of [`Offer::drain`].
+pub fn abandon(mut offer: Offer, reason: &str) -> impl Future<Output = bool> + Send + use<> {
+    let version = offer.end(&Ending::Abandoned(shortened(reason)));
+    offer.spread(version)
 }
 
 impl Drop for Offer {
     fn drop(&mut self) {
-        self.offers.remove(&self.key);
+        if self.has_ended {
+            return;
+        }
+        let ending = match self.offers.failure(&self.key) {
+            Some(reason) => Ending::Abandoned(reason),
+            None if std::thread::panicking() => Ending::Abandoned("a panic".to_owned()),
+            None => Ending::Withdrawn,
+        };
+        self.end(&ending);
     }
 }
 

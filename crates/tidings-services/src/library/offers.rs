@@ -4,24 +4,21 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures_lite::future::zip;
-use tidings_driver::{Address, Changes, Lifetime, Runtime, Sleep, WriteError};
+use tidings_driver::{Address, Lifetime, Runtime, Sleep, WriteError};
 use tracing::warn;
 
 use super::error::ServiceError;
+use super::node_slot::NodeSlot;
 use crate::catalogue::survey::MAX_REASON_CHARS;
 use crate::erased::Cluster;
-use crate::keys::{address_key, classify, drain_key, failing_key_of, parse_target};
+use crate::keys::{address_key, classify, drain_key, failing_key_of, is_loopback, parse_target};
+use crate::registry::ending::Ending;
 use crate::registry::registrations::Registrations;
-use crate::registry::{Change, Registry, Scope, check_count};
+use crate::registry::{Change, Input, Scope, Source, check_count};
 use crate::task::Task;
-
-/// The node's extension. It does not own the offers, because they keep the node running.
-#[derive(Default)]
-struct Slot(Mutex<Weak<Offers>>);
 
 /// The name of a service, and the id of its instance.
 pub(super) type Key = (String, String);
@@ -34,6 +31,7 @@ pub struct Offers {
     registrations: Arc<Registrations>,
     /// Locked before the registry.
     offered: Mutex<BTreeMap<Key, Offered>>,
+    slot: Arc<NodeSlot>,
     _task: Task,
 }
 
@@ -51,7 +49,8 @@ struct Offered {
 pub fn offers_of_key<R: Runtime>(cluster: &tidings_driver::Cluster<R>, key: &str) -> Option<Arc<Offers>> {
     let (name, _) = classify(key)?;
     let offers = find(cluster)?;
-    (!offers.registrations.keys(Some(&name)).is_empty()).then_some(offers)
+    let is_own = !offers.registrations.keys(Some(&name)).is_empty() || offers.registrations.is_expected(key);
+    is_own.then_some(offers)
 }
 
 /// Returns the registry of the program's offers, if it has [`Services`](crate::Services).
@@ -61,32 +60,29 @@ pub fn registry_of<R: Runtime>(cluster: &tidings_driver::Cluster<R>) -> Option<A
 }
 
 fn find<R: Runtime>(cluster: &tidings_driver::Cluster<R>) -> Option<Arc<Offers>> {
-    lock(&cluster.extension::<Slot>().0).upgrade()
+    lock(&cluster.extension::<NodeSlot>().offers).upgrade()
 }
 
 impl Offers {
     pub(super) fn of<R: Runtime>(cluster: &tidings_driver::Cluster<R>) -> Arc<Offers> {
-        let slot = cluster.extension::<Slot>();
-        let mut slot = lock(&slot.0);
-        if let Some(offers) = slot.upgrade() {
+        let slot = NodeSlot::of(cluster);
+        let mut current = lock(&slot.offers);
+        if let Some(offers) = current.upgrade() {
             return offers;
         }
 
-        let name = cluster.name().to_owned();
-        let moves = cluster.changes(move |member| member.name() == name).keys([""; 0]).ignore_other_keys();
-        let (registrations, timer) = (Registrations::new(cluster, Registry::default()), R::timer());
-        let offers = Arc::new_cyclic(|offers| {
+        let registrations = Arc::new(Registrations::sharing(cluster, Arc::clone(&slot.registry)));
+        let timer = R::timer();
+        let offers = Arc::new(Offers {
+            cluster: cluster.retyped(),
+            sleep: Box::new(move |time| timer(R::now() + time)),
             // A mounted API may write keys with a lifetime.
-            let work = zip(follow_moves(moves, offers.clone()), Arc::clone(&registrations).keep_expiring::<R>());
-            Offers {
-                cluster: cluster.retyped(),
-                sleep: Box::new(move |time| timer(R::now() + time)),
-                registrations,
-                offered: Mutex::default(),
-                _task: Task::spawn::<R>(async { _ = work.await }),
-            }
+            _task: Task::spawn::<R>(Arc::clone(&registrations).keep_expiring::<R>()),
+            registrations,
+            offered: Mutex::default(),
+            slot: Arc::clone(&slot),
         });
-        *slot = Arc::downgrade(&offers);
+        *current = Arc::downgrade(&offers);
         offers
     }
 
@@ -111,7 +107,7 @@ impl Offers {
         let new = Offered { address, failure: None, is_withheld: false };
         self.publish(key, &new, &[]).map_err(ServiceError::Write)?;
         if self.registrations.unlisted().contains(name) {
-            self.unregister(key);
+            self.unregister(key, &Ending::Withdrawn);
             let advice = "offer fewer, shorten their ids, or raise the node's limits";
             return Err(ServiceError::TooMany(format!(
                 "the list of the instances of {name:?} exceeds a limit; {advice}"
@@ -122,12 +118,10 @@ impl Offers {
         Ok(())
     }
 
-    /// This node's own lists have such an instance, so the program would not notice.
+    /// Only this host lists an instance on loopback, so the program's own `find` would not reveal the mistake.
     fn warn_of_loopback(&self, key: &Key, address: &Address) {
-        let is_loopback =
-            |address: &Address| address.host() == "localhost" || ip(address).is_some_and(|ip| ip.is_loopback());
         if is_loopback(address) && !is_loopback(self.cluster.id().gossip_advertise_addr()) {
-            tracing::warn!(
+            warn!(
                 "{} is offered at {address}, so other hosts do not list it; listen on 0.0.0.0 to serve them",
                 scope(key)
             );
@@ -190,10 +184,36 @@ impl Offers {
         self.bring_in(key, |offered| offered.is_withheld = false, &[(&drain_key(name, id), None)])
     }
 
-    pub(super) fn remove(&self, key: &Key) {
+    /// Ends an offer, and returns the node's version unless it has stopped.
+    pub(super) fn end(&self, key: &Key, ending: &Ending) -> Option<u64> {
         let mut offered = lock(&self.offered);
-        offered.remove(key);
-        self.unregister(key);
+        let is_withheld = offered.remove(key)?.is_withheld;
+        let instance = scope(key);
+        let was_serving = lock(&self.slot.registry).serving().any(|serving| serving == instance);
+
+        // The registry does not know of a drain whose key did not fit.
+        let version = self.unregister(key, if is_withheld { &Ending::Withdrawn } else { ending });
+        if version.is_none() {
+            self.slot.warn_of_open_offer();
+        } else if was_serving && *ending == Ending::Withdrawn && self.cluster.live_nodes().len() > 1 {
+            self.slot.note_withdrawal(instance);
+        }
+        version
+    }
+
+    pub(super) fn failure(&self, key: &Key) -> Option<String> {
+        lock(&self.offered).get(key)?.failure.clone()
+    }
+
+    /// Publishes the unspecified addresses again, since the node's advertised host may have changed.
+    pub(super) fn follow_move(&self) {
+        for (key, offered) in lock(&self.offered).iter() {
+            if ip(&offered.address).is_some_and(|ip| ip.is_unspecified())
+                && let Err(WriteError::Refused(error)) = self.publish(key, offered, &[])
+            {
+                warn!(%error, "this node has moved, but {} keeps its former address", scope(key));
+            }
+        }
     }
 
     /// Makes a change that stops requests. A limit must not prevent that, so the instance goes without a reason then.
@@ -226,34 +246,30 @@ impl Offers {
         self.registrations.write(&[&own, others].concat())
     }
 
-    fn unregister(&self, (name, id): &Key) {
+    fn unregister(&self, (name, id): &Key, ending: &Ending) -> Option<u64> {
         let key = address_key(name, id);
+        let (failing, drain) = (failing_key_of(&key), drain_key(name, id));
+        let mut inputs = Vec::from([&key, &failing, &drain].map(|key| Input::Write(Source::Command, (key, None))));
+        if let Ending::Abandoned(reason) = ending {
+            inputs.push(Input::Abandoned { key: &key, reason });
+        }
         // Deletions fail only once the node has stopped.
-        let _ = self.registrations.write(&[(&key, None), (&failing_key_of(&key), None), (&drain_key(name, id), None)]);
+        self.registrations.handle(&inputs).ok()
     }
 }
 
 impl Drop for Offers {
     /// Withdraws what an API has added. Its leases would never end, since the keys derived from them have no lifetime.
     fn drop(&mut self) {
+        let current = lock(&self.slot.offers);
+        if current.strong_count() > 0 {
+            // Another thread has created new `Services`, which have taken the registry over.
+            return;
+        }
+
         let keys = self.registrations.keys(None);
         // Deletions fail only once the node has stopped.
         let _ = self.registrations.write(&Vec::from_iter(keys.iter().map(|key| (&**key, None))));
-    }
-}
-
-/// Publishes the unspecified addresses again whenever the node has moved.
-async fn follow_moves(mut moves: Changes, offers: Weak<Offers>) {
-    while moves.next().await.is_some()
-        && let Some(offers) = offers.upgrade()
-    {
-        for (key, offered) in
-            lock(&offers.offered).iter().filter(|(_, it)| ip(&it.address).is_some_and(|ip| ip.is_unspecified()))
-        {
-            if let Err(WriteError::Refused(error)) = offers.publish(key, offered, &[]) {
-                warn!(%error, "this node has moved, but {} keeps its former address", scope(key));
-            }
-        }
     }
 }
 
@@ -265,10 +281,10 @@ fn ip(address: &Address) -> Option<IpAddr> {
     Some(address.to_socket_addr()?.ip().to_canonical())
 }
 
-fn shortened(reason: &str) -> String {
+pub(super) fn shortened(reason: &str) -> String {
     reason.trim().chars().take(MAX_REASON_CHARS).collect()
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

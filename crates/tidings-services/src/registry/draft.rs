@@ -7,6 +7,7 @@ use tidings_driver::Lifetime;
 use tidings_driver::core::Instant;
 
 use super::drains::Host;
+use super::ending::Ending;
 use super::instance::Entry;
 use super::service::{Derived, HostDrain, Published};
 use super::{Change, Event, Input, Registry, Source, Step};
@@ -32,7 +33,7 @@ impl Draft {
         }
 
         draft.announce_drains(old);
-        draft.settle_services(old);
+        draft.settle_services(old, now);
         draft.bound_lapses();
         draft.next.absent = encode_absences(draft.next.absences());
         draft
@@ -52,16 +53,26 @@ impl Draft {
                 self.write(now, Source::Check, (outdated, None));
                 self.write(now, Source::Check, (key, Some((text, Lifetime::Forever))));
             }
-            Input::Lapsed(key) => {
-                if let Some((name, Role::Address(id))) = classify(key) {
-                    self.next.service_mut(&name).instance(id).restore_lapse();
-                }
-            }
+            Input::Lapsed(key) => self.lapse(now, key, Ending::Expired),
+            Input::Abandoned { key, reason } => self.lapse(now, key, Ending::Abandoned(reason.to_owned())),
             Input::Timeout => self.expire(now),
         }
     }
 
+    fn lapse(&mut self, now: Instant, key: &str, ending: Ending) {
+        if let Some((name, Role::Address(id))) = classify(key) {
+            self.next.service_mut(&name).instance(id).lapse(now, ending);
+        }
+    }
+
     fn expire(&mut self, now: Instant) {
+        for service in self.next.services.values_mut() {
+            if service.instances.values().any(|instance| instance.pending_until().is_some_and(|until| until <= now)) {
+                // The copy counts as changed, so its endings are judged again.
+                Arc::make_mut(service);
+            }
+        }
+
         let mut due = Vec::new();
         for (key, entry) in self.next.written() {
             if entry.expires.is_some_and(|at| at <= now) {
@@ -71,7 +82,7 @@ impl Draft {
 
         for key in due {
             match classify(&key) {
-                Some((name, role)) => self.next.service_mut(&name).expire(&key, role),
+                Some((name, role)) => self.next.service_mut(&name).expire(now, &key, role),
                 None => self.next.host.write(&key, None, Source::Command),
             }
         }
@@ -84,8 +95,8 @@ impl Draft {
         } else if Host::keeps(key) {
             self.next.host.write(key, entry, source);
         } else if key == ABSENT_KEY && value.is_none() {
-            let lapsed = self.next.absences().filter(|(.., absence)| *absence == Absence::Lapsed);
-            for (name, id) in Vec::from_iter(lapsed.map(|(name, id, _)| (name.to_owned(), id.to_owned()))) {
+            let lapsed = self.next.absences().filter(|absent| absent.absence == Absence::Lapsed);
+            for (name, id) in Vec::from_iter(lapsed.map(|absent| (absent.service.to_owned(), absent.id.to_owned()))) {
                 self.next.service_mut(&name).instance(&id).excuse_lapse();
             }
         } else {
@@ -120,7 +131,7 @@ impl Draft {
     }
 
     /// Settles each service that the inputs have changed. A change of the host's drain affects all services.
-    fn settle_services(&mut self, old: &Registry) {
+    fn settle_services(&mut self, old: &Registry, now: Instant) {
         let host = HostDrain { was_drained: old.host.is_drained(), is_drained: self.next.host.is_drained() };
         let names = if host.was_drained == host.is_drained {
             self.next.changed_since(old)
@@ -131,7 +142,7 @@ impl Draft {
         let step = self.next.step;
         for name in names {
             let before = old.services.get(&name).map(Arc::as_ref);
-            self.events.extend(self.next.service_mut(&name).settle(&name, before, host, step));
+            self.events.extend(self.next.service_mut(&name).settle(&name, before, host, step, now));
         }
     }
 

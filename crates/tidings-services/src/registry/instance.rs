@@ -7,7 +7,8 @@ use tidings_driver::Lifetime;
 use tidings_driver::core::Instant;
 
 use super::Source;
-use crate::keys::{Absence, Listed, parse_target};
+use super::ending::{End, Ending, Successor, Tenure, Verdict};
+use crate::keys::{Absence, Listed, STARTING_TIME, parse_target};
 
 /// A key as it was written.
 #[derive(Clone, Debug, PartialEq)]
@@ -26,7 +27,10 @@ pub(super) struct Instance {
     /// Its own drain. Those of its service and its host count too.
     pub(super) drain: Option<Entry>,
     /// How its last registration ended. `None` while it has one, and if it has had none in this run.
-    end: Option<End>,
+    pub(super) end: Option<End>,
+    pub(super) tenure: Tenure,
+    /// It has made up for one lapse, which may be its own, and so excuses no other.
+    pub(super) has_replaced: bool,
     /// The registry's step in which it was first registered or drained, or 0 until that step has settled.
     pub(super) since: u64,
 }
@@ -48,14 +52,8 @@ struct Health {
 #[derive(Clone, Copy, Debug)]
 struct Check {
     round: u64,
-    /// No probe of this round has passed yet.
-    is_starting: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-enum End {
-    Removed(Instant),
-    Lapsed { is_routine: bool },
+    /// When the round began, until one of its probes passes.
+    starting_since: Option<Instant>,
 }
 
 impl Entry {
@@ -93,11 +91,53 @@ impl Instance {
 
     /// Returns what the list cannot say about it.
     pub(super) fn absence(&self) -> Option<Absence> {
-        let is_starting = |it: &Registration| it.health.check.is_some_and(|check| check.is_starting);
+        let is_starting = |it: &Registration| it.health.check.is_some_and(|check| check.starting_since.is_some());
         if self.is_registered() && self.registrations.values().all(is_starting) {
             return Some(Absence::Starting);
         }
-        (self.end == Some(End::Lapsed { is_routine: false })).then_some(Absence::Lapsed)
+        if self.verdict() == Some(Verdict::Failure) { Some(Absence::Lapsed) } else { None }
+    }
+
+    pub(super) fn verdict(&self) -> Option<Verdict> {
+        self.end.as_ref()?.verdict
+    }
+
+    /// Returns when the time for its successor's start runs out.
+    pub(super) fn pending_until(&self) -> Option<Instant> {
+        if let Verdict::Pending { until } = self.verdict()? { Some(until) } else { None }
+    }
+
+    /// Returns the failure for which its program has given it up.
+    pub(super) fn abandoned_for(&self) -> Option<&str> {
+        if let Ending::Abandoned(reason) = &self.end.as_ref()?.ending { Some(reason) } else { None }
+    }
+
+    /// Returns the time by which its check must pass for the first time, unless it has passed or is overdue.
+    fn starting_until(&self, now: Instant) -> Option<Instant> {
+        let since = self.registrations.values().find_map(|it| it.health.check?.starting_since)?;
+        let until = since + STARTING_TIME;
+        if now < until { Some(until) } else { None }
+    }
+
+    /// Returns whether it serves, unless its service or its host is drained.
+    pub(super) fn serves(&self) -> bool {
+        matches!(self.state(false), Some(Listed::Serving(_)))
+    }
+
+    /// Returns its state if it can take the place of an instance that has `ended`.
+    pub(super) fn succeeds(&self, ended: &Instance, now: Instant) -> Option<Successor> {
+        let end = ended.end.as_ref()?;
+        let came_afterwards = end.step.is_some_and(|step| step < self.since);
+        // An abandoned offer is a known failure, whoever started shortly before it.
+        let took_over = end.ending == Ending::Expired && ended.tenure.is_followed_by(self.tenure.registered_at);
+        if self.has_replaced || self.drain.is_some() || !(came_afterwards || took_over) {
+            return None;
+        }
+        if self.serves() {
+            Some(Successor::Serving)
+        } else {
+            Some(Successor::Starting { until: self.starting_until(now)? })
+        }
     }
 
     pub(super) fn is_registered(&self) -> bool {
@@ -105,11 +145,11 @@ impl Instance {
     }
 
     pub(super) fn has_lapsed(&self) -> bool {
-        matches!(self.end, Some(End::Lapsed { .. }))
+        self.end.as_ref().is_some_and(|end| end.ending != Ending::Withdrawn)
     }
 
     pub(super) fn removed_at(&self) -> Option<Instant> {
-        if let Some(End::Removed(at)) = self.end { Some(at) } else { None }
+        if let Some(End { ending: Ending::Withdrawn, at, .. }) = self.end { Some(at) } else { None }
     }
 
     /// Returns the keys of its checks.
@@ -132,76 +172,86 @@ impl Instance {
     }
 
     pub(super) fn set_address(&mut self, now: Instant, key: &str, address: Option<Entry>) {
-        self.change(key, Some(End::Removed(now)), |registration| {
-            if let Some(check) = &mut registration.health.check {
-                check.is_starting &= address.is_none();
+        self.change(now, key, Some(End::new(Ending::Withdrawn, now)), |registration| {
+            if address.is_some()
+                && let Some(check) = &mut registration.health.check
+            {
+                check.starting_since = None;
             }
             registration.address = address;
         });
     }
 
     pub(super) fn set_failure(&mut self, now: Instant, key: &str, failure: Option<Entry>) {
-        let end = if self.is_registered() { Some(End::Removed(now)) } else { self.end };
-        self.change(key, end, |registration| registration.health.failure = failure);
+        let end = if self.is_registered() { Some(End::new(Ending::Withdrawn, now)) } else { self.end.clone() };
+        self.change(now, key, end, |registration| registration.health.failure = failure);
     }
 
     /// An address that was written before stays until the check has a result.
     pub(super) fn set_checked(&mut self, now: Instant, key: &str, is_checked: bool) {
-        self.change(key, Some(End::Removed(now)), |Registration { address, health }| {
-            health.check = is_checked.then_some(Check { round: 0, is_starting: address.is_none() });
+        self.change(now, key, Some(End::new(Ending::Withdrawn, now)), |Registration { address, health }| {
+            let starting_since = if address.is_none() { Some(now) } else { None };
+            health.check = is_checked.then_some(Check { round: 0, starting_since });
         });
     }
 
     /// Ends the lifetime of the address or the failure that was `written` for the registration `key`.
-    pub(super) fn expire(&mut self, key: &str, written: &str) {
+    pub(super) fn expire(&mut self, now: Instant, key: &str, written: &str) {
         // `service.name=shop` may mean something else.
         let was_instance =
             self.written().any(|it| it.key == written && (key != written || parse_target(&it.text).is_ok()));
-        self.change(
-            key,
-            was_instance.then_some(End::Lapsed { is_routine: false }),
-            |Registration { address, health }| {
-                for entry in [address, &mut health.failure] {
-                    entry.take_if(|entry| entry.key == written);
-                }
-            },
-        );
+        let end = was_instance.then_some(End::new(Ending::Expired, now));
+        self.change(now, key, end, |Registration { address, health }| {
+            for entry in [address, &mut health.failure] {
+                entry.take_if(|entry| entry.key == written);
+            }
+        });
     }
 
-    pub(super) fn restore_lapse(&mut self) {
+    pub(super) fn lapse(&mut self, now: Instant, ending: Ending) {
         if !self.is_registered() {
-            self.end = Some(End::Lapsed { is_routine: false });
+            self.end = Some(End::new(ending, now));
         }
     }
 
     pub(super) fn excuse_lapse(&mut self) {
-        if let Some(End::Lapsed { is_routine }) = &mut self.end {
-            *is_routine = true;
+        if let Some(end) = &mut self.end {
+            end.verdict = Some(Verdict::Meant);
         }
     }
 
     /// Withdraws it until a new probe has passed, and returns whether it has a check.
-    pub(super) fn start_afresh(&mut self, round: u64) -> bool {
+    pub(super) fn start_afresh(&mut self, now: Instant, round: u64) -> bool {
         for registration in self.registrations.values_mut().filter(|it| it.health.check.is_some()) {
-            registration.health.check = Some(Check { round, is_starting: true });
+            registration.health.check = Some(Check { round, starting_since: Some(now) });
             registration.address = None;
         }
         self.checks().next().is_some()
     }
 
     /// Changes one registration. If that leaves none, the instance has this `end`.
-    fn change(&mut self, key: &str, end: Option<End>, change: impl FnOnce(&mut Registration)) {
+    fn change(&mut self, now: Instant, key: &str, end: Option<End>, change: impl FnOnce(&mut Registration)) {
         let was_known = self.is_registered() || self.has_lapsed();
         change(self.registrations.entry(key.to_owned()).or_default());
         self.registrations
             .retain(|_, it| it.address.is_some() || it.health.failure.is_some() || it.health.check.is_some());
 
-        if self.is_registered() {
-            self.end = None;
-            // One that returns after a lapse replaces no other.
-            self.since = if was_known { self.since } else { 0 };
-        } else if was_known {
-            self.end = end;
+        if !self.is_registered() {
+            if was_known {
+                self.end = end;
+            }
+            return;
         }
+
+        if !was_known || self.verdict() == Some(Verdict::Replaced) {
+            // The id of a replaced instance is free for a new one, as when blue and green take turns.
+            self.since = 0;
+            self.tenure.registered_at = now;
+            self.has_replaced = false;
+        } else if self.has_lapsed() {
+            self.has_replaced = true;
+        }
+        self.tenure.renewed_at = now;
+        self.end = None;
     }
 }

@@ -12,6 +12,7 @@ use tidings_driver::{Batch, Cluster, Lifetime, Runtime, WriteError};
 use tracing::{info, warn};
 
 use super::drains::Host;
+use super::ending::Ending;
 use super::{Change, Event, Input, Registry, Scope, Source, Step};
 use crate::erased;
 use crate::keys::{ABSENT_KEY, Absence, FORMER_MODE_KEY, classify};
@@ -21,7 +22,7 @@ use crate::warning::Warning;
 pub struct Registrations {
     cluster: erased::Cluster,
     /// Locked while keys are published, and after all other locks of the agent.
-    registry: Mutex<Registry>,
+    registry: Arc<Mutex<Registry>>,
     new_deadline: Signal,
     new_round: Signal,
 }
@@ -29,24 +30,24 @@ pub struct Registrations {
 impl Registrations {
     /// Takes an empty registry, or the one with whose keys the node has [started](Registry::start).
     pub fn new<R: Runtime>(cluster: &Cluster<R>, registry: Registry) -> Arc<Registrations> {
-        let drains = registry.drains().into_iter().map(|(scope, reason)| Event::Drained(scope, reason));
-        let lapses = registry.absences().filter(|(.., absence)| *absence == Absence::Lapsed);
-        let lapses =
-            lapses.map(|(name, id, _)| Event::Lapsed { service: name.into(), id: id.into(), is_routine: false });
-        let events = Vec::from_iter(drains.chain(lapses));
-
-        let (new_deadline, new_round) = (Signal::new(), Signal::new());
-        let registrations =
-            Registrations { cluster: cluster.retyped(), registry: registry.into(), new_deadline, new_round };
-        for event in &events {
-            registrations.announce(event);
+        let registrations = Registrations::sharing(cluster, Arc::new(Mutex::new(registry)));
+        let mut registry = registrations.lock();
+        for (scope, reason) in registry.drains() {
+            registrations.announce(&Event::Drained(scope, reason));
+        }
+        for lapsed in registry.absences().filter(|absent| absent.absence == Absence::Lapsed) {
+            log_ending(&Scope::Instance(lapsed.service.into(), lapsed.id.into()), &Ending::Expired, false);
         }
 
-        let mut registry = registrations.lock();
         let names = Vec::from_iter(registry.services.keys().cloned());
         registry.relist(cluster.now(), &names, |changes| registrations.publish(changes));
         drop(registry);
         Arc::new(registrations)
+    }
+
+    /// Takes a registry that outlives this connection, and whose keys the node has.
+    pub(crate) fn sharing<R: Runtime>(cluster: &Cluster<R>, registry: Arc<Mutex<Registry>>) -> Registrations {
+        Registrations { cluster: cluster.retyped(), registry, new_deadline: Signal::new(), new_round: Signal::new() }
     }
 
     /// Returns the value that was written.
@@ -108,14 +109,7 @@ impl Registrations {
         match event {
             Event::Drained(scope, reason) => info!(reason, "{scope} is drained"),
             Event::Undrained(scope) => info!("the drain of {scope} has ended"),
-            Event::Lapsed { service, id, is_routine } => {
-                let instance = Scope::Instance(service.clone(), id.clone());
-                if *is_routine {
-                    info!("the lease of {instance} has lapsed; it is drained, or a newer one has replaced it");
-                } else {
-                    warn!("the lease of {instance} has lapsed; start its program, or delete its key to retire it");
-                }
-            }
+            Event::Ended { instance, ending, is_routine } => log_ending(instance, ending, *is_routine),
             Event::NewRound => _ = self.new_round.notify(usize::MAX),
         }
     }
@@ -172,9 +166,11 @@ impl Registrations {
         instances.filter(|(_, instance)| is_chosen(instance)).map(|(id, _)| id.clone()).collect()
     }
 
-    /// Returns whether a key's instance is registered, or has lapsed and is missed.
+    /// Returns whether a key's instance is registered, or has lapsed and may be missed.
     pub fn is_expected(&self, key: &str) -> bool {
-        self.lock().registered_by(key).is_some_and(|it| it.is_registered() || it.absence().is_some())
+        self.lock()
+            .registered_by(key)
+            .is_some_and(|it| it.is_registered() || it.end.as_ref().is_some_and(|end| !end.is_final()))
     }
 
     /// Returns whether the registry derives a service's plain key and list.
@@ -238,6 +234,19 @@ impl Registrations {
 
     fn lock(&self) -> MutexGuard<'_, Registry> {
         self.registry.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn log_ending(instance: &Scope, ending: &Ending, is_routine: bool) {
+    match ending {
+        Ending::Expired if is_routine => info!("the lease of {instance} has lapsed; it is drained, or has a successor"),
+        Ending::Expired => {
+            warn!("the lease of {instance} has lapsed; start its program, or delete its key to retire it")
+        }
+        Ending::Abandoned(reason) if !is_routine => {
+            warn!(reason, "the offer of {instance} has ended in a failure, so agents report it as lapsed")
+        }
+        Ending::Abandoned(_) | Ending::Withdrawn => {}
     }
 }
 

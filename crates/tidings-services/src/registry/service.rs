@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use tidings_driver::core::Instant;
 
 use super::drains::keeps_drain;
+use super::ending::{Successor, Verdict};
 use super::instance::{Entry, Instance};
-use super::{Event, Source};
+use super::{Event, Scope, Source};
 use crate::keys::{ALL_IDS, DEFAULT_ID, List, Listed, MAX_INSTANCES, Role, checked_key, list_key, plain_key};
 
 /// By key.
@@ -73,9 +74,9 @@ impl LocalService {
         }
     }
 
-    pub(super) fn expire(&mut self, key: &str, role: Role<'_>) {
+    pub(super) fn expire(&mut self, now: Instant, key: &str, role: Role<'_>) {
         match role {
-            Role::Address(id) | Role::Failing(id) => self.instance(id).expire(checked_key(key), key),
+            Role::Address(id) | Role::Failing(id) => self.instance(id).expire(now, checked_key(key), key),
             Role::Drain(id) => *self.drain_mut(id) = None,
             Role::List => self.list = None,
         }
@@ -86,36 +87,73 @@ impl LocalService {
     }
 
     /// Compares the service with what it was before this `step`.
-    pub(super) fn settle(&mut self, name: &str, old: Option<&LocalService>, host: HostDrain, step: u64) -> Vec<Event> {
+    pub(super) fn settle(
+        &mut self,
+        name: &str,
+        old: Option<&LocalService>,
+        host: HostDrain,
+        step: u64,
+        now: Instant,
+    ) -> Vec<Event> {
         self.instances.retain(|_, it| it.is_registered() || it.has_lapsed() || it.drain.is_some());
-        for instance in self.instances.values_mut() {
+        let was_drained = |id: &str| host.was_drained || old.is_some_and(|old| old.drains(id));
+
+        let mut events = Vec::new();
+        let mut ended = Vec::new();
+        for (id, instance) in &mut self.instances {
             if instance.since == 0 {
                 instance.since = step;
             }
-        }
-        let newest = self.instances.values().filter(|it| it.is_registered()).map(|it| it.since).max().unwrap_or(0);
+            if instance.end.as_ref().is_some_and(|end| !end.is_final()) {
+                ended.push((instance.tenure.renewed_at, id.clone()));
+            }
 
-        let mut events = Vec::new();
-        for (id, instance) in &mut self.instances {
-            let was_drained = host.was_drained || old.is_some_and(|old| old.drains(id));
+            // An undrained instance's program may have been restarted since the last probe, and not be ready yet.
             let is_drained = host.is_drained || self.drain.is_some() || instance.drain.is_some();
-
-            // Its program may have been restarted since the last probe, and not be ready yet.
-            if was_drained && !is_drained && instance.start_afresh(step) {
+            if was_drained(id) && !is_drained && instance.start_afresh(now, step) {
                 events.push(Event::NewRound);
             }
+        }
 
-            let is_new = !old.and_then(|old| old.instances.get(id)).is_some_and(Instance::has_lapsed);
-            let is_replaced = newest > instance.since && (is_new || newest == step);
-            if is_drained || is_replaced {
-                instance.excuse_lapse();
+        // The earliest ending gets the earliest successor, which leaves the most choice for the later endings.
+        ended.sort_unstable();
+        let mut awaited = BTreeSet::new();
+        for (_, id) in ended {
+            // An offer takes its drain with it, in the step in which it ends.
+            let is_drained = host.is_drained || self.drains(&id) || was_drained(&id);
+            let (state, successor) = self.successor(&id, &awaited, now).unzip();
+            let Some(end) = &mut self.instance(&id).end else { continue };
+            let verdict = end.judge(is_drained, state);
+            let before = end.verdict.replace(verdict);
+            end.step.get_or_insert(step);
+
+            let is_routine = verdict != Verdict::Failure;
+            if before.is_none() || (!is_routine && before != Some(verdict)) {
+                let instance = Scope::Instance(name.to_owned(), id);
+                events.push(Event::Ended { instance, ending: end.ending.clone(), is_routine });
             }
-            if is_new && instance.has_lapsed() {
-                let is_routine = instance.absence().is_none();
-                events.push(Event::Lapsed { service: name.to_owned(), id: id.clone(), is_routine });
+            match (verdict, successor) {
+                (Verdict::Replaced, Some(successor)) => self.instance(&successor).has_replaced = true,
+                (Verdict::Pending { .. }, Some(successor)) => _ = awaited.insert(successor),
+                _ => {}
             }
         }
         events
+    }
+
+    /// Returns the state and the id of the best successor of an instance, apart from those that are `awaited` for others.
+    fn successor(&self, ended: &str, awaited: &BTreeSet<String>, now: Instant) -> Option<(Successor, String)> {
+        let ended = self.instances.get(ended)?;
+        let mut candidates = Vec::new();
+        for (id, instance) in &self.instances {
+            if !awaited.contains(id)
+                && let Some(state) = instance.succeeds(ended, now)
+            {
+                candidates.push((state, instance.since, id));
+            }
+        }
+        let (state, _, id) = candidates.into_iter().min()?;
+        Some((state, id.clone()))
     }
 
     /// Returns whether there is more to say than the plain key can. A lone, undrained instance `default` needs no list.

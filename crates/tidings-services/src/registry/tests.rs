@@ -1,6 +1,7 @@
 //! Compares the registry with a plain reference, over random inputs. A real node has the keys, and sets the limits.
 
 mod reference;
+mod successors;
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use super::draft::MAX_LAPSES;
 use super::drains::MAX_WAITING_DRAINS;
 use super::*;
 use crate::keys::offers::{Offer, instance_offers};
-use crate::keys::{ABSENT_KEY, FORMER_MODE_KEY, MAINTENANCE, MODE_KEY, absences, is_drained};
+use crate::keys::{ABSENT_KEY, Absence, FORMER_MODE_KEY, MAINTENANCE, MODE_KEY, absences, is_drained};
 
 const SERVICES: [&str; 2] = ["mail", "orders"];
 const IDS: [&str; 3] = ["blue", "default", "green"];
@@ -169,6 +170,8 @@ impl Trial {
             _ => {}
         }
 
+        self.reference.judge_lapses();
+
         // The agent's writer does this, since the key is stored.
         if !self.host.registry.host.is_drained() {
             self.host.delete(FORMER_MODE_KEY);
@@ -203,7 +206,7 @@ impl Trial {
         let settings = Vec::from_iter(reference.configured.iter().map(Scope::key));
         let written = host.registry.written().map(|(_, entry)| entry);
         let stored = Vec::from_iter(written.filter(|it| it.source == Source::Command && !checks.contains(&it.key)));
-        let lapsed = Vec::from_iter(reference.absences().filter(|it| it.1 == Absence::Lapsed).map(|it| key_of(it.0)));
+        let lapsed = Vec::from_iter(reference.unexcused().map(key_of));
 
         let mut inputs = vec![Input::Checks(&checks)];
         for key in &settings {
@@ -287,7 +290,12 @@ fn registry_agrees_with_the_reference() {
             trial.check();
 
             unlisted += trial.host.registry.services.iter().filter(|(name, it)| it.is_unlisted(name)).count();
-            lapses += trial.host.events.iter().filter(|event| matches!(event, Event::Lapsed { .. })).count();
+            lapses += trial
+                .host
+                .events
+                .iter()
+                .filter(|event| matches!(event, Event::Ended { ending: Ending::Expired, .. }))
+                .count();
             rounds += trial.host.events.drain(..).filter(|event| *event == Event::NewRound).count();
         }
     }

@@ -17,7 +17,7 @@ fn incidents(site: &Site, mut question: Value) -> Vec<Value> {
 
 /// Checks that there is one line for each pattern, in which `*` stands for any text, and `!` marks trouble.
 #[track_caller]
-fn reads(site: &Site, question: Value, patterns: &[&str]) -> Vec<Value> {
+pub(crate) fn reads(site: &Site, question: Value, patterns: &[&str]) -> Vec<Value> {
     let incidents = incidents(site, question);
     let line = |it: &Value| {
         format!("{}{}", if it["routine"] == true { "" } else { "! " }, it["text"].as_str().unwrap_or_default())
@@ -33,7 +33,7 @@ fn reads(site: &Site, question: Value, patterns: &[&str]) -> Vec<Value> {
     incidents
 }
 
-fn seconds(value: &Value) -> u64 {
+pub(crate) fn seconds(value: &Value) -> u64 {
     (value.as_u64().expect("a length") + 500) / 1_000
 }
 

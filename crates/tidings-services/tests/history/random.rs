@@ -238,12 +238,15 @@ fn judge(seed: u64) -> (Vec<String>, usize) {
     (faults, exact)
 }
 
+pub(crate) fn seeds(default: Range<u64>) -> Range<u64> {
+    let Ok(seeds) = std::env::var("HISTORY_SEEDS") else { return default };
+    let (first, end) = seeds.split_once("..").expect("HISTORY_SEEDS is FIRST..END");
+    first.parse().expect("a first seed")..end.parse().expect("an end")
+}
+
 #[test]
 fn no_line_is_invented_and_none_is_missing() {
-    let seeds = std::env::var("HISTORY_SEEDS").unwrap_or_else(|_| "2..3".to_owned());
-    let (first, end) = seeds.split_once("..").expect("HISTORY_SEEDS is FIRST..END");
-    let seeds = first.parse::<u64>().expect("a first seed")..end.parse().expect("an end");
-
+    let seeds = seeds(2..3);
     let (mut faults, mut exact) = (Vec::new(), 0);
     for seed in seeds.clone() {
         let judged = judge(seed);

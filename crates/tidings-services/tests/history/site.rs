@@ -1,6 +1,6 @@
 //! Hosts with two checked instances each, and an observer that stores its history as an agent does.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -11,6 +11,7 @@ use tidings_driver::core::Lifetime;
 use tidings_services::internal::Catalogue;
 use tidings_services::internal::history::{History, Record};
 use tidings_services::internal::registry::{Input, Registrations, Registry};
+use tidings_services::{Offer, Services};
 use tidings_sim::runtime::{Builder, Cluster, Runtime, Sim, Simulated, stop_requested};
 
 pub(crate) const OBSERVER: &str = "observer";
@@ -18,6 +19,7 @@ pub(crate) const OBSERVER: &str = "observer";
 const SEED: &str = "seed";
 pub(crate) const HOSTS: [&str; 5] = ["a", "b", "c", "d", "e"];
 pub(crate) const IDS: [&str; 2] = ["w1", "w2"];
+const LEASE: Duration = Duration::from_secs(10);
 const HOUR: Duration = Duration::from_secs(3_600);
 
 /// What the hosts' processes share with the test.
@@ -25,7 +27,11 @@ const HOUR: Duration = Duration::from_secs(3_600);
 struct Shared {
     agents: BTreeMap<&'static str, Arc<Registrations>>,
     catalogue: Option<Catalogue>,
+    offers: BTreeMap<String, Offer>,
+    observer: Option<Cluster>,
     history: Option<History>,
+    /// Why checks fail, by host and id. That outlasts a restart of the agent.
+    failures: BTreeMap<(String, String), String>,
     file: BTreeMap<String, String>,
     /// The members whose end the observer's node has reported, each with that time.
     reported: Vec<(String, u64)>,
@@ -51,6 +57,8 @@ impl Handle {
 pub(crate) struct Site {
     shared: Handle,
     cut_off: Vec<&'static str>,
+    /// The host and the key of each lease that is being renewed.
+    leases: BTreeSet<(&'static str, String)>,
     _folder: TempDir,
     pub(crate) sim: Sim,
 }
@@ -71,13 +79,68 @@ impl Site {
         let window = if seed % 2 == 1 { HOUR } else { Duration::ZERO };
         sim.host(OBSERVER, move || observe(handle.clone(), path.clone(), window));
 
-        let mut site = Site { shared, cut_off: Vec::new(), _folder: folder, sim };
+        let mut site = Site { shared, cut_off: Vec::new(), leases: BTreeSet::new(), _folder: folder, sim };
         site.run(30.0);
         site
     }
 
     pub(crate) fn run(&mut self, seconds: f64) {
-        self.sim.run_for(Duration::from_secs_f64(seconds));
+        let mut left = Duration::from_secs_f64(seconds);
+        while !left.is_zero() {
+            for (host, key) in &self.leases {
+                self.write(host, key, Some("worker:80"), Lifetime::For(LEASE));
+            }
+            let step = left.min(LEASE / 3);
+            self.sim.run_for(step);
+            left -= step;
+        }
+    }
+
+    /// Starts a worker that keeps renewing the lease of `instance`, which is `SERVICE/ID`.
+    pub(crate) fn start_worker(&mut self, host: &'static str, instance: &str) {
+        self.leases.insert((host, format!("agent.instance.{instance}")));
+        self.run(0.1);
+    }
+
+    pub(crate) fn stop_worker(&mut self, host: &'static str, instance: &str) {
+        assert!(self.leases.remove(&(host, format!("agent.instance.{instance}"))));
+    }
+
+    /// Starts a program that offers a service through the library, and leaves when it is asked to stop.
+    pub(crate) fn start_program(&mut self, name: &str, service: &'static str) -> Offer {
+        let (shared, own_name) = (self.shared.clone(), name.to_owned());
+        self.sim.host(name, move || {
+            let (shared, name) = (shared.clone(), own_name.clone());
+            async move {
+                let node = start(&name, |builder| builder).await;
+                let offer = Services::new(&node).offer(service, "0.0.0.0:80").expect("a valid offer");
+                shared.lock().offers.insert(name, offer);
+                stop_requested().await;
+                node.leave().await;
+            }
+        });
+        self.run(0.5);
+        self.shared.lock().offers.remove(name).expect("the program has started")
+    }
+
+    /// Makes the observer's node drop a member, as it does an hour after the member's end.
+    pub(crate) fn drop_member(&mut self, name: &str) {
+        let node = self.shared.lock().observer.clone().expect("the observer has started");
+        node.forget(&node.member(name).expect("a member").id).expect("it has ended");
+    }
+
+    /// Sets the ids of a host's checked instances of `orders`.
+    pub(crate) fn set_checks(&self, host: &str, ids: &[&str]) {
+        let keys = Vec::from_iter(ids.iter().map(|id| format!("agent.instance.orders/{id}")));
+        self.agent(host).handle(&[Input::Checks(&keys)]).expect("the agent runs");
+    }
+
+    /// Removes a checked instance that was added to [`IDS`], with its drain.
+    pub(crate) fn remove_check(&self, host: &str, id: &str) {
+        self.set_checks(host, &IDS);
+        for prefix in ["agent.instance", "agent.failing.agent.instance", "agent.drain"] {
+            self.write(host, &format!("{prefix}.orders/{id}"), None, Lifetime::Forever);
+        }
     }
 
     pub(crate) fn now(&self) -> u64 {
@@ -104,7 +167,17 @@ impl Site {
 
     /// Gives the check of an instance a result: `None` if it passes, or else its reason.
     pub(crate) fn probe(&self, host: &str, id: &str, failure: Option<&str>) {
+        self.set_failure(host, id, failure);
         probe(&self.agent(host), host, id, failure);
+    }
+
+    /// Sets what the check of an instance finds when its agent starts.
+    pub(crate) fn set_failure(&self, host: &str, id: &str, failure: Option<&str>) {
+        let instance = (host.to_owned(), id.to_owned());
+        match failure {
+            Some(reason) => self.shared.lock().failures.insert(instance, reason.to_owned()),
+            None => self.shared.lock().failures.remove(&instance),
+        };
     }
 
     /// Restarts an instance under a drain. Its program needs this long after the undrain.
@@ -139,6 +212,15 @@ impl Site {
     }
 }
 
+/// Drops an offer as the panic of its task does.
+pub(crate) fn panic_with(offer: Offer) {
+    let task = std::panic::AssertUnwindSafe(move || {
+        let _offer = offer;
+        std::panic::resume_unwind(Box::new("a bug"));
+    });
+    assert!(std::panic::catch_unwind(task).is_err());
+}
+
 fn now() -> u64 {
     Simulated::wall_clock()
         .duration_since(UNIX_EPOCH)
@@ -162,7 +244,10 @@ async fn serve(name: &'static str, shared: Handle) {
     let node = start(name, |builder| builder).await;
     let agent = Registrations::new(&node, Registry::default());
     agent.handle(&[Input::Checks(&IDS.map(|id| format!("agent.instance.orders/{id}")))]).expect("the agent runs");
-    IDS.into_iter().for_each(|id| probe(&agent, name, id, None));
+    for id in IDS {
+        let failure = shared.lock().failures.get(&(name.to_owned(), id.to_owned())).cloned();
+        probe(&agent, name, id, failure.as_deref());
+    }
     shared.lock().agents.insert(name, Arc::clone(&agent));
     Simulated::spawn(agent.keep_expiring::<Simulated>());
 
@@ -177,6 +262,7 @@ async fn observe(shared: Handle, members: std::path::PathBuf, window: Duration) 
     let catalogue = Catalogue::start(&node, HOUR);
     let history = History::start(&node, Some(catalogue.clone()), async { record });
     shared.lock().catalogue = Some(catalogue);
+    shared.lock().observer = Some(node.clone());
     shared.lock().history = Some(history.clone());
 
     let (mut events, witness) = (node.subscribe(), shared.clone());

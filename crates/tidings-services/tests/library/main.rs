@@ -1,6 +1,7 @@
 //! Tests of the public calls, in virtual time.
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
+mod ending;
 mod finding;
 mod offering;
 mod rolling_restart;

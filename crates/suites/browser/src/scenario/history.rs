@@ -60,7 +60,7 @@ pub(super) fn deploy(stage: &Stage) -> Result<()> {
     tab.view("history")?;
     tab.shows("#history-zone", "times in ")?;
     tab.write("#history-filter [name=service]", "orders\u{e007}")?;
-    tab.shows("#timeline summary", "orders: 3 instances on 1 host were drained and came back")?;
+    tab.shows("#timeline summary", "orders: 3 instances on web-1 were drained and came back")?;
     tab.until("one line", "document.querySelectorAll('#timeline .incident').length === 1")?;
     tab.holds("the URL has the filter", "location.search === '?view=history&service=orders'")?;
     tab.click("#timeline summary .rows")?;

@@ -7,14 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::groups::{Entry, Group};
 use super::incident::{instances_on_hosts, spelt};
+use super::replaced::Replaced;
 use crate::history::cause::Cause;
 use crate::history::row::{MINUTE, Millis, Row, SECOND, in_words};
 use crate::history::rows::{REPEAT_WINDOW, subject};
 use crate::history::tally::caveat;
 
 /// A longer pause ends a deploy.
-const MAX_PAUSE: Millis = 5 * MINUTE;
-/// A sentence names this many subjects with one outcome, and this many reasons.
+pub(super) const MAX_PAUSE: Millis = 5 * MINUTE;
+/// A clause names this many reasons.
 const MAX_NAMED: usize = 2;
 
 /// Groups routine entries, which are single rows in order of time.
@@ -87,6 +88,7 @@ fn is_retired(row: &Row) -> bool {
 enum Outcome {
     Restarted,
     Joined,
+    Replaced,
     Undrained,
     Returned,
     Started,
@@ -99,11 +101,12 @@ enum Outcome {
 
 impl Outcome {
     /// Judges by the `steps` of one subject, which are not empty.
-    fn of(steps: &[&Entry<'_>]) -> Outcome {
+    fn of(steps: &[&Entry<'_>], replaced: &Replaced<'_>) -> Outcome {
         let step = steps[steps.len() - 1];
         let row = step.rows[0];
         let has = |cause| steps.iter().any(|step| step.cause == cause);
         match row.cause {
+            _ if replaced.covers(row) => Outcome::Replaced,
             Cause::Joined => Outcome::Joined,
             Cause::Stopped if row.is_open() => Outcome::Stopped,
             _ if row.instance.is_none() => Outcome::Restarted,
@@ -124,6 +127,7 @@ impl Outcome {
         match self {
             Outcome::Restarted => ["stopped cleanly and came back"; 2],
             Outcome::Joined => ["joined"; 2],
+            Outcome::Replaced => ["was replaced", "were replaced"],
             Outcome::Undrained => ["was drained and came back", "were drained and came back"],
             Outcome::Returned => ["was withdrawn and came back", "were withdrawn and came back"],
             Outcome::Started => ["started"; 2],
@@ -138,42 +142,95 @@ impl Outcome {
     }
 }
 
-/// Describes the `steps` of a deploy, which are not empty. If they have one subject, the sentence leaves it out.
-pub(super) fn text(steps: &[&Entry<'_>]) -> String {
-    let rows = Vec::from_iter(steps.iter().map(|step| step.rows[0]));
-    let mut by_subject = BTreeMap::<_, Vec<&Entry<'_>>>::new();
+/// One subject of a deploy.
+struct Participant<'a> {
+    row: &'a Row,
+    /// Those of its drains.
+    reasons: BTreeSet<&'a str>,
+}
+
+/// Sorts the subjects of a deploy by what became of them. A replaced member stands for its instances.
+fn outcomes<'a>(steps: &[&Entry<'a>], replaced: &Replaced<'_>) -> BTreeMap<Outcome, Vec<Participant<'a>>> {
+    let mut by_subject = BTreeMap::<_, Vec<&Entry<'a>>>::new();
     for step in steps {
         by_subject.entry(subject(step.rows[0])).or_default().push(step);
     }
-    let mut outcomes = BTreeMap::<Outcome, Vec<&Row>>::new();
+
+    let mut outcomes = BTreeMap::<Outcome, Vec<Participant<'a>>>::new();
     for steps in by_subject.values() {
-        outcomes.entry(Outcome::of(steps)).or_default().push(steps[0].rows[0]);
+        let row = steps[0].rows[0];
+        let drains = steps.iter().filter(|step| step.cause == Cause::Drained);
+        let reasons = drains.filter_map(|step| step.rows[0].why.as_deref());
+
+        let participants = outcomes.entry(Outcome::of(steps, replaced)).or_default();
+        match participants.last_mut() {
+            Some(member) if member.row.instance.is_none() && member.row.member == row.member => {
+                member.reasons.extend(reasons)
+            }
+            _ => participants.push(Participant { row, reasons: reasons.collect() }),
+        }
+    }
+    outcomes
+}
+
+/// Returns the reasons of some participants in brackets, unless there are none or too many.
+fn reasons(participants: &[Participant<'_>]) -> String {
+    let reasons = BTreeSet::from_iter(participants.iter().flat_map(|participant| &participant.reasons).copied());
+    if (1..=MAX_NAMED).contains(&reasons.len()) {
+        format!(" ({})", Vec::from_iter(reasons).join("; "))
+    } else {
+        String::new()
+    }
+}
+
+/// Names or counts some participants. Also returns their reasons, unless each name is followed by its own.
+fn who_and_why(participants: &[Participant<'_>]) -> (String, String) {
+    let rows = Vec::from_iter(participants.iter().map(|participant| participant.row));
+    let who = match participants {
+        [one] => spelt(one.row),
+        [one, other] if one.reasons == other.reasons => format!("{} and {}", spelt(one.row), spelt(other.row)),
+        [one, other] => {
+            let [one, other] = [one, other].map(|it| spelt(it.row) + &reasons(std::slice::from_ref(it)));
+            return (format!("{one} and {other}"), String::new());
+        }
+        _ if rows[0].instance.is_none() => format!("{} members", rows.len()),
+        _ => instances_on_hosts(&rows),
+    };
+    (who, reasons(participants))
+}
+
+/// Describes the `steps` of a deploy, which are not empty. If they have one subject, the sentence leaves it out.
+pub(super) fn text(steps: &[&Entry<'_>], replaced: &Replaced<'_>) -> String {
+    let rows = Vec::from_iter(steps.iter().map(|step| step.rows[0]));
+    let is_one_subject = steps.iter().all(|step| step.subject == steps[0].subject);
+    let outcomes = outcomes(steps, replaced);
+
+    let mut clauses = Vec::new();
+    let mut shared_reasons = String::new();
+    for (outcome, participants) in &outcomes {
+        let what = outcome.words()[usize::from(participants.len() > 1)];
+        let (who, why) = who_and_why(participants);
+        let mut clause = if is_one_subject { what.to_owned() } else { format!("{who} {what}") };
+        if outcomes.len() == 1 {
+            shared_reasons = why;
+        } else {
+            clause += &why;
+        }
+        clauses.push(clause);
     }
 
+    let mut text = clauses.join("; ");
     let is_one_service = rows.iter().all(|row| row.instance.is_some() && row.services == rows[0].services);
-    let clauses = outcomes.iter().map(|(outcome, rows)| {
-        let who = match rows.len() {
-            _ if by_subject.len() == 1 => return outcome.words()[0].to_owned(),
-            ..=MAX_NAMED => Vec::from_iter(rows.iter().map(|row| spelt(row))).join(" and "),
-            count if rows[0].instance.is_none() => format!("{count} members"),
-            _ => instances_on_hosts(rows),
-        };
-        format!("{who} {}", outcome.words()[usize::from(rows.len() > 1)])
-    });
-    let mut text = Vec::from_iter(clauses).join("; ");
-    if is_one_service && by_subject.len() > 1 {
+    if is_one_service && !is_one_subject {
         text = format!("{}: {text}", rows[0].service());
     }
 
     let span = rows.iter().map(|row| end(row)).max().unwrap_or(0).saturating_sub(rows[0].from);
-    if span >= SECOND / 2 && !rows.iter().any(|row| row.is_ongoing()) {
+    if span >= SECOND / 2 && !rows.iter().any(|row| replaced.is_ongoing(row)) {
         text += &format!(", in {}", in_words(span));
     }
-    let drains = rows.iter().filter(|row| row.cause == Cause::Drained);
-    let reasons = BTreeSet::from_iter(drains.filter_map(|row| row.why.as_deref()));
-    if (1..=MAX_NAMED).contains(&reasons.len()) {
-        text += &format!(" ({})", Vec::from_iter(reasons).join("; "));
-    }
+    text += &shared_reasons;
+
     // Each rolling restart of the agents includes this node. Its own row says what it missed.
     let has_own_stop = rows.iter().any(|row| row.cause == Cause::OwnStop);
     text + if has_own_stop { "; this node was among them, and saw nothing meanwhile" } else { caveat(&rows) }

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::deploy;
 use super::groups::{Entry, Group, MAX_GAP, MAX_SPAN};
+use super::replaced::Replaced;
 use crate::history::cause::Cause;
 use crate::history::row::{MINUTE, Millis, Row, SECOND, in_words};
 use crate::history::rows::subject;
@@ -57,14 +58,15 @@ struct Absence {
 pub(super) struct Context<'a> {
     own_troubles: Vec<&'a Row>,
     groups: &'a [Group<'a>],
+    replaced: Replaced<'a>,
     now: Millis,
 }
 
 impl<'a> Context<'a> {
-    pub(super) fn new(rows: &[&'a Row], groups: &'a [Group<'a>], now: Millis) -> Context<'a> {
+    pub(super) fn new(rows: &[&'a Row], groups: &'a [Group<'a>], replaced: Replaced<'a>, now: Millis) -> Context<'a> {
         let own_troubles =
             rows.iter().copied().filter(|row| matches!(row.cause, Cause::OwnPause | Cause::OwnIsolation));
-        Context { own_troubles: own_troubles.collect(), groups, now }
+        Context { own_troubles: own_troubles.collect(), groups, replaced, now }
     }
 
     /// Returns the trouble of this node that may be the real cause of a row, or may have moved its times, as the end of a sentence.
@@ -135,7 +137,9 @@ impl Incident {
 
         let lengths: Option<Vec<Millis>> = by_subject.values().map(|rows| time_away(rows, context.now)).collect();
         let longest = match lengths {
-            Some(lengths) if !routine || rows.len() == 1 => lengths.into_iter().max(),
+            Some(lengths) if !routine || (rows.len() == 1 && !context.replaced.covers(rows[0])) => {
+                lengths.into_iter().max()
+            }
             _ => None,
         };
         let length_ms = match longest {
@@ -146,7 +150,9 @@ impl Incident {
         let text = if routine && rows.len() > 1 {
             let chosen = BTreeSet::from_iter(rows.iter().map(|row| std::ptr::from_ref(*row)));
             let is_chosen = |step: &&Entry<'_>| chosen.contains(&std::ptr::from_ref(step.rows[0]));
-            deploy::text(&Vec::from_iter(group.iter().copied().filter(is_chosen)))
+            deploy::text(&Vec::from_iter(group.iter().copied().filter(is_chosen)), &context.replaced)
+        } else if rows[0].cause == Cause::Stopped && context.replaced.covers(rows[0]) {
+            "replaced: it shut down cleanly, and a new member took over".to_owned()
         } else if routine {
             text(&rows, 1) + &context.own_trouble(rows[0]).unwrap_or_default()
         } else {
@@ -155,7 +161,7 @@ impl Incident {
             trouble_text(group, &rows, &latest, each, context)
         };
 
-        let ongoing = rows.iter().any(|row| row.is_ongoing());
+        let ongoing = rows.iter().any(|row| context.replaced.is_ongoing(row));
         let until_ms = if ongoing { None } else { rows.iter().map(|row| row.changed_at()).max() };
         let absence = |rows: &Series<'_>| Absence::new(rows, time_away(rows, context.now), context);
         Incident {
@@ -274,7 +280,11 @@ fn shared_zone<'a>(mut rows: impl Iterator<Item = &'a Row>) -> Option<Box<str>> 
 /// Counts `rows`, which are about several different instances.
 pub(super) fn instances_on_hosts(rows: &[&Row]) -> String {
     let hosts = BTreeSet::from_iter(rows.iter().map(|row| &row.member)).len();
-    format!("{} instances on {hosts} {}", rows.len(), if hosts == 1 { "host" } else { "hosts" })
+    if hosts == 1 {
+        format!("{} instances on {:.100}", rows.len(), rows[0].member)
+    } else {
+        format!("{} instances on {hosts} hosts", rows.len())
+    }
 }
 
 /// Names the subject of a row, as in `web-1` or `orders/blue at web-1`.

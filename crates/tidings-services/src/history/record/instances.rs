@@ -1,4 +1,5 @@
-//! Records when instances of live members stop serving. Those of a member that ends are named in its own row.
+//! Records when instances of live members stop serving. Those of a member that ends are named in its own row,
+//! unless they have [lapsed](super::marks).
 
 use std::collections::BTreeSet;
 
@@ -6,17 +7,26 @@ use serde::{Deserialize, Serialize};
 
 use super::{Key, Known, Phase, Record, has_settled};
 use crate::history::cause::Cause;
-use crate::history::row::{Millis, Row, millis};
+use crate::history::row::{Millis, Row, SECOND, millis};
 use crate::history::rows::{REPEAT_WINDOW, Rows, subject};
 use crate::history::survey::{Survey, SurveyedInstance, is_meant_to_serve};
 use crate::keys::STARTING_TIME;
 
+/// A shorter start that ends in a removal says nothing: a script may undrain a stopped instance just before removing it.
+const MIN_FAILED_START: Millis = 2 * SECOND;
+
 /// The last that was seen of an instance. Data directories store this.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct KnownInstance {
-    service: Box<str>,
+    pub(super) service: Box<str>,
     id: Box<str>,
-    cause: Option<Cause>,
+    pub(super) cause: Option<Cause>,
+    /// The earliest time at which it may have appeared. `None` once it has replaced a lapsed instance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) new_since: Option<Millis>,
+    /// Why its check has failed while it was starting, until it passes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    start_failure: Option<Box<str>>,
 }
 
 impl Known {
@@ -24,6 +34,12 @@ impl Known {
     pub(super) fn services(&self) -> Box<[Box<str>]> {
         let undrained = self.instances.iter().filter(|instance| is_meant_to_serve(instance.cause));
         BTreeSet::from_iter(undrained.map(|instance| &instance.service)).into_iter().cloned().collect()
+    }
+
+    /// Returns whether it has instances of a service that fail or have lapsed, and none that serves.
+    pub(super) fn has_failed(&self, service: &str) -> bool {
+        let has = |cause| self.instances.iter().any(|it| *it.service == *service && it.cause == cause);
+        !has(None) && (has(Some(Cause::Failing)) || has(Some(Cause::Lapsed)))
     }
 }
 
@@ -49,7 +65,7 @@ struct Circumstances<'a> {
 
 impl Record {
     /// Compares the instances of each member with the survey. Returns whether any is starting.
-    pub(super) fn compare_instances(&mut self, survey: &Survey, now: Millis) -> bool {
+    pub(super) fn compare_instances(&mut self, survey: &Survey, has_keys: impl Fn(&str) -> bool, now: Millis) -> bool {
         let mut is_any_starting = false;
         let is_watching = self.is_watching();
         for (name, known) in &mut self.members {
@@ -63,9 +79,14 @@ impl Record {
             if known.is_live() {
                 known.compare(surveyed, &circumstances, &mut self.instance_rows);
                 is_any_starting |= surveyed.iter().any(|instance| instance.cause == Some(Cause::Starting));
-            } else if known.phase == Phase::Ending {
+            } else {
                 circumstances.now = self.member_rows.open((name, None)).map_or(now, |(_, row)| row.from);
-                known.end_instances(surveyed, &circumstances, &mut self.instance_rows);
+                if known.phase == Phase::Ending {
+                    known.end_instances(surveyed, &circumstances, &mut self.instance_rows);
+                }
+                if has_keys(name) {
+                    known.compare_marks(surveyed, &circumstances, &mut self.instance_rows);
+                }
             }
             if known.instances != before {
                 self.changed.insert(Key::Member(name.clone()));
@@ -77,7 +98,11 @@ impl Record {
     /// Ends the stored absences of instances whose members are no longer known. No look would end them.
     pub(super) fn end_orphaned_instances(&mut self) {
         self.instance_rows.update_open(
-            |row| row.is_ongoing() && row.cause != Cause::Unserved && !self.members.contains_key(&*row.member),
+            |row| {
+                row.is_ongoing()
+                    && !matches!(row.cause, Cause::Unserved | Cause::Lapsed)
+                    && !self.members.contains_key(&*row.member)
+            },
             |row| {
                 let gone = self.member_rows.open((&row.member, None)).map(|(_, gone)| gone.from);
                 row.end_unseen(gone.unwrap_or(self.blind_from));
@@ -89,7 +114,7 @@ impl Record {
     pub(super) fn remove_instances(&mut self, member: &str, ended: Millis) {
         let Some(known) = self.members.get(member) else { return };
         let circumstances = known.circumstances(member, ended);
-        for KnownInstance { service, id, .. } in known.instances.iter().filter(|it| it.cause.is_some()) {
+        for KnownInstance { service, id, .. } in known.instances.iter().filter(|it| it.cause == Some(Cause::Drained)) {
             let change = Change { service, id, cause: Some(Cause::Withdrawn), why: None };
             change.record(&circumstances, &mut self.instance_rows);
         }
@@ -124,37 +149,78 @@ impl Known {
     }
 
     fn compare_one(&mut self, instance: &SurveyedInstance, circumstances: &Circumstances<'_>, rows: &mut Rows) {
-        let SurveyedInstance { service, id, cause, .. } = instance;
-        let needs_record = match self.position(instance) {
-            Ok(position) => {
-                let before = std::mem::replace(&mut self.instances[position].cause, *cause);
-                before != *cause || circumstances.unseen_from.is_some() || *cause == Some(Cause::Starting)
-            }
-            Err(position) => {
-                self.instances
-                    .insert(position, KnownInstance { service: service.clone(), id: id.clone(), cause: *cause });
-                // A drain of an instance that was never registered is no absence.
-                *cause != Some(Cause::Withdrawn)
-            }
+        let SurveyedInstance { service, id, why, .. } = instance;
+        let found = self.position(instance);
+        let (Ok(position) | Err(position)) = found;
+        if found.is_err() {
+            let new_since = Some(circumstances.unseen_from.unwrap_or(circumstances.now));
+            self.instances.insert(
+                position,
+                KnownInstance { service: service.clone(), id: id.clone(), new_since, ..KnownInstance::default() },
+            );
+        }
+        let known = &mut self.instances[position];
+
+        // After a restart, an agent calls all its instances starting. One that was failing has not recovered by that.
+        let cause = match (known.cause, instance.cause) {
+            (Some(Cause::Failing), Some(Cause::Starting)) => known.cause,
+            (_, cause) => cause,
         };
-        if needs_record {
-            Change { service, id, cause: *cause, why: instance.why.as_deref() }.record(circumstances, rows);
+        if instance.has_address {
+            known.start_failure = None;
+        } else if cause == Some(Cause::Starting) && why.is_some() {
+            known.start_failure.clone_from(why);
+        }
+
+        let has_changed = std::mem::replace(&mut known.cause, cause) != cause || circumstances.unseen_from.is_some();
+        match cause {
+            // A drain of an instance that was never registered is no absence.
+            Some(Cause::Withdrawn) if found.is_err() => return,
+            Some(Cause::Withdrawn) => known.record_failed_start(circumstances, rows),
+            _ => {}
+        }
+
+        // A start may run out of time, and trouble needs a new row if the last one ended while the member was away.
+        let lasts = !instance.has_ended && matches!(cause, Some(Cause::Starting | Cause::Failing | Cause::Lapsed));
+        if found.is_err() || has_changed || lasts {
+            Change { service, id, cause, why: why.as_deref() }.record(circumstances, rows);
+        }
+    }
+
+    /// Records the lapses among the last keys of this member, which has ended. Those keys may arrive after its goodbye.
+    fn compare_marks(&mut self, surveyed: &[SurveyedInstance], circumstances: &Circumstances<'_>, rows: &mut Rows) {
+        for instance in surveyed.iter().filter(|instance| instance.cause == Some(Cause::Lapsed)) {
+            if !self.position(instance).is_ok_and(|position| self.instances[position].cause == instance.cause) {
+                self.compare_one(instance, circumstances, rows);
+            }
+        }
+
+        // Of a member that ended before this node's start, some keys may be missing.
+        if self.confirmed_at.is_none() {
+            return;
+        }
+        for known in &mut self.instances {
+            if known.cause == Some(Cause::Lapsed) && known.find_in(surveyed).is_none_or(|it| it.cause != known.cause) {
+                known.cause = None;
+                Change { service: &known.service, id: &known.id, cause: None, why: None }.record(circumstances, rows);
+            }
         }
     }
 
     /// Records the instances that the member no longer has as withdrawn, and forgets them.
     fn remove_missing(&mut self, surveyed: &[SurveyedInstance], circumstances: &Circumstances<'_>, rows: &mut Rows) {
-        for instance in std::mem::take(&mut self.instances) {
+        for mut instance in std::mem::take(&mut self.instances) {
             if instance.find_in(surveyed).is_some() {
                 self.instances.push(instance);
             } else if instance.cause != Some(Cause::Withdrawn) {
+                instance.record_failed_start(circumstances, rows);
                 let KnownInstance { service, id, .. } = &instance;
                 Change { service, id, cause: Some(Cause::Withdrawn), why: None }.record(circumstances, rows);
             }
         }
     }
 
-    /// Ends the absences of this member's instances, since its own absence has begun. Only a drain outlasts that.
+    /// Ends the absences of this member's instances, since its own absence has begun. Drains and lapses go on.
     fn end_instances(&mut self, surveyed: &[SurveyedInstance], circumstances: &Circumstances<'_>, rows: &mut Rows) {
         let Circumstances { member, unseen_from, now, .. } = *circumstances;
         for instance in &mut self.instances {
@@ -163,11 +229,16 @@ impl Known {
                 None => unseen_from.is_none(),
             };
             match instance.cause {
-                None | Some(Cause::Withdrawn) => continue,
+                None | Some(Cause::Withdrawn | Cause::Lapsed) => continue,
                 Some(Cause::Drained) if is_drained => continue,
+                Some(Cause::Failing) => {}
                 Some(_) => instance.cause = None,
             }
-            if let Some((id, _)) = rows.open((member, Some((&instance.service, &instance.id)))) {
+            if let Some((id, open)) = rows.open((member, Some((&instance.service, &instance.id)))) {
+                if open.cause == Cause::Failing {
+                    // This includes a start that has run out of time.
+                    instance.cause = Some(Cause::Failing);
+                }
                 rows.update(id, |row| row.close(unseen_from, now));
             }
         }
@@ -175,6 +246,22 @@ impl Known {
 }
 
 impl KnownInstance {
+    /// Turns the last start of an instance that is being removed into a failure, if its check never passed.
+    fn record_failed_start(&mut self, circumstances: &Circumstances<'_>, rows: &mut Rows) {
+        let Some(reason) = self.start_failure.take() else { return };
+        let subject = (circumstances.member, Some((&*self.service, &*self.id)));
+        let Some((id, start)) = rows.about(subject).find(|(_, row)| row.cause != Cause::Drained) else { return };
+        if matches!(start.cause, Cause::Starting | Cause::Failing)
+            && start.length(circumstances.now) >= MIN_FAILED_START
+        {
+            rows.update(id, |row| {
+                row.cause = Cause::Failing;
+                row.why = Some(reason);
+                row.has_never_passed = true;
+            });
+        }
+    }
+
     fn find_in<'a>(&self, surveyed: &'a [SurveyedInstance]) -> Option<&'a SurveyedInstance> {
         let position = surveyed.binary_search_by_key(&(&self.service, &self.id), |it| (&it.service, &it.id)).ok()?;
         Some(&surveyed[position])
@@ -194,6 +281,10 @@ impl Change<'_> {
                     if cause == Failing || (cause == Starting && open.length(*now) >= millis(STARTING_TIME)) =>
                 {
                     return rows.update(id, |row| (row.cause, row.why) = (Failing, self.why.map(Into::into)));
+                }
+                // The reason comes with the first result of the check.
+                (Failing, Some(Failing | Starting)) if open.why.is_none() && self.why.is_some() => {
+                    return rows.update(id, |row| row.why = self.why.map(Into::into));
                 }
                 // It is back only once its check has passed.
                 (Failing, Some(Starting)) => return,
@@ -220,7 +311,7 @@ impl Change<'_> {
             zone: zone.clone(),
             services: [self.service.into()].into(),
             instance: Some(self.id.into()),
-            why: self.why.filter(|_| matches!(cause, Failing | Drained)).map(Into::into),
+            why: if matches!(cause, Failing | Drained | Cause::Lapsed) { self.why.map(Into::into) } else { None },
             is_noticed_late: unseen_from.is_some(),
             ..Row::new(member, cause, from)
         });

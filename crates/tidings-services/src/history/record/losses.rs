@@ -144,8 +144,8 @@ impl Record {
             let has_lapsed =
                 survey.undrained(member).any(|it| *it.service == *service && it.cause == Some(Cause::Lapsed));
             let may_be_held = now.abs_diff(loss.at) < TIME_TO_HOLD && has_keys(member);
-            let has_returned = self.members.get(&**member).is_some_and(Known::is_live) && !has_lapsed;
-            if may_be_held || has_returned {
+            let has_returned = self.members.get(&**member).is_some_and(Known::is_live);
+            if (may_be_held || has_returned) && !has_lapsed {
                 return false;
             }
         }

@@ -137,7 +137,8 @@ impl Record {
             length = length.min(now.saturating_sub(served.at));
         }
 
-        let may_be_restart = latest.cause == Cause::Stopped && length < RESTART_TIME;
+        let had_failed = self.members.get(&*latest.member).is_some_and(|known| known.has_failed(service));
+        let may_be_restart = latest.cause == Cause::Stopped && length < RESTART_TIME && !had_failed;
         if may_be_restart || !has_settled(self.watching_since, now) || supply.unheard.contains(service) {
             return Onset::Impending;
         }

@@ -21,6 +21,8 @@ pub enum Key {
     Member(String),
     /// A lost service.
     Loss(String),
+    /// The last time at which the node is known to have been watching.
+    Watched,
 }
 
 impl fmt::Display for Key {
@@ -30,6 +32,7 @@ impl fmt::Display for Key {
             Key::InstanceRow(id) => write!(f, "instance/{id:010}"),
             Key::Member(name) => write!(f, "present/{name}"),
             Key::Loss(name) => write!(f, "loss/{name}"),
+            Key::Watched => f.write_str("watched/until"),
         }
     }
 }
@@ -42,6 +45,7 @@ impl Record {
             ("instance", id) => self.instance_rows.insert(id.parse().ok()?, from_str(value).ok()?),
             ("present", name) => _ = self.members.insert(name.to_owned(), from_str(value).ok()?),
             ("loss", name) => _ = self.losses.insert(name.to_owned(), from_str(value).ok()?),
+            ("watched", "until") => self.watched_until = from_str(value).ok()?,
             _ => return None,
         }
         Some(())
@@ -52,6 +56,7 @@ impl Record {
         self.changed.extend(take(&mut self.members).into_keys().map(Key::Member));
         self.changed.extend(take(&mut self.losses).into_keys().map(Key::Loss));
         self.member_rows.update_open(|row| row.is_lost(), |row| row.is_excused = true);
+        self.excuse_marks(|_| true);
     }
 
     /// Returns whether this is the record that continues the stored one. Until then, it must not be stored.
@@ -68,6 +73,7 @@ impl Record {
             Key::InstanceRow(id) => to_string(self.instance_rows.get(*id)?),
             Key::Member(name) => to_string(self.members.get(name)?),
             Key::Loss(name) => to_string(self.losses.get(name)?),
+            Key::Watched => to_string(&self.watched_until?),
         };
         entry.ok()
     }
@@ -79,6 +85,9 @@ impl Record {
         keys.extend(self.losses.keys().cloned().map(Key::Loss));
         keys.extend(self.member_rows.iter().map(|(id, _)| Key::MemberRow(id)));
         keys.extend(self.members.keys().cloned().map(Key::Member));
+        if self.watched_until.is_some() {
+            keys.push(Key::Watched);
+        }
         keys
     }
 

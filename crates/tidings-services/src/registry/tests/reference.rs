@@ -8,6 +8,8 @@ use tidings_driver::Member;
 use crate::keys::Absence;
 use crate::registry::Scope;
 
+const SECOND: Duration = Duration::from_secs(1);
+
 /// A service and an id.
 pub(super) type Name = (&'static str, &'static str);
 
@@ -36,6 +38,16 @@ struct Instance {
     has_fresh_probe: bool,
     has_lapsed: bool,
     is_missed: bool,
+    /// It has lapsed, and a successor is starting.
+    is_pending: bool,
+    is_replaced: bool,
+    has_replaced: bool,
+    /// The number of the newest instance at the time of its lapse.
+    newest_at_lapse: u64,
+    registered_at: Duration,
+    renewed_at: Duration,
+    /// When its check must have passed.
+    start_ends: Duration,
 }
 
 #[derive(Debug, Default)]
@@ -84,17 +96,63 @@ impl Reference {
         })
     }
 
-    /// Registers an instance. A new one excuses the lapses of the others.
+    pub(super) fn unexcused(&self) -> impl Iterator<Item = Name> {
+        self.instances.iter().filter(|(_, it)| it.is_missed || it.is_pending).map(|(name, _)| *name)
+    }
+
+    /// Gives each lapse a successor of its own, if there is one.
+    pub(super) fn judge_lapses(&mut self) {
+        let mut lapses = Vec::from_iter(self.unexcused());
+        lapses.sort_by_key(|name| self.instances[name].renewed_at);
+        let mut awaited = Vec::new();
+        for name in lapses {
+            let old = &self.instances[&name];
+            let mut successors = Vec::new();
+            for (&other, new) in &self.instances {
+                let alone = new.registered_at.saturating_sub(old.registered_at);
+                let both = old.renewed_at.saturating_sub(new.registered_at);
+                let follows =
+                    new.number > old.newest_at_lapse || (alone > SECOND && alone > both && both <= 15 * SECOND);
+                if other.0 != name.0
+                    || !follows
+                    || new.has_replaced
+                    || self.is_drained(other)
+                    || awaited.contains(&other)
+                {
+                    continue;
+                }
+                if new.address.is_some() {
+                    successors.push((None, new.number, other));
+                } else if old.is_pending && new.is_starting && self.now < new.start_ends {
+                    successors.push((Some(new.start_ends), new.number, other));
+                }
+            }
+
+            let old = self.instances.get_mut(&name).unwrap();
+            match successors.into_iter().min() {
+                Some((None, _, other)) => {
+                    (old.is_missed, old.is_pending, old.is_replaced) = (false, false, true);
+                    self.instances.get_mut(&other).unwrap().has_replaced = true;
+                }
+                Some((_, _, other)) => awaited.push(other),
+                None => (old.is_missed, old.is_pending) = (true, false),
+            }
+        }
+    }
+
     fn enter(&mut self, name: Name) -> &mut Instance {
-        if !self.instances.contains_key(&name) {
-            self.instances.iter_mut().filter(|(other, _)| other.0 == name.0).for_each(|(_, it)| it.is_missed = false);
+        if self.instances.get(&name).is_none_or(|instance| instance.is_replaced) {
             self.newest += 1;
+            self.instances
+                .insert(name, Instance { number: self.newest, registered_at: self.now, ..Instance::default() });
         }
         if let Some(drain) = self.drains.get_mut(&own_scope(name)) {
             drain.removed_at = None;
         }
-        let instance = self.instances.entry(name).or_insert(Instance { number: self.newest, ..Instance::default() });
-        (instance.has_lapsed, instance.is_missed) = (false, false);
+        let instance = self.instances.get_mut(&name).unwrap();
+        instance.has_replaced |= instance.has_lapsed;
+        instance.renewed_at = self.now;
+        (instance.has_lapsed, instance.is_missed, instance.is_pending) = (false, false, false);
         instance
     }
 
@@ -117,6 +175,7 @@ impl Reference {
             return self.remove(name);
         }
         let instance = self.enter(name);
+        instance.start_ends = instance.renewed_at + 60 * SECOND;
         (instance.is_checked, instance.is_starting) = (true, instance.address.is_none());
     }
 
@@ -166,9 +225,11 @@ impl Reference {
             let is_drained = self.is_drained(name);
             let instance = self.instances.get_mut(&name).unwrap();
             instance.is_missed &= !is_drained;
+            instance.is_pending &= !is_drained;
             if was_drained && !is_drained && instance.is_checked {
                 (instance.address, instance.lease) = (None, None);
                 (instance.is_starting, instance.has_fresh_probe) = (true, false);
+                instance.start_ends = self.now + 60 * SECOND;
             }
         }
     }
@@ -178,11 +239,16 @@ impl Reference {
         loop {
             let lease = self.instances.iter().filter_map(|(name, it)| Some((it.lease?, *name))).min();
             let drain = self.drains.iter().filter_map(|(scope, it)| Some((it.expires?, scope.clone()))).min();
-            match (lease.filter(|it| it.0 <= end), drain.filter(|it| it.0 <= end)) {
-                (Some((at, name)), drain) if drain.as_ref().is_none_or(|it| at < it.0) => self.lapse(name),
-                (_, Some((_, scope))) => self.undrain(&scope),
-                _ => break,
+            let start = self.instances.values().map(|it| it.start_ends).filter(|at| *at > self.now).min();
+            let times = [lease.map(|it| it.0), drain.as_ref().map(|it| it.0), start];
+            let Some(now) = times.into_iter().flatten().min().filter(|at| *at <= end) else { break };
+            self.now = now;
+            match (lease, drain) {
+                (Some((at, name)), _) if at == now => self.lapse(name),
+                (_, Some((at, scope))) if at == now => self.undrain(&scope),
+                _ => {}
             }
+            self.judge_lapses();
         }
 
         self.now = end;
@@ -190,26 +256,26 @@ impl Reference {
     }
 
     fn lapse(&mut self, name: Name) {
-        let number = self.instances[&name].number;
-        let is_replaced =
-            self.instances.iter().any(|(other, it)| other.0 == name.0 && !it.has_lapsed && it.number > number);
-        let is_routine = is_replaced || self.is_drained(name);
-
+        let is_drained = self.is_drained(name);
         let instance = self.instances.get_mut(&name).unwrap();
         (instance.address, instance.lease) = (None, None);
         instance.has_lapsed = !instance.is_checked;
-        instance.is_missed = instance.has_lapsed && !is_routine;
+        instance.is_pending = instance.has_lapsed && !is_drained;
+        instance.newest_at_lapse = self.newest;
     }
 
     /// Checks start again. Of the past, only the missed instances are known.
     pub(super) fn restart(&mut self) {
-        self.instances.retain(|_, instance| !instance.has_lapsed || instance.is_missed);
+        self.instances.retain(|_, instance| !instance.has_lapsed || instance.is_missed || instance.is_pending);
         self.drains.values_mut().for_each(|drain| drain.removed_at = None);
         for instance in self.instances.values_mut() {
             instance.number = 0;
             if instance.is_checked {
                 *instance = Instance { is_checked: true, is_starting: true, ..Instance::default() };
             }
+            (instance.registered_at, instance.renewed_at) = (self.now, self.now);
+            instance.start_ends = self.now + 60 * SECOND;
+            instance.has_replaced = false;
         }
     }
 }

@@ -1,0 +1,67 @@
+//! Ends the lapses of members that have ended. A live member removes its own marks, but a program usually leaves right
+//! after its failure.
+
+use std::collections::BTreeMap;
+
+use super::{Key, Known, Record};
+use crate::history::cause::Cause;
+use crate::history::row::{Millis, Row};
+use crate::history::rows::RowId;
+
+impl Record {
+    /// Ends each lapse whose member was forgotten, or for which a successor serves at any member.
+    pub(super) fn review_marks(&mut self, now: Millis) {
+        let marks = self.marks_of_ended_members(|_| true);
+        if marks.is_empty() {
+            return;
+        }
+
+        let mut newcomers = BTreeMap::<Box<str>, Vec<_>>::new();
+        for (name, known) in self.members.iter_mut().filter(|(_, known)| known.is_live()) {
+            for instance in &mut known.instances {
+                if instance.cause.is_none() && instance.new_since.is_some() {
+                    newcomers.entry(instance.service.clone()).or_default().push((&mut instance.new_since, name));
+                }
+            }
+        }
+        for instances in newcomers.values_mut() {
+            instances.sort_unstable();
+        }
+
+        for id in marks {
+            let Some(mark) = self.instance_rows.get(id) else { continue };
+            if !mark.is_excused {
+                let Some(instances) = newcomers.get_mut(mark.service()) else { continue };
+                let lapsed_at = mark.from.saturating_add_signed(mark.clock_step);
+                let first = instances.partition_point(|(since, _)| **since < Some(lapsed_at));
+                if first == instances.len() {
+                    continue;
+                }
+                let (since, member) = instances.remove(first);
+                *since = None;
+                self.changed.insert(Key::Member(member.clone()));
+            }
+            self.instance_rows.update(id, |row| row.end(now));
+        }
+    }
+
+    /// Stops expecting successors for the lapses that are `wanted`, and returns whether there were any.
+    pub(super) fn excuse_marks(&mut self, wanted: impl Fn(&Row) -> bool) -> bool {
+        let marks = self.marks_of_ended_members(wanted);
+        for id in &marks {
+            self.instance_rows.update(*id, |row| row.is_excused = true);
+        }
+        !marks.is_empty()
+    }
+
+    fn marks_of_ended_members(&self, wanted: impl Fn(&Row) -> bool) -> Vec<RowId> {
+        let mut marks = Vec::new();
+        for (id, row) in self.instance_rows.iter() {
+            let is_mark = row.is_open() && row.cause == Cause::Lapsed;
+            if is_mark && wanted(row) && !self.members.get(&*row.member).is_some_and(Known::is_live) {
+                marks.push(id);
+            }
+        }
+        marks
+    }
+}

@@ -40,8 +40,8 @@ fn with_hint(error: clap::Error, cli: &mut clap::Command) -> clap::Error {
     let Some(word) = word.map(ToString::to_string) else { return error };
     let is_in = |usage: &str| error.get(ContextKind::Usage).is_some_and(|it| it.to_string().contains(usage));
     let hint = match &*word {
-        "status" | "info" if is_in("tidings <") => {
-            "'tidings members' and 'tidings services' show the present, and 'tidings history' the past"
+        "health" | "info" if is_in("tidings <") => {
+            "'tidings status' shows what is wrong, 'tidings members' who is there, and 'tidings history' the past"
         }
         "version" if is_in("tidings <") => "'tidings --version' prints the version",
         "--join" | "--retry-join" if is_in(" agent ") => {

@@ -63,9 +63,10 @@ pub(crate) const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "status",
-        about: "the headline and 'tidings status' list the same problems, and red means the same in each card",
+        about: "the headline and 'tidings status' list the same problems",
         play: status::status,
     },
+    Scenario { name: "colours", about: "red means critical, in the headline and the history", play: status::colours },
     Scenario {
         name: "history",
         about: "a lost zone: effects come first, and members and services have URLs",

@@ -5,7 +5,7 @@ use serde_json::json;
 use tidings_harness::{Agent, Attempt, Wait};
 
 use crate::stage::Stage;
-use crate::tab::{DEATH, DESKTOP, PHONE, Tab, WAIT};
+use crate::tab::{DEATH, DESKTOP, PHONE, SOON, Tab, WAIT};
 
 /// Reads the headline as the command would print it, without the ages.
 const HEADLINE: &str = "return [...document.querySelectorAll('#troubles li')].flatMap((item) => {
@@ -32,7 +32,7 @@ pub(super) fn status(stage: &Stage) -> Result<()> {
     tab.shows("#timeline", "mail had no serving instance")?;
 
     // The outage outlasts the agent that has published the failure.
-    agents[3].api.call("POST", "/v1/leave", "")?;
+    agents.remove(3).leave(SOON)?;
     tab.shows("#count-left", "1")?;
     tab.shows("#troubles li", "mail has no serving instance")?;
     let expected = [
@@ -48,19 +48,29 @@ pub(super) fn status(stage: &Stage) -> Result<()> {
         stage.picture(&tab, name)?;
     }
 
-    tab.view("history")?;
+    agents[0].api.call("POST", "/v1/nodes/cache-1/forget", "")?;
+    agents[1].api.set("agent.instance.orders/w2", "127.0.0.1:8081")?;
+    agents[1].api.set("service.mail", "127.0.0.1:25")?;
+    agents[2].api.call("DELETE", "/v1/keys/agent.failing.service.orders", "")?;
+    agree(stage, &agents[0], &tab, &[])?;
+    tab.has_nothing_wrong()
+}
+
+pub(super) fn colours(stage: &Stage) -> Result<()> {
+    let agents = stage.cluster(&["web-1", "web-2"])?;
+    agents[0].api.set("service.orders", "127.0.0.1:8080")?;
+    agents[1].api.set("agent.failing.service.orders", "HTTP 500")?;
+    agents[1].api.set("agent.failing.service.mail", "HTTP 500")?;
+
+    let tab = stage.open(&agents[0].page(), DESKTOP)?;
+    tab.shows("#troubles li:has(.mark.dead)", "mail")?;
+    tab.shows("#troubles li:has(.mark.warm)", "orders at web-2")?;
     for (text, mood) in [("orders at web-2 failing", "worry"), ("mail had no serving instance", "alarm")] {
         let entry =
             format!("[...document.querySelectorAll('.incident')].find((it) => it.textContent.includes({text:?}))");
         tab.until("the history is red only where the headline is", &format!("{entry}?.dataset.mood === {mood:?}"))?;
     }
 
-    tab.view("overview")?;
-    agents[0].api.call("POST", "/v1/nodes/cache-1/forget", "")?;
-    agents[1].api.set("agent.instance.orders/w2", "127.0.0.1:8081")?;
-    agents[1].api.set("service.mail", "127.0.0.1:25")?;
-    agents[2].api.call("DELETE", "/v1/keys/agent.failing.service.orders", "")?;
-    agree(stage, &agents[0], &tab, &[])?;
     tab.has_nothing_wrong()
 }
 

@@ -34,7 +34,7 @@ fn help_of_each_command_wraps() {
 
 #[test]
 fn words_from_other_tools_get_a_hint() {
-    tidings(&["status"]).failed(2, &["no command 'status'", "'tidings members'"]);
+    tidings(&["info"]).failed(2, &["no command 'info'", "'tidings status'"]);
     tidings(&["version"]).failed(2, &["'tidings --version'"]);
     tidings(&["agent", "--name", "a", "--join", "127.0.0.1:1"]).failed(2, &["no flag '--join'", "--seed HOST:PORT"]);
     tidings(&["membres"]).failed(2, &["'members'"]);

@@ -558,3 +558,16 @@ fn present_is_one_page() {
     let answer = world.ask(json!({"exact": true, "since_s": 0}));
     assert_eq!((answer["incidents"].as_array().unwrap().len(), &answer["next_before_ms"]), (600, &Value::Null));
 }
+
+#[test]
+fn instance_that_the_first_look_finds_is_no_successor() {
+    let mut world = World { now: DAY, orders: [("a", Some(Cause::Lapsed)), ("b", None)].into(), ..World::default() };
+    world.record.start("own", world.now);
+    for name in ["a", "b", "own"] {
+        world.live(name, 1);
+    }
+    world.wait(MINUTE);
+    world.end("a", Stopped);
+    world.pass_grace_period();
+    assert!(world.record.instance_rows.open(("a", Some(("orders", "default")))).is_some());
+}

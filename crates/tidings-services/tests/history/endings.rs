@@ -1,5 +1,7 @@
 //! A crash never reads like a clean stop, nor a clean stop like a crash.
 
+use std::time::Duration;
+
 use serde_json::json;
 use tidings_driver::core::Lifetime;
 
@@ -27,7 +29,7 @@ fn restart(site: &mut Site, host: &str) {
 
 #[test]
 fn workers_side_by_side_do_not_replace_each_other() {
-    let mut site = Site::new(1);
+    let mut site = Site::small(1);
     for id in 1..=4 {
         site.start_worker("a", &format!("mail/w{id}"));
     }
@@ -46,7 +48,7 @@ fn workers_side_by_side_do_not_replace_each_other() {
 #[test]
 fn drained_instance_replaces_no_other() {
     for is_drained in [false, true] {
-        let mut site = Site::new(1);
+        let mut site = Site::small(1);
         site.start_worker("a", "mail/blue");
         site.run(20.0);
         site.start_worker("a", "mail/green");
@@ -60,7 +62,7 @@ fn drained_instance_replaces_no_other() {
 #[test]
 fn panic_of_the_last_instance_loses_the_service_even_if_its_program_leaves() {
     for time_to_leave in [0.0, 5.0] {
-        let mut site = Site::new(1);
+        let mut site = Site::small(1);
         let offer = site.start_program("mail-1", "mail");
         site.run(15.0);
         panic_with(offer);
@@ -81,7 +83,7 @@ fn panic_of_the_last_instance_loses_the_service_even_if_its_program_leaves() {
 
 #[test]
 fn mark_outlasts_its_member_until_one_successor_serves_or_it_is_forgotten() {
-    let mut site = Site::new(1);
+    let mut site = Site::small(1);
     let names = ["mail-1", "mail-2"];
     let offers = names.map(|name| site.start_program(name, "mail"));
     let _sibling = site.start_program("mail-3", "mail");
@@ -110,8 +112,43 @@ fn mark_outlasts_its_member_until_one_successor_serves_or_it_is_forgotten() {
 }
 
 #[test]
+fn successor_counts_even_if_the_observer_has_missed_its_start() {
+    for service in ["mail", "shop"] {
+        let mut site = Site::small(1);
+        let offer = site.start_program("mail-1", "mail");
+        let _sibling = site.start_program("mail-2", "mail");
+        site.run(5.0);
+        site.sim.request_stop(OBSERVER);
+        site.run(3.0);
+        panic_with(offer);
+        site.sim.request_stop("mail-1");
+        site.run(3.0);
+        let _new = site.start_program("new", service);
+        site.sim.restart(OBSERVER);
+        site.run(15.0);
+        has_had_trouble(&site, &["! lapsed*"]);
+        has_trouble_now(&site, if service == "mail" { &[] } else { &["! lapsed*"] });
+    }
+}
+
+#[test]
+fn mark_can_be_cleared_after_its_member_was_dropped_and_has_returned() {
+    let mut site = Site::small(1);
+    site.write("a", "agent.instance.orders/old", Some("a:80"), Lifetime::For(Duration::from_secs(1)));
+    site.run(3.0);
+    site.sim.request_stop("a");
+    site.run(3.0);
+    site.drop_member("a");
+    site.run(3.0);
+    site.sim.restart("a");
+    site.run(15.0);
+    has_had_trouble(&site, &["! lapsed*"]);
+    has_trouble_now(&site, &[]);
+}
+
+#[test]
 fn failure_goes_on_after_a_restart_of_its_agent() {
-    let mut site = Site::new(1);
+    let mut site = Site::small(1);
     site.probe("a", "w1", Some("HTTP 500"));
     site.run(5.0);
     for _ in 0..2 {
@@ -133,7 +170,7 @@ fn failure_goes_on_after_a_restart_of_its_agent() {
 #[test]
 fn release_that_never_starts_is_a_failure_even_if_it_is_removed() {
     for passes_while_drained in [true, false] {
-        let mut site = Site::new(1);
+        let mut site = Site::small(1);
         site.set_checks("a", &["w1", "w2", "w3"]);
         site.probe("a", "w3", Some("connection refused"));
         site.run(30.0);
@@ -153,7 +190,7 @@ fn release_that_never_starts_is_a_failure_even_if_it_is_removed() {
 
 #[test]
 fn stop_for_good_lasts_only_if_it_has_lost_a_service() {
-    let mut site = Site::new(1);
+    let mut site = Site::small(1);
     site.write("b", "service.mail", Some("b:25"), Lifetime::Forever);
     for (host, expected) in [("a", &[][..]), ("b", &["stopped*"])] {
         site.sim.request_stop(host);
@@ -171,7 +208,7 @@ fn member_is_replaced_only_by_a_new_one_with_its_service() {
         ("mail", "new joined; old was replaced (v2), in *"),
         ("shop", "new joined; old stopped cleanly and is still away; mail at old is still drained (v2)"),
     ] {
-        let mut site = Site::new(1);
+        let mut site = Site::small(1);
         let old = site.start_program("old", "mail");
         site.run(20.0);
         let _new = site.start_program("new", service);
@@ -186,7 +223,7 @@ fn member_is_replaced_only_by_a_new_one_with_its_service() {
 
 #[test]
 fn each_reason_follows_its_own_instance() {
-    let mut site = Site::new(1);
+    let mut site = Site::small(1);
     site.drain("a", "w1", Some("new disk"));
     site.drain("b", "w1", Some("deploy"));
     site.run(3.0);
@@ -195,7 +232,7 @@ fn each_reason_follows_its_own_instance() {
 
 #[test]
 fn absence_ends_where_the_observer_was_killed() {
-    let mut site = Site::new(1);
+    let mut site = Site::small(1);
     site.sim.request_stop("a");
     site.run(7.0);
     site.sim.crash(OBSERVER);
@@ -211,7 +248,7 @@ fn absence_ends_where_the_observer_was_killed() {
 
 #[test]
 fn drain_of_a_host_names_it_and_keeps_its_order_across_restarts() {
-    let mut site = Site::new(1);
+    let mut site = Site::small(1);
     for number in 0..8 {
         site.write("a", &format!("service.s{number}"), Some("a:80"), Lifetime::Forever);
     }

@@ -66,12 +66,21 @@ pub(crate) struct Site {
 impl Site {
     /// With an odd seed, the observer fetches the members that ended before its start.
     pub(crate) fn new(seed: u64) -> Site {
+        Site::with_hosts(seed, &HOSTS)
+    }
+
+    /// Has only the hosts `a` and `b`, and so runs faster.
+    pub(crate) fn small(seed: u64) -> Site {
+        Site::with_hosts(seed, &HOSTS[..2])
+    }
+
+    fn with_hosts(seed: u64, hosts: &[&'static str]) -> Site {
         let (shared, folder, mut sim) = (Handle::default(), tempfile::tempdir().expect("a folder"), Sim::new(seed));
         sim.host(SEED, || async {
             let _node = start(SEED, |builder| builder).await;
             std::future::pending::<()>().await;
         });
-        for name in HOSTS {
+        for &name in hosts {
             let shared = shared.clone();
             sim.host(name, move || serve(name, shared.clone()));
         }

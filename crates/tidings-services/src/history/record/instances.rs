@@ -36,6 +36,10 @@ impl Known {
         BTreeSet::from_iter(undrained.map(|instance| &instance.service)).into_iter().cloned().collect()
     }
 
+    pub(super) fn has_instance(&self, row: &Row) -> bool {
+        self.instances.iter().any(|it| *it.service == *row.service() && row.instance.as_ref() == Some(&it.id))
+    }
+
     /// Returns whether it has instances of a service that fail or have lapsed, and none that serves.
     pub(super) fn has_failed(&self, service: &str) -> bool {
         let has = |cause| self.instances.iter().any(|it| *it.service == *service && it.cause == cause);

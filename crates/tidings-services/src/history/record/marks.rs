@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Key, Known, Record};
+use super::{Key, Record};
 use crate::history::cause::Cause;
 use crate::history::row::{Millis, Row};
 use crate::history::rows::RowId;
@@ -11,7 +11,16 @@ use crate::history::rows::RowId;
 impl Record {
     /// Ends each lapse whose member was forgotten, or for which a successor serves at any member.
     pub(super) fn review_marks(&mut self, now: Millis) {
-        let marks = self.marks_of_ended_members(|_| true);
+        if !self.is_watching()
+            && self.member_rows.iter().next_back().is_some_and(|(_, row)| row.cause == Cause::OwnStart)
+        {
+            // What the very first look finds is new only to this node.
+            for instance in self.members.values_mut().flat_map(|known| &mut known.instances) {
+                instance.new_since = None;
+            }
+        }
+
+        let marks = self.orphaned_marks(|_| true);
         if marks.is_empty() {
             return;
         }
@@ -32,7 +41,11 @@ impl Record {
             let Some(mark) = self.instance_rows.get(id) else { continue };
             if !mark.is_excused {
                 let Some(instances) = newcomers.get_mut(mark.service()) else { continue };
-                let lapsed_at = mark.from.saturating_add_signed(mark.clock_step);
+                let mut lapsed_at = mark.from.saturating_add_signed(mark.clock_step);
+                if mark.is_noticed_late {
+                    // Its successor may have started while this node was not watching either.
+                    lapsed_at = lapsed_at.min(self.blind_from);
+                }
                 let first = instances.partition_point(|(since, _)| **since < Some(lapsed_at));
                 if first == instances.len() {
                     continue;
@@ -47,18 +60,22 @@ impl Record {
 
     /// Stops expecting successors for the lapses that are `wanted`, and returns whether there were any.
     pub(super) fn excuse_marks(&mut self, wanted: impl Fn(&Row) -> bool) -> bool {
-        let marks = self.marks_of_ended_members(wanted);
+        let marks = self.orphaned_marks(wanted);
         for id in &marks {
             self.instance_rows.update(*id, |row| row.is_excused = true);
         }
         !marks.is_empty()
     }
 
-    fn marks_of_ended_members(&self, wanted: impl Fn(&Row) -> bool) -> Vec<RowId> {
+    /// Returns the lapses that no live member will end. One that was dropped and has returned no longer has its mark.
+    fn orphaned_marks(&self, wanted: impl Fn(&Row) -> bool) -> Vec<RowId> {
         let mut marks = Vec::new();
         for (id, row) in self.instance_rows.iter() {
             let is_mark = row.is_open() && row.cause == Cause::Lapsed;
-            if is_mark && wanted(row) && !self.members.get(&*row.member).is_some_and(Known::is_live) {
+            if is_mark
+                && wanted(row)
+                && !self.members.get(&*row.member).is_some_and(|known| known.is_live() && known.has_instance(row))
+            {
                 marks.push(id);
             }
         }

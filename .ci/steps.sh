@@ -311,6 +311,7 @@ step_kills() {
 # processes.
 step_services() {
     run cargo test --locked "${workspace[@]}" --test library -- --ignored
+    run env HISTORY_SEEDS=3..30 cargo test --locked "${workspace[@]}" --test history days::
     run cargo test --locked -p tidings-examples -p tidings-turmoil --no-fail-fast
     lint -p tidings-examples -p tidings-turmoil --all-targets
 }

@@ -359,19 +359,15 @@ step_lowest() {
 
 # The recipes of docs/python.md with the real servers, and a real agent as their seed.
 step_recipes() {
-    local interpreter environment=$target/recipes wheel
-    interpreter=$(python_since 13) || fail "the recipes need Python 3.13 or later; install it, or name one with TIDINGS_PYTHON"
-    build
-    rm -rf "$environment"
-    run "$interpreter" -m venv "$environment"
-    local -x PATH=$environment/bin:$PATH PIP_DISABLE_PIP_VERSION_CHECK=1 TIDINGS_PROGRAM=$target/debug/tidings
-    wheel=$(debug_wheel "$environment")
-    run pip install --quiet --requirement crates/tidings-python/recipes/requirements.txt "$wheel"
-    (
-        cd crates/tidings-python
-        run mypy recipes
-        run pytest --quiet recipes
-    )
+    enter_recipes
+    run mypy recipes
+    run pytest --quiet recipes
+}
+
+# The recipes for uvicorn and gunicorn under requests, while servers restart and workers are replaced.
+step_python-restarts() {
+    enter_recipes
+    run python recipes/restarts.py
 }
 
 # The source package for Python, in target/sdist. pip must be able to build it away from this repository.
@@ -772,6 +768,19 @@ without() {
             fail "$crate needs $unwanted; 'cargo tree -p $crate -i $unwanted' shows why"
     done
     echo "$crate: nothing of $*"
+}
+
+# Installs the Python package beside the servers of its recipes. The rest of the step runs in that environment.
+enter_recipes() {
+    local interpreter environment=$target/recipes wheel
+    interpreter=$(python_since 13) || fail "the recipes need Python 3.13 or later; install it, or name one with TIDINGS_PYTHON"
+    build
+    rm -rf "$environment"
+    run "$interpreter" -m venv "$environment"
+    export PATH=$environment/bin:$PATH PIP_DISABLE_PIP_VERSION_CHECK=1 TIDINGS_PROGRAM=$target/debug/tidings
+    wheel=$(debug_wheel "$environment")
+    run pip install --quiet --requirement crates/tidings-python/recipes/requirements.txt "$wheel"
+    cd crates/tidings-python
 }
 
 # Makes this folder an empty environment of Python 3.11 or later, builds the package there, and prints the wheel's path.

@@ -11,7 +11,7 @@ use std::{io, mem};
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::PyType;
-use tokio::runtime::Runtime;
+use tokio::runtime::{Handle, Runtime};
 use tokio::task::AbortHandle;
 use tracing::Dispatch;
 use tracing::dispatcher::with_default;
@@ -62,6 +62,12 @@ impl Background {
         Ok(Background { runtime: Mutex::new(Some(runtime)), messenger, log })
     }
 
+    /// Returns the gossip thread's runtime, unless it has stopped. It is a clone, because a caller that kept the mutex
+    /// could call Python, which may switch to a thread that needs the mutex.
+    pub(crate) fn runtime(&self) -> Option<Handle> {
+        locked(&self.runtime).as_ref().map(|runtime| runtime.handle().clone())
+    }
+
     /// Runs `act` on the calling thread with the GIL released and the node's logger installed.
     pub(crate) fn run<T: Send>(&self, py: Python<'_>, act: impl FnOnce() -> T + Send) -> T {
         py.detach(|| with_default(&self.log, act))
@@ -69,8 +75,7 @@ impl Background {
 
     /// Like [`run`](Background::run), for an `act` that spawns tasks on the gossip thread.
     pub(crate) fn enter<T: Send>(&self, py: Python<'_>, act: impl FnOnce() -> T + Send) -> Result<T, Error> {
-        let runtime = locked(&self.runtime).as_ref().map(|runtime| runtime.handle().clone());
-        let runtime = runtime.ok_or_else(Error::stopped)?;
+        let runtime = self.runtime().ok_or_else(Error::stopped)?;
         Ok(self.run(py, || {
             let _context = runtime.enter();
             act()
@@ -86,10 +91,8 @@ impl Background {
         convert: impl for<'a> FnOnce(Python<'a>, T) -> PyResult<Bound<'a, PyAny>> + Send + 'static,
     ) -> PyResult<Bound<'py, PyAny>> {
         static FUTURE: PyOnceLock<Py<PyType>> = PyOnceLock::new();
-        let future = FUTURE.import(py, "concurrent.futures", "Future")?.call0()?;
-        // Release the mutex before calling Python, which may switch to a thread that needs it.
-        let runtime = locked(&self.runtime).as_ref().map(|runtime| runtime.handle().clone());
-        let (Some(runtime), Some(calls)) = (runtime, self.messenger.calls()) else {
+        let future = FUTURE.import(py, "tidings._future", "ThreadFuture")?.call0()?;
+        let (Some(runtime), Some(calls)) = (self.runtime(), self.messenger.calls()) else {
             future.call_method1("set_exception", (PyErr::from(Error::stopped()),))?;
             return Ok(future);
         };

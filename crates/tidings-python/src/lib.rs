@@ -13,13 +13,28 @@ mod fork;
 mod group;
 mod log;
 mod map;
+mod offer;
 mod owned;
 mod running;
 mod selection;
 mod services;
 mod settings;
 #[cfg(unix)]
+mod sigterm;
+#[cfg(unix)]
 mod sockets;
+
+/// Windows ends a process without a signal, so there is none to hold back.
+#[cfg(not(unix))]
+mod sigterm {
+    pub(crate) fn hold_during(_work: fn()) -> std::io::Result<()> {
+        Ok(())
+    }
+
+    pub(crate) fn is_held() -> bool {
+        false
+    }
+}
 
 #[cfg(unix)]
 type Runtime = sockets::ClosedInForks;
@@ -45,9 +60,11 @@ mod _native {
     #[pymodule_export]
     use super::map::SharedMap;
     #[pymodule_export]
+    use super::offer::{Offer, drain_on_sigterm};
+    #[pymodule_export]
     use super::running::Running;
     #[pymodule_export]
-    use super::services::{Instances, Offer, Service, Services};
+    use super::services::{Instances, Service, Services};
     #[pymodule_export]
     use super::settings::check;
 

@@ -1,14 +1,14 @@
-//! The native halves of services, offers and their lists.
+//! The native halves of services and their lists.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use futures_lite::{StreamExt, stream};
-use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 
-use crate::background::{Background, locked};
+use crate::background::Background;
 use crate::error::Error;
 use crate::feed::{Feed, Item};
+use crate::offer::Offer;
 use crate::owned::Owned;
 
 /// A value of the library, with the threads of its node.
@@ -37,52 +37,12 @@ impl Services {
     fn offer(&self, py: Python<'_>, name: &str, id: &str, address: &str) -> PyResult<Offer> {
         let Bridged { value, background } = self.0.get()?;
         let offer = background.run(py, || value.offer_instance(name, id, address)).map_err(Error::from)?;
-        Ok(Offer(Bridged::new(Mutex::new(Some(offer)), background)))
+        Ok(Offer::new(offer, background))
     }
 
     fn find(&self, py: Python<'_>, name: &str) -> PyResult<Service> {
         let Bridged { value, background } = self.0.get()?;
         Ok(Service(Bridged::new(background.run(py, || value.find(name)).map_err(Error::from)?, background)))
-    }
-}
-
-/// Empty once it is withdrawn.
-#[pyclass(frozen, module = "tidings._native")]
-pub(crate) struct Offer(Owned<Bridged<Mutex<Option<tidings_services::Offer>>>>);
-
-impl Offer {
-    fn with<T: Send>(&self, py: Python<'_>, act: impl FnOnce(&tidings_services::Offer) -> T + Send) -> PyResult<T> {
-        let Bridged { value, background } = self.0.get()?;
-        Ok(background.run(py, || locked(value).as_ref().map(act)).ok_or_else(Error::withdrawn)?)
-    }
-}
-
-#[pymethods]
-impl Offer {
-    fn address(&self, py: Python<'_>) -> PyResult<(String, u16)> {
-        self.with(py, |offer| offer.address()).map(|address| (address.host().to_owned(), address.port()))
-    }
-
-    fn fail(&self, py: Python<'_>, reason: &str) -> PyResult<()> {
-        self.with(py, |offer| offer.fail(reason))
-    }
-
-    fn recover(&self, py: Python<'_>) -> PyResult<()> {
-        Ok(self.with(py, tidings_services::Offer::recover)?.map_err(Error::from)?)
-    }
-
-    fn drain<'py>(&self, py: Python<'py>, reason: &str) -> PyResult<Bound<'py, PyAny>> {
-        let heard = self.with(py, |offer| offer.drain(reason))?;
-        self.0.get()?.background.future(py, async { Ok(heard.await) }, |py, heard| heard.into_bound_py_any(py))
-    }
-
-    fn undrain(&self, py: Python<'_>) -> PyResult<()> {
-        Ok(self.with(py, tidings_services::Offer::undrain)?.map_err(Error::from)?)
-    }
-
-    /// Returns whether the offer was still in force. In a forked child, it never is.
-    fn withdraw(&self, py: Python<'_>) -> bool {
-        self.0.get().is_ok_and(|Bridged { value, background }| background.run(py, || locked(value).take().is_some()))
     }
 }
 

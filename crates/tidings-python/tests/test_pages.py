@@ -34,6 +34,14 @@ def test_programs_in_the_manual_run(tmp_path: Path) -> None:
         assert run(tmp_path / program) == "db-1 serves the database at 10.0.0.5:5432\n"
 
 
+def test_table_of_service_calls_runs_from_top_to_bottom() -> None:
+    section = PAGES[1].read_text().split("\n## Services\n")[1].split("\n#")[0]
+    calls = re.findall("`(.*?)`", "".join(re.findall(r"^\| (.*?) \|", section, re.MULTILINE)))
+    assert len(calls) > 10
+    lines = ["import asyncio, tidings", "async def main():", "  async with tidings.Cluster('one') as cluster:"]
+    run("-c", "\n".join([*lines, *(f"    {call}" for call in calls), "asyncio.run(main())"]))
+
+
 def test_the_readme_works_on_its_own() -> None:
     links = re.findall(r"\]\((.*?)\)", PAGES[0].read_text())
     assert [link for link in links if not link.startswith("https://")] == []

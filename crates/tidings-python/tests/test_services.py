@@ -94,6 +94,37 @@ def test_bad_arguments_name_the_way_out() -> None:
         services.offer("orders", "h:1")
 
 
+def test_host_of_a_pair_may_have_brackets() -> None:
+    with blocking.Cluster("one") as one:
+        for host, published in [("[::]", "127.0.0.1"), ("::", "127.0.0.1"), ("[::1]", "::1")]:
+            with one.services().offer("web", (host, 80)) as offer:
+                assert offer.address == (published, 80)
+    with blocking.Cluster("one", listen=("[::1]", 0)) as one:
+        assert one.address[0] == "::1"
+
+
+@in_loop
+async def test_only_a_listener_that_refuses_ipv4_clients_gets_a_warning(caplog: pytest.LogCaptureFixture) -> None:
+    async def warns(cluster: Cluster, address: tuple[str, int]) -> bool:
+        caplog.clear()
+        async with cluster.services().offer("web", address):
+            return 'listen on "0.0.0.0"' in caplog.text
+
+    async with Cluster("four") as four, Cluster("six", listen="[::1]:0") as six:
+        for host, port, refuses in [("::", free_port(), True), (None, 0, True), (None, free_port(), False)]:
+            async with await asyncio.start_server(lambda *_: None, host, port) as server:
+                for listener in server.sockets:
+                    is_ipv6 = listener.family == socket.AF_INET6
+                    assert await warns(four, listener.getsockname()) == (refuses and is_ipv6)
+                    assert not (is_ipv6 and await warns(six, listener.getsockname()))
+
+        with socket.create_server(("::", 0), family=socket.AF_INET6, dualstack_ipv6=True) as both:
+            assert not await warns(four, both.getsockname())
+        with socket.socket(socket.AF_INET6, socket.SOCK_DGRAM) as datagrams:
+            datagrams.bind(("::", 0))
+            assert not await warns(four, datagrams.getsockname())
+
+
 def test_dropped_offer_is_withdrawn_with_a_warning() -> None:
     with blocking.Cluster("one") as one:
         services = one.services()

@@ -25,7 +25,7 @@ from tidings._feeds import Events
 from tidings._group import Group, MemberList
 from tidings._map import SharedMap
 from tidings._native import VERSION as _VERSION
-from tidings._services import Instance, Instances, Offer, Service, Services
+from tidings._services import Instance, Instances, Offer, Service, Services, drain_on_sigterm
 from tidings._settings import Tls
 from tidings._types import (
     Answer,
@@ -98,4 +98,5 @@ __all__ = [
     "WaitError",
     "WriteError",
     "blocking",
+    "drain_on_sigterm",
 ]

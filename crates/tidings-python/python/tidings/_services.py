@@ -11,6 +11,7 @@ from typing import Self, overload
 from tidings import _native
 from tidings._errors import ServiceError, StoppedError
 from tidings._feeds import Items, awaited
+from tidings._listeners import warn_if_ipv6_only
 from tidings._settings import AnyAddress
 from tidings._settings import address as formatted
 from tidings._sources import Source
@@ -115,7 +116,6 @@ class BaseOffer:
         self._running = running
         self._offer = offer
         self._title = title
-        self._has_drained = False
 
     @property
     def address(self) -> Address:
@@ -132,7 +132,6 @@ class BaseOffer:
 
     def undrain(self) -> None:
         """Ends a drain. A failure stays in force."""
-        self._has_drained = False
         self._offer.undrain()
 
     def withdraw(self) -> None:
@@ -141,7 +140,7 @@ class BaseOffer:
 
     def __del__(self) -> None:
         # At interpreter exit the node has already stopped, and this module's globals may be gone.
-        if self._offer.withdraw() and self._running.is_running():
+        if self._offer.discard() and self._running.is_running():
             text = f"the offer of {self._title} was withdrawn, because its last reference was dropped; use `with`"
             _logger.warning("%s", text)
             warnings.warn(text, ResourceWarning, stacklevel=1)
@@ -150,7 +149,7 @@ class BaseOffer:
 class Offer(BaseOffer):
     """An instance that this node offers; see `Services.offer`.
 
-    `async with` drains it at the end of the block, unless the block has, and then withdraws it.
+    `async with` drains it at the end of the block, unless it is drained, and then withdraws it.
     """
 
     async def drain(self, reason: str = "") -> bool:
@@ -158,9 +157,7 @@ class Offer(BaseOffer):
 
         Returns whether any member has confirmed it. That takes about 3 s, and at most 8 s in the tidings dialect.
         """
-        heard = await awaited(self._offer.drain(reason))
-        self._has_drained = True
-        return heard
+        return await awaited(self._offer.drain(reason))
 
     async def __aenter__(self) -> Self:
         return self
@@ -169,8 +166,8 @@ class Offer(BaseOffer):
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         try:
-            if not self._has_drained:
-                await self.drain("stopping")
+            if spread := self._offer.drain_to_stop():
+                await awaited(spread)
         except (ServiceError, StoppedError):
             pass  # The offer has ended already.
         finally:
@@ -186,8 +183,10 @@ class BaseServices:
 
     def _offer(self, name: str, address: AnyAddress, id: str) -> tuple[_native.Running, _native.Offer, str]:
         # An IPv6 socket's address also has a flow and a scope.
-        given = address[:2] if isinstance(address, tuple) else address
-        return self._running, self._services.offer(name, id, formatted("address", given)), f"{name}/{id}"
+        given = formatted("address", address[:2] if isinstance(address, tuple) else address)
+        offer, title = self._services.offer(name, id, given), f"{name}/{id}"
+        warn_if_ipv6_only(title, given, offer.address())
+        return self._running, offer, title
 
 
 class Services(BaseServices):
@@ -207,3 +206,16 @@ class Services(BaseServices):
         Raises `ServiceError` for a bad name.
         """
         return Service(self._services.find(name))
+
+
+def drain_on_sigterm() -> None:
+    """Makes SIGTERM drain all offers of this process together, before the signal's present handler gets it.
+
+    So a server goes on accepting requests until its clients have heard, which takes about 3 s. A second SIGTERM reaches
+    the handler at once, in place of the first. Other signals are not delayed.
+
+    Call it after the server has installed its handler, because a later handler undoes this call. It works from any
+    thread, with or without asyncio. A forked child needs a call of its own. It does nothing if SIGTERM is ignored, or
+    on Windows.
+    """
+    _native.drain_on_sigterm()

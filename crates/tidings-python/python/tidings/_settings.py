@@ -60,7 +60,7 @@ def address(field: str, given: AnyAddress) -> str:
     match given:
         case (str(host), int(port) | str(port)):
             host, port = host.strip(), str(port).strip()
-            return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+            return f"[{host}]:{port}" if ":" in host and not host.startswith("[") else f"{host}:{port}"
     raise SettingError(f'{field} is {given!r}; allowed: "host:port" or a pair such as ("10.0.0.7", 7000)')
 
 

@@ -2,11 +2,10 @@
 
 import atexit
 import inspect
-import sys
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import Future, wait
+from concurrent.futures import Future
 from contextlib import suppress
 from types import TracebackType
 from typing import Generic, Self, TypeVar
@@ -14,6 +13,7 @@ from weakref import WeakSet
 
 from tidings._callbacks import Callback, Calls, logged
 from tidings._errors import ServiceError, StoppedError, WaitError
+from tidings._future import result as _result
 from tidings._group import BaseGroup, MemberList
 from tidings._handle import AnyNode, Handle
 from tidings._lifetime import Lease
@@ -38,19 +38,6 @@ from tidings._types import (
 __all__ = ["Cluster", "Events", "Group", "Items", "Offer", "Service", "Services", "SharedMap"]
 
 T = TypeVar("T")
-
-# On Windows, Ctrl-C does not interrupt a wait for a lock, so wait in short slices.
-_LONGEST_WAIT = 0.2 if sys.platform == "win32" else 3600.0
-
-
-def _result(future: Future[T], deadline: float = float("inf")) -> T:
-    """Waits for a future. If the deadline or Ctrl-C ends the wait, the future is cancelled."""
-    try:
-        while not future.done() and (left := deadline - time.monotonic()) > 0:
-            wait([future], min(left, _LONGEST_WAIT))
-        return future.result(0)
-    finally:
-        future.cancel()
 
 
 class Items(Iterator[T], Generic[T]):
@@ -120,7 +107,7 @@ class Service(BaseService):
 class Offer(BaseOffer):
     """An instance that this node offers; see `Services.offer`.
 
-    `with` drains it at the end of the block, unless the block has, and then withdraws it.
+    `with` drains it at the end of the block, unless it is drained, and then withdraws it.
     """
 
     def drain(self, reason: str = "") -> bool:
@@ -128,9 +115,7 @@ class Offer(BaseOffer):
 
         Returns whether any member has confirmed it. That takes about 3 s, and at most 8 s in the tidings dialect.
         """
-        heard = _result(self._offer.drain(reason))
-        self._has_drained = True
-        return heard
+        return _result(self._offer.drain(reason))
 
     def __enter__(self) -> Self:
         return self
@@ -139,8 +124,8 @@ class Offer(BaseOffer):
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         try:
-            if not self._has_drained:
-                self.drain("stopping")
+            if spread := self._offer.drain_to_stop():
+                _result(spread)
         except (ServiceError, StoppedError):
             pass  # The offer has ended already.
         finally:

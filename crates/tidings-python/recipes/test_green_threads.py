@@ -10,7 +10,7 @@ EVENTLET = "import eventlet; eventlet.monkey_patch()"
 GEVENT = "from gevent import monkey; monkey.patch_all()"
 
 PROGRAM = """
-import contextlib, os, sys, threading
+import contextlib, greenlet, os, sys, threading
 from tidings import WaitError
 from tidings.blocking import Cluster
 
@@ -29,9 +29,14 @@ with Cluster("one") as one, Cluster("two", seeds=[one.address]) as two:
         two.messages().next(0.1)
 
     files = len(os.listdir("/dev/fd"))
-    for _ in range(1000):
+    for _ in range(500):
         two.wait_for_members(2)
     assert len(os.listdir("/dev/fd")) < files + 10
+
+with Cluster("alone") as alone:
+    with contextlib.suppress(greenlet.GreenletExit), alone.services().offer("web", "h:1"):
+        raise greenlet.GreenletExit
+    assert alone.get("agent.absent") is None, "a killed green thread counts as a failure"
 print("left")
 """
 

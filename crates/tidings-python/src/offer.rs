@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, Weak, mpsc};
 
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
+use tidings_services::internal::abandon;
 
 use crate::background::{Background, locked};
 use crate::error::Error;
@@ -64,6 +65,20 @@ impl Offer {
         Ok(shared.background.run(py, || locked(&shared.offer).as_ref().map(act)).ok_or_else(Error::withdrawn)?)
     }
 
+    fn wait_for<'py>(
+        &self,
+        py: Python<'py>,
+        spread: impl Future<Output = bool> + Send + 'static,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let shared = Arc::clone(self.0.get()?);
+        let work = async move {
+            let is_heard = spread.await;
+            *locked(&shared.wait) = Wait::Over;
+            Ok(is_heard)
+        };
+        self.0.get()?.background.future(py, work, |py, is_heard| is_heard.into_bound_py_any(py))
+    }
+
     /// Ends the offer with `how`. Returns `None` if it has ended before, or belongs to the parent of a forked child.
     fn end<T: Send>(&self, py: Python<'_>, how: impl FnOnce(tidings_services::Offer) -> T + Send) -> Option<T> {
         let shared = self.0.get().ok()?;
@@ -86,19 +101,21 @@ impl Offer {
     }
 
     fn drain<'py>(&self, py: Python<'py>, reason: &str) -> PyResult<Bound<'py, PyAny>> {
-        let spread = self.with(py, |offer| offer.drain(reason))?;
-        let shared = Arc::clone(self.0.get()?);
-        let work = async move {
-            let is_heard = spread.await;
-            *locked(&shared.wait) = Wait::Over;
-            Ok(is_heard)
-        };
-        self.0.get()?.background.future(py, work, |py, is_heard| is_heard.into_bound_py_any(py))
+        self.wait_for(py, self.with(py, |offer| offer.drain(reason))?)
     }
 
-    /// Drains the offer, unless a drain has spread already.
-    fn drain_to_stop<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
-        if self.0.get()?.has_drained() { Ok(None) } else { self.drain(py, STOPPING).map(Some) }
+    /// Drains the offer at the end of its block, or abandons it after a `failure`. Returns the wait for that to spread,
+    /// unless a drain has spread already.
+    fn finish<'py>(&self, py: Python<'py>, failure: Option<&str>) -> PyResult<Option<Bound<'py, PyAny>>> {
+        let shared = self.0.get()?;
+        let abandoned = failure.and_then(|reason| self.end(py, |offer| abandon(offer, reason)));
+        if shared.has_drained() {
+            return Ok(None);
+        }
+        match abandoned {
+            Some(spread) => self.wait_for(py, spread).map(Some),
+            None => self.drain(py, STOPPING).map(Some),
+        }
     }
 
     fn undrain(&self, py: Python<'_>) -> PyResult<()> {

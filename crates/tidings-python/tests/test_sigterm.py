@@ -71,7 +71,7 @@ assert not heard
 
 signal.raise_signal(signal.SIGTERM)
 assert heard
-assert offers[0]._offer.drain_to_stop() is None, "the end of a block would wait"
+assert offers[0]._offer.finish(None) is None, "the end of a block would wait"
 
 client.leave()
 server.leave()

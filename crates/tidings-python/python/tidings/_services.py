@@ -9,6 +9,7 @@ from types import TracebackType
 from typing import Self, overload
 
 from tidings import _native
+from tidings._endings import failure
 from tidings._errors import ServiceError, StoppedError
 from tidings._feeds import Items, awaited
 from tidings._listeners import warn_if_ipv6_only
@@ -135,7 +136,7 @@ class BaseOffer:
         self._offer.undrain()
 
     def withdraw(self) -> None:
-        """Ends the offer at once, although clients may call for a moment longer. Further calls do nothing."""
+        """Ends the offer at once and on purpose. Clients may call for a moment longer. Further calls do nothing."""
         self._offer.withdraw()
 
     def __del__(self) -> None:
@@ -149,7 +150,8 @@ class BaseOffer:
 class Offer(BaseOffer):
     """An instance that this node offers; see `Services.offer`.
 
-    `async with` drains it at the end of the block, unless it is drained, and then withdraws it.
+    `async with` drains it at the end of the block, unless it is drained, and then withdraws it. If an exception
+    ends the block, agents report a failure instead. Cancellation, Ctrl-C and exits with 0, 130 or 143 are no failures.
     """
 
     async def drain(self, reason: str = "") -> bool:
@@ -166,7 +168,7 @@ class Offer(BaseOffer):
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         try:
-            if spread := self._offer.drain_to_stop():
+            if spread := self._offer.finish(failure(error)):
                 await awaited(spread)
         except (ServiceError, StoppedError):
             pass  # The offer has ended already.

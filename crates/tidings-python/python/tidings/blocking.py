@@ -12,6 +12,7 @@ from typing import Generic, Self, TypeVar
 from weakref import WeakSet
 
 from tidings._callbacks import Callback, Calls, logged
+from tidings._endings import failure
 from tidings._errors import ServiceError, StoppedError, WaitError
 from tidings._future import result as _result
 from tidings._group import BaseGroup, MemberList
@@ -107,7 +108,8 @@ class Service(BaseService):
 class Offer(BaseOffer):
     """An instance that this node offers; see `Services.offer`.
 
-    `with` drains it at the end of the block, unless it is drained, and then withdraws it.
+    `with` drains it at the end of the block, unless it is drained, and then withdraws it. If an exception
+    ends the block, agents report a failure instead. Cancellation, Ctrl-C and exits with 0, 130 or 143 are no failures.
     """
 
     def drain(self, reason: str = "") -> bool:
@@ -124,7 +126,7 @@ class Offer(BaseOffer):
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         try:
-            if spread := self._offer.drain_to_stop():
+            if spread := self._offer.finish(failure(error)):
                 _result(spread)
         except (ServiceError, StoppedError):
             pass  # The offer has ended already.

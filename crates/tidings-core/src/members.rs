@@ -31,6 +31,7 @@ mod forget;
 mod hear;
 #[cfg(feature = "record")]
 mod in_order;
+mod leave_report;
 mod listed;
 mod names;
 mod outage;

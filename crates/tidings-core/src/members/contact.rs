@@ -80,14 +80,16 @@ impl Peer {
         self.cold().is_some_and(|cold| cold.failure.is_some())
     }
 
-    /// Returns whether to ask the peer if its farewell is real: it is still live, or it has outlived the farewell. The
+    /// Returns whether to ask the peer if it has really left: it is still live, or it has outlived the farewell. The
     /// latter needs a sign of life since the last dial if that failed, and otherwise an unconfirmed farewell.
     pub(crate) fn is_to_confirm_farewell(&self, config: &Config) -> bool {
         let is_open = match self.cold().and_then(|cold| cold.failure) {
             Some(failure) => self.pulse.last_seen().instant() > failure.at,
             None => !self.is_farewell_confirmed(),
         };
-        self.has_doubtful_farewell() || (is_open && self.outlives_farewell(config))
+        self.has_doubtful_farewell()
+            || self.leave_report(config).is_some()
+            || (is_open && self.outlives_farewell(config))
     }
 
     /// Returns when the last dial was refused, if it was.

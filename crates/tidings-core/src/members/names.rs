@@ -169,7 +169,8 @@ impl Members {
     fn take_over(&mut self, env: &mut Env<'_>, position: usize, challenger: Challenger) {
         // A run that is replaced can no longer be asked about its farewell.
         self.change(position, |id, old| {
-            if old.has_doubtful_farewell() && !challenger.is_moved(id, old.run()) {
+            let is_said_to_leave = old.has_doubtful_farewell() || old.leave_report(env.config).is_some();
+            if is_said_to_leave && !challenger.is_moved(id, old.run()) {
                 old.conclude(env, id, Finding::Left);
             }
         });

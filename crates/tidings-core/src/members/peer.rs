@@ -13,6 +13,7 @@ use crate::config::settings::Settings;
 use crate::members::challenger::Challenger;
 use crate::members::contact::Failure;
 use crate::members::ended::{EndedRun, RunId};
+use crate::members::leave_report::LeaveReport;
 use crate::members::precedence::{Provenance, Standing};
 use crate::members::proof::LastProof;
 use crate::members::pulse::Pulse;
@@ -96,6 +97,8 @@ pub(crate) struct ColdFields {
     evidence: Option<Evidence>,
     /// When the peer has left, if it is listed so. Unlike a sign of life, this is an estimate.
     left_at: Option<LastSeen>,
+    /// The last report that the peer has left, even if it proved false.
+    pub(super) leave_report: Option<LeaveReport>,
     /// Why the last dial failed.
     pub(super) failure: Option<Failure>,
     /// Why the last connection failed. An answer in a datagram leaves this alone.
@@ -123,6 +126,7 @@ impl ColdFields {
                 accusation: None,
                 replaced: None,
                 left_at: None,
+                leave_report: None,
                 evidence: None,
                 failure: None,
                 connection_failure: None,

@@ -15,11 +15,19 @@ use crate::node::Node;
 ///
 /// Inputs and outputs of all formats in `FIRST_WRITTEN_BY` must stay readable. So add new enum variants at the end, and
 /// if a type gains a field, read older formats with a type that lacks it.
-pub const FORMAT: u32 = 9;
+pub const FORMAT: u32 = 10;
 
 /// The commit that first wrote each released format. That commit can replay such recordings.
-pub(super) const FIRST_WRITTEN_BY: [(u32, &str); 7] =
-    [(2, "3cc0002"), (3, "63bdc72"), (4, "853b2dc"), (5, "4f8477e"), (6, "bcde5e7"), (7, "f7c3bb0"), (8, "8c1e255")];
+pub(super) const FIRST_WRITTEN_BY: [(u32, &str); 8] = [
+    (2, "3cc0002"),
+    (3, "63bdc72"),
+    (4, "853b2dc"),
+    (5, "4f8477e"),
+    (6, "bcde5e7"),
+    (7, "f7c3bb0"),
+    (8, "8c1e255"),
+    (9, "e4683b3"),
+];
 
 pub(super) const MAGIC: [u8; 8] = *b"TIDINGS\n";
 /// The length of the magic and the format number.

@@ -7,6 +7,7 @@ mod containment;
 mod detection;
 mod ended;
 mod evidence;
+mod farewells;
 mod giving;
 mod lies;
 mod members;

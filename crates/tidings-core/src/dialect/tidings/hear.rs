@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use crate::basics::id::{NodeId, Run};
 use crate::basics::identity::Proof;
-use crate::basics::time::Moment;
+use crate::basics::time::{LastSeen, Moment};
 use crate::knowledge::Knowledge;
 use crate::members::{self, NodeReport, Peer, Provenance, ReportedVersions};
 use crate::suspicion::{Account, Accusation, Accuser};
@@ -129,6 +129,25 @@ impl Tidings {
         }
         let (members, mut env) = knowledge.members(at);
         members.deny_farewell(&mut env, from.id, from.lived);
+        members.deny_leave_report(from.id, from.lived);
+    }
+
+    /// Handles a report that a member has left, and was alive at `seen`. As with a relayed farewell, this node passes it
+    /// on and asks the member.
+    pub(super) fn hear_leave_report(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        member: MemberRef<'_>,
+        seen: LastSeen,
+    ) {
+        let (members, env) = knowledge.members(at);
+        if members.hear_leave_report(&env, member.id, seen)
+            && let Some(peer) = members.get(member.id)
+        {
+            self.news.note(at, member.hash, Change::Left { above: peer.complete_version });
+            self.prober(knowledge, at).probe_once(member.hash, member.id);
+        }
     }
 
     /// Passes a report to the members. Returns whether its subject is now a member, with the reported run.
@@ -313,7 +332,9 @@ impl Tidings {
 
         // The farewell is stuck behind key-values that do not arrive, and meanwhile this node tells newcomers that the
         // member is live.
-        if matches!(entry.status, Status::Left { .. }) {
+        if let Status::Left { seen_ms } = entry.status {
+            self.hear_leave_report(knowledge, at, MemberRef { hash, id }, from.instant(seen_ms));
+
             let lacking = self.replication.lacking.get(&hash);
             if lacking.is_some_and(|lacking| lacking.is_overdue(at.now, &knowledge.config)) {
                 self.prober(knowledge, at).open_case(hash, at.now, false);

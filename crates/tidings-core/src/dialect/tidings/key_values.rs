@@ -9,13 +9,13 @@ use crate::members::Provenance;
 use crate::reconcile::{Known, NodeDelta};
 use crate::wire::tidings::{Hint, Kind, Lists, Message, NodeHash, Offer, PieceSize, Versions};
 
-use super::Tidings;
 use super::broadcasts::page_request;
 use super::news::Change;
 use super::replication::{ListsReply, ReplyRoom, Roster, SeenIn, VersionSource, add_short_state};
 use super::sender::Sender;
 use super::sizes::{BROADCAST_SUM_LEN, USUAL_MESSAGE};
 use super::step::{Asked, Step};
+use super::{MemberRef, Tidings};
 
 /// The most datagrams of one reply.
 pub(crate) const MAX_REPLY_DATAGRAMS: usize = 8;
@@ -276,6 +276,15 @@ impl Tidings {
 
         knowledge.apply_claim(at, id, delta.run, claim, &delta.key_values, provenance);
         let Some(before) = before else { return };
+
+        // A farewell beyond a gap is not stored, and a new process may take the name before the gap closes.
+        if !has_no_gap
+            && delta.has_farewell()
+            && let Some(seen) = knowledge.members.get(id).map(|peer| peer.pulse.last_seen())
+        {
+            self.hear_leave_report(knowledge, at, MemberRef { hash: owner, id }, seen);
+        }
+
         let Some(peer) = knowledge.members.get(id) else { return };
         let from = before.complete_version;
         let version = peer.complete_version;

@@ -265,7 +265,11 @@ impl Packer<'_> {
     ///
     /// Protocol: `no-opening-accusation`.
     fn add_rumour(&mut self, knowledge: &mut Knowledge, hash: NodeHash, rumour: Rumour) -> bool {
-        if self.heard.as_ref().is_some_and(|heard| heard.knows(hash, rumour)) {
+        // A report of a leave changes no fingerprint, so an equal one does not show that the reader has it.
+        let is_only_reported = |peer: &Peer| !peer.is_leaving() && peer.leave_report(&knowledge.config).is_some();
+        if self.heard.as_ref().is_some_and(|heard| heard.knows(hash, rumour))
+            && !self.view.membership.peer(knowledge, hash).is_some_and(is_only_reported)
+        {
             return true;
         }
 
@@ -282,13 +286,36 @@ impl Packer<'_> {
 
         let room = MAX_NEWS_DELTA_BYTES.saturating_sub(self.keys_len).min(self.room);
         let keys = rumour.farewell_from.and_then(|from| self.view.membership.keys_above(knowledge, hash, from, room));
-        if let Some((delta, len)) = keys {
-            is_sent |= !delta.node_deltas.is_empty() || !rumour.is_entry;
+        let Some((delta, len)) = keys else { return is_sent };
+
+        let has_farewell = delta.node_deltas.iter().any(|delta| delta.has_farewell());
+        if !has_farewell && !self.add_leave_report(knowledge, hash) {
+            return is_sent;
+        }
+
+        is_sent |= !delta.node_deltas.is_empty() || !rumour.is_entry;
+        if len <= self.room {
             self.message.delta.node_deltas.extend(delta.node_deltas);
-            self.room = self.room.saturating_sub(len);
+            self.room -= len;
             self.keys_len += len;
         }
         is_sent
+    }
+
+    /// Reports a member's leave in an entry, because a new process may reach the reader before the farewell does.
+    /// Returns false if the entry is needed and does not fit.
+    ///
+    /// Protocol: `relayed-farewell`.
+    fn add_leave_report(&mut self, knowledge: &Knowledge, hash: NodeHash) -> bool {
+        let Some(entry) = self.view.leave_entry(knowledge, self.at, hash) else { return true };
+        if self.reader_has_sent(hash, &entry) {
+            return true;
+        }
+
+        let Some(room) = self.room.checked_sub(entry_len(&entry)) else { return false };
+        self.room = room;
+        self.message.rumours.push(entry);
+        true
     }
 
     /// Adds a newcomer's key-values if they are short, so that `NodeJoined` finds them. Returns whether it did.
@@ -318,12 +345,12 @@ impl Packer<'_> {
 
     /// Returns a node's entry, unless the reader has just sent the same.
     fn new_entry(&self, knowledge: &Knowledge, hash: NodeHash, is_in_full: bool) -> Option<Entry> {
+        self.view.entry(knowledge, self.at, hash, is_in_full).filter(|entry| !self.reader_has_sent(hash, entry))
+    }
+
+    fn reader_has_sent(&self, hash: NodeHash, entry: &Entry) -> bool {
         let theirs = self.heard.as_ref().and_then(|heard| heard.entries.get(&hash));
-        let entry = self.view.entry(knowledge, self.at, hash, is_in_full)?;
-        if theirs.is_some_and(|theirs| says_the_same(theirs, &entry)) {
-            return None;
-        }
-        Some(entry)
+        theirs.is_some_and(|theirs| says_the_same(theirs, entry))
     }
 
     /// Adds the entries of a node and of the run that replaces it, both or neither. Returns whether they fit.

@@ -47,7 +47,7 @@ pub(super) struct Rumour {
     carries_keys: bool,
     /// Whether the news depends on an exact age. Such news is sent only in messages whose transit time is known.
     pub(super) is_aged: bool,
-    /// The node has left. Its key-values above this version are news, and end with its farewell.
+    /// The node has left. Its key-values above this version are news. They end with its farewell, if that is here.
     pub(super) farewell_from: Option<u64>,
 }
 

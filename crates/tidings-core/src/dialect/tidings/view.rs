@@ -123,6 +123,14 @@ impl View<'_> {
         })
     }
 
+    /// Returns the entry that reports a member's leave, if this node has its farewell or a report of it.
+    pub(super) fn leave_entry(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> Option<Entry> {
+        let peer = self.membership.peer(knowledge, hash)?;
+        let seen = if peer.is_leaving() { peer.pulse.last_seen() } else { peer.leave_report(&knowledge.config)?.seen };
+        let status = Status::Left { seen_ms: millis(seen.silence(at.now)) };
+        Some(Entry { status, ..self.opening_entry(knowledge, at, hash)? })
+    }
+
     /// Returns the entry of another process that uses the name of `id`: the holder for a challenger, and the challenger
     /// for the holder.
     pub(super) fn namesake_of(&self, knowledge: &Knowledge, at: Moment, id: &NodeId) -> Option<Entry> {

@@ -25,7 +25,7 @@ pub(in crate::dialect::tidings) enum Change {
     Renumbered(Origin),
     /// The member was accused, declared dead or replaced, or was seen after an accusation.
     Judged,
-    /// The member's farewell has arrived. Its key-values `above` this version have not been passed on.
+    /// The member's farewell, or a report of it, has arrived. Its key-values `above` this version have not been passed on.
     Left { above: u64 },
     /// This node has refuted an accusation.
     OwnRefutation,

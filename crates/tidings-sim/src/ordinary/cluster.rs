@@ -9,7 +9,7 @@ use tidings_core::{
     CertificateNames, Config, EventKind, Handshake, Instant, Lifetime, Node, NodeId, PeerIdentity, invariants,
 };
 
-use super::day::{Day, FORMED, SEEDS, Step};
+use super::day::{Day, FORMED, SEEDS, SHORT_VALUE, Step};
 use crate::host::Process;
 use crate::random::Random;
 use crate::simulation::MAX_DATAGRAM_BYTES;
@@ -57,7 +57,7 @@ impl Cluster {
 
         for (at, step) in &day.steps {
             cluster.run_until(*at);
-            cluster.take(step);
+            cluster.take(step, day.value_len);
         }
         while !cluster.leaving.is_empty() || !cluster.restarts.is_empty() {
             cluster.pass(Duration::from_millis(10));
@@ -131,16 +131,22 @@ impl Cluster {
 
     // ---- steps ----
 
-    fn take(&mut self, step: &Step) {
+    fn take(&mut self, step: &Step, value_len: usize) {
         match *step {
             Step::Start(member) => self.start(member),
             Step::Pause(member) => self.disturb(|world| world.pause(member)),
             Step::Resume(member) => self.disturb(|world| world.resume(member)),
             Step::Cut(ref side) => self.disturb(|world| world.network().separate(side, 1)),
             Step::Mend(ref side) => self.disturb(|world| world.network().separate(side, 0)),
-            Step::Write(member) => _ = self.write(member),
-            Step::Leave { member, gap } => self.leave(member, gap),
-            Step::Kill { member, gap } => self.kill(member, gap),
+            Step::Write(member) => _ = self.write_value(member, value_len),
+            Step::Leave { member, gap } => {
+                self.write_value(member, value_len);
+                self.leave(member, gap);
+            }
+            Step::Kill { member, gap } => {
+                self.write_value(member, value_len);
+                self.kill(member, gap);
+            }
         }
     }
 
@@ -202,10 +208,14 @@ impl Cluster {
         self.restarts.extend(gap.map(|gap| (host, self.world.now() + gap)));
     }
 
-    /// Gives the key of the process on `host` a new value, and returns its version. All values are equally long.
+    /// Gives the key of the process on `host` a new short value, and returns its version.
     pub(super) fn write(&mut self, host: usize) -> Option<u64> {
+        self.write_value(host, SHORT_VALUE)
+    }
+
+    fn write_value(&mut self, host: usize, len: usize) -> Option<u64> {
         self.writes += 1;
-        self.world.set(host, KEY, &format!("{:016}", self.writes), Lifetime::Forever)?.ok()
+        self.world.set(host, KEY, &format!("{:0len$}", self.writes), Lifetime::Forever)?.ok()
     }
 
     /// Returns a generation as a wall clock gives it.

@@ -18,6 +18,10 @@ pub(super) const SEEDS: usize = 2;
 const MIN_MEMBERS: usize = 3;
 const MAX_MEMBERS: usize = 60;
 
+/// The length of a short value, and of the longest. News carries only 480 bytes, and a datagram 1,200.
+pub(super) const SHORT_VALUE: usize = 16;
+const LONGEST_VALUE: usize = 4_096;
+
 /// One thing that happens to the cluster. Members are numbered in the order of their first starts.
 #[derive(Clone, Debug)]
 pub(super) enum Step {
@@ -50,6 +54,8 @@ pub(super) struct Day {
     pub(super) steps: Vec<(Instant, Step)>,
     /// The member whose host vanishes at the end.
     pub(super) vanishing: usize,
+    /// The length of the values that members write in a burst, and just before they leave or are killed.
+    pub(super) value_len: usize,
     /// The events, in words.
     story: Vec<String>,
 }
@@ -78,7 +84,9 @@ impl Day {
         };
         let last_members: BTreeSet<usize> = (0..next_member).filter(|index| !is_gone(index)).collect();
         let vanishing = last_members.iter().nth(random.index(last_members.len())).copied().unwrap_or_default();
-        Day { seed, link, handshake, first_members, last_members, steps, vanishing, story }
+        let longest = [SHORT_VALUE, LONGEST_VALUE / 4, LONGEST_VALUE][random.index(3)];
+        let value_len = SHORT_VALUE + random.index(longest - SHORT_VALUE + 1);
+        Day { seed, link, handshake, first_members, last_members, steps, vanishing, value_len, story }
     }
 }
 
@@ -189,6 +197,7 @@ impl fmt::Display for Day {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Day { first_members, handshake, link: LinkConfig { latency, loss, .. }, vanishing, .. } = self;
         writeln!(f, "{first_members} members, handshake {handshake:?}, latency {latency}, loss {loss}")?;
+        writeln!(f, "values of {} bytes", self.value_len)?;
         self.story.iter().try_for_each(|event| writeln!(f, "{event}"))?;
         writeln!(f, "a minute later, {vanishing} vanishes")
     }

@@ -211,6 +211,12 @@ pub(crate) const ALL: &[Scenario] = &[
     },
     Scenario { name: "deploy-30", about: "the same among 30", setup: || timed(30), play: restarts::after_leaves },
     Scenario {
+        name: "deploy-long-values",
+        about: "16 agents write up to 4 kB, stop and restart at once: each of 300 reports is of a leave, but none of a kill",
+        setup: || timed(16),
+        play: restarts::after_long_writes,
+    },
+    Scenario {
         name: "kill-restart",
         about: "one of 30 agents is killed and started again at once: all have its new key within 1 s",
         setup: || timed(30),

@@ -24,13 +24,7 @@ pub(super) fn after_leaves(cluster: &mut Cluster<'_>) -> Result<()> {
     // The first host is the seed.
     for (name, gap_ms) in hosts[1..].iter().cycle().zip([0, 100].into_iter().cycle()).take(leaves) {
         interrupt::sleep(REST)?;
-        let before = reports_of_leave(cluster, name)?;
-        cluster.leave(name)?;
-        interrupt::sleep(Duration::from_millis(gap_ms))?;
-        restart(cluster, name, SOON)?;
-
-        let after = reports_of_leave(cluster, name)?;
-        let missing = before.iter().zip(&after).filter(|(before, after)| before == after).count();
+        let missing = leave_and_restart(cluster, name, Duration::from_millis(gap_ms))?;
         ensure!(missing == 0, "{missing} agents have not logged that {name} left");
     }
     cluster.tell(format_args!("all {} reports were of a leave", leaves * (hosts.len() - 1)));
@@ -43,11 +37,57 @@ pub(super) fn after_kills(cluster: &mut Cluster<'_>) -> Result<()> {
 
     for name in &cluster.all_hosts()[1..6] {
         interrupt::sleep(REST)?;
-        cluster.kill(name)?;
-        restart(cluster, name, KILL_KNOWN_WITHIN)?;
-        let reports: usize = reports_of_leave(cluster, name)?.iter().sum();
-        ensure!(reports == 0, "the kill of {name} was logged as a leave");
+        kill_and_restart(cluster, name, KILL_KNOWN_WITHIN)?;
     }
+    Ok(())
+}
+
+/// Each agent's last write is too long for news, so that its farewell cannot travel with it.
+pub(super) fn after_long_writes(cluster: &mut Cluster<'_>) -> Result<()> {
+    cluster.everyone_is_live()?;
+    let hosts = cluster.all_hosts();
+    let (killed, leaving) = hosts[1..].split_at(5);
+    let values = [700, 1_500, 4_096].map(|len| "x".repeat(len));
+
+    let mut reports = 0;
+    let mut missing = 0;
+    for (name, value) in leaving.iter().chain(leaving).zip(values.iter().cycle()) {
+        interrupt::sleep(REST)?;
+        cluster.set(name, "last", value)?;
+        missing += leave_and_restart(cluster, name, Duration::ZERO)?;
+        reports += hosts.len() - 1;
+    }
+    ensure!(missing == 0, "{missing} of {reports} reports were not of a leave");
+    cluster.tell(format_args!("all {reports} reports were of a leave"));
+    cluster.nobody_was_declared_dead()?;
+
+    for (name, value) in killed.iter().zip(values.iter().cycle()) {
+        interrupt::sleep(REST)?;
+        cluster.set(name, "last", value)?;
+        kill_and_restart(cluster, name, SOON)?;
+    }
+    cluster.tell(format_args!("none of {} kills was logged as a leave", killed.len()));
+    Ok(())
+}
+
+/// Returns how many of the other agents have not logged the leave.
+fn leave_and_restart(cluster: &mut Cluster<'_>, name: &str, gap: Duration) -> Result<usize> {
+    let before = reports_of_leave(cluster, name)?;
+    cluster.leave(name)?;
+    interrupt::sleep(gap)?;
+    restart(cluster, name, SOON)?;
+
+    let after = reports_of_leave(cluster, name)?;
+    Ok(before.iter().zip(&after).filter(|(before, after)| before == after).count())
+}
+
+/// Fails if any agent has ever logged that `name` left.
+fn kill_and_restart(cluster: &mut Cluster<'_>, name: &str, within: Duration) -> Result<()> {
+    cluster.kill(name)?;
+    restart(cluster, name, within)?;
+
+    let reports: usize = reports_of_leave(cluster, name)?.iter().sum();
+    ensure!(reports == 0, "the kill of {name} was logged as a leave");
     Ok(())
 }
 

@@ -307,13 +307,27 @@ step_kills() {
     run cargo test --locked "${workspace[@]}" --test program -- --ignored hundred_kills
 }
 
-# A hundred simulated rolling restarts. The runtime for turmoil, and the examples with tonic: under turmoil, and as real
-# processes.
+# A hundred simulated rolling restarts, and as many runs of the balancer through random faults. The runtime for turmoil,
+# and the examples with tonic: under turmoil, and as real processes.
 step_services() {
-    run cargo test --locked "${workspace[@]}" --test library -- --ignored
+    run cargo test --locked "${workspace[@]}" --test library --test balancer -- --ignored
     run env HISTORY_SEEDS=3..30 cargo test --locked "${workspace[@]}" --test history days::
     run cargo test --locked -p tidings-examples -p tidings-turmoil --no-fail-fast
     lint -p tidings-examples -p tidings-turmoil --all-targets
+}
+
+# The calls that faults cost the balancer, beside tonic's and grpcio's.
+step_calls() {
+    local environment=$target/tools/grpcio
+    need_network_tools
+    run python3 -m venv "$environment"
+    run "$environment/bin/pip" install --quiet grpcio
+    PATH=$environment/bin:$PATH run cargo run --locked -p tidings-examples --bin calls
+}
+
+# The processor time of a call through the balancer, beside tower's.
+step_call-cost() {
+    run cargo run --locked --release -p tidings-examples --bin call-cost
 }
 
 # The commands of docs/getting-started.md.

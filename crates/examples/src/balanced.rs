@@ -3,45 +3,44 @@
 use std::time::Duration;
 
 use tidings_driver::{Cluster, Runtime};
-use tidings_services::{ServiceError, Services};
-use tonic::transport::Endpoint;
+use tidings_services::{Instance, ServiceError, Services};
+use tidings_tower::Balancer;
+use tonic::transport::{self, Channel, Endpoint};
 use tonic::{Request, Response, Status};
-use tower::BoxError;
-use tower::balance::p2c::Balance;
-use tower::buffer::Buffer;
-use tower::load::{CompleteOnResponse, PendingRequestsDiscover};
 
 use self::rpc::greeter_client::GreeterClient;
 use self::rpc::greeter_server::{Greeter, GreeterServer};
-use crate::Connect;
 
 #[allow(unreachable_pub, missing_docs, unused_qualifications, clippy::all, reason = "generated")]
-mod rpc {
-    type Nothing = ();
-
-    include!(concat!(env!("OUT_DIR"), "/balanced.Greeter.rs"));
+pub mod rpc {
+    tonic::include_proto!("hello.Greeter");
 }
 
-/// Returns a function that calls an instance of the service `greeter`, and returns its name.
+/// Returns a function that calls an instance of the service `greeter`, and returns its name. `dial` is [`dial`], or its
+/// equivalent on a simulated network.
 ///
 /// # Errors
 ///
 /// Returns the error of [`Services::find`].
-pub fn client<R: Runtime>(
+pub fn client<R: Runtime, F: Future<Output = Result<Channel, transport::Error>> + Send + 'static>(
     cluster: &Cluster<R>,
-    connect: Connect,
-) -> Result<impl AsyncFn() -> Result<String, Status> + use<R>, ServiceError> {
+    dial: fn(Endpoint) -> F,
+) -> Result<impl AsyncFn() -> Result<String, Status> + use<R, F>, ServiceError> {
     let greeters = Services::new(cluster).find("greeter")?;
-    let discover = tidings_tower::discover_service(greeters, move |instance| {
-        let limit = Duration::from_secs(2);
-        let endpoint = Endpoint::from_shared(format!("http://{}", instance.address()))?;
-        let endpoint = endpoint.connect_timeout(limit).timeout(5 * limit);
-        Ok::<_, BoxError>(connect(&endpoint.http2_keep_alive_interval(limit).keep_alive_timeout(limit)))
-    });
-    let balance = Balance::new(PendingRequestsDiscover::new(discover, CompleteOnResponse::default()));
-    let client = GreeterClient::new(Buffer::new(balance, 1024));
+    let connect =
+        move |it: Instance| async move { dial(Endpoint::from_shared(format!("http://{}", it.address()))?).await };
+    let client = GreeterClient::new(Balancer::new(cluster, greeters, Duration::from_secs(10), connect));
 
-    Ok(async move || client.clone().greet(()).await.map(Response::into_inner))
+    Ok(async move || client.clone().greet(String::new()).await.map(Response::into_inner))
+}
+
+/// Connects over the real network.
+///
+/// # Errors
+///
+/// Fails if the server cannot be reached.
+pub async fn dial(endpoint: Endpoint) -> Result<Channel, transport::Error> {
+    endpoint.connect().await
 }
 
 /// Returns a service that replies with `name`.
@@ -54,7 +53,7 @@ struct Named(String);
 
 #[tonic::async_trait]
 impl Greeter for Named {
-    async fn greet(&self, _: Request<()>) -> Result<Response<String>, Status> {
+    async fn greet(&self, _: Request<String>) -> Result<Response<String>, Status> {
         Ok(Response::new(self.0.clone()))
     }
 }

@@ -91,6 +91,9 @@ impl Services {
     ///
     /// This reads all members, so call it once, and [`load`](Service::load) for each request.
     ///
+    /// One `Services` follows up to 1,024 services. A further one logs a warning, and its list stays
+    /// [inconclusive](crate::Instances::is_inconclusive) until up to 30 s after another has been dropped.
+    ///
     /// # Errors
     ///
     /// Fails if the name, in lower case, is not one that [`offer`](Services::offer) takes.

@@ -5,10 +5,11 @@ use futures_lite::future::or;
 use tidings_driver::Runtime;
 
 /// Dropping it ends the task.
-pub(crate) struct Task(Event);
+pub struct Task(Event);
 
 impl Task {
-    pub(crate) fn spawn<R: Runtime>(work: impl Future<Output = ()> + Send + 'static) -> Task {
+    /// Runs `work` in the background.
+    pub fn spawn<R: Runtime>(work: impl Future<Output = ()> + Send + 'static) -> Task {
         let dropped = Event::new();
         R::spawn(or(dropped.listen(), work));
         Task(dropped)

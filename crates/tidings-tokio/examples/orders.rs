@@ -2,10 +2,11 @@
 #![allow(clippy::print_stdout, reason = "the example prints its results")]
 
 use std::error::Error;
+use std::io::ErrorKind;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use tidings_services::Services;
+use tidings_services::{Offer, Services};
 use tidings_tokio::Cluster;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -36,33 +37,49 @@ async fn run() -> Result<(), Box<dyn Error>> {
         .start()
         .await?;
 
-    if role == "server" {
-        serve(&node, ip).await?;
+    let result = if role == "server" {
+        serve(&node, ip).await
     } else {
         tokio::select! {
-            result = call_servers(&node) => result?,
-            result = ctrl_c() => result?,
+            result = call_servers(&node) => result,
+            result = ctrl_c() => result.map_err(Into::into),
         }
-    }
+    };
 
     node.leave().await;
-    Ok(())
+    result
 }
 
 async fn serve(node: &Cluster, ip: &str) -> Result<(), Box<dyn Error>> {
     let listener = TcpListener::bind(format!("{ip}:8080")).await?;
     let offer = Services::new(node).offer("orders", listener.local_addr()?)?;
 
-    let name = node.name().to_owned();
-    tokio::spawn(async move {
-        while let Ok((mut stream, _)) = listener.accept().await {
-            let _ = stream.write_all(name.as_bytes()).await;
-        }
-    });
+    let stop = async {
+        ctrl_c().await?;
+        offer.drain("stopping").await;
+        Ok(())
+    };
+    let result = tokio::select! {
+        result = answer(&listener, node.name(), &offer) => result,
+        result = stop => result,
+    };
+    result.inspect_err(|error| offer.fail(&error.to_string()))
+}
 
-    ctrl_c().await?;
-    offer.drain("stopping").await;
-    Ok(())
+async fn answer(listener: &TcpListener, name: &str, offer: &Offer) -> Result<(), Box<dyn Error>> {
+    loop {
+        match listener.accept().await {
+            Ok((mut stream, _)) => _ = stream.write_all(name.as_bytes()).await,
+            // The client has given up.
+            Err(error) if matches!(error.kind(), ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset) => {}
+            // The process may be out of file descriptors, so send clients elsewhere for a while.
+            Err(error) => {
+                offer.fail(&error.to_string());
+                sleep(Duration::from_secs(1)).await;
+                offer.recover()?;
+            }
+        }
+    }
 }
 
 async fn call_servers(node: &Cluster) -> Result<(), Box<dyn Error>> {

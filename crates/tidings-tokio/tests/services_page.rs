@@ -40,6 +40,20 @@ async fn offer_and_find(node: &Cluster, listener: &TcpListener, turn: usize) -> 
     Ok(())
 }
 
+async fn zones(services: &Services, listener: &TcpListener) -> Result<usize, Box<dyn Error>> {
+    // A server offers one address under several names.
+    let address = listener.local_addr()?;
+    let offers = [services.offer("orders", address)?, services.offer("eu-1.orders", address)?];
+
+    // A client prefers its own zone.
+    let (near, all) = (services.find("eu-1.orders")?, services.find("orders")?);
+    let instances = Some(near.load()).filter(|near| near.iter().any(|it| !it.is_held())).unwrap_or_else(|| all.load());
+
+    // The server drains its offers together.
+    tokio::join!(offers[0].drain("stopping"), offers[1].drain("stopping"));
+    Ok(instances.len())
+}
+
 async fn serve(node: &Cluster, pool: &mut BTreeMap<String, String>, turn: usize) -> Result<(), WriteError> {
     let serves = |member: &Member| member.get("grpc").is_some() && member.get("mode") != Some("maintenance");
     let hour = Duration::from_secs(3600);

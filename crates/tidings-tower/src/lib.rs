@@ -1,7 +1,9 @@
-//! Service discovery for tower's load balancers, from the members of a tidings cluster.
+//! Load balancing and service discovery for tower and tonic, over a tidings cluster.
 //!
-//! With the feature `services`, `discover_service` does that for the instances of a service, which agents or
-//! tidings-services offer.
+//! With the feature `services`, `Balancer` spreads calls over the instances of a service, which agents or
+//! tidings-services offer. With tonic, enable the feature `tonic` instead. The README has complete servers and clients.
+//!
+//! For a balancer of your own, `discover_service` reports the instances as they come and go.
 //!
 //! [`discover()`] turns the stream of [`Cluster::changes`](tidings_driver::Cluster::changes) into a `Discover` of tower,
 //! which `tower::balance::p2c::Balance` accepts. It works on any runtime, and spawns no task. With
@@ -25,6 +27,8 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(feature = "services")]
+mod balancer;
+#[cfg(feature = "services")]
 mod service;
 
 use std::convert::Infallible;
@@ -37,6 +41,8 @@ use tidings_driver::{Change, Changes, Member};
 use tower::discover;
 use tracing::warn;
 
+#[cfg(feature = "services")]
+pub use self::balancer::{Balancer, error::CallError};
 #[cfg(feature = "services")]
 pub use self::service::{DiscoverService, discover_service};
 

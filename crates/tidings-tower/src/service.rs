@@ -15,9 +15,13 @@ use tracing::warn;
 
 /// Makes a tower service for each instance of `service`, keyed by `MEMBER/ID`.
 ///
-/// `connect` is called when an instance is listed, and again when its address changes. It must not block: return a
-/// service that connects on first use. If it fails, the error is logged, and that instance gets no requests until it is
-/// listed anew.
+/// Prefer [`Balancer`](crate::Balancer), unless you need a balancer of your own. tower's `Balance` keeps calling a lazy
+/// client whose server refuses connections, and drops for good a service whose `poll_ready` fails.
+///
+/// `connect` is called when an instance is listed, and again when its address changes or its member restarts. It must not
+/// block: return a service that connects on first use. If it fails, the error is logged, and that instance gets no
+/// requests until it is listed anew. A server that an agent offers can restart unseen between two checks, so its
+/// service must reconnect by itself.
 ///
 /// A balancer keeps its services while the list is [inconclusive](Instances::is_inconclusive), and after the node has
 /// stopped.
@@ -52,8 +56,15 @@ pub struct DiscoverService<F> {
     /// Wakes the balancer. `None` once the node has stopped.
     changed: Option<BoxFuture<'static, bool>>,
     /// What the balancer has once it has taken all that is pending.
-    known: BTreeMap<String, Address>,
+    known: BTreeMap<String, Server>,
     pending: VecDeque<Change<String, Instance>>,
+}
+
+/// What a connection leads to. A server that restarts at its old address has closed its connections.
+#[derive(PartialEq)]
+struct Server {
+    address: Address,
+    process: Option<u64>,
 }
 
 // The closure is never pinned.
@@ -63,12 +74,13 @@ impl<F> DiscoverService<F> {
     /// Queues the differences. Additions come first, so that the balancer is never empty in between.
     fn compare(&mut self, instances: &Instances) {
         let mut former = std::mem::take(&mut self.known);
-        for instance in instances {
+        for (instance, &process) in instances.iter().zip(instances.processes()) {
+            let server = Server { address: instance.address().clone(), process };
             let key = format!("{}/{}", instance.member(), instance.id());
-            if former.remove(&key).as_ref() != Some(instance.address()) {
+            if former.remove(&key).as_ref() != Some(&server) {
                 self.pending.push_back(Change::Insert(key.clone(), instance.clone()));
             }
-            self.known.insert(key, instance.address().clone());
+            self.known.insert(key, server);
         }
         self.pending.extend(former.into_keys().map(Change::Remove));
     }

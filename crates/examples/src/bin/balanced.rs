@@ -16,9 +16,10 @@ use tidings_tokio::Cluster;
 use tokio::io::{AsyncReadExt, stdin};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
 use tonic::Status;
+use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
-use tonic::transport::{Endpoint, Server};
 use tower::BoxError;
 
 #[tokio::main(flavor = "current_thread")]
@@ -32,7 +33,7 @@ async fn main() -> Result<(), BoxError> {
 
 async fn client() -> Result<(), BoxError> {
     let cluster = Cluster::builder("client").cluster_id("balanced").start().await?;
-    let greet = &balanced::client(&cluster, Endpoint::connect_lazy)?;
+    let greet = &balanced::client(&cluster, balanced::dial)?;
 
     let seed = cluster.local_addr().to_string();
     let start = |name| Command::new(env::current_exe()?).args([name, &*seed]).stdin(Stdio::piped()).spawn();
@@ -85,14 +86,22 @@ async fn server(name: &str, seed: &str) -> Result<(), BoxError> {
     let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into())?.with_nodelay(Some(true));
     let cluster = Cluster::builder(name).cluster_id("balanced").seed(seed).start().await?;
     let offer = Services::new(&cluster).offer("greeter", incoming.local_addr()?)?;
-    let drained = async {
+
+    let stop = CancellationToken::new();
+    let overdue = async {
         if let Ok(1) = stdin().read(&mut [0]).await {
             freeze();
         }
         offer.drain("stopping").await;
+        stop.cancel();
+        // One open stream would keep the server running for ever.
+        sleep(Duration::from_secs(10)).await;
     };
     let service = balanced::service(name);
-    Server::builder().serve_with_incoming_shutdown(service, incoming, drained).await?;
+    tokio::select! {
+        result = Server::builder().serve_with_incoming_shutdown(service, incoming, stop.cancelled()) => result?,
+        () = overdue => {}
+    }
     cluster.leave().await;
     Ok(())
 }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 use tonic::transport::Server;
 
-use crate::network::{Listener, connect};
+use crate::network::{Listener, dial};
 
 const SERVERS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 const PERIOD: Duration = Duration::from_secs(20);
@@ -51,7 +51,7 @@ fn two_minutes_without_gossip_fail_no_call() {
 
     sim.client("client", async {
         let cluster = Cluster::builder("client").listen("client:7000").seed("a:7000").start().await?;
-        let greet = balanced::client(&cluster, connect)?;
+        let greet = balanced::client(&cluster, dial)?;
         cluster.wait_for_key(None, "service.greeter", PERIOD).await?;
         call_all("before the cut", &greet).await;
 

@@ -7,4 +7,7 @@ mod load;
 mod network;
 #[cfg(unix)]
 mod processes;
+#[cfg(unix)]
+mod readme;
 mod simulated;
+mod statuses;

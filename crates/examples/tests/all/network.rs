@@ -14,10 +14,17 @@ use turmoil::net::{TcpListener, TcpStream};
 
 /// Creates a lazy tonic channel that connects through turmoil.
 pub(crate) fn connect(endpoint: &Endpoint) -> Channel {
-    endpoint.connect_with_connector_lazy(tower::service_fn(|uri: Uri| async move {
-        let address = uri.authority().map(ToString::to_string).unwrap_or_default();
-        TcpStream::connect(address).await.map(TokioIo::new)
-    }))
+    endpoint.connect_with_connector_lazy(tower::service_fn(open))
+}
+
+/// Like [`connect`], but connects at once, as a balancer needs.
+pub(crate) async fn dial(endpoint: Endpoint) -> Result<Channel, tonic::transport::Error> {
+    endpoint.connect_with_connector(tower::service_fn(open)).await
+}
+
+async fn open(uri: Uri) -> io::Result<TokioIo<TcpStream>> {
+    let address = uri.authority().map(ToString::to_string).unwrap_or_default();
+    TcpStream::connect(address).await.map(TokioIo::new)
 }
 
 pub(crate) struct Listener(TcpListener);

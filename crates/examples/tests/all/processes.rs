@@ -95,7 +95,7 @@ fn balancer_tracks_joining_leaving_and_killed_servers() {
 #[tokio::test(flavor = "multi_thread")]
 async fn rolling_restart_fails_no_tonic_call() {
     let cluster = Cluster::builder("client").cluster_id("balanced").start().await.unwrap();
-    let greet = balanced::client(&cluster, Endpoint::connect_lazy).unwrap();
+    let greet = balanced::client(&cluster, balanced::dial).unwrap();
     let start = |name: &str| -> Child {
         let mut command = Command::new(env!("CARGO_BIN_EXE_balanced"));
         command.args([name, &cluster.local_addr().to_string()]).stdin(Stdio::piped()).spawn().unwrap()
@@ -136,13 +136,4 @@ async fn rolling_restart_fails_no_tonic_call() {
     let (servers, _) = join(restart, join_all((0..4).map(|_| call_steadily()))).await;
     join_all(servers.into_iter().map(stop)).await;
     println!("rolling restart: none of {} calls failed", calls.get());
-}
-
-#[test]
-fn tower_recipe_matches_the_tested_program() {
-    let page = include_str!("../../../tidings-tower/README.md");
-    let recipe = page.split("```").nth(1).unwrap().strip_prefix("rust").unwrap();
-    let program = include_str!("../../src/balanced.rs");
-    let program: String = program.split_whitespace().collect();
-    assert!(program.contains(&recipe.split_whitespace().collect::<String>()), "{recipe}");
 }

@@ -2,15 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_lite::future::or;
-use tidings_driver::Runtime;
+use tidings_driver::{Member, Runtime};
+use tracing::warn;
 
 use super::service::{Instances, Service};
-use super::{Catalogue, Lookup, Shared, lock, read};
+use super::{Catalogue, Lookup, MAX_SERVICES, Shared, lock, read};
 use crate::keys::plain_key;
 
 /// How many requests there are for each name in lower case.
@@ -21,11 +22,14 @@ pub(crate) struct Request {
     catalogue: Catalogue,
     /// In lower case.
     name: String,
+    has_warned: AtomicBool,
 }
 
 /// The result of a lookup, and what it was made from.
 pub(crate) struct Answer {
     pub(crate) instances: Instances,
+    /// For each instance, a number that changes when its member restarts.
+    pub(crate) processes: Vec<Option<u64>>,
     pub(crate) is_inconclusive: bool,
     /// `None` if the answer may change without a new revision.
     source: Option<Source>,
@@ -48,7 +52,7 @@ impl Catalogue {
         if let Some(requested) = &self.shared.requested {
             *lock(requested).entry(name.clone()).or_default() += 1;
         }
-        Request { catalogue: self.clone(), name }
+        Request { catalogue: self.clone(), name, has_warned: AtomicBool::new(false) }
     }
 }
 
@@ -90,7 +94,8 @@ impl Request {
         self.catalogue.shared.revision.load(Ordering::Acquire)
     }
 
-    /// Looks the service up. The result shares the instances of the `last` one if they are equal.
+    /// Looks the service up. The result shares the instances of the `last` one if they are equal, and no member
+    /// has restarted.
     pub(crate) fn answer(&self, last: Option<&Answer>) -> Answer {
         let shared = &self.catalogue.shared;
         // The task would do this a moment later, but a program expects an answer as soon as its node is synced.
@@ -98,6 +103,7 @@ impl Request {
         if !is_followed() && shared.cluster.is_synced() {
             shared.in_turn(Shared::sweep);
         }
+        self.warn_if_left_out();
 
         let revision = self.revision();
         let source =
@@ -113,8 +119,23 @@ impl Request {
 
         let is_inconclusive = found.is_none();
         let instances = found.unwrap_or_default();
-        let equal = last.map(|last| &last.instances).filter(|last| **last == instances).cloned();
-        Answer { instances: equal.unwrap_or(instances), is_inconclusive, source: source.filter(|_| !is_inconclusive) }
+        let members = source.as_ref().map(|source| source.service.group().load());
+        let processes = Vec::from_iter(instances.iter().map(|it| Some(process(members.as_ref()?.get(it.member())?))));
+
+        let equal = last.filter(|last| last.instances == instances && last.processes == processes);
+        let instances = equal.map_or(instances, |last| Arc::clone(&last.instances));
+        Answer { instances, processes, is_inconclusive, source: source.filter(|_| !is_inconclusive) }
+    }
+
+    /// Logs once that the catalogue has no room for this service, since its list only says that it is inconclusive.
+    fn warn_if_left_out(&self) {
+        if self.catalogue.is_full() && self.service().is_none() && !self.has_warned.swap(true, Ordering::Relaxed) {
+            warn!(
+                service = self.name,
+                "cannot follow more than {MAX_SERVICES} services, so this one's list stays inconclusive; drop the \
+                 found services that are no longer used"
+            );
+        }
     }
 
     /// Returns a future that ends when an answer may differ from one given right after this call. Both yield `None` once
@@ -143,6 +164,11 @@ impl Request {
     fn service(&self) -> Option<Arc<Service>> {
         read(&self.catalogue.shared.services).get(&self.name).cloned()
     }
+}
+
+/// The generation also changes when a node moves, so it counts only for aiocluster's nodes, which have no run.
+fn process(member: &Member) -> u64 {
+    member.run.map_or(member.id.generation_id(), |run| run.number().into())
 }
 
 impl Drop for Request {

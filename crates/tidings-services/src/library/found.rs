@@ -38,8 +38,9 @@ impl Service {
 
     /// Returns the current list. Unless that has changed or is inconclusive, this takes no lock and allocates nothing.
     ///
-    /// The list includes this node's own offers at once, and all others' as soon as
-    /// [`wait_until_synced`](tidings_driver::Cluster::wait_until_synced) has returned.
+    /// Until the node is [synced](tidings_driver::Cluster::wait_until_synced), the list is empty and
+    /// [inconclusive](Instances::is_inconclusive), even if this node offers the service. From then on, it has all
+    /// members' offers, and shows changes to this node's own at once.
     #[must_use]
     #[inline]
     pub fn load(&self) -> Instances {
@@ -57,8 +58,8 @@ impl Service {
     }
 
     /// Waits until the list differs from `seen`, and returns it. That includes the end of an
-    /// [inconclusive](Instances::is_inconclusive) list, and the start or end of a hold. Returns `None` once the node has
-    /// stopped.
+    /// [inconclusive](Instances::is_inconclusive) list, the start or end of a hold, and the restart of a listed
+    /// member. Returns `None` once the node has stopped.
     pub async fn changed(&self, seen: &Instances) -> Option<Instances> {
         loop {
             // Begin to watch before looking, so that no change is missed.
@@ -97,6 +98,13 @@ impl Instances {
     #[must_use]
     pub fn is_same(&self, other: &Instances) -> bool {
         Arc::ptr_eq(&self.0.instances, &other.0.instances) && self.is_inconclusive() == other.is_inconclusive()
+    }
+
+    /// For each instance, a number that changes when its member restarts. For tidings-tower.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn processes(&self) -> &[Option<u64>] {
+        &self.0.processes
     }
 }
 

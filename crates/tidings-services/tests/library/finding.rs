@@ -210,3 +210,27 @@ fn name_that_no_service_can_have_is_refused() {
         }
     });
 }
+
+#[test]
+fn service_beyond_the_limit_is_logged_once_and_followed_when_there_is_room() {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let _logging =
+        tracing::subscriber::set_default(tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).finish());
+
+    simulate(async |site| {
+        let client = site.builder("client").start().await.unwrap();
+        let services = Services::new(&client);
+        let mut found = Vec::from_iter((0..1_024).map(|number| services.find(&format!("s{number}")).unwrap()));
+        let _seed = site.start("seed").await;
+        until(&found[0], "").await;
+
+        let surplus = services.find("surplus").unwrap();
+        assert_eq!([described(&surplus.load()), described(&found[1].load())], ["inconclusive", ""]);
+        found.clear();
+        until(&surplus, "").await;
+    });
+
+    let log = std::fs::read_to_string(log).unwrap();
+    let warnings = Vec::from_iter(log.lines().filter(|line| line.contains("more than 1024 services")));
+    assert!(matches!(warnings[..], [only] if only.contains("surplus")), "{log}");
+}

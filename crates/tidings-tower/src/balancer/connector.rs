@@ -1,0 +1,85 @@
+//! The tasks that keep a connection to each listed instance.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use fastrand::Rng;
+use futures_core::future::BoxFuture;
+use futures_lite::StreamExt;
+use tidings_driver::Runtime;
+use tidings_services::internal::Task;
+use tidings_services::{Instance, Service};
+use tower::discover::Change;
+use tracing::{debug, info, warn};
+
+use super::error::describe;
+use super::pool::{Pool, Slot};
+use crate::discover_service;
+
+/// Long enough for a connection whose first two SYNs are lost.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+
+pub(super) type Connect<S> = Arc<dyn Fn(Instance) -> BoxFuture<'static, Result<S, String>> + Send + Sync>;
+
+/// Runs one task for each listed instance.
+pub(super) async fn follow<R: Runtime, S: Send + 'static>(service: Service, pool: Arc<Pool<S>>, connect: Connect<S>) {
+    let name = service.name().to_owned();
+    let mut changes = discover_service(service, |instance| Ok::<_, Infallible>(instance.clone()));
+    // Without a seed, clients merely pause in step with each other.
+    let seed = R::random_seed().unwrap_or_default();
+    let mut random = Rng::with_seed(u64::from_le_bytes(std::array::from_fn(|at| seed[at])));
+
+    let mut tasks = BTreeMap::new();
+    while let Some(Ok(change)) = changes.next().await {
+        match change {
+            Change::Insert(key, instance) => {
+                let slot = Slot::new(Arc::clone(&pool), instance);
+                let work = keep_connected::<R, S>(name.clone(), slot, Arc::clone(&connect), random.fork());
+                tasks.insert(key, Task::spawn::<R>(work))
+            }
+            Change::Remove(key) => tasks.remove(&key),
+        };
+    }
+
+    // The node has stopped, but its last instances may still serve.
+    pending().await
+}
+
+/// Connects, and does so again whenever the connection is in doubt or gone.
+async fn keep_connected<R: Runtime, S: Send>(service: String, mut slot: Slot<S>, connect: Connect<S>, mut random: Rng) {
+    let instance = describe(slot.instance());
+    let mut pause = FIRST_PAUSE;
+    let mut is_failing = false;
+
+    loop {
+        debug!(service, instance, "connecting");
+        let attempt = R::timeout(CONNECT_TIMEOUT, connect(slot.instance().clone())).await;
+        match attempt.unwrap_or_else(|| Err(format!("no answer within {CONNECT_TIMEOUT:?}"))) {
+            Ok(client) => {
+                if is_failing {
+                    info!(service, instance, "connected to this instance again");
+                }
+                is_failing = false;
+                slot.replace(client);
+            }
+            Err(error) => {
+                if !is_failing {
+                    warn!(service, instance, error, "cannot connect to this instance; trying again while it is listed");
+                }
+                is_failing = true;
+                slot.fail(error);
+            }
+        }
+
+        // Success also pauses, because a server may accept each connection and then hang up.
+        R::sleep(pause * random.u32(80..=120) / 100).await;
+        let rested = R::now();
+        slot.until_in_doubt().await;
+        pause = if R::now() > rested + LONGEST_PAUSE { FIRST_PAUSE } else { LONGEST_PAUSE.min(2 * pause) };
+    }
+}

@@ -13,3 +13,4 @@ mod readme;
 mod replication;
 mod runtime;
 mod services_page;
+mod testing_page;

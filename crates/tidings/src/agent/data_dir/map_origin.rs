@@ -3,6 +3,8 @@
 //! After a start with new seeds, the stored keys are *unverified*, and the map withholds them. A file records that, since
 //! the seeds are no longer new at the next start. Keys that the map then refuses are set aside as *foreign*, unless the
 //! members show that the cluster is the same.
+//!
+//! An agent that has never had a peer may be the cluster's first member, so its keys are merged, with a warning.
 
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -11,7 +13,7 @@ use std::time::Instant;
 use std::{fs, io};
 
 use tidings_services::internal::Warning;
-use tidings_tokio::{Address, Cluster};
+use tidings_tokio::{Address, Cluster, SharedMap};
 use tracing::warn;
 
 use super::map_file::{MapFile, SHARED};
@@ -29,6 +31,8 @@ const ADVICE: &str = "To merge them into this cluster's, stop the agent, rename 
 
 pub(super) struct MapOrigin {
     directory: PathBuf,
+    /// Whether an earlier run has stored members.
+    had_peers: bool,
     is_unverified: AtomicBool,
     /// The name of a file with foreign keys, and since when it is known.
     foreign: Mutex<Option<(String, Instant)>>,
@@ -43,6 +47,7 @@ impl MapOrigin {
 
         MapOrigin {
             directory: directory.to_owned(),
+            had_peers: directory.join(MEMBERS).exists(),
             is_unverified: directory.join(UNVERIFIED).exists().into(),
             foreign: foreign.map(|name| (name, Instant::now())).into(),
         }
@@ -109,6 +114,32 @@ impl MapOrigin {
         warn!("{}. {ADVICE}", describe(&name));
         *lock(&self.foreign) = Some((name, Instant::now()));
         Ok(())
+    }
+
+    /// Warns when an agent that has only ever been alone brings keys into a cluster, where they may replace other values.
+    pub(super) async fn warn_of_lone_keys(&self, cluster: &Cluster, map: &SharedMap, has_stored_keys: bool) {
+        if self.had_peers || self.is_unverified() {
+            return;
+        }
+
+        if !has_stored_keys {
+            let first_entry = map.changes("").all_entries().next().await;
+            let is_alone = cluster.snapshot().members.len() == 1;
+            if first_entry.is_none() || !is_alone {
+                return;
+            }
+        }
+
+        let mut live = cluster.watch_live_nodes();
+        while live.current().len() < 2 {
+            if live.changed().await.is_none() {
+                return;
+            }
+        }
+        warn!(
+            "this agent stored shared keys before it had any peer, and now merges them into the cluster's, where they \
+             replace or delete older values. Unless this agent began the cluster, check 'tidings shared list'"
+        );
     }
 
     pub(super) fn warning(&self) -> Option<Warning> {

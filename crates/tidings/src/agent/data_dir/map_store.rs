@@ -28,6 +28,8 @@ pub(in crate::agent) struct MapStore {
     state: Arc<Mutex<State>>,
     /// The file has been read, and no row was damaged.
     was_read_whole: AtomicBool,
+    /// The file held entries before the node started.
+    had_entries: bool,
     pub(super) health: Health,
 }
 
@@ -50,6 +52,7 @@ impl MapStore {
             cluster_id: cluster_id.to_owned(),
             cluster: OnceLock::new(),
             was_read_whole: file.as_ref().is_some_and(MapFile::is_current).into(),
+            had_entries: file.as_ref().is_some_and(|file| !file.entries().is_empty()),
             state: Arc::new(Mutex::new(State { file, changes: None, last: None })),
             health,
         })
@@ -81,8 +84,18 @@ impl MapStore {
         self.state.lock().await.file.as_ref().map(MapFile::entries).unwrap_or_default()
     }
 
-    /// Stores each change of the map, and tries again after a failure.
+    /// Keeps the file up to date until the node stops.
     pub(in crate::agent) async fn keep_stored(self: Arc<Self>, map: SharedMap) {
+        let warning = async {
+            if let Some(cluster) = self.cluster.get() {
+                self.directory.map_origin.warn_of_lone_keys(cluster, &map, self.had_entries).await;
+            }
+        };
+        tokio::join!(warning, Arc::clone(&self).store_changes(&map));
+    }
+
+    /// Stores each change of the map, and tries again after a failure.
+    async fn store_changes(self: Arc<Self>, map: &SharedMap) {
         let mut changes = map.changes("").all_entries();
         loop {
             while changes.try_next().is_some() {}

@@ -76,6 +76,47 @@ fn sample_of_a_moved_host_keeps_its_marks() {
     assert_eq!(join(&directory, &third, &["--shared"]).shared(), json!({"flag": "first", "limit": "7"}));
 }
 
+/// Stops the agent, and returns how often it has warned of keys from before its first peer.
+fn lone_key_warnings(mut agent: Agent) -> usize {
+    agent.process.signal(Signal::TERM);
+    agent.process.wait();
+    agent.process.log().lines().filter(|line| line.contains("WARN") && line.contains("before it had any peer")).count()
+}
+
+#[test]
+fn lone_agent_warns_once_when_its_stored_keys_enter_a_cluster() {
+    let production = Agent::sharing("production", &[]);
+    production.share("flag?stamp=1", "production");
+    let directory = Directory::new();
+    let lone = directory.agent(&["--shared"]).opened();
+    lone.share("flag", "laptop");
+    assert_eq!(lone_key_warnings(lone), 0, "it is still alone");
+
+    for warnings in [1, 0] {
+        let joined = join(&directory, &production, &["--shared"]);
+        eventually("the merge", || (production.shared()["flag"] == "laptop").then_some(()));
+        assert_eq!(lone_key_warnings(joined), warnings);
+    }
+}
+
+#[test]
+fn lone_agent_that_joins_without_a_restart_warns_only_if_it_brings_keys() {
+    for brings_keys in [true, false] {
+        let production = Agent::sharing("production", &[]);
+        production.share("limit", "7");
+        let directory = Directory::new();
+        let lone = directory.agent(&["--shared"]).opened();
+        if brings_keys {
+            lone.unshare("flag");
+        }
+
+        assert_eq!(lone.call("POST", "/v1/join", field(&production.ready, "address").as_bytes()).status, 200);
+        eventually("the cluster's key", || (lone.shared()["limit"] == "7").then_some(()));
+        lone.share("other", "1");
+        assert_eq!(lone_key_warnings(lone), usize::from(brings_keys));
+    }
+}
+
 #[test]
 fn cluster_with_new_seeds_keeps_its_keys() {
     let seed = Agent::sharing("seed", &[]);

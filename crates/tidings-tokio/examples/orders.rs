@@ -25,20 +25,20 @@ async fn main() -> ExitCode {
 
 async fn run() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().collect();
-    let [_, role, name, ip, seeds] = &arguments[..] else {
-        return Err("usage: orders server|client NAME IP SEED,SEED".into());
+    let [_, role, name, address, seeds] = &arguments[..] else {
+        return Err("usage: orders server|client NAME IP:PORT SEED,SEED".into());
     };
 
     let node = Cluster::builder(name)
         .cluster_id("production")
         .key_file("cluster.key")
-        .listen(format!("{ip}:7000"))
+        .listen(address)
         .seeds(seeds.split(','))
         .start()
         .await?;
 
     let result = if role == "server" {
-        serve(&node, ip).await
+        serve(&node).await
     } else {
         tokio::select! {
             result = call_servers(&node) => result,
@@ -50,8 +50,9 @@ async fn run() -> Result<(), Box<dyn Error>> {
     result
 }
 
-async fn serve(node: &Cluster, ip: &str) -> Result<(), Box<dyn Error>> {
-    let listener = TcpListener::bind(format!("{ip}:8080")).await?;
+async fn serve(node: &Cluster) -> Result<(), Box<dyn Error>> {
+    // With port 0, the system chooses a free port. Clients learn it from the offer.
+    let listener = TcpListener::bind((node.local_addr().ip(), 0)).await?;
     let offer = Services::new(node).offer("orders", listener.local_addr()?)?;
 
     let stop = async {

@@ -93,8 +93,8 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.service }} has vanished with its last members"
-          why: "They died or left without withdrawing or draining it, or its leases lapsed, so its callers get no address. This alert lasts for 72 hours."
-          action: "`tidings history --service NAME` has the causes. If the service is retired, run `tidings forget MEMBER` for each of its last members, at one agent. After a lapse, run `tidings delete KEY` on their hosts instead."
+          why: "They died or left without withdrawing or draining it, or its last instances lapsed or crashed, so its callers get no address. This alert lasts for 72 hours."
+          action: "`tidings history --service NAME` has the causes. If the service is retired, run `tidings forget MEMBER` for each of its last members, at one agent. After an expired lease, run `tidings delete KEY` on their hosts instead."
 
       - alert: TidingsServiceDegraded
         # Only the agents that see the most instances serve count. One is enough: a restarted agent may not know the dead.

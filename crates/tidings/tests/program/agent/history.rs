@@ -214,6 +214,8 @@ fn file_follows_a_change_without_a_stop_and_then_rests() {
     let contents = || fs::read(file(&directory)).unwrap_or_default();
     eventually("the row on the disk", || String::from_utf8_lossy(&contents()).find(r#""stopped""#));
 
+    // While a member is away, the agent notes from time to time that it is still watching.
+    let _two = join("two", &one, &[]);
     eventually("a rest", || {
         let before = contents();
         one.set("load", &format!("{:?}", std::time::Instant::now()));

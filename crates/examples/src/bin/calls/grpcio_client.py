@@ -9,6 +9,8 @@ import grpc
 
 def connect(addresses: str, has_tls: bool) -> grpc.Channel:
     options = [("grpc.lb_policy_name", "round_robin"), ("grpc.enable_http_proxy", 0)]
+    # The default is the whole list, which tonic refuses.
+    options.append(("grpc.default_authority", addresses.split(":")[0]))
     if not has_tls:
         return grpc.insecure_channel(f"ipv4:{addresses}", options)
 

@@ -71,6 +71,7 @@ fn play(scenario: &'static Scenario) -> Result<()> {
     let details = ours.splitn(3, ' ').last().unwrap_or_default();
     println!("| {} | {} | {failed} | {tonic} | {grpcio} | {details} |", scenario.name, scenario.calls);
 
+    ensure!(tonic.max(grpcio) < scenario.calls, "a client got no answer at all, so the comparison is void");
     let most = match scenario.target {
         Target::Undisturbed => {
             ensure!(number(&ours, "connects")? == 3, "the Balancer has connected again");

@@ -29,9 +29,12 @@ struct State<S> {
 
 struct Connection<S> {
     client: S,
+    /// How often `client` has been replaced.
+    edition: u64,
     target: Arc<Target>,
     answers: u64,
-    /// The open calls that began after the last answer.
+    /// The open calls that began after the last answer, also on former clients. If a new client started at zero, it
+    /// would attract all long polls.
     unanswered: usize,
     is_in_doubt: bool,
     last_turn: u64,
@@ -48,7 +51,7 @@ struct Rank {
 /// What the successive connections to one instance share.
 pub(super) struct Target {
     pub(super) instance: Instance,
-    /// Its connection has come into doubt, or has been removed.
+    /// Its connection has come into doubt, or has been replaced or removed.
     troubled: Event,
 }
 
@@ -82,6 +85,10 @@ impl<S> State<S> {
             self.order.insert(connection.rank(), id);
         }
         Some(result)
+    }
+
+    fn edition(&self, id: Id) -> Option<u64> {
+        self.connections.get(&id).map(|connection| connection.edition)
     }
 
     fn is_sound(&self, id: Option<Id>) -> bool {
@@ -119,7 +126,15 @@ impl<S> Pool<S> {
             connection.last_turn = turn;
 
             let target = Arc::clone(&connection.target);
-            Call { client, is_answered: false, pool: self, id, target, answers_before: connection.answers }
+            Call {
+                client,
+                is_answered: false,
+                pool: self,
+                id,
+                edition: connection.edition,
+                target,
+                answers_before: connection.answers,
+            }
         })
     }
 
@@ -141,7 +156,8 @@ impl<S> Pool<S> {
     fn add(&self, client: S, target: Arc<Target>) -> Id {
         let mut state = self.lock();
         let id = state.next_number();
-        let connection = Connection { client, target, answers: 0, unanswered: 0, is_in_doubt: false, last_turn: id };
+        let connection =
+            Connection { client, edition: 0, target, answers: 0, unanswered: 0, is_in_doubt: false, last_turn: id };
         state.order.insert(connection.rank(), id);
         state.connections.insert(id, connection);
         drop(state);
@@ -184,9 +200,19 @@ impl<S> Slot<S> {
         &self.target.instance
     }
 
-    pub(super) fn replace(&mut self, client: S) {
-        self.clear();
-        self.connection = Some(self.pool.add(client, Arc::clone(&self.target)));
+    pub(super) fn replace(&mut self, mut client: S) {
+        let renew = |connection: &mut Connection<S>| {
+            std::mem::swap(&mut connection.client, &mut client);
+            connection.edition += 1;
+            connection.is_in_doubt = false;
+        };
+
+        if self.connection.and_then(|id| self.pool.lock().update(id, renew)).is_some() {
+            self.target.troubled.notify(usize::MAX);
+        } else {
+            self.clear();
+            self.connection = Some(self.pool.add(client, Arc::clone(&self.target)));
+        }
     }
 
     /// Records a failure to connect, and removes the former connection unless that has answered meanwhile.
@@ -222,6 +248,7 @@ pub(super) struct Call<'a, S> {
     pub(super) is_answered: bool,
     pool: &'a Pool<S>,
     id: Id,
+    edition: u64,
     target: Arc<Target>,
     answers_before: u64,
 }
@@ -231,15 +258,17 @@ impl<'a, S> Call<'a, S> {
         &self.target.instance
     }
 
-    /// Waits until the call's connection has left the pool.
+    /// Waits until the call's client has left the pool.
     pub(super) fn until_removed(&self) -> impl Future<Output = ()> + use<'a, S> {
-        let Call { pool, id, .. } = *self;
+        let Call { pool, id, edition, .. } = *self;
         let target = Arc::clone(&self.target);
-        async move { pool.until(&target.troubled, |state| !state.connections.contains_key(&id)).await }
+        async move { pool.until(&target.troubled, |state| state.edition(id) != Some(edition)).await }
     }
 
     pub(super) fn discard_connection(&self, cause: String) {
-        self.pool.remove(self.id, Some(Failure { target: Arc::clone(&self.target), cause }));
+        if self.pool.lock().edition(self.id) == Some(self.edition) {
+            self.pool.remove(self.id, Some(Failure { target: Arc::clone(&self.target), cause }));
+        }
     }
 }
 
@@ -252,7 +281,7 @@ impl<S> Drop for Call<'_, S> {
                 connection.is_in_doubt = false;
             } else if connection.answers == self.answers_before {
                 connection.unanswered -= 1;
-                connection.is_in_doubt = true;
+                connection.is_in_doubt |= connection.edition == self.edition;
             }
             connection.is_in_doubt
         });

@@ -93,6 +93,20 @@ fn dropped_call_reconnects_only_if_nobody_was_answered_meanwhile() {
 }
 
 #[test]
+fn new_connection_attracts_no_long_polls_and_is_not_blamed_for_old_ones() {
+    simulate([Healthy; 3], async |site| {
+        let give_up = |seconds| Simulated::timeout(seconds * SECOND, site.call(LONG_POLL));
+        // The first and the fourth call go to the same server.
+        let first = zip(zip(give_up(4), give_up(9)), zip(give_up(9), give_up(6)));
+        assert_eq!(zip(first, site.load(116, 20, LONG_POLL)).await.1, 0);
+
+        let shares = site.take_shares();
+        assert!(shares.iter().all(|share| share.abs_diff(40) <= 4), "{shares:?}");
+        assert_eq!(site.connects().iter().sum::<usize>(), 4);
+    });
+}
+
+#[test]
 fn answer_restores_a_connection_although_connecting_fails() {
     simulate([Healthy, Refusing, Refusing], async |site| {
         site.servers[0].lock().mode = Full;

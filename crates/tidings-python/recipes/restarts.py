@@ -1,7 +1,7 @@
 """Counts the requests that fail while the recipes' servers restart, or replace their workers.
 
 A client sends 40 requests a second to the listed instances in turn, without retries. Arguments select the scenarios
-whose names contain them.
+whose names contain them. Use an idle machine: a server that cannot keep up drops its queue when it stops.
 """
 
 import itertools
@@ -151,7 +151,7 @@ def scenarios() -> Iterator[Scenario]:
     yield Scenario("kill: gunicorn, two workers", GUNICORN, Site.kill)
 
     flask = GUNICORN.replace("--workers 2", "--max-requests 80")
-    fastapi = flask.replace("web:app", "asgi:app --worker-class asgi")
+    fastapi = flask.replace("web:app", "asgi:app --worker-class asgi --preload")
     yield Scenario("recycle: gunicorn, one worker", flask, Site.recycle)
     yield Scenario("recycle: FastAPI under gunicorn, one worker", fastapi, Site.recycle, edits=ASGI_UNDER_GUNICORN)
     limited = f"{UVICORN} --limit-max-requests 80"

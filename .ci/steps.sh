@@ -118,7 +118,7 @@ step_python() {
         cd crates/tidings-python
         run ruff format --check --config pyproject.toml . ../suites/{released,operations}
         run ruff check --config pyproject.toml . ../suites/{released,operations}
-        run mypy tests examples ../suites/operations/src/library/member.py
+        run mypy tests examples ../suites/operations/src/*/*.py
         run mypy --package tidings
         run python -m mypy.stubtest tidings._native
         run pytest --quiet
@@ -243,10 +243,15 @@ step_browser() {
 
 # The files of docs/operations, by the programs that are to read them.
 step_operations() {
+    local environment=$target/operations wheel
     run cargo test --locked "${workspace[@]}" --features tidings-operations/kubernetes --test kubernetes
     need_systemd_and_openssl
     need_prometheus
     program tidings-operations run --program "$target/debug/tidings"
+
+    wheel=$(wheel_in_new_environment "$environment")
+    run "$environment/bin/pip" install --quiet "$wheel"
+    program tidings-operations endings --program "$target/debug/tidings" --python "$environment/bin/python"
 }
 
 # The operator's tutorial and the recipes that go on from it, on hosts that run systemd. Then the tutorial's nginx

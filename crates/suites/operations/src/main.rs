@@ -9,6 +9,8 @@ mod certificates;
 #[cfg(unix)]
 mod dns;
 #[cfg(unix)]
+mod endings;
+#[cfg(unix)]
 mod host;
 #[cfg(unix)]
 mod library;
@@ -48,6 +50,9 @@ struct Cli {
 enum Command {
     /// Run the checks with OpenSSL, systemd and Prometheus; fails if one cannot be run.
     Run,
+    /// Crash and stop the last instances of services, and check which alerts Prometheus fires.
+    #[cfg(unix)]
+    Endings(endings::EndingsArgs),
     /// Follow the operator's tutorial and then the other recipes, on hosts that run systemd. Needs Linux and root.
     #[cfg(unix)]
     Tutorial(tutorial::TutorialArgs),
@@ -101,6 +106,8 @@ fn run(Cli { command, program, isolated }: Cli) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let checked = match command {
         Command::Run => check_files(&program, folder.path()),
+        #[cfg(unix)]
+        Command::Endings(args) => endings::check(&args, &program, folder.path()),
         #[cfg(unix)]
         Command::Member(args) => library::member::run(&args),
         #[cfg(unix)]

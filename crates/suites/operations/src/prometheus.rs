@@ -14,7 +14,7 @@ use crate::agent::{DEADLINE, WAIT, agent};
 use crate::manual::{Section, adapted};
 
 const PACKAGE: &str = "prometheus";
-const TOKEN: &str = "a-token-for-these-checks";
+pub(crate) const TOKEN: &str = "a-token-for-these-checks";
 
 /// Checks the alert rules, their tests and the scrape configuration with promtool.
 pub(crate) fn check_files() -> Result<()> {
@@ -109,7 +109,7 @@ fn check_metrics(folder: &Path, agent: &str) -> Result<()> {
 
 /// Starts Prometheus with the documented configuration, changed to scrape `agents` every second. Returns its process
 /// and URL.
-fn start(folder: &Path, token: &Path, agents: &[&str]) -> Result<(Running, String)> {
+pub(crate) fn start(folder: &Path, token: &Path, agents: &[&str]) -> Result<(Running, String)> {
     fs::copy(path("alerts.yaml"), folder.join("alerts.yaml"))?;
     let targets = agents.iter().map(|agent| format!("{agent:?}")).collect::<Vec<_>>().join(", ");
     let changes = [
@@ -149,7 +149,7 @@ fn start_with(folder: &Path, text: &str) -> Result<(Running, String)> {
 }
 
 /// Runs a PromQL query and returns its samples.
-fn query(url: &str, expr: &str) -> Result<Vec<Value>> {
+pub(crate) fn query(url: &str, expr: &str) -> Result<Vec<Value>> {
     let data = get(url, "/api/v1/query", &[("query", expr)])?;
     data["result"].as_array().cloned().with_context(|| format!("no samples in {data}"))
 }

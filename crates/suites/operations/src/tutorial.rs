@@ -43,7 +43,7 @@ pub(crate) fn check(args: &TutorialArgs, program: &Path, folder: &Path) -> Resul
     none_fails(site, "a change of the tokens", recipes::change_tokens)?;
 
     silence::under_load(site, NGINX, Duration::from_secs(2))?;
-    silence::under_load(site, HAPROXY, Duration::from_secs(2))?;
+    silence::under_load(site, HAPROXY, silence::HAPROXY_DELAY)?;
     recipes::forget(site)?;
     passed("a member that will not come back")
 }

@@ -36,7 +36,7 @@ pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
     let mut agents = hosts.iter().map(start_agent).collect::<Result<Vec<_>>>()?;
 
     let proxy = &hosts[PROXY];
-    let trusting = [("retries 3", "retries 0"), ("default-server check", "default-server no-check")];
+    let trusting = [("retries 5", "retries 0"), ("default-server check", "default-server no-check")];
     let _haproxy = start_proxy(proxy, &adapted(&read("haproxy.cfg")?, &trusting)?)?;
     let _nginx = nginx::start_proxy(proxy, NGINX_PORT)?;
     wait_until_served_by(proxy.ip, &hosts[BACKENDS])?;

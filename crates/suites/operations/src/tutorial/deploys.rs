@@ -32,6 +32,7 @@ pub(crate) fn check(args: &DeploysArgs, program: &Path, folder: &Path) -> Result
     let site = &Site::boot(&args.image, program, folder)?;
     steps::follow(site)?;
     recipes::dns_and_haproxy(site)?;
+    silence::brief_outages(site)?;
     turn_retries_off(site)?;
 
     let [install, switch, add_workers, restart] =
@@ -68,10 +69,11 @@ pub(crate) fn check(args: &DeploysArgs, program: &Path, folder: &Path) -> Result
     restart_crashed_worker(site, first)?;
 
     turn_retries_on(site)?;
+    silence::brief_outages(site)?;
     silence::with_one_client(site, NGINX, ONE_TIMEOUT)?;
     silence::under_load(site, NGINX, TWO_TIMEOUTS)?;
-    silence::with_one_client(site, HAPROXY, TWO_TIMEOUTS)?;
-    silence::under_load(site, HAPROXY, TWO_TIMEOUTS)
+    silence::with_one_client(site, HAPROXY, silence::HAPROXY_DELAY)?;
+    silence::under_load(site, HAPROXY, silence::HAPROXY_DELAY)
 }
 
 /// Runs each line by itself, since a shell goes on after a failure before `&&`. The hosts work side by side.
@@ -87,7 +89,7 @@ fn turn_retries_off(site: &Site) -> Result<()> {
     let edit = |path: &str, changes: &[(&str, &str)]| {
         site.proxy.write(path, &adapted(&site.proxy.run(&format!("cp {path} {path}.shipped; cat {path}"))?, changes)?)
     };
-    edit(HAPROXY_FILE, &[("retries 3", "retries 0"), ("default-server check", "default-server no-check")])?;
+    edit(HAPROXY_FILE, &[("retries 5", "retries 0"), ("default-server check", "default-server no-check")])?;
     edit(NGINX_FILE, &[("proxy_pass", "proxy_next_upstream off; proxy_pass")])?;
     restart_proxies(site)
 }

@@ -1,14 +1,58 @@
-//! Unplugs a backend, and times the requests that begin afterwards, until it is declared dead.
+//! Silences a backend or the proxy's own link, and times the requests.
 
+use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
 use super::site::{HAPROXY, NGINX, Site};
+use crate::host::at_switch;
 use crate::{passed, traffic};
 
 /// A request that takes this long has waited for the unplugged backend.
 const DELAYED: Duration = Duration::from_millis(900);
+/// The delay that the manual states for a silent host behind HAProxy, with half a second for a busy machine.
+pub(super) const HAPROXY_DELAY: Duration = Duration::from_millis(4_500);
+
+const OUTAGES: usize = 5;
+const OUTAGE: Duration = Duration::from_millis(1_500);
+/// Not a multiple of HAProxy's check interval, so that each outage begins at another point of it.
+const BETWEEN_OUTAGES: Duration = Duration::from_millis(4_100);
+
+/// Drops all packets between the proxies and their backends, five times. The clients still reach the proxies.
+pub(super) fn brief_outages(site: &Site) -> Result<()> {
+    match [HAPROXY, NGINX].map(|proxy| outages_behind(site, proxy)) {
+        [Err(first), Err(second)] => Err(second.context(format!("{first:#}; and"))),
+        [first, second] => first.and(second),
+    }
+}
+
+fn outages_behind(site: &Site, proxy: (&str, u16)) -> Result<()> {
+    let url = site.url(proxy);
+    let chain = "add table bridge outage; add chain bridge outage link { type filter hook forward priority 0; }";
+    let rule = |direction| format!("add rule bridge outage link ip {direction} {} drop", site.proxy.ip);
+    let outages = || {
+        for _ in 0..OUTAGES {
+            at_switch(&format!("nft '{chain}; {}; {}'", rule("saddr"), rule("daddr")))?;
+            thread::sleep(OUTAGE);
+            at_switch("nft delete table bridge outage")?;
+            thread::sleep(BETWEEN_OUTAGES);
+        }
+        Ok(())
+    };
+    let request = || {
+        let began = Instant::now();
+        Ok(traffic::get(&url).map(|_| began.elapsed()))
+    };
+    let results = traffic::during(request, outages)?;
+
+    let what = format!("{OUTAGES} outages of {OUTAGE:?} behind {}", proxy.0);
+    let failed = results.iter().filter(|result| result.is_err()).count();
+    let slowest = results.iter().flatten().max().copied().unwrap_or_default();
+    ensure!(failed == 0, "{what}: {failed} of {} requests failed", results.len());
+    ensure!(slowest >= DELAYED, "{what}: no request was delayed, so no packet was dropped");
+    passed(&format!("{what}: none of {} requests failed, and the slowest took {slowest:.2?}", results.len()))
+}
 
 /// Sends requests at a steady rate, whether or not earlier ones are answered.
 pub(super) fn under_load(site: &Site, proxy: (&str, u16), max_delay: Duration) -> Result<()> {

@@ -62,7 +62,7 @@ fn let_nginx_follow(site: &Site) -> Result<()> {
 
     site.proxy.run(&install)?;
     site.proxy
-        .wait_for_output(&format!("grep -o server {} | wc -l", section.inline("/etc/nginx/conf.d/orders-")?), "3")?;
+        .wait_for_output(&format!("grep -o backup {} | wc -l", section.inline("/etc/nginx/conf.d/orders-")?), "3")?;
     site.proxy.write(section.inline("/etc/nginx/conf.d/orders.")?, &server)?;
     site.proxy.run(&try_out)?;
     site.wait_until_all_serve(NGINX)

@@ -142,6 +142,7 @@ function showHead({ cluster_id, self }, problems) {
   tell(byId("cluster"), brief(cluster_id));
   tell(byId("self"), page.nodes.length > 1 ? "" : brief(self));
   byId("nav-problems").hidden = problems.length === 0;
+  byId("nav-problems").dataset.severity = problems[0]?.severity ?? "";
   tell(byId("nav-problems"), count(problems.length));
   byId("nav-problems").setAttribute("aria-label", plural(problems.length, "problem"));
   const dead = page.present.members.filter(({ state }) => state === "dead").length;

@@ -53,7 +53,7 @@ class Subject {
     const more = why ? `: ${brief(why.replace(/^drained: /, ""), 300)}` : "";
     if (state === "left") return [...problems, { mark: state, said: ["It has left"], since, more }, ...evidence];
     if (drained) return [...problems, { mark: "drained", said: [state === "live" ? "It is drained" : `It is drained, and ${state}`], more }, ...evidence];
-    return [...(problems.length ? problems : [{ mark: state, said: [`It is ${state}`], since }]), ...evidence];
+    return [...(problems.length ? problems : [{ mark: state, said: [`It is ${state}`], since, more }]), ...evidence];
   }
 
   #serviceSaid() {

@@ -231,7 +231,8 @@ pub struct Contact {
     #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::optional_seconds"))]
     pub round_trip: Option<Duration>,
     /// Why this node cannot reach the member at its advertised address. `None` if the last attempt succeeded, or
-    /// there was none since the member joined or came back to life.
+    /// there was none since the member joined or came back to life. Timeouts are not recorded while this node is
+    /// congested, because they then say nothing about the member.
     pub failure: Option<DialFailure>,
     /// Like `failure`, for TCP alone: an answer over UDP does not clear it. Connections can be rare, so mind its age.
     pub connection_failure: Option<DialFailure>,

@@ -355,6 +355,7 @@ pub struct TidingsPb {
     #[prost(bool, tag = "19")]
     pub who: bool,
     /// The hash at which this page of the requested member table ends. Absent on the last page.
+    /// If it equals the request's cursor, the sender has spent its budget, and `rumours` names up to two members to ask.
     #[prost(fixed64, optional, tag = "20")]
     pub next: ::core::option::Option<u64>,
     /// The sender wants to continue after the reply. In an ANSWER, this requests a MORE. In a PROBE and its ANSWER, it

@@ -239,7 +239,7 @@ impl History {
             violate("which has left beside a member that has stayed");
         }
 
-        // "In a healthy cluster, a group lists [held](holding.md) members only while it has no live member"
+        // "In a healthy cluster, a group lists held members only while it has no live member"
         let has_settled = now > ended_at.max(past.returned_at) + AFTER_RETURN + TIMER_PRECISION;
         if !past.serving.is_empty() && has_settled && self.is_healthy_since(now) {
             violate("although another member has long answered");

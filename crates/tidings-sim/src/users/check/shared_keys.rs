@@ -176,7 +176,7 @@ impl History {
             if !self.is_healthy_since(*confirmed_at) {
                 continue;
             }
-            // "a member with that write in its [open map](shared-keys.md#read-and-write) is still running"
+            // "a member with that write in its open map is still running"
             let is_kept =
                 holders.iter().any(|holder| self.processes[*holder].is_running() && self.must_await(me, *holder));
             if is_kept && !ours.covers(entry) {
@@ -201,7 +201,7 @@ impl History {
         self.observe_tables();
         let others = self.sharing.participants.iter().filter(|(other, _)| **other != me);
         if let Err(error) = result {
-            // "if enough members have an [open map](shared-keys.md#read-and-write), and no member has just stopped"
+            // "if enough members have an open map, and no member has just stopped"
             let open = others.filter(|(other, theirs)| {
                 self.processes[**other].is_running() && theirs.opened_at.is_some_and(|at| at < began)
             });

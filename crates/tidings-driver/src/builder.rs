@@ -2,15 +2,12 @@
 
 mod addresses;
 pub(crate) mod advertise;
-pub(crate) mod convert;
 mod deprecated;
-pub(crate) mod error;
 mod hooks;
 #[cfg(feature = "key")]
 mod key;
 mod map;
 mod start;
-mod value;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -33,11 +30,10 @@ use crate::record;
 use crate::runtime::Runtime;
 use crate::transport::Transport;
 
-use convert::IntoKeyValues;
-use error::StartError;
+use crate::convert::IntoKeyValues;
+use crate::convert::value::IntoValue;
+use crate::error::start::StartError;
 pub use start::{Life, life};
-pub use value::IntoValue;
-pub(crate) use value::PlainValue;
 
 /// The timeout that aiocluster uses for its hooks.
 const DEFAULT_END_TIMEOUT: Duration = Duration::from_secs(5);
@@ -86,7 +82,7 @@ pub struct Builder<R> {
     predicate: Option<LivenessPredicate>,
     tls_name: Option<String>,
     #[cfg(feature = "tls-no-provider")]
-    tls: Option<crate::Tls>,
+    tls: Option<crate::encryption::tls::Tls>,
     #[cfg(feature = "key")]
     keys: Option<crate::encryption::key::KeySource>,
     #[cfg(feature = "key")]
@@ -95,8 +91,16 @@ pub struct Builder<R> {
     weak_handle: WeakCluster<R>,
 }
 
+impl<R: Runtime> Cluster<R> {
+    /// Returns a builder for a node with this name. The name must be unique in the cluster and the same at every
+    /// start.
+    pub fn builder(name: impl Into<String>) -> Builder<R> {
+        Builder::new(name.into())
+    }
+}
+
 impl<R: Runtime> Builder<R> {
-    pub(crate) fn new(name: String) -> Builder<R> {
+    fn new(name: String) -> Builder<R> {
         Builder {
             name,
             network: Arc::new(HostNetwork::<R>::new()),
@@ -257,7 +261,7 @@ impl<R: Runtime> Builder<R> {
 
     /// Encrypts all connections and authenticates both sides. Default: no TLS.
     #[cfg(feature = "tls-no-provider")]
-    pub fn tls(mut self, tls: crate::Tls) -> Self {
+    pub fn tls(mut self, tls: crate::encryption::tls::Tls) -> Self {
         self.tls = Some(tls);
         self
     }

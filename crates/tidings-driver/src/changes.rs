@@ -14,10 +14,10 @@ use futures_core::Stream;
 use futures_lite::stream;
 use tidings_core::{Member, NodeId, compact};
 
-use crate::events::stale::{Observer, Stale};
 use crate::group::selector::{Selector, is_same_process};
 use crate::group::{Group, MemberList};
 use crate::node::Shared;
+use crate::node::stale::{Observer, Stale};
 
 /// An item of [`Changes`]. For each name, the order is `Added`, any number of `Updated`, and `Removed`.
 #[derive(Clone, Debug, PartialEq)]

@@ -1,14 +1,12 @@
 //! The handle to a running node.
 
 mod extensions;
-pub(crate) mod join;
+mod join;
 #[cfg(feature = "key")]
 mod key;
 mod messages;
 mod notices;
 mod read;
-pub(crate) mod report;
-pub(crate) mod responses;
 #[cfg(feature = "tls-no-provider")]
 mod tls;
 mod wait;
@@ -27,29 +25,27 @@ use tidings_core::{
     Config, ConfigError, Conflict, Dialect, ForgetError, KeptOut, Member, NodeId, NodeState, Run, Snapshot,
 };
 
-use crate::builder::Builder;
-use crate::builder::convert::{self, IntoAddress, IntoAddresses};
 use crate::changes::Changes;
 use crate::cluster::extensions::Extensions;
-use crate::cluster::report::{LeaveReport, ShutdownReport};
+use crate::convert;
+use crate::convert::{IntoAddress, IntoAddresses};
 use crate::encryption::Encryption;
-use crate::events::Subscription;
 use crate::events::watch::Watch;
 use crate::group::Group;
 use crate::group::selector::Selector;
 use crate::map::{SharedError, SharedMap};
 use crate::names::lookups::check_seeds;
 use crate::node::Shared;
+use crate::node::bus::subscription::Subscription;
+use crate::node::report::{LeaveReport, ShutdownReport};
+use crate::node::seeds::Seed;
 use crate::runtime::Runtime;
-use crate::seeds::Seed;
 use crate::stats::ClusterStats;
 use crate::stats::history::RecentExchange;
 use crate::transport::port::Port;
 
 pub use join::JoinError;
 pub use messages::{Answer, Answers};
-pub use wait::WaitError;
-pub(crate) use wait::{live, live_values};
 pub use write::WriteError;
 
 /// A handle to a running member of a cluster.
@@ -88,12 +84,6 @@ impl Drop for Handle {
 }
 
 impl<R: Runtime> Cluster<R> {
-    /// Returns a builder for a node with this name. The name must be unique in the cluster and the same at every
-    /// start.
-    pub fn builder(name: impl Into<String>) -> Builder<R> {
-        Builder::new(name.into())
-    }
-
     pub(crate) fn new(shared: Arc<Shared>, port: Arc<Port>) -> Cluster<R> {
         Cluster { handle: Arc::new(Handle { shared, port, extensions: Extensions::default() }), runtime: PhantomData }
     }
@@ -196,7 +186,7 @@ impl<R: Runtime> Cluster<R> {
         self.shared().read(|node, now| node.phi(now, id))
     }
 
-    /// The dialect that the cluster currently speaks; see [`Builder::dialect`].
+    /// The dialect that the cluster currently speaks; see [`Builder::dialect`](crate::Builder::dialect).
     #[must_use]
     pub fn dialect(&self) -> Dialect {
         self.shared().read(|node, _| node.dialect())
@@ -332,7 +322,7 @@ impl<R: Runtime> Cluster<R> {
     /// Changes the address that the node advertises, for example after its machine got a new one, and returns the new
     /// identity. The generation increases by one; the run and the key-values stay the same. The listening address
     /// does not change, so listen on all interfaces if addresses come and go. A node that has
-    /// [chosen its address](Builder::advertise) no longer moves by itself once you give it another.
+    /// [chosen its address](crate::Builder::advertise) no longer moves by itself once you give it another.
     ///
     /// Peers that run tidings do not report a death. They accept the new address at once if both sides use TLS, and
     /// otherwise once the old address has been silent for about as long as a death takes. All of them, and this node,
@@ -346,7 +336,7 @@ impl<R: Runtime> Cluster<R> {
         self.shared().move_to(address.into_address()?)
     }
 
-    /// Replaces the seeds from the next round on. Accepts the same forms as [`Builder::seed`].
+    /// Replaces the seeds from the next round on. Accepts the same forms as [`Builder::seed`](crate::Builder::seed).
     ///
     /// # Errors
     ///
@@ -425,7 +415,7 @@ impl<R: Runtime> Cluster<R> {
     ///
     /// # Errors
     ///
-    /// Returns [`SharedError::Disabled`] if the node was started without [`Builder::shared_map`].
+    /// Returns [`SharedError::Disabled`] if the node was started without [`Builder::shared_map`](crate::Builder::shared_map).
     pub fn shared_map(&self) -> Result<SharedMap, SharedError> {
         SharedMap::of(self.shared()).ok_or(SharedError::Disabled)
     }

@@ -2,6 +2,7 @@
 
 #[cfg_attr(not(feature = "key"), path = "encryption/key/disabled.rs")]
 pub(crate) mod key;
+pub(crate) mod lease;
 #[cfg_attr(not(feature = "tls-no-provider"), path = "encryption/tls/disabled.rs")]
 pub(crate) mod tls;
 
@@ -13,8 +14,9 @@ use tidings_core::{Handshake, Link, PeerIdentity, Transmit};
 
 use crate::encryption::key::{DATAGRAM_OVERHEAD, Keyring};
 use crate::encryption::tls::Endpoint;
+use crate::error::failure::Failure;
 use crate::network::NetworkStream;
-use crate::transport::connection::{Failure, Stream};
+use crate::network::stream::{Established, Stream};
 
 /// The kind of encryption on the connections that a node opens; see
 /// [`Cluster::encryption`](crate::Cluster::encryption).
@@ -37,14 +39,6 @@ impl fmt::Display for Encryption {
             Encryption::Tls => "tls",
         })
     }
-}
-
-/// The result of a handshake.
-pub(crate) struct Established {
-    pub(crate) stream: Stream,
-    pub(crate) identity: PeerIdentity,
-    /// The time until the first of the peer's certificates expires, if it has any.
-    pub(crate) valid_for: Option<Duration>,
 }
 
 /// The mechanism that encrypts a node's traffic and authenticates its peers.

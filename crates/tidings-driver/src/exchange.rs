@@ -2,12 +2,10 @@
 //! [`OpenExchange`]. Then it keeps the connection for the next one, or closes it.
 
 mod connect;
-pub(crate) mod control;
+pub(crate) mod join;
 pub(crate) mod kept;
-pub(crate) mod log_limiter;
 mod open;
 mod steps;
-pub(crate) mod unconnected;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,12 +19,13 @@ use tracing::{Instrument, debug_span, warn};
 use self::kept::{IdleEvent, next_idle_event};
 use self::open::{End, OpenExchange};
 use self::steps::{Failed, Finished, Leftover, run_accepted, run_dialled, run_exchange, send_request};
+use crate::error::failure::Failure;
 use crate::network::NetworkStream;
+use crate::network::stream::Stream;
 use crate::node::{Dial, Shared};
 use crate::runtime::Runtime;
 use crate::runtime::deadline::by;
 use crate::stats::history::Direction;
-use crate::transport::connection::{Failure, Stream};
 
 /// The time that a closing connection stays open for the peer to read a refusal and close its side.
 const LINGER: Duration = Duration::from_secs(1);

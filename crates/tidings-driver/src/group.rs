@@ -1,7 +1,6 @@
 //! A list of members that the node keeps current, and that any thread reads without a lock.
 
 mod backends;
-pub(crate) mod history;
 mod hold;
 mod list;
 pub(crate) mod selector;

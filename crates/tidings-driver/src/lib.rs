@@ -20,10 +20,14 @@
 
 mod builder;
 mod changes;
+mod check;
 mod cluster;
+mod convert;
 mod encryption;
+mod error;
 mod events;
 mod exchange;
+mod gossip;
 mod group;
 mod map;
 mod names;
@@ -33,55 +37,63 @@ mod notices;
 pub mod prelude;
 #[cfg_attr(not(feature = "record"), path = "record/disabled.rs")]
 mod record;
+mod remembered;
+#[cfg(feature = "tls-no-provider")]
+mod renewal;
 mod runtime;
-mod seeds;
 mod stats;
 #[doc(hidden)]
 pub mod text;
 mod transport;
 
+pub use builder::Builder;
 #[doc(hidden)]
 pub use builder::advertise::Advertise;
-pub use builder::advertise::AdvertiseError;
-pub use builder::convert::{IntoAddress, IntoAddresses, IntoKeyValues};
-pub use builder::error::StartError;
-pub use builder::{Builder, IntoValue};
 #[doc(hidden)]
 pub use builder::{Life, life};
 pub use changes::{Change, Changes};
-pub use cluster::report::{LeaveReport, ShutdownReport};
+pub use check::check_runtime;
 pub use cluster::weak::WeakCluster;
-pub use cluster::{Answer, Answers, Cluster, JoinError, WaitError, WriteError};
+pub use cluster::{Answer, Answers, Cluster, JoinError, WriteError};
+pub use convert::value::IntoValue;
+pub use convert::{IntoAddress, IntoAddresses, IntoKeyValues};
 pub use encryption::Encryption;
 #[cfg(feature = "key")]
-pub use encryption::key::{ClusterKeys, KeyError};
+pub use encryption::key::ClusterKeys;
 #[cfg(feature = "tls-no-provider")]
-pub use encryption::tls::{Tls, TlsError};
+pub use encryption::tls::Tls;
+pub use error::advertise::AdvertiseError;
+#[cfg(feature = "key")]
+pub use error::key::KeyError;
+pub use error::start::StartError;
+#[cfg(feature = "tls-no-provider")]
+pub use error::tls::TlsError;
+pub use error::wait::WaitError;
 pub use events::death::Death;
 #[expect(deprecated, reason = "re-exports a deprecated alias")]
 pub use events::watch::LiveNodes;
 pub use events::watch::Watch;
-pub use events::{Lagged, Subscription};
 pub use group::{Group, MemberIter, MemberList};
 pub use map::{SharedChanges, SharedError, SharedMap};
+pub use node::bus::subscription::{Lagged, Subscription};
+pub use node::report::{LeaveReport, ShutdownReport};
+pub use node::seeds::{Seed, SeedState};
 #[doc(hidden)]
 pub use notices::{Notice, Topic};
 #[doc(hidden)]
 pub use runtime::blocking::pooled;
-pub use runtime::check::check_runtime;
 #[doc(hidden)]
 pub use runtime::flaws::AddressFlaw;
 #[doc(hidden)]
 pub use runtime::host::{begin_connect, resolve, resolve_ipv4};
+#[doc(hidden)]
+pub use runtime::segments::announce_segment_size;
 pub use runtime::{DatagramSocket, Runtime, Sleep};
-pub use seeds::{Seed, SeedState};
 pub use stats::history::{Direction, ExchangeOutcome, RecentExchange};
 pub use stats::{ClusterStats, DriverStats, EventStats, HookStats, OutcomeCounts};
 #[doc(hidden)]
 pub use text::read_text;
 pub use transport::Transport;
-#[doc(hidden)]
-pub use transport::segments::announce_segment_size;
 
 /// The protocol core, which does no I/O and reads no clock.
 pub use tidings_core as core;

@@ -1,11 +1,9 @@
 //! Caches the addresses of host names, rotates through them, and leaves out this node's own.
 
 pub(crate) mod lookups;
-#[cfg(feature = "dnssrv")]
-pub(crate) mod srv;
 
 use std::io;
-use std::net::{SocketAddr, SocketAddrV6};
+use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -13,11 +11,11 @@ use litemap::LiteMap;
 use tidings_core::{Address, compact};
 use tracing::debug;
 
+use crate::error::failure::Failure;
 use crate::names::lookups::Lookups;
 use crate::runtime::Runtime;
 use crate::runtime::clock::Clock;
 use crate::runtime::deadline::by;
-use crate::transport::connection::Failure;
 
 /// How long a dial waits for a new lookup if it has cached addresses. Many dials have to connect within 500 ms.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(100);
@@ -378,6 +376,12 @@ fn interface_of(address: SocketAddr) -> Option<u32> {
 /// Converts an IPv4-mapped IPv6 address to IPv4.
 fn canonical(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
+}
+
+pub(crate) fn is_loopback(address: &Address) -> bool {
+    let host = address.host().trim_end_matches('.').to_ascii_lowercase();
+    let is_name = host == "localhost" || host.ends_with(".localhost");
+    is_name || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
 }
 
 #[cfg(test)]

@@ -6,7 +6,9 @@
 pub(crate) mod erased;
 pub(crate) mod host;
 mod memory;
-mod stream;
+pub(crate) mod retransmission;
+pub(crate) mod source;
+pub(crate) mod stream;
 
 use std::future::{self, Future};
 use std::io;
@@ -17,8 +19,8 @@ pub use host::BoundSockets;
 pub use memory::{MemoryHost, MemoryListener, MemoryNetwork};
 pub use stream::NetworkStream;
 
+use crate::network::source::Source;
 pub use crate::runtime::DatagramSocket;
-use crate::transport::source::Source;
 
 /// One node's access to a network: it accepts and opens streams and, if it can, carries datagrams.
 ///

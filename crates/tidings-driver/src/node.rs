@@ -1,11 +1,24 @@
 //! A running node: the core behind its mutex, and the state that the node's tasks and handles share.
 
-mod alarm;
+pub(crate) mod alarm;
 pub(crate) mod background;
-mod busy;
-mod limits;
+pub(crate) mod bus;
+pub(crate) mod busy;
+pub(crate) mod control;
+pub(crate) mod hook_watch;
+pub(crate) mod limits;
+pub(crate) mod live;
+pub(crate) mod liveness;
+pub(crate) mod log_limiter;
 pub(crate) mod milestones;
-pub(crate) mod task;
+mod outputs;
+#[cfg_attr(not(feature = "record"), path = "node/recording/disabled.rs")]
+pub(crate) mod recording;
+pub(crate) mod report;
+pub(crate) mod responses;
+pub(crate) mod seeds;
+pub(crate) mod stale;
+pub(crate) mod unconnected;
 
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
@@ -16,37 +29,36 @@ use event_listener::Event;
 use futures_lite::future::or;
 use litemap::LiteMap;
 use tidings_core::{
-    Address, Carried, Datagram, Deadline, DialError, EventKind, EventRoom, ExchangeId, MessageError, MessageId, Node,
-    NodeId, NodeState, Outcome, Recipient, Response, Transmit,
+    Address, ConfigError, Datagram, DialError, EventRoom, ExchangeId, MessageError, MessageId, Node, NodeId, NodeState,
+    Outcome, Response, Transmit,
 };
-use tracing::{Span, debug, info, warn};
+use tracing::{Span, info, warn};
 
-use crate::cluster::report::ShutdownReport;
-use crate::cluster::responses::Responses;
 use crate::encryption::Protection;
-use crate::events::EventBus;
-use crate::events::stuck::HookWatch;
-use crate::exchange::control::Control;
-use crate::exchange::kept::Leases;
-use crate::exchange::log_limiter::LogLimiter;
-use crate::exchange::unconnected::Unconnected;
-use crate::group::history::LivenessHistory;
+use crate::encryption::lease::Leases;
 use crate::group::task::Groups;
 use crate::map::participation::Participation;
 use crate::names::Names;
 use crate::network::erased::AnyNetwork;
+use crate::network::source::Source;
+use crate::node::bus::EventBus;
+use crate::node::control::Control;
+use crate::node::hook_watch::HookWatch;
+use crate::node::liveness::LivenessHistory;
+use crate::node::log_limiter::LogLimiter;
 use crate::node::milestones::Milestones;
+use crate::node::recording::{Machine, Recording};
+use crate::node::report::ShutdownReport;
+use crate::node::responses::Responses;
+use crate::node::seeds::{DialResult, Seeds};
+use crate::node::unconnected::Unconnected;
 use crate::notices::Notices;
-use crate::record::{Machine, Recording};
 use crate::runtime::Sleep;
 use crate::runtime::clock::Clock;
 use crate::runtime::signal::Signal;
 use crate::runtime::tally::Tally;
-use crate::seeds::{self, DialResult, Seeds};
 use crate::stats::history::{Direction, History};
 use crate::stats::{Counters, DriverStats};
-use crate::transport::datagrams;
-use crate::transport::source::Source;
 
 /// The lateness of a timer from which the process counts as stalled. Timer granularity causes smaller delays.
 const OVERDUE: Duration = Duration::from_millis(20);
@@ -266,6 +278,16 @@ impl Shared {
         self.with_core(|core, now| act(&mut core.node, now))
     }
 
+    /// Changes the address that the node advertises, and returns its new identity.
+    pub(crate) fn move_to(&self, address: Address) -> Result<NodeId, ConfigError> {
+        let (old, id) = self.with_node(|node, now| {
+            let old = node.id().gossip_advertise_addr().clone();
+            node.set_advertise_addr(now, address).map(|id| (old, id))
+        })?;
+        self.names.advertises(&old, id.gossip_advertise_addr(), self.local_addr);
+        Ok(id)
+    }
+
     /// Registers an exchange that a peer opens. Returns `None` if the node is at a connection limit.
     pub(crate) fn accept(&self, from: IpAddr) -> Option<(ExchangeId, Arc<Control>)> {
         self.with_core(|core, now| {
@@ -392,123 +414,10 @@ impl Shared {
         }
     }
 
-    /// Dispatches the core's outputs: packets to the outbox, aborts to their exchanges, events to the subscribers, and
-    /// responses to their callers. Returns the items to log after unlocking.
-    fn drain(&self, core: &mut Core, now: tidings_core::Instant) -> DeferredLog {
-        while let Some(transmit) = core.node.poll_transmit() {
-            let control = core.register(transmit.exchange);
-            if !core.sending {
-                core.close(now, transmit.exchange, Outcome::Cancelled);
-            } else if core.node.is_kept(transmit.exchange) {
-                control.hand_over(transmit);
-            } else {
-                core.outbox.push(Dial { transmit, control });
-            }
-        }
-
-        while let Some(datagram) = core.node.poll_datagram() {
-            if !self.stopping.is_raised() {
-                core.datagrams.push(datagram);
-            }
-        }
-
-        while let Some(abort) = core.node.poll_abort() {
-            let exchange = abort.exchange;
-            let outcome = if abort.deadline == Deadline::Superseded { Outcome::Cancelled } else { Outcome::TimedOut };
-            if let Some(control) = core.controls.remove(&exchange) {
-                control.raise(abort);
-            }
-            // A dial in the outbox has no task that would report its end.
-            if let Some(index) = core.outbox.iter().position(|dial| dial.transmit.exchange == exchange) {
-                core.outbox.remove(index).control.end(Err((outcome, outcome.to_string())));
-            }
-        }
-
-        let mut to_log = DeferredLog::default();
-        while let Some(carried) = core.node.poll_carried() {
-            let is_seed = matches!(&carried.address, Recipient::Node(address) if core.node.seeds().contains(address));
-            to_log.carried.push((carried, is_seed));
-        }
-
-        while let Some(event) = core.node.poll_event() {
-            let event = Arc::new(event);
-            self.follow(core, &event, now);
-            self.bus.publish(&event);
-            to_log.events.push(event);
-        }
-        if !to_log.events.is_empty() {
-            self.bus.changes.notify(usize::MAX);
-        }
-        self.milestones.notify(&core.node);
-
-        while let Some(response) = core.node.poll_response() {
-            core.respond(response);
-        }
-        if core.node.unread_messages() > 0 {
-            self.arrival.notify(usize::MAX);
-            if let Some(map) = &self.map {
-                map.notify(&core.node);
-            }
-        }
-
-        if let Some(recording) = &self.recording {
-            recording.notice(&core.node);
-        }
-        to_log
-    }
-
-    /// Updates the liveness and marks stale members after an event.
-    fn follow(&self, core: &mut Core, event: &tidings_core::Event, now: tidings_core::Instant) {
-        if event.sequence == core.last_event + 1 {
-            if core.liveness.note(&event.kind, &core.node, now) {
-                // A cut decides which members are held.
-                self.bus.observers.mark_everyone();
-            }
-            self.bus.observers.note(&event.kind, core.node.id());
-        } else {
-            // The core drops events if one input causes more than it queues.
-            core.liveness.catch_up(&core.node, now);
-            self.bus.observers.mark_everyone();
-        }
-        core.last_event = event.sequence;
-    }
-
     /// Calls `act` with the locked recorder, for the thread that writes the recording. `act` must not block.
     #[cfg(feature = "record")]
     pub(crate) fn recorder<T>(&self, act: impl FnOnce(&mut Machine) -> T) -> T {
         act(&mut self.lock().node)
-    }
-
-    fn log(&self, to_log: &DeferredLog) {
-        for (carried, is_seed) in &to_log.carried {
-            datagrams::note(self, carried, *is_seed);
-        }
-
-        for event in &to_log.events {
-            let kind = &event.kind;
-            match kind {
-                EventKind::KeyChanged { .. } => debug!(parent: &self.span, "{kind:#}"),
-                // A separate call site, so that a log that rate-limits each call site does not drop deaths because of
-                // other warnings.
-                EventKind::NodeDied { .. } => warn!(parent: &self.span, "{kind:#}"),
-                EventKind::NodeConflict { .. }
-                | EventKind::NameRefused { .. }
-                | EventKind::OtherCluster { .. }
-                | EventKind::Isolated { .. }
-                | EventKind::VersionRefused { .. }
-                | EventKind::DigestTruncated { .. } => warn!(parent: &self.span, "{kind:#}"),
-                // Each restart of a member ends with this, and its join says more.
-                EventKind::NodeForgotten { node } if self.read(|own, now| own.member(now, node.name()).is_some()) => {
-                    debug!(parent: &self.span, "{kind:#}");
-                }
-                EventKind::LeaveFinished { notified, missing } => {
-                    info!(parent: &self.span, "{kind}");
-                    self.notified.get_or_init(|| (*notified, *missing));
-                    self.left.raise();
-                }
-                _ => info!(parent: &self.span, "{kind:#}"),
-            }
-        }
     }
 
     /// Records how a dial of a seed ended, and logs repeated failures and recoveries.
@@ -552,14 +461,6 @@ impl Shared {
     fn lock(&self) -> MutexGuard<'_, Core> {
         self.core.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// The outputs of the core that are logged and counted after the lock is released.
-#[derive(Default)]
-struct DeferredLog {
-    events: Vec<Arc<tidings_core::Event>>,
-    /// Finished exchanges over UDP, each with a flag for whether the peer is a seed.
-    carried: Vec<(Carried, bool)>,
 }
 
 /// The settings for [`Shared::new`].

@@ -2,4 +2,4 @@
 
 pub use tidings_core::{Event, EventKind, Lifetime, Liveness, Member, Message, MessageKind, NodeId, Snapshot};
 
-pub use crate::events::{Lagged, Subscription};
+pub use crate::node::bus::subscription::{Lagged, Subscription};

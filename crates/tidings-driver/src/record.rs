@@ -10,80 +10,19 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
-use event_listener::Event;
-use tidings_core::Node;
 use tidings_core::record::{Checkpoint, Chunk, Recorder};
 use tracing::{Instrument, error, info, warn};
 
-use crate::builder::error::StartError;
+use crate::error::start::StartError;
 use crate::node::Shared;
+use crate::node::recording::{Machine, Recording};
 use crate::runtime::Runtime;
-use crate::runtime::signal::Signal;
 
 /// The smallest `max_bytes` of [`Builder::record`](crate::Builder::record).
 const MIN_MAX_BYTES: u64 = 64 << 10;
-/// How often the recording is written to its file.
-const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
-/// The amount of data that triggers a write earlier.
-const FLUSH_BYTES: usize = 1 << 20;
 /// How much data may wait for a slow disk. Beyond this, the recording has a gap and starts again.
 const MAX_BUFFERED: usize = 16 << 20;
-
-/// The type of node that the driver uses.
-pub(crate) type Machine = Recorder;
-
-pub(crate) fn machine(node: Node) -> Machine {
-    Recorder::new(node)
-}
-
-/// State shared between the node's tasks and the thread that writes.
-#[derive(Debug, Default)]
-pub(crate) struct Recording {
-    /// Notified when it is time to write, when there is a lot to write, or at the end.
-    more: Event,
-    ending: AtomicBool,
-    ended: Signal,
-}
-
-impl Recording {
-    /// Wakes the writer thread early if much data is buffered. Called after each input, while the node is locked.
-    pub(crate) fn notice(&self, node: &Machine) {
-        if node.buffered().is_some_and(|bytes| bytes >= FLUSH_BYTES) {
-            self.more.notify(1);
-        }
-    }
-
-    /// Regularly triggers a write, forever.
-    pub(crate) async fn flush_regularly<R: Runtime>(&self) {
-        loop {
-            R::sleep(FLUSH_INTERVAL).await;
-            self.more.notify(1);
-        }
-    }
-
-    /// Ends the recording. Later inputs are not recorded.
-    pub(crate) fn end(&self) {
-        self.ending.store(true, Ordering::SeqCst);
-        self.more.notify(usize::MAX);
-    }
-
-    /// Waits until everything is written, or writing has failed.
-    pub(crate) async fn ended(&self) {
-        self.ended.wait().await;
-    }
-
-    /// Waits until the next write is due. Returns whether that write is the last.
-    async fn wait(&self) -> bool {
-        let more = self.more.listen();
-        if !self.ending.load(Ordering::SeqCst) {
-            more.await;
-        }
-        self.ending.load(Ordering::SeqCst)
-    }
-}
 
 /// Where to write the recording.
 #[derive(Clone, Debug)]
@@ -234,16 +173,19 @@ fn create(path: &Path) -> io::Result<File> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use std::net::{Ipv4Addr, SocketAddr};
     use std::process;
     use std::{env, future};
 
     use tidings_core::record::{End, replay};
-    use tidings_core::{Address, Config, Instant, Lifetime, NodeId};
+    use tidings_core::{Address, Config, Instant, Lifetime, Node, NodeId};
 
     use super::*;
     use crate::encryption::Protection;
     use crate::names::Names;
+    use crate::node::recording::machine;
     use crate::node::{SharedSettings, Timeouts};
     use crate::runtime::clock::Clock;
 
@@ -252,7 +194,7 @@ mod tests {
         let second = Duration::from_secs(1);
         let timeouts = Timeouts { leave: second, shutdown: second };
         let settings = SharedSettings {
-            source: crate::transport::source::Source::default(),
+            source: crate::network::source::Source::default(),
             network: Arc::new(crate::network::MemoryNetwork::new().host("recorded")),
             seed_port: None,
             local_addr: SocketAddr::from((Ipv4Addr::LOCALHOST, 1)),

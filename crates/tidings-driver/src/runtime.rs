@@ -1,14 +1,16 @@
 //! The interface between the driver and an async runtime.
 
 pub(crate) mod blocking;
-pub(crate) mod check;
 pub(crate) mod clock;
 pub(crate) mod deadline;
 pub(crate) mod flaws;
 pub(crate) mod host;
 #[cfg(test)]
 pub(crate) mod mock;
+pub(crate) mod segments;
 pub(crate) mod signal;
+#[cfg(feature = "dnssrv")]
+pub(crate) mod srv;
 pub(crate) mod tally;
 
 use std::collections::BTreeMap;
@@ -214,7 +216,7 @@ pub trait Runtime: Send + Sync + 'static {
         #[cfg(feature = "dnssrv")]
         {
             let name = name.to_owned();
-            Some(blocking::blocking::<Self, _>(move || crate::names::srv::resolve(&name)))
+            Some(blocking::blocking::<Self, _>(move || srv::resolve(&name)))
         }
         #[cfg(not(feature = "dnssrv"))]
         {

@@ -2,12 +2,8 @@
 
 pub(crate) mod bind;
 pub(crate) mod connection;
-pub(crate) mod datagrams;
 pub(crate) mod port;
 pub(crate) mod read_ahead;
-pub(crate) mod retransmission;
-pub(crate) mod segments;
-pub(crate) mod source;
 
 use std::fmt;
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::Builder;
-use crate::builder::convert::{IntoAddress, IntoAddresses};
+use crate::convert::{IntoAddress, IntoAddresses};
 use crate::runtime::Runtime;
 
 impl<R: Runtime> Builder<R> {

@@ -13,7 +13,8 @@ use std::str::FromStr;
 
 use tidings_core::{Address, DialRule, ParseAddressError};
 
-use crate::builder::error::StartError;
+use crate::error::advertise::{AdvertiseError, OTHER_FORMS};
+use crate::error::start::StartError;
 use crate::runtime::Runtime;
 
 pub(crate) use host_name::{look_up, warn_of_keyword};
@@ -96,9 +97,6 @@ impl FromStr for Advertise {
     }
 }
 
-/// The hint that is appended to an error about an invalid address.
-pub(crate) const OTHER_FORMS: &str = "or write auto, interface:eth0 or network:10.0.0.0/8";
-
 impl fmt::Display for Advertise {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -109,25 +107,3 @@ impl fmt::Display for Advertise {
         }
     }
 }
-
-/// `auto`, `interface:NAME` or `network:NETWORK` does not lead to exactly one address at which the node listens; see
-/// [`Builder::advertise`](crate::Builder::advertise).
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct AdvertiseError {
-    reason: String,
-    /// The matching addresses, or all addresses of the host if none matches. Each comes with its interface's name.
-    pub candidates: Vec<(String, IpAddr)>,
-}
-
-impl fmt::Display for AdvertiseError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "advertise: {}", self.reason)?;
-        for (index, (interface, ip)) in self.candidates.iter().enumerate() {
-            write!(f, "{}{ip} ({interface})", if index == 0 { "; candidates: " } else { ", " })?;
-        }
-        Ok(())
-    }
-}
-
-impl std::error::Error for AdvertiseError {}

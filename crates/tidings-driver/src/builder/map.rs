@@ -6,7 +6,7 @@ use tidings_core::shared_map::{Obstacle, check_start};
 use tidings_core::{MapParticipant, Node, SharedEntry};
 
 use super::Builder;
-use super::error::StartError;
+use crate::error::start::StartError;
 use crate::map::participation::{Participation, restore};
 use crate::runtime::Runtime;
 

@@ -11,27 +11,28 @@ use futures_lite::future::Boxed;
 use tidings_core::{Address, Config, EndpointConfig, Lifetime, Node, NodeId, SetError, shared_map};
 use tracing::{Instrument, warn};
 
+use super::Builder;
 use super::advertise::{self, Advertise, loopback};
-use super::error::StartError;
-use super::{Builder, convert};
 use crate::cluster::Cluster;
+use crate::convert;
 use crate::encryption::Protection;
 use crate::encryption::key::Keyring;
 use crate::encryption::tls::Endpoint;
+use crate::error::start::StartError;
+use crate::gossip::{accept, run};
 use crate::map::{self, SharedMap};
 use crate::names::Names;
 use crate::names::lookups::check_seeds;
+use crate::network::source::Source;
 use crate::node::background::{awaited_at_shutdown, while_running};
-use crate::node::task::{accept, run};
-use crate::node::{Shared, SharedSettings};
+use crate::node::{Shared, SharedSettings, recording};
 use crate::record::{self, RecordFile};
+use crate::remembered::{Remembered, StoredMembers, remember};
 use crate::runtime::Runtime;
 use crate::runtime::clock::Clock;
-use crate::seeds::remembered::{Remembered, StoredMembers, remember};
 use crate::transport::Transport;
 use crate::transport::bind::Bound;
 use crate::transport::port::Port;
-use crate::transport::source::Source;
 
 const MAX_TIMEOUT_SETTING: Duration = Duration::from_secs(86_400);
 const MAX_EVENT_BUFFER: usize = 1 << 24;
@@ -93,7 +94,7 @@ impl<R: Runtime> Builder<R> {
         let remembered = stored.map(|stored| Remembered::new::<R>(stored, &node));
         let map = self.participation(&node, remembered.as_ref().is_some_and(Remembered::has_new_seeds));
 
-        let mut node = record::machine(node);
+        let mut node = recording::machine(node);
         node.detect_refusals(clock.now(), self.detects_refusals);
         node.reuse_connections(clock.now(), self.reuses_connections);
         node.detect_lateness(clock.now(), true);
@@ -151,7 +152,7 @@ impl<R: Runtime> Builder<R> {
         }
 
         #[cfg(feature = "tls-no-provider")]
-        crate::encryption::tls::renewal::start::<R>(&shared);
+        crate::renewal::start::<R>(&shared);
         if let Some(follower) = follower {
             while_running::<R>(&shared, follower.run::<R>(Arc::clone(&shared)));
         }
@@ -228,7 +229,7 @@ impl<R: Runtime> Builder<R> {
 
         #[cfg(feature = "key")]
         let keys = match self.keys.take() {
-            Some(_) if tls.is_some() => return Err(crate::KeyError::Tls.into()),
+            Some(_) if tls.is_some() => return Err(crate::error::key::KeyError::Tls.into()),
             Some(source) => {
                 Some(Keyring::new(source, self.allows_world_readable_key, config.cluster_id.clone(), R::random_seed)?)
             }

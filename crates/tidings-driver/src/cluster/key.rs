@@ -1,7 +1,8 @@
 //! Changing the encryption key while the node runs.
 
 use super::Cluster;
-use crate::encryption::key::{Check, ClusterKeys, KeyError};
+use crate::encryption::key::{Check, ClusterKeys};
+use crate::error::key::KeyError;
 use crate::runtime::Runtime;
 
 impl<R: Runtime> Cluster<R> {

@@ -9,8 +9,8 @@ use futures_lite::future::or;
 use tidings_core::{Message, MessageError, MessageId, NodeId, Response};
 
 use super::Cluster;
-use crate::cluster::responses::Responses;
 use crate::node::Shared;
+use crate::node::responses::Responses;
 use crate::runtime::Runtime;
 
 /// # Messages
@@ -136,14 +136,14 @@ impl<R: Runtime> Cluster<R> {
 
     fn unless_over<T>(
         &self,
-        act: impl FnOnce(&mut crate::record::Machine, tidings_core::Instant) -> Result<T, MessageError>,
+        act: impl FnOnce(&mut crate::node::recording::Machine, tidings_core::Instant) -> Result<T, MessageError>,
     ) -> Result<T, MessageError> {
         if self.shared().stopping.is_raised() { Err(MessageError::Stopped) } else { self.shared().with_node(act) }
     }
 
     fn awaited(
         &self,
-        act: impl FnOnce(&mut crate::record::Machine, tidings_core::Instant) -> Result<MessageId, MessageError>,
+        act: impl FnOnce(&mut crate::node::recording::Machine, tidings_core::Instant) -> Result<MessageId, MessageError>,
     ) -> Result<PendingResponses, MessageError> {
         let shared = self.shared();
         if shared.stopping.is_raised() {

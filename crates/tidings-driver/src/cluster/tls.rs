@@ -1,8 +1,9 @@
 //! Changing certificates and CAs while the node runs.
 
 use super::Cluster;
-use crate::encryption::tls::TlsError;
-use crate::encryption::tls::renewal::{ReloadCause, reload};
+use crate::encryption::tls::ReloadCause;
+use crate::error::tls::TlsError;
+use crate::renewal::reload;
 use crate::runtime::Runtime;
 
 impl<R: Runtime> Cluster<R> {

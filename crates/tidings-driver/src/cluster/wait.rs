@@ -1,7 +1,5 @@
 //! Waiting for a state of the cluster.
 
-use std::collections::BTreeMap;
-use std::fmt;
 use std::future::{Future, pending, poll_fn};
 use std::panic::Location;
 use std::pin::pin;
@@ -13,56 +11,15 @@ use futures_lite::future::or;
 use tidings_core::{Conflict, Instant, Liveness, MAX_COPIES, Member, Node, NodeId, Snapshot, compact};
 
 use super::Cluster;
-use crate::events::stale::{Interest, Stale};
+use crate::error::wait::WaitError;
+use crate::node::live::{live, live_value, live_values};
 use crate::node::milestones::Milestone;
+use crate::node::stale::{Interest, Stale};
 use crate::runtime::Runtime;
 use crate::runtime::deadline::MAX_TIMEOUT;
 
 /// How often a wait for copies repeats its request, which the core drops after 2 s.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
-
-/// Why a wait ended without its result.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum WaitError {
-    /// The timeout passed.
-    TimedOut {
-        /// The awaited condition.
-        awaited: String,
-        /// The members at the end of the wait, any conflict of names, and the seeds that could not be reached.
-        found: String,
-        /// The timeout.
-        after: Duration,
-    },
-    /// The node stopped, so its view no longer changes.
-    Stopped {
-        /// The awaited condition.
-        awaited: String,
-        /// The members at the end of the wait, any conflict of names, and the seeds that could not be reached.
-        found: String,
-    },
-    /// [`wait_for_copies`](Cluster::wait_for_copies) got a count outside 1 to [`MAX_COPIES`], and did not wait.
-    InvalidCount {
-        /// The count.
-        count: usize,
-    },
-}
-
-impl fmt::Display for WaitError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            WaitError::TimedOut { awaited, found, after } => {
-                write!(f, "timed out after {after:?} waiting for {awaited}; {found}")
-            }
-            WaitError::Stopped { awaited, found } => {
-                write!(f, "the node stopped while waiting for {awaited}; {found}")
-            }
-            WaitError::InvalidCount { count } => write!(f, "count is {count}; wait for 1 to {MAX_COPIES} copies"),
-        }
-    }
-}
-
-impl std::error::Error for WaitError {}
 
 /// # Waiting
 ///
@@ -370,35 +327,13 @@ impl<R: Runtime> Cluster<R> {
         }
 
         let (awaited, found) = explain(&self.snapshot());
-        let found = found + &describe_conflicts(&self.conflicts()) + &crate::seeds::failures(&self.seeds());
+        let found = found + &describe_conflicts(&self.conflicts()) + &crate::node::seeds::failures(&self.seeds());
         if shared.stopped.is_raised() {
             Err(WaitError::Stopped { awaited, found })
         } else {
             Err(WaitError::TimedOut { awaited, found, after: timeout })
         }
     }
-}
-
-/// The live members, including suspects.
-pub(crate) fn live(snapshot: &Snapshot) -> impl Iterator<Item = &Member> {
-    snapshot.members.iter().filter(|member| matches!(member.liveness, Liveness::Live | Liveness::Suspect))
-}
-
-/// Returns the values of `key` at those of the stale members that are live.
-pub(crate) fn live_values(node: &Node, now: Instant, stale: &Stale, key: &str) -> BTreeMap<NodeId, Arc<str>> {
-    match stale {
-        Stale::Members(ids) => {
-            compact::collect(ids.iter().filter_map(|id| live_value(&node.member(now, id.name())?, key)))
-        }
-        Stale::Everyone | Stale::Closed => {
-            compact::collect(node.snapshot(now).members.iter().filter_map(|member| live_value(member, key)))
-        }
-    }
-}
-
-fn live_value(member: &Member, key: &str) -> Option<(NodeId, Arc<str>)> {
-    let value = member.state.get_versioned(key).filter(|value| value.is_readable())?;
-    member.is_live().then(|| (member.id.clone(), Arc::clone(&value.value)))
 }
 
 /// Lists up to ten members with their liveness, for an error text.

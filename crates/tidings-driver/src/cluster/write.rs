@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tidings_core::{Batch, Instant, Lifetime, SetError, VersionedValue};
 
 use super::Cluster;
-use crate::record::Machine;
+use crate::node::recording::Machine;
 use crate::runtime::Runtime;
 
 /// Why a write failed. Nothing has changed.

@@ -1,6 +1,5 @@
 //! The encryption keys of a running node: where they come from, and how they change. The core has the cryptography.
 
-mod error;
 mod file;
 mod list;
 
@@ -11,9 +10,9 @@ use std::sync::{Mutex, PoisonError, RwLock};
 use tidings_core::rand_core::{TryCryptoRng, TryRng, utils};
 use tidings_core::{Keys, Lifetime, Link};
 
-pub use error::KeyError;
 pub use list::ClusterKeys;
 
+use crate::error::key::KeyError;
 use crate::node::Shared;
 use file::KeyFile;
 

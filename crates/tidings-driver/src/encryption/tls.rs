@@ -5,16 +5,13 @@ mod check;
 mod coalescing;
 mod configs;
 mod endpoint;
-mod error;
 mod network;
 mod peer_authorities;
 mod pem;
-mod refusal;
-pub(crate) mod renewal;
 mod sessions;
 #[cfg(test)]
 mod tests;
-mod trust;
+pub(crate) mod trust;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -22,13 +19,12 @@ use std::sync::Arc;
 
 use rustls::{ClientConfig, ServerConfig};
 
-pub use error::TlsError;
-
 pub(crate) use endpoint::Endpoint;
-pub(crate) use refusal::Refusal;
 
 use configs::PemFiles;
 use sessions::ClientSessions;
+
+use crate::notices::Topic;
 
 /// A node's certificate, and how it verifies its peers; see [`Builder::tls`](crate::Builder::tls).
 ///
@@ -149,4 +145,17 @@ impl fmt::Debug for Tls {
             .field("watch", &self.is_watched)
             .finish()
     }
+}
+
+pub(crate) const EXPIRY: Topic =
+    Topic { code: "certificate-expiry", advice: "renew it, or set this machine's clock if that is wrong" };
+
+/// Why the files are read again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReloadCause {
+    Asked,
+    /// The user accepts that members are cut off.
+    Forced,
+    /// The files have changed. After a failure, they are tried again.
+    Changed,
 }

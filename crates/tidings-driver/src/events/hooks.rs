@@ -10,12 +10,12 @@ use futures_lite::future::yield_now;
 use tidings_core::{EventKind, Liveness, Member, NodeId, VersionedValue, compact};
 use tracing::{error, warn};
 
-use crate::cluster::live;
-use crate::events::Lagged;
 use crate::events::death::Death;
-use crate::events::feed::Feed;
-use crate::events::stuck::HookWatch;
 use crate::node::Shared;
+use crate::node::bus::feed::Feed;
+use crate::node::bus::subscription::Lagged;
+use crate::node::hook_watch::HookWatch;
+use crate::node::live::live;
 use crate::stats::HookCounters;
 
 type OnNode = Box<dyn FnMut(&NodeId) + Send>;

@@ -12,9 +12,9 @@ use futures_core::Stream;
 use futures_lite::stream;
 use tidings_core::{Member, NodeId, compact};
 
-use crate::cluster::{live, live_values};
-use crate::events::stale::{Interest, Observer, Stale};
 use crate::node::Shared;
+use crate::node::live::{live, live_values};
+use crate::node::stale::{Interest, Observer, Stale};
 
 /// A value derived from the cluster's state, with a stream of its changes. It starts with the current value.
 ///

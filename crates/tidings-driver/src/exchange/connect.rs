@@ -7,11 +7,11 @@ use std::time::Duration;
 use tidings_core::Transmit;
 
 use super::open::OpenExchange;
+use crate::error::failure::Failure;
 use crate::network::{Destination, NetworkStream};
 use crate::node::Shared;
 use crate::runtime::Runtime;
 use crate::runtime::deadline::{next, within};
-use crate::transport::connection::Failure;
 
 /// The maximum wait for one address of a host before the next one is dialled in parallel.
 const MAX_NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(150);

@@ -8,12 +8,13 @@ use std::time::Instant;
 use tidings_core::{Abort, Address, Deadline, ExchangeId, Member, Outcome, Rejected};
 use tracing::{debug, warn};
 
-use super::control::Control;
+use crate::error::failure::{Failure, describe_failure};
 use crate::node::Shared;
+use crate::node::control::Control;
+use crate::node::seeds::DialResult;
 use crate::runtime::tally::Counted;
-use crate::seeds::DialResult;
 use crate::stats::history::{Direction, ExchangeOutcome, RecentExchange};
-use crate::transport::connection::{Failure, Traffic, describe_failure};
+use crate::transport::connection::Traffic;
 
 /// How an exchange has ended.
 pub(super) enum End {

@@ -10,12 +10,13 @@ use tracing::{debug, warn};
 use super::connect::connect;
 use super::kept::Secured;
 use super::open::OpenExchange;
-use crate::encryption::Established;
+use crate::error::failure::Failure;
 use crate::network::NetworkStream;
+use crate::network::stream::{Established, Stream};
 use crate::node::Shared;
 use crate::runtime::Runtime;
 use crate::stats::history::Direction;
-use crate::transport::connection::{Connection, Failure, Stream};
+use crate::transport::connection::Connection;
 use crate::transport::read_ahead::ReadAhead;
 
 /// How long a CPU-starved node delays a handshake, so that datagrams are answered first. A connection often repeats the

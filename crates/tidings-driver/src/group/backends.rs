@@ -10,7 +10,7 @@ use tidings_core::{Address, Instant, Liveness, Member, Node};
 use super::hold::{Membership, holds};
 use super::selector::{Selector, is_same_process};
 use super::survey::{Sighting, Survey};
-use crate::events::stale::Interest;
+use crate::node::stale::Interest;
 
 /// How long a member's keys may take to follow its join.
 const TIME_FOR_KEYS: Duration = Duration::from_secs(3);

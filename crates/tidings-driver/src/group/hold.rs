@@ -8,18 +8,12 @@ use std::time::Duration;
 
 use tidings_core::{Instant, compact};
 
-use super::history::{Absence, Cut, Timeline};
+use crate::node::liveness::{
+    Absence, CONFIRMED_AFTER, Cut, HOLD_AFTER_RECONNECT, HOLD_AFTER_RESTART, RESTART_TIME, Timeline,
+};
 
 /// Backends that end within this time of each other may have a common cause.
 const COMMON_CAUSE_WINDOW: Duration = Duration::from_secs(60);
-/// An ending is *confirmed* if another backend has outlived it by this time. It was probably a scale-down.
-pub(super) const CONFIRMED_AFTER: Duration = Duration::from_secs(5);
-/// A shorter outage is a restart of the survivors, and brings no confirmed ending back.
-pub(super) const RESTART_TIME: Duration = Duration::from_secs(10);
-/// How long the others stay held after a backend has restarted. Operators start agents one by one.
-pub(super) const HOLD_AFTER_RESTART: Duration = Duration::from_secs(60);
-/// How long they stay held after a backend has answered again. With gossip back, all that run answer within seconds.
-pub(super) const HOLD_AFTER_RECONNECT: Duration = Duration::from_secs(15);
 
 /// A backend's time in the group.
 #[derive(Clone, Debug, Default, PartialEq)]

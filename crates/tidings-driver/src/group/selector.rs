@@ -6,7 +6,7 @@ use std::time::Duration;
 use tidings_core::{Member, NodeState};
 use tracing::{Span, warn};
 
-use crate::events::stale::{Interest, covers};
+use crate::node::stale::{Interest, covers};
 
 /// A condition on members, with its options.
 #[derive(Clone)]

@@ -5,8 +5,8 @@ use std::task::Waker;
 
 use tidings_core::{Instant, Member, Node};
 
-use super::history::{Cut, LivenessHistory, Timeline};
-use crate::events::stale::{Observer, Stale};
+use crate::node::liveness::{Cut, LivenessHistory, Timeline};
+use crate::node::stale::{Observer, Stale};
 
 /// The current state of one name.
 pub(super) struct Sighting {

@@ -21,8 +21,8 @@ use super::selector::Selector;
 use super::survey::{Sighting, Survey};
 use super::task::Alarm;
 use crate::events::hooks::text_of;
-use crate::events::stale::Observer;
 use crate::node::Shared;
+use crate::node::stale::Observer;
 
 thread_local! {
     /// Set while this thread runs a condition. A `load` from there must not run a condition again.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use tidings_core::{MapError, SharedLimit};
 
-use crate::cluster::WaitError;
+use crate::error::wait::WaitError;
 
 /// Why a call of the [`SharedMap`](crate::SharedMap) failed. A failed write has changed nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use tidings_core::{Event, MapParticipant};
 
 use super::SharedMap;
 use super::warnings::Warnings;
-use crate::events::{Lagged, Subscription};
+use crate::node::bus::subscription::{Lagged, Subscription};
 use crate::node::milestones::Milestone;
 
 struct Task {

@@ -10,7 +10,7 @@ use tidings_core::shared_map::check_dialect;
 use tidings_core::{CopiesId, NodeId, SharedEntry};
 
 use super::{SharedError, SharedMap};
-use crate::cluster::WaitError;
+use crate::error::wait::WaitError;
 use crate::runtime::deadline::MAX_TIMEOUT;
 use crate::runtime::signal::Signal;
 
@@ -33,7 +33,7 @@ impl SharedMap {
         let (is_synced, seeds) = self.node.read(|node, _| (node.is_synced(), self.node.seeds_of(node)));
         let silent = self.participation.lock().map.replica.silent_keepers();
         let found = match &silent.iter().map(NodeId::name).collect::<Vec<_>>()[..] {
-            _ if !is_synced => format!("this node is not synced{}", crate::seeds::failures(&seeds)),
+            _ if !is_synced => format!("this node is not synced{}", crate::node::seeds::failures(&seeds)),
             [] => "no open participant has answered".to_owned(),
             names => format!("no answer from {}", names.join(", ")),
         };

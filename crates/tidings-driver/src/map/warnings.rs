@@ -5,8 +5,8 @@ use std::time::Duration;
 use tidings_core::shared_map::HARD_CAP_FACTOR;
 use tidings_core::{Config, Instant, MapParticipant, Node, NodeId};
 
-use crate::builder::advertise::loopback::is_loopback;
 use crate::encryption::Protection;
+use crate::names::is_loopback;
 use crate::node::Shared;
 use crate::notices::Topic;
 

@@ -9,9 +9,9 @@ use event_listener::{Event, IntoNotification};
 use futures_lite::future::zip;
 use tidings_core::{Address, ConfigError};
 
+use crate::error::failure::Failure;
 use crate::runtime::Runtime;
 use crate::runtime::signal::Signal;
-use crate::transport::connection::Failure;
 
 /// The maximum number of simultaneous lookups. The system's resolver uses a thread for each, and continues even if
 /// the caller gives up.

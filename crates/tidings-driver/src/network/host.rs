@@ -6,9 +6,9 @@ use std::sync::{Mutex, PoisonError};
 use std::{fmt, io};
 
 use super::{DatagramSocket, Destination, Network, NetworkStream};
+use crate::network::retransmission::limit_retransmission;
 use crate::runtime::Runtime;
-use crate::transport::retransmission::limit_retransmission;
-use crate::transport::segments::limit_sent_segments;
+use crate::runtime::segments::limit_sent_segments;
 
 /// The default network: the node binds its own sockets.
 pub(crate) struct HostNetwork<R>(PhantomData<fn() -> R>);

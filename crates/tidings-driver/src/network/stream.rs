@@ -9,8 +9,6 @@ use std::{fmt, io};
 use futures_io::{AsyncRead, AsyncWrite};
 use tidings_core::{CertificateNames, PeerIdentity};
 
-use crate::encryption::Established;
-
 /// A reliable, ordered stream of bytes in both directions, with the identity of its peer.
 pub struct NetworkStream(pub(crate) Established);
 
@@ -58,4 +56,19 @@ impl fmt::Debug for NetworkStream {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("NetworkStream").field("identity", &self.0.identity).finish_non_exhaustive()
     }
+}
+
+/// The byte stream of a connection, with or without TLS.
+pub(crate) type Stream = Box<dyn ReadWrite>;
+
+pub(crate) trait ReadWrite: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> ReadWrite for S {}
+
+/// The result of a handshake.
+pub(crate) struct Established {
+    pub(crate) stream: Stream,
+    pub(crate) identity: PeerIdentity,
+    /// The time until the first of the peer's certificates expires, if it has any.
+    pub(crate) valid_for: Option<Duration>,
 }

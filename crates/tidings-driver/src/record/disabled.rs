@@ -1,41 +1,13 @@
-//! Replaces `record` when that feature is off: nothing is recorded, and the driver uses the core's node directly.
+//! Replaces `record` when that feature is off. No file can exist, so none of this code is ever called.
 
 #![expect(clippy::extra_unused_type_parameters, reason = "the same signatures as in `record`")]
 
 use std::sync::Arc;
 
-use tidings_core::Node;
-
-use crate::builder::error::StartError;
+use crate::error::start::StartError;
 use crate::node::Shared;
+use crate::node::recording::{Machine, Recording};
 use crate::runtime::Runtime;
-
-pub(crate) type Machine = Node;
-
-pub(crate) fn machine(node: Node) -> Machine {
-    node
-}
-
-#[derive(Debug)]
-pub(crate) enum Recording {}
-
-impl Recording {
-    pub(crate) fn notice(&self, _: &Machine) {
-        match *self {}
-    }
-
-    pub(crate) async fn flush_regularly<R: Runtime>(&self) {
-        match *self {}
-    }
-
-    pub(crate) fn end(&self) {
-        match *self {}
-    }
-
-    pub(crate) async fn ended(&self) {
-        match *self {}
-    }
-}
 
 pub(crate) enum Target {}
 

@@ -8,7 +8,7 @@ use socket2::{Domain, Socket, Type};
 
 use crate::runtime::Runtime;
 use crate::runtime::blocking::{blocking, pooled};
-use crate::transport::segments::announce_segment_size;
+use crate::runtime::segments::announce_segment_size;
 
 /// Each address of this host, with the name of its interface.
 pub(crate) fn interfaces() -> io::Result<Vec<(String, IpAddr)>> {

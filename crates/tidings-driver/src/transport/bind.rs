@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tidings_core::Address;
 use tracing::{info, warn};
 
-use crate::builder::error::StartError;
+use crate::error::start::StartError;
 use crate::network::erased::{AnyListener, AnyNetwork};
 use crate::runtime::{DatagramSocket, Runtime};
 use crate::transport::Transport;

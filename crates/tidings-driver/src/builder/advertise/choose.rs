@@ -5,7 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use tidings_core::compact;
 
-use super::{Advertise, AdvertiseError};
+use super::Advertise;
+use crate::error::advertise::AdvertiseError;
 use crate::runtime::Runtime;
 use crate::runtime::flaws::AddressFlaw;
 

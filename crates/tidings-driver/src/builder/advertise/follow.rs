@@ -5,17 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_lite::future::zip;
-use tidings_core::{Address, ConfigError, NodeId};
+use tidings_core::{Address, ConfigError};
 use tracing::{info, warn};
 
+use super::Advertise;
 use super::choose::{Basis, CHOICE_HINT, Choice, Host, is_link_local, is_virtual_bridge};
-use super::{Advertise, AdvertiseError};
+use crate::error::advertise::AdvertiseError;
+use crate::error::failure::Failure;
 use crate::names::lookups::Lookups;
 use crate::node::Shared;
 use crate::notices::Topic;
 use crate::runtime::Runtime;
 use crate::runtime::deadline::{after, by, next};
-use crate::transport::connection::Failure;
 
 /// How long a choice waits for the addresses of the seeds.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -170,18 +171,6 @@ fn is_better(host: &Host<'_>, current: &Choice, new: &Choice) -> bool {
         return false;
     }
     new.basis >= current.basis
-}
-
-impl Shared {
-    /// Changes the address that the node advertises, and returns its new identity.
-    pub(crate) fn move_to(&self, address: Address) -> Result<NodeId, ConfigError> {
-        let (old, id) = self.with_node(|node, now| {
-            let old = node.id().gossip_advertise_addr().clone();
-            node.set_advertise_addr(now, address).map(|id| (old, id))
-        })?;
-        self.names.advertises(&old, id.gossip_advertise_addr(), self.local_addr);
-        Ok(id)
-    }
 }
 
 /// The seeds of the node's start. Their addresses are kept, so that a failing name server moves no node.

@@ -1,9 +1,9 @@
 //! Warns about an advertised loopback address, which other hosts cannot reach.
 
-use std::net::IpAddr;
-
 use tidings_core::Address;
 use tracing::warn;
+
+use crate::names::is_loopback;
 
 /// Logs a warning if the node advertises a loopback address but has a seed on another host.
 pub(crate) fn warn(advertised: &Address, seeds: &[Address]) {
@@ -21,12 +21,6 @@ fn elsewhere<'a>(advertised: &Address, seeds: &'a [Address]) -> Option<&'a Addre
         return None;
     }
     seeds.iter().find(|seed| !is_loopback(seed))
-}
-
-pub(crate) fn is_loopback(address: &Address) -> bool {
-    let host = address.host().trim_end_matches('.').to_ascii_lowercase();
-    let is_name = host == "localhost" || host.ends_with(".localhost");
-    is_name || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
 }
 
 #[cfg(test)]

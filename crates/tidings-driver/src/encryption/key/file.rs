@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use tidings_core::{Keys, KeysError};
 use zeroize::{Zeroize, Zeroizing};
 
-use super::error::KeyError;
+use crate::error::key::KeyError;
 use crate::text::{decode, is_secret_path};
 
 /// The maximum size of a key file, far more than eight keys with comments need.

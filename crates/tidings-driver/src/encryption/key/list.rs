@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use tidings_core::Keys;
 
-use super::error::KeyError;
+use crate::error::key::KeyError;
 
 /// The keys that a node accepts, up to 8. The node uses the first one on the connections that it opens.
 ///

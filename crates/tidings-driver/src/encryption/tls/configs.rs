@@ -17,10 +17,10 @@ use x509_cert::der::Error;
 use super::Configs;
 use super::certificate::{issuer_of, names_of, unfit, validity_of};
 use super::check::{Fault, fault_of, issuers_of};
-use super::error::TlsError;
 use super::peer_authorities::{ClientCertResolver, PeerAuthorities};
 use super::pem::{certificates_in, private_key_in};
 use super::trust::Trust;
+use crate::error::tls::TlsError;
 
 /// The paths of a node's certificates and key.
 #[derive(Clone, Debug)]

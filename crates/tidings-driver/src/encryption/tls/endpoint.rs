@@ -15,13 +15,15 @@ use super::certificate::{names_of, validity_of};
 use super::coalescing::Coalescing;
 use super::configs::{Loaded, OwnCertificate, PemFiles};
 use super::peer_authorities::PeerAuthorities;
-use super::renewal::{EXPIRY, ReloadCause};
 use super::sessions::{EXPIRY_MARGIN, ResumptionWindow};
 use super::trust::Trust;
-use super::{Configs, Refusal, Source, Tls, TlsError};
-use crate::encryption::Established;
+use super::{Configs, Source, Tls};
+use crate::encryption::tls::{EXPIRY, ReloadCause};
+use crate::error::failure::Failure;
+use crate::error::refusal::Refusal;
+use crate::error::tls::TlsError;
+use crate::network::stream::{Established, Stream};
 use crate::stats::Counter;
-use crate::transport::connection::{Failure, Stream};
 
 /// The tolerance for a newly issued certificate whose validity starts slightly ahead of this machine's clock.
 const CLOCK_SKEW: Duration = Duration::from_secs(5);
@@ -34,7 +36,7 @@ pub(crate) struct Endpoint {
     peer_authorities: Arc<PeerAuthorities>,
     current: RwLock<Current>,
     /// Held throughout a reload, so that the published ids are those of the files in use.
-    pub(super) reloading: Mutex<()>,
+    pub(crate) reloading: Mutex<()>,
     full_handshakes: Counter,
     resumed_handshakes: Counter,
 }
@@ -118,7 +120,7 @@ impl Endpoint {
 
     /// Reads the files again, for new connections. After an error, the old settings stay in use: a new certificate must not
     /// take a node out of its cluster. Returns the names of the `peers` that a forced reload cuts off.
-    pub(super) fn reload(&self, cause: ReloadCause, peers: &[(String, Trust)]) -> Result<Vec<String>, TlsError> {
+    pub(crate) fn reload(&self, cause: ReloadCause, peers: &[(String, Trust)]) -> Result<Vec<String>, TlsError> {
         let Source::Files(files) = &self.tls.source else { return Err(TlsError::NotReloadable) };
         let new =
             checked(files.load(self.tls.server_auth_only, now(), &self.peer_authorities)?, self.tls_name.as_deref())?;
@@ -136,23 +138,23 @@ impl Endpoint {
         Ok(members)
     }
 
-    pub(super) fn is_watched(&self) -> bool {
+    pub(crate) fn is_watched(&self) -> bool {
         self.tls.is_watched
     }
 
     /// Reads the files, and returns their stamp if they are not the ones in use.
-    pub(super) fn changed_stamp(&self) -> Option<u64> {
+    pub(crate) fn changed_stamp(&self) -> Option<u64> {
         let Source::Files(files) = &self.tls.source else { return None };
         let in_use = self.current.read().unwrap_or_else(PoisonError::into_inner).stamp?;
         files.stamp().filter(|stamp| *stamp != in_use)
     }
 
     /// The ids of the CAs in use. `None` if the user supplied the configurations.
-    pub(super) fn trust(&self) -> Option<Trust> {
+    pub(crate) fn trust(&self) -> Option<Trust> {
         Some(self.current.read().unwrap_or_else(PoisonError::into_inner).own.as_ref()?.trust.clone())
     }
 
-    pub(super) fn expiry_warning(&self) -> Option<String> {
+    pub(crate) fn expiry_warning(&self) -> Option<String> {
         self.current.read().unwrap_or_else(PoisonError::into_inner).expiry_warning()
     }
 

@@ -6,7 +6,7 @@ use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use x509_cert::der::{Reader, SliceReader};
 
-use super::error::TlsError;
+use crate::error::tls::TlsError;
 use crate::text::{is_secret_path, read_text};
 
 /// Reads the private key from a PEM file.

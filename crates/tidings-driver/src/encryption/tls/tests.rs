@@ -18,9 +18,10 @@ use smol::net::{TcpListener, TcpStream};
 use tidings_core::{Address, PeerIdentity};
 
 use super::certificate::issuer_of;
-use super::renewal::ReloadCause::Asked;
-use super::{Endpoint, Tls, TlsError};
-use crate::encryption::Established;
+use super::{Endpoint, Tls};
+use crate::encryption::tls::ReloadCause::Asked;
+use crate::error::tls::TlsError;
+use crate::network::stream::Established;
 
 type Authority = Issuer<'static, KeyPair>;
 

@@ -13,7 +13,7 @@ const MAX_LISTED: usize = 32;
 
 /// The ids of a node's CAs. An empty set means that they are unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Trust {
+pub(crate) struct Trust {
     /// A peer that trusts any of these accepts the node's certificate.
     issuers: BTreeSet<u32>,
     trusted: BTreeSet<u32>,
@@ -25,7 +25,7 @@ impl Trust {
     }
 
     /// Reads the text that `Display` writes. Ignores fields that a later version may add.
-    pub(super) fn parse(text: &str) -> Trust {
+    pub(crate) fn parse(text: &str) -> Trust {
         Trust { issuers: ids_in(text, "issuers="), trusted: ids_in(text, "trusted=") }
     }
 

@@ -8,7 +8,7 @@ use futures_lite::future::{poll_once, try_zip};
 use futures_lite::{AsyncReadExt, AsyncWriteExt};
 
 use super::{MOMENT, require};
-use crate::runtime::Runtime;
+use crate::runtime::{DatagramSocket, Runtime};
 
 const ANY_PORT: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0));
 /// How often to try what another process can disturb, by taking a port or by inheriting a socket for a moment.
@@ -76,7 +76,7 @@ pub(super) async fn datagrams<R: Runtime>() -> io::Result<()> {
 }
 
 /// A datagram socket does not tell its address, so it takes the port of a listener, as in a node.
-async fn bind_datagrams<R: Runtime>() -> io::Result<(Box<dyn crate::DatagramSocket>, SocketAddr)> {
+async fn bind_datagrams<R: Runtime>() -> io::Result<(Box<dyn DatagramSocket>, SocketAddr)> {
     let mut attempts = 1;
     loop {
         let listener = R::bind(ANY_PORT).await?;

@@ -1,7 +1,6 @@
 //! Tracks whether each seed answers.
 
 mod first;
-pub(crate) mod remembered;
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -120,7 +119,7 @@ impl Seeds {
     }
 
     /// Returns whether another node has ever answered at one of the seeds.
-    fn have_answered(&self) -> bool {
+    pub(crate) fn have_answered(&self) -> bool {
         self.lock().values().any(|record| record.answered.is_some())
     }
 

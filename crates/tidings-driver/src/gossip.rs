@@ -1,5 +1,7 @@
 //! The node's own task: the gossip loop, the accept loop, and their shutdown.
 
+pub(crate) mod datagrams;
+
 use std::future::{self, Future};
 use std::io;
 use std::sync::Arc;
@@ -8,18 +10,21 @@ use std::time::Duration;
 use futures_lite::future::{or, yield_now, zip};
 use tracing::{debug, error, info};
 
-use crate::cluster::report::ShutdownReport;
 use crate::exchange;
+use crate::gossip::datagrams::Carrier;
 use crate::group::task::refresh_groups;
 use crate::network::erased::AnyListener;
 use crate::node::alarm::Alarm;
 use crate::node::busy::BusyLog;
 use crate::node::limits::LimitLog;
+use crate::node::report::ShutdownReport;
 use crate::node::{LoopWork, Shared};
 use crate::runtime::Runtime;
 use crate::runtime::deadline::by;
-use crate::transport::datagrams::Carrier;
 use crate::transport::port::Port;
+
+/// Differs from the module's path, because users' log filters name it.
+const LOG_TARGET: &str = "tidings_driver::node::task";
 
 /// The minimum sleep of the gossip loop. Timers are no more precise, and rounds are far apart.
 const MIN_SLEEP: Duration = Duration::from_millis(1);
@@ -45,7 +50,7 @@ pub(crate) fn run<R: Runtime>(shared: Arc<Shared>, port: Arc<Port>) -> impl Futu
 }
 
 async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
-    info!(listening = %shared.local_addr, "node started");
+    info!(target: LOG_TARGET, listening = %shared.local_addr, "node started");
     zip(or(shared.stopping.wait(), gossip_loop::<R>(shared, port)), port.accepting()).await;
     shared.stop_sending();
 
@@ -54,7 +59,7 @@ async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     let finished = by::<R, _>(R::now() + time_for_exchanges(shared), or(over, gossip_loop::<R>(shared, port))).await;
     let exchanges_cancelled = shared.exchanges.count();
     if finished.is_none() {
-        debug!(exchanges_cancelled, "exchanges did not finish in time");
+        debug!(target: LOG_TARGET, exchanges_cancelled, "exchanges did not finish in time");
     }
     shared.cancelled.raise();
     // Each connection reports its close to the core, and the recording must contain that input.
@@ -70,7 +75,12 @@ async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     by::<R, _>(deadline, or(shared.background.ended(), shared.orphaned.wait())).await;
     let report = ShutdownReport { exchanges_cancelled, tasks_unfinished: shared.background.count() };
     let report = shared.report.get_or_init(|| report);
-    info!(cut_off = report.exchanges_cancelled, unfinished = report.tasks_unfinished, "node stopped");
+    info!(
+        target: LOG_TARGET,
+        cut_off = report.exchanges_cancelled,
+        unfinished = report.tasks_unfinished,
+        "node stopped"
+    );
 }
 
 /// Returns how long open exchanges may go on once the node stops. After a successful farewell, peers hold all its
@@ -130,9 +140,10 @@ async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
         shared.hook_watch.check(now);
         match congestion.change(now, is_congested) {
             Some(true) => tracing::warn!(
+                target: LOG_TARGET,
                 "this node is congested: a link to other members seems full, so it gossips less, and learns of deaths later"
             ),
-            Some(false) => tracing::info!("this node is no longer congested"),
+            Some(false) => tracing::info!(target: LOG_TARGET, "this node is no longer congested"),
             None => {}
         }
 
@@ -177,13 +188,13 @@ pub(crate) async fn accept<R: Runtime>(shared: Arc<Shared>, mut listener: Box<dy
             Err(error) if concerns_one_connection(&error) && retries < MAX_IMMEDIATE_RETRIES => {
                 retries += 1;
                 shared.counters.accept_errors.increment();
-                debug!(%error, "an incoming connection closed before it was accepted");
+                debug!(target: LOG_TARGET, %error, "an incoming connection closed before it was accepted");
                 yield_now().await;
             }
             Err(error) => {
                 // The process is probably out of file descriptors, so an immediate retry would fail too.
                 shared.counters.accept_errors.increment();
-                error!(%error, ?pause, "cannot accept connections; trying again after a pause");
+                error!(target: LOG_TARGET, %error, ?pause, "cannot accept connections; trying again after a pause");
                 or(shared.stopping.wait(), R::sleep_until(R::now() + pause)).await;
                 pause = (pause * 2).min(MAX_ACCEPT_BACKOFF);
                 retries = 0;

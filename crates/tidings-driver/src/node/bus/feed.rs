@@ -8,14 +8,14 @@ use std::task::{Context, Poll, Waker};
 
 use tidings_core::{Event, EventKind};
 
-use crate::events::{Lagged, Subscription};
 use crate::node::Shared;
+use crate::node::bus::subscription::{Lagged, Subscription};
 
 type Item = Result<Event, Lagged>;
 type Filter = Box<dyn Fn(&EventKind) -> bool + Send>;
 
 /// The subscription of a node's hooks. Never lock the node while holding this lock: the publisher does the reverse.
-pub(super) struct Feed(Mutex<FeedState>);
+pub(crate) struct Feed(Mutex<FeedState>);
 
 struct FeedState {
     events: Subscription,
@@ -28,7 +28,7 @@ struct FeedState {
 
 impl Feed {
     /// Subscribes to the wanted events from now on. A node has at most one feed.
-    pub(super) fn new(shared: &Arc<Shared>, is_wanted: Filter) -> Arc<Feed> {
+    pub(crate) fn new(shared: &Arc<Shared>, is_wanted: Filter) -> Arc<Feed> {
         let events = Subscription::new(shared, None);
         let feed = Arc::new(Feed(Mutex::new(FeedState { events, is_wanted, ready: None, waker: None })));
         let is_first = shared.bus.feed.set(Arc::downgrade(&feed)).is_ok();
@@ -37,7 +37,7 @@ impl Feed {
     }
 
     /// Returns the next wanted event or gap, or `None` once the node has stopped and all events are read.
-    pub(super) fn poll_next(&self, context: &Context<'_>) -> Poll<Option<Item>> {
+    pub(crate) fn poll_next(&self, context: &Context<'_>) -> Poll<Option<Item>> {
         let mut state = self.lock();
         let next = state.read();
         state.waker = if next.is_pending() { Some(context.waker().clone()) } else { None };
@@ -45,7 +45,7 @@ impl Feed {
     }
 
     /// Wakes the hooks if they wait and have something to do. Call it after each event, and after closing the bus.
-    pub(super) fn notify(&self) {
+    pub(crate) fn notify(&self) {
         let mut state = self.lock();
         if state.waker.is_none() {
             return;
@@ -60,7 +60,7 @@ impl Feed {
     }
 
     /// Returns the sequence number of the last event that was read or lost.
-    pub(super) fn position(&self) -> u64 {
+    pub(crate) fn position(&self) -> u64 {
         self.lock().events.position()
     }
 

@@ -6,7 +6,7 @@ use std::io;
 
 use tidings_core::{Address, ConfigError, ParseAddressError, SetError};
 
-use crate::builder::advertise::{AdvertiseError, OTHER_FORMS};
+use crate::error::advertise::{AdvertiseError, OTHER_FORMS};
 
 /// Why [`Builder::start`](crate::Builder::start) failed.
 ///
@@ -54,10 +54,10 @@ pub enum StartError {
     Advertise(AdvertiseError),
     /// The TLS settings are invalid.
     #[cfg(feature = "tls-no-provider")]
-    Tls(crate::TlsError),
+    Tls(crate::error::tls::TlsError),
     /// The encryption keys or their file are invalid.
     #[cfg(feature = "key")]
-    Key(crate::KeyError),
+    Key(crate::error::key::KeyError),
     /// A protocol setting is out of range.
     Config(ConfigError),
     /// A setting of the driver is out of range.
@@ -181,15 +181,15 @@ impl From<ConfigError> for StartError {
 }
 
 #[cfg(feature = "tls-no-provider")]
-impl From<crate::TlsError> for StartError {
-    fn from(error: crate::TlsError) -> StartError {
+impl From<crate::error::tls::TlsError> for StartError {
+    fn from(error: crate::error::tls::TlsError) -> StartError {
         StartError::Tls(error)
     }
 }
 
 #[cfg(feature = "key")]
-impl From<crate::KeyError> for StartError {
-    fn from(error: crate::KeyError) -> StartError {
+impl From<crate::error::key::KeyError> for StartError {
+    fn from(error: crate::error::key::KeyError) -> StartError {
         StartError::Key(error)
     }
 }

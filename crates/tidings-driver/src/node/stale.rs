@@ -3,6 +3,8 @@
 //! Groups, streams of changes, watches and waits are all such observers. A write costs nothing for an observer that has
 //! named other keys.
 
+mod key_index;
+
 use std::collections::BTreeSet;
 use std::mem;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,8 +14,8 @@ use std::task::Waker;
 use litemap::LiteMap;
 use tidings_core::{EventKind, Instant, Node, NodeId, compact};
 
-use super::key_index::KeyIndex;
 use crate::map::SharedMap;
+use crate::node::stale::key_index::KeyIndex;
 
 /// The most ids that are kept for one observer. Beyond that, the observer looks at all members.
 const MAX_IDS: usize = 1024;

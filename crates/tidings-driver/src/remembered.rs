@@ -17,14 +17,17 @@ use tracing::{info, warn};
 
 use self::hosts::Hosts;
 use self::origin::Origin;
-use super::SeedState;
-use crate::cluster::join::dial_all;
-use crate::cluster::live;
+use crate::exchange::join::dial_all;
 use crate::node::Shared;
+use crate::node::live::live;
+use crate::node::seeds::SeedState;
 use crate::runtime::Runtime;
 use crate::runtime::blocking::blocking;
 use crate::runtime::deadline::within;
 use crate::text::shown_path;
+
+/// Differs from the module's path, because users' log filters name it.
+const LOG_TARGET: &str = "tidings_driver::seeds::remembered";
 
 /// The maximum number of addresses in the file.
 const MAX_REMEMBERED: usize = 128;
@@ -69,7 +72,12 @@ impl StoredMembers {
             Ok((file::read(&from)?, dead, Origin::read(&from), Hosts::read(&from)))
         };
         let (addresses, dead, origin, hosts) = blocking::<R, _>(read).await.unwrap_or_else(|error| {
-            warn!(path = %shown_path(&path), %error, "cannot load remembered members; the node uses only its seeds");
+            warn!(
+                target: LOG_TARGET,
+                path = %shown_path(&path),
+                %error,
+                "cannot load remembered members; the node uses only its seeds"
+            );
             Default::default()
         });
         StoredMembers { path, addresses, dead, origin, hosts }
@@ -97,7 +105,12 @@ impl StoredMembers {
 
         match blocking::<R, _>(write).await {
             Ok(new) => *self = new,
-            Err(error) => warn!(path = %shown_path(&self.path), %error, "cannot store members; the node continues"),
+            Err(error) => warn!(
+                target: LOG_TARGET,
+                path = %shown_path(&self.path),
+                %error,
+                "cannot store members; the node continues"
+            ),
         }
     }
 }
@@ -155,7 +168,10 @@ impl Remembered {
         if !remembered.has_new_seeds() {
             remembered.missing = remembered.stored.addresses.clone();
         } else if remembered.stored.origin.as_ref().is_some_and(|origin| origin.has_left) {
-            info!("the node has left and now has other seeds, so it ignores its remembered members");
+            info!(
+                target: LOG_TARGET,
+                "the node has left and now has other seeds, so it ignores its remembered members"
+            );
             remembered.stored.addresses.clear();
         }
         remembered
@@ -340,7 +356,7 @@ impl Search {
             return;
         }
         if checks == 1 {
-            info!(members = addresses.len(), "dialling remembered members that are not live");
+            info!(target: LOG_TARGET, members = addresses.len(), "dialling remembered members that are not live");
         }
 
         for _ in 0..DIALS_PER_CHECK.min(addresses.len()) {

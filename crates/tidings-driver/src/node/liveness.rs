@@ -10,7 +10,17 @@ use std::time::Duration;
 use indexmap::IndexMap;
 use tidings_core::{EventKind, Instant, Liveness, Member, Node, Run};
 
-use super::hold::{CONFIRMED_AFTER, HOLD_AFTER_RECONNECT, HOLD_AFTER_RESTART, RESTART_TIME};
+/// An ending is *confirmed* if another backend has outlived it by this time. It was probably a scale-down.
+pub(crate) const CONFIRMED_AFTER: Duration = Duration::from_secs(5);
+
+/// A shorter outage is a restart of the survivors, and brings no confirmed ending back.
+pub(crate) const RESTART_TIME: Duration = Duration::from_secs(10);
+
+/// How long the others stay held after a backend has restarted. Operators start agents one by one.
+pub(crate) const HOLD_AFTER_RESTART: Duration = Duration::from_secs(60);
+
+/// How long they stay held after a backend has answered again. With gossip back, all that run answer within seconds.
+pub(crate) const HOLD_AFTER_RECONNECT: Duration = Duration::from_secs(15);
 
 /// The most absences that are kept for one name.
 const MAX_ABSENCES: usize = 4;
@@ -19,22 +29,22 @@ const COPY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The past of one name, across restarts.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Timeline {
+pub(crate) struct Timeline {
     /// When the name first became live.
-    pub(super) joined: Instant,
+    pub(crate) joined: Instant,
     /// Oldest first. Only the last can lack a return.
-    pub(super) absences: Vec<Absence>,
+    pub(crate) absences: Vec<Absence>,
     /// It advertises another host than this node.
-    pub(super) is_remote: bool,
+    pub(crate) is_remote: bool,
 }
 
 impl Timeline {
     /// Returns the present absence, unless the member is live.
-    pub(super) fn absence(&self) -> Option<&Absence> {
+    pub(crate) fn absence(&self) -> Option<&Absence> {
         self.absences.last().filter(|absence| absence.returned.is_none())
     }
 
-    pub(super) fn last_restart(&self) -> Option<Instant> {
+    pub(crate) fn last_restart(&self) -> Option<Instant> {
         self.absences.iter().rev().find_map(|absence| absence.returned.filter(|it| it.is_restart)).map(|it| it.at)
     }
 
@@ -53,40 +63,40 @@ impl Timeline {
 
 /// A time in which a member was not live.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Absence {
-    pub(super) since: Instant,
+pub(crate) struct Absence {
+    pub(crate) since: Instant,
     /// The last sign of life before it.
-    pub(super) last_seen: Instant,
+    pub(crate) last_seen: Instant,
     /// When the trouble began. An isolated node can take minutes to find all members of a large cluster dead.
-    pub(super) onset: Instant,
-    pub(super) has_left: bool,
-    pub(super) returned: Option<Return>,
+    pub(crate) onset: Instant,
+    pub(crate) has_left: bool,
+    pub(crate) returned: Option<Return>,
 }
 
 impl Absence {
-    pub(super) fn until(&self) -> Instant {
+    pub(crate) fn until(&self) -> Instant {
         self.returned.map_or(Instant::FAR_FUTURE, |returned| returned.at)
     }
 }
 
 /// The end of an absence.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Return {
-    pub(super) at: Instant,
+pub(crate) struct Return {
+    pub(crate) at: Instant,
     /// Another process has the name now.
-    pub(super) is_restart: bool,
+    pub(crate) is_restart: bool,
 }
 
 /// A time in which this node was isolated, or had lost all members on other hosts.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Cut {
-    pub(super) since: Instant,
+pub(crate) struct Cut {
+    pub(crate) since: Instant,
     /// The far future while it lasts.
-    pub(super) until: Instant,
+    pub(crate) until: Instant,
 }
 
 impl Cut {
-    pub(super) fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         self.until == Instant::FAR_FUTURE
     }
 }
@@ -120,9 +130,9 @@ pub(crate) struct LivenessHistory {
     /// When the live members were last copied.
     copied_at: Option<Instant>,
     /// The number of members that this node expected to find at its start.
-    pub(super) remembered: usize,
+    pub(crate) remembered: usize,
     /// When it first knew half that number.
-    pub(super) rejoined: Option<Instant>,
+    pub(crate) rejoined: Option<Instant>,
 }
 
 impl LivenessHistory {
@@ -130,18 +140,18 @@ impl LivenessHistory {
         LivenessHistory { remembered, ..LivenessHistory::default() }
     }
 
-    pub(super) fn of(&self, name: &str) -> Option<&Timeline> {
+    pub(crate) fn of(&self, name: &str) -> Option<&Timeline> {
         self.records.get(name).map(|record| &record.timeline)
     }
 
     /// Returns the process before a member's latest restart, if this node saw it go.
-    pub(super) fn former(&self, name: &str) -> Option<&Arc<Member>> {
+    pub(crate) fn former(&self, name: &str) -> Option<&Arc<Member>> {
         let record = self.records.get(name)?;
         record.former.as_ref().filter(|former| former.run != record.run)
     }
 
     /// Returns the latest cut, while it lasts or members are still returning from it.
-    pub(super) fn cut(&self, now: Instant) -> Option<Cut> {
+    pub(crate) fn cut(&self, now: Instant) -> Option<Cut> {
         self.last_cut.filter(|cut| now < cut.until + HOLD_AFTER_RECONNECT)
     }
 

@@ -7,14 +7,15 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use futures_lite::future::yield_now;
-use tidings_core::{Address, Carried, Datagram, Outcome, Recipient, Via};
+use tidings_core::{Datagram, Recipient};
 use tracing::{debug, warn};
 
 use crate::node::Shared;
 use crate::runtime::Runtime;
-use crate::seeds::DialResult;
-use crate::stats::history::{Direction, ExchangeOutcome, RecentExchange};
 use crate::transport::port::Port;
+
+/// Differs from the module's path, because users' log filters name it.
+const LOG_TARGET: &str = "tidings_driver::transport::datagrams";
 
 /// The size of the receive buffer, which fits any UDP datagram, whatever size the peers have configured.
 const RECEIVE_BUFFER_BYTES: usize = 1 << 16;
@@ -70,7 +71,7 @@ impl<'a> Carrier<'a> {
             }
             Err(error) => {
                 counters.datagrams_unsent.increment();
-                debug!(%to, %error, "datagram not sent");
+                debug!(target: LOG_TARGET, %to, %error, "datagram not sent");
             }
         }
     }
@@ -114,7 +115,7 @@ impl<'a> Carrier<'a> {
                 Ok(received) => return received,
                 Err(error) if concerns_one_datagram(&error, cfg!(windows)) => {}
                 Err(error) => {
-                    warn!(%error, "cannot receive datagrams; trying again after a pause");
+                    warn!(target: LOG_TARGET, %error, "cannot receive datagrams; trying again after a pause");
                     self.slice_ends = R::now() + ERROR_PAUSE;
                     self.received = MAX_DATAGRAMS_PER_SLICE;
                 }
@@ -133,7 +134,7 @@ impl<'a> Carrier<'a> {
         let from = SocketAddr::new(from.ip().to_canonical(), from.port());
         if let Some(reason) = shared.with_node(|node, now| node.handle_datagram(now, from, payload)) {
             shared.counters.packets_rejected.increment();
-            debug!(%from, %reason, "packet rejected");
+            debug!(target: LOG_TARGET, %from, %reason, "packet rejected");
         }
     }
 }
@@ -144,42 +145,6 @@ fn as_on(local: SocketAddr, to: SocketAddr) -> SocketAddr {
         (SocketAddr::V6(_), SocketAddr::V4(v4)) => SocketAddr::from((v4.ip().to_ipv6_mapped(), v4.port())),
         _ => to,
     }
-}
-
-/// Adds an exchange that ran over UDP to the counters, the history and the seed states.
-pub(crate) fn note(shared: &Shared, carried: &Carried, is_seed: bool) {
-    let (direction, opened) = match carried.via {
-        Via::Dialled(_) => (Direction::Dialled, &shared.counters.dialled),
-        Via::Accepted(_) => (Direction::Accepted, &shared.counters.accepted),
-    };
-    opened.increment();
-
-    let address = match &carried.address {
-        Recipient::Node(address) => address.clone(),
-        Recipient::Source(from) => Address::new(from.ip().to_string(), from.port()),
-    };
-    if is_seed && carried.outcome == Outcome::Done {
-        shared.note_seed(&address, DialResult::Answered);
-    }
-
-    shared.history.push(RecentExchange {
-        sequence: 0,
-        direction,
-        address,
-        peer: carried.peer.clone(),
-        outcome: match carried.outcome {
-            Outcome::Done => ExchangeOutcome::Completed,
-            Outcome::Rejected => ExchangeOutcome::Rejected,
-            Outcome::TimedOut => ExchangeOutcome::TimedOut,
-            Outcome::Cancelled => ExchangeOutcome::Cancelled,
-            _ => ExchangeOutcome::Failed,
-        },
-        failure: if carried.outcome == Outcome::Done { None } else { Some(carried.outcome) },
-        ended: shared.clock.system_now(),
-        duration: shared.clock.now().saturating_duration_since(carried.began),
-        bytes_sent: carried.sent,
-        bytes_received: carried.received,
-    });
 }
 
 #[cfg(test)]

@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 use tidings_core::{Address, Node};
 
 use crate::node::Shared;
+use crate::node::seeds::{Seed, SeedState};
 use crate::runtime::Runtime;
-use crate::seeds::{Seed, SeedState};
 
 /// The interface on which kube-proxy puts the virtual addresses of all services.
 const VIRTUAL_INTERFACE: &str = "kube-ipvs0";

@@ -8,13 +8,17 @@ use std::time::Duration;
 use tidings_core::{AUTHORITIES_KEY, Node};
 use tracing::{debug, info};
 
-use super::trust::Trust;
-use super::{Endpoint, TlsError};
+use crate::encryption::tls::trust::Trust;
+use crate::encryption::tls::{EXPIRY, Endpoint, ReloadCause};
+use crate::error::tls::TlsError;
 use crate::node::Shared;
 use crate::node::background::while_running;
 use crate::notices::Topic;
 use crate::runtime::Runtime;
 use crate::runtime::blocking::blocking;
+
+/// Differs from the module's path, because users' log filters name it.
+const LOG_TARGET: &str = "tidings_driver::encryption::tls::renewal";
 
 /// The files are polled, which also works through swapped links, and on file systems that report no changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -23,22 +27,10 @@ const SETTLE_TIME: Duration = Duration::from_millis(500);
 /// How often loading may fail without a warning, since a certificate and its key are seldom replaced at one instant.
 const MAX_QUIET_FAILURES: u32 = 2;
 
-pub(super) const EXPIRY: Topic =
-    Topic { code: "certificate-expiry", advice: "renew it, or set this machine's clock if that is wrong" };
 const NOT_LOADED: Topic = Topic {
     code: "certificate-not-loaded",
     advice: "the node keeps its current certificates, and loads the files as soon as it can",
 };
-
-/// Why the files are read again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ReloadCause {
-    Asked,
-    /// The user accepts that members are cut off.
-    Forced,
-    /// The files have changed. After a failure, they are tried again.
-    Changed,
-}
 
 /// Publishes the CAs of a node with TLS files, and starts to poll the files.
 pub(crate) fn start<R: Runtime>(shared: &Arc<Shared>) {
@@ -71,7 +63,7 @@ fn publish(shared: &Shared, tls: &Endpoint) {
     let text = trust.to_string();
     if let Err(error) = shared.with_node(|node, now| node.publish_authorities(now, &text)) {
         // Tight limits must not prevent a renewal. Without the key, peers only lack their check.
-        debug!(%error, "the ids of the CAs are not published");
+        debug!(target: LOG_TARGET, %error, "the ids of the CAs are not published");
     }
 }
 
@@ -106,7 +98,7 @@ async fn load_changes<R: Runtime>(shared: &Arc<Shared>) -> Result<(), String> {
         return Err("they keep changing".to_owned());
     }
     on_disk::<R, _>(shared, |shared| reload(shared, ReloadCause::Changed)).await?.map_err(|error| error.to_string())?;
-    info!("the TLS files have changed; new connections use them");
+    info!(target: LOG_TARGET, "the TLS files have changed; new connections use them");
     Ok(())
 }
 

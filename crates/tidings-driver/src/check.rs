@@ -141,7 +141,7 @@ async fn gossip<R: Runtime>(transport: Transport, timeout: Duration) -> io::Resu
     one.set("large", "x".repeat(50_000)).map_err(io::Error::other)?;
     two.wait_for_key("one", "large", timeout / 2).await.map_err(io::Error::other)?;
     one.leave().await;
-    let has_ended = |snapshot: &crate::Snapshot| snapshot.member("one").is_some_and(|one| !one.is_live());
+    let has_ended = |snapshot: &tidings_core::Snapshot| snapshot.member("one").is_some_and(|one| !one.is_live());
     two.wait_for(has_ended, timeout / 2).await.map_err(io::Error::other)?;
     two.shutdown().await;
     Ok(())

@@ -3,11 +3,13 @@
 //! Each trait has two implementations: one for types with a standard conversion, and one, marked [`Plain`], for types
 //! that this module converts. The type parameters only distinguish the two, and the compiler infers them.
 
+pub(crate) mod value;
+
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 
 use tidings_core::{Address, ParseAddressError};
 
-use crate::builder::PlainValue;
+use crate::convert::value::PlainValue;
 
 /// Selects the implementations of the builder's conversion traits for types that have no `From` or `TryFrom`.
 #[derive(Clone, Copy, Debug)]

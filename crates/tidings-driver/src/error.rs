@@ -1,0 +1,12 @@
+//! The errors that several modules return or inspect. An error of a single call is beside that call.
+
+pub(crate) mod advertise;
+pub(crate) mod failure;
+#[cfg(feature = "key")]
+pub(crate) mod key;
+#[cfg_attr(not(feature = "tls-no-provider"), path = "error/refusal/disabled.rs")]
+pub(crate) mod refusal;
+pub(crate) mod start;
+#[cfg(feature = "tls-no-provider")]
+pub(crate) mod tls;
+pub(crate) mod wait;

@@ -1,5 +1,6 @@
 //! Who imports whom: no module of the crate's root needs itself by way of others, and those that both dialects share know
 //! nothing of any dialect, of the wire or of the node. The first also holds for tidings-services and the HTTP router.
+//! The driver's modules keep to the floors that its README draws.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -175,4 +176,31 @@ fn modules_of_the_services_and_of_the_router_have_no_import_cycle() {
     for cycles in [services, router].map(in_cycles) {
         assert!(cycles.is_empty(), "move what they share to a module below: {cycles:#?}");
     }
+}
+
+#[test]
+fn modules_of_the_driver_import_only_what_its_readme_draws_below_them() {
+    let readme = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tidings-driver/README.md");
+    let readme = fs::read_to_string(readme).expect("the README is here");
+    let diagram =
+        readme.lines().skip_while(|line| !line.starts_with("    exports ")).take_while(|line| !line.is_empty());
+    // Each line begins with the name of its floor.
+    let drawn: Vec<&str> = diagram.flat_map(|line| line.split_whitespace().skip(1)).collect();
+
+    let arrows = arrows("../tidings-driver/src", "", |module, _| module);
+    assert!(arrows["exchange"].contains("node"), "{arrows:?}");
+    let mut sorted = drawn.clone();
+    sorted.sort_unstable();
+    assert_eq!(sorted, Vec::from_iter(arrows.keys()), "the diagram must show each module once");
+
+    // A name that the crate's root passes on counts as wrong too, because it would hide its module.
+    let mut wrong = Vec::new();
+    for (position, module) in drawn.iter().enumerate() {
+        for imported in &arrows[*module] {
+            if !drawn[position..].contains(&imported.as_str()) {
+                wrong.push(format!("{module} imports {imported}"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "move what they share to a lower floor, or pass it as an argument: {wrong:#?}");
 }

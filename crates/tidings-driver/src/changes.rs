@@ -15,6 +15,7 @@ use futures_lite::stream;
 use tidings_core::{Member, NodeId, compact};
 
 use crate::group::selector::{Selector, is_same_process};
+use crate::group::task::Groups;
 use crate::group::{Group, MemberList};
 use crate::node::Shared;
 use crate::node::stale::{Observer, Stale};
@@ -52,6 +53,7 @@ impl Change {
 #[must_use = "a stream that is dropped reads nothing"]
 pub struct Changes {
     shared: Arc<Shared>,
+    groups: Arc<Groups>,
     selector: Selector,
     /// The members that were added and not yet removed, by name.
     reported: BTreeMap<String, Member>,
@@ -75,11 +77,11 @@ enum Source {
 type NextList = Pin<Box<dyn Future<Output = Option<MemberList>> + Send + Sync>>;
 
 impl Source {
-    fn new(shared: &Arc<Shared>, selector: &Selector) -> Source {
+    fn new(shared: &Arc<Shared>, groups: &Arc<Groups>, selector: &Selector) -> Source {
         if selector.hold.is_zero() {
             Source::Node(shared.bus.observers.add(selector.interest()))
         } else {
-            Source::Group { group: Group::new(shared, selector.clone()), list: None, next: None }
+            Source::Group { group: Group::new(shared, groups, selector.clone()), list: None, next: None }
         }
     }
 
@@ -118,9 +120,16 @@ fn differences(old: &MemberList, new: &MemberList) -> BTreeSet<NodeId> {
 }
 
 impl Changes {
-    pub(crate) fn new(shared: &Arc<Shared>, selector: Selector) -> Changes {
-        let source = Source::new(shared, &selector);
-        Changes { shared: Arc::clone(shared), selector, reported: BTreeMap::new(), batch: BTreeSet::new(), source }
+    pub(crate) fn new(shared: &Arc<Shared>, groups: &Arc<Groups>, selector: Selector) -> Changes {
+        let source = Source::new(shared, groups, &selector);
+        Changes {
+            shared: Arc::clone(shared),
+            groups: Arc::clone(groups),
+            selector,
+            reported: BTreeMap::new(),
+            batch: BTreeSet::new(),
+            source,
+        }
     }
 
     /// Reports [`Change::Updated`] only for these keys, instead of all. Further calls, also of
@@ -154,7 +163,7 @@ impl Changes {
     fn with(mut self, change: impl FnOnce(&mut Selector)) -> Changes {
         change(&mut self.selector);
         // For a new source, all members are stale.
-        self.source = Source::new(&self.shared, &self.selector);
+        self.source = Source::new(&self.shared, &self.groups, &self.selector);
         self.batch.clear();
         self
     }

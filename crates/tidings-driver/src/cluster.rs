@@ -33,6 +33,7 @@ use crate::encryption::Encryption;
 use crate::events::watch::Watch;
 use crate::group::Group;
 use crate::group::selector::Selector;
+use crate::group::task::Groups;
 use crate::map::{SharedError, SharedMap};
 use crate::names::lookups::check_seeds;
 use crate::node::Shared;
@@ -68,24 +69,27 @@ pub struct Cluster<R: Runtime> {
 struct Handle {
     shared: Arc<Shared>,
     port: Arc<Port>,
+    groups: Arc<Groups>,
+    map: Option<SharedMap>,
     extensions: Extensions,
 }
 
 impl Drop for Handle {
     fn drop(&mut self) {
-        if !self.shared.stopping.is_raised() {
-            self.shared.groups.abandon();
+        if !self.shared.lifecycle.stopping.is_raised() {
+            self.groups.abandon();
         }
-        self.shared.orphaned.raise();
-        self.shared.stopping.raise();
-        self.shared.cancelled.raise();
+        self.shared.lifecycle.orphaned.raise();
+        self.shared.lifecycle.stopping.raise();
+        self.shared.lifecycle.cancelled.raise();
         self.port.free();
     }
 }
 
 impl<R: Runtime> Cluster<R> {
-    pub(crate) fn new(shared: Arc<Shared>, port: Arc<Port>) -> Cluster<R> {
-        Cluster { handle: Arc::new(Handle { shared, port, extensions: Extensions::default() }), runtime: PhantomData }
+    pub(crate) fn new(shared: Arc<Shared>, port: Arc<Port>, groups: Arc<Groups>, map: Option<SharedMap>) -> Cluster<R> {
+        let handle = Handle { shared, port, groups, map, extensions: Extensions::default() };
+        Cluster { handle: Arc::new(handle), runtime: PhantomData }
     }
 
     /// Returns a handle to the same node with another runtime as its type parameter, for code that is not generic. This
@@ -389,7 +393,7 @@ impl<R: Runtime> Cluster<R> {
     /// # }
     /// ```
     pub fn group(&self, condition: impl Fn(&Member) -> bool + Send + Sync + 'static) -> Group {
-        Group::new(self.shared(), Selector::new(condition))
+        Group::new(self.shared(), &self.handle.groups, Selector::new(condition))
     }
 
     /// Like `group(condition).keys(keys).ignore_other_keys().hold(hold)`, for a condition that requires one of the
@@ -408,7 +412,7 @@ impl<R: Runtime> Cluster<R> {
         selector.ignore_other_keys();
         selector.chosen.get_or_insert_default().indexed_prefix = Some(prefix.to_owned());
         selector.hold = hold;
-        Group::new(self.shared(), selector)
+        Group::new(self.shared(), &self.handle.groups, selector)
     }
 
     /// Returns the map of keys that any participant may write. It may not be [open](SharedMap::wait_until_open) yet.
@@ -417,13 +421,13 @@ impl<R: Runtime> Cluster<R> {
     ///
     /// Returns [`SharedError::Disabled`] if the node was started without [`Builder::shared_map`](crate::Builder::shared_map).
     pub fn shared_map(&self) -> Result<SharedMap, SharedError> {
-        SharedMap::of(self.shared()).ok_or(SharedError::Disabled)
+        self.handle.map.clone().ok_or(SharedError::Disabled)
     }
 
     /// The ended members that any group or stream of changes on this node [holds](Group::hold), in order of name.
     #[must_use]
     pub fn held_members(&self) -> Vec<NodeId> {
-        self.shared().groups.held().unwrap_or_default().into_iter().collect()
+        self.handle.groups.held().unwrap_or_default().into_iter().collect()
     }
 
     /// Returns a stream of the live members that are added, updated and removed, among those for which `condition`
@@ -449,7 +453,7 @@ impl<R: Runtime> Cluster<R> {
     /// # }
     /// ```
     pub fn changes(&self, condition: impl Fn(&Member) -> bool + Send + Sync + 'static) -> Changes {
-        Changes::new(self.shared(), Selector::new(condition))
+        Changes::new(self.shared(), &self.handle.groups, Selector::new(condition))
     }
 
     /// Watches the set of live nodes, starting with this one. The builder's
@@ -499,19 +503,19 @@ impl<R: Runtime> Cluster<R> {
         let shared = self.shared();
         if self.is_running() {
             shared.with_node(|node, now| {
-                shared.leaving.raise();
+                shared.lifecycle.leaving.raise();
                 node.leave(now);
                 // No event says that this node is no longer live.
                 shared.bus.observers.mark_everyone();
             });
-            let finished = or(shared.left.wait(), shared.stopping.wait());
+            let finished = or(shared.lifecycle.left.wait(), shared.lifecycle.stopping.wait());
             shared.by(shared.clock.after(shared.timeouts.leave), finished).await;
         }
 
-        let notified = shared.notified.get().copied();
+        let farewell = shared.lifecycle.farewell.get().copied();
         let shutdown = self.shutdown().await;
-        let timed_out = notified.is_none_or(|(_, missing)| missing > 0);
-        LeaveReport::new(notified.map_or(0, |(notified, _)| notified), timed_out, shutdown)
+        let timed_out = farewell.is_none_or(|farewell| farewell.missing > 0);
+        LeaveReport::new(farewell.map_or(0, |farewell| farewell.notified), timed_out, shutdown)
     }
 
     /// Stops the node. It opens no new exchanges, finishes the open ones, and delivers the remaining events to the
@@ -522,15 +526,15 @@ impl<R: Runtime> Cluster<R> {
     /// a task of yours reads them, wait for that task to finish.
     pub async fn shutdown(&self) -> ShutdownReport {
         let shared = self.shared();
-        shared.stopping.raise();
-        shared.stopped.wait().await;
-        shared.report.get().copied().unwrap_or_default()
+        shared.lifecycle.stopping.raise();
+        shared.lifecycle.stopped.wait().await;
+        shared.lifecycle.report.get().copied().unwrap_or_default()
     }
 
     /// Returns whether the node is gossiping. `false` as soon as a shutdown begins.
     #[must_use]
     pub fn is_running(&self) -> bool {
-        !self.shared().stopping.is_raised()
+        !self.shared().lifecycle.stopping.is_raised()
     }
 }
 

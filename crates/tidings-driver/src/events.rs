@@ -1,4 +1,4 @@
-//! Delivers events from the node to its subscribers.
+//! Hooks and watches, which turn the node's events into calls and current values. `node::bus` queues those events.
 
 pub(crate) mod death;
 pub(crate) mod hooks;

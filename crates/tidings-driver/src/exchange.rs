@@ -34,7 +34,7 @@ const LINGER: Duration = Duration::from_secs(1);
 pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, control }: Dial) {
     let open = OpenExchange::new(shared, transmit.exchange, control, Direction::Dialled, transmit.to.clone());
     let span = debug_span!(parent: &shared.span, "exchange", direction = "outbound", peer = %transmit.to);
-    let counted = shared.connections.add();
+    let counted = shared.lifecycle.connections.add();
 
     let task = async move {
         let _counted = counted;
@@ -68,7 +68,7 @@ pub(crate) fn accept<R: Runtime>(shared: &Arc<Shared>, stream: NetworkStream, pe
 
     let open =
         OpenExchange::new(shared, exchange, control, Direction::Accepted, Address::new(from.to_string(), peer.port()));
-    let counted = shared.connections.add();
+    let counted = shared.lifecycle.connections.add();
     let task = async move {
         let _counted = counted;
         let (end, leftover) = unless_aborted(&open, run_accepted::<R>(&open, stream)).await;
@@ -94,7 +94,7 @@ async fn run_connection<R: Runtime>(mut open: OpenExchange, mut end: End, mut le
                 let ended = async {
                     control.wait().await;
                 };
-                future::or(shared.cancelled.wait(), future::or(ended, linger::<R>(stream))).await;
+                future::or(shared.lifecycle.cancelled.wait(), future::or(ended, linger::<R>(stream))).await;
                 return open.close(end);
             }
             Leftover::Closing(stream) => {
@@ -107,7 +107,7 @@ async fn run_connection<R: Runtime>(mut open: OpenExchange, mut end: End, mut le
         open.close(end);
 
         let cancelled = async {
-            shared.cancelled.wait().await;
+            shared.lifecycle.cancelled.wait().await;
             IdleEvent::Close(Outcome::Cancelled)
         };
         let event = future::or(cancelled, next_idle_event::<R>(&shared, &mut secured, &control)).await;
@@ -138,7 +138,7 @@ async fn run_connection<R: Runtime>(mut open: OpenExchange, mut end: End, mut le
             }
         }
     };
-    future::or(shared.cancelled.wait(), linger::<R>(last)).await;
+    future::or(shared.lifecycle.cancelled.wait(), linger::<R>(last)).await;
 }
 
 /// Runs `exchange` until it ends, the core aborts it, or the node cancels all exchanges.
@@ -147,7 +147,7 @@ async fn unless_aborted(
     exchange: impl Future<Output = Result<Finished, Failed>>,
 ) -> (End, Leftover) {
     let cancelled = async {
-        open.shared.cancelled.wait().await;
+        open.shared.lifecycle.cancelled.wait().await;
         (End::Cancelled, Leftover::Nothing)
     };
     let aborted = async { (End::Failed(open.aborted(open.control.wait().await)), Leftover::Nothing) };

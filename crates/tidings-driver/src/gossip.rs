@@ -12,7 +12,6 @@ use tracing::{debug, error, info};
 
 use crate::exchange;
 use crate::gossip::datagrams::Carrier;
-use crate::group::task::refresh_groups;
 use crate::network::erased::AnyListener;
 use crate::node::alarm::Alarm;
 use crate::node::busy::BusyLog;
@@ -41,29 +40,35 @@ const MAX_IMMEDIATE_RETRIES: u32 = 32;
 
 /// Runs the node until it is stopped, and then shuts it down gracefully. If the runtime drops this future before it
 /// starts, the node counts as stopped.
-pub(crate) fn run<R: Runtime>(shared: Arc<Shared>, port: Arc<Port>) -> impl Future<Output = ()> + Send {
+///
+/// `upkeep` shares the task, and must not end. It is polled last, so that it cannot delay gossip.
+pub(crate) fn run<R: Runtime>(
+    shared: Arc<Shared>,
+    port: Arc<Port>,
+    upkeep: impl Future<Output = ()> + Send,
+) -> impl Future<Output = ()> + Send {
     let stopped = StoppedOnDrop(Arc::clone(&shared), Arc::clone(&port));
     async move {
         let _stopped = stopped;
-        or(run_to_the_end::<R>(&shared, &port), or(flush_recording::<R>(&shared), refresh_groups::<R>(&shared))).await;
+        or(run_to_the_end::<R>(&shared, &port), or(flush_recording::<R>(&shared), upkeep)).await;
     }
 }
 
 async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     info!(target: LOG_TARGET, listening = %shared.local_addr, "node started");
-    zip(or(shared.stopping.wait(), gossip_loop::<R>(shared, port)), port.accepting()).await;
+    zip(or(shared.lifecycle.stopping.wait(), gossip_loop::<R>(shared, port)), port.accepting()).await;
     shared.stop_sending();
 
     let deadline = R::now() + shared.timeouts.shutdown;
-    let over = or(shared.exchanges.ended(), shared.cancelled.wait());
+    let over = or(shared.lifecycle.exchanges.ended(), shared.lifecycle.cancelled.wait());
     let finished = by::<R, _>(R::now() + time_for_exchanges(shared), or(over, gossip_loop::<R>(shared, port))).await;
-    let exchanges_cancelled = shared.exchanges.count();
+    let exchanges_cancelled = shared.lifecycle.exchanges.count();
     if finished.is_none() {
         debug!(target: LOG_TARGET, exchanges_cancelled, "exchanges did not finish in time");
     }
-    shared.cancelled.raise();
+    shared.lifecycle.cancelled.raise();
     // Each connection reports its close to the core, and the recording must contain that input.
-    shared.connections.ended().await;
+    shared.lifecycle.connections.ended().await;
 
     if let Some(recording) = &shared.recording {
         recording.end();
@@ -72,9 +77,9 @@ async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     }
     // Subscribers can still read buffered events after the bus closes. Wait for the hooks to handle theirs.
     shared.bus.close();
-    by::<R, _>(deadline, or(shared.background.ended(), shared.orphaned.wait())).await;
-    let report = ShutdownReport { exchanges_cancelled, tasks_unfinished: shared.background.count() };
-    let report = shared.report.get_or_init(|| report);
+    by::<R, _>(deadline, or(shared.lifecycle.background.ended(), shared.lifecycle.orphaned.wait())).await;
+    let report = ShutdownReport { exchanges_cancelled, tasks_unfinished: shared.lifecycle.background.count() };
+    let report = shared.lifecycle.report.get_or_init(|| report);
     info!(
         target: LOG_TARGET,
         cut_off = report.exchanges_cancelled,
@@ -87,7 +92,8 @@ async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
 /// writes, so a silent member's connection is not worth the whole `shutdown_timeout`.
 fn time_for_exchanges(shared: &Shared) -> Duration {
     let longest = shared.timeouts.shutdown.saturating_sub(time_for_recording(shared));
-    let has_notified_enough = shared.notified.get().is_some_and(|(notified, missing)| *notified > 0 && *missing == 0);
+    let has_notified_enough =
+        shared.lifecycle.farewell.get().is_some_and(|farewell| farewell.notified > 0 && farewell.missing == 0);
     if !has_notified_enough {
         return longest;
     }
@@ -172,7 +178,7 @@ pub(crate) async fn accept<R: Runtime>(shared: Arc<Shared>, mut listener: Box<dy
     let mut pause = MIN_ACCEPT_BACKOFF;
     let mut retries = 0;
     let stopping = || async {
-        shared.stopping.wait().await;
+        shared.lifecycle.stopping.wait().await;
         None
     };
 
@@ -195,7 +201,7 @@ pub(crate) async fn accept<R: Runtime>(shared: Arc<Shared>, mut listener: Box<dy
                 // The process is probably out of file descriptors, so an immediate retry would fail too.
                 shared.counters.accept_errors.increment();
                 error!(target: LOG_TARGET, %error, ?pause, "cannot accept connections; trying again after a pause");
-                or(shared.stopping.wait(), R::sleep_until(R::now() + pause)).await;
+                or(shared.lifecycle.stopping.wait(), R::sleep_until(R::now() + pause)).await;
                 pause = (pause * 2).min(MAX_ACCEPT_BACKOFF);
                 retries = 0;
             }
@@ -215,14 +221,14 @@ impl Drop for StoppedOnDrop {
     fn drop(&mut self) {
         let StoppedOnDrop(shared, port) = self;
         port.free();
-        shared.stopping.raise();
-        shared.cancelled.raise();
+        shared.lifecycle.stopping.raise();
+        shared.lifecycle.cancelled.raise();
         shared.stop_sending();
         if let Some(recording) = &shared.recording {
             recording.end();
         }
         shared.bus.close();
-        shared.stopped.raise();
+        shared.lifecycle.stopped.raise();
         // Wake the watches, so that they see `stopped` and end.
         shared.bus.changes.notify(usize::MAX);
         shared.bus.observers.mark_everyone();

@@ -17,6 +17,7 @@ use tidings_core::{Instant, Member};
 
 pub use self::list::{MemberIter, MemberList};
 use self::selector::Selector;
+use self::task::Groups;
 use self::tracker::Tracker;
 use crate::node::Shared;
 
@@ -45,8 +46,8 @@ use crate::node::Shared;
 pub struct Group(Arc<Tracker>);
 
 impl Group {
-    pub(crate) fn new(shared: &Arc<Shared>, selector: Selector) -> Group {
-        Group(Tracker::start(shared, selector))
+    pub(crate) fn new(shared: &Arc<Shared>, groups: &Arc<Groups>, selector: Selector) -> Group {
+        Group(Tracker::start(shared, groups, selector))
     }
 
     /// Keeps only these keys of the members current, instead of all, so that other writes cause no new list. Further
@@ -100,7 +101,7 @@ impl Group {
     fn with(self, change: impl FnOnce(&mut Selector)) -> Group {
         let mut selector = self.0.selector.clone();
         change(&mut selector);
-        Group::new(&self.0.shared, selector)
+        Group::new(&self.0.shared, &self.0.groups, selector)
     }
 
     /// Returns the current list. This normally takes no lock and allocates nothing, however large the cluster is.
@@ -150,7 +151,7 @@ impl Group {
             }
         };
         let stopped = async {
-            self.0.shared.stopped.wait().await;
+            self.0.shared.lifecycle.stopped.wait().await;
             None
         };
         or(stopped, newer).await

@@ -11,7 +11,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::{SharedEntry, SharedStats, shared_map};
+use tidings_core::{Message, SharedEntry, SharedStats, shared_map};
 
 use crate::node::Shared;
 use participation::Participation;
@@ -56,9 +56,13 @@ impl SharedMap {
     /// The prefix of the own keys in which a participant publishes each write for a minute.
     pub const WRITE_PREFIX: &str = shared_map::WRITE_PREFIX;
 
-    /// Returns the map of `node`, if it has one.
-    pub(crate) fn of(node: &Arc<Shared>) -> Option<SharedMap> {
-        Some(SharedMap { node: Arc::clone(node), participation: node.map.clone()? })
+    pub(crate) fn new(node: &Arc<Shared>, participation: Arc<Participation>) -> SharedMap {
+        SharedMap { node: Arc::clone(node), participation }
+    }
+
+    /// Takes the application's next message from the inbox, which the map's own messages share.
+    pub(crate) fn receive(&self) -> Option<Message> {
+        self.participation.receive(&self.node)
     }
 
     /// Returns whether a member's key is one that the map uses. Do not write such keys yourself.

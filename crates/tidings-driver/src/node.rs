@@ -6,6 +6,7 @@ pub(crate) mod bus;
 pub(crate) mod busy;
 pub(crate) mod control;
 pub(crate) mod hook_watch;
+pub(crate) mod lifecycle;
 pub(crate) mod limits;
 pub(crate) mod live;
 pub(crate) mod liveness;
@@ -22,7 +23,7 @@ pub(crate) mod unconnected;
 
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use event_listener::Event;
@@ -36,27 +37,23 @@ use tracing::{Span, info, warn};
 
 use crate::encryption::Protection;
 use crate::encryption::lease::Leases;
-use crate::group::task::Groups;
-use crate::map::participation::Participation;
 use crate::names::Names;
 use crate::network::erased::AnyNetwork;
 use crate::network::source::Source;
 use crate::node::bus::EventBus;
 use crate::node::control::Control;
 use crate::node::hook_watch::HookWatch;
+use crate::node::lifecycle::Lifecycle;
 use crate::node::liveness::LivenessHistory;
 use crate::node::log_limiter::LogLimiter;
 use crate::node::milestones::Milestones;
 use crate::node::recording::{Machine, Recording};
-use crate::node::report::ShutdownReport;
 use crate::node::responses::Responses;
 use crate::node::seeds::{DialResult, Seeds};
 use crate::node::unconnected::Unconnected;
 use crate::notices::Notices;
 use crate::runtime::Sleep;
 use crate::runtime::clock::Clock;
-use crate::runtime::signal::Signal;
-use crate::runtime::tally::Tally;
 use crate::stats::history::{Direction, History};
 use crate::stats::{Counters, DriverStats};
 
@@ -104,32 +101,12 @@ pub(crate) struct Shared {
     pub(crate) hook_watch: HookWatch,
     /// Wakes the gossip loop: there is something to send, or an earlier deadline than it waits for.
     pub(crate) wake: Event,
-    pub(crate) groups: Groups,
-    /// `None`: the node has no shared map.
-    pub(crate) map: Option<Arc<Participation>>,
+    /// Wakes the shared map's task when the inbox holds a message for it. `None`: the node has no shared map.
+    map_wake: Option<Arc<Event>>,
     pub(crate) milestones: Milestones,
     /// Notified while the inbox holds a message.
     pub(crate) arrival: Event,
-    /// Raised when the node starts to leave. Later writes are rejected, because they would reach no peer.
-    pub(crate) leaving: Signal,
-    /// Raised when the shutdown begins. No new exchange is dialled or accepted afterwards.
-    pub(crate) stopping: Signal,
-    /// Raised to cancel all open exchanges.
-    pub(crate) cancelled: Signal,
-    /// Raised when the last handle is dropped, so that the shutdown stops waiting for background tasks.
-    pub(crate) orphaned: Signal,
-    /// The tasks that call the hooks and write the file of remembered members.
-    pub(crate) background: Arc<Tally>,
-    /// The open exchanges on connections, dialled and accepted.
-    pub(crate) exchanges: Arc<Tally>,
-    /// The tasks of connections. Those of kept and closing connections run without an open exchange.
-    pub(crate) connections: Arc<Tally>,
-    /// Raised when the node's task has ended.
-    pub(crate) stopped: Signal,
-    /// Raised on the core's `LeaveFinished` event. `notified` then holds the numbers of notified and missing peers.
-    pub(crate) left: Signal,
-    pub(crate) notified: OnceLock<(usize, usize)>,
-    pub(crate) report: OnceLock<ShutdownReport>,
+    pub(crate) lifecycle: Lifecycle,
     /// `None`: the node is not recorded.
     pub(crate) recording: Option<Recording>,
     pub(crate) log_limiter: LogLimiter,
@@ -228,21 +205,10 @@ impl Shared {
             names: settings.names,
             bus: EventBus::new(settings.event_buffer, node.config().limits.max_queued_event_bytes),
             wake: Event::new(),
-            groups: Groups::default(),
-            map: settings.map,
+            map_wake: settings.map_wake,
             milestones: Milestones::default(),
             arrival: Event::new(),
-            leaving: Signal::default(),
-            stopping: Signal::default(),
-            cancelled: Signal::default(),
-            orphaned: Signal::default(),
-            background: Arc::default(),
-            exchanges: Arc::default(),
-            connections: Arc::default(),
-            stopped: Signal::default(),
-            left: Signal::default(),
-            notified: OnceLock::new(),
-            report: OnceLock::new(),
+            lifecycle: Lifecycle::default(),
             recording: settings.recording,
             log_limiter: LogLimiter::default(),
             core: Mutex::new(Core {
@@ -443,14 +409,14 @@ impl Shared {
     pub(crate) fn driver_stats(&self) -> DriverStats {
         let dialled = self.history.counts(Direction::Dialled);
         let accepted = self.history.counts(Direction::Accepted);
-        self.counters.read(self.exchanges.count() as u64, self.protection.handshakes(), dialled, accepted)
+        self.counters.read(self.lifecycle.exchanges.count() as u64, self.protection.handshakes(), dialled, accepted)
     }
 
     /// Returns the result of `work`, or `None` if `deadline` passes or the node stops first. Unlike
     /// [`by`](crate::runtime::deadline::by), this works outside the runtime, as the methods of a handle require.
     pub(crate) async fn by<T>(&self, deadline: Instant, work: impl Future<Output = T>) -> Option<T> {
         let over = async {
-            or(self.stopped.wait(), (self.timer)(deadline)).await;
+            or(self.lifecycle.stopped.wait(), (self.timer)(deadline)).await;
             None
         };
         or(async { Some(work.await) }, over).await
@@ -478,6 +444,6 @@ pub(crate) struct SharedSettings {
     pub(crate) event_buffer: usize,
     /// The number of members of an earlier run that this one expects to find.
     pub(crate) remembered: usize,
-    pub(crate) map: Option<Arc<Participation>>,
+    pub(crate) map_wake: Option<Arc<Event>>,
     pub(crate) recording: Option<Recording>,
 }

@@ -206,7 +206,7 @@ mod tests {
             predicate: None,
             event_buffer: 1,
             remembered: 0,
-            map: None,
+            map_wake: None,
             recording: Some(recording),
         };
         Shared::new(node, clock, settings)

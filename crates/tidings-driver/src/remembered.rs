@@ -18,6 +18,7 @@ use tracing::{info, warn};
 use self::hosts::Hosts;
 use self::origin::Origin;
 use crate::exchange::join::dial_all;
+use crate::group::task::Groups;
 use crate::node::Shared;
 use crate::node::live::live;
 use crate::node::seeds::SeedState;
@@ -133,16 +134,16 @@ pub(crate) struct Remembered {
 }
 
 /// Keeps the file up to date, and dials the remembered members that the seeds do not lead to. Runs until the node stops.
-pub(crate) async fn remember<R: Runtime>(shared: Arc<Shared>, mut remembered: Remembered) {
+pub(crate) async fn remember<R: Runtime>(shared: Arc<Shared>, groups: Arc<Groups>, mut remembered: Remembered) {
     let round = shared.read(|node, _| node.config().gossip_interval).max(MIN_ROUND);
     if remembered.has_members() {
         remembered.stored.hosts.restore(&shared.names, &remembered.stored.addresses);
-        or(shared.stopping.wait(), remembered.rejoin::<R>(&shared, round)).await;
+        or(shared.lifecycle.stopping.wait(), remembered.rejoin::<R>(&shared, round)).await;
     }
 
     loop {
-        let is_last = within::<R, _>(round * ROUNDS_PER_CHECK, shared.stopping.wait()).await.is_some();
-        remembered.check::<R>(&shared, is_last).await;
+        let is_last = within::<R, _>(round * ROUNDS_PER_CHECK, shared.lifecycle.stopping.wait()).await.is_some();
+        remembered.check::<R>(&shared, &groups, is_last).await;
         if is_last {
             return;
         }
@@ -227,13 +228,13 @@ impl Remembered {
         true
     }
 
-    async fn check<R: Runtime>(&mut self, shared: &Shared, is_last: bool) {
+    async fn check<R: Runtime>(&mut self, shared: &Shared, groups: &Groups, is_last: bool) {
         let snapshot = shared.read(|node, now| node.snapshot(now));
         let is_alone = live(&snapshot).all(|member| member.id == snapshot.self_id);
         let uptime = R::now().saturating_duration_since(self.started);
         self.update_missing(shared, &snapshot, uptime);
         self.update_departed(&snapshot);
-        if let Some(held) = shared.groups.held() {
+        if let Some(held) = groups.held() {
             self.held = held;
         }
 
@@ -249,7 +250,7 @@ impl Remembered {
 
         let seeds = self.proven_seeds(shared, !is_last && !is_alone);
         let mut new = self.stored.clone();
-        let has_left = shared.leaving.is_raised();
+        let has_left = shared.lifecycle.leaving.is_raised();
         if !is_alone {
             new.addresses = worth_remembering(&snapshot, &self.missing);
             new.dead = self.believed_dead(&snapshot, &new.addresses);

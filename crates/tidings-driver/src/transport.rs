@@ -1,4 +1,4 @@
-//! A node's UDP and TCP sockets, and the setting that chooses between them.
+//! A node's port and its connections, on any network, and the setting that chooses between UDP and TCP.
 
 pub(crate) mod bind;
 pub(crate) mod connection;

@@ -20,6 +20,7 @@ use crate::encryption::key::Keyring;
 use crate::encryption::tls::Endpoint;
 use crate::error::start::StartError;
 use crate::gossip::{accept, run};
+use crate::group::task::{Groups, refresh_groups};
 use crate::map::{self, SharedMap};
 use crate::names::Names;
 use crate::names::lookups::check_seeds;
@@ -92,7 +93,7 @@ impl<R: Runtime> Builder<R> {
         let clock = Clock::start(R::now, R::suspended);
         let (node, protection, seed) = self.node(advertised, seeds, tls, clock)?;
         let remembered = stored.map(|stored| Remembered::new::<R>(stored, &node));
-        let map = self.participation(&node, remembered.as_ref().is_some_and(Remembered::has_new_seeds));
+        let participation = self.participation(&node, remembered.as_ref().is_some_and(Remembered::has_new_seeds));
 
         let mut node = recording::machine(node);
         node.detect_refusals(clock.now(), self.detects_refusals);
@@ -123,17 +124,20 @@ impl<R: Runtime> Builder<R> {
             predicate: self.predicate,
             event_buffer: self.event_buffer,
             remembered: remembered.as_ref().map_or(0, Remembered::expected),
-            map,
+            map_wake: participation.as_ref().map(|participation| Arc::clone(&participation.wake)),
             recording: record.as_ref().map(RecordFile::recording),
         };
         let shared = Arc::new(Shared::new(node, clock, settings));
+        let groups = Arc::new(Groups::default());
+        let map = participation.map(|participation| SharedMap::new(&shared, participation));
 
         // Subscribe before any connection is accepted.
-        let map_task = SharedMap::of(&shared).map(|map| map::task::run(map, remembered.is_some()));
+        let map_task = map.clone().map(|map| map::task::run(map, remembered.is_some()));
         // If a later step fails, dropping `run` stops the tasks that the earlier steps have started.
         let port = Arc::new(Port::new(accept::<R>(Arc::clone(&shared), listener), datagrams));
-        let run = run::<R>(Arc::clone(&shared), Arc::clone(&port));
-        let cluster = Cluster::new(Arc::clone(&shared), port);
+        let upkeep = refresh_groups::<R>(Arc::clone(&shared), Arc::clone(&groups));
+        let run = run::<R>(Arc::clone(&shared), Arc::clone(&port), upkeep);
+        let cluster = Cluster::new(Arc::clone(&shared), port, Arc::clone(&groups), map);
         self.weak_handle.attach(&cluster);
 
         if let Some(record) = record {
@@ -145,7 +149,7 @@ impl<R: Runtime> Builder<R> {
         }
         shared.expect_members(remembered.as_ref().is_some_and(Remembered::has_members));
         if let Some(remembered) = remembered {
-            R::spawn(awaited_at_shutdown(&shared, remember::<R>(Arc::clone(&shared), remembered)));
+            R::spawn(awaited_at_shutdown(&shared, remember::<R>(Arc::clone(&shared), groups, remembered)));
         }
         if let Some(map_task) = map_task {
             R::spawn(map_task.instrument(shared.span.clone()));

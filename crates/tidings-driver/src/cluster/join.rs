@@ -82,7 +82,7 @@ impl<R: Runtime> Cluster<R> {
 
 /// Implements [`Cluster::join`].
 async fn join_one_of(shared: &Shared, addresses: Result<Vec<Address>, ParseAddressError>) -> Result<NodeId, JoinError> {
-    if shared.leaving.is_raised() || shared.stopping.is_raised() {
+    if shared.lifecycle.is_ending() {
         return Err(JoinError::Stopped);
     }
     dial_all(shared, addresses.map_err(JoinError::Address)?).await.map_err(|failed| JoinError::NoAnswer {

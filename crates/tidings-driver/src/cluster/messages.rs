@@ -120,17 +120,17 @@ impl<R: Runtime> Cluster<R> {
         loop {
             // Register the listener before checking the inbox, so that no arrival is missed.
             let arrival = shared.arrival.listen();
-            let is_stopped = shared.stopped.is_raised();
-            let message = match &shared.map {
+            let is_stopped = shared.lifecycle.stopped.is_raised();
+            let message = match &self.handle.map {
                 _ if shared.read(|node, _| node.unread_messages() == 0) => None,
-                Some(map) => map.receive(shared),
+                Some(map) => map.receive(),
                 None => shared.with_node(|node, now| node.receive(now)),
             };
 
             if message.is_some() || is_stopped {
                 return message;
             }
-            or(arrival, shared.stopped.wait()).await;
+            or(arrival, shared.lifecycle.stopped.wait()).await;
         }
     }
 
@@ -138,7 +138,11 @@ impl<R: Runtime> Cluster<R> {
         &self,
         act: impl FnOnce(&mut crate::node::recording::Machine, tidings_core::Instant) -> Result<T, MessageError>,
     ) -> Result<T, MessageError> {
-        if self.shared().stopping.is_raised() { Err(MessageError::Stopped) } else { self.shared().with_node(act) }
+        if self.shared().lifecycle.stopping.is_raised() {
+            Err(MessageError::Stopped)
+        } else {
+            self.shared().with_node(act)
+        }
     }
 
     fn awaited(
@@ -146,7 +150,7 @@ impl<R: Runtime> Cluster<R> {
         act: impl FnOnce(&mut crate::node::recording::Machine, tidings_core::Instant) -> Result<MessageId, MessageError>,
     ) -> Result<PendingResponses, MessageError> {
         let shared = self.shared();
-        if shared.stopping.is_raised() {
+        if shared.lifecycle.stopping.is_raised() {
             return Err(MessageError::Stopped);
         }
         let (message, awaited) = shared.await_responses(act)?;
@@ -165,7 +169,7 @@ impl PendingResponses {
     /// Waits for the next response. Returns `None` once the node has stopped.
     async fn next(&self) -> Option<Response> {
         let stopped = async {
-            self.shared.stopped.wait().await;
+            self.shared.lifecycle.stopped.wait().await;
             None
         };
         or(async { Some(self.awaited.next().await) }, stopped).await

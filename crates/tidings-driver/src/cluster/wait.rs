@@ -152,7 +152,7 @@ impl<R: Runtime> Cluster<R> {
     /// node. The borrowed handle keeps the node running, so only [`leave`](Cluster::leave) or
     /// [`shutdown`](Cluster::shutdown) ends this wait.
     pub async fn wait_until_stopped(&self) {
-        self.shared().stopped.wait().await;
+        self.shared().lifecycle.stopped.wait().await;
     }
 
     /// Waits until three other live members, or all if there are fewer, have confirmed that they hold `version` of this
@@ -201,7 +201,7 @@ impl<R: Runtime> Cluster<R> {
 
         let explain = |snapshot: &Snapshot| self.explain_copies(snapshot, version, count);
         let keep_asking = async {
-            while !shared.stopped.is_raised() {
+            while !shared.lifecycle.stopped.is_raised() {
                 shared.with_node(|node, now| node.ask_for_copies(now, version, count));
                 shared.by(shared.clock.after(ASK_AGAIN_AFTER), pending::<()>()).await;
             }
@@ -301,7 +301,7 @@ impl<R: Runtime> Cluster<R> {
         let shared = self.shared();
         let deadline = shared.clock.after(timeout);
         let found = self.within(timeout, looking, explain).await?;
-        shared.by(deadline, shared.groups.caught_up()).await;
+        shared.by(deadline, self.handle.groups.caught_up()).await;
         Ok(found)
     }
 
@@ -321,14 +321,14 @@ impl<R: Runtime> Cluster<R> {
                 return Ok(found);
             }
             // Keep waiting if the timeout is longer than one timer supports.
-            if timeout <= MAX_TIMEOUT || shared.stopped.is_raised() {
+            if timeout <= MAX_TIMEOUT || shared.lifecycle.stopped.is_raised() {
                 break;
             }
         }
 
         let (awaited, found) = explain(&self.snapshot());
         let found = found + &describe_conflicts(&self.conflicts()) + &crate::node::seeds::failures(&self.seeds());
-        if shared.stopped.is_raised() {
+        if shared.lifecycle.stopped.is_raised() {
             Err(WaitError::Stopped { awaited, found })
         } else {
             Err(WaitError::TimedOut { awaited, found, after: timeout })

@@ -243,7 +243,7 @@ impl<R: Runtime> Cluster<R> {
         let shared = self.shared();
         // Check while the node is locked, so that every accepted write precedes the leave notice.
         shared.with_node(|node, now| {
-            if shared.leaving.is_raised() || shared.stopping.is_raised() {
+            if shared.lifecycle.is_ending() {
                 Err(WriteError::Stopped)
             } else {
                 act(node, now).map_err(WriteError::Refused)

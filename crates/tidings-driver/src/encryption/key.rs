@@ -8,12 +8,11 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError, RwLock};
 
 use tidings_core::rand_core::{TryCryptoRng, TryRng, utils};
-use tidings_core::{Keys, Lifetime, Link};
+use tidings_core::{Keys, Link};
 
 pub use list::ClusterKeys;
 
 use crate::error::key::KeyError;
-use crate::node::Shared;
 use file::KeyFile;
 
 pub(crate) const DATAGRAM_OVERHEAD: usize = Keys::DATAGRAM_OVERHEAD;
@@ -22,14 +21,6 @@ pub(crate) const DATAGRAM_OVERHEAD: usize = Keys::DATAGRAM_OVERHEAD;
 pub(crate) enum KeySource {
     File(PathBuf),
     Memory(ClusterKeys),
-}
-
-/// The check to make before new keys are applied.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Check {
-    /// This node and each live member must still reach each other.
-    Members,
-    Nothing,
 }
 
 /// The keys of a running node.
@@ -41,7 +32,7 @@ pub(crate) struct Keyring {
     random: RandomSeed,
     current: RwLock<Keys>,
     /// Held during a reload, so that the keys in use are those that were published last.
-    reloading: Mutex<()>,
+    pub(crate) reloading: Mutex<()>,
 }
 
 /// The signature of [`Runtime::random_seed`](crate::Runtime::random_seed).
@@ -80,35 +71,17 @@ impl Keyring {
         self.current().accepts_plaintext()
     }
 
-    /// Switches to `keys`, or to the keys in the file if `keys` is `None`, and publishes their ids. Returns the live
-    /// members that the change cuts off. After an error, the old keys stay in use.
-    pub(crate) fn change(
-        &self,
-        shared: &Shared,
-        keys: Option<ClusterKeys>,
-        check: Check,
-    ) -> Result<Vec<String>, KeyError> {
-        let _alone = self.reloading.lock().unwrap_or_else(PoisonError::into_inner);
-        let keys = match keys {
-            Some(keys) => keys.0,
-            None => self.file.as_ref().ok_or(KeyError::NotConfigured)?.read()?,
-        };
-
-        let members = shared.read(|node, _| node.members_cut_off_by(&keys));
-        if check == Check::Members && !members.is_empty() {
-            return Err(KeyError::CutsOff { members });
+    /// Returns the `given` keys, or else those in the key file, without using them yet.
+    pub(crate) fn load(&self, given: Option<ClusterKeys>) -> Result<Keys, KeyError> {
+        match given {
+            Some(keys) => Ok(keys.0),
+            None => self.file.as_ref().ok_or(KeyError::NotConfigured)?.read(),
         }
+    }
 
-        let published = keys.ids();
-        shared
-            .with_node(|node, now| node.set(now, Keys::PUBLISHED_AS, &published, Lifetime::Forever))
-            .map_err(KeyError::Publish)?;
+    /// Uses `keys` for all further connections and datagrams.
+    pub(crate) fn replace(&self, keys: Keys) {
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = keys;
-
-        let handshake = shared.protection.handshake();
-        shared.with_node(|node, now| node.set_handshake(now, handshake));
-        shared.leases.revoke();
-        Ok(members)
     }
 
     /// Makes a new link use the current keys.

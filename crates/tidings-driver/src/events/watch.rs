@@ -180,7 +180,7 @@ impl<T: Clone + Unpin> Stream for Watch<T> {
                 Some(this.current())
             }
         };
-        if this.shared.stopped.is_raised() {
+        if this.shared.lifecycle.stopped.is_raised() {
             return Poll::Ready(None);
         }
 

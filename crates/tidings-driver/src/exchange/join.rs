@@ -67,11 +67,11 @@ async fn answer(
     let (outcome, reason) = match shared.by(deadline, exchange.wait_for_end()).await {
         Some(Ok(peer)) => return Ok(peer.clone()),
         Some(Err(failure)) => failure.clone(),
-        None if shared.stopped.is_raised() => (Outcome::Cancelled, "this node was shut down".to_owned()),
+        None if shared.lifecycle.stopped.is_raised() => (Outcome::Cancelled, "this node was shut down".to_owned()),
         None => (Outcome::TimedOut, Outcome::TimedOut.to_string()),
     };
     // A node that has left supersedes all dials that hang.
-    let was_displaced =
-        exchange.abort().is_some_and(|abort| abort.deadline == Deadline::Superseded) && !shared.leaving.is_raised();
+    let was_displaced = exchange.abort().is_some_and(|abort| abort.deadline == Deadline::Superseded)
+        && !shared.lifecycle.leaving.is_raised();
     Err(FailedDial { address, outcome, reason, was_displaced })
 }

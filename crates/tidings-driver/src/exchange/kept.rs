@@ -43,8 +43,8 @@ pub(crate) async fn next_idle_event<R: Runtime>(
     };
     let read = async {
         let traffic = Traffic::default();
-        match connection.receive(shared, &traffic).await {
-            Ok(_) if shared.stopping.is_raised() => IdleEvent::Close(Outcome::Cancelled),
+        match connection.receive(&shared.counters, &traffic).await {
+            Ok(_) if shared.lifecycle.stopping.is_raised() => IdleEvent::Close(Outcome::Cancelled),
             Ok(packet) => IdleEvent::Inbound(packet, traffic),
             Err(failure) => IdleEvent::Close(connection.link().outcome(failure.reason())),
         }

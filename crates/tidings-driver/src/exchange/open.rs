@@ -75,7 +75,7 @@ impl OpenExchange {
             traffic: Traffic::default(),
             outcome: (ExchangeOutcome::Cancelled, Outcome::Cancelled),
             reason: "this node was shut down".to_owned(),
-            _counted: shared.exchanges.add(),
+            _counted: shared.lifecycle.exchanges.add(),
         }
     }
 

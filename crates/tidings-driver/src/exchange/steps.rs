@@ -84,7 +84,7 @@ pub(super) async fn send_request(
     if !open.shared.with_node(|node, now| node.handle_connected(now, transmit.exchange)) {
         return Err(open.control.abort().map_or(Failure::Stale, |abort| open.aborted(abort)).into());
     }
-    secured.connection.open(&open.shared, &open.traffic, &transmit.packet).await?;
+    secured.connection.open(&open.shared.counters, &open.traffic, &transmit.packet).await?;
     run_exchange(open, secured, None).await
 }
 
@@ -151,7 +151,7 @@ pub(super) async fn run_exchange(
     loop {
         let packet = match opening.take() {
             Some(packet) => packet,
-            None => secured.connection.receive(shared, &open.traffic).await?,
+            None => secured.connection.receive(&shared.counters, &open.traffic).await?,
         };
 
         let (reply, keeping) = shared.with_node(|node, now| {
@@ -173,11 +173,13 @@ pub(super) async fn run_exchange(
             }
         }
 
-        secured.connection.reply(shared, &open.traffic, &reply, keeping).await?;
+        secured.connection.reply(&shared.counters, &open.traffic, &reply, keeping).await?;
 
         let phase = secured.connection.link().phase();
         if phase == LinkPhase::Finished {
-            let leftover = secured.connection.finish(shared).await.map_or(Leftover::Nothing, Leftover::Closing);
+            let stream = secured.connection.finish().await;
+            let leftover =
+                if shared.protection.has_close_notify() { Leftover::Closing(stream) } else { Leftover::Nothing };
             return Ok(Finished { rejected: reply.rejected, leftover });
         }
         if phase == LinkPhase::Idle {

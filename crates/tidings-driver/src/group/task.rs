@@ -113,8 +113,7 @@ impl Wake for Alarm {
 }
 
 /// Refreshes the node's groups, forever.
-pub(crate) async fn refresh_groups<R: Runtime>(shared: &Shared) {
-    let groups = &shared.groups;
+pub(crate) async fn refresh_groups<R: Runtime>(shared: Arc<Shared>, groups: Arc<Groups>) {
     let mut worker = Worker::default();
     let mut was_holding = false;
     loop {
@@ -141,7 +140,7 @@ pub(crate) async fn refresh_groups<R: Runtime>(shared: &Shared) {
             next = tracker.due().into_iter().chain(next).min();
         }
 
-        note_missing_members(shared, is_inconclusive && now >= Instant::ZERO + TIME_TO_REJOIN);
+        note_missing_members(&shared, is_inconclusive && now >= Instant::ZERO + TIME_TO_REJOIN);
         if is_holding != was_holding {
             log_hold(&groups.held().unwrap_or_default());
             was_holding = is_holding;

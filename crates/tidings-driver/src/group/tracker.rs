@@ -19,7 +19,7 @@ use super::backends::{Backends, Decision, with_former_keys};
 use super::list::{List, MemberList};
 use super::selector::Selector;
 use super::survey::{Sighting, Survey};
-use super::task::Alarm;
+use super::task::{Alarm, Groups};
 use crate::events::hooks::text_of;
 use crate::node::Shared;
 use crate::node::stale::Observer;
@@ -32,6 +32,7 @@ thread_local! {
 /// The state that all clones of a [`Group`](super::Group) share.
 pub(super) struct Tracker {
     pub(super) shared: Arc<Shared>,
+    pub(super) groups: Arc<Groups>,
     pub(super) selector: Selector,
     /// Notified after each new list.
     pub(super) published: Event,
@@ -83,15 +84,16 @@ impl Roster {
 
 impl Tracker {
     /// Computes the first list on the calling thread, and hands the group to the node's task.
-    pub(super) fn start(shared: &Arc<Shared>, selector: Selector) -> Arc<Tracker> {
+    pub(super) fn start(shared: &Arc<Shared>, groups: &Arc<Groups>, selector: Selector) -> Arc<Tracker> {
         let tracker = Arc::new(Tracker {
             shared: Arc::clone(shared),
+            groups: Arc::clone(groups),
             published: Event::new(),
             list: ArcSwap::default(),
             lists: AtomicU64::new(0),
             observer: shared.bus.observers.add(selector.interest()),
             own_changes: AtomicU64::new(0),
-            alarm: shared.groups.alarm(),
+            alarm: groups.alarm(),
             refreshing: Mutex::default(),
             has_panicked: AtomicBool::new(false),
             roster: Mutex::default(),
@@ -99,7 +101,7 @@ impl Tracker {
         });
 
         tracker.refresh();
-        shared.groups.add(&tracker);
+        groups.add(&tracker);
         tracker
     }
 
@@ -141,7 +143,7 @@ impl Tracker {
     #[cold]
     fn refresh_own(&self) {
         // The node's stop counts as a change, so the first `load` after it comes here.
-        self.shared.groups.warn_if_abandoned(&self.shared.span);
+        self.groups.warn_if_abandoned(&self.shared.span);
         let own = self.read_own();
         self.apply(&mut self.roster(), Some(own), |_| false);
     }

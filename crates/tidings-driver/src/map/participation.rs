@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use arc_swap::ArcSwap;
 use event_listener::Event;
 use litemap::LiteMap;
-use tidings_core::shared_map::{View, has_message, take_messages};
-use tidings_core::{CopiesId, Instant, MapError, MapParticipant, Message, Node, SharedEntry};
+use tidings_core::shared_map::{View, take_messages};
+use tidings_core::{CopiesId, Instant, MapError, MapParticipant, Message, SharedEntry};
 use tracing::info;
 
 use super::error::SharedError;
@@ -25,7 +25,7 @@ pub(crate) struct Participation {
     /// Notified while the cluster speaks aiocluster's dialect.
     pub(super) other_dialect: Event,
     /// Wakes the task, because the map has a message or an earlier deadline.
-    pub(super) wake: Event,
+    pub(crate) wake: Arc<Event>,
     pub(super) opened: Signal,
     /// Raised when the task has ended.
     pub(super) ended: Signal,
@@ -47,7 +47,7 @@ impl Participation {
             state: Mutex::new(State { map, waits: LiteMap::new(), armed: Instant::ZERO }),
             changed: Event::new(),
             other_dialect: Event::new(),
-            wake: Event::new(),
+            wake: Arc::default(),
             opened: Signal::default(),
             ended: Signal::default(),
             wall_clock,
@@ -62,15 +62,8 @@ impl Participation {
         (self.wall_clock)().duration_since(UNIX_EPOCH).unwrap_or_default()
     }
 
-    /// Wakes the task if the node has a message for it.
-    pub(crate) fn notify(&self, node: &Node) {
-        if has_message(node) {
-            self.wake.notify(1);
-        }
-    }
-
     /// Takes the application's next message, and handles the map's that are ahead of it.
-    pub(crate) fn receive(&self, shared: &Shared) -> Option<Message> {
+    pub(super) fn receive(&self, shared: &Shared) -> Option<Message> {
         let mut state = self.lock();
         let (for_map, message) = shared.with_node(|node, now| (take_messages(node, now), node.receive(now)));
         if !for_map.is_empty() {
@@ -92,7 +85,7 @@ impl Participation {
         let mut state = self.lock();
         // Check and publish while the node is locked, so that every accepted write precedes the leave notice.
         let written = shared.with_node(|node, now| {
-            if shared.leaving.is_raised() || shared.stopping.is_raised() {
+            if shared.lifecycle.is_ending() {
                 return Err(MapError::Stopped);
             }
             state.map.write(node, now, unix_time, key, value, stamp)

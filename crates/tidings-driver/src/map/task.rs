@@ -27,7 +27,7 @@ impl Task {
     async fn run(mut self) {
         let SharedMap { node, participation } = self.map.clone();
         let mut event = None;
-        while !node.stopped.is_raised() {
+        while !node.lifecycle.stopped.is_raised() {
             // Register the listeners before looking, so that no wake-up is missed.
             let woken = participation.wake.listen();
             let syncing = node.milestones.listen(Milestone::Synced);

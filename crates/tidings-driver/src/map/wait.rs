@@ -91,14 +91,14 @@ impl SharedMap {
                 return outcome;
             }
             // Keep waiting if the timeout is longer than one timer supports.
-            if timeout <= MAX_TIMEOUT || node.stopped.is_raised() {
+            if timeout <= MAX_TIMEOUT || node.lifecycle.stopped.is_raised() {
                 return Ok(false);
             }
         }
     }
 
     fn unmet(&self, awaited: String, found: String, after: Duration) -> SharedError {
-        SharedError::Wait(if self.node.stopped.is_raised() {
+        SharedError::Wait(if self.node.lifecycle.stopped.is_raised() {
             WaitError::Stopped { awaited, found }
         } else {
             WaitError::TimedOut { awaited, found, after }

@@ -13,7 +13,10 @@ use crate::runtime::Runtime;
 pub(crate) fn while_running<R: Runtime>(shared: &Arc<Shared>, task: impl Future<Output = ()> + Send + 'static) {
     let span = shared.span.clone();
     let shared = Arc::clone(shared);
-    R::spawn(async move { or(or(shared.leaving.wait(), shared.stopping.wait()), task).await }.instrument(span));
+    R::spawn(
+        async move { or(or(shared.lifecycle.leaving.wait(), shared.lifecycle.stopping.wait()), task).await }
+            .instrument(span),
+    );
 }
 
 /// Wraps a task so that the shutdown waits for it.
@@ -21,7 +24,7 @@ pub(crate) fn awaited_at_shutdown<F: Future<Output = ()>>(
     shared: &Shared,
     task: F,
 ) -> impl Future<Output = ()> + use<F> {
-    let counted = shared.background.add();
+    let counted = shared.lifecycle.background.add();
     let task = async move {
         let _counted = counted;
         task.await;

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use tidings_core::{Address, Carried, Deadline, EventKind, Outcome, Recipient, Via};
+use tidings_core::{Address, Carried, Deadline, EventKind, Outcome, Recipient, Via, shared_map};
 use tracing::{debug, info, warn};
 
+use crate::node::lifecycle::Farewell;
 use crate::node::seeds::DialResult;
 use crate::node::{Core, Dial, Shared};
 use crate::stats::history::{Direction, ExchangeOutcome, RecentExchange};
@@ -36,7 +37,7 @@ impl Shared {
         }
 
         while let Some(datagram) = core.node.poll_datagram() {
-            if !self.stopping.is_raised() {
+            if !self.lifecycle.stopping.is_raised() {
                 core.datagrams.push(datagram);
             }
         }
@@ -75,8 +76,10 @@ impl Shared {
         }
         if core.node.unread_messages() > 0 {
             self.arrival.notify(usize::MAX);
-            if let Some(map) = &self.map {
-                map.notify(&core.node);
+            if let Some(map_wake) = &self.map_wake
+                && shared_map::has_message(&core.node)
+            {
+                map_wake.notify(1);
             }
         }
 
@@ -126,8 +129,8 @@ impl Shared {
                 }
                 EventKind::LeaveFinished { notified, missing } => {
                     info!(target: LOG_TARGET, parent: &self.span, "{kind}");
-                    self.notified.get_or_init(|| (*notified, *missing));
-                    self.left.raise();
+                    self.lifecycle.farewell.get_or_init(|| Farewell { notified: *notified, missing: *missing });
+                    self.lifecycle.left.raise();
                 }
                 _ => info!(target: LOG_TARGET, parent: &self.span, "{kind:#}"),
             }

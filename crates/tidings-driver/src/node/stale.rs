@@ -12,9 +12,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
 use litemap::LiteMap;
-use tidings_core::{EventKind, Instant, Node, NodeId, compact};
+use tidings_core::{EventKind, Instant, Node, NodeId, compact, shared_map};
 
-use crate::map::SharedMap;
 use crate::node::stale::key_index::KeyIndex;
 
 /// The most ids that are kept for one observer. Beyond that, the observer looks at all members.
@@ -69,7 +68,7 @@ impl Interest {
 /// about their member, so an interest in all keys leaves them out.
 pub(crate) fn covers(prefix: &str, key: &str) -> bool {
     if prefix.is_empty() {
-        key.strip_prefix(SharedMap::WRITE_PREFIX).is_none_or(|slot| slot.parse::<usize>().is_err())
+        key.strip_prefix(shared_map::WRITE_PREFIX).is_none_or(|slot| slot.parse::<usize>().is_err())
     } else {
         key.starts_with(prefix)
     }

@@ -9,8 +9,7 @@ use tidings_core::{Keeping, Link, LinkError, LinkPhase, Reply};
 
 use crate::error::failure::Failure;
 use crate::network::stream::Stream;
-use crate::node::Shared;
-use crate::stats::Counter;
+use crate::stats::{Counter, Counters};
 
 /// The number of bytes in one exchange, including length prefixes.
 #[derive(Debug, Default)]
@@ -49,31 +48,31 @@ impl Connection {
     }
 
     /// Sends the packet that opens an exchange.
-    pub(crate) async fn open(&mut self, shared: &Shared, traffic: &Traffic, packet: &[u8]) -> Result<(), Failure> {
+    pub(crate) async fn open(&mut self, counters: &Counters, traffic: &Traffic, packet: &[u8]) -> Result<(), Failure> {
         self.link.open(packet)?;
-        self.write_packet(shared, traffic, packet).await
+        self.write_packet(counters, traffic, packet).await
     }
 
     /// Sends the node's reply to the last packet.
     pub(crate) async fn reply(
         &mut self,
-        shared: &Shared,
+        counters: &Counters,
         traffic: &Traffic,
         reply: &Reply,
         keeping: Keeping,
     ) -> Result<(), Failure> {
         self.link.reply(reply, keeping)?;
         match &reply.packet {
-            Some(packet) => self.write_packet(shared, traffic, packet).await,
+            Some(packet) => self.write_packet(counters, traffic, packet).await,
             None => Ok(()),
         }
     }
 
     /// Closes the sending side, so that the peer does not wait for its deadline. Errors are ignored, because everything
-    /// has been sent. Returns the stream if the peer's TLS close notification still has to be read.
-    pub(crate) async fn finish(mut self, shared: &Shared) -> Option<Stream> {
+    /// has been sent. Returns the stream, from which the peer's TLS close notification may still have to be read.
+    pub(crate) async fn finish(mut self) -> Stream {
         let _ = self.stream.close().await;
-        if shared.protection.has_close_notify() { Some(self.stream) } else { None }
+        self.stream
     }
 
     /// Returns the stream, which carries no more packets.
@@ -82,12 +81,12 @@ impl Connection {
     }
 
     /// Receives the peer's next packet. If the future is dropped, the next call continues with the same packet.
-    pub(crate) async fn receive(&mut self, shared: &Shared, traffic: &Traffic) -> Result<Bytes, Failure> {
+    pub(crate) async fn receive(&mut self, counters: &Counters, traffic: &Traffic) -> Result<Bytes, Failure> {
         loop {
             let before = self.link.bytes_received();
             let packet = self.link.poll_packet();
             let count = self.link.bytes_received() - before;
-            shared.counters.bytes_received.add(count);
+            counters.bytes_received.add(count);
             traffic.received.add(count);
             if let Some(packet) = packet? {
                 return Ok(packet);
@@ -106,10 +105,10 @@ impl Connection {
     }
 
     /// Writes what the link has made of `packet`, and counts it.
-    async fn write_packet(&mut self, shared: &Shared, traffic: &Traffic, packet: &[u8]) -> Result<(), Failure> {
+    async fn write_packet(&mut self, counters: &Counters, traffic: &Traffic, packet: &[u8]) -> Result<(), Failure> {
         self.write().await?;
         let count = (HEADER_LEN + packet.len()) as u64;
-        shared.counters.bytes_sent.add(count);
+        counters.bytes_sent.add(count);
         traffic.sent.add(count);
         Ok(())
     }

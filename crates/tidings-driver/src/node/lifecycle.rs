@@ -1,0 +1,46 @@
+//! How far a node's leave and shutdown have come, and the work that the shutdown waits for.
+
+use std::sync::{Arc, OnceLock};
+
+use crate::node::report::ShutdownReport;
+use crate::runtime::signal::Signal;
+use crate::runtime::tally::Tally;
+
+/// A graceful end raises `leaving`, `left`, `stopping`, `cancelled` and `stopped`, in this order.
+#[derive(Default)]
+pub(crate) struct Lifecycle {
+    /// Raised when the node starts to leave. Later writes are rejected, because they would reach no peer.
+    pub(crate) leaving: Signal,
+    /// Raised when the shutdown begins. No new exchange is dialled or accepted afterwards.
+    pub(crate) stopping: Signal,
+    /// Raised to cancel all open exchanges.
+    pub(crate) cancelled: Signal,
+    /// Raised when the last handle is dropped, so that the shutdown stops waiting for background tasks.
+    pub(crate) orphaned: Signal,
+    /// The tasks that call the hooks and write the file of remembered members.
+    pub(crate) background: Arc<Tally>,
+    /// The open exchanges on connections, dialled and accepted.
+    pub(crate) exchanges: Arc<Tally>,
+    /// The tasks of connections. Those of kept and closing connections run without an open exchange.
+    pub(crate) connections: Arc<Tally>,
+    /// Raised when the node's task has ended.
+    pub(crate) stopped: Signal,
+    /// Raised on the core's `LeaveFinished` event. `farewell` is set by then.
+    pub(crate) left: Signal,
+    pub(crate) farewell: OnceLock<Farewell>,
+    pub(crate) report: OnceLock<ShutdownReport>,
+}
+
+impl Lifecycle {
+    /// Returns whether the node has begun to leave or to shut down.
+    pub(crate) fn is_ending(&self) -> bool {
+        self.leaving.is_raised() || self.stopping.is_raised()
+    }
+}
+
+/// How many peers a leaving node has told of its leave, and how many more it should have told.
+#[derive(Clone, Copy)]
+pub(crate) struct Farewell {
+    pub(crate) notified: usize,
+    pub(crate) missing: usize,
+}

@@ -419,7 +419,8 @@ impl<R: Runtime> Cluster<R> {
     ///
     /// # Errors
     ///
-    /// Returns [`SharedError::Disabled`] if the node was started without [`Builder::shared_map`](crate::Builder::shared_map).
+    /// Returns [`SharedError::Disabled`] if the node was started without
+    /// [`Builder::shared_map`](crate::Builder::shared_map).
     pub fn shared_map(&self) -> Result<SharedMap, SharedError> {
         self.handle.map.clone().ok_or(SharedError::Disabled)
     }

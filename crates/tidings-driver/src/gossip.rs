@@ -47,7 +47,7 @@ pub(crate) fn run<R: Runtime>(
     port: Arc<Port>,
     upkeep: impl Future<Output = ()> + Send,
 ) -> impl Future<Output = ()> + Send {
-    let stopped = StoppedOnDrop(Arc::clone(&shared), Arc::clone(&port));
+    let stopped = StoppedOnDrop { shared: Arc::clone(&shared), port: Arc::clone(&port) };
     async move {
         let _stopped = stopped;
         or(run_to_the_end::<R>(&shared, &port), or(flush_recording::<R>(&shared), upkeep)).await;
@@ -168,7 +168,7 @@ async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
 
         let received = or(async { Some(carrier.receive::<R>().await) }, other).await;
         if let Some((length, from)) = received {
-            carrier.take(length, from);
+            carrier.deliver(length, from);
         }
     }
 }
@@ -194,13 +194,18 @@ pub(crate) async fn accept<R: Runtime>(shared: Arc<Shared>, mut listener: Box<dy
             Err(error) if concerns_one_connection(&error) && retries < MAX_IMMEDIATE_RETRIES => {
                 retries += 1;
                 shared.counters.accept_errors.increment();
-                debug!(target: LOG_TARGET, %error, "an incoming connection closed before it was accepted");
+                debug!(target: LOG_TARGET, error = %error, "an incoming connection closed before it was accepted");
                 yield_now().await;
             }
             Err(error) => {
                 // The process is probably out of file descriptors, so an immediate retry would fail too.
                 shared.counters.accept_errors.increment();
-                error!(target: LOG_TARGET, %error, ?pause, "cannot accept connections; trying again after a pause");
+                error!(
+                    target: LOG_TARGET,
+                    error = %error,
+                    ?pause,
+                    "cannot accept connections; trying again after a pause"
+                );
                 or(shared.lifecycle.stopping.wait(), R::sleep_until(R::now() + pause)).await;
                 pause = (pause * 2).min(MAX_ACCEPT_BACKOFF);
                 retries = 0;
@@ -215,11 +220,14 @@ fn concerns_one_connection(error: &io::Error) -> bool {
 }
 
 /// Marks the node as stopped, even if its task is dropped with the runtime.
-struct StoppedOnDrop(Arc<Shared>, Arc<Port>);
+struct StoppedOnDrop {
+    shared: Arc<Shared>,
+    port: Arc<Port>,
+}
 
 impl Drop for StoppedOnDrop {
     fn drop(&mut self) {
-        let StoppedOnDrop(shared, port) = self;
+        let StoppedOnDrop { shared, port } = self;
         port.free();
         shared.lifecycle.stopping.raise();
         shared.lifecycle.cancelled.raise();

@@ -304,7 +304,7 @@ impl Cache {
         addresses.dedup();
 
         if addresses.len() > MAX_ADDRESSES {
-            // Each node keeps other ones, or nobody would dial the last.
+            // Each node keeps a different subset. If all kept the first addresses, no node would dial the last ones.
             addresses = spread(&addresses, self.first_rotation, MAX_ADDRESSES);
         }
 

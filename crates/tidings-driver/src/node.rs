@@ -126,7 +126,7 @@ struct Core {
     /// Whether the gossip loop still opens the exchanges in the outbox.
     sending: bool,
     /// The free space in the event buffer, as last reported to the core.
-    event_room: Option<EventRoom>,
+    event_capacity: Option<EventRoom>,
     /// The sequence number of the last published event.
     last_event: u64,
     liveness: LivenessHistory,
@@ -143,9 +143,7 @@ impl Core {
             self.node.handle_closed(now, exchange, outcome);
         }
     }
-}
 
-impl Core {
     /// Queues a response for the caller that waits for it, if there is one.
     fn respond(&mut self, response: Response) {
         let awaited = match &response {
@@ -219,7 +217,7 @@ impl Shared {
                 awaited: LiteMap::new(),
                 armed: None,
                 sending: true,
-                event_room: None,
+                event_capacity: None,
                 last_event: 0,
                 liveness: LivenessHistory::new(settings.remembered),
             }),
@@ -302,7 +300,7 @@ impl Shared {
     fn with_core<T>(&self, act: impl FnOnce(&mut Core, tidings_core::Instant) -> T) -> T {
         let mut core = self.lock();
         let now = self.clock.now();
-        self.report_event_room(&mut core, now);
+        self.report_event_capacity(&mut core, now);
         let result = act(&mut core, now);
         let to_log = self.drain(&mut core, now);
         let due = core.node.poll_timeout();
@@ -337,7 +335,7 @@ impl Shared {
         let due = core.node.poll_timeout().filter(|due| *due <= now);
         let has_held_timers = holds_overdue && due.is_some_and(|due| due + OVERDUE <= now);
         if due.is_some() && !has_held_timers {
-            self.report_event_room(&mut core, now);
+            self.report_event_capacity(&mut core, now);
             core.node.handle_timeout(now);
         }
 
@@ -372,11 +370,11 @@ impl Shared {
 
     /// Reports the free space in the event buffer to the core, which then pulls key-values no faster than subscribers
     /// read.
-    fn report_event_room(&self, core: &mut Core, now: tidings_core::Instant) {
-        let room = self.bus.room(now);
-        if core.event_room != room {
-            core.event_room = room;
-            core.node.set_event_room(now, room);
+    fn report_event_capacity(&self, core: &mut Core, now: tidings_core::Instant) {
+        let capacity = self.bus.capacity(now);
+        if core.event_capacity != capacity {
+            core.event_capacity = capacity;
+            core.node.set_event_room(now, capacity);
         }
     }
 

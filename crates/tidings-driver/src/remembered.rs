@@ -53,7 +53,7 @@ const MAX_PAUSE_CHECKS: u32 = 64;
 /// The suffix of the file with [`StoredMembers::dead`]. Released versions refuse any mark in the members file itself.
 const DEAD_SUFFIX: &str = ".dead";
 
-/// What is on the disk.
+/// The contents of the members file, and of the files beside it.
 #[derive(Clone, PartialEq)]
 pub(crate) struct StoredMembers {
     path: PathBuf,
@@ -92,7 +92,9 @@ impl StoredMembers {
             if new.addresses != old.addresses {
                 file::replace(&new.path, &file::text_of(&new.addresses))?;
             }
-            if let Some(origin) = new.origin.as_ref().filter(|_| new.origin != old.origin) {
+            if let Some(origin) = &new.origin
+                && new.origin != old.origin
+            {
                 origin.write(&new.path)?;
             }
             if new.dead != old.dead {
@@ -125,7 +127,8 @@ pub(crate) struct Remembered {
     missing: Vec<Address>,
     /// The stored addresses whose members this run has seen leave. Their hosts may have joined another cluster.
     departed: IndexSet<Address, RandomState>,
-    /// The members that were held when a group last had that option. Groups are often dropped before the last write.
+    /// The members that groups held at the last check at which a holding group existed. Programs often drop their
+    /// groups before the last write, which would then store those members as dead.
     held: BTreeSet<NodeId>,
     started: Instant,
     checks_since_write: u32,
@@ -304,8 +307,9 @@ impl Remembered {
         }
     }
 
-    /// A restart makes the core forget the other side of a partition. So that side is kept for as long as a dead member
-    /// would be, unless this node is with a seed and on the larger side.
+    /// Drops the `missing` addresses that are found or given up. A restart makes the core forget the other side of a
+    /// partition, so its addresses are kept for as long as a dead member would be, unless this node is with a seed and
+    /// on the larger side.
     fn update_missing(&mut self, shared: &Shared, snapshot: &Snapshot, uptime: Duration) {
         if self.missing.is_empty() {
             return;

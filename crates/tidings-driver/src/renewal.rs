@@ -63,7 +63,7 @@ fn publish(shared: &Shared, tls: &Endpoint) {
     let text = trust.to_string();
     if let Err(error) = shared.with_node(|node, now| node.publish_authorities(now, &text)) {
         // Tight limits must not prevent a renewal. Without the key, peers only lack their check.
-        debug!(target: LOG_TARGET, %error, "the ids of the CAs are not published");
+        debug!(target: LOG_TARGET, error = %error, "the ids of the CAs are not published");
     }
 }
 

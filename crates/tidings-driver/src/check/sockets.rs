@@ -28,7 +28,7 @@ pub(super) async fn streams<R: Runtime>() -> io::Result<()> {
     let address = R::local_addr(&listener)?;
     require(address.port() != 0, "local_addr must have the port that the system chose")?;
 
-    // Nodes drop such futures all the time.
+    // Nodes often drop a pending `accept`, and the listener must still work afterwards.
     require(poll_once(R::accept(&listener)).await.is_none(), "accept must wait for a connection")?;
     let ((mut accepted, peer), mut dialled) = try_zip(R::accept(&listener), R::connect(address)).await?;
     require(peer.ip().is_loopback() && peer != address, "accept must return the peer's address")?;

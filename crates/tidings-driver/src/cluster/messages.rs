@@ -63,8 +63,8 @@ impl<R: Runtime> Cluster<R> {
     /// Messages from this node to the same member arrive in order, unless one of them fails. A member that cannot be
     /// dialled receives no messages, and without certificates it cannot send any either.
     ///
-    /// One member's messages may fill half of an inbox. If that has no room for a message to this node itself, the call
-    /// fails at once: the caller may be the task that reads it.
+    /// One member's messages may fill half of an inbox. If that half has no capacity for a message to this node itself,
+    /// the call fails at once: the caller may be the task that reads it.
     ///
     /// # Errors
     ///

@@ -137,7 +137,7 @@ fn next_values(
     last: Option<&Values>,
     waker: &Waker,
 ) -> Option<Values> {
-    // Both under one lock, so that the result is the state of one moment.
+    // Take the stale members and read their values under one lock, so that the result is the state of one moment.
     let (mut values, stale) = shared.read(|node, now| {
         let stale = observer.take(waker);
         (live_values(node, now, &stale, key), stale)

@@ -43,8 +43,10 @@ pub(super) struct OpenExchange {
     pub(super) address: Address,
     opened: Instant,
     pub(super) traffic: Traffic,
-    /// The result, for the counters and for the node.
-    outcome: (ExchangeOutcome, Outcome),
+    /// The result for the driver's counters.
+    counted_as: ExchangeOutcome,
+    /// The result for the core.
+    outcome: Outcome,
     /// The reason for a failure, as text.
     reason: String,
     _counted: Counted,
@@ -73,7 +75,8 @@ impl OpenExchange {
             address,
             opened: shared.clock.system_now(),
             traffic: Traffic::default(),
-            outcome: (ExchangeOutcome::Cancelled, Outcome::Cancelled),
+            counted_as: ExchangeOutcome::Cancelled,
+            outcome: Outcome::Cancelled,
             reason: "this node was shut down".to_owned(),
             _counted: shared.lifecycle.exchanges.add(),
         }
@@ -108,7 +111,7 @@ impl OpenExchange {
 
     /// Records and logs the result.
     pub(super) fn close(mut self, end: End) {
-        self.outcome = match &end {
+        (self.counted_as, self.outcome) = match &end {
             End::Completed => (ExchangeOutcome::Completed, Outcome::Done),
             End::Rejected(_) => (ExchangeOutcome::Rejected, Outcome::Rejected),
             End::Failed(failure) => (failure.outcome(), failure.reason()),
@@ -219,7 +222,7 @@ impl OpenExchange {
             End::Completed => DialResult::Answered,
             End::Rejected(Rejected::OwnPacket) | End::Failed(Failure::OnlyItself) => DialResult::ThisNode,
             End::Failed(Failure::Superseded) => return,
-            _ => DialResult::Failed { outcome: self.outcome.1, reason: &self.reason },
+            _ => DialResult::Failed { outcome: self.outcome, reason: &self.reason },
         };
         let seed = &self.address;
         if !self.shared.read(|node, _| node.seeds().contains(seed)) {
@@ -231,7 +234,8 @@ impl OpenExchange {
 
 impl Drop for OpenExchange {
     fn drop(&mut self) {
-        let (outcome, reason) = self.outcome;
+        let outcome = self.counted_as;
+        let reason = self.outcome;
         let peer = if self.is_kept.load(Ordering::Relaxed) {
             self.shared.read(|node, _| node.exchange_peer(self.exchange).cloned())
         } else {

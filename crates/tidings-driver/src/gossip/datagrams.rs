@@ -24,7 +24,7 @@ const RECEIVE_BUFFER_BYTES: usize = 1 << 16;
 const MAX_DATAGRAMS_PER_SLICE: u32 = 100;
 const SLICE: Duration = Duration::from_millis(10);
 /// The task yields after this many waiting datagrams. On a multi-threaded runtime, a yield wakes another thread, which
-/// the few answers to one wave are not worth.
+/// would cost more than handling a few answers that arrive together.
 const MAX_BURST: u32 = 4;
 /// The pause after a receive error that affects the whole socket.
 const ERROR_PAUSE: Duration = Duration::from_millis(100);
@@ -71,7 +71,7 @@ impl<'a> Carrier<'a> {
             }
             Err(error) => {
                 counters.datagrams_unsent.increment();
-                debug!(target: LOG_TARGET, %to, %error, "datagram not sent");
+                debug!(target: LOG_TARGET, to = %to, %error, "datagram not sent");
             }
         }
     }
@@ -115,7 +115,7 @@ impl<'a> Carrier<'a> {
                 Ok(received) => return received,
                 Err(error) if concerns_one_datagram(&error, cfg!(windows)) => {}
                 Err(error) => {
-                    warn!(target: LOG_TARGET, %error, "cannot receive datagrams; trying again after a pause");
+                    warn!(target: LOG_TARGET, error = %error, "cannot receive datagrams; trying again after a pause");
                     self.slice_ends = R::now() + ERROR_PAUSE;
                     self.received = MAX_DATAGRAMS_PER_SLICE;
                 }
@@ -124,7 +124,7 @@ impl<'a> Carrier<'a> {
     }
 
     /// Decrypts the last received datagram and passes it to the core. Drops it if no accepted key decrypts it.
-    pub(crate) fn take(&mut self, length: usize, from: SocketAddr) {
+    pub(crate) fn deliver(&mut self, length: usize, from: SocketAddr) {
         let shared = self.shared;
         let Some(payload) = shared.protection.open(&mut self.incoming[..length]) else {
             shared.counters.datagrams_refused.increment();
@@ -134,7 +134,7 @@ impl<'a> Carrier<'a> {
         let from = SocketAddr::new(from.ip().to_canonical(), from.port());
         if let Some(reason) = shared.with_node(|node, now| node.handle_datagram(now, from, payload)) {
             shared.counters.packets_rejected.increment();
-            debug!(target: LOG_TARGET, %from, %reason, "packet rejected");
+            debug!(target: LOG_TARGET, from = %from, %reason, "packet rejected");
         }
     }
 }

@@ -20,12 +20,12 @@ const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_BYSTANDERS: usize = 32;
 
 struct Backend {
-    /// Its last state that satisfied the condition.
+    /// The member's last state that satisfied the condition.
     member: Arc<Member>,
     membership: Membership,
-    /// From when it can no longer be held, because it withdrew, was replaced or was forgotten.
+    /// From when the backend can no longer be held, because it withdrew, was replaced or was forgotten.
     gone: Option<Instant>,
-    /// It has ended, and another member has answered at its address since.
+    /// The backend has ended, and another member has answered at its address since.
     is_displaced: bool,
 }
 
@@ -43,8 +43,8 @@ impl Backend {
     fn lose(&mut self, sighting: &Sighting, now: Instant) {
         self.gone = Some(now);
         let (Some(member), Some(timeline)) = (&sighting.member, &sighting.timeline) else {
-            // It was forgotten, perhaps before this group saw its end.
-            self.membership.withdrew = self.membership.timeline.absence().is_none().then_some(now);
+            // The node has forgotten the member, perhaps before this group saw its end.
+            self.membership.withdrew = if self.membership.timeline.absence().is_none() { Some(now) } else { None };
             return;
         };
         self.membership.timeline = timeline.clone();
@@ -91,9 +91,10 @@ pub(super) struct Backends {
     served_until: Instant,
     /// The latest sign of life of a backend on another host. It is current only during a cut.
     last_answer: Instant,
-    /// The group has a list, so it sees for itself when a member joins it.
+    /// The group has made its first decision. Members that match later have joined at that moment; for earlier ones,
+    /// the time comes from their timelines.
     pub(super) has_decided: bool,
-    /// The number of questions so far, so that each goes to another backend.
+    /// How many backends were dialled to confirm deaths. It rotates those dials through the live backends.
     questions: usize,
 }
 
@@ -131,10 +132,12 @@ impl Backends {
         }
 
         let joined = match self.by_name.get(&sighting.name) {
-            // The keys of a restarted backend may follow it much later.
+            // A restarted backend keeps its time of joining, even if its keys arrive much later. As a newcomer, it
+            // would end the hold of the other backends.
             Some(known) if known.gone.is_none() || !known.member.is_live() => known.membership.joined,
             _ if self.has_decided && member.is_live() => now,
-            // A new group has not seen it join with its restart.
+            // The member's former process did not satisfy the condition, so the member joined the group when it
+            // restarted. An earlier time would make that restart look like a backend's return, and prolong a hold.
             _ if sighting.outsider.is_some() => timeline.last_restart().unwrap_or(timeline.joined),
             _ => timeline.joined,
         };
@@ -174,7 +177,8 @@ impl Backends {
         }
     }
 
-    /// Reads what no event about a backend reports.
+    /// Reads the facts for which the node emits no event: whether another member has taken an ended backend's address,
+    /// whether its port refuses, and when a backend on another host last answered.
     pub(super) fn read_node(&mut self, node: &Node, now: Instant, is_cut_off: bool) {
         let last_seen = |member: Member| now - member.silent_for.unwrap_or_default();
         let other_host_seen = LazyCell::new(|| {
@@ -202,7 +206,7 @@ impl Backends {
         let mut decision = Decision::default();
         self.has_decided = true;
 
-        // A former backend matters only as evidence about endings before it went.
+        // Drop the backends that are gone, unless they outlived an ended one: that shows that its end was no outage.
         let first_ending = self.by_name.values().filter_map(|backend| backend.ended(now)).min();
         self.by_name.retain(|_, backend| backend.gone.is_none_or(|gone| first_ending.is_some_and(|at| at <= gone)));
 
@@ -227,7 +231,7 @@ impl Backends {
         if needs_answer && survey.cut.is_some_and(|cut| cut.is_open()) {
             decision.ask = self.next_to_ask();
         }
-        // The node's clock starts at zero.
+        // The node's clock starts at zero, so the search for members ends at most `limit` after the start.
         decision.is_rejoining =
             survey.rejoined.is_some_and(|rejoined| now < (rejoined + TIME_FOR_KEYS).min(Instant::ZERO + limit));
         if decision.is_rejoining || !decision.held.is_empty() {
@@ -261,7 +265,7 @@ fn withdrawal(member: &Member, model: &Member, ended: Instant, chosen: &Interest
 
     let values = chosen_keys(member, chosen).filter_map(|key| member.state.get_versioned(key));
     let latest = values.map(|value| value.changed_at).fold(latest?, Instant::max);
-    (latest > ended).then_some(latest)
+    if latest > ended { Some(latest) } else { None }
 }
 
 /// Returns a restarted member as it would be if it went on to publish the other `chosen` keys of its `former` process.

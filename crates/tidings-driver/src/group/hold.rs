@@ -19,11 +19,11 @@ const COMMON_CAUSE_WINDOW: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Membership {
     pub(super) timeline: Timeline,
-    /// When it began to satisfy the condition.
+    /// When the backend began to satisfy the condition.
     pub(super) joined: Instant,
-    /// When it stopped satisfying it.
+    /// When the backend stopped satisfying the condition.
     pub(super) withdrew: Option<Instant>,
-    /// It is dead, its port refuses, and another host has answered since. So no cut explains its absence.
+    /// The backend is dead, its port refuses, and another host has answered since. So no cut explains its absence.
     pub(super) was_killed: bool,
 }
 
@@ -35,12 +35,14 @@ pub(super) fn holds(backends: &[&Membership], cut: Option<Cut>, last_answer: Ins
     let mut holds = last_outage(backends.iter().copied().enumerate());
     let Some(cut) = cut else { return holds };
 
-    // This host's backends answer even while it is cut off, so the others are judged without them.
+    // Backends on this host answer even while the host is cut off. Counting them would hide the outage of all remote
+    // backends, so those are judged on their own.
     let remote = || backends.iter().copied().enumerate().filter(|(_, backend)| backend.timeline.is_remote);
     let may_be_cut_off = |absence: &Absence| !absence.has_left && absence.since >= cut.since - COMMON_CAUSE_WINDOW;
     let present = || remote().filter(|(_, backend)| backend.withdrew.is_none() && !backend.was_killed);
 
-    // With one other backend, a kill and a rejecting firewall look the same, and this host can do without it.
+    // A sole remote backend is not held for a cut: its kill looks the same as a firewall that rejects this host, and
+    // this host's own backends can take its requests.
     if present().filter(|(_, backend)| backend.timeline.absence().is_none_or(may_be_cut_off)).count() < 2 {
         return holds;
     }
@@ -75,7 +77,8 @@ fn last_outage<'a>(backends: impl Iterator<Item = (usize, &'a Membership)>) -> H
     let mut held_until = Instant::FAR_FUTURE;
 
     for (at, position, step) in steps(backends) {
-        // Whatever happens in an outage shows that somebody runs, so the holds that have not begun never do.
+        // Any step during an outage shows that a backend runs. So cancel the holds that have not begun, and drop those
+        // that are over.
         if live == 0 || at >= held_until {
             held_from.retain(|_, from| *from <= at && at < held_until);
         }

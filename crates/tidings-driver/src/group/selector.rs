@@ -44,7 +44,8 @@ impl Selector {
         self.ignores_other_keys = true;
     }
 
-    /// Options come in any order, so only a reader can tell that no keys will be chosen.
+    /// Warns once about `ignore_other_keys` without chosen keys. Options come in any order, so this runs at the first
+    /// read, not when the option is set.
     #[inline]
     pub(crate) fn warn_if_keys_are_missing(&self, span: &Span) {
         const TEXT: &str = "ignore_other_keys without keys ignores every write, even a drain; choose the keys that the \

@@ -19,7 +19,8 @@ pub(super) struct Sighting {
     pub(super) is_match: bool,
     /// The member has restarted, and fails the condition even with its former process's keys in place of missing ones.
     pub(super) is_ruled_out: bool,
-    /// Its process before a recent restart, if the survey is complete. It stays only if it does not satisfy the condition.
+    /// The member's process before a recent restart, if that process was outside the group. Only a complete survey sets
+    /// it, and running the condition clears it for a process that was inside.
     pub(super) outsider: Option<Arc<Member>>,
 }
 
@@ -80,7 +81,9 @@ impl Survey {
         others.retain(|sighting| *sighting.name != *own_name);
         let is_complete = !matches!(stale, Stale::Members(_));
         for sighting in &mut others {
-            sighting.outsider = is_complete.then(|| liveness.former(&sighting.name).cloned()).flatten();
+            if is_complete {
+                sighting.outsider = liveness.former(&sighting.name).cloned();
+            }
             sighting.timeline = liveness.of(&sighting.name).cloned();
         }
 
@@ -89,7 +92,11 @@ impl Survey {
             others,
             is_complete,
             cut: liveness.cut(now),
-            rejoined: (liveness.remembered > 0).then(|| liveness.rejoined.unwrap_or(Instant::FAR_FUTURE)),
+            rejoined: if liveness.remembered > 0 {
+                Some(liveness.rejoined.unwrap_or(Instant::FAR_FUTURE))
+            } else {
+                None
+            },
         }
     }
 

@@ -125,14 +125,21 @@ pub(crate) async fn refresh_groups<R: Runtime>(shared: Arc<Shared>, groups: Arc<
         let mut due = groups.all();
         due.retain(|tracker| tracker.due().is_some_and(|due| due <= now));
         if !due.is_empty() {
-            // On another thread, so that a slow condition does not stop gossip.
-            worker.run::<R>(move || due.iter().for_each(|tracker| tracker.refresh())).await;
+            // Refresh on another thread, so that a slow condition does not stop gossip.
+            let refresh = move || {
+                for tracker in &due {
+                    tracker.refresh();
+                }
+            };
+            worker.run::<R>(refresh).await;
         }
         if let Some(pass) = pass {
             pass.raise();
         }
 
-        let (mut is_holding, mut is_inconclusive, mut next) = (false, false, None);
+        let mut is_holding = false;
+        let mut is_inconclusive = false;
+        let mut next = None;
         for tracker in groups.all() {
             let list = tracker.last_list();
             is_holding |= list.held().len() > 0;
@@ -150,7 +157,7 @@ pub(crate) async fn refresh_groups<R: Runtime>(shared: Arc<Shared>, groups: Arc<
             Some(next) => drop(by::<R, _>(shared.clock.system(next), woken).await),
             None => woken.await,
         }
-        // The gossip loop shares this task, and a steady writer keeps the loop above ready.
+        // Under steady writes this loop never waits. Yield, or it would starve the gossip loop, which shares the task.
         yield_now().await;
     }
 }

@@ -49,7 +49,7 @@ pub(super) struct Tracker {
     roster: Mutex<Roster>,
 }
 
-/// This node, after a number of its own changes.
+/// This node's own entry, as read when the observer had counted `changes` changes of it.
 struct OwnState {
     sighting: Sighting,
     changes: u64,
@@ -181,7 +181,7 @@ impl Tracker {
         let mut survey =
             self.shared.read_liveness(|node, liveness, now| Survey::new(node, liveness, now, &self.observer, &waker));
 
-        let own = (survey.is_complete || self.lacks_own_change()).then(|| self.read_own());
+        let own = if survey.is_complete || self.lacks_own_change() { Some(self.read_own()) } else { None };
         for sighting in &mut survey.others {
             self.evaluate(sighting);
             sighting.is_ruled_out = self.is_ruled_out(sighting, survey.now);

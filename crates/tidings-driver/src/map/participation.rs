@@ -62,7 +62,7 @@ impl Participation {
         (self.wall_clock)().duration_since(UNIX_EPOCH).unwrap_or_default()
     }
 
-    /// Takes the application's next message, and handles the map's that are ahead of it.
+    /// Takes the application's next message, and handles the map's messages that are ahead of it.
     pub(super) fn receive(&self, shared: &Shared) -> Option<Message> {
         let mut state = self.lock();
         let (for_map, message) = shared.with_node(|node, now| (take_messages(node, now), node.receive(now)));

@@ -15,7 +15,11 @@ pub(crate) fn limit_retransmission<R: Runtime>(stream: &R::Stream, limit: Durati
     if let Some(socket) = R::stream_fd(stream)
         && let Err(error) = socket2::SockRef::from(&socket).set_tcp_user_timeout(Some(limit))
     {
-        tracing::debug!(target: "tidings_driver::transport::retransmission", %error, "cannot set TCP_USER_TIMEOUT");
+        tracing::debug!(
+            target: "tidings_driver::transport::retransmission",
+            error = %error,
+            "cannot set TCP_USER_TIMEOUT"
+        );
     }
 }
 

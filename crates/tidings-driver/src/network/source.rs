@@ -61,7 +61,7 @@ async fn connect_from<R: Runtime>(source: SocketAddr, to: SocketAddr, patience: 
         let stream = R::connect(to).await?;
         debug!(
             target: LOG_TARGET,
-            %to,
+            to = %to,
             "not reached from {}; dialled from the address that the system chose", source.ip()
         );
         Ok(stream)

@@ -149,7 +149,7 @@ impl EventBus {
     /// Returns the events and bytes that fit before a subscriber is half the buffer behind, or `None` if no subscriber is
     /// worth waiting for. The other half is reserved for events that do not come from key-value transfers. The numbers
     /// are rounded down to powers of two, so that they seldom change.
-    pub(crate) fn room(&self, now: Instant) -> Option<EventRoom> {
+    pub(crate) fn capacity(&self, now: Instant) -> Option<EventRoom> {
         /// An upper bound on the size of an event, excluding its key and values.
         const OVERHEAD: usize = 512;
         let mut backlog = self.backlog();

@@ -21,7 +21,7 @@ pub(crate) struct BusyLog {
 }
 
 impl BusyLog {
-    /// Must be called again by `deadline`.
+    /// Logs a pause, or a change of `is_busy`. The next call is due at `deadline`; a much later one counts as a pause.
     pub(crate) fn note(&mut self, now: Instant, is_busy: bool, deadline: Option<Instant>) {
         let late = self.expected_at.map_or(Duration::ZERO, |expected| now.saturating_duration_since(expected));
         self.expected_at = deadline.map(|deadline| deadline.max(now));

@@ -1,4 +1,4 @@
-//! Notices a hook that does not return. The hooks' thread cannot, so the gossip loop looks.
+//! Notices a hook that does not return. The hooks' own thread is blocked by it, so the gossip loop does the check.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -26,7 +26,7 @@ struct State {
 #[derive(Debug)]
 struct Call {
     kind: &'static str,
-    /// When the gossip loop first saw it.
+    /// When the gossip loop first saw the call.
     seen_at: Option<Instant>,
 }
 

@@ -1,7 +1,8 @@
 //! When each member joined, ended and returned, as this node saw it.
 //!
 //! The core drops a member's past when it returns or restarts. The driver keeps it for the whole node, so that a group
-//! created during an outage holds the same members as an older one.
+//! created during an outage holds the same members as an older one. `group::hold` decides from this history, and
+//! defines *backend* and *outage*.
 
 use std::hash::RandomState;
 use std::sync::Arc;
@@ -16,10 +17,11 @@ pub(crate) const CONFIRMED_AFTER: Duration = Duration::from_secs(5);
 /// A shorter outage is a restart of the survivors, and brings no confirmed ending back.
 pub(crate) const RESTART_TIME: Duration = Duration::from_secs(10);
 
-/// How long the others stay held after a backend has restarted. Operators start agents one by one.
+/// How long ended backends stay held after one of them has restarted. Operators start agents one by one.
 pub(crate) const HOLD_AFTER_RESTART: Duration = Duration::from_secs(60);
 
-/// How long they stay held after a backend has answered again. With gossip back, all that run answer within seconds.
+/// How long ended backends stay held after one of them has answered again. With gossip back, all that run answer within
+/// seconds.
 pub(crate) const HOLD_AFTER_RECONNECT: Duration = Duration::from_secs(15);
 
 /// The most absences that are kept for one name.
@@ -34,7 +36,7 @@ pub(crate) struct Timeline {
     pub(crate) joined: Instant,
     /// Oldest first. Only the last can lack a return.
     pub(crate) absences: Vec<Absence>,
-    /// It advertises another host than this node.
+    /// The member advertises another host than this node.
     pub(crate) is_remote: bool,
 }
 
@@ -53,7 +55,8 @@ impl Timeline {
         if self.absences.len() <= MAX_ABSENCES {
             return;
         }
-        // The two oldest become one, unless that would make an outage of a quick restart.
+        // Merge the two oldest absences. If one was a quick restart, drop it instead, since the merged absence would
+        // look like an outage.
         match self.absences[..2].iter().position(|absence| absence.until() < absence.since + RESTART_TIME) {
             Some(quick) => _ = self.absences.remove(quick),
             None => self.absences[0].returned = self.absences.remove(1).returned,
@@ -65,9 +68,10 @@ impl Timeline {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Absence {
     pub(crate) since: Instant,
-    /// The last sign of life before it.
+    /// The member's last sign of life before the absence.
     pub(crate) last_seen: Instant,
-    /// When the trouble began. An isolated node can take minutes to find all members of a large cluster dead.
+    /// When the cause of the absence began, which is earlier than `since` during a cut. An isolated node can take
+    /// minutes to find all members of a large cluster dead.
     pub(crate) onset: Instant,
     pub(crate) has_left: bool,
     pub(crate) returned: Option<Return>,
@@ -131,7 +135,7 @@ pub(crate) struct LivenessHistory {
     copied_at: Option<Instant>,
     /// The number of members that this node expected to find at its start.
     pub(crate) remembered: usize,
-    /// When it first knew half that number.
+    /// When this node first knew half of the `remembered` members.
     pub(crate) rejoined: Option<Instant>,
 }
 
@@ -203,7 +207,8 @@ impl LivenessHistory {
 
     /// Returns whether a cut has begun or ended.
     fn follow_cut(&mut self, node: &Node, now: Instant) -> bool {
-        // The members of one host may be most of a small cluster, and are then not isolated.
+        // If this host has most members of a small cluster, the core reports no isolation when the host is cut off. So
+        // the loss of all remote members counts too.
         let remote = || self.records.values().map(|record| &record.timeline).filter(|timeline| timeline.is_remote);
         let is_cut_off = node.reachable_ratio() < 0.5
             || (remote().next().is_some() && remote().all(|timeline| timeline.absence().is_some()));
@@ -217,8 +222,9 @@ impl LivenessHistory {
         has_changed
     }
 
-    /// Keeps the state of those that outlive an ending. One of them may be replaced before it is even suspected, and the
-    /// core drops its keys then. That matters only until the ending is confirmed.
+    /// Copies the state of the live members after another has ended. One of them may restart before it is even
+    /// suspected, and the core then drops the keys that show which groups it was in. The copy matters only until the
+    /// ending is confirmed.
     fn copy_survivors(&mut self, node: &Node, now: Instant) {
         if self.copied_at.is_some_and(|at| now < at + COPY_INTERVAL) {
             return;
@@ -240,7 +246,9 @@ impl LivenessHistory {
         for record in self.records.values_mut() {
             let matters =
                 record.timeline.absences.last().is_some_and(|absence| now < absence.until() + HOLD_AFTER_RESTART);
-            record.former.take_if(|_| !matters);
+            if !matters {
+                record.former = None;
+            }
         }
     }
 
@@ -258,7 +266,9 @@ impl LivenessHistory {
             return;
         };
 
-        record.keep_state(Some(member).filter(|member| !member.is_live()));
+        if !member.is_live() {
+            record.keep_state(Some(member));
+        }
         let Record { run, timeline, .. } = record;
         let has_left = member.liveness == Liveness::Left;
         if timeline.absence().is_none() && (!member.is_live() || member.run != *run) {

@@ -69,7 +69,9 @@ impl Milestones {
         }
 
         drop(waits);
-        reached.iter().for_each(|signal| signal.raise());
+        for signal in &reached {
+            signal.raise();
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Waits> {

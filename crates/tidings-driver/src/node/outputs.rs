@@ -93,7 +93,7 @@ impl Shared {
     fn follow(&self, core: &mut Core, event: &tidings_core::Event, now: tidings_core::Instant) {
         if event.sequence == core.last_event + 1 {
             if core.liveness.note(&event.kind, &core.node, now) {
-                // A cut decides which members are held.
+                // A cut from the other hosts has begun or ended, so each group must decide again whom it holds.
                 self.bus.observers.mark_everyone();
             }
             self.bus.observers.note(&event.kind, core.node.id());
@@ -123,7 +123,8 @@ impl Shared {
                 | EventKind::Isolated { .. }
                 | EventKind::VersionRefused { .. }
                 | EventKind::DigestTruncated { .. } => warn!(target: LOG_TARGET, parent: &self.span, "{kind:#}"),
-                // Each restart of a member ends with this, and its join says more.
+                // The core forgets a member's former process after each restart. The join is logged already, so this
+                // line would only be noise.
                 EventKind::NodeForgotten { node } if self.read(|own, now| own.member(now, node.name()).is_some()) => {
                     debug!(target: LOG_TARGET, parent: &self.span, "{kind:#}");
                 }

@@ -114,7 +114,9 @@ impl Observer {
             entry.stale = Stale::Everyone;
             entry.waker.take()
         });
-        waker.into_iter().for_each(Waker::wake);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
     }
 
     /// Returns how often this node itself has become stale. Takes no lock.
@@ -167,7 +169,7 @@ struct Registry {
     by_prefix: LiteMap<String, BTreeSet<u64>>,
     /// The observers without an indexed prefix.
     unindexed: BTreeSet<u64>,
-    /// While it does not cover an observer's prefix, everyone is stale for that observer.
+    /// While the index does not cover an observer's prefix, everyone is stale for that observer.
     index: KeyIndex,
     next_number: u64,
     is_closed: bool,
@@ -225,7 +227,7 @@ impl Registry {
     }
 
     fn mark_everyone(&mut self) -> Vec<Waker> {
-        // Events may have been lost.
+        // Events may have been lost, and the index would then lack their keys.
         self.index.invalidate();
         self.entries.iter_mut().filter_map(|(_, entry)| entry.mark_everyone()).collect()
     }
@@ -243,7 +245,7 @@ fn unindex(index: &mut LiteMap<String, BTreeSet<u64>>, texts: &[String], number:
 
 /// All observers of one node.
 ///
-/// Wakers are called and dropped outside the lock, because either may drop a task that owns a [`Observer`].
+/// Wakers are called and dropped outside the lock, because either may drop a task that owns an [`Observer`].
 #[derive(Clone, Default)]
 pub(crate) struct Observers(Arc<Mutex<Registry>>);
 
@@ -263,12 +265,16 @@ impl Observers {
     /// Marks the members that `event` concerns as stale. `own` is this node's id.
     pub(crate) fn note(&self, event: &EventKind, own: &NodeId) {
         let wakers = self.lock().mark(event, own);
-        wakers.into_iter().for_each(Waker::wake);
+        for waker in wakers {
+            waker.wake();
+        }
     }
 
     pub(crate) fn mark_everyone(&self) {
         let wakers = self.lock().mark_everyone();
-        wakers.into_iter().for_each(Waker::wake);
+        for waker in wakers {
+            waker.wake();
+        }
     }
 
     /// Ends all observers, including those created later.

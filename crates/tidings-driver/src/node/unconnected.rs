@@ -9,7 +9,8 @@ use crate::node::Shared;
 
 const MAX_ADDRESSES: usize = 256;
 
-/// The addresses whose last dial was given up before TCP had connected, which takes only small packets.
+/// The addresses whose last dial was given up before TCP had connected. Connecting takes only small packets, so the
+/// path's MTU cannot be the cause.
 #[derive(Debug, Default)]
 pub(crate) struct Unconnected(Mutex<VecDeque<Address>>);
 

@@ -1,7 +1,8 @@
 //! Runs blocking work away from the tasks that gossip.
 //!
-//! The runtime's pool is shared with the application, whose jobs may fill it for as long as a database hangs. Work still
-//! goes there first, because tokio's paused clock waits for that pool, but it does not wait for it.
+//! The runtime's pool is shared with the application, whose jobs may fill it for as long as a database hangs. Work
+//! still goes to that pool first, because tokio's paused clock waits only for jobs there. If the pool does not begin
+//! the work soon, another thread takes it.
 
 use std::cell::Cell;
 use std::io;

@@ -56,7 +56,8 @@ async fn addresses(config: &ResolverConfig, options: &ResolverOpts, name: &str) 
 
     let mut lookups = JoinSet::new();
     for srv in targets.take(MAX_TARGETS) {
-        // Neither waits for the other, since some networks drop the queries of one kind.
+        // The lookups of IPv4 and IPv6 addresses do not wait for each other, since some networks drop the queries of
+        // one kind.
         for kind in [RecordType::A, RecordType::AAAA] {
             lookups.spawn(addresses_of_target(servers.clone(), srv.target.clone(), srv.port, kind));
         }

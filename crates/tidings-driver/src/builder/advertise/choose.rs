@@ -46,6 +46,17 @@ impl Basis {
     }
 }
 
+/// What speaks against an address. The fields are compared in order, and the lowest value is the best address.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Drawbacks {
+    is_link_local: bool,
+    is_not_listened_on: bool,
+    is_on_virtual_bridge: bool,
+    is_down: bool,
+    is_other_ip_version: bool,
+    flaw: Option<AddressFlaw>,
+}
+
 /// The addresses of this host at one moment.
 pub(super) struct Host<'a> {
     setting: &'a Advertise,
@@ -179,13 +190,17 @@ impl Host<'_> {
         self.one_of(best.iter().map(|(_, ip)| SocketAddr::new(*ip, 0)).collect(), several)
     }
 
-    /// What speaks against an address, the weightiest first.
-    fn rank(&self, entry: &(String, IpAddr)) -> ([bool; 5], Option<AddressFlaw>) {
+    fn rank(&self, entry: &(String, IpAddr)) -> Drawbacks {
         let (name, ip) = entry;
         let flaw = self.flaws.get(entry).copied();
-        let is_down = flaw == Some(AddressFlaw::Down);
-        let is_other_version = ip.is_ipv4() != self.listening.is_ipv4();
-        ([is_link_local(*ip), !self.listens_at(*ip), is_virtual_bridge(name), is_down, is_other_version], flaw)
+        Drawbacks {
+            is_link_local: is_link_local(*ip),
+            is_not_listened_on: !self.listens_at(*ip),
+            is_on_virtual_bridge: is_virtual_bridge(name),
+            is_down: flaw == Some(AddressFlaw::Down),
+            is_other_ip_version: ip.is_ipv4() != self.listening.is_ipv4(),
+            flaw,
+        }
     }
 
     /// Returns the address with its interface: the best one, if several have it.

@@ -62,7 +62,7 @@ impl PemFiles {
         now: SystemTime,
         peer_authorities: &Arc<PeerAuthorities>,
     ) -> Result<Loaded, TlsError> {
-        // Taken first, so that a change during the load counts as not loaded.
+        // Take the stamp before reading the files, so that a change during the load counts as not loaded.
         let stamp = self.stamp();
         let chain = certificates_in(&self.certificates)?;
         let key = private_key_in(&self.key)?;

@@ -62,7 +62,7 @@ struct End {
     /// The far end writes no more.
     is_finished: bool,
     reader: Option<Waker>,
-    /// The far end's task, which waits for room in `incoming`.
+    /// The far end's task, which waits for capacity in `incoming`.
     writer: Option<Waker>,
 }
 
@@ -279,11 +279,11 @@ impl State {
             _ => return Poll::Ready(Err(ErrorKind::BrokenPipe.into())),
         };
 
-        let room = WINDOW - far_end.incoming.len();
-        if room == 0 {
+        let capacity = WINDOW - far_end.incoming.len();
+        if capacity == 0 {
             return wait(&mut far_end.writer, waker);
         }
-        let count = room.min(bytes.len());
+        let count = capacity.min(bytes.len());
         far_end.incoming.extend(&bytes[..count]);
         self.woken.extend(far_end.reader.take());
         Poll::Ready(Ok(count))

@@ -71,7 +71,7 @@ impl Feed {
 
 impl FeedState {
     fn read(&mut self) -> Poll<Option<Item>> {
-        // Look first, because a last event may arrive between an empty read and the close.
+        // Check for the close before reading, because a last event may arrive between an empty read and the close.
         let is_closed = self.events.receiver.is_closed();
         while let Some(item) = self.ready.take().or_else(|| self.events.try_next()) {
             match item {

@@ -60,10 +60,20 @@ pub use write::WriteError;
 ///
 #[doc = include_str!("cluster/overview.md")]
 #[must_use = "the node stops when its last handle is dropped"]
-pub struct Cluster<R: Runtime> {
+pub struct Cluster<R> {
     handle: Arc<Handle>,
     runtime: PhantomData<fn() -> R>,
 }
+
+/// A handle to a node on any runtime; see [`Cluster::to_any`].
+///
+/// Its waits use the node's own clock and timers. It has all methods of a running [`Cluster`] except
+/// [`set_seeds`](Cluster::set_seeds), which asks the runtime whether it can look up SRV records.
+pub type AnyCluster = Cluster<AnyRuntime>;
+
+/// Takes the place of the runtime's type in an [`AnyCluster`]. It is not a [`Runtime`], so no node can start on it.
+#[derive(Clone, Copy, Debug)]
+pub enum AnyRuntime {}
 
 /// The state shared by all clones of a handle. Dropping it stops the node.
 struct Handle {
@@ -86,16 +96,15 @@ impl Drop for Handle {
     }
 }
 
-impl<R: Runtime> Cluster<R> {
+impl<R> Cluster<R> {
     pub(crate) fn new(shared: Arc<Shared>, port: Arc<Port>, groups: Arc<Groups>, map: Option<SharedMap>) -> Cluster<R> {
         let handle = Handle { shared, port, groups, map, extensions: Extensions::default() };
         Cluster { handle: Arc::new(handle), runtime: PhantomData }
     }
 
-    /// Returns a handle to the same node with another runtime as its type parameter, for code that is not generic. This
-    /// is safe because a handle takes its clock and timers from the node, never from its type.
-    #[doc(hidden)]
-    pub fn retyped<Other: Runtime>(&self) -> Cluster<Other> {
+    /// Returns another handle to this node, whose type does not name the runtime. A library that stores it need not be
+    /// generic. Like a clone, it keeps the node running.
+    pub fn to_any(&self) -> AnyCluster {
         Cluster { handle: Arc::clone(&self.handle), runtime: PhantomData }
     }
 
@@ -340,24 +349,6 @@ impl<R: Runtime> Cluster<R> {
         self.shared().move_to(address.into_address()?)
     }
 
-    /// Replaces the seeds from the next round on. Accepts the same forms as [`Builder::seed`](crate::Builder::seed).
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the builder would refuse an address. The seeds then stay as they were.
-    pub fn set_seeds<A>(&self, seeds: impl IntoAddresses<A>) -> Result<(), ConfigError> {
-        let shared = self.shared();
-        let seeds = convert::seeds(seeds.into_addresses(), shared.seed_port)?;
-        check_seeds::<R>(&seeds)?;
-        shared.with_node(|node, now| {
-            node.set_seeds(seeds)?;
-            shared.seeds.keep(node.seeds());
-            let is_first = shared.is_first(node);
-            node.set_first(now, is_first);
-            Ok(())
-        })
-    }
-
     /// When the first certificate in the node's own chain expires. After that, peers reject the node. `None` without
     /// TLS, or if you supplied your own rustls configurations. The node logs a warning in the last tenth of the
     /// certificate's lifetime, at most 30 days ahead.
@@ -539,13 +530,33 @@ impl<R: Runtime> Cluster<R> {
     }
 }
 
-impl<R: Runtime> Clone for Cluster<R> {
-    fn clone(&self) -> Cluster<R> {
-        self.retyped()
+impl<R: Runtime> Cluster<R> {
+    /// Replaces the seeds from the next round on. Accepts the same forms as [`Builder::seed`](crate::Builder::seed).
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the builder would refuse an address. The seeds then stay as they were.
+    pub fn set_seeds<A>(&self, seeds: impl IntoAddresses<A>) -> Result<(), ConfigError> {
+        let shared = self.shared();
+        let seeds = convert::seeds(seeds.into_addresses(), shared.seed_port)?;
+        check_seeds::<R>(&seeds)?;
+        shared.with_node(|node, now| {
+            node.set_seeds(seeds)?;
+            shared.seeds.keep(node.seeds());
+            let is_first = shared.is_first(node);
+            node.set_first(now, is_first);
+            Ok(())
+        })
     }
 }
 
-impl<R: Runtime> fmt::Debug for Cluster<R> {
+impl<R> Clone for Cluster<R> {
+    fn clone(&self) -> Cluster<R> {
+        Cluster { handle: Arc::clone(&self.handle), runtime: PhantomData }
+    }
+}
+
+impl<R> fmt::Debug for Cluster<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Cluster")
             .field("id", &self.id())

@@ -54,7 +54,7 @@ pub use builder::{Life, life};
 pub use changes::{Change, Changes};
 pub use check::check_runtime;
 pub use cluster::weak::WeakCluster;
-pub use cluster::{Answer, Answers, Cluster, JoinError, WriteError};
+pub use cluster::{Answer, Answers, AnyCluster, AnyRuntime, Cluster, JoinError, WriteError};
 pub use convert::value::IntoValue;
 pub use convert::{IntoAddress, IntoAddresses, IntoKeyValues};
 pub use encryption::Encryption;

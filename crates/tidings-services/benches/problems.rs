@@ -81,8 +81,8 @@ async fn member(number: usize, first: Arc<OnceLock<Observer>>) {
     if number == 0 {
         // The joins would otherwise push the stored rows out of the history.
         Simulated::sleep(Duration::from_secs(12)).await;
-        let catalogue = Catalogue::start(&node, Duration::from_secs(3_600));
-        let history = History::start(&node, Some(catalogue.clone()), async { full_record() });
+        let catalogue = Catalogue::start::<Simulated>(&node.to_any(), Duration::from_secs(3_600));
+        let history = History::start::<Simulated>(&node.to_any(), Some(catalogue.clone()), async { full_record() });
         first.get_or_init(|| Observer { node: node.clone(), catalogue, history });
     }
     std::future::pending::<()>().await;

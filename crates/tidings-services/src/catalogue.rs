@@ -20,13 +20,12 @@ use std::time::{Duration, SystemTime};
 use event_listener::Event;
 use futures_lite::future::{or, yield_now, zip};
 use tidings_driver::core::Instant;
-use tidings_driver::{Change, Group, Member, Runtime, Snapshot, pooled};
+use tidings_driver::{AnyCluster, Change, Group, Member, Runtime, Snapshot, pooled};
 
 use self::locality::{Locality, loopback_services};
 use self::request::Requested;
 use self::restored::{Restored, keep_reviewed};
 use self::service::{Instances, Service};
-use crate::erased::Cluster;
 use crate::keys::is_loopback;
 use crate::keys::offers::{Offer, offer_prefixes, offers, service_name};
 use crate::task::Task;
@@ -57,7 +56,7 @@ pub struct Catalogue {
 }
 
 struct Shared {
-    cluster: Cluster,
+    cluster: AnyCluster,
     hold: Duration,
     locality: Arc<Locality>,
     /// `None` if all services are followed.
@@ -86,25 +85,22 @@ struct Shared {
 }
 
 impl Catalogue {
-    /// Starts to follow the services of `cluster`. Each [holds](Group::hold) its instances for at most `hold`.
+    /// Starts to follow the services of `cluster`, in a task on `R`. Each [holds](Group::hold) its instances for at
+    /// most `hold`.
     ///
     /// # Panics
     ///
     /// Panics outside the runtime.
     #[must_use]
-    pub fn start<R: Runtime>(cluster: &tidings_driver::Cluster<R>, hold: Duration) -> Catalogue {
-        Catalogue::following(cluster, hold, None)
+    pub fn start<R: Runtime>(cluster: &AnyCluster, hold: Duration) -> Catalogue {
+        Catalogue::following::<R>(cluster, hold, None)
     }
 
-    fn following<R: Runtime>(
-        cluster: &tidings_driver::Cluster<R>,
-        hold: Duration,
-        requested: Option<Requested>,
-    ) -> Catalogue {
+    fn following<R: Runtime>(cluster: &AnyCluster, hold: Duration, requested: Option<Requested>) -> Catalogue {
         let shared = Arc::new(Shared {
-            cluster: cluster.retyped(),
+            cluster: cluster.clone(),
             hold,
-            locality: Arc::new(Locality::new(cluster)),
+            locality: Arc::new(Locality::new::<R>(cluster)),
             requested,
             turn: Mutex::default(),
             services: RwLock::default(),
@@ -124,8 +120,8 @@ impl Catalogue {
         let task = {
             let shared = Arc::clone(&shared);
             async move {
-                let cluster = shared.cluster.retyped::<R>();
-                let located = shared.locality.keep_current(&cluster, || blocking::<R>(&shared, Shared::regroup));
+                let located =
+                    shared.locality.keep_current::<R, _>(&shared.cluster, || blocking::<R>(&shared, Shared::regroup));
                 let upkeep = async {
                     zip(keep_reviewed::<R>(&shared), located).await;
                 };
@@ -281,7 +277,7 @@ impl Catalogue {
         Arc::clone(&self.shared.locality)
     }
 
-    pub(crate) fn cluster(&self) -> &Cluster {
+    pub(crate) fn cluster(&self) -> &AnyCluster {
         &self.shared.cluster
     }
 

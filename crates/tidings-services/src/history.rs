@@ -19,7 +19,7 @@ mod tests;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
-use tidings_driver::{Cluster, Runtime};
+use tidings_driver::{AnyCluster, Runtime};
 
 pub(crate) use self::answer::groups::{MAX_GAP, MAX_SPAN};
 pub use self::answer::{Answer, Question};
@@ -44,14 +44,14 @@ pub struct History {
 }
 
 impl History {
-    /// Starts to observe `cluster` once the `stored` record has arrived.
+    /// Starts to observe `cluster`, in a task on `R`, once the `stored` record has arrived.
     pub fn start<R: Runtime>(
-        cluster: &Cluster<R>,
+        cluster: &AnyCluster,
         catalogue: Option<Catalogue>,
         stored: impl Future<Output = Record> + Send + 'static,
     ) -> History {
         let record = Arc::default();
-        let task = Task::spawn::<R>(observer::observe(cluster.clone(), catalogue, Arc::clone(&record), stored));
+        let task = Task::spawn::<R>(observer::observe::<R>(cluster.clone(), catalogue, Arc::clone(&record), stored));
         History { record, now: wall_clock::<R>, _task: Arc::new(task) }
     }
 

@@ -32,7 +32,6 @@
 
 mod catalogue;
 mod drain;
-mod erased;
 #[cfg(feature = "history")]
 mod health;
 #[cfg(feature = "history")]

@@ -25,7 +25,7 @@ fn start(sim: &mut Sim, host: &'static str, names: &'static [&str], by_name: [bo
                 let builder =
                     Cluster::builder(*name).listen(format!("{ip}:{port}")).advertise(advertised).seed("one:7000");
                 let cluster = builder.start().await.expect("the node starts");
-                started.push((cluster.clone(), Catalogue::start(&cluster, 3_600 * SECOND)));
+                started.push((cluster.clone(), Catalogue::start::<Simulated>(&cluster.to_any(), 3_600 * SECOND)));
             }
             slot.get_or_init(|| started);
             pending::<()>().await;

@@ -68,8 +68,8 @@ pub use tidings_driver::core::{
 #[doc(hidden)]
 pub use tidings_driver::{Advertise, read_text, text};
 pub use tidings_driver::{
-    AdvertiseError, Answer, Answers, Change, Changes, ClusterStats, Death, Direction, DriverStats, Encryption,
-    EventStats, ExchangeOutcome, Group, HookStats, JoinError, Lagged, LeaveReport, MemberIter, MemberList,
+    AdvertiseError, Answer, Answers, AnyCluster, Change, Changes, ClusterStats, Death, Direction, DriverStats,
+    Encryption, EventStats, ExchangeOutcome, Group, HookStats, JoinError, Lagged, LeaveReport, MemberIter, MemberList,
     OutcomeCounts, RecentExchange, Seed, SeedState, SharedChange, SharedChanges, SharedEntry, SharedError, SharedLimit,
     SharedMap, SharedStats, ShutdownReport, StartError, Subscription, Transport, WaitError, Watch, WriteError, core,
 };

@@ -9,7 +9,6 @@ use crate::convert;
 use crate::convert::IntoAddresses;
 use crate::exchange::join::dial_all;
 use crate::node::Shared;
-use crate::runtime::Runtime;
 
 /// Why [`Cluster::join`] failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +53,7 @@ impl std::error::Error for JoinError {
     }
 }
 
-impl<R: Runtime> Cluster<R> {
+impl<R> Cluster<R> {
     /// Dials all the given addresses and returns the first node that answers. That node and the members it knows
     /// appear in the snapshot soon after; use [`wait_for_members`](Cluster::wait_for_members) to wait for them.
     ///

@@ -8,9 +8,8 @@ use super::Cluster;
 use crate::encryption::key::ClusterKeys;
 use crate::error::key::KeyError;
 use crate::node::Shared;
-use crate::runtime::Runtime;
 
-impl<R: Runtime> Cluster<R> {
+impl<R> Cluster<R> {
     /// Reads the key file again, to change the encryption key without a restart. New connections use the new keys. The
     /// call blocks while it reads the file.
     ///

@@ -11,7 +11,6 @@ use tidings_core::{Message, MessageError, MessageId, NodeId, Response};
 use super::Cluster;
 use crate::node::Shared;
 use crate::node::responses::Responses;
-use crate::runtime::Runtime;
 
 /// # Messages
 ///
@@ -56,7 +55,7 @@ use crate::runtime::Runtime;
 /// # Ok(())
 /// # }
 /// ```
-impl<R: Runtime> Cluster<R> {
+impl<R> Cluster<R> {
     /// Sends a message to one live member, which may be this one, and waits until it is in that member's inbox. It
     /// retries until the timeout of an exchange, 10 s by default. Dropping the future does not cancel the message.
     ///

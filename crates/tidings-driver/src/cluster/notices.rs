@@ -4,9 +4,8 @@ use tidings_core::Outcome;
 
 use super::Cluster;
 use crate::notices::Notice;
-use crate::runtime::Runtime;
 
-impl<R: Runtime> Cluster<R> {
+impl<R> Cluster<R> {
     /// The present problems with the node's address and certificates.
     #[doc(hidden)]
     #[must_use]

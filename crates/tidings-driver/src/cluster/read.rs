@@ -3,9 +3,8 @@
 use tidings_core::{Member, NodeId};
 
 use super::Cluster;
-use crate::runtime::Runtime;
 
-impl<R: Runtime> Cluster<R> {
+impl<R> Cluster<R> {
     /// The current state of the member with this name: its liveness, the reason for it, and its key-values. This
     /// node's own name always refers to this node. `None` if no such member is known.
     ///

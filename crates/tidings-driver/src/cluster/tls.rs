@@ -4,9 +4,8 @@ use super::Cluster;
 use crate::encryption::tls::ReloadCause;
 use crate::error::tls::TlsError;
 use crate::renewal::reload;
-use crate::runtime::Runtime;
 
-impl<R: Runtime> Cluster<R> {
+impl<R> Cluster<R> {
     /// Reads the TLS files again, to renew certificates or change CAs without a restart. New connections use
     /// the new files, and open ones end after their current exchange. The call blocks while it reads the files. With
     /// [`Tls::watch`](crate::Tls::watch), the node does this by itself.

@@ -15,7 +15,6 @@ use crate::error::wait::WaitError;
 use crate::node::live::{live, live_value, live_values};
 use crate::node::milestones::Milestone;
 use crate::node::stale::{Interest, Stale};
-use crate::runtime::Runtime;
 use crate::runtime::deadline::MAX_TIMEOUT;
 
 /// How often a wait for copies repeats its request, which the core drops after 2 s.
@@ -37,7 +36,7 @@ const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// # Ok(())
 /// # }
 /// ```
-impl<R: Runtime> Cluster<R> {
+impl<R> Cluster<R> {
     /// Waits until `condition` returns `true` for a snapshot of the cluster, and returns that snapshot. The condition
     /// is checked when members or their keys change, but not merely because time passes. Each check takes a
     /// [`snapshot`](Cluster::snapshot), so prefer the other waits in a large cluster.

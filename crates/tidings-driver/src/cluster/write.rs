@@ -7,7 +7,6 @@ use tidings_core::{Batch, Instant, Lifetime, SetError, VersionedValue};
 
 use super::Cluster;
 use crate::node::recording::Machine;
-use crate::runtime::Runtime;
 
 /// Why a write failed. Nothing has changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,7 +73,7 @@ impl std::error::Error for WriteError {
 /// # Ok(())
 /// # }
 /// ```
-impl<R: Runtime> Cluster<R> {
+impl<R> Cluster<R> {
     /// Sets one of the node's own keys without a TTL and returns its version. An unchanged value keeps its version,
     /// but loses any earlier TTL.
     ///

@@ -6,10 +6,11 @@ use std::sync::{Arc, OnceLock};
 
 use futures_lite::future::Boxed;
 use serde::Deserialize;
+use tidings_driver::AnyCluster;
 use tidings_services::internal::history::History;
 use tidings_services::internal::registry::{Offers, Registrations, offers_of_key};
 use tidings_services::internal::{Catalogue, now_ms};
-use tidings_tokio::{Cluster, Lifetime, SharedMap};
+use tidings_tokio::{Lifetime, SharedMap};
 use tokio::time::Instant;
 
 use super::access::Access;
@@ -48,8 +49,7 @@ pub struct ReloadRequest {
 pub(crate) struct ClusterApi(pub(super) Arc<Inner>);
 
 pub(crate) struct Inner {
-    /// The node, retyped to tokio whatever its actual runtime, so that the handlers are not generic.
-    pub(crate) cluster: Cluster,
+    pub(crate) cluster: AnyCluster,
     pub(crate) runtime: NodeRuntime,
     pub(crate) started: Instant,
     pub(crate) events: Arc<EventLog>,

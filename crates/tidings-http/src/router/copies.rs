@@ -4,7 +4,8 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use tidings_tokio::{Cluster, MAX_COPIES, SharedEntry, SharedMap};
+use tidings_driver::AnyCluster;
+use tidings_tokio::{MAX_COPIES, SharedEntry, SharedMap};
 
 use super::problem::Problem;
 
@@ -41,7 +42,7 @@ impl Copies {
     }
 
     /// Waits until enough members have confirmed `version` of this node's keys.
-    pub(super) async fn wait(self, cluster: &Cluster, version: u64) -> Result<(), Problem> {
+    pub(super) async fn wait(self, cluster: &AnyCluster, version: u64) -> Result<(), Problem> {
         cluster.wait_for_copies(version, self.count, self.timeout).await.map_err(unconfirmed)
     }
 

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use serde_json::{Value, json};
+use tidings_driver::AnyCluster;
 use tidings_services::internal::{now_ms, seconds};
-use tidings_tokio::{Cluster, Event, EventKind, Evidence, NodeId, Subscription};
+use tidings_tokio::{Event, EventKind, Evidence, NodeId, Subscription};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -103,7 +104,7 @@ pub(crate) enum Start {
 
 impl EventLog {
     /// Creates the log and spawns a task that fills it until the node stops. The task does not keep the node alive.
-    pub(crate) fn follow(cluster: &Cluster) -> Arc<EventLog> {
+    pub(crate) fn follow(cluster: &AnyCluster) -> Arc<EventLog> {
         let events = cluster.subscribe();
         let sequence = events.snapshot().sequence;
         let log = Arc::new(EventLog::new(cluster.id().clone(), sequence));

@@ -9,7 +9,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use tidings_tokio::{Cluster, Group};
+use tidings_driver::AnyCluster;
+use tidings_tokio::Group;
 use tokio::time::{Instant, sleep};
 
 use super::filter::MemberFilter;
@@ -48,12 +49,12 @@ impl GroupQuery {
         Ok(GroupQuery { filter: filter.clone(), keys, hold })
     }
 
-    pub(super) fn with_all_keys(&self, cluster: &Cluster) -> Group {
+    pub(super) fn with_all_keys(&self, cluster: &AnyCluster) -> Group {
         let filter = self.filter.clone();
         cluster.group(move |member| filter.admits(member))
     }
 
-    fn create(&self, cluster: &Cluster) -> Group {
+    fn create(&self, cluster: &AnyCluster) -> Group {
         let group = self.with_all_keys(cluster).keys(&self.keys).ignore_other_keys();
         match self.hold {
             Some(limit) => group.hold(limit),
@@ -103,7 +104,7 @@ impl GroupCache {
         cache
     }
 
-    pub(super) fn get_or_create(&self, query: &GroupQuery, cluster: &Cluster) -> Arc<Group> {
+    pub(super) fn get_or_create(&self, query: &GroupQuery, cluster: &AnyCluster) -> Arc<Group> {
         let mut entries = self.lock();
         if let Some(entry) = entries.get_mut(query) {
             entry.used = Instant::now();
@@ -144,7 +145,7 @@ mod tests {
 
     #[tokio::test]
     async fn idle_groups_yield_to_new_queries() {
-        let cluster = Cluster::builder("one").start().await.unwrap();
+        let cluster = tidings_tokio::Cluster::builder("one").start().await.unwrap();
         let api = crate::Api::builder(&cluster).into_state();
         let get = |key: &str, hold| {
             api.group(&GroupQuery::new(&MemberFilter::default(), [&key.to_owned()], hold).unwrap()).unwrap()
@@ -164,7 +165,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_idle_groups_expire() {
-        let cluster = Cluster::builder("one").start().await.unwrap();
+        let cluster = tidings_tokio::Cluster::builder("one").start().await.unwrap().to_any();
         let cache = GroupCache::default();
         let get = |seconds| {
             let query = GroupQuery::new(&MemberFilter::default(), [], Some(Duration::from_secs(seconds))).unwrap();

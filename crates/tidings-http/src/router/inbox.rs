@@ -8,8 +8,9 @@ use axum::body::Bytes;
 use axum::http::StatusCode;
 use base64ct::{Base64, Encoding};
 use serde_json::{Value, json};
+use tidings_driver::AnyCluster;
 use tidings_services::internal::{now_ms, seconds};
-use tidings_tokio::{Cluster, Message, MessageError, MessageKind};
+use tidings_tokio::{Message, MessageError, MessageKind};
 use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
@@ -91,7 +92,7 @@ impl Kind {
 
 impl Inbox {
     /// Spawns the task that takes the node's messages.
-    pub(crate) fn start(cluster: &Cluster) -> Inbox {
+    pub(crate) fn start(cluster: &AnyCluster) -> Inbox {
         let log =
             Arc::new(Log { run: cluster.run().to_string(), ring: Mutex::default(), news: watch::Sender::new(()) });
         let task = tokio::spawn(receive(cluster.clone(), Arc::clone(&log))).abort_handle();
@@ -124,7 +125,7 @@ impl Inbox {
     }
 
     /// Answers the query with this id. After an error, it can be answered again.
-    pub(super) fn answer(&self, cluster: &Cluster, id: &str, body: Bytes) -> Result<(), Problem> {
+    pub(super) fn answer(&self, cluster: &AnyCluster, id: &str, body: Bytes) -> Result<(), Problem> {
         let (run, sequence) = parse_id(id)?;
         let mut ring = self.log.lock();
         let asker = match ring.get(sequence) {
@@ -151,7 +152,7 @@ impl Drop for Inbox {
     }
 }
 
-async fn receive(cluster: Cluster, log: Arc<Log>) {
+async fn receive(cluster: AnyCluster, log: Arc<Log>) {
     while let Some(mut message) = cluster.receive().await {
         // A slice would keep its whole packet in memory.
         message.body = Bytes::copy_from_slice(&message.body);

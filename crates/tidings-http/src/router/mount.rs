@@ -9,11 +9,11 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
-use tidings_driver::Runtime;
+use tidings_driver::{AnyCluster, Cluster, Runtime};
 use tidings_services::internal::Catalogue;
 use tidings_services::internal::history::{History, Record};
 use tidings_services::internal::registry::Registrations;
-use tidings_tokio::{Cluster, SharedMap, WriteError};
+use tidings_tokio::{SharedMap, Tokio, WriteError};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -57,9 +57,9 @@ impl Api {
     /// Returns a builder for an API that, by default, is read-only and needs no authentication.
     ///
     /// The router needs tokio. The node may also be one of `tidings-turmoil`, for tests in virtual time.
-    pub fn builder<R: Runtime>(cluster: &tidings_driver::Cluster<R>) -> ApiBuilder {
+    pub fn builder<R: Runtime>(cluster: &Cluster<R>) -> ApiBuilder {
         ApiBuilder {
-            cluster: cluster.retyped(),
+            cluster: cluster.to_any(),
             runtime: NodeRuntime::of::<R>(),
             metrics: Metrics::new(cluster),
             access: Access::default(),
@@ -164,7 +164,7 @@ impl Api {
 /// Configures an [`Api`].
 #[must_use]
 pub struct ApiBuilder {
-    cluster: Cluster,
+    cluster: AnyCluster,
     runtime: NodeRuntime,
     metrics: Metrics,
     access: Access,
@@ -363,14 +363,13 @@ impl ApiBuilder {
 
     /// Builds the state and spawns its tasks. Must be called within a tokio runtime.
     pub(super) fn into_state(mut self) -> ClusterApi {
-        let catalogue = self.service_hold.map(|hold| Catalogue::start(&self.cluster, hold));
+        let catalogue = self.service_hold.map(|hold| Catalogue::start::<Tokio>(&self.cluster, hold));
         if let Some(catalogue) = &catalogue {
             self = self.diagnostics(Arc::new(catalogue.clone()));
         }
-        let history = self
-            .history
-            .take()
-            .map(|stored| History::start(&self.cluster, catalogue.clone(), async { stored.await.unwrap_or_default() }));
+        let history = self.history.take().map(|stored| {
+            History::start::<Tokio>(&self.cluster, catalogue.clone(), async { stored.await.unwrap_or_default() })
+        });
         if let Some(history) = &history {
             self = self.diagnostics(Arc::new(history.clone()));
         }

@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use tidings_services::internal::keys::{SERVICE_PREFIX, parse_target};
 use tidings_services::internal::{Catalogue, Instances, Locality, Lookup};
-use tidings_tokio::Member;
+use tidings_tokio::{Member, Tokio};
 
 use super::api::ClusterApi;
 use super::filter::MemberFilter;
@@ -69,7 +69,7 @@ pub(crate) async fn targets(
 
     let respond = |members: Vec<&Member>| {
         let locality =
-            api.catalogue.as_ref().map_or_else(|| Arc::new(Locality::new(&api.cluster)), Catalogue::locality);
+            api.catalogue.as_ref().map_or_else(|| Arc::new(Locality::new::<Tokio>(&api.cluster)), Catalogue::locality);
         let groups =
             members.into_iter().filter_map(|member| target_group(member, &key, &show, hold.is_some(), &locality));
         Json(groups.collect::<Vec<_>>()).into_response()

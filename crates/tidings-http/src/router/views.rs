@@ -13,8 +13,9 @@ use std::time::Duration;
 use axum::Json;
 use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
+use tidings_driver::AnyCluster;
 use tidings_services::internal::seconds;
-use tidings_tokio::{Cluster, Liveness, Member, Snapshot};
+use tidings_tokio::{Liveness, Member, Snapshot};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -86,7 +87,7 @@ pub(crate) struct Views {
 
 impl Views {
     /// Queries the other agents and compares their views. Concurrent requests share one cached result.
-    pub(super) async fn compare(&self, cluster: &Cluster, runtime: NodeRuntime, token: Option<&Token>) -> Response {
+    pub(super) async fn compare(&self, cluster: &AnyCluster, runtime: NodeRuntime, token: Option<&Token>) -> Response {
         let mut last = self.last.lock().await;
         if let Some((_, views)) = last.as_ref().filter(|(at, _)| at.elapsed() < KEPT) {
             return Json(views).into_response();
@@ -110,7 +111,7 @@ pub(super) fn seen(snapshot: &Snapshot) -> Seen {
     Seen { by: snapshot.self_id.name().to_owned(), members: members.collect() }
 }
 
-async fn ask_all(cluster: &Cluster, runtime: NodeRuntime, token: Option<&Token>) -> ViewsJson {
+async fn ask_all(cluster: &AnyCluster, runtime: NodeRuntime, token: Option<&Token>) -> ViewsJson {
     let snapshot = cluster.snapshot();
     let config = cluster.config();
     let rules: Arc<[_]> = config.dial_allowed.into();

@@ -4,9 +4,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use tidings_driver::{AnyCluster, Cluster};
 use tidings_services::internal::health::{names, slow_links};
 use tidings_services::internal::{Warning, seconds};
-use tidings_tokio::{Cluster, Direction, Liveness, Member, NodeId, Seed, SeedState, Settings, Snapshot};
+use tidings_tokio::{Direction, Liveness, Member, NodeId, Seed, SeedState, Settings, Snapshot};
 
 use super::api::ClusterApi;
 use super::shared;
@@ -83,7 +84,7 @@ fn conflicts(api: &ClusterApi) -> Vec<Warning> {
 }
 
 /// Says from which IP addresses these processes have lately called, as the end of a sentence.
-fn callers(cluster: &Cluster, ids: [&NodeId; 2]) -> String {
+fn callers(cluster: &AnyCluster, ids: [&NodeId; 2]) -> String {
     let mut calls = cluster.recent_exchanges();
     calls
         .retain(|call| call.direction == Direction::Accepted && call.peer.as_ref().is_some_and(|id| ids.contains(&id)));
@@ -138,7 +139,7 @@ fn silent_seeds(seeds: &[Seed], is_alone: bool, now: Instant) -> Option<Warning>
     })
 }
 
-fn held(cluster: &Cluster) -> Option<Warning> {
+fn held(cluster: &AnyCluster) -> Option<Warning> {
     let held = cluster.held_members();
     if held.is_empty() {
         return None;
@@ -156,7 +157,7 @@ fn held(cluster: &Cluster) -> Option<Warning> {
     })
 }
 
-fn busy(cluster: &Cluster) -> Option<Warning> {
+fn busy(cluster: &AnyCluster) -> Option<Warning> {
     Some(Warning {
         code: "busy",
         text: "this node is CPU-starved: it gossips less, and learns of deaths later".to_string(),
@@ -166,7 +167,7 @@ fn busy(cluster: &Cluster) -> Option<Warning> {
     })
 }
 
-fn congested(cluster: &Cluster) -> Option<Warning> {
+fn congested(cluster: &AnyCluster) -> Option<Warning> {
     Some(Warning {
         code: "congested",
         text: "a link to other members seems full: this node gossips less, and learns of deaths later".to_string(),
@@ -178,7 +179,7 @@ fn congested(cluster: &Cluster) -> Option<Warning> {
 }
 
 /// Returns one warning for each limit that keeps key-values out. It names the member that has waited longest.
-fn kept_out(cluster: &Cluster) -> Vec<Warning> {
+fn kept_out(cluster: &AnyCluster) -> Vec<Warning> {
     let mut all = cluster.kept_out();
     all.sort_by_key(|kept_out| (kept_out.limit, Reverse(kept_out.kept_out_for)));
     let mut warnings = Vec::new();
@@ -223,7 +224,7 @@ fn missing_values(api: &ClusterApi) -> Option<Warning> {
 }
 
 /// Returns a warning if anybody can join the cluster through a non-loopback address.
-pub fn open_to_all(cluster: &Cluster) -> Option<Warning> {
+pub fn open_to_all<R>(cluster: &Cluster<R>) -> Option<Warning> {
     let address = cluster.local_addr();
     (cluster.is_open() && !address.ip().to_canonical().is_loopback()).then(|| Warning {
         code: "open-to-all",

@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use event_listener::Event;
-use tidings_driver::{Address, Cluster, Member, Runtime};
+use tidings_driver::{Address, AnyCluster, Member, Runtime};
 
 use crate::keys::is_loopback;
 use crate::keys::offers::{Offer, instance_offers};
@@ -44,10 +44,10 @@ struct Hosts {
 
 impl Locality {
     /// Knows this host's present addresses. Only the locality of a catalogue looks up host names.
-    pub fn new<R: Runtime>(cluster: &Cluster<R>) -> Locality {
+    pub fn new<R: Runtime>(cluster: &AnyCluster) -> Locality {
         let locality =
             Locality { own_name: cluster.name().to_owned(), hosts: Mutex::default(), has_new_name: Event::new() };
-        locality.read_own_host(cluster);
+        locality.read_own_host::<R>(cluster);
         locality
     }
 
@@ -91,7 +91,7 @@ impl Locality {
     /// Looks up names and follows this host's addresses for ever. Calls `apply` when a verdict may have changed.
     pub(crate) async fn keep_current<R: Runtime, F: Future<Output = ()>>(
         &self,
-        cluster: &Cluster<R>,
+        cluster: &AnyCluster,
         apply: impl Fn() -> F,
     ) {
         let mut next_refresh = R::now() + REFRESH_INTERVAL;
@@ -109,7 +109,7 @@ impl Locality {
                 && !has_changed
                 && R::timeout(next_refresh.saturating_duration_since(R::now()), has_new_name).await.is_none()
             {
-                has_changed = self.read_own_host(cluster);
+                has_changed = self.read_own_host::<R>(cluster);
                 self.renew_names(cluster);
                 next_refresh = R::now() + REFRESH_INTERVAL;
             }
@@ -131,7 +131,7 @@ impl Locality {
     }
 
     /// Returns whether this host's addresses have changed.
-    fn read_own_host<R: Runtime>(&self, cluster: &Cluster<R>) -> bool {
+    fn read_own_host<R: Runtime>(&self, cluster: &AnyCluster) -> bool {
         let own = cluster.id().gossip_advertise_addr().host().to_owned();
         let interfaces = R::interfaces().unwrap_or_default();
         let ips: Vec<_> = interfaces.into_iter().map(|(_, ip)| ip.to_canonical()).collect();
@@ -144,7 +144,7 @@ impl Locality {
     }
 
     /// Drops the names that no member has any more, and queues the others.
-    fn renew_names<R: Runtime>(&self, cluster: &Cluster<R>) {
+    fn renew_names(&self, cluster: &AnyCluster) {
         if self.lock().names.is_empty() {
             return;
         }

@@ -44,7 +44,7 @@ struct Source {
 impl Catalogue {
     /// Like [`start`](Catalogue::start), but follows a service only while there is a [`Request`] for it.
     pub(crate) fn on_request<R: Runtime>(cluster: &tidings_driver::Cluster<R>, hold: Duration) -> Catalogue {
-        Catalogue::following(cluster, hold, Some(Requested::default()))
+        Catalogue::following::<R>(&cluster.to_any(), hold, Some(Requested::default()))
     }
 
     pub(crate) fn request(&self, name: &str) -> Request {

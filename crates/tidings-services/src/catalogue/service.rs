@@ -5,10 +5,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tidings_driver::core::Instant;
-use tidings_driver::{Address, Group, Member, MemberList};
+use tidings_driver::{Address, AnyCluster, Group, Member, MemberList};
 
 use super::locality::Locality;
-use crate::erased::Cluster;
 use crate::keys::offers::Offer;
 use crate::keys::{MODE_KEY, SERVICE_PREFIX, is_drained, is_loopback, list_key, parse_target};
 
@@ -69,7 +68,7 @@ pub(crate) struct Service {
 
 impl Service {
     pub(crate) fn new(
-        cluster: &Cluster,
+        cluster: &AnyCluster,
         locality: &Arc<Locality>,
         name: String,
         keys: BTreeSet<String>,

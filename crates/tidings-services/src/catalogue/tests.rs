@@ -1,4 +1,4 @@
-use tidings_tokio::Cluster;
+use tidings_tokio::{Cluster, Tokio};
 use tokio::time::{sleep, timeout};
 
 use super::service::Instance;
@@ -19,7 +19,7 @@ async fn eventually(what: &str, is_true: impl Fn() -> bool) {
 
 async fn observer() -> (Cluster, Catalogue) {
     let cluster = Cluster::builder("observer").start().await.unwrap();
-    let catalogue = Catalogue::start(&cluster, HOUR);
+    let catalogue = Catalogue::start::<Tokio>(&cluster.to_any(), HOUR);
     eventually("an answer", || catalogue.is_conclusive()).await;
     (cluster, catalogue)
 }
@@ -126,7 +126,7 @@ async fn unsynced_or_leaving_node_has_no_answer() {
     let silent_seed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let builder = Cluster::builder("late").seeds([silent_seed.local_addr().unwrap()]);
     let late = builder.key_value("service.orders", "late:80").start().await.unwrap();
-    let unsynced = Catalogue::start(&late, HOUR);
+    let unsynced = Catalogue::start::<Tokio>(&late.to_any(), HOUR);
 
     let (cluster, leaving) = observer().await;
     cluster.set("service.orders", "observer:80").unwrap();

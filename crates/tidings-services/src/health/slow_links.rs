@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use tidings_driver::{Cluster, Direction, ExchangeOutcome, Member, RecentExchange, Runtime};
+use tidings_driver::{Cluster, Direction, ExchangeOutcome, Member, RecentExchange};
 
 use crate::warning::Warning;
 
@@ -14,7 +14,7 @@ const RECENT: Duration = Duration::from_secs(4);
 
 /// Returns a warning if a quarter of the members that this node often dials take longer than a probe may, and one
 /// of them has just done so.
-pub fn slow_links<R: Runtime>(cluster: &Cluster<R>, now: Instant) -> Option<Warning> {
+pub fn slow_links<R>(cluster: &Cluster<R>, now: Instant) -> Option<Warning> {
     if cluster.busy_for().is_some() {
         return None;
     }

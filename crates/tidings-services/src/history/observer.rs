@@ -4,13 +4,14 @@
 //! a quiet cluster rarely gets.
 
 use std::collections::BTreeMap;
+use std::marker::PhantomData;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use futures_lite::future::yield_now;
 use tidings_driver::core::AGENT_KEY;
 use tidings_driver::{
-    Cluster, Event, EventKind, Evidence, Lagged, Liveness, Member, NodeId, Outcome, Runtime, Subscription, pooled,
+    AnyCluster, Event, EventKind, Evidence, Lagged, Liveness, Member, NodeId, Outcome, Runtime, Subscription, pooled,
 };
 
 use super::cause::Cause;
@@ -39,7 +40,7 @@ const QUIET_LOOK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Keeps `record` current until the node stops.
 pub(super) async fn observe<R: Runtime>(
-    cluster: Cluster<R>,
+    cluster: AnyCluster,
     catalogue: Option<Catalogue>,
     record: Arc<Mutex<Record>>,
     stored: impl Future<Output = Record>,
@@ -49,6 +50,7 @@ pub(super) async fn observe<R: Runtime>(
     *lock(&record) = stored;
 
     let mut observer = Observer {
+        runtime: PhantomData::<R>,
         events: cluster.subscribe(),
         cluster,
         catalogue,
@@ -80,7 +82,8 @@ pub(super) async fn observe<R: Runtime>(
 }
 
 struct Observer<R: Runtime> {
-    cluster: Cluster<R>,
+    runtime: PhantomData<R>,
+    cluster: AnyCluster,
     catalogue: Option<Catalogue>,
     record: Arc<Mutex<Record>>,
     events: Subscription,

@@ -7,13 +7,12 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tidings_driver::{Address, Lifetime, Runtime, Sleep, WriteError};
+use tidings_driver::{Address, AnyCluster, Cluster, Lifetime, Runtime, Sleep, WriteError};
 use tracing::warn;
 
 use super::error::ServiceError;
 use super::node_slot::NodeSlot;
 use crate::catalogue::survey::MAX_REASON_CHARS;
-use crate::erased::Cluster;
 use crate::keys::{address_key, classify, drain_key, failing_key_of, is_loopback, parse_target};
 use crate::registry::ending::Ending;
 use crate::registry::registrations::Registrations;
@@ -25,7 +24,7 @@ pub(super) type Key = (String, String);
 
 /// The registry of a program. Its [`Services`](crate::Services) and offers keep it, and so does an API that has written to it.
 pub struct Offers {
-    pub(super) cluster: Cluster,
+    pub(super) cluster: AnyCluster,
     /// Works outside the runtime.
     pub(super) sleep: Box<dyn Fn(Duration) -> Sleep + Send + Sync>,
     registrations: Arc<Registrations>,
@@ -46,7 +45,7 @@ struct Offered {
 }
 
 /// Returns the offers of the program of `cluster`, if `key` belongs to one of their services.
-pub fn offers_of_key<R: Runtime>(cluster: &tidings_driver::Cluster<R>, key: &str) -> Option<Arc<Offers>> {
+pub fn offers_of_key<R>(cluster: &Cluster<R>, key: &str) -> Option<Arc<Offers>> {
     let (name, _) = classify(key)?;
     let offers = find(cluster)?;
     let is_own = !offers.registrations.keys(Some(&name)).is_empty() || offers.registrations.is_expected(key);
@@ -54,17 +53,17 @@ pub fn offers_of_key<R: Runtime>(cluster: &tidings_driver::Cluster<R>, key: &str
 }
 
 /// Returns the registry of the program's offers, if it has [`Services`](crate::Services).
-pub fn registry_of<R: Runtime>(cluster: &tidings_driver::Cluster<R>) -> Option<Arc<Registrations>> {
+pub fn registry_of<R>(cluster: &Cluster<R>) -> Option<Arc<Registrations>> {
     let offers = find(cluster)?;
     Some(Arc::clone(&offers.registrations))
 }
 
-fn find<R: Runtime>(cluster: &tidings_driver::Cluster<R>) -> Option<Arc<Offers>> {
+fn find<R>(cluster: &Cluster<R>) -> Option<Arc<Offers>> {
     lock(&cluster.extension::<NodeSlot>().offers).upgrade()
 }
 
 impl Offers {
-    pub(super) fn of<R: Runtime>(cluster: &tidings_driver::Cluster<R>) -> Arc<Offers> {
+    pub(super) fn of<R: Runtime>(cluster: &Cluster<R>) -> Arc<Offers> {
         let slot = NodeSlot::of(cluster);
         let mut current = lock(&slot.offers);
         if let Some(offers) = current.upgrade() {
@@ -74,7 +73,7 @@ impl Offers {
         let registrations = Arc::new(Registrations::sharing(cluster, Arc::clone(&slot.registry)));
         let timer = R::timer();
         let offers = Arc::new(Offers {
-            cluster: cluster.retyped(),
+            cluster: cluster.to_any(),
             sleep: Box::new(move |time| timer(R::now() + time)),
             // A mounted API may write keys with a lifetime.
             _task: Task::spawn::<R>(Arc::clone(&registrations).keep_expiring::<R>()),

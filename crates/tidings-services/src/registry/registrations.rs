@@ -8,19 +8,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use event_listener::{Event as Signal, EventListener};
-use tidings_driver::{Batch, Cluster, Lifetime, Runtime, WriteError};
+use tidings_driver::{AnyCluster, Batch, Cluster, Lifetime, Runtime, WriteError};
 use tracing::{info, warn};
 
 use super::drains::Host;
 use super::ending::Ending;
 use super::{Change, Event, Input, Registry, Scope, Source, Step};
-use crate::erased;
 use crate::keys::{ABSENT_KEY, Absence, FORMER_MODE_KEY, classify};
 use crate::warning::Warning;
 
 /// The registry of a running node.
 pub struct Registrations {
-    cluster: erased::Cluster,
+    cluster: AnyCluster,
     /// Locked while keys are published, and after all other locks of the agent.
     registry: Arc<Mutex<Registry>>,
     new_deadline: Signal,
@@ -47,7 +46,7 @@ impl Registrations {
 
     /// Takes a registry that outlives this connection, and whose keys the node has.
     pub(crate) fn sharing<R: Runtime>(cluster: &Cluster<R>, registry: Arc<Mutex<Registry>>) -> Registrations {
-        Registrations { cluster: cluster.retyped(), registry, new_deadline: Signal::new(), new_round: Signal::new() }
+        Registrations { cluster: cluster.to_any(), registry, new_deadline: Signal::new(), new_round: Signal::new() }
     }
 
     /// Returns the value that was written.

@@ -268,8 +268,8 @@ async fn observe(shared: Handle, members: std::path::PathBuf, window: Duration) 
     let node = start(OBSERVER, |builder| builder.fetch_ended_within(window).remember_members(members)).await;
     let mut record = Record::default();
     shared.lock().file.iter().for_each(|(key, value)| record.restore(key, value).expect("an entry of this version"));
-    let catalogue = Catalogue::start(&node, HOUR);
-    let history = History::start(&node, Some(catalogue.clone()), async { record });
+    let catalogue = Catalogue::start::<Simulated>(&node.to_any(), HOUR);
+    let history = History::start::<Simulated>(&node.to_any(), Some(catalogue.clone()), async { record });
     shared.lock().catalogue = Some(catalogue);
     shared.lock().observer = Some(node.clone());
     shared.lock().history = Some(history.clone());

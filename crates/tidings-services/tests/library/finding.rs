@@ -34,7 +34,8 @@ fn list_is_inconclusive_until_the_node_is_synced_and_complete_from_then_on() {
 fn keys_of_other_implementations_give_the_answers_of_an_agent() {
     simulate(async |site| {
         let (client, services) = site.start("seed").await;
-        let (orders, agent) = (services.find("ORDERS").unwrap(), Catalogue::start(&client, MINUTE));
+        let (orders, agent) =
+            (services.find("ORDERS").unwrap(), Catalogue::start::<Simulated>(&client.to_any(), MINUTE));
         let [(a, _), (b, _)] = [site.start("a").await, site.start("b").await];
 
         for (node, key, value, expected) in [

@@ -23,7 +23,8 @@ fn failure_and_drain_are_independent_and_an_agent_shows_their_reasons() {
         simulate(async move |site| {
             let (client, services) = site.start("seed").await;
             let (server, offers) = site.start("a").await;
-            let (orders, agent) = (services.find("orders").unwrap(), Catalogue::start(&client, MINUTE));
+            let (orders, agent) =
+                (services.find("orders").unwrap(), Catalogue::start::<Simulated>(&client.to_any(), MINUTE));
             let is = async |expected: &str| {
                 Simulated::sleep(2 * SECOND).await;
                 let instance = survey(&agent, Some("orders")).remove(0).instances.remove(0);

@@ -78,7 +78,7 @@ impl Site {
             self.cut(&self.cut_off.clone());
             let agent = self.sim.block_on(HOUR, async move {
                 let cluster = builder.start().await.expect("the address is free");
-                let catalogue = Catalogue::start(&cluster, HOUR);
+                let catalogue = Catalogue::start::<Simulated>(&cluster.to_any(), HOUR);
                 catalogue.restore(saved);
                 (cluster, catalogue)
             });

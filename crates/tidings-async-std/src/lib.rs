@@ -139,7 +139,7 @@ pub type WeakCluster = tidings_driver::WeakCluster<AsyncStd>;
 /// Instantiates the generic driver for this runtime in this crate. A program's dev build then links that code instead
 /// of recompiling it after each change. Optimised builds share no generic code between crates, so they omit this.
 #[cfg(debug_assertions)]
-static _DRIVER: fn(Builder) -> tidings_driver::Life = tidings_driver::life;
+static _DRIVER: fn(Builder) -> tidings_driver::internal::Life = tidings_driver::internal::life;
 
 /// Implements the driver's [`Runtime`] on async-std's global executor.
 #[derive(Clone, Copy, Debug)]
@@ -150,7 +150,7 @@ impl Runtime for AsyncStd {
     type Stream = TcpStream;
 
     async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
-        TcpListener::bind(address).await.inspect(tidings_driver::announce_segment_size)
+        TcpListener::bind(address).await.inspect(tidings_driver::internal::announce_segment_size)
     }
 
     fn local_addr(listener: &TcpListener) -> io::Result<SocketAddr> {
@@ -188,11 +188,11 @@ impl Runtime for AsyncStd {
     }
 
     async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-        tidings_driver::resolve::<Self>(host, port).await
+        tidings_driver::internal::resolve::<Self>(host, port).await
     }
 
     async fn resolve_ipv4(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-        tidings_driver::resolve_ipv4::<Self>(host, port).await
+        tidings_driver::internal::resolve_ipv4::<Self>(host, port).await
     }
 
     async fn sleep_until(deadline: Instant) {
@@ -210,7 +210,7 @@ impl Runtime for AsyncStd {
 }
 
 async fn dial(source: Option<SocketAddr>, address: SocketAddr) -> io::Result<TcpStream> {
-    let stream = Async::new_nonblocking(tidings_driver::begin_connect(source, address)?)?;
+    let stream = Async::new_nonblocking(tidings_driver::internal::begin_connect(source, address)?)?;
     stream.writable().await?;
     stream.get_ref().take_error()?.map_or_else(|| Ok(prepared(stream.into_inner()?.into())), Err)
 }

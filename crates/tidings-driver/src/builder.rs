@@ -6,8 +6,8 @@ mod deprecated;
 mod hooks;
 #[cfg(feature = "key")]
 mod key;
-mod map;
-mod start;
+pub(crate) mod map;
+pub(crate) mod start;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -33,7 +33,6 @@ use crate::transport::Transport;
 use crate::convert::IntoKeyValues;
 use crate::convert::value::IntoValue;
 use crate::error::start::StartError;
-pub use start::{Life, life};
 
 /// The timeout that aiocluster uses for its hooks.
 const DEFAULT_END_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,11 +1,11 @@
 //! The handle to a running node.
 
 mod extensions;
+pub(crate) mod internal;
 mod join;
 #[cfg(feature = "key")]
 mod key;
 mod messages;
-mod notices;
 mod read;
 #[cfg(feature = "tls-no-provider")]
 mod tls;
@@ -385,25 +385,6 @@ impl<R> Cluster<R> {
     /// ```
     pub fn group(&self, condition: impl Fn(&Member) -> bool + Send + Sync + 'static) -> Group {
         Group::new(self.shared(), &self.handle.groups, Selector::new(condition))
-    }
-
-    /// Like `group(condition).keys(keys).ignore_other_keys().hold(hold)`, for a condition that requires one of the
-    /// `keys` that begin with `prefix`. Members that never had such a key cost the group nothing, since the node indexes
-    /// all keys under `prefix`. For tidings-http, which has a group for each service.
-    #[doc(hidden)]
-    pub fn indexed_group<'a>(
-        &self,
-        prefix: &str,
-        keys: impl IntoIterator<Item = &'a str>,
-        hold: Duration,
-        condition: impl Fn(&Member) -> bool + Send + Sync + 'static,
-    ) -> Group {
-        let mut selector = Selector::new(condition);
-        selector.add_keys(keys);
-        selector.ignore_other_keys();
-        selector.chosen.get_or_insert_default().indexed_prefix = Some(prefix.to_owned());
-        selector.hold = hold;
-        Group::new(self.shared(), &self.handle.groups, selector)
     }
 
     /// Returns the map of keys that any participant may write. It may not be [open](SharedMap::wait_until_open) yet.

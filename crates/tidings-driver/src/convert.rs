@@ -81,6 +81,7 @@ pub(crate) fn seeds(
 }
 
 /// An address type that has no standard conversion to [`Address`].
+// Users cannot name this trait. It is `pub` only because public implementations have it as a bound.
 #[doc(hidden)]
 pub trait PlainAddress {
     fn convert(self) -> Result<Address, ParseAddressError>;

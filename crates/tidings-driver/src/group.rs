@@ -115,22 +115,6 @@ impl Group {
         self.0.load()
     }
 
-    /// Returns a number that grows whenever [`load`](Group::load) may return another list, at a fraction of its cost. For
-    /// tidings-services, which keeps what it derives from a list.
-    #[doc(hidden)]
-    #[must_use]
-    #[inline]
-    pub fn revision(&self) -> u64 {
-        self.0.revision()
-    }
-
-    /// Returns the members whose holds have yet to begin, each with that time. For tidings-http, which stores them.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn upcoming_holds(&self) -> Vec<(Arc<Member>, Instant)> {
-        self.0.upcoming_holds()
-    }
-
     /// Lets the node run the condition again for all members. Call this when something else that the condition reads
     /// has changed. It does not wait: if the list differs, [`changed`](Group::changed) returns the new one.
     pub fn refresh(&self) {
@@ -165,4 +149,18 @@ impl fmt::Debug for Group {
             .field("members", &self.0.last_list())
             .finish_non_exhaustive()
     }
+}
+
+/// Returns a number that grows whenever [`load`](Group::load) may return another list, at a fraction of its cost. For
+/// tidings-services, which keeps what it derives from a list.
+#[must_use]
+#[inline]
+pub fn group_revision(group: &Group) -> u64 {
+    group.0.revision()
+}
+
+/// Returns the members whose holds have yet to begin, each with that time. For the agent, which stores them.
+#[must_use]
+pub fn upcoming_holds(group: &Group) -> Vec<(Arc<Member>, Instant)> {
+    group.0.upcoming_holds()
 }

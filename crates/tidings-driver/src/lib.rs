@@ -29,6 +29,8 @@ mod events;
 mod exchange;
 mod gossip;
 mod group;
+#[doc(hidden)]
+pub mod internal;
 mod map;
 mod names;
 pub mod network;
@@ -42,15 +44,10 @@ mod remembered;
 mod renewal;
 mod runtime;
 mod stats;
-#[doc(hidden)]
-pub mod text;
+mod text;
 mod transport;
 
 pub use builder::Builder;
-#[doc(hidden)]
-pub use builder::advertise::Advertise;
-#[doc(hidden)]
-pub use builder::{Life, life};
 pub use changes::{Change, Changes};
 pub use check::check_runtime;
 pub use cluster::weak::WeakCluster;
@@ -78,21 +75,9 @@ pub use map::{SharedChanges, SharedError, SharedMap};
 pub use node::bus::subscription::{Lagged, Subscription};
 pub use node::report::{LeaveReport, ShutdownReport};
 pub use node::seeds::{Seed, SeedState};
-#[doc(hidden)]
-pub use notices::{Notice, Topic};
-#[doc(hidden)]
-pub use runtime::blocking::pooled;
-#[doc(hidden)]
-pub use runtime::flaws::AddressFlaw;
-#[doc(hidden)]
-pub use runtime::host::{begin_connect, resolve, resolve_ipv4};
-#[doc(hidden)]
-pub use runtime::segments::announce_segment_size;
 pub use runtime::{DatagramSocket, Runtime, Sleep};
 pub use stats::history::{Direction, ExchangeOutcome, RecentExchange};
 pub use stats::{ClusterStats, DriverStats, EventStats, HookStats, OutcomeCounts};
-#[doc(hidden)]
-pub use text::read_text;
 pub use transport::Transport;
 
 /// The protocol core, which does no I/O and reads no clock.

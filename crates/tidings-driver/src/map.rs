@@ -140,30 +140,6 @@ impl SharedMap {
         self.participation.write(&self.node, key, None, None)
     }
 
-    /// Merges saved entries after the start, for an agent whose disk could not be read then. Skips invalid ones.
-    /// `may_be_foreign` withholds them as [`Builder::withhold_shared_map`](crate::Builder::withhold_shared_map) does.
-    #[doc(hidden)]
-    pub fn restore(&self, saved: &[SharedEntry], may_be_foreign: bool) {
-        let mut state = self.participation.lock();
-        participation::restore(&mut state.map, saved, may_be_foreign);
-        self.participation.flush(&self.node, &mut state);
-    }
-
-    /// Returns whether the open map has refused withheld entries as another cluster's.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has_refused_saved(&self) -> bool {
-        self.participation.lock().map.replica.has_refused_saved()
-    }
-
-    /// The age of the oldest deletion that the map keeps, by its stamp.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn oldest_deletion_age(&self) -> Option<Duration> {
-        let stamp = self.participation.lock().map.replica.deletions().first()?.0;
-        Some(self.participation.unix_time().saturating_sub(Duration::from_millis(stamp)))
-    }
-
     /// The map's size and counters.
     #[must_use]
     pub fn stats(&self) -> SharedStats {
@@ -175,4 +151,25 @@ impl fmt::Debug for SharedMap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SharedMap").field("node", &self.node.id).field("open", &self.is_open()).finish_non_exhaustive()
     }
+}
+
+/// Merges saved entries after the start, for an agent whose disk could not be read then. Skips invalid ones.
+/// `may_be_foreign` withholds them as `withhold_shared_map` does.
+pub fn restore_map(map: &SharedMap, saved: &[SharedEntry], may_be_foreign: bool) {
+    let mut state = map.participation.lock();
+    participation::restore(&mut state.map, saved, may_be_foreign);
+    map.participation.flush(&map.node, &mut state);
+}
+
+/// Returns whether the open map has refused withheld entries as another cluster's.
+#[must_use]
+pub fn has_refused_saved(map: &SharedMap) -> bool {
+    map.participation.lock().map.replica.has_refused_saved()
+}
+
+/// The age of the oldest deletion that the map keeps, by its stamp.
+#[must_use]
+pub fn oldest_deletion_age(map: &SharedMap) -> Option<Duration> {
+    let stamp = map.participation.lock().map.replica.deletions().first()?.0;
+    Some(map.participation.unix_time().saturating_sub(Duration::from_millis(stamp)))
 }

@@ -154,6 +154,7 @@ pub trait Runtime: Send + Sync + 'static {
     }
 
     /// The entries of [`interfaces`](Runtime::interfaces) that are a poor choice to advertise. Default: the system's.
+    // A method, because a simulated runtime must override it. Hidden, because the kinds of flaws may still change.
     #[doc(hidden)]
     #[must_use]
     fn address_flaws() -> BTreeMap<(String, IpAddr), flaws::AddressFlaw> {

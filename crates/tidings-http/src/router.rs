@@ -48,6 +48,7 @@ pub mod internal {
     pub use super::diagnostics::Diagnostics;
     pub use super::filter::Condition;
     pub use super::groups::MAX_HOLD;
+    pub use super::mount::agent::{AgentOptions, catalogue_of, history_of};
     pub use super::page::{PageNode, router as page};
     pub use super::problem::Problem;
     pub use super::routes::{unknown_path, wrong_method};

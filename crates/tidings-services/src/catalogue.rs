@@ -20,7 +20,8 @@ use std::time::{Duration, SystemTime};
 use event_listener::Event;
 use futures_lite::future::{or, yield_now, zip};
 use tidings_driver::core::Instant;
-use tidings_driver::{AnyCluster, Change, Group, Member, Runtime, Snapshot, pooled};
+use tidings_driver::internal::pooled;
+use tidings_driver::{AnyCluster, Change, Group, Member, Runtime, Snapshot};
 
 use self::locality::{Locality, loopback_services};
 use self::request::Requested;

@@ -58,7 +58,7 @@ pub use crate::library::offer::Offer;
 pub mod internal {
     pub use crate::catalogue::locality::Locality;
     pub use crate::catalogue::saved::{Saved, SavedServices};
-    pub use crate::catalogue::service::{Instance, Instances};
+    pub use crate::catalogue::service::{Instances, instance_at};
     pub use crate::catalogue::survey::{InstanceHealth, MAX_REASON_CHARS, ServiceHealth, State, survey};
     pub use crate::catalogue::{Catalogue, Lookup, MAX_SERVICES};
     pub use crate::library::offer::abandon;
@@ -68,7 +68,12 @@ pub mod internal {
 
     /// How the keys of services are spelt.
     pub mod keys {
-        pub use crate::keys::*;
+        pub use crate::keys::{
+            ABSENT_KEY, ALL_IDS, Absence, DEFAULT_ID, FAILING_PREFIX, FORMER_MODE_KEY, HOST_DRAIN_KEY, List, Listed,
+            MAINTENANCE, MAX_INSTANCES, MODE_KEY, Role, SERVICE_PREFIX, STARTING_TIME, absences, check_id,
+            check_instance, checked_key, classify, doubt, drain_key, drain_reason, failing, failing_key_of, is_drain,
+            is_drained, is_instance, is_loopback, list_key, parse_target, plain_key, spelt,
+        };
     }
 
     /// What this host offers.
@@ -76,13 +81,15 @@ pub mod internal {
         pub use crate::drain::{last_instance, still_serving};
         pub use crate::library::offers::{Offers, offers_of_key, registry_of};
         pub use crate::registry::registrations::Registrations;
-        pub use crate::registry::*;
+        pub use crate::registry::{Change, Input, Registry, Scope, Source, Step, check_count, ids};
     }
 
     /// The agents' reports on themselves, and the warnings that follow from them.
     #[cfg(feature = "history")]
     pub mod health {
-        pub use crate::health::*;
+        pub use crate::health::{
+            Incident, LOCAL_TROUBLES, MAX_NAMED, Peer, Peers, Report, names, reported, slow_links,
+        };
     }
 
     /// What is wrong now.
@@ -94,6 +101,6 @@ pub mod internal {
     /// Which members and instances were away, when, and why.
     #[cfg(feature = "history")]
     pub mod history {
-        pub use crate::history::*;
+        pub use crate::history::{Answer, History, Key, Question, Record};
     }
 }

@@ -37,7 +37,7 @@ fn start(sim: &mut Sim, host: &'static str, names: &'static [&str], by_name: [bo
 
 fn listed((_, catalogue): &(Cluster, Catalogue)) -> String {
     let Lookup::Found(instances) = catalogue.service("orders") else { panic!("no answer") };
-    Vec::from_iter(instances.iter().map(|instance| instance.address.to_string())).join(" ")
+    Vec::from_iter(instances.iter().map(|instance| instance.address().to_string())).join(" ")
 }
 
 #[test]

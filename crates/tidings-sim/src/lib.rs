@@ -35,8 +35,7 @@ mod host_fault;
 mod link;
 mod measure;
 #[cfg(feature = "cli")]
-#[doc(hidden)]
-pub mod ordinary;
+mod ordinary;
 mod outcome;
 mod plan;
 mod processor;
@@ -55,8 +54,7 @@ mod trace;
 mod uplink;
 mod usage;
 #[cfg(feature = "cli")]
-#[doc(hidden)]
-pub mod users;
+mod users;
 mod world;
 
 pub use check::{Rule, Violation};
@@ -74,11 +72,29 @@ pub use setup::{Hosts, Quota, Setup, WriteRate};
 pub use simulation::{RunOptions, run, run_with};
 pub use staleness::Staleness;
 pub use stranger::{ForgedAddress, ForgedGeneration, Holding, Lie, Stranger};
-#[doc(hidden)]
-pub use text::parse_duration;
 pub use text::{Share, Who};
 pub use tidings_core::record::{self, play, replay};
 pub use trace::PacketText;
 pub use uplink::Uplink;
 pub use usage::{Crash, FalseDeaths, HostReport, Usage};
 pub use world::{Introduction, Listens, QuotaId, Traffic, World, address};
+
+/// Parts that the `tidings-sim` command and this crate's tests use. They can change in any release.
+#[doc(hidden)]
+pub mod internal {
+    #[cfg(feature = "runtime")]
+    pub use crate::runtime::sim::set_balancer;
+    pub use crate::text::parse_duration;
+
+    /// The simulation behind `tidings-sim ordinary`.
+    #[cfg(feature = "cli")]
+    pub mod ordinary {
+        pub use crate::ordinary::{Farewells, Outcome, run};
+    }
+
+    /// The simulations behind `tidings-sim users`.
+    #[cfg(feature = "cli")]
+    pub mod users {
+        pub use crate::users::{Guarantee, Outcome, routing, run};
+    }
+}

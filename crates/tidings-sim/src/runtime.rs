@@ -63,7 +63,7 @@
 
 mod engine;
 mod executor;
-mod sim;
+pub(crate) mod sim;
 mod sleep;
 mod socket;
 mod tcp;
@@ -168,7 +168,7 @@ impl Runtime for Simulated {
         Ok(vec![("lo".to_owned(), Ipv4Addr::LOCALHOST.into()), ("eth0".to_owned(), own)])
     }
 
-    fn address_flaws() -> BTreeMap<(String, IpAddr), tidings_driver::AddressFlaw> {
+    fn address_flaws() -> BTreeMap<(String, IpAddr), tidings_driver::internal::AddressFlaw> {
         BTreeMap::new()
     }
 

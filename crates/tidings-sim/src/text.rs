@@ -14,7 +14,6 @@ use crate::random::Random;
 ///
 /// Returns an error if the text is not a duration, or uses the unit `M`, which means months but is usually a typo for
 /// minutes.
-#[doc(hidden)]
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     match humantime::parse_duration(text) {
         Ok(_) if text.contains('M') => Err("M means months; write m for minutes, or months".to_string()),

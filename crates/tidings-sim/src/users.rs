@@ -30,6 +30,7 @@ use crate::runtime::panic_message;
 
 /// A section of `docs/guarantees.md`, with its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(missing_docs, reason = "each variant is the title of its section")]
 pub enum Guarantee {
     Membership = 1,
     Events,

@@ -66,7 +66,7 @@ pub use tidings_driver::core::{
     Snapshot, Stats, ValueStatus, VersionedValue,
 };
 #[doc(hidden)]
-pub use tidings_driver::{Advertise, read_text, text};
+pub use tidings_driver::internal;
 pub use tidings_driver::{
     AdvertiseError, Answer, Answers, AnyCluster, Change, Changes, ClusterStats, Death, Direction, DriverStats,
     Encryption, EventStats, ExchangeOutcome, Group, HookStats, JoinError, Lagged, LeaveReport, MemberIter, MemberList,
@@ -137,7 +137,7 @@ pub type WeakCluster = tidings_driver::WeakCluster<Tokio>;
 /// Instantiates the generic driver for this runtime in this crate. A program's dev build then links that code instead
 /// of recompiling it after each change. Optimised builds share no generic code between crates, so they omit this.
 #[cfg(debug_assertions)]
-static _DRIVER: fn(Builder) -> tidings_driver::Life = tidings_driver::life;
+static _DRIVER: fn(Builder) -> internal::Life = internal::life;
 
 /// Implements the driver's [`Runtime`] on tokio.
 #[derive(Clone, Copy, Debug)]
@@ -156,7 +156,7 @@ impl Runtime for Tokio {
 
     async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
         inside_a_runtime()?;
-        TcpListener::bind(address).await.inspect(tidings_driver::announce_segment_size)
+        TcpListener::bind(address).await.inspect(internal::announce_segment_size)
     }
 
     fn local_addr(listener: &TcpListener) -> io::Result<SocketAddr> {
@@ -198,11 +198,11 @@ impl Runtime for Tokio {
 
     async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         inside_a_runtime()?;
-        tidings_driver::resolve::<Self>(host, port).await
+        internal::resolve::<Self>(host, port).await
     }
 
     async fn resolve_ipv4(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-        tidings_driver::resolve_ipv4::<Self>(host, port).await
+        internal::resolve_ipv4::<Self>(host, port).await
     }
 
     async fn sleep_until(deadline: Instant) {
@@ -247,7 +247,7 @@ impl Runtime for Tokio {
 
 async fn dial(source: Option<SocketAddr>, address: SocketAddr) -> io::Result<Stream> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    tidings_driver::announce_segment_size(&socket);
+    internal::announce_segment_size(&socket);
     if let Some(source) = source {
         socket.bind(source)?;
     }

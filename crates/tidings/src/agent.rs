@@ -30,7 +30,7 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use tidings_http::internal::{is_this_machine, open_to_all};
+use tidings_http::internal::{AgentOptions, catalogue_of, history_of, is_this_machine, open_to_all};
 use tidings_http::{Api, ApiBuilder};
 use tidings_tokio::{Cluster, Tokio};
 use tokio::net::TcpListener;
@@ -38,9 +38,8 @@ use tokio::sync::{Mutex, Notify, oneshot};
 use tokio::task::JoinSet;
 use tracing::{error, info, warn};
 
-pub(crate) use self::config::AgentArgs;
+pub(crate) use self::config::{AgentArgs, Settings, socket};
 use self::config::{Environment, Loaded, environment};
-pub(crate) use self::config::{Settings, socket};
 use self::dns::Dns;
 pub(crate) use self::error::AgentError;
 use self::log::Log;
@@ -143,12 +142,12 @@ async fn run_node(
     let mut beside = JoinSet::new();
     beside.spawn(Arc::clone(&registrations).keep_expiring::<Tokio>());
     beside.spawn(monitor.follow_rounds(registrations));
-    let history_file = history_file.zip(api.history());
+    let history_file = history_file.zip(history_of(&api));
     match history_file.clone() {
         Some((file, history)) => _ = beside.spawn(file.keep_stored(history, restored_history)),
         None => drop(restored_history),
     }
-    let services_file = api.catalogue().and_then(|catalogue| ServicesFile::new(settings, &cluster, catalogue));
+    let services_file = catalogue_of(&api).and_then(|catalogue| ServicesFile::new(settings, &cluster, catalogue));
     if let Some(file) = services_file.clone() {
         beside.spawn(file.restore(has_new_seeds).await);
     }
@@ -163,7 +162,7 @@ async fn run_node(
     beside.spawn(slow_links::log(cluster.clone()));
     beside.spawn(Arc::clone(&writer).keep_stored());
     beside.spawn(Arc::clone(&writer).keep_expiring_drains());
-    if let Some((dns, catalogue)) = dns.clone().zip(api.catalogue()) {
+    if let Some((dns, catalogue)) = dns.clone().zip(catalogue_of(&api)) {
         beside.spawn(dns.serve(catalogue));
     }
     beside.spawn(shared_keys.clone().keep_stored());

@@ -6,7 +6,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::path::Path;
 
-use tidings_tokio::text::shown_path;
+use tidings_tokio::internal::shown_path;
 use zeroize::Zeroizing;
 
 /// Writes a random key to a new owner-only file, or prints it. With `if_missing`, an existing file is kept without

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use clap::CommandFactory;
 use clap_complete::Shell;
-use tidings_tokio::text::shown_path;
+use tidings_tokio::internal::shown_path;
 
 use crate::cli::Cli;
 

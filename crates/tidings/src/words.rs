@@ -8,8 +8,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use tidings_tokio::Address;
-pub(crate) use tidings_tokio::text::plain;
-use tidings_tokio::text::{QUOTES, holds_secret, is_blank};
+pub(crate) use tidings_tokio::internal::plain;
+use tidings_tokio::internal::{QUOTES, holds_secret, is_blank};
 
 /// Splits a list at commas and blanks. An empty list yields the text itself, so that the caller rejects it.
 pub(crate) fn list(text: &str) -> Vec<&str> {
@@ -74,7 +74,7 @@ pub(crate) fn unquoted(error: &impl ToString) -> String {
 /// Reads a text file in UTF-8, or in UTF-16 with a byte order mark.
 pub(crate) fn read(path: &Path) -> io::Result<String> {
     let wrong = |what: &str| Error::new(ErrorKind::InvalidData, format!("{what}; save the file as UTF-8"));
-    match String::from_utf8(tidings_tokio::read_text(path)?) {
+    match String::from_utf8(tidings_tokio::internal::read_text(path)?) {
         // NUL characters suggest UTF-16 without a byte order mark.
         Ok(text) if text.contains('\0') => Err(wrong("it contains NUL characters")),
         Ok(text) => Ok(text),

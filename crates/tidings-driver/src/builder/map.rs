@@ -10,7 +10,7 @@ use crate::error::start::StartError;
 use crate::map::participation::{Participation, restore};
 use crate::runtime::Runtime;
 
-/// See [`Builder::withhold_shared_map`].
+/// See [`withhold_shared_map`].
 pub(super) type WithholdRule = Box<dyn FnOnce(bool) -> bool + Send + Sync>;
 
 impl<R: Runtime> Builder<R> {
@@ -28,16 +28,6 @@ impl<R: Runtime> Builder<R> {
     /// deleted values come back from other saved copies.
     pub fn restore_shared_map(mut self, entries: Vec<SharedEntry>) -> Self {
         self.shared_map = Some(entries);
-        self
-    }
-
-    /// Lets the agent decide whether the saved entries may be another cluster's. They are then merged only when the map
-    /// opens, and only if it is empty or has one of them.
-    ///
-    /// `rule` is told whether all seeds are new to the remembered members, before the node overwrites those.
-    #[doc(hidden)]
-    pub fn withhold_shared_map(mut self, rule: impl FnOnce(bool) -> bool + Send + Sync + 'static) -> Self {
-        self.withhold_rule = Some(Box::new(rule));
         self
     }
 
@@ -71,4 +61,16 @@ pub(super) fn check(node: &Node, saved: &[SharedEntry]) -> Result<(), StartError
             allowed: "valid: a key has 1 to 512 bytes, a value up to 16384, and a stamp is below 2^53",
         },
     })
+}
+
+/// Lets the agent decide whether the saved entries may be another cluster's. They are then merged only when the map
+/// opens, and only if it is empty or has one of them.
+///
+/// `rule` is told whether all seeds are new to the remembered members, before the node overwrites those.
+pub fn withhold_shared_map<R>(
+    mut builder: Builder<R>,
+    rule: impl FnOnce(bool) -> bool + Send + Sync + 'static,
+) -> Builder<R> {
+    builder.withhold_rule = Some(Box::new(rule));
+    builder
 }

@@ -332,12 +332,10 @@ fn own_addresses(local_addr: SocketAddr, advertised: &Address) -> impl Iterator<
 }
 
 /// The future that [`life`] returns.
-#[doc(hidden)]
 pub type Life = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Starts a member, leaves and shuts down. Never called: a runtime crate names this function to have the generic driver
 /// compiled for its runtime.
-#[doc(hidden)]
 pub fn life<R: Runtime>(builder: Builder<R>) -> Life {
     Box::pin(async {
         if let Ok(cluster) = builder.start().await {

@@ -221,12 +221,6 @@ impl<R> Cluster<R> {
         own.map_or(Ok(None), |own| own.get_json(key))
     }
 
-    /// Publishes the agent's report on itself: see [`Node::publish_agent_report`](tidings_core::Node::publish_agent_report).
-    #[doc(hidden)]
-    pub fn publish_agent_report(&self, report: &str) -> Result<u64, WriteError> {
-        self.unless_stopped(|node, now| node.publish_agent_report(now, report))
-    }
-
     fn is_reserved(&self, key: &str) -> bool {
         self.shared().protection.reserved_key() == Some(key)
     }
@@ -235,7 +229,7 @@ impl<R> Cluster<R> {
         if self.is_reserved(key) { Err(SetError::ReservedKey { key: key.to_owned() }) } else { Ok(()) }
     }
 
-    fn unless_stopped<T>(
+    pub(super) fn unless_stopped<T>(
         &self,
         act: impl FnOnce(&mut Machine, Instant) -> Result<T, SetError>,
     ) -> Result<T, WriteError> {

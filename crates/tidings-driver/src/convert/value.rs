@@ -24,6 +24,7 @@ impl<T: Into<String>> IntoValue<String> for T {
 }
 
 /// A number, `bool` or address: a value type that implements `Display` but not `Into<String>`.
+// Users cannot name this trait. It is `pub` only because public implementations have it as a bound.
 #[doc(hidden)]
 pub trait PlainValue: Display {}
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use tidings_driver::internal::oldest_deletion_age;
 use tidings_driver::{SharedLimit, SharedMap};
 
 use super::output::Output;
@@ -14,7 +15,7 @@ pub(super) fn encode(map: &SharedMap, out: &mut Output<'_>) -> fmt::Result {
     out.gauge("shared_values", "Shared keys that have a value", stats.values)?;
     out.gauge("shared_deletions", "Deletions of shared keys that are remembered", stats.deletions)?;
     let help = "Age of the oldest remembered deletion. At 4,096 deletions, a copy that is older can bring values back";
-    out.gauge("shared_oldest_deletion_age_seconds", help, map.oldest_deletion_age().unwrap_or_default().as_secs())?;
+    out.gauge("shared_oldest_deletion_age_seconds", help, oldest_deletion_age(map).unwrap_or_default().as_secs())?;
     out.gauge("shared_size_bytes", "Size of the shared keys and their values", stats.bytes)?;
 
     let usage = [(SharedLimit::Values, stats.values), (SharedLimit::TotalBytes, stats.bytes)];

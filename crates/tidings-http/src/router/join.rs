@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
 use tidings_tokio::JoinError;
-use tidings_tokio::text::plain;
+use tidings_tokio::internal::plain;
 
 use super::api::ClusterApi;
 use super::problem::Problem;

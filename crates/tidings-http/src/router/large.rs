@@ -9,7 +9,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_lite::stream;
 use serde::Serialize;
-use tidings_driver::pooled;
+use tidings_driver::internal::pooled;
 use tidings_tokio::Tokio;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc};

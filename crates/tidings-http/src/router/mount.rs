@@ -1,5 +1,7 @@
 //! The public types with which a service configures and mounts the API.
 
+pub(super) mod agent;
+
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -17,8 +19,9 @@ use tidings_tokio::{SharedMap, Tokio, WriteError};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::access::{self, Access, TokenSource};
-use super::api::{ClusterApi, Inner, OnLeave, OnReload, ReloadRequest, StaleObstacle, StoreShared};
+use self::agent::AgentOptions;
+use super::access::{self, Access};
+use super::api::{ClusterApi, Inner, OnLeave, OnReload, StaleObstacle, StoreShared};
 use super::diagnostics::Diagnostics;
 use super::events::EventLog;
 use super::groups::GroupCache;
@@ -30,7 +33,7 @@ use super::routes::{routes, unknown_path, wrong_method};
 use super::runtime::NodeRuntime;
 use super::token::Token;
 use super::views::{PORT_KEY, Views};
-use super::writer::{KeyWriter, SharedWriter};
+use super::writer::SharedWriter;
 use super::{history, scrape, services};
 use crate::Metrics;
 
@@ -110,7 +113,7 @@ impl Api {
             shared: self.0.shared_map.is_some(),
             history: self.0.history.is_some(),
         }]);
-        let history = self.history().map(history::routes).unwrap_or_default();
+        let history = self.0.history.clone().map(history::routes).unwrap_or_default();
         routes(self.0.clone())
             .merge(services::routes(&self.0))
             .merge(history)
@@ -122,20 +125,6 @@ impl Api {
     #[must_use]
     pub fn metrics(&self) -> &Metrics {
         &self.0.metrics
-    }
-
-    /// Returns the catalogue that [`ApiBuilder::services`] has started, for the agent's DNS server.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn catalogue(&self) -> Option<Catalogue> {
-        self.0.catalogue.clone()
-    }
-
-    /// Returns the history, for the agent's data directory.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn history(&self) -> Option<History> {
-        self.0.history.clone()
     }
 
     /// Publishes the API's port as the key `agent.http`, so that `tidings views` on other members includes this node.
@@ -241,13 +230,6 @@ impl ApiBuilder {
         self.stored_history(oneshot::channel().1)
     }
 
-    /// Adds a history that continues the agent's `stored` one, or begins anew if the sender is dropped.
-    #[doc(hidden)]
-    pub fn stored_history(mut self, stored: oneshot::Receiver<Record>) -> ApiBuilder {
-        self.history = Some(stored);
-        self
-    }
-
     /// Adds `/v1/shared`, `/v1/shared-events` and the web UI's panel for the node's
     /// [`shared_map`](Cluster::shared_map). Those routes and `/readyz` get the status 503 until the map is open. Only a
     /// [`writable`](ApiBuilder::writable) API can change it. Default: the API does not have these routes.
@@ -284,71 +266,6 @@ impl ApiBuilder {
                 Ok(serde_json::json!({}))
             }
         })
-    }
-
-    /// Passes `POST /v1/reload` to the agent, which also makes the answer.
-    #[doc(hidden)]
-    pub fn on_reload_request<F>(mut self, reload: impl Fn(ReloadRequest) -> F + Send + Sync + 'static) -> ApiBuilder
-    where
-        F: Future<Output = Result<serde_json::Value, String>> + Send + 'static,
-    {
-        self.on_reload = Some(Box::new(move |request| Box::pin(reload(request))));
-        self
-    }
-
-    /// Takes the tokens from the agent, which can replace them.
-    #[doc(hidden)]
-    pub fn token_source(mut self, source: Arc<dyn TokenSource>) -> ApiBuilder {
-        self.access.tokens = source.tokens();
-        self.access.source = Some(source);
-        self
-    }
-
-    /// Passes all writes of keys to the agent.
-    #[doc(hidden)]
-    pub fn key_writer(mut self, keys: Arc<dyn KeyWriter>) -> ApiBuilder {
-        self.writer = Some(SharedWriter::new(keys));
-        self
-    }
-
-    /// Adds `/v1/drain` for the registry through which the [`key_writer`](ApiBuilder::key_writer) publishes.
-    #[doc(hidden)]
-    pub fn registrations(mut self, registrations: Arc<Registrations>) -> ApiBuilder {
-        self.registrations = Some(registrations);
-        self
-    }
-
-    /// Refuses stale reads while `obstacle` gives a reason why the map lacks the agent's stored keys.
-    #[doc(hidden)]
-    pub fn stale_obstacle(mut self, obstacle: impl Fn() -> Option<&'static str> + Send + Sync + 'static) -> ApiBuilder {
-        self.stale_obstacle = Some(Box::new(obstacle));
-        self
-    }
-
-    /// Makes writes of shared keys wait for the agent's disk.
-    #[doc(hidden)]
-    pub fn store_shared<F>(mut self, store: impl Fn() -> F + Send + Sync + 'static) -> ApiBuilder
-    where
-        F: Future<Output = Result<(), String>> + Send + 'static,
-    {
-        self.store_shared = Some(Box::new(move || Box::pin(store())));
-        self
-    }
-
-    /// Adds the agent's metric `tidings_log_lines_lost_total`.
-    #[doc(hidden)]
-    pub fn log_lines_lost(mut self, count: fn() -> u64) -> ApiBuilder {
-        let help = "Log lines that could not be written";
-        self.metrics.extra.push(Arc::new(move |out| out.counter("log_lines_lost", help, count())));
-        self
-    }
-
-    /// Adds the notices and metrics of a part of the agent.
-    #[doc(hidden)]
-    pub fn diagnostics(mut self, part: Arc<dyn Diagnostics>) -> ApiBuilder {
-        self.diagnostics.push(Arc::clone(&part));
-        self.metrics.extra.push(Arc::new(move |out| part.metrics(out)));
-        self
     }
 
     /// Creates the API, and spawns the task that keeps the latest events for its streams.

@@ -125,11 +125,11 @@ async fn instance_targets(api: &ClusterApi, key: &str, show: &[String]) -> Resul
 
     let snapshot = api.cluster.snapshot();
     let groups = instances.iter().map(|instance| {
-        let held = if instance.is_held { "true" } else { "false" };
-        let own = [("name", &*instance.member), ("id", &instance.id), ("held", held)];
+        let held = if instance.is_held() { "true" } else { "false" };
+        let own = [("name", instance.member()), ("id", instance.id()), ("held", held)];
         let mut labels = BTreeMap::from(own.map(|(label, value)| (format!("__meta_tidings_{label}"), value)));
-        labels.extend(snapshot.member(&instance.member).into_iter().flat_map(|member| key_labels(member, show)));
-        TargetGroup { targets: vec![instance.address.to_string()], labels }
+        labels.extend(snapshot.member(instance.member()).into_iter().flat_map(|member| key_labels(member, show)));
+        TargetGroup { targets: vec![instance.address().to_string()], labels }
     });
     Ok(Json(Vec::from_iter(groups)).into_response())
 }

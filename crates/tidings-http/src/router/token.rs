@@ -6,7 +6,7 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 use subtle::ConstantTimeEq;
-use tidings_tokio::text::plain;
+use tidings_tokio::internal::plain;
 
 /// Minimum length of a token in bytes.
 const SHORTEST: usize = 16;

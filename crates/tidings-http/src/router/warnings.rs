@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use tidings_driver::{AnyCluster, Cluster};
+use tidings_driver::{AnyCluster, Cluster, internal};
 use tidings_services::internal::health::{names, slow_links};
 use tidings_services::internal::{Warning, seconds};
 use tidings_tokio::{Direction, Liveness, Member, NodeId, Seed, SeedState, Settings, Snapshot};
@@ -48,7 +48,7 @@ pub(crate) fn notices(api: &ClusterApi) -> Vec<Warning> {
 /// Returns the problems with this node's address and certificates.
 fn of_the_host(api: &ClusterApi) -> impl Iterator<Item = Warning> {
     let now = (api.runtime.now)();
-    api.cluster.notices().into_iter().map(move |notice| Warning {
+    internal::notices(&api.cluster).into_iter().map(move |notice| Warning {
         code: notice.topic.code,
         text: notice.text,
         since: Some(seconds(now.saturating_duration_since(notice.since))),
@@ -204,7 +204,7 @@ fn kept_out(cluster: &AnyCluster) -> Vec<Warning> {
 fn missing_values(api: &ClusterApi) -> Option<Warning> {
     const UNDER_WAY: Duration = Duration::from_secs(15);
     let (owner, missing_for) = api.cluster.missing_key_values().filter(|(_, time)| *time >= UNDER_WAY)?;
-    let (cause, advice) = match api.cluster.tcp_failure(owner.name()) {
+    let (cause, advice) = match internal::tcp_failure(&api.cluster, owner.name()) {
         Some(outcome) => (
             format!("large values need TCP, which fails with that member: {outcome}"),
             "open that member's port for TCP as well as UDP, in its firewall and in this host's",

@@ -100,6 +100,7 @@ mod tests {
     use futures_lite::future::poll_once;
 
     use super::*;
+    use crate::internal::AgentOptions;
 
     /// Takes every `set` for a renewal, while each deletion waits for the disk.
     struct SlowDisk {

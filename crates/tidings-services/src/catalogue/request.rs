@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_lite::future::or;
+use tidings_driver::internal::group_revision;
 use tidings_driver::{Member, Runtime};
 use tracing::warn;
 
@@ -86,7 +87,7 @@ impl Request {
         answer
             .source
             .as_ref()
-            .is_some_and(|source| source.revisions == (self.revision(), source.service.group().revision()))
+            .is_some_and(|source| source.revisions == (self.revision(), group_revision(source.service.group())))
     }
 
     #[inline]
@@ -107,7 +108,7 @@ impl Request {
 
         let revision = self.revision();
         let source =
-            self.service().map(|service| Source { revisions: (revision, service.group().revision()), service });
+            self.service().map(|service| Source { revisions: (revision, group_revision(service.group())), service });
         let found = match self.catalogue.service(&self.name) {
             Lookup::Found(instances) => Some(instances),
             Lookup::NoAnswer if !shared.cluster.is_running() => {

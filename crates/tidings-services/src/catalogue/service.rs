@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tidings_driver::core::Instant;
+use tidings_driver::internal::{indexed_group, upcoming_holds};
 use tidings_driver::{Address, AnyCluster, Group, Member, MemberList};
 
 use super::locality::Locality;
@@ -12,17 +13,12 @@ use crate::keys::offers::Offer;
 use crate::keys::{MODE_KEY, SERVICE_PREFIX, is_drained, is_loopback, list_key, parse_target};
 
 /// An instance of a service that gets requests: it serves, or is held.
-// Only the crates of tidings use the fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Instance {
-    #[doc(hidden)]
-    pub member: String,
-    #[doc(hidden)]
-    pub id: String,
-    #[doc(hidden)]
-    pub address: Address,
-    #[doc(hidden)]
-    pub is_held: bool,
+    pub(crate) member: String,
+    pub(crate) id: String,
+    pub(crate) address: Address,
+    pub(crate) is_held: bool,
 }
 
 impl Instance {
@@ -49,6 +45,12 @@ impl Instance {
     pub fn is_held(&self) -> bool {
         self.is_held
     }
+}
+
+/// Returns an instance that no member offers, for the tests of the agent's DNS server.
+#[must_use]
+pub fn instance_at(address: Address) -> Instance {
+    Instance { member: String::new(), id: String::new(), address, is_held: false }
 }
 
 /// The instances of a service at one moment, in order of their members' names.
@@ -89,7 +91,7 @@ impl Service {
             }
         };
         let chosen = keys.iter().map(String::as_str).chain([MODE_KEY, &list]);
-        let group = cluster.indexed_group(SERVICE_PREFIX, chosen, hold, serves);
+        let group = indexed_group(cluster, SERVICE_PREFIX, chosen, hold, serves);
 
         let parsed = Mutex::new(parse(&group.load(), &name, locality));
         Service { name, keys, group, locality: Arc::clone(locality), parsed }
@@ -117,7 +119,7 @@ impl Service {
     /// Returns the instances whose holds have yet to begin, each with that time.
     pub(crate) fn upcoming(&self) -> Vec<(Instance, Instant)> {
         let mut upcoming = Vec::new();
-        for (member, held_from) in self.group.upcoming_holds() {
+        for (member, held_from) in upcoming_holds(&self.group) {
             for instance in serving(&member, &self.name, &self.locality) {
                 upcoming.push((instance, held_from));
             }

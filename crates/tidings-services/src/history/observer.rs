@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 
 use futures_lite::future::yield_now;
 use tidings_driver::core::AGENT_KEY;
+use tidings_driver::internal::pooled;
 use tidings_driver::{
-    AnyCluster, Event, EventKind, Evidence, Lagged, Liveness, Member, NodeId, Outcome, Runtime, Subscription, pooled,
+    AnyCluster, Event, EventKind, Evidence, Lagged, Liveness, Member, NodeId, Outcome, Runtime, Subscription,
 };
 
 use super::cause::Cause;

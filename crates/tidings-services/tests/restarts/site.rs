@@ -156,7 +156,7 @@ impl Site {
     /// Returns the hosts that an agent lists, or `None` if it cannot tell.
     pub(crate) fn answer(&self, name: &str) -> Option<BTreeSet<String>> {
         match self.hosts[name].agent.as_ref()?.1.service("orders") {
-            Lookup::Found(instances) => Some(instances.iter().map(|it| it.address.host().to_owned()).collect()),
+            Lookup::Found(instances) => Some(instances.iter().map(|it| it.address().host().to_owned()).collect()),
             Lookup::Unknown => Some(BTreeSet::new()),
             Lookup::NoAnswer => None,
         }

@@ -102,14 +102,6 @@ impl Sim {
         });
     }
 
-    /// Makes each connection to the host `name` go to one of `backends`, in turn or at random.
-    #[doc(hidden)]
-    pub fn set_balancer<'a>(&mut self, name: &str, backends: impl IntoIterator<Item = &'a str>, is_round_robin: bool) {
-        let host = self.index(name);
-        let backends = backends.into_iter().map(|backend| self.index(backend)).collect();
-        engine::existing(|engine| engine.balancers.insert(host, Balancer { backends, is_round_robin }));
-    }
-
     /// Gives a host a new address, and returns it. The host's name resolves to it from now on. Packets to the old address
     /// are lost, and so are those of the host's open connections.
     ///
@@ -403,4 +395,11 @@ impl Drop for Sim {
         (0..self.software.len()).for_each(|host| self.executor.stop(host));
         engine::existing(Engine::end);
     }
+}
+
+/// Makes each connection to the host `name` go to one of `backends`, in turn or at random.
+pub fn set_balancer<'a>(sim: &mut Sim, name: &str, backends: impl IntoIterator<Item = &'a str>, is_round_robin: bool) {
+    let host = sim.index(name);
+    let backends = backends.into_iter().map(|backend| sim.index(backend)).collect();
+    engine::existing(|engine| engine.balancers.insert(host, Balancer { backends, is_round_robin }));
 }

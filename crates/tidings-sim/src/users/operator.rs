@@ -14,6 +14,7 @@ use super::settings::{Habits, SERVICE, Seeds, Settings, Shortage, THIN, host_nam
 use super::{client, millis, one_of, secs};
 use crate::link::LinkConfig;
 use crate::random::Random;
+use crate::runtime::sim::set_balancer;
 use crate::runtime::{Carrier, Runtime, Sim, Simulated};
 
 /// The time between two checks of the time bounds.
@@ -277,7 +278,7 @@ impl Operator {
         let history = self.history.lock();
         let running = history.running().map(|(_, process)| self.hosts[process.host].as_str());
         match self.settings.seeds {
-            Seeds::Balancer { is_round_robin } => self.sim.set_balancer(SERVICE, running, is_round_robin),
+            Seeds::Balancer { is_round_robin } => set_balancer(&mut self.sim, SERVICE, running, is_round_robin),
             _ => self.sim.set_name(SERVICE, running.chain(self.silent.iter().map(String::as_str))),
         }
     }

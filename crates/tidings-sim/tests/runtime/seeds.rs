@@ -3,6 +3,7 @@
 use std::future::pending;
 
 use tidings_conformance::key::{NEW, OLD};
+use tidings_sim::internal::set_balancer;
 use tidings_sim::runtime::{Builder, Sim};
 
 use super::pods::{Pods, names};
@@ -37,7 +38,7 @@ impl Service {
     }
 
     fn balance(&mut self) {
-        self.sim.set_balancer("balancer", self.backends.iter().map(String::as_str), self.seed.is_multiple_of(2));
+        set_balancer(&mut self.sim, "balancer", self.backends.iter().map(String::as_str), self.seed.is_multiple_of(2));
     }
 }
 
@@ -123,7 +124,7 @@ fn newcomers_pass_over_a_silent_third_of_the_addresses() {
             sim.host(host, pending::<()>);
         }
         let (silent, answering) = hosts.split_at(count / 3);
-        answering.iter().for_each(|host| sim.set_balancer(host, ["old"], true));
+        answering.iter().for_each(|host| set_balancer(&mut sim, host, ["old"], true));
         sim.set_name("pods", hosts.iter().map(String::as_str));
 
         let new = names("new", 20);

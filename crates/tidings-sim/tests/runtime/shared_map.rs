@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_lite::future::poll_once;
-use tidings_driver::{Batch, Dialect, SharedEntry, SharedError, SharedMap};
+use tidings_driver::{Batch, Dialect, SharedEntry, SharedError, SharedMap, internal};
 use tidings_sim::runtime::{Builder, Carrier, Cluster, Runtime, Sim, Simulated};
 
 use super::pods::{Pods, names};
@@ -147,7 +147,7 @@ impl Fleet {
     }
 
     fn has_notice(&self, name: &str, code: &str) -> bool {
-        self.pods.node(name).notices().iter().any(|notice| notice.topic.code == code)
+        internal::notices(&self.pods.node(name)).iter().any(|notice| notice.topic.code == code)
     }
 
     fn bytes_sent(&self) -> u64 {
@@ -289,7 +289,7 @@ fn broken_link_does_not_block_a_start() {
         fleet.assert_complete("newcomer");
 
         fleet.sim.run_for(10 * SECOND);
-        let notices = fleet.pods.node("newcomer").notices();
+        let notices = internal::notices(&fleet.pods.node("newcomer"));
         assert!(notices.iter().any(|notice| notice.text.ends_with("without an answer from node-0")), "{notices:?}");
     }
 }
@@ -367,7 +367,7 @@ fn newcomer_that_fetches_ended_members_revives_no_value() {
     fleet.sim.run_for(SECOND);
     (0..4_100).for_each(|number| drop(map.delete(&number.to_string()).unwrap()));
     fleet.sim.run_for(2 * MINUTE);
-    assert_eq!((map.entry("deleted"), map.oldest_deletion_age().unwrap().as_secs()), (None, 120));
+    assert_eq!((map.entry("deleted"), internal::oldest_deletion_age(&map).unwrap().as_secs()), (None, 120));
 
     fleet.add("newcomer", |builder| builder.shared_map(true).fetch_ended_within(10 * MINUTE));
     fleet.sim.run_for(MINUTE);
@@ -467,7 +467,8 @@ fn only_a_sole_seed_without_memory_is_warned() {
     });
     sim.run_for(10 * SECOND);
 
-    let is_warned = |name| pods.node(name).notices().iter().any(|notice| notice.topic.code == "shared-sole-seed");
+    let is_warned =
+        |name| internal::notices(&pods.node(name)).iter().any(|notice| notice.topic.code == "shared-sole-seed");
     assert_eq!(["sole", "joiner", "mindful"].map(is_warned), [true, false, false]);
 }
 

@@ -24,7 +24,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tidings_services::internal::keys;
-use tidings_tokio::text::{is_secret_path, shown_path};
+use tidings_tokio::internal::{is_secret_path, shown_path};
 
 pub(crate) use self::args::AgentArgs;
 pub(crate) use self::dns::DnsSettings;

@@ -1,6 +1,7 @@
 //! Logs when a service loses its last serving instance, and when that ends.
 
 use tidings_http::Api;
+use tidings_http::internal::{catalogue_of, history_of};
 use tidings_services::internal::problems::{Line, OutageLog};
 use tokio::time::sleep;
 use tracing::{info, warn};
@@ -8,7 +9,7 @@ use tracing::{info, warn};
 use crate::commands::visible;
 
 pub(super) async fn log(api: Api) {
-    let (Some(catalogue), Some(history)) = (api.catalogue(), api.history()) else { return };
+    let (Some(catalogue), Some(history)) = (catalogue_of(&api), history_of(&api)) else { return };
     let mut outages = OutageLog::new(catalogue, history);
 
     // An agent that is leaving drops out of its own lists, which is no outage.

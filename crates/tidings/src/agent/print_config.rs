@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use tidings_tokio::text::shown_path;
+use tidings_tokio::internal::shown_path;
 use tracing::warn;
 
 use super::config::{self, Loaded};

@@ -15,6 +15,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tidings_http::internal::Diagnostics;
 use tidings_services::internal::health::{LOCAL_TROUBLES, Report};
 use tidings_tokio::core::Instant;
+use tidings_tokio::internal::publish_agent_report;
 use tidings_tokio::{Cluster, Dialect};
 use tokio::time::sleep;
 use tracing::debug;
@@ -143,7 +144,7 @@ impl Reporter {
             self.damper.cancel();
         } else if self.damper.allows(now.instant, members) {
             let text = report.encode();
-            match self.cluster.publish_agent_report(&text) {
+            match publish_agent_report(&self.cluster, &text) {
                 Ok(_) => debug!(report = text, "published the agent's report"),
                 Err(error) => debug!(%error, "the agent's report is left out"),
             }

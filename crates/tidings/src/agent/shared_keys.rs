@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use tidings_http::ApiBuilder;
+use tidings_http::internal::AgentOptions;
 use tidings_tokio::{Cluster, SharedMap};
 
 use super::data_dir::{DataDir, MapStore};

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use tidings_services::internal::keys::{check_instance, classify};
 use tidings_services::internal::registry::{self, Input, Registrations, Registry, Source};
 #[cfg(not(all(feature = "key", feature = "tls")))]
-use tidings_tokio::text::shown_path;
+use tidings_tokio::internal::shown_path;
+use tidings_tokio::internal::withhold_shared_map;
 use tidings_tokio::{Builder, Cluster, Lifetime, StartError};
 
 use super::AgentError;
@@ -44,7 +45,8 @@ pub(super) async fn start(
 ) -> Result<(Cluster, Arc<Registrations>), AgentError> {
     let mut builder = protected(loaded)?;
     if let Some(data_dir) = &data_dir {
-        builder = builder.remember_members(data_dir.members_file()).withhold_shared_map(data_dir.withhold_rule());
+        builder = builder.remember_members(data_dir.members_file());
+        builder = withhold_shared_map(builder, data_dir.withhold_rule());
     }
     if let Some(store) = data_dir.and_then(DataDir::map_store) {
         builder = builder.restore_shared_map(store.entries().await);

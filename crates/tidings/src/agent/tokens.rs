@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tidings_http::Token;
 use tidings_http::internal::{AcceptedTokens, TokenSource};
-use tidings_tokio::text::shown_path;
+use tidings_tokio::internal::shown_path;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until, timeout_at};

@@ -133,7 +133,7 @@ impl fmt::Display for CommandError {
                 write!(f, "{detail}{advice} ({status} {code})")
             }
             CommandError::TokenFile { origin, path, problem } => {
-                write!(f, "{origin}: {}: {problem}", tidings_tokio::text::shown_path(path))
+                write!(f, "{origin}: {}: {problem}", tidings_tokio::internal::shown_path(path))
             }
             CommandError::TokenVariable => f.write_str(
                 "TIDINGS_HTTP_TOKEN is not a valid token: it must be one word of visible ASCII characters; correct it or \

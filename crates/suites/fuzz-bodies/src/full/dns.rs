@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use hickory_proto::op::{Message, MessageType};
-use tidings_services::internal::{Instance, Instances, Lookup};
+use tidings_services::internal::{Instances, Lookup, instance_at};
 use tidings_tokio::Address;
 
 use self::sources::protocol::{Directory, Kind, Transport, Zone, respond};
@@ -24,7 +24,7 @@ impl Directory for Lengths {
     fn service(&self, name: &str) -> Lookup<Instances> {
         let instance = |(position, byte)| {
             let host = if byte < b'a' { "h".repeat(usize::from(byte % 4)) } else { format!("10.0.{position}.{byte}") };
-            Instance { member: String::new(), id: String::new(), address: Address::new(host, 80), is_held: false }
+            instance_at(Address::new(host, 80))
         };
         if name == "unsure" {
             Lookup::NoAnswer

@@ -8,9 +8,8 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use tidings_core::Dialect;
-use tidings_sim::{
-    Checks, Fault, FaultKind, Hosts, Latency, Report, RunOptions, Scenario, Setup, Share, Who, parse_duration,
-};
+use tidings_sim::internal::parse_duration;
+use tidings_sim::{Checks, Fault, FaultKind, Hosts, Latency, Report, RunOptions, Scenario, Setup, Share, Who};
 
 use crate::ordinary::OrdinaryArgs;
 use crate::say::say;

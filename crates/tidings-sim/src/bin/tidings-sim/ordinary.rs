@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use clap::Args;
-use tidings_sim::ordinary::{self, Farewells};
+use tidings_sim::internal::ordinary::{self, Farewells};
 
 use crate::pool::Pool;
 use crate::say::say;

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use tidings_sim::users::routing::{self, Score};
-use tidings_sim::{parse_duration, users};
+use tidings_sim::internal::users::routing::{self, Score};
+use tidings_sim::internal::{parse_duration, users};
 
 use crate::pool::Pool;
 use crate::say::say;

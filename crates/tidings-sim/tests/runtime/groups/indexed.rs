@@ -5,12 +5,13 @@ use std::sync::{Arc, Mutex};
 
 use tidings_core::Member;
 use tidings_driver::Group;
+use tidings_driver::internal::indexed_group;
 
 use super::firewall::Rule;
 use super::world::{HOUR, World, backends, names, serves};
 
 fn indexed(world: &World, condition: impl Fn(&Member) -> bool + Send + Sync + 'static) -> Group {
-    world.node("proxy").indexed_group("service", ["service", "mode"], HOUR, condition)
+    indexed_group(&world.node("proxy"), "service", ["service", "mode"], HOUR, condition)
 }
 
 #[test]

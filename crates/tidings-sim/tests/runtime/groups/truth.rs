@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use std::{env, fs, process};
 
-use tidings_driver::Group;
 use tidings_driver::network::Network;
+use tidings_driver::{Group, internal};
 
 use super::firewall::Rule;
 use super::world::{HOUR, SECOND, SIX, World, backends, names};
@@ -130,7 +130,8 @@ fn restarted_node_misses_only_the_dead_that_it_held() {
             world.run(2);
         }
 
-        let has_notice = world.node("consumer").notices().iter().any(|notice| notice.topic.code == "members-missing");
+        let has_notice =
+            internal::notices(&world.node("consumer")).iter().any(|notice| notice.topic.code == "members-missing");
         assert_eq!((group.load().len(), group.load().is_inconclusive(), has_notice), (0, is_in_doubt, is_in_doubt));
         fs::remove_dir_all(&folder).expect("the folder exists");
     }

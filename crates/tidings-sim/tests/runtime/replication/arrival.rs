@@ -5,6 +5,7 @@ use std::time::Duration;
 use tidings_conformance::key::OLD;
 use tidings_core::Outcome;
 use tidings_driver::Transport;
+use tidings_driver::internal::tcp_failure;
 use tidings_sim::LinkConfig;
 use tidings_sim::runtime::{Carrier, Sim};
 
@@ -43,7 +44,7 @@ fn every_reader_of_a_long_value_reports_that_tcp_to_its_owner_is_blocked() {
     fill(&owner, 1, 5_000);
     sim.run_for(12 * SECOND);
     for reader in &readers {
-        assert_eq!(reader.tcp_failure("d"), Some(Outcome::TimedOut), "{}", reader.name());
+        assert_eq!(tcp_failure(reader, "d"), Some(Outcome::TimedOut), "{}", reader.name());
     }
 }
 

@@ -5,7 +5,7 @@ use std::io;
 use std::path::PathBuf;
 
 use tidings_tokio::SetError;
-use tidings_tokio::text::shown_path;
+use tidings_tokio::internal::shown_path;
 
 use super::paths::unexpanded;
 

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use tidings_tokio::Dialect;
 use tidings_tokio::core::ParseDialRuleError;
-use tidings_tokio::{Address, Advertise, DialRule, Transport};
+use tidings_tokio::internal::Advertise;
+use tidings_tokio::{Address, DialRule, Dialect, Transport};
 use toml::Value;
 
 use super::checks;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use serde::Deserialize;
-use tidings_tokio::text::holds_secret;
+use tidings_tokio::internal::holds_secret;
 use toml::de::{DeTable, Deserializer};
 use toml::{Table, Value};
 

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use tidings_tokio::text::shown_path;
+use tidings_tokio::internal::shown_path;
 
 use super::field::Field;
 use super::table::SETTINGS;

@@ -2,7 +2,7 @@
 
 use axum::http::{HeaderName, HeaderValue, Uri};
 use tidings_tokio::Address;
-use tidings_tokio::text::{holds_secret, shown_path};
+use tidings_tokio::internal::{holds_secret, shown_path};
 use toml::{Table, Value};
 
 use super::checks::field;

@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tidings_tokio::{Address, Advertise, Config, NodeId, Transport};
+use tidings_tokio::internal::Advertise;
+use tidings_tokio::{Address, Config, NodeId, Transport};
 
 use super::dns::DnsSettings;
 use super::preset::Preset;

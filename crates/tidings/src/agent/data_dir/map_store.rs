@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use tidings_tokio::internal::{has_refused_saved, restore_map};
 use tidings_tokio::{Cluster, SharedChange, SharedChanges, SharedEntry, SharedMap};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
@@ -146,7 +147,7 @@ impl MapStore {
             Some(file) => file,
             None => {
                 let file = read(&self.directory, &self.cluster_id, &self.health)?;
-                map.restore(&file.entries(), origin.is_unverified());
+                restore_map(map, &file.entries(), origin.is_unverified());
                 self.was_read_whole.store(file.is_current(), Ordering::SeqCst);
                 info!("{SHARED} can be read again");
                 state.file.insert(file)
@@ -161,10 +162,10 @@ impl MapStore {
         let changes = match &mut state.changes {
             Some(changes) => changes,
             None => {
-                if map.has_refused_saved() {
+                if has_refused_saved(map) {
                     if self.cluster.get().is_some_and(|cluster| origin.is_former_cluster(cluster)) {
                         info!("the seeds are new but the members are not, so the agent merges its stored shared keys");
-                        map.restore(&file.entries(), false);
+                        restore_map(map, &file.entries(), false);
                     } else {
                         self.write(file, |file| origin.set_aside(file))?;
                     }

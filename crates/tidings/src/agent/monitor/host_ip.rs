@@ -5,7 +5,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tidings_services::internal::Warning;
-use tidings_tokio::{Address, Advertise, Cluster, Tokio};
+use tidings_tokio::internal::Advertise;
+use tidings_tokio::{Address, Cluster, Tokio};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::warn;

@@ -4,12 +4,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
+use tidings_tokio::internal::shown_path;
 use tidings_tokio::rustls::client::Resumption;
 use tidings_tokio::rustls::crypto::ring;
 use tidings_tokio::rustls::pki_types::pem::PemObject;
 use tidings_tokio::rustls::pki_types::{CertificateDer, ServerName};
 use tidings_tokio::rustls::{CertificateError, ClientConfig, Error, RootCertStore};
-use tidings_tokio::text::shown_path;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;

@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Result;
-use tidings_driver::{AddressFlaw, DatagramSocket, Runtime, Sleep};
+use tidings_driver::internal::AddressFlaw;
+use tidings_driver::{DatagramSocket, Runtime, Sleep};
 use tidings_tokio::Tokio;
 
 use crate::wire::report::Note;

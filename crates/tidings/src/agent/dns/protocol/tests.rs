@@ -6,7 +6,7 @@ use std::time::Duration;
 use hickory_proto::op::ResponseCode::{BADVERS, FormErr, NXDomain, NoError, NotImp, Refused, ServFail};
 use hickory_proto::rr::RecordType::{A, AAAA, ANY, AXFR, NS, SOA, SRV, TXT};
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
-use tidings_services::internal::{Instance, Instances, Lookup};
+use tidings_services::internal::{Instances, Lookup, instance_at};
 use tidings_tokio::Address;
 
 use super::*;
@@ -47,12 +47,7 @@ impl Directory for World {
 
 impl World {
     fn with(name: &'static str, addresses: impl IntoIterator<Item = impl AsRef<str>>) -> World {
-        let instance = |address: &str| Instance {
-            member: "any name".into(),
-            id: String::new(),
-            address: address.parse().unwrap(),
-            is_held: false,
-        };
+        let instance = |address: &str| instance_at(address.parse().unwrap());
         let instances = addresses.into_iter().map(|address| instance(address.as_ref())).collect();
         World { services: [(name, instances)].into(), ..World::default() }
     }

@@ -150,7 +150,7 @@ fn service(name: &str, prefix: &str, wanted: RecordType, directory: &mut impl Di
     let service = name.strip_prefix(prefix);
     match directory.service(service.unwrap_or(name)) {
         Lookup::Found(instances) if service.is_some() && !instances.is_empty() => {
-            published(instances.iter().map(|instance| &instance.address), wanted, directory)
+            published(instances.iter().map(|instance| instance.address()), wanted, directory)
         }
         // HAProxy takes an empty answer for a failure, and would keep the last instance although it is drained.
         Lookup::Found(_) | Lookup::Unknown => absent(Kind::Service, name, directory),

@@ -1,0 +1,47 @@
+//! Calls on a node that only the other crates of tidings use.
+
+use std::time::Duration;
+
+use tidings_core::Member;
+use tidings_core::Outcome;
+
+use super::WriteError;
+use crate::cluster::Cluster;
+use crate::group::Group;
+use crate::group::selector::Selector;
+use crate::notices::Notice;
+
+/// The present problems with the node's address and certificates.
+#[must_use]
+pub fn notices<R>(cluster: &Cluster<R>) -> Vec<Notice> {
+    cluster.shared().notices.all()
+}
+
+/// Why TCP to a member fails whatever the size of the packets, if it does.
+#[must_use]
+pub fn tcp_failure<R>(cluster: &Cluster<R>, name: &str) -> Option<Outcome> {
+    cluster.shared().tcp_failure(name)
+}
+
+/// Like `group(condition).keys(keys).ignore_other_keys().hold(hold)`, for a condition that requires one of the
+/// `keys` that begin with `prefix`. Members that never had such a key cost the group nothing, since the node indexes
+/// all keys under `prefix`. For tidings-services, which has a group for each service.
+pub fn indexed_group<'a, R>(
+    cluster: &Cluster<R>,
+    prefix: &str,
+    keys: impl IntoIterator<Item = &'a str>,
+    hold: Duration,
+    condition: impl Fn(&Member) -> bool + Send + Sync + 'static,
+) -> Group {
+    let mut selector = Selector::new(condition);
+    selector.add_keys(keys);
+    selector.ignore_other_keys();
+    selector.chosen.get_or_insert_default().indexed_prefix = Some(prefix.to_owned());
+    selector.hold = hold;
+    Group::new(cluster.shared(), &cluster.handle.groups, selector)
+}
+
+/// Publishes the agent's report on itself: see [`Node::publish_agent_report`](tidings_core::Node::publish_agent_report).
+pub fn publish_agent_report<R>(cluster: &Cluster<R>, report: &str) -> Result<u64, WriteError> {
+    cluster.unless_stopped(|node, now| node.publish_agent_report(now, report))
+}

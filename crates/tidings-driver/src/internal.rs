@@ -1,0 +1,20 @@
+//! Parts that the other crates of tidings share with this one. They can change in any release.
+
+// For the runtime crates.
+pub use crate::builder::start::{Life, life};
+pub use crate::runtime::flaws::AddressFlaw;
+pub use crate::runtime::host::{begin_connect, resolve, resolve_ipv4};
+pub use crate::runtime::segments::announce_segment_size;
+
+// For tidings-services, whose lookups they make cheaper or let the agent store.
+pub use crate::cluster::internal::indexed_group;
+pub use crate::group::{group_revision, upcoming_holds};
+pub use crate::runtime::blocking::pooled;
+
+// For tidings-http and the agent.
+pub use crate::builder::advertise::Advertise;
+pub use crate::builder::map::withhold_shared_map;
+pub use crate::cluster::internal::{notices, publish_agent_report, tcp_failure};
+pub use crate::map::{has_refused_saved, oldest_deletion_age, restore_map};
+pub use crate::notices::{Notice, Topic};
+pub use crate::text::{QUOTES, holds_secret, is_blank, is_secret_path, plain, read_text, shown_path};

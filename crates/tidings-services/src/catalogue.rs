@@ -13,6 +13,7 @@ pub(crate) mod survey;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::future::pending;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, SystemTime};
@@ -62,6 +63,7 @@ struct Shared {
     locality: Arc<Locality>,
     /// `None` if all services are followed.
     requested: Option<Requested>,
+    new_request: Event,
     /// Held by whoever writes `services`, and locked first.
     turn: Mutex<()>,
     /// By name in lower case. Change it only [in turn](Shared::in_turn).
@@ -103,6 +105,7 @@ impl Catalogue {
             hold,
             locality: Arc::new(Locality::new::<R>(cluster)),
             requested,
+            new_request: Event::new(),
             turn: Mutex::default(),
             services: RwLock::default(),
             revision: AtomicU64::new(0),
@@ -305,28 +308,50 @@ async fn follow<R: Runtime>(shared: Arc<Shared>) {
     if shared.cluster.wait_until_synced(Duration::MAX).await.is_err() {
         return;
     }
+
+    let work = async {
+        loop {
+            // Register the listener before looking, so that no request is missed.
+            let new_request = shared.new_request.listen();
+            if shared.has_work() {
+                follow_members::<R>(&shared).await;
+            } else {
+                new_request.await;
+            }
+        }
+    };
+    or(shared.cluster.wait_until_stopped(), work).await;
+}
+
+/// Follows the members' keys until no service is requested or followed any more.
+async fn follow_members<R: Runtime>(shared: &Arc<Shared>) {
     let [published, failing] = offer_prefixes();
-    let is_indexed = |member: &Member| has_capitals(member) || domains(member).next().is_some();
+    let indexes_members = shared.indexes_members();
+    let is_indexed =
+        move |member: &Member| indexes_members && (has_capitals(member) || domains(member).next().is_some());
     let changes = shared.cluster.changes(move |member| is_indexed(member) || service_keys(member).next().is_some());
     let mut changes = changes.key_prefix(published).key_prefix(failing).ignore_other_keys();
 
-    loop {
-        blocking::<R>(&shared, Shared::sweep).await;
+    while shared.has_work() {
+        blocking::<R>(shared, Shared::sweep).await;
 
         let next_sweep = R::now() + SWEEP_INTERVAL;
         while R::now() < next_sweep {
             let member = match R::timeout(next_sweep.saturating_duration_since(R::now()), changes.next()).await {
                 Some(Some(Change::Added(member) | Change::Updated { new: member, .. })) => member,
                 Some(Some(Change::Removed(_))) | None => continue,
-                Some(None) => return,
+                // The node is stopping, which ends `follow`.
+                Some(None) => pending().await,
             };
 
-            write(&shared.domains).extend(domains(&member));
-            if has_capitals(&member) {
-                write(&shared.spellings).extend([spelling(&member)]);
+            if indexes_members {
+                write(&shared.domains).extend(domains(&member));
+                if has_capitals(&member) {
+                    write(&shared.spellings).extend([spelling(&member)]);
+                }
             }
             if !service_keys(&member).all(|key| shared.follows(key)) {
-                blocking::<R>(&shared, move |shared| _ = shared.add(service_keys(&member))).await;
+                blocking::<R>(shared, move |shared| _ = shared.add(service_keys(&member))).await;
             }
             yield_now().await;
         }
@@ -358,10 +383,12 @@ impl Shared {
         let offered: BTreeSet<&str> =
             members.iter().flat_map(service_keys).chain(requested.iter().map(|key| &**key)).collect();
 
-        let spellings = members.iter().filter(|member| has_capitals(member)).map(spelling).collect();
-        *write(&self.spellings) = spellings;
-        let domains = members.iter().flat_map(domains).collect();
-        *write(&self.domains) = domains;
+        if self.indexes_members() {
+            let spellings = members.iter().filter(|member| has_capitals(member)).map(spelling).collect();
+            *write(&self.spellings) = spellings;
+            let domains = members.iter().flat_map(domains).collect();
+            *write(&self.domains) = domains;
+        }
 
         // While an instance restarts, the group may hold its former process, whose keys the node has dropped.
         let is_wanted = |service: &Service| {

@@ -52,12 +52,25 @@ impl Catalogue {
         let name = name.to_ascii_lowercase();
         if let Some(requested) = &self.shared.requested {
             *lock(requested).entry(name.clone()).or_default() += 1;
+            self.shared.new_request.notify(1);
         }
         Request { catalogue: self.clone(), name, has_warned: AtomicBool::new(false) }
     }
 }
 
 impl Shared {
+    /// Returns whether a sweep has anything to add or to drop. A program that only offers services never needs one.
+    pub(super) fn has_work(&self) -> bool {
+        let Some(requested) = &self.requested else { return true };
+        let has_requests = !lock(requested).is_empty();
+        has_requests || !read(&self.services).is_empty()
+    }
+
+    /// Returns whether to index the members' names. Only the agent's DNS server looks them up.
+    pub(super) fn indexes_members(&self) -> bool {
+        self.requested.is_none()
+    }
+
     pub(super) fn is_requested(&self, name: &str) -> bool {
         self.requested.as_ref().is_none_or(|requested| lock(requested).contains_key(name))
     }

@@ -186,3 +186,22 @@ async fn restored_instance_is_found_until_its_time_is_over() {
     eventually("its end", || catalogue.service("eu.orders") == Lookup::Unknown).await;
     assert!(!catalogue.has_service_below("orders"));
 }
+
+#[tokio::test]
+async fn program_sweeps_only_once_it_finds_a_service_and_indexes_no_names() {
+    let cluster = Cluster::builder("Web.eu").start().await.unwrap();
+    let program = Catalogue::on_request(&cluster, HOUR);
+    let agent = Catalogue::start::<Tokio>(&cluster.to_any(), HOUR);
+    eventually("the agent's first sweep", || agent.is_conclusive()).await;
+    assert!(agent.has_member_below("eu"));
+    assert!(program.shared.ready_at.get().is_none(), "the program has swept without a request");
+
+    let request = program.request("orders");
+    eventually("the program's first sweep", || program.is_conclusive()).await;
+    assert!(!program.has_member_below("eu") && read(&program.shared.spellings).is_empty());
+
+    drop(request);
+    assert!(program.shared.has_work(), "the service's group has yet to be dropped");
+    program.shared.in_turn(Shared::sweep);
+    assert!(!program.shared.has_work());
+}

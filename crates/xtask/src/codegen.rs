@@ -1,4 +1,4 @@
-//! Generates `tidings-core`'s `wire/aiocluster/generated.rs` from `proto/tidings.proto`, without `protoc`.
+//! Generates `tidings-core`'s `wire/generated.rs` from `proto/tidings.proto`, without `protoc`.
 //!
 //! The output is checked in, so that users of tidings need no build script. The tests check that it is up to date, and
 //! that the schema is compatible with aiocluster's.
@@ -20,7 +20,7 @@ pub fn run() -> Result<()> {
 
 /// Returns the path of the checked-in output of [`generate`].
 fn generated_path() -> PathBuf {
-    repository().join("crates/tidings-core/src/wire/aiocluster/generated.rs")
+    repository().join("crates/tidings-core/src/wire/generated.rs")
 }
 
 /// Parses `proto/tidings.proto`.

@@ -15,7 +15,7 @@ mod datagrams;
 mod dns;
 mod endpoint;
 #[allow(missing_docs, unreachable_pub, reason = "it is generated")]
-#[path = "../../../tidings-core/src/wire/aiocluster/generated.rs"]
+#[path = "../../../tidings-core/src/wire/generated.rs"]
 mod generated;
 mod key_file;
 mod link;

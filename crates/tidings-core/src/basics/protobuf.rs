@@ -1,14 +1,18 @@
-//! Writes protobuf fields. The same code measures a message and encodes it, so the two cannot disagree.
+//! Writes protobuf fields, and reads varints. The same code measures a message and encodes it, so the two cannot
+//! disagree.
+//!
+//! prost has such helpers too, but they are not part of its public API.
 
 use alloc::vec::Vec;
-
-use prost::encoding::encoded_len_varint;
 
 /// Protobuf's wire types.
 const VARINT: u64 = 0;
 const FIXED64: u64 = 1;
 pub(crate) const LENGTH_DELIMITED: u64 = 2;
 pub(crate) const FIXED32: u64 = 5;
+
+/// The length of the longest varint. Its last byte holds only the 64th bit.
+const MAX_VARINT_LEN: usize = 10;
 
 /// A protobuf message.
 pub(crate) trait Fields {
@@ -109,7 +113,6 @@ impl Sink for Vec<u8> {
         self.extend_from_slice(bytes);
     }
 
-    // With prost's `encode_varint`, a round in aiocluster's dialect takes 5 % more instructions.
     #[inline]
     #[allow(clippy::cast_possible_truncation, reason = "the low seven bits are what is wanted")]
     fn varint(&mut self, mut value: u64) {
@@ -148,7 +151,7 @@ impl Sink for Length {
 
     #[inline]
     fn varint(&mut self, value: u64) {
-        self.0 += encoded_len_varint(value);
+        self.0 += varint_len(value);
     }
 
     #[inline]
@@ -161,4 +164,75 @@ impl Sink for Length {
 #[inline]
 pub(crate) fn nested_len(tag: u32, body_len: usize) -> usize {
     Length::of(|out| out.head(tag, body_len)) + body_len
+}
+
+/// Returns the length of `value` as a varint.
+#[inline]
+fn varint_len(value: u64) -> usize {
+    let bits = (value | 1).ilog2() + 1;
+    // Up to 64 bits, this equals `bits.div_ceil(7)`, which takes more instructions.
+    ((9 * bits + 64) / 64) as usize
+}
+
+/// Takes a varint from the front of `rest`. Returns `None` if it is truncated or exceeds 64 bits.
+#[inline]
+pub(crate) fn take_varint(rest: &mut &[u8]) -> Option<u64> {
+    // Both arms do the same, but the first compiles without a bounds check for each byte.
+    let (value, len) = match rest.first_chunk::<MAX_VARINT_LEN>() {
+        Some(chunk) => read_varint(chunk)?,
+        None => read_varint(rest)?,
+    };
+    *rest = &rest[len..];
+    Some(value)
+}
+
+/// Returns the value and the length of the varint that `bytes` begin with.
+#[inline(always)]
+fn read_varint(bytes: &[u8]) -> Option<(u64, usize)> {
+    let mut value = 0;
+    for index in 0..MAX_VARINT_LEN - 1 {
+        let byte = *bytes.get(index)?;
+        value |= u64::from(byte & 0x7f) << (7 * index);
+        if byte < 0x80 {
+            return Some((value, index + 1));
+        }
+    }
+
+    let last = *bytes.get(MAX_VARINT_LEN - 1)?;
+    if last > 1 { None } else { Some((value | u64::from(last) << 63, MAX_VARINT_LEN)) }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec;
+
+    use prost::encoding::{decode_varint, encoded_len_varint};
+
+    use super::*;
+
+    #[test]
+    fn varints_are_as_long_as_in_prost() {
+        for shift in 0..64 {
+            for value in [0, 1 << shift, u64::MAX >> shift] {
+                assert_eq!(varint_len(value), encoded_len_varint(value), "{value}");
+            }
+        }
+    }
+
+    #[test]
+    fn varints_are_read_and_refused_as_in_prost() {
+        for len in 0..=MAX_VARINT_LEN + 1 {
+            for filler in [0x80, 0xa5, 0xff] {
+                for last in 0..=u8::MAX {
+                    for tail in [&[][..], &[last], &[last, 1], &[last; 12]] {
+                        let bytes = [&vec![filler; len], tail].concat();
+                        let (mut our_rest, mut their_rest) = (&bytes[..], &bytes[..]);
+                        let ours = take_varint(&mut our_rest).map(|value| (value, our_rest));
+                        let theirs = decode_varint(&mut their_rest).ok().map(|value| (value, their_rest));
+                        assert_eq!(ours, theirs, "{bytes:x?}");
+                    }
+                }
+            }
+        }
+    }
 }

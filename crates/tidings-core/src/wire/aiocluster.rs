@@ -20,11 +20,6 @@ mod digest;
 mod encode;
 mod encoded_digest;
 pub(in crate::wire) mod entry;
-/// The types that prost generates from the schema. Tests check this module's reader and writer against them.
-#[cfg(test)]
-#[rustfmt::skip]
-#[allow(dead_code, clippy::all, unreachable_pub, unused_qualifications, reason = "written by prost-build")]
-pub(in crate::wire) mod generated;
 pub(crate) mod size;
 mod subjects;
 mod tag;

@@ -5,9 +5,8 @@
 
 use alloc::sync::Arc;
 
-use prost::encoding::decode_varint;
-
 use crate::basics::id::refused_char;
+use crate::basics::protobuf::take_varint;
 use crate::config::limits::DecodeLimits;
 use crate::wire::DecodeError;
 
@@ -156,7 +155,7 @@ impl<'a> Fields<'a> {
 
     #[inline(never)]
     fn long_varint(&mut self) -> Option<u64> {
-        decode_varint(&mut self.rest).ok()
+        take_varint(&mut self.rest)
     }
 
     #[inline]

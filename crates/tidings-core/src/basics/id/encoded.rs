@@ -7,10 +7,8 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::ops::{Range, RangeFrom};
 
-use prost::encoding::decode_varint;
-
 use super::Address;
-use crate::basics::protobuf::{Fields, LENGTH_DELIMITED, Length, Sink, nested_len};
+use crate::basics::protobuf::{Fields, LENGTH_DELIMITED, Length, Sink, nested_len, take_varint};
 
 /// The field number of an id, the same in all messages.
 pub(crate) const FIELD: u32 = 1;
@@ -87,7 +85,7 @@ pub(crate) fn name(id: &[u8]) -> Option<&[u8]> {
     let mut len = u64::from(*len);
     if len >= 0x80 {
         rest = id.get(1..)?;
-        len = decode_varint(&mut rest).ok()?;
+        len = take_varint(&mut rest)?;
     }
     rest.get(..usize::try_from(len).ok()?)
 }

@@ -7,8 +7,6 @@ use alloc::vec::Vec;
 
 use prost::Message as _;
 
-use super::generated::packet_pb::Msg;
-use super::generated::*;
 use super::*;
 use crate::basics::id::{Address, NodeId, encoded};
 use crate::config::limits::{DecodeLimits, MAX_VERSION};
@@ -17,6 +15,8 @@ use crate::state::ValueStatus;
 use crate::wire::DecodeError;
 use crate::wire::aiocluster::Subject;
 use crate::wire::claim::DialectClaim;
+use crate::wire::generated::packet_pb::Msg;
+use crate::wire::generated::*;
 
 mod against_prost;
 

@@ -10,7 +10,7 @@ use super::*;
 use crate::config::limits::DecodeLimits;
 use crate::testing::id;
 use crate::wire::DecodeError;
-use crate::wire::aiocluster::generated::TidingsPacketPb;
+use crate::wire::generated::TidingsPacketPb;
 
 fn wide() -> DecodeLimits {
     DecodeLimits { max_packet_bytes: usize::MAX, ..DecodeLimits::default() }

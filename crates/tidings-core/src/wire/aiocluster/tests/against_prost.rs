@@ -13,10 +13,10 @@ use crate::config::settings::Settings;
 use crate::reconcile::{Delta, NodeDelta};
 use crate::state::{KeyValueUpdate, ValueStatus};
 use crate::wire::DecodeError;
-use crate::wire::aiocluster::generated::packet_pb::Msg;
-use crate::wire::aiocluster::generated::*;
 use crate::wire::aiocluster::*;
 use crate::wire::aiocluster::{Digest, NodeDigest};
+use crate::wire::generated::packet_pb::Msg;
+use crate::wire::generated::*;
 
 proptest! {
     #[test]

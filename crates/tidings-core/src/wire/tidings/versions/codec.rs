@@ -4,10 +4,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::num::NonZeroU8;
 
-use prost::encoding::decode_varint;
-
 use super::{Hint, Listed, Lists, MAX_LIST_ITEMS, MAX_REFERRALS, Offer, PieceSize, Slice, Update, Versions};
-use crate::basics::protobuf::{Fields, Length, Sink};
+use crate::basics::protobuf::{Fields, Length, Sink, take_varint};
 use crate::config::limits::{DecodeLimits, MAX_VERSION};
 use crate::state::{KeyValueUpdate, ValueStatus};
 use crate::wire::DecodeError;
@@ -302,7 +300,7 @@ struct ListReader<'a>(&'a [u8]);
 
 impl<'a> ListReader<'a> {
     fn varint(&mut self) -> Option<u64> {
-        decode_varint(&mut self.0).ok()
+        take_varint(&mut self.0)
     }
 
     /// Reads a number that is written as its distance from `base`.

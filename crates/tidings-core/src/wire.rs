@@ -17,3 +17,4 @@ mod reader;
 pub mod tidings;
 
 pub use error::DecodeError;
+pub(crate) use reader::count_fields;

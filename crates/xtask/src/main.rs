@@ -13,7 +13,7 @@ enum Tool {
     Ablate(xtask::ablate::Args),
     /// List the public API in a rustdoc JSON file; `.ci/run api` does this for each library
     Api { json: PathBuf },
-    /// Write the core's protobuf types from proto/tidings.proto
+    /// Write the core's protobuf types from the schemas in proto
     #[cfg(feature = "codegen")]
     Codegen,
     /// Plant bugs in the core, and list those that the tests miss

@@ -50,6 +50,16 @@ pub(in crate::wire) fn read_fields<'a>(
     Ok(())
 }
 
+/// Returns how often the field `tag` occurs in a message. Allocates nothing.
+pub(crate) fn count_fields(message: &'static str, bytes: &[u8], tag: u32) -> Result<usize, DecodeError> {
+    let mut count = 0;
+    read_fields(message, bytes, |found, _| {
+        count += usize::from(found == tag);
+        Ok(())
+    })?;
+    Ok(count)
+}
+
 /// Reads a packet of either dialect, and returns its cluster id. Calls `take` for all other fields.
 pub(in crate::wire) fn read_packet<'a>(
     message: &'static str,

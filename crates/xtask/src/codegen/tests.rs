@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use protox::prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 use protox::prost_reflect::prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorProto};
 
-use super::{COMMAND, generate, generated_path};
+use super::{COMMAND, PACKETS, SCHEMAS};
 
 /// aiocluster's fields, as message name, field number, field name and type.
 const WIRE: &[(&str, i32, &str, &str)] = &[
@@ -101,16 +101,18 @@ fn the_messages_and_the_statuses_are_those_of_aiocluster() {
 
 #[test]
 fn the_checked_in_code_is_up_to_date() {
-    let path = generated_path();
-    let checked_in = std::fs::read_to_string(&path).unwrap();
-    let generated = generate().unwrap();
-    let differing = generated.lines().zip(checked_in.lines()).position(|(now, then)| now != then);
-    assert!(
-        generated == checked_in,
-        "{} is out of date with proto/tidings.proto (first difference in line {}); run `{COMMAND}` and commit the result",
-        path.display(),
-        differing.unwrap_or_else(|| generated.lines().count().min(checked_in.lines().count())) + 1,
-    );
+    for schema in SCHEMAS {
+        let checked_in = std::fs::read_to_string(tidings_harness::repository().join(schema.output)).unwrap();
+        let generated = schema.generate().unwrap();
+        let equal_lines = generated.lines().zip(checked_in.lines()).take_while(|(now, then)| now == then).count();
+        assert!(
+            generated == checked_in,
+            "{} is out of date with {} (first difference in line {}); run `{COMMAND}` and commit the result",
+            schema.output,
+            schema.source,
+            equal_lines + 1,
+        );
+    }
 }
 
 #[test]
@@ -121,7 +123,7 @@ fn the_schema_is_proto3_and_has_no_package() {
 
 /// Returns the schema without the types of the tidings dialect.
 fn schema() -> FileDescriptorProto {
-    let mut files = super::schema().expect("the schema parses").file;
+    let mut files = PACKETS.parse().expect("the schema parses").file;
     assert_eq!(files.len(), 1, "the schema imports nothing");
     let mut file = files.remove(0);
     file.message_type.retain(|message| !OWN_TYPES.contains(&message.name()));
@@ -145,22 +147,4 @@ fn type_of(message: &DescriptorProto, field: &FieldDescriptorProto) -> String {
         field.oneof_index.filter(|_| !optional).and_then(|index| message.oneof_decl.get(usize::try_from(index).ok()?));
     let suffix = oneof.map_or_else(String::new, |oneof| format!(" in {}", oneof.name()));
     format!("{label}{name}{suffix}")
-}
-
-/// A test of the driver encodes the same message by hand.
-#[test]
-fn shared_map_schema_describes_its_sample() {
-    let folder = tidings_harness::repository().join("proto");
-    let mut compiler = protox::Compiler::new([&folder]).unwrap();
-    compiler.open_file(folder.join("shared_map.proto")).unwrap();
-    let descriptor = compiler.descriptor_pool().get_message_by_name("tidings.shared_map.MessagePb").unwrap();
-    let sample = std::fs::read(folder.join("shared_map.bin")).unwrap();
-
-    let mut message = protox::prost_reflect::DynamicMessage::decode(descriptor, &sample[..]).unwrap();
-    assert_eq!(message.unknown_fields().count(), 0);
-    assert_eq!(message.take_field_by_name("buckets").unwrap().as_bytes().unwrap().len(), 2_048);
-    assert_eq!(
-        message.to_string(),
-        r#"kind:LAST_PAGE,hash:72623859790382856,is_open:true,after:"a",entries:[{key:"empty",value:"",stamp:7},{key:"old",stamp:9}],ticket:3"#
-    );
 }

@@ -41,7 +41,16 @@ fn deletions(count: u64, first_stamp: u64) -> Vec<SharedEntry> {
 fn fetch(replica: &mut Replica, entries: Vec<SharedEntry>) {
     replica.insert_participant(&id(1), true);
     replica.set_synced(NOW, true);
-    for message in [Message::new(Kind::Tell), Message { entries, ..Message::new(Kind::LastPage) }] {
+
+    let mut messages = vec![Message::new(Kind::Tell)];
+    let mut after = String::new();
+    for page in entries.chunks(500) {
+        messages.push(Message { after, entries: page.to_vec(), ..Message::new(Kind::Page) });
+        after = page.last().unwrap().key.to_string();
+    }
+    messages.push(Message { after, ..Message::new(Kind::LastPage) });
+
+    for message in messages {
         replica.handle_message(NOW, &id(1), &Message { hash: 1, is_open: true, ..message }.encode());
         replica.handle_timeout(NOW);
     }
@@ -69,7 +78,6 @@ fn hashes_are_those_of_the_schema() {
     assert_eq!(opened(&[entry("colour", Some("blue"), 7), entry("old", None, 9)]).table.hash, 0x174e_0e78_0a1f_9458);
 }
 
-/// A test in `xtask` reads the same file with the schema.
 #[test]
 fn messages_are_those_of_the_schema() {
     let sample = std::fs::read(concat!(env!("CARGO_MANIFEST_DIR"), "/../../proto/shared_map.bin")).unwrap();
@@ -88,6 +96,48 @@ fn messages_are_those_of_the_schema() {
     let unknown_fields = b"\x40\x01\x4a\x01x\x55abcd";
     assert_eq!(Message::decode(&[&body[..], unknown_fields].concat()), Some(message));
     assert_eq!(Message::decode(&body[..body.len() - 1]), None);
+}
+
+#[test]
+fn zero_hash_is_written_but_may_be_missing() {
+    let ask = Message::new(Kind::Ask);
+    assert_eq!(ask.encode(), [TAG, b"\x08\x01\x11", &[0; 8]].concat());
+    assert_eq!(Message::decode(&[TAG, b"\x08\x01"].concat()), Some(ask));
+}
+
+#[test]
+fn message_is_refused_just_beyond_each_limit() {
+    let page = |entries| Message { entries, ..Message::new(Kind::Page) };
+    for excess in [0, 1] {
+        let messages = [
+            ("entries", page(vec![entry("k", None, 0); 1_024 + excess])),
+            ("short key", page(vec![entry(&"k".repeat(1 - excess), None, 0)])),
+            ("long key", page(vec![entry(&"k".repeat(512 + excess), None, 0)])),
+            ("value", page(vec![entry("k", Some(&"v".repeat(16_384 + excess)), 0)])),
+            ("stamp", page(vec![entry("k", None, MAX_STAMP + excess as u64)])),
+            ("few buckets", Message { buckets: vec![1; 256 - excess], ..Message::new(Kind::Fetch) }),
+            ("many buckets", Message { buckets: vec![1; 256 + excess], ..Message::new(Kind::Fetch) }),
+        ];
+        for (limit, message) in messages {
+            assert_eq!(Message::decode(&message.encode()).is_some(), excess == 0, "{limit}");
+        }
+    }
+}
+
+#[test]
+fn fullest_page_is_accepted() {
+    let shortest = entry("k", None, 0);
+    let count = pulls::PAGE_BYTES / wire::encoded_len(&shortest);
+    let page = Message { entries: vec![shortest; count], ..Message::new(Kind::Page) };
+    assert_eq!(Message::decode(&page.encode()), Some(page));
+}
+
+#[test]
+fn wrong_type_or_text_is_refused_but_an_unknown_kind_is_not() {
+    let decode = |fields: &[u8]| Message::decode(&[TAG, fields].concat());
+    assert_eq!(decode(b"\x10\x01"), None, "the hash as a varint");
+    assert_eq!(decode(b"\x32\x03\x0a\x01\xff"), None, "a key that is not UTF-8");
+    assert_eq!(decode(b"\x08\x63"), Some(Message::new(Kind::Unknown)));
 }
 
 #[test]

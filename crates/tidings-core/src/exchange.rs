@@ -193,7 +193,7 @@ impl Exchange {
 
     /// Returns the deadlines of the step that begins now.
     ///
-    /// While at least half of the places for accepted exchanges are taken, those exchanges get a third of the time.
+    /// While at least half of the slots for accepted exchanges are taken, those exchanges get a third of the time.
     /// Under heavy packet loss, or if a peer only holds connections open, most slower exchanges fail anyway and keep
     /// other peers out.
     fn due(&self, Timing { active, timeouts, .. }: Timing<'_>) -> Due {
@@ -239,7 +239,7 @@ impl Exchanges {
     }
 
     /// Accepts an exchange that a peer opened up to `may_have_waited` ago. Returns `None` if too many are open, in
-    /// total or from this peer. The last quarter of the places is reserved for peers that have none yet, so that a few
+    /// total or from this peer. The last quarter of the slots is reserved for peers that have none yet, so that a few
     /// greedy peers cannot lock the others out.
     pub(crate) fn accept(
         &mut self,
@@ -252,15 +252,15 @@ impl Exchanges {
         let caller = caller_network(from);
         let its_own = self.accepted_by_ip.get(&caller).copied().unwrap_or(0);
         self.deadlines.set_crowded(self.accepted >= max.div_ceil(2));
-        let places = if its_own == 0 { max } else { max - max / 4 };
-        if self.accepted + self.aborts.len() >= places || its_own >= max_per_ip {
+        let slots = if its_own == 0 { max } else { max - max / 4 };
+        if self.accepted + self.aborts.len() >= slots || its_own >= max_per_ip {
             return None;
         }
         let exchange = Exchange::new(timing, Stage::Syn { accepted_at: timing.now, may_have_waited });
         Some(self.insert(timing, Exchange { accepted_from: Some(from), ..exchange }))
     }
 
-    /// Accepts a further exchange on a connection that has kept its place.
+    /// Accepts a further exchange on a connection that has kept its slot.
     pub(crate) fn accept_again(&mut self, timing: Timing<'_>, connection: ExchangeId, from: IpAddr, stage: Stage) {
         let exchange = Exchange { accepted_from: Some(from), ..Exchange::new(timing, stage) };
         self.insert_as(connection, exchange.due(timing), exchange);
@@ -344,7 +344,7 @@ impl Exchanges {
     }
 
     /// Gives a transfer time for its next piece, after one of `bytes`. A transfer that is slower than `MIN_RATE` uses
-    /// up its total timeout, so that a slow peer holds no place for ever.
+    /// up its total timeout, so that a slow peer holds no slot for ever.
     ///
     /// Protocol: `slowest-transfer`.
     pub(crate) fn prolong(&mut self, timing: Timing<'_>, id: ExchangeId, bytes: usize) {
@@ -368,8 +368,8 @@ impl Exchanges {
     }
 
     /// Postpones all deadlines until at least `active`.
-    pub(crate) fn spare_until(&mut self, active: Instant) {
-        self.deadlines.spare_until(active);
+    pub(crate) fn extend_deadlines_to(&mut self, active: Instant) {
+        self.deadlines.extend_to(active);
     }
 
     /// Returns the exchanges whose deadline has passed. Each must then be closed.

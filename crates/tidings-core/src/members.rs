@@ -22,6 +22,7 @@ use crate::suspicion::Detector;
 
 mod addresses;
 mod bindings;
+mod capacity;
 mod challenger;
 pub(crate) mod conflict;
 mod contact;
@@ -37,20 +38,21 @@ mod names;
 mod outage;
 mod peer;
 mod peers;
-mod places;
 mod positions;
 mod precedence;
 mod proof;
 mod pulse;
 mod rank;
 mod report;
-mod room;
+mod slots;
 mod unproven;
 mod upkeep;
 mod verdict;
 
 use addresses::Addresses;
 use bindings::Bindings;
+use capacity::Capacity;
+pub use capacity::KeptOut;
 pub(crate) use challenger::Challenger;
 use ended::EndedRuns;
 pub(crate) use ended::{Echo, EndedRun, RunId};
@@ -66,8 +68,6 @@ use positions::Positions;
 pub(crate) use precedence::Provenance;
 pub(crate) use rank::Rank;
 pub(crate) use report::{NodeReport, ReportedVersions};
-pub use room::KeptOut;
-use room::Room;
 use unproven::Unproven;
 pub(crate) use verdict::capped_incarnation;
 
@@ -120,15 +120,15 @@ pub(crate) struct Members {
     due: Timers<NodeId>,
     /// Bytes of all peers' keys and values.
     state_bytes: usize,
-    room: Room,
+    capacity: Capacity,
     pub(crate) outages: Outages,
     /// When each peer's next key-value expires. Most peers have no entry.
     ending: Timers<NodeId>,
     /// The members that were never live here.
     unproven: Unproven,
-    /// The live members. The door keeps them up to date.
+    /// The live members. `peers::door` updates this set with every change of a member.
     live: Positions,
-    /// Whether a newcomer was refused for lack of a place since the last `free_places`.
+    /// Whether a newcomer was refused for lack of a slot since the last `free_slots`.
     is_crowded: bool,
     listed: Listed,
     /// The empty state, shared by all peers with no known key-values.
@@ -149,7 +149,7 @@ impl Members {
             conflicts: BTreeSet::new(),
             due: Timers::default(),
             state_bytes: 0,
-            room: Room::default(),
+            capacity: Capacity::default(),
             outages: Outages::default(),
             ending: Timers::default(),
             unproven: Unproven::default(),

@@ -55,7 +55,8 @@ pub struct Node {
     tidings: Option<Box<Tidings>>,
     exchanges: Exchanges,
     datagrams: Datagrams,
-    /// The undrained transmits, each after the latest exchange id at the time when it was queued.
+    /// The transmits that the caller has not polled yet. Each is paired with the newest exchange id at the time when it
+    /// was queued.
     transmits: VecDeque<(ExchangeId, Transmit)>,
     seeds: Vec<Address>,
     seed_search: SeedSearch,
@@ -189,23 +190,30 @@ impl Node {
         self.input(now, |node, at| {
             node.clock.timer_came(at.now, deadline, node.knowledge.config.shortest_suspicion() / 4);
 
+            // Where a datagram or a reused connection has brought no answer, ask again on a new connection. Then end the
+            // exchanges and the own key-values whose time is up.
             node.fall_back_to_connections(at);
-            node.overtake_slow(at);
+            node.redial_slow_exchanges(at);
             node.end_overdue(at);
             node.knowledge.change_own(at, |own, changes| own.expire_lifetimes(at.now, changes));
 
             if at.now >= node.next_round {
-                node.tend_pool(at);
+                // Once per gossip interval: close unneeded connections, gossip, renew the connection whose end reveals a
+                // killed neighbour, and check whether this node is cut off.
+                node.maintain_pool(at);
                 node.run_round(at);
-                node.renew_kept(at);
+                node.renew_watch_connection(at);
                 node.update_isolation();
             } else {
+                // A member whose heartbeats have stopped may time out between two rounds.
                 node.knowledge.refresh_due(at);
             }
 
             node.search_seeds(at);
             node.redial_seeds(at);
-            node.wake_tidings(at);
+
+            // Count late answers as failures, and act on the probes, verdicts and news that are due.
+            node.run_tidings_timers(at);
             node.finish_farewell_if_over();
         });
     }
@@ -400,8 +408,8 @@ impl Node {
         self.input_at(at, act)
     }
 
-    /// Runs `act`. Afterwards, the fingerprint and the news follow all changes, and the queued dials are opened as far as
-    /// the pacer allows. One input may run within another.
+    /// Runs `act`. Then updates the fingerprint and the news with the members that `act` has changed, and opens the
+    /// queued dials that the pacer allows. One input may run within another.
     fn input_at<T>(&mut self, at: Moment, act: impl FnOnce(&mut Node, Moment) -> T) -> T {
         let done = act(self, at);
         self.follow_and_dial();
@@ -448,9 +456,10 @@ impl Node {
         if self.clock.notice(self.now, expected, tolerance) {
             self.knowledge.stats.pauses += 1;
             // Delay exchange timeouts: answers may be waiting in sockets, which are read only after the timers run.
-            self.exchanges.spare_until(self.clock.at(self.now) + MIN_PAUSE);
+            self.exchanges.extend_deadlines_to(self.clock.at(self.now) + MIN_PAUSE);
             let at = self.last_moment();
-            // A node that detects its lateness allows for short stalls anyway.
+            // A node that detects its lateness already gives its dials more time, so its detector can ignore a short
+            // stall.
             let is_short_stall = self.knowledge.pacer.detects_lateness && !is_long;
             if !is_short_stall && let Some(tidings) = &mut self.tidings {
                 tidings.woke(&self.knowledge, at, stopped_at);
@@ -473,11 +482,11 @@ impl Node {
         self.input_gaps.longest_wait(at.now, self.knowledge.pacer.busy_since(at.now))
     }
 
-    /// Accepts an exchange that the peer opened up to `may_have_waited` ago. Returns `None` if no place is free; idle
-    /// connections of the pool hold places too. Raises the heartbeat in either case.
+    /// Accepts an exchange that the peer opened up to `may_have_waited` ago. Returns `None` if no slot is free; idle
+    /// connections of the pool hold slots too. Raises the heartbeat in either case.
     fn accept_after(&mut self, at: Moment, from: IpAddr, may_have_waited: Duration) -> Option<ExchangeId> {
         let limits = &self.knowledge.config.limits;
-        let (held, held_by_ip) = self.knowledge.pool.held_places(from);
+        let (held, held_by_ip) = self.knowledge.pool.held_slots(from);
         let max = limits.max_accepted_exchanges.saturating_sub(held);
         let max_per_ip = limits.max_accepted_exchanges_per_ip.saturating_sub(held_by_ip);
         self.knowledge.own.heartbeat += 1;
@@ -492,7 +501,7 @@ impl Node {
 
     /// Ends an exchange, and removes its connection from the pool. It does not ask the caller to cut that connection.
     fn close(&mut self, exchange: ExchangeId, outcome: Outcome) {
-        // The failure of a connection that was used before says nothing about the peer.
+        // A proxy or NAT may have dropped a reused connection, so its failure is no evidence against the peer.
         let outcome = if self.knowledge.pool.is_asking(exchange) { Outcome::Cancelled } else { outcome };
         self.forget_pooled(exchange);
         self.end_exchange(exchange, outcome);
@@ -571,7 +580,7 @@ impl Node {
             _ => outcome,
         };
 
-        // An unanswered datagram says less than a refused connection, and does not replace it.
+        // An unanswered datagram must not overwrite the record of a refused connection, which is stronger evidence.
         if let Some((id, peer)) = self.peer_at(address)
             && (carrier == Carrier::Connection || peer.refused_at().is_none())
         {

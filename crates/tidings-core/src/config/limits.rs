@@ -36,7 +36,7 @@ pub struct Limits {
     /// Limits on a single packet.
     pub decode: DecodeLimits,
     /// The number of other nodes known at once, including dead ones, 1 to 1,000,000. At most a quarter of these
-    /// places (but at least 64) are for nodes that this node has never seen live. Further nodes are ignored unless a
+    /// slots (but at least 64) are for nodes that this node has never seen live. Further nodes are ignored unless a
     /// less important one can give way. Default: 20,000.
     pub max_nodes: usize,
     /// The number of forgotten nodes remembered, 1 to 1,000,000. Beyond it, the oldest are dropped. Default: 20,000.
@@ -52,7 +52,7 @@ pub struct Limits {
     /// The number of exchanges that peers may have open to this node, 1 to 65,536. The last quarter is reserved for
     /// peers that have none open yet. Default: 512.
     pub max_accepted_exchanges: usize,
-    /// The same per IPv4 address or IPv6 /64 network, 1 to 65,536, so that one peer cannot use up all places.
+    /// The same per IPv4 address or IPv6 /64 network, 1 to 65,536, so that one peer cannot use up all slots.
     /// Default: 128.
     pub max_accepted_exchanges_per_ip: usize,
     /// The number of events waiting to be drained, 1 to 10,000,000. Beyond it, the oldest are dropped. Default:

@@ -19,7 +19,7 @@ pub enum Deadline {
     /// `total`: every step was in time, but the whole exchange was not.
     Total,
     /// No timeout passed, but the node no longer needs the connection: the answer has arrived on another way, or a more
-    /// important exchange needs the place. This says nothing about the peer.
+    /// important exchange needs the slot. This says nothing about the peer.
     Superseded,
 }
 
@@ -52,7 +52,7 @@ pub(super) struct Deadlines {
     /// Whether `crowded` applies instead of `usual`.
     is_crowded: bool,
     /// The time before which no exchange is overdue.
-    spared_until: Instant,
+    extended_to: Instant,
 }
 
 impl Deadlines {
@@ -79,8 +79,8 @@ impl Deadlines {
     }
 
     /// Postpones all deadlines until at least `active`.
-    pub(super) fn spare_until(&mut self, active: Instant) {
-        self.spared_until = active;
+    pub(super) fn extend_to(&mut self, active: Instant) {
+        self.extended_to = active;
     }
 
     fn in_force(&self) -> &Timers<ExchangeId> {
@@ -99,12 +99,12 @@ impl Deadlines {
 
     /// Returns the next deadline.
     pub(super) fn next(&self) -> Option<Instant> {
-        self.in_force().next().map(|due| self.spared_until.max(due))
+        self.in_force().next().map(|due| self.extended_to.max(due))
     }
 
     /// Returns the exchanges whose deadline has passed, earliest first.
     pub(super) fn overdue(&self, active: Instant) -> Vec<ExchangeId> {
-        if active < self.spared_until {
+        if active < self.extended_to {
             return Vec::new();
         }
         self.in_force().iter().take_while(|(due, _)| *due <= active).map(|(_, exchange)| *exchange).collect()

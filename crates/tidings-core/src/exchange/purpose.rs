@@ -146,7 +146,7 @@ impl Purpose {
         (self.is_brief() && !self.is_probe()) || matches!(self, Purpose::Deliver(_))
     }
 
-    /// Returns whether a late answer still matters so much that the exchange keeps its place when places are scarce.
+    /// Returns whether a late answer still matters so much that the exchange keeps its slot when slots are scarce.
     pub(crate) fn is_worth_waiting(self) -> bool {
         matches!(
             self,

@@ -201,10 +201,10 @@ fn overdue_exchanges_are_sorted_and_exclude_closed_ones() {
 }
 
 #[test]
-fn spared_exchanges_do_not_time_out() {
+fn exchanges_with_extended_deadlines_do_not_time_out() {
     let mut exchanges = Exchanges::default();
     let accepted = exchanges.accept(at(0), Duration::ZERO, A, 9, 9).unwrap();
-    exchanges.spare_until(Instant::from_secs(5));
+    exchanges.extend_deadlines_to(Instant::from_secs(5));
     assert_eq!((exchanges.next_due(), exchanges.overdue(Instant::from_nanos(4_999_999_999))), (secs(5), Vec::new()));
     assert_eq!(exchanges.overdue(Instant::from_secs(5)), [accepted]);
 }

@@ -42,10 +42,10 @@ impl Bindings {
         if id.tls_name().is_none() {
             return;
         }
-        let has_room = self.of.len() < max;
+        let has_capacity = self.of.len() < max;
         match self.of.get_mut(id.name()) {
             Some(binding) if binding.is_of(id) => binding.owner = id.clone(),
-            None if has_room => {
+            None if has_capacity => {
                 self.of.insert(id.name().to_string(), Binding { owner: id.clone(), told_at: None });
             }
             _ => {}

@@ -110,7 +110,8 @@ impl Challenger {
     fn hear_proof(&mut self, env: &Env<'_>, provenance: Provenance, is_current: bool) {
         self.may_be_predecessor &= !is_current;
         let provenance = match provenance {
-            // A kernel retransmits an answer after its process has ended.
+            // A kernel may retransmit an answer after its process has ended, so an old answer does not prove that the
+            // run is still at its address.
             Provenance::Own(_) if !is_current => Provenance::Own(Proof::Presence),
             _ => provenance,
         };

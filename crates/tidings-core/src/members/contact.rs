@@ -46,7 +46,8 @@ impl Members {
         let millis = u16::try_from(round_trip.as_millis()).unwrap_or(u16::MAX);
         let changed = self.change_by_id(id, |peer| {
             peer.round_trip = Some(NonZeroU32::new(micros).unwrap_or(NonZeroU32::MIN));
-            // No link answers in no time, but a coarse clock or a simulator's shortcut may say so.
+            // Ignore a round trip of zero, which only a coarse clock or a simulator reports. As the base, it would make
+            // real answers seem slow.
             if !round_trip.is_zero() {
                 peer.pulse.base_round_trip = millis.min(peer.pulse.base_round_trip.saturating_add(1));
             }
@@ -80,8 +81,9 @@ impl Peer {
         self.cold().is_some_and(|cold| cold.failure.is_some())
     }
 
-    /// Returns whether to ask the peer if it has really left: it is still live, or it has outlived the farewell. The
-    /// latter needs a sign of life since the last dial if that failed, and otherwise an unconfirmed farewell.
+    /// Returns whether to ask the peer if it has really left. A live peer is asked when its farewell or leave is only
+    /// hearsay. A peer that is listed as left is asked if it has outlived its farewell, and either was seen after the
+    /// last dial failed or, without such a failure, never confirmed the farewell.
     pub(crate) fn is_to_confirm_farewell(&self, config: &Config) -> bool {
         let is_open = match self.cold().and_then(|cold| cold.failure) {
             Some(failure) => self.pulse.last_seen().instant() > failure.at,

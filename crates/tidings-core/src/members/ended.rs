@@ -16,7 +16,7 @@ pub(super) const BEATS_TO_RETURN: u32 = 3;
 /// The table of ended runs.
 ///
 /// A member's predecessor stays until the member is replaced or forgotten. It then counts as forgotten itself, unless
-/// it shares its id with a later run. A forgotten id stays while there is room and a peer might still report it.
+/// it shares its id with a later run. A forgotten id stays while there is capacity and a peer might still report it.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct EndedRuns {
@@ -189,9 +189,9 @@ impl EndedRuns {
         }
     }
 
-    /// Inserts a forgotten run, evicting the oldest if there is no room.
+    /// Inserts a forgotten run, evicting the oldest if there is no capacity.
     fn insert_forgotten(&mut self, env: &Env<'_>, run: RunId, row: EndedRun) {
-        while !self.has_room(env) {
+        while !self.has_capacity(env) {
             let Some((_, oldest)) = self.order.first().cloned() else { break };
             self.remove(&oldest);
         }
@@ -222,7 +222,7 @@ impl EndedRuns {
             if !is_welcome {
                 env.stats.forgotten_ignored += 1;
             }
-            if !is_welcome && self.has_room(env) {
+            if !is_welcome && self.has_capacity(env) {
                 let row = EndedRun::forgotten(env, report.heartbeat, LastSeen::at(env.now));
                 self.insert_forgotten(env, RunId { id: report.id.clone(), run: report.run }, row);
             }
@@ -255,7 +255,7 @@ impl EndedRuns {
     }
 
     /// Returns whether another node can be remembered without evicting one.
-    pub(super) fn has_room(&self, env: &Env<'_>) -> bool {
+    pub(super) fn has_capacity(&self, env: &Env<'_>) -> bool {
         self.forgotten_len() < env.config.limits.max_forgotten_nodes
     }
 

@@ -9,7 +9,7 @@ use crate::suspicion::Accusation;
 impl Members {
     /// Lists an unknown run as dead since `ended_at`, without an event. Returns whether it was admitted.
     ///
-    /// The run challenges no name, takes no other node's place, and does not return if it was forgotten here.
+    /// The run challenges no name, takes no other node's slot, and does not return if it was forgotten here.
     ///
     /// Protocol: `fetched-age`, `fetched-slots`.
     pub(crate) fn admit_ended(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>, ended_at: LastSeen) -> bool {
@@ -20,11 +20,11 @@ impl Members {
         let is_over = self.ended.is_forgotten(id)
             || self.ended.has_later(id)
             || ended_at.silence(env.now) >= env.config.failure_detector.dead_node_grace_period;
-        if is_name_taken || is_over || !self.has_spare_places(env.config) {
+        if is_name_taken || is_over || !self.has_spare_slots(env.config) {
             return false;
         }
 
-        let Some(position) = self.take_place(env, report) else { return false };
+        let Some(position) = self.take_slot(env, report) else { return false };
         self.change(position, |id, peer| {
             let cold = peer.cold_mut();
             cold.is_fetched = true;

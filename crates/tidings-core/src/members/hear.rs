@@ -31,7 +31,7 @@ impl Members {
         if !self.decide_admission(env, report) {
             return None;
         }
-        let Some(position) = self.take_place(env, report) else {
+        let Some(position) = self.take_slot(env, report) else {
             env.stats.nodes_refused += 1;
             self.is_crowded = true;
             return None;

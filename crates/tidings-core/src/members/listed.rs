@@ -129,10 +129,10 @@ impl Members {
         self.listed.stateful.len()
     }
 
-    /// Iterates over the listed members that may have key-values, with their positions. Starts at index `place` and
+    /// Iterates over the listed members that may have key-values, with their positions. Starts at `index` and
     /// wraps around.
-    pub(crate) fn stateful_from(&self, place: usize) -> impl Iterator<Item = (usize, &NodeId, &Peer)> {
-        self.listed.stateful.iter_from(place).filter_map(|position| {
+    pub(crate) fn stateful_from(&self, index: usize) -> impl Iterator<Item = (usize, &NodeId, &Peer)> {
+        self.listed.stateful.iter_from(index).filter_map(|position| {
             let (id, peer) = self.peers.at(position)?;
             Some((position, id, peer))
         })

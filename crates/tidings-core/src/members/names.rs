@@ -102,7 +102,7 @@ impl Peer {
 impl Members {
     /// Handles a report about a run that does not hold its name. Returns whether the run has become the holder.
     pub(super) fn hear_of_challenger(&mut self, env: &mut Env<'_>, position: usize, report: &NodeReport<'_>) -> bool {
-        // The holder and the challenger.
+        // Count two visits: to the holder and to the challenger.
         env.stats.work.visit(2);
 
         let Some((_, peer)) = self.peers.at(position) else { return false };
@@ -118,7 +118,8 @@ impl Members {
             let is_same_process = report.run.is_some() && report.run == peer.run();
             // A delayed report about the holder itself, under the id that it had before it moved.
             if is_same_process && report.id.generation_id() < id.generation_id() {
-                // Its versions are the same under both ids, and a newcomer's goal must include them.
+                // The holder's versions are the same under both ids. A joining node must learn them, or it would count
+                // as synced too early.
                 if report.provenance == Provenance::Relay {
                     peer.hear_version(env, report);
                 }
@@ -126,7 +127,8 @@ impl Members {
                 return false;
             }
 
-            // A process that has moved has numbered its ids itself.
+            // A report about the holder's own process needs no date: its generation rises with each move, which orders
+            // its ids.
             let is_current = is_same_process || is_dated_since(env, report, peer.pulse.first_heard());
             match peer.challenger_mut() {
                 Some(challenger) if challenger.is(report) => challenger.hear(env, report, is_current),
@@ -167,7 +169,8 @@ impl Members {
     /// Replaces the node at `position` with its challenger. If that is the same process at a new address, it keeps its
     /// key-values; any other run starts with none.
     fn take_over(&mut self, env: &mut Env<'_>, position: usize, challenger: Challenger) {
-        // A run that is replaced can no longer be asked about its farewell.
+        // A replaced run can no longer confirm that it has left. Believe the report now, or its leave would look like a
+        // crash.
         self.change(position, |id, old| {
             let is_said_to_leave = old.has_doubtful_farewell() || old.leave_report(env.config).is_some();
             if is_said_to_leave && !challenger.is_moved(id, old.run()) {
@@ -225,7 +228,7 @@ impl Members {
                 env.stats.departed_ignored += 1;
                 return;
             }
-            place => *place = Some(Box::new(Challenger::new(env, report, true, false, false))),
+            slot => *slot = Some(Box::new(Challenger::new(env, report, true, false, false))),
         }
         self.settle_namesake(env);
     }

@@ -427,8 +427,9 @@ impl Peer {
         self.proof.hear(env.active, env.detector.max_interval(), report.provenance);
         self.is_doubted &= !report.provenance.is_proved();
         self.run_is_proved |= report.provenance.is_proved();
-        // Only members with a run number are probed. One that lost it would wait for a verdict for ever. A real
-        // aiocluster node proves itself, which first ends all verdicts by changing the dialect.
+        // An unproved message must not erase the run number: a member without one is never probed, and would wait for a
+        // verdict for ever. A real aiocluster node proves itself, which first switches the dialect from verdicts to
+        // heartbeats.
         let needs_proof = self.run_is_proved || self.pulse.is_by_verdict();
         if report.provenance.is_proved() || (is_own_word && !needs_proof) {
             self.run = report.run;
@@ -492,7 +493,8 @@ impl Peer {
 
     /// Returns whether the peer was never live, but has not held its name for long enough to count as silent.
     fn is_new(&self, env: &Env<'_>) -> bool {
-        // It may have been a challenger for long. `since` alone would count a pause of this process.
+        // Both times are needed: `first_heard` alone would count the peer's time as a challenger, and `since` alone
+        // would count a pause of this process.
         let has_had_time = env.detector.is_long_after(self.pulse.first_heard(), env.active)
             && env.detector.is_long_after(self.since, env.now);
         self.was_never_live() && (self.is_alive(env) || !has_had_time)
@@ -517,7 +519,8 @@ impl Peer {
         self.gone_for(env.now) >= env.config.failure_detector.dead_node_grace_period
     }
 
-    /// Dates the end of a peer that is about to be listed as left. Up to `informed_at`, this node would have heard of it.
+    /// Estimates when a peer left, just before it is listed so. This node has missed no news up to `informed_at`, so it
+    /// would have heard of an earlier leave.
     ///
     /// Protocol: `grace-start`.
     pub(super) fn date_farewell(&mut self, informed_at: LastSeen) {

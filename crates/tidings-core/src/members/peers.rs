@@ -45,7 +45,7 @@ impl Peers {
         self.peers.len()
     }
 
-    /// Reserves room for exactly `more` further peers.
+    /// Reserves capacity for exactly `more` further peers.
     pub(super) fn reserve(&mut self, more: usize) {
         self.peers.reserve_exact(more);
     }

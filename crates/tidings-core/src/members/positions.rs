@@ -14,7 +14,7 @@ pub(super) fn short(number: usize) -> u32 {
 pub(super) struct Positions {
     list: Vec<u32>,
     /// For each position, its index in `list` plus one; 0 if it is not in the set.
-    places: Vec<u32>,
+    indexes: Vec<u32>,
 }
 
 impl Positions {
@@ -23,7 +23,7 @@ impl Positions {
     }
 
     pub(super) fn contains(&self, position: usize) -> bool {
-        self.places.get(position).is_some_and(|place| *place > 0)
+        self.indexes.get(position).is_some_and(|index| *index > 0)
     }
 
     /// Inserts or removes a position.
@@ -36,21 +36,21 @@ impl Positions {
     }
 
     fn insert(&mut self, position: usize) {
-        if self.places.len() <= position {
-            self.places.resize(position + 1, 0);
+        if self.indexes.len() <= position {
+            self.indexes.resize(position + 1, 0);
         }
         self.list.push(short(position));
-        self.places[position] = short(self.list.len());
+        self.indexes[position] = short(self.list.len());
     }
 
     fn remove(&mut self, position: usize) {
-        let Some(kept) = self.places.get_mut(position).map(core::mem::take) else { return };
-        let place = kept as usize;
-        if place == 0 || place > self.list.len() {
+        let Some(kept) = self.indexes.get_mut(position).map(core::mem::take) else { return };
+        let index = kept as usize;
+        if index == 0 || index > self.list.len() {
             return;
         }
-        self.list.swap_remove(place - 1);
-        if let Some(moved) = self.list.get(place - 1).and_then(|moved| self.places.get_mut(*moved as usize)) {
+        self.list.swap_remove(index - 1);
+        if let Some(moved) = self.list.get(index - 1).and_then(|moved| self.indexes.get_mut(*moved as usize)) {
             *moved = kept;
         }
     }
@@ -60,21 +60,21 @@ impl Positions {
         let was_in = position != last && self.contains(last);
         self.set(last, false);
         self.set(position, was_in);
-        self.places.truncate(last);
+        self.indexes.truncate(last);
     }
 
-    /// Returns the position at index `place`.
-    pub(super) fn get(&self, place: usize) -> Option<usize> {
-        self.list.get(place).map(|position| *position as usize)
+    /// Returns the position at `index`.
+    pub(super) fn get(&self, index: usize) -> Option<usize> {
+        self.list.get(index).map(|position| *position as usize)
     }
 
     /// Swaps the entries at indexes `a` and `b`.
     pub(super) fn swap(&mut self, a: usize, b: usize) {
         let (Some(at_a), Some(at_b)) = (self.get(a), self.get(b)) else { return };
         self.list.swap(a, b);
-        for (position, place) in [(at_a, b), (at_b, a)] {
-            if let Some(kept) = self.places.get_mut(position) {
-                *kept = short(place + 1);
+        for (position, index) in [(at_a, b), (at_b, a)] {
+            if let Some(kept) = self.indexes.get_mut(position) {
+                *kept = short(index + 1);
             }
         }
     }
@@ -83,18 +83,18 @@ impl Positions {
         self.list.iter().map(|position| *position as usize)
     }
 
-    /// Iterates over all positions once, starting at index `place` and wrapping around.
-    pub(super) fn iter_from(&self, place: usize) -> impl Iterator<Item = usize> {
-        let (before, after) = self.list.split_at(place.min(self.list.len()));
+    /// Iterates over all positions once, starting at `index` and wrapping around.
+    pub(super) fn iter_from(&self, index: usize) -> impl Iterator<Item = usize> {
+        let (before, after) = self.list.split_at(index.min(self.list.len()));
         after.iter().chain(before).map(|position| *position as usize)
     }
 
-    /// Returns whether the set has no duplicates and `places` matches `list`, for `invariants`.
+    /// Returns whether the set has no duplicates and `indexes` matches `list`, for `invariants`.
     pub(super) fn is_consistent(&self) -> bool {
-        let is_placed =
-            |(place, position): (usize, &u32)| self.places.get(*position as usize) == Some(&short(place + 1));
-        self.list.iter().enumerate().all(is_placed)
-            && self.places.iter().filter(|place| **place > 0).count() == self.list.len()
+        let is_indexed =
+            |(index, position): (usize, &u32)| self.indexes.get(*position as usize) == Some(&short(index + 1));
+        self.list.iter().enumerate().all(is_indexed)
+            && self.indexes.iter().filter(|index| **index > 0).count() == self.list.len()
     }
 }
 
@@ -146,9 +146,9 @@ mod tests {
     #[test]
     fn iteration_from_any_offset_visits_every_position() {
         let set = with(&[4, 2, 6]);
-        for place in 0..5 {
-            let mut all: Vec<usize> = set.iter_from(place).collect();
-            assert_eq!(all.first(), Some(&[4, 2, 6, 4, 4][place]));
+        for index in 0..5 {
+            let mut all: Vec<usize> = set.iter_from(index).collect();
+            assert_eq!(all.first(), Some(&[4, 2, 6, 4, 4][index]));
             all.sort_unstable();
             assert_eq!(all, [2, 4, 6]);
         }

@@ -61,7 +61,7 @@ pub(super) struct History {
     pub(super) is_by_verdict: bool,
     /// The challenger has kept showing signs of life for a long time.
     pub(super) has_stayed_alive: bool,
-    /// So have both runs.
+    /// Both runs have kept showing signs of life for a long time.
     pub(super) both_stayed_alive: bool,
     /// The two runs are known to be in conflict.
     pub(super) is_conflict_known: bool,
@@ -96,7 +96,7 @@ pub(super) fn is_dated_since(env: &Env<'_>, report: &NodeReport<'_>, first_heard
     age <= env.active.saturating_duration_since(first_heard)
 }
 
-/// Returns the challenger's standing with only what suggests that it still runs.
+/// Returns the challenger's standing, without signs of life and proof if those may stem from a run that has ended.
 ///
 /// A run that overlapped with the holder may have ended first, and nobody probes a challenger. So hearsay counts only
 /// if the challenger was seen after the holder, unless a successor is expected. If probes decide, a former holder must

@@ -512,7 +512,7 @@ mod forgotten;
 mod hear;
 mod histories;
 mod names;
-mod places;
+mod slots;
 mod told;
 
 #[test]

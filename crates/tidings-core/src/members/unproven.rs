@@ -32,7 +32,7 @@ pub(super) struct Unproven {
     by_source: BTreeMap<Source, EvictionOrder>,
     /// The sources, ordered by their number of nodes.
     sizes: BTreeSet<(usize, Source)>,
-    /// The sources, ordered by their lowest place.
+    /// The sources, ordered by their lowest eviction key.
     firsts: BTreeSet<(EvictionKey, Source)>,
     last: u64,
 }
@@ -50,25 +50,25 @@ impl Unproven {
     pub(super) fn insert(&mut self, source: Source, spoke: bool, position: usize) {
         self.last += 1;
         let position = short(position);
-        let place = EvictionKey(self.last | if spoke { EvictionKey::SPOKE } else { 0 });
-        self.all.insert(position, (source, place));
-        self.change(source, |places| _ = places.insert(place, position));
+        let key = EvictionKey(self.last | if spoke { EvictionKey::SPOKE } else { 0 });
+        self.all.insert(position, (source, key));
+        self.change(source, |order| _ = order.insert(key, position));
     }
 
     /// Removes a node, if present, and returns the host that reported it.
     pub(super) fn remove(&mut self, position: usize) -> Option<Source> {
-        let (source, place) = self.all.swap_remove(&short(position))?;
-        self.change(source, |places| _ = places.remove(&place));
+        let (source, key) = self.all.swap_remove(&short(position))?;
+        self.change(source, |order| _ = order.remove(&key));
         Some(source)
     }
 
-    /// Changes the places of one source, and updates `sizes` and `firsts`.
+    /// Changes the eviction order of one source, and updates `sizes` and `firsts`.
     fn change(&mut self, source: Source, act: impl FnOnce(&mut EvictionOrder)) {
-        let summary = |places: &EvictionOrder| Some((*places.first_key_value()?.0, places.len()));
-        let places = self.by_source.entry(source).or_default();
-        let before = summary(places);
-        act(places);
-        let after = summary(places);
+        let summary = |order: &EvictionOrder| Some((*order.first_key_value()?.0, order.len()));
+        let order = self.by_source.entry(source).or_default();
+        let before = summary(order);
+        act(order);
+        let after = summary(order);
 
         if let Some((first, len)) = before {
             self.sizes.remove(&(len, source));
@@ -89,9 +89,9 @@ impl Unproven {
     /// Mirrors a swap-remove in the table: the member at `position` is gone, and the one at `last` has moved there.
     pub(super) fn swap_removed(&mut self, position: usize, last: usize) {
         self.remove(position);
-        if let Some((source, place)) = self.all.swap_remove(&short(last)) {
-            self.all.insert(short(position), (source, place));
-            self.change(source, |places| _ = places.insert(place, short(position)));
+        if let Some((source, key)) = self.all.swap_remove(&short(last)) {
+            self.all.insert(short(position), (source, key));
+            self.change(source, |order| _ = order.insert(key, short(position)));
         }
     }
 
@@ -124,21 +124,21 @@ impl Unproven {
 
     /// Returns whether the indexes agree with each other, for `invariants`.
     pub(super) fn is_consistent(&self) -> bool {
-        let sizes = self.by_source.iter().map(|(source, places)| (places.len(), *source));
-        let firsts = self.by_source.iter().filter_map(|(source, places)| Some((*places.first_key_value()?.0, *source)));
-        let has_place = |(position, (source, place)): (&u32, &(Source, EvictionKey))| {
-            self.by_source.get(source).is_some_and(|places| places.get(place) == Some(position))
+        let sizes = self.by_source.iter().map(|(source, order)| (order.len(), *source));
+        let firsts = self.by_source.iter().filter_map(|(source, order)| Some((*order.first_key_value()?.0, *source)));
+        let is_indexed = |(position, (source, key)): (&u32, &(Source, EvictionKey))| {
+            self.by_source.get(source).is_some_and(|order| order.get(key) == Some(position))
         };
         self.firsts == compact::collect(firsts)
             && self.sizes == compact::collect(sizes)
             && self.by_source.values().map(EvictionOrder::len).sum::<usize>() == self.all.len()
-            && self.all.iter().all(has_place)
+            && self.all.iter().all(is_indexed)
     }
 
     /// Returns the highest counter value, so that a restore can reject one that might overflow.
     #[cfg(feature = "record")]
     pub(super) fn highest_number(&self) -> u64 {
-        self.all.values().map(|(_, place)| place.0 & !EvictionKey::SPOKE).max().unwrap_or(0).max(self.last)
+        self.all.values().map(|(_, key)| key.0 & !EvictionKey::SPOKE).max().unwrap_or(0).max(self.last)
     }
 }
 

@@ -12,7 +12,8 @@ use crate::status::snapshot::Liveness;
 impl Members {
     /// Re-evaluates the liveness of the node at `position` from its signs of life and its farewell, and emits events.
     pub(super) fn refresh(&mut self, env: &mut Env<'_>, position: usize) {
-        // Nearly every member is live and stays so. Only reading it keeps it out of `take_changed`.
+        // Fast path: nearly every member is live and stays so. Calling `change` would needlessly list it in
+        // `take_changed`.
         if self.peers.at(position).is_some_and(|(_, peer)| peer.stays_live(env)) {
             return self.note(env, position);
         }
@@ -82,7 +83,7 @@ impl Members {
             self.forget(env, id);
         }
 
-        self.free_places(env);
+        self.free_slots(env);
         self.free_names(env);
         self.free_bytes(env);
         self.settle_namesake(env);
@@ -101,9 +102,9 @@ impl Members {
             self.forget(env, id);
         }
 
-        // A full sweep of a large cluster takes an hour. Newcomers that were refused a place should not wait for it.
+        // A full sweep of a large cluster takes an hour. Newcomers that were refused a slot should not wait for it.
         if from == 0 || self.is_crowded {
-            self.free_places(env);
+            self.free_slots(env);
         }
         if from == 0 {
             self.free_names(env);

@@ -35,7 +35,7 @@ impl Node {
 
     /// Closes kept connections that are obsolete or expired, and dials the watched member if that is due. Called once
     /// per round.
-    pub(super) fn renew_kept(&mut self, at: Moment) {
+    pub(super) fn renew_watch_connection(&mut self, at: Moment) {
         let watched = self.tidings.as_ref().and_then(|tidings| tidings.membership.watched(&self.knowledge));
         let is_settled = self.tidings.as_ref().is_some_and(|tidings| tidings.membership.is_settled(&self.knowledge));
 

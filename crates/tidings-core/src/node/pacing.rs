@@ -184,7 +184,7 @@ impl Node {
         let priority = dial.priority;
         let opening = if self.tidings.is_none() {
             self.dial_aiocluster(at, dial).map(|transmit| Opening { transmit, datagram: None, pooled: None })
-        } else if self.make_room(&dial) {
+        } else if self.vacate_slot(&dial) {
             self.dial_tidings(at, dial)
         } else {
             None
@@ -203,11 +203,11 @@ impl Node {
         Some(exchange)
     }
 
-    /// If all places for `dial` are taken, tries to cancel one unanswered exchange that matters less, preferably a late
+    /// If all slots for `dial` are taken, tries to cancel one unanswered exchange that matters less, preferably a late
     /// one. Returns whether `dial` may be opened now.
     ///
     /// Protocol: `yield-slot`.
-    fn make_room(&mut self, dial: &Dial) -> bool {
+    fn vacate_slot(&mut self, dial: &Dial) -> bool {
         // Connections that the caller has yet to cut count too.
         let uncut = self.exchanges.aborts().len();
         if !self.is_full(dial.purpose) {
@@ -224,7 +224,7 @@ impl Node {
         !self.is_full(dial.purpose)
     }
 
-    /// Returns whether all places for exchanges with this purpose are taken. Gossip has places of its own.
+    /// Returns whether all slots for exchanges with this purpose are taken. Gossip has slots of its own.
     fn is_full(&self, purpose: Purpose) -> bool {
         let config = &self.knowledge.config;
         let gossip = self.exchanges.gossip();

@@ -34,7 +34,7 @@ impl Node {
     /// - You may close it, with [`Outcome::Cancelled`]. Do so when the keys or certificates of its handshake are replaced
     ///   or expire.
     ///
-    /// The node dials up to 16 such connections. Those that it accepts take up to a quarter of the places for accepted
+    /// The node dials up to 16 such connections. Those that it accepts take up to a quarter of the slots for accepted
     /// exchanges.
     pub fn reuse_connections(&mut self, now: Instant, is_on: bool) {
         self.input(now, |node, _| node.knowledge.pool.is_on = is_on);
@@ -53,7 +53,7 @@ impl Node {
     }
 
     /// Decides whether this round's random exchanges go to partners, and closes the connections that are no longer needed.
-    pub(super) fn tend_pool(&mut self, at: Moment) {
+    pub(super) fn maintain_pool(&mut self, at: Moment) {
         let needs_partners = self.needs_partners(at.now);
         self.knowledge.pool.partners.begin_round(needs_partners, self.knowledge.members.live_len().saturating_add(1));
         let is_on = self.knowledge.pool.is_on && self.tidings.is_some();
@@ -137,7 +137,7 @@ impl Node {
 
     /// Dials again for the exchanges that a connection has left unanswered for too long. Whichever answer comes first is
     /// used.
-    pub(super) fn overtake_slow(&mut self, at: Moment) {
+    pub(super) fn redial_slow_exchanges(&mut self, at: Moment) {
         while let Some(connection) = self.knowledge.pool.pop_slow(at.now) {
             let was_sent = !self.is_kept(connection);
             if self.redial(at, connection) && !was_sent {
@@ -292,20 +292,20 @@ impl Node {
         reply
     }
 
-    /// Keeps the connection that `peer` offers if `peer` is live, the pool has a place, and `answer` has room to say
+    /// Keeps the connection that `peer` offers if `peer` is live, the pool has a slot, and `answer` has room to say
     /// so. Returns whether it is kept. In either case, closes the surplus idle connections from `peer`.
     fn agree(&mut self, at: Moment, via: Via, peer: &NodeId, answer: &[u8]) -> bool {
         let config = &self.knowledge.config;
         let connection = via.exchange();
         let fits = with_keep_field(answer, Duration::ZERO).len() <= config.max_payload_size;
-        let places = (config.limits.max_accepted_exchanges, config.limits.max_accepted_exchanges_per_ip);
+        let slots = (config.limits.max_accepted_exchanges, config.limits.max_accepted_exchanges_per_ip);
 
         let mut agrees = false;
         if fits
             && self.knowledge.members.is_live(peer)
             && let Some(from) = self.exchanges.accepted_from(via)
         {
-            agrees = self.knowledge.pool.agree(at.now, connection, peer, from, places);
+            agrees = self.knowledge.pool.agree(at.now, connection, peer, from, slots);
         }
 
         for lost in self.knowledge.pool.surplus(peer) {

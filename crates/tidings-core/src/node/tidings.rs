@@ -48,7 +48,7 @@ impl Node {
 
     /// Reports each dial whose first answer has become late as failed, then runs the timers of the tidings dialect. A
     /// late exchange stays open, except for a transfer that is still connecting.
-    pub(super) fn wake_tidings(&mut self, at: Moment) {
+    pub(super) fn run_tidings_timers(&mut self, at: Moment) {
         while let Some((exchange, to, pending)) = self.exchanges.mark_next_late(at.now) {
             if !pending.purpose.is_worth_waiting() && pending.purpose.is_repeated() {
                 self.miss_answer(&to, Outcome::TimedOut, self.datagrams.carrier(exchange));

@@ -33,7 +33,7 @@ pub(crate) const MAX_DIALLED: usize = 16;
 /// The most connections that one member may keep to this node. It has two while it replaces one.
 const MAX_PER_MEMBER: usize = 2;
 
-/// The pool may take one in this many places for accepted exchanges, in all and for one caller.
+/// The pool may take one in this many slots for accepted exchanges, in all and for one caller.
 pub(crate) const SLOT_SHARE_DIVISOR: usize = 4;
 
 /// A connection that is no longer needed is closed after this many idle rounds, in case it is needed again.
@@ -289,12 +289,12 @@ impl Pool {
         (counted().count(), counted().filter(|it| caller_network(it.from) == caller_network(from)).count())
     }
 
-    /// Returns the places for accepted exchanges that idle connections hold: in all, and of the caller at `from`.
-    pub(crate) fn held_places(&self, from: IpAddr) -> (usize, usize) {
+    /// Returns the slots for accepted exchanges that idle connections hold: in all, and of the caller at `from`.
+    pub(crate) fn held_slots(&self, from: IpAddr) -> (usize, usize) {
         self.count(from, |it| it.is_idle)
     }
 
-    /// Keeps a connection that `peer` has offered, if its share of the `places` (in all, and for one caller) allows.
+    /// Keeps a connection that `peer` has offered, if its share of the `slots` (in all, and for one caller) allows.
     ///
     /// Protocol: `kept-slots`.
     pub(crate) fn agree(
@@ -303,10 +303,10 @@ impl Pool {
         connection: ExchangeId,
         peer: &NodeId,
         from: IpAddr,
-        places: (usize, usize),
+        slots: (usize, usize),
     ) -> bool {
         let (all, of_caller) = self.count(from, |_| true);
-        let agrees = self.is_on && all < places.0 / SLOT_SHARE_DIVISOR && of_caller < places.1 / SLOT_SHARE_DIVISOR;
+        let agrees = self.is_on && all < slots.0 / SLOT_SHARE_DIVISOR && of_caller < slots.1 / SLOT_SHARE_DIVISOR;
         if agrees {
             let accepted = Accepted { peer: peer.clone(), from, opened_at: now, wrote_at: now, is_idle: false };
             self.accepted.insert(connection, accepted);

@@ -55,7 +55,7 @@ pub(super) const RULES: &[Rule] = &[
     Rule {
         name: "withhold-while-busy",
         switches: &[
-            ("dialect/tidings/detector/verification.rs", "!is_convincing && pace.is_frugal", "&& !OFF"),
+            ("dialect/tidings/detector/verification.rs", "!is_convincing && pace.is_cpu_starved", "&& !OFF"),
             ("dialect/tidings/detector/verification.rs", "!was_dead && pace.spares_member", "&& !OFF"),
         ],
         scenarios: &[STARVED_MASS_KILL],
@@ -74,7 +74,7 @@ pub(super) const RULES: &[Rule] = &[
         name: "urgent-case",
         switches: &[(
             "dialect/tidings/detector/early_verdict.rs",
-            "port_refuses && self.pace(None).is_frugal",
+            "port_refuses && self.pace(None).is_cpu_starved",
             "&& !OFF",
         )],
         scenarios: &[STARVED_KILL, STARVED_KILLS],
@@ -83,7 +83,7 @@ pub(super) const RULES: &[Rule] = &[
         name: "connect-at-once",
         switches: &[(
             "dialect/tidings/detector/early_verdict.rs",
-            "detects_refusals && self.pace(None).is_frugal",
+            "detects_refusals && self.pace(None).is_cpu_starved",
             "&& !OFF",
         )],
         scenarios: &[STARVED_KILL, STARVED_KILLS],

@@ -76,7 +76,8 @@ use crate::wire::tidings::NodeHash;
 use doubt::Input;
 pub(crate) use prober::Prober;
 
-/// A node keeps its evidence through shorter pauses, or a node that keeps stalling would finish no case.
+/// A pause of this process that is longer than this drops the open cases. If every pause did, a node that keeps
+/// stalling would finish no case.
 const LONG_PAUSE: Duration = Duration::from_secs(17);
 
 /// The evidence against members, and what this node knows of itself.
@@ -102,7 +103,8 @@ pub(crate) struct Detection {
     /// The count of unanswered round and news exchanges. Each answer halves it.
     pub(super) unanswered: u8,
     undelivered: VecDeque<relay::Undelivered>,
-    /// Until this time, a port has lately refused one of this node's own probes.
+    /// Until this time, a peer's report of a refusing port may replace this node's own probe, because some port has
+    /// recently refused this node too.
     believes_refusals_until: Instant,
     /// A dial from before this time is no evidence, because this process was paused.
     woke_at: Instant,
@@ -131,11 +133,13 @@ impl Detection {
         self.doubts.apply_to_all(|| Input::Paused { is_long });
         self.hangup = None;
 
-        // Only a node that detects its lateness has given its dials in flight more time.
+        // Dials from before the pause may time out through no fault of the peer. They still count after a short pause
+        // if the node detects its lateness, because it has then extended their timeouts.
         if is_long || !knowledge.pacer.detects_lateness {
             self.woke_at = at.now;
         }
-        // A rest that the pause has interrupted is not begun again, or stalls in a steady rhythm would prevent all verdicts.
+        // The wait for verdicts after an earlier pause does not restart after a short one. Otherwise regular stalls
+        // would prevent all verdicts.
         if is_long || self.rests_until <= stopped_at.active {
             self.rests_until = at.active + verdict::time_to_refute(&knowledge.config);
         }

@@ -269,7 +269,7 @@ impl Tidings {
         }
 
         // A gap that the limits have caused may never close, and must not turn a leave into a death.
-        if before.is_some() && !has_no_gap && delta.has_farewell() && knowledge.members.waits_for_room(id) {
+        if before.is_some() && !has_no_gap && delta.has_farewell() && knowledge.members.waits_for_capacity(id) {
             self.hear_version(knowledge, at, owner, claim.as_of, source.hash, SeenIn::LongList);
             claim.complete_to = None;
         }
@@ -295,7 +295,7 @@ impl Tidings {
                 // The delta was not accepted. Stop asking, or peers would resend it for ever.
                 self.replication.lacking.remove(&owner);
             }
-            if has_no_gap && !knowledge.members.waits_for_room(id) {
+            if has_no_gap && !knowledge.members.waits_for_capacity(id) {
                 return;
             }
         } else if peer.is_fetched() {
@@ -327,7 +327,7 @@ impl Tidings {
         if claim.as_of > version {
             // Nothing else would bring the farewell soon: nodes that hold it no longer list its owner. And what
             // was left out is requested at once if room has been made for it.
-            let is_urgent = delta.has_farewell() || (has_no_gap && knowledge.members.waits_for_room(id));
+            let is_urgent = delta.has_farewell() || (has_no_gap && knowledge.members.waits_for_capacity(id));
             let seen_in = if is_urgent { SeenIn::LongList } else { SeenIn::News };
             self.hear_version(knowledge, at, owner, claim.as_of, source.hash, seen_in);
         }

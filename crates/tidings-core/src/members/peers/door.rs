@@ -1,6 +1,6 @@
-//! The one door to the members: no other module can alter, add or remove one.
+//! The only functions that alter, add or remove a member, so that no change can bypass the indexes and totals.
 //!
-//! The door notes every member that it touches. The tidings dialect takes that list, and brings its fingerprint and its
+//! They record every member that they touch. The tidings dialect takes that list, and brings its fingerprint and its
 //! news up to date.
 
 use alloc::sync::Arc;
@@ -124,7 +124,7 @@ impl Members {
     /// Removes the member that was at `position` from the totals, timers and indexes.
     fn unindex(&mut self, position: usize, id: &NodeId, peer: &Peer) {
         self.state_bytes -= peer.state.bytes();
-        self.room.forget(id);
+        self.capacity.forget(id);
         self.conflicts.remove(id);
         self.ending.cancel(id);
         self.addresses.remove(id.gossip_advertise_addr(), position);

@@ -54,7 +54,7 @@ impl Partners {
         self.drawn.len() >= MAX_PARTNERS
     }
 
-    /// Makes a member that was drawn among `members` a partner, if a place is free. Returns whether it is one now.
+    /// Makes a member that was drawn among `members` a partner, if a slot is free. Returns whether it is one now.
     pub(crate) fn adopt(&mut self, member: NodeHash, members: usize) -> bool {
         if !self.contains(member) && !self.is_full() {
             self.drawn.push((member, members));

@@ -106,7 +106,8 @@ impl Detection {
 
         let due = self.earliest_verdict(config, now, member, suspicion);
         self.doubts.set(Timer::Verdict, member, due);
-        // A node that nobody can dial gets no news, however many suspects refute.
+        // Plan to ask peers for a refutation just before the verdict. With many suspects, only a node that nobody dials
+        // does so, because no news of a refutation would reach it.
         if self.doubts.suspects_len() <= MAX_CASES_WITH_EXTRA_PROBES
             || !self.one_way.is_called(now, config.gossip_interval)
         {
@@ -114,7 +115,8 @@ impl Detection {
             self.doubts.set(Timer::LastCall, member, due - LAST_CALL_INTERVAL * calls);
         }
 
-        // Even a busy node has to verify this one: its long suspicion counts from the silence, and so is used up.
+        // An old accusation may stem from a partition that has healed, so even a busy node must verify it. The longer
+        // suspicion is no safeguard here: it counts from the start of the silence, and may be over already.
         let is_old = failed_at.silence(now) > MAX_ACCUSATION_AGE;
         let may_stem_from_cut = !has_failed && is_old && by.is_some_and(|by| !by.port_refuses && !by.is_lone);
         self.plan_verification(config, now, member, due, may_stem_from_cut);
@@ -151,7 +153,8 @@ impl Detection {
         }
     }
 
-    /// Removes a member's record. A hangup is good for only one early verdict.
+    /// Removes a member's record. If this node accused the member as its watcher, also forgets the hangup, so that one
+    /// closed connection cannot cause a second early verdict.
     pub(super) fn trust(&mut self, member: NodeHash) {
         if let Some(Suspicion { role: Some(Role::Watcher { .. }), .. }) = self.doubts.suspicion(member) {
             self.hangup.take_if(|hangup| hangup.member == member);
@@ -169,8 +172,9 @@ impl Detection {
         self.doubts.verdict_at(member).is_some_and(|verdict_at| seen.silence(verdict_at) >= round)
     }
 
-    /// Returns whether a member's questions count only with a fresh token, which shows that it also hears. A suspect is
-    /// spared that round trip while loss or lateness may explain its silence. A busy node would read the token too late.
+    /// Returns whether an accused member's questions count as signs of life only with a fresh token, which proves that
+    /// the member also receives datagrams. A suspect needs no token while loss or lateness may explain its silence. A
+    /// CPU-starved node never asks for one, because it would read the reply too late.
     ///
     /// Protocol: `deaf-member`.
     pub(crate) fn may_be_deaf(&self, knowledge: &Knowledge, now: Instant, member: NodeHash) -> bool {
@@ -178,7 +182,7 @@ impl Detection {
         let Some(suspicion) = self.doubts.suspicion(member).filter(|it| !it.is_lone) else { return false };
         let pace = self.pace(knowledge, now, Some(member));
         let is_excused = self.links.loses_much() || pace.spares_member || suspicion.is_unverified();
-        !pace.is_frugal && (self.doubts.verdict_at(member).is_some() || !is_excused)
+        !pace.is_cpu_starved && (self.doubts.verdict_at(member).is_some() || !is_excused)
     }
 }
 

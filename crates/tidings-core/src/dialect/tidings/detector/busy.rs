@@ -1,7 +1,8 @@
 //! The members that are short of processor time.
 //!
-//! A busy member says so in each message, and the members that are not busy pass that on in their answers. Its own word
-//! would not be enough: by the time that a starved process has answered each peer once, their probes have buried it.
+//! A busy member says so in each message, and the members that are not busy pass that on in their answers. Direct
+//! reports alone would be too slow: before a CPU-starved process has answered each peer once, their probes would
+//! overwhelm it.
 //!
 //! Protocol: `spare-busy`.
 
@@ -11,20 +12,20 @@ use core::time::Duration;
 use crate::basics::time::{Instant, LastSeen};
 use crate::wire::tidings::{BusyMember, NodeHash};
 
-/// A member is spared for this long after it last said that it is busy.
+/// For this long after a member last said that it is busy, it is *spared*: it gets no work that others can do.
 const SPARE_PERIOD: Duration = Duration::from_secs(10);
 
 /// A member gets extra time to answer for this long after it last said that it is busy. That covers `SPARE_PERIOD` and
 /// the longest silence that is tolerated after it.
 const EXTRA_TIME_PERIOD: Duration = Duration::from_secs(30);
 
-/// A member's latest known word about itself.
+/// A member's latest known report on whether it is busy.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct BusyReport {
     /// Since when the member has been busy. `None` if it has recovered, so that older hearsay is ignored.
     since: Option<Instant>,
-    /// This may precede the start of this node's clock.
+    /// When the member made the report, which may be before the start of this node's clock.
     said_at: LastSeen,
 }
 
@@ -34,9 +35,10 @@ struct BusyReport {
 pub(crate) struct Busy(BTreeMap<NodeHash, BusyReport>);
 
 impl Busy {
-    /// Records a member's own word: for how long it has been busy, or `None` if it is not.
+    /// Records a member's own report: for how long it has been busy, or `None` if it is not.
     pub(crate) fn hear_own(&mut self, now: Instant, member: NodeHash, busy_for: Option<Duration>) {
-        // Only the first word of a recovery counts, or the record would never expire.
+        // Only the first report of a recovery is stored. Otherwise each message would renew the record, and it would
+        // never expire.
         if busy_for.is_some() || self.0.get(&member).is_some_and(|report| report.since.is_some()) {
             self.0.insert(member, BusyReport { since: busy_for.map(|time| now - time), said_at: LastSeen::at(now) });
         }
@@ -79,7 +81,7 @@ impl Busy {
         })
     }
 
-    /// Drops the words that no longer have any effect.
+    /// Drops the reports that no longer have any effect.
     pub(crate) fn expire(&mut self, now: Instant) {
         self.0.retain(|_, report| {
             let lifetime = if report.since.is_some() { EXTRA_TIME_PERIOD } else { SPARE_PERIOD };

@@ -54,7 +54,7 @@ pub(super) struct Case {
     instants: u64,
     /// The instants at which this node's own probes failed, as a bit set.
     own_instants: u64,
-    /// When the last of those was sent.
+    /// When this node sent the last of its own probes that failed.
     pub(super) own_failed_at: Instant,
     /// The number of batches that have begun, and the probes that are left in the last one.
     batches: u32,
@@ -141,7 +141,8 @@ impl Case {
         let begins_batch = self.probes_left == 0;
         // A relayed probe counts only if both the request and the report arrive, so most probes are direct.
         let asks_helper = (per_batch - self.left_after_probe(per_batch)) % 2 == 1;
-        // A node that can afford one dial at a time would otherwise never get a second opinion.
+        // At a slow pace, skip every other direct probe once the evidence reaches the threshold. A node that can afford
+        // one dial at a time would otherwise never get to ask a helper.
         let probes = !is_slow || self.evidence < config.detection.threshold || self.batches.is_multiple_of(2);
         let turn = Turn { per_batch, interval: batch / per_batch, begins_batch, probes, asks_helper };
         if begins_batch && self.batches >= MAX_BATCHES { None } else { Some(turn) }

@@ -32,7 +32,8 @@ const HOLD: Duration = Duration::from_secs(10);
 /// For how long a node stays wary after it has seen the queue.
 const MEMORY: Duration = Duration::from_secs(900);
 
-/// The same after a single sign. Jitter fakes that much evidence now and then, and must leave no trace.
+/// For how long a node stays wary after a single sign. Jitter sometimes produces that much evidence, and must not slow
+/// detection for long.
 const BRIEF_MEMORY: Duration = Duration::from_secs(20);
 
 /// An answer is *slow* if it takes this much longer than one and a half base round trips.
@@ -41,13 +42,13 @@ const SLOW: Duration = Duration::from_millis(50);
 /// A datagram that is this late on a lossy network is a sign too, because a long queue also delays the refutations.
 const LONG_QUEUE_DELAY: Duration = Duration::from_millis(1_500);
 
-/// A queue makes this many times more answers slow than in calm times, and `MIN_EXCESS` more. It takes `MIN_CALM_ANSWERS`
-/// to tell.
+/// Answers show a queue if the slow ones exceed this multiple of their share in calm times by at least `MIN_EXCESS`.
+/// The comparison needs `MIN_CALM_ANSWERS` answers from calm times.
 const EXCESS_FACTOR: u32 = 3;
 const MIN_EXCESS: u32 = 3;
 const MIN_CALM_ANSWERS: u32 = 20;
 
-/// Datagrams that queue count for this long after a single sign.
+/// For this long after a single sign, slow datagrams can make the node wary.
 const AFTERMATH: Duration = Duration::from_secs(60);
 
 /// A spell that lasts this long is a storm, whatever the link is like in calm times.
@@ -85,7 +86,8 @@ pub(crate) struct Congestion {
     /// When this node sent its latest exchange that a live member did not answer.
     lost_at: Instant,
     answers: Answers,
-    /// A loss only halves this count, because jitter causes some: an overtaken question is ignored.
+    /// The number of slow answers while this node was wary. A loss halves the count instead of resetting it, because
+    /// jitter also causes losses: peers ignore a question that a later one has overtaken.
     slow_without_loss: u8,
     since: Instant,
     until: Instant,
@@ -112,8 +114,8 @@ impl Congestion {
         self.since(now).is_some()
     }
 
-    /// Records a sign from `member`. One that was paused or starved says so, and its silence was then no fault of the link.
-    /// That word may arrive after the sign.
+    /// Records a sign from `member`. Signs from busy members do not count, because the link did not cause their
+    /// silence. A member's report that it is busy may arrive after its sign, so the stored signs are checked again.
     pub(super) fn note_sign(&mut self, now: Instant, member: NodeHash, busy: &Busy) {
         let counts = |(at, member): &(Instant, NodeHash)| now <= *at + SIGN_WINDOW && !busy.is_spared(now, *member);
         let [first, second] = self.signs.map(|sign| sign.filter(counts));
@@ -136,8 +138,8 @@ impl Congestion {
         self.confirm_spell(now);
     }
 
-    /// A spell counts only if this node has lost an exchange during it. So neither false refutations nor the end of a cut
-    /// slow a node that all members answer.
+    /// Makes this node congested if it has lost an exchange during the current spell. Without that condition, false
+    /// refutations or the end of a cut would slow a node that all members answer.
     fn confirm_spell(&mut self, now: Instant) {
         let (start, end) = self.spell;
         if start < self.lost_at && self.lost_at < end {
@@ -253,7 +255,7 @@ impl Answers {
     fn show_queue(&self) -> bool {
         let [(_, earlier), (_, latest)] = self.recent;
         let recent = earlier.plus(latest);
-        // One more, because a few calm answers may all have been quick by chance.
+        // Add one slow answer to the calm ones, because a small sample may have been all quick by chance.
         let usual = u64::from(recent.all) * (u64::from(self.calm.slow) * u64::from(EXCESS_FACTOR) + 1);
         let excess = u64::from(recent.slow).checked_sub(usual.div_ceil(self.calm.all.max(1).into()));
         self.calm.all >= MIN_CALM_ANSWERS && excess >= Some(MIN_EXCESS.into())

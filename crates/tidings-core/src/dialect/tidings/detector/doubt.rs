@@ -22,7 +22,8 @@ pub(super) enum Doubt {
 pub(super) struct Suspicion {
     /// When this node heard of the accusation, or made it.
     pub(super) heard_at: Instant,
-    /// The start of the silence that it stated. Unless it is lone, no later one moves it, or each accuser would delay the verdict.
+    /// The start of the member's silence, as the first accusation stated it. Later accusations move it only if the
+    /// first was lone; otherwise each new accuser would delay the verdict.
     pub(super) silent_since: LastSeen,
     /// The last failure that other nodes were told of.
     pub(super) failed_at: LastSeen,
@@ -38,9 +39,10 @@ pub(super) struct Suspicion {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) enum OwnProbe {
-    /// None has failed yet. While the accusation is *withheld*, peers are not told of it, and earlier probes do not count.
+    /// No probe by this node has failed yet. While the accusation is *withheld*, peers are not told of it, and probes
+    /// from before `withheld_since` do not count.
     Pending { deadline: Instant, withheld_since: Option<Instant> },
-    /// One has failed. Neither a waiver nor the deadline leads here.
+    /// A probe by this node has failed. Neither a waiver nor the deadline leads to this state.
     Failed { at: Instant, was_withheld: bool },
     /// The verdict was made under a waiver.
     Skipped,
@@ -55,10 +57,10 @@ pub(super) enum Basis {
     CannotProbe,
     /// This node has been unable to send a probe for 20 s.
     Deadline,
-    /// Either side is busy, so the member gets the longest suspicion instead.
+    /// This node or the member is busy, so the longest suspicion replaces the probe.
     LongSilence,
-    /// Either side is busy, the port is said to refuse, and another has just refused this node. When many processes are
-    /// killed, a busy node cannot afford to probe them all.
+    /// This node or the member is busy, the member's port is said to refuse connections, and another port has just
+    /// refused this node. When many processes are killed, a busy node cannot afford to probe them all.
     OtherRefusal,
     /// The watcher and the witnesses of an early verdict were refused.
     Witnesses,

@@ -10,7 +10,7 @@ use crate::wire::tidings::NodeHash;
 use super::case::Case;
 use super::doubt::{Doubt, Input, Suspicion};
 
-/// The verifying probes of this much time may be sent at once.
+/// How far verifying probes may catch up on their schedule. This bounds how many are sent at once.
 const BURST: Duration = Duration::from_millis(250);
 
 /// What is to be done about a member at some time.

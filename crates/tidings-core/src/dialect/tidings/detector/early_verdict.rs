@@ -79,13 +79,13 @@ impl Prober<'_> {
     ///
     /// Protocol: `urgent-case`.
     pub(super) fn is_urgent(&self, port_refuses: bool) -> bool {
-        port_refuses && self.pace(None).is_frugal && self.detection.doubts.cases_len() < MAX_CASES
+        port_refuses && self.pace(None).is_cpu_starved && self.detection.doubts.cases_len() < MAX_CASES
     }
 
     /// Returns whether this node checks a peer's claim of a refusing port without trying a datagram. A busy node would take
     /// seconds to miss the answer. Its own cases always try datagrams, because the member may refuse only TCP.
     pub(super) fn skips_datagram(&self, is_said_to_refuse: bool) -> bool {
-        is_said_to_refuse && self.knowledge.detects_refusals && self.pace(None).is_frugal
+        is_said_to_refuse && self.knowledge.detects_refusals && self.pace(None).is_cpu_starved
     }
 
     /// Returns whether this node has a case on a member that has refused its last dial.
@@ -158,8 +158,9 @@ impl Prober<'_> {
         }
     }
 
-    /// Dates the accusation of a member by the dial that it refused at `sent`. The first refusals follow its last sign of
-    /// life so closely that a few slow relays reverse the order.
+    /// Moves the accusation's last failure forward to the dial that the member refused at `sent`. The first refusals
+    /// follow the member's last sign of life so closely that, after a few slow relays, that sign would seem to refute
+    /// them.
     fn renew_accusation(&mut self, hash: NodeHash, sent: Instant) {
         let Some((id, peer)) = self.membership.member(self.knowledge, hash) else { return };
         let (id, known) = (id.clone(), peer.account());
@@ -172,7 +173,7 @@ impl Prober<'_> {
     /// the peers that the member may call.
     pub(super) fn ask_to_confirm(&mut self, member: NodeHash) {
         let Some(hangup) = self.hangup(member) else {
-            // Each report takes seconds then, so asking one helper after another would take too long.
+            // On a CPU-starved node, each helper's report takes seconds, so several helpers are asked at once.
             if self.is_urgent(self.is_refused_by(member)) {
                 self.ask_more(member, self.helpers(member).collect(), 2 * CONFIRMATIONS);
             }
@@ -251,7 +252,7 @@ impl Prober<'_> {
         self.detection.doubts.suspicion(member)?.role
     }
 
-    /// Ends the roles that silence alone would have settled by now.
+    /// Ends this node's roles in early verdicts after `suspicion_time`, when an ordinary verdict is due anyway.
     pub(crate) fn expire_roles(&mut self) {
         let roles = self.detection.doubts.suspicions().filter_map(|(member, it)| Some((member, it.role?)));
         for (member, role) in roles.collect::<Vec<_>>() {

@@ -51,8 +51,8 @@ struct Caller {
     /// The number of regular exchanges that the member has not answered.
     misses: u8,
     first_miss: Instant,
-    /// The number of calls since then. The next fields hold the time of the last call, and the mean and deviation of
-    /// the gaps.
+    /// The number of the member's calls since it was first tracked or last excused. The next fields hold the time of
+    /// the last call, and the mean and deviation of the gaps.
     calls: u8,
     called_at: Instant,
     #[cfg_attr(feature = "record", serde(deserialize_with = "crate::basics::time::span"))]

@@ -87,11 +87,11 @@ impl Prober<'_> {
         }
     }
 
-    /// Looks for congestion in the round trip of an answer. A new connection takes too many to compare, and a busy node
-    /// cannot tell a queue on the link from its own.
+    /// Looks for congestion in the round trip of an answer. Skips new connections, whose handshakes add round trips. A
+    /// CPU-starved node skips all answers, because it cannot tell a queue on the link from its own delay.
     fn note_round_trip(&mut self, by: NodeHash, carrier: Carrier, round_trip: Duration) {
         let Some(base) = self.peer(by).map(Peer::base_round_trip) else { return };
-        if carrier == Carrier::Connection || self.pace(None).is_frugal {
+        if carrier == Carrier::Connection || self.pace(None).is_cpu_starved {
             return;
         }
 
@@ -118,7 +118,8 @@ impl Prober<'_> {
 
         // This node's own faults are no evidence against a peer.
         if sent < self.detection.woke_at || matches!(outcome, Some(Outcome::NotOpened | Outcome::Cancelled)) {
-            // But if only answers counted, those of its own rack would end its isolation.
+            // A node that is cut off still counts the failure in its sample of reach. If only answers counted, those
+            // from its own side of the cut would make it seem connected again.
             if let Purpose::Probe(hash) = purpose
                 && self.detection.reach.is_minority()
             {

@@ -15,10 +15,12 @@ pub(super) struct Pace {
     /// Answers are probably late, not lost. A failure does not count as packet loss, and the 16 s replace this node's own
     /// probe.
     pub(super) expects_lateness: bool,
-    /// The member gets no connection that it can do without, and its refutations discredit no other accusation.
+    /// The member may be short of processor time. This node avoids connecting to it, and its refutations cast no doubt
+    /// on the accusations of other members.
     pub(super) spares_member: bool,
-    /// This node can afford few dials, and gets no news. Its dials about refused ports need no allowance.
-    pub(super) is_frugal: bool,
+    /// This node is short of processor time. It can afford few dials, and peers send it no news. Its dials about
+    /// refused ports bypass the pacer's allowance.
+    pub(super) is_cpu_starved: bool,
 }
 
 impl Detection {
@@ -26,14 +28,14 @@ impl Detection {
     ///
     /// Protocol: `busy-patience`.
     pub(super) fn pace(&self, knowledge: &Knowledge, now: Instant, member: Option<NodeHash>) -> Pace {
-        let is_frugal = knowledge.pacer.is_busy(now);
+        let is_cpu_starved = knowledge.pacer.is_busy(now);
         let spares_member = member.is_some_and(|member| self.busy.may_be_busy(now, member));
-        let expects_lateness = is_frugal || spares_member;
+        let expects_lateness = is_cpu_starved || spares_member;
         Pace {
             is_slow: expects_lateness || self.congestion.is_congested(now),
             expects_lateness,
             spares_member,
-            is_frugal,
+            is_cpu_starved,
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The part of the detector that acts. It reads the members and queues news, while those read only the detector's state.
+//! The part of the detector that acts: it reads the membership and queues news. Those two modules read only
+//! `Detection`, so the imports form no cycle.
 
 use crate::basics::time::Moment;
 use crate::dialect::tidings::{membership::Membership, news::NewsQueue, view::View};

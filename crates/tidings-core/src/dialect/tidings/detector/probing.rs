@@ -50,7 +50,8 @@ impl Prober<'_> {
             }
             self.accuse_if_complete(hash);
         } else if is_counted {
-            // At a slow pace, most losses end here: the member has answered a later call by the time that one fails.
+            // The member was seen after `sent`, so the exchange was merely lost. At a slow pace, most losses are
+            // noticed here, because a later call is answered before the lost one times out.
             if self.detection.congestion.is_congested(self.at.now) {
                 self.detection.congestion.note_loss(self.at.now, sent);
             }

@@ -8,20 +8,21 @@ use alloc::collections::BTreeSet;
 use crate::basics::time::Instant;
 use crate::wire::tidings::NodeHash;
 
-/// Among fewer live members, verdicts come as soon as a sample's result.
+/// The fewest live members for which a node samples. In a smaller cluster, the verdicts come as soon as a sample's
+/// result would.
 pub(super) const MIN_SAMPLED_CLUSTER: usize = 24;
 
 /// The score that shows a minority. A node that reaches two thirds gets there with a probability of 2^-24.
 const MINORITY_SCORE: i32 = 24;
 
-/// The score that ends a sample.
+/// The score that shows a majority, and so ends the sample.
 const MAJORITY_SCORE: i32 = -4;
 
-/// The highest score of a minority without fresh signs of a cut, or at a busy node, which can afford few probes. Eight
-/// more answers than failures end it.
+/// The cap on the score while there is no fresh sign of a cut, or while a node in a minority is CPU-starved and can
+/// afford few probes. From here, eight more answers than failures show a majority.
 const DOUBTFUL_SCORE: i32 = 4;
 
-/// A sample that has shown neither ends after this many results.
+/// A sample that has shown neither a minority nor a majority ends after this many results.
 const MAX_RESULTS: usize = 128;
 
 /// The number of rounds between two samples.
@@ -33,7 +34,7 @@ pub(super) enum State {
     #[default]
     Connected,
     Sampling,
-    /// The sample has shown that this node reaches a minority. It goes on, to find the end of that.
+    /// The sample has shown that this node reaches a minority. Sampling continues, to detect the end of the cut.
     CutOff,
 }
 
@@ -55,16 +56,18 @@ pub(crate) struct Reach {
     /// The members that have failed since the sample has shown a minority. Their answers may only be late.
     failed: BTreeSet<NodeHash>,
     score: i32,
-    /// These two stand still once the sample has shown a minority.
+    /// The number of finished probes, and in `answers` that of the answered ones. Both stop counting once the sample
+    /// has shown a minority.
     results: usize,
     answers: usize,
 }
 
 impl Reach {
     /// Evaluates the results, and returns whether to probe more members. Answers come sooner than failures, so only
-    /// whole rounds are evaluated. Only answers end a minority: a node that is paused or starved also loses its cause.
-    pub(super) fn begin_round(&mut self, has_cause: bool, is_frugal: bool) -> bool {
-        let is_doubtful = !has_cause || (is_frugal && self.is_minority());
+    /// whole rounds are evaluated. `has_cause` says whether the members in doubt suggest a cut. Its absence does not
+    /// end a minority, because a paused or CPU-starved node drops its cases even while the cut lasts.
+    pub(super) fn begin_round(&mut self, has_cause: bool, is_cpu_starved: bool) -> bool {
+        let is_doubtful = !has_cause || (is_cpu_starved && self.is_minority());
         self.score = self.score.min(if is_doubtful { DOUBTFUL_SCORE } else { MINORITY_SCORE });
         if self.score == MINORITY_SCORE {
             self.state = State::CutOff;
@@ -88,7 +91,8 @@ impl Reach {
         *self = Reach { state, score, is_alone, was_cut_off_at, distrusts_until, ..Reach::default() };
     }
 
-    /// Records that none of the `live` members answers or calls. The first one that does may be cut off with this node.
+    /// Records that none of the `live` members answers or calls. In a large cluster, this node then counts as cut off
+    /// until a sample shows otherwise, because the first member to answer may be on the same side of the cut.
     pub(super) fn hear_nobody(&mut self, live: usize) {
         self.is_alone = true;
         if live >= MIN_SAMPLED_CLUSTER && !self.is_minority() {

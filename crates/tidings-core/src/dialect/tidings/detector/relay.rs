@@ -47,7 +47,7 @@ impl Prober<'_> {
         let is_settled = self.detection.doubts.is_accused(target)
             && self.detection.doubts.may_spread(target)
             && self.expects_refusal(target);
-        if is_settled && self.pace(None).is_frugal {
+        if is_settled && self.pace(None).is_cpu_starved {
             return None;
         }
 
@@ -56,9 +56,10 @@ impl Prober<'_> {
         let dial = Dial { expects_refusal, connects_at_once, ..Dial::to(id, Purpose::Relay { target, asked_by }) };
         self.want_for_case(dial, expects_refusal);
 
-        // If all nodes spend their allowance on their own cases, none relays a probe, and no case ever gets a second path.
+        // A node that cannot afford the probe reports its own last failed one. Otherwise, if all nodes spent their
+        // allowance on their own cases, no case would ever get a second node's confirmation.
         let case = self.detection.doubts.case(target).filter(|case| case.unanswered() > 1)?;
-        let is_spent = self.pace(None).is_frugal && !self.knowledge.pacer.admits(self.at.now, Priority::Relay);
+        let is_spent = self.pace(None).is_cpu_starved && !self.knowledge.pacer.admits(self.at.now, Priority::Relay);
         is_spent.then(|| Report::of(target, false, case.own_failed_at, self.at.now))
     }
 

@@ -18,7 +18,7 @@ use super::Prober;
 /// takes under half of one of its cores.
 const SPACING: Duration = Duration::from_micros(750);
 
-/// With more members in doubt, the verdicts come as soon, and cost less.
+/// With more members than this in doubt, restarts are not checked: the verdicts come as soon, and cost less.
 const MAX_IN_DOUBT: usize = 8;
 
 impl Prober<'_> {
@@ -35,7 +35,8 @@ impl Prober<'_> {
         }
         let holder = self.knowledge.hash_of(holder);
 
-        // All nodes do the same, and members that restart together may share a machine.
+        // Spread the dials over time: every node dials each restarted member, and members that restart together may
+        // share a machine.
         let dials = self.membership.table.live().saturating_mul(self.detection.doubts.undecided_len().max(1));
         let spacing = SPACING * self.knowledge.pacer.cost(Carrier::Connection);
         let delay = self.knowledge.random.within(spacing.saturating_mul(u32::try_from(dials).unwrap_or(u32::MAX)));

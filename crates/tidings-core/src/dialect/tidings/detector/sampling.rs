@@ -6,14 +6,14 @@ use crate::wire::tidings::NodeHash;
 use super::Prober;
 use super::reach::{MIN_SAMPLED_CLUSTER, State};
 
-/// A node samples its reach if half of this many next members in hash order are accused. It and the members that it
-/// calls find those first.
+/// A node starts a sample if, of this many successors in hash order, half are accused. Calls go to successors, so after
+/// a cut these are the first members to be accused.
 const NEIGHBOURS: usize = 8;
 
 /// The number of members that a sample probes in each round.
 const SAMPLED_PER_ROUND: usize = 16;
 
-/// The same for a busy node, which samples only to learn that it is no longer cut off.
+/// The number of members that a busy node probes in each round. It samples only to learn that it is no longer cut off.
 const SAMPLED_WHILE_BUSY: usize = 2;
 
 impl Prober<'_> {
@@ -23,13 +23,13 @@ impl Prober<'_> {
     pub(crate) fn sample_reach(&mut self) {
         let has_cause = self.misses_neighbours()
             || (self.detection.reach.state != State::Connected && self.detection.doubts.undecided_len() > 0);
-        let is_frugal = self.pace(None).is_frugal;
-        if !self.detection.reach.begin_round(has_cause, is_frugal) {
+        let is_cpu_starved = self.pace(None).is_cpu_starved;
+        if !self.detection.reach.begin_round(has_cause, is_cpu_starved) {
             return;
         }
 
         // Lateness on either side looks like silence. So busy nodes take part only once a minority has been shown.
-        let (count, among) = match (self.detection.reach.is_minority(), is_frugal) {
+        let (count, among) = match (self.detection.reach.is_minority(), is_cpu_starved) {
             (false, true) => return,
             (false, false) => (SAMPLED_PER_ROUND, Among::Idle(self.at.now)),
             (true, true) => (SAMPLED_WHILE_BUSY, Among::All),

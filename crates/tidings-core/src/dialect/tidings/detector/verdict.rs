@@ -53,7 +53,7 @@ impl Detection {
         let earliest =
             self.earliest_verdict(&knowledge.config, at.now, member, Suspicion { silent_since, ..suspicion });
 
-        // At a slow pace, it has been silent for the longest time.
+        // At a slow pace, the member has been silent for `MAX_MULTIPLIER` times the usual suspicion.
         let slow_since = slow_since(peer).filter(|_| self.pace(knowledge, at.now, Some(member)).is_slow);
         let slow = slow_since.map_or(Instant::ZERO, |since| since.plus(suspicion_time * MAX_MULTIPLIER).instant());
 
@@ -155,7 +155,8 @@ impl Prober<'_> {
         while let Some((_, member)) = self.detection.doubts.pop(Timer::LastCall, self.at.now) {
             let Detection { doubts, links, one_way, .. } = &*self.detection;
             let is_called = one_way.is_called(self.at.now, self.knowledge.config.gossip_interval);
-            let misses_news = !is_called || one_way.has_unreachable() || self.pace(None).is_frugal || links.is_lossy();
+            let misses_news =
+                !is_called || one_way.has_unreachable() || self.pace(None).is_cpu_starved || links.is_lossy();
             if misses_news && doubts.verdict_at(member).is_none() {
                 let helpers = (1..8).find(|asked| f64::from(*asked) * links.worth() >= 2.0).unwrap_or(8);
                 // A refutation spreads only among the nodes that have heard the accusation, so its source is asked first.

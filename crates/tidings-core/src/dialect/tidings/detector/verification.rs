@@ -56,7 +56,8 @@ impl Detection {
         if is_dubious || now < self.reach.distrusts_until {
             return self.withhold(config, now, member);
         }
-        // A refutation usually comes first, and spares the member a probe from every node.
+        // With few suspects, probe just before the verdict. A refutation usually arrives by then, which saves the
+        // member a probe from every node.
         let is_among_few = self.doubts.suspects_len() <= FEW_ACCUSATIONS;
         let probe_at = if is_among_few { now.max(due - config.detection.probe_timeout * 2) } else { now };
         self.doubts.set(Timer::Verify, member, probe_at);
@@ -75,14 +76,14 @@ impl Detection {
         };
         self.doubts.apply(member, Input::Probe(own_probe));
 
-        // In the order of hashes, all nodes of a rack would probe the same members at once, and have nothing to tell each
-        // other.
+        // Shuffle the probes. In hash order, all nodes that were cut off together would probe the same members at once,
+        // and could not learn from each other's results.
         let jitter = Duration::from_nanos(member.0.wrapping_mul(now.as_nanos() | 1) >> 44);
         self.doubts.set(Timer::Verify, member, now + jitter);
     }
 
-    /// Returns whether so many members are in doubt that the fault is probably on this node's side. One of a pair cannot
-    /// tell, and assumes so.
+    /// Returns whether so many members are in doubt that the fault is probably on this node's side. In a cluster of
+    /// two, a node cannot tell, and assumes that it is.
     pub(super) fn seems_cut_off(&self, knowledge: &Knowledge, now: Instant) -> bool {
         let accused = self.doubts.suspicions().filter(|(_, it)| it.failed_at.silence(now) <= SAME_OUTAGE).count();
         let live = knowledge.members.live_len();
@@ -108,7 +109,7 @@ impl Detection {
         // Slow relays date a true accusation so early that the member's last sign of life seems to refute it. A busy node
         // cannot afford to probe all suspects for that.
         let is_convincing = was_dead || account.has_denied() || account.seen.silence(now) < time_to_refute(config);
-        if !is_convincing && pace.is_frugal {
+        if !is_convincing && pace.is_cpu_starved {
             return;
         }
 
@@ -128,7 +129,7 @@ impl Detection {
         let doubted: Vec<NodeHash> = if self.reach.is_failing() || accused > unaccused {
             alike().map(|(member, _)| member).collect()
         } else if !was_dead && pace.spares_member {
-            // The member was late, and its accusers were right.
+            // A busy member really did answer late, so its refutation casts no doubt on other accusations.
             return;
         } else {
             self.doubts.suspicions().filter(|(_, it)| it.is_unverified()).map(|(member, _)| member).collect()
@@ -168,7 +169,7 @@ impl View<'_> {
 
         accusers.retain(|(hash, _)| {
             let answers = !self.detection.doubts.contains(*hash) && !one_way.is_unreachable(*hash);
-            let is_spared = busy.is_spared(now, *hash) && !self.detection.pace(knowledge, now, None).is_frugal;
+            let is_spared = busy.is_spared(now, *hash) && !self.detection.pace(knowledge, now, None).is_cpu_starved;
             answers && !is_spared && !excluded.contains(hash)
         });
         if accusers.len() < FEW_ACCUSATIONS {
@@ -212,7 +213,8 @@ impl Prober<'_> {
         self.detection.doubts.space_verification(self.at.now, by_budget.max(by_allowance));
         self.detection.doubts.set(Timer::Verify, hash, self.at.now + RETRY_INTERVAL);
 
-        // After a cut, these may be all the probes that a busy node can afford.
+        // The probe also counts in the sample of reach, because after a cut a busy node may be unable to afford any
+        // others.
         if self.detection.reach.is_minority() {
             self.detection.reach.probed(hash);
         }

@@ -41,8 +41,9 @@ impl Detection {
         round_trips.timeout(knowledge.config.detection.probe_timeout)
     }
 
-    /// Lets the timeout for new connections follow that of the usual carrier down. A quiet node opens so few that the late
-    /// handshakes after a cut would delay its verdicts for minutes. Called once per round.
+    /// Lowers the timeout for new connections towards what the round trips of datagrams and reused connections suggest.
+    /// A quiet node opens few connections, so the slow handshakes after a cut would otherwise delay its verdicts for
+    /// minutes. Called once per round.
     ///
     /// Protocol: `adaptive-timeout`.
     pub(crate) fn fade_timeouts(&mut self, knowledge: &Knowledge) {
@@ -102,7 +103,7 @@ impl Detection {
             return Waits { until_fallback: None, until_late: timeout, is_slow };
         }
 
-        // The member's last answer may have waited out a pause, long ago.
+        // Cap the member's last round trip: a pause may have inflated it long ago, and would still delay the fallback.
         let round_trip = peer.and_then(|(_, peer)| Some(peer.round_trip()?.min(timeout.max(peer.base_round_trip()))));
         let until_fallback = match round_trip {
             Some(round_trip) if !pace.spares_member && self.congestion.state(now) == State::Clear => {

@@ -49,7 +49,8 @@ impl Prober<'_> {
         let is_missed = self.is_missed_for(peer, until_asked.saturating_add(until_asked / 2));
         let can_ask = !self.detection.one_way.cannot_dial_out(self.at.now, config.gossip_interval);
 
-        // Callers compare tables with this node, so they would have named a member that is out of date if it lived.
+        // A node that can ask nobody gives up sooner on a member whose entry is out of date. Its callers compare tables
+        // with it, and would have reported that member if it were alive.
         if self.is_missed_for(peer, until_dead) || (is_missed && !can_ask && self.membership.is_out_of_date(peer)) {
             self.declare_dead(id);
         } else if silence > until_asked && can_ask {

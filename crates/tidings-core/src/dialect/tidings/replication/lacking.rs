@@ -84,8 +84,8 @@ impl Replication {
             return;
         }
         // Nobody makes room for an ended member.
-        let is_wanted =
-            membership.table.is_in_fingerprint(owner) || (peer.has_ended() && !knowledge.members.waits_for_room(id));
+        let is_wanted = membership.table.is_in_fingerprint(owner)
+            || (peer.has_ended() && !knowledge.members.waits_for_capacity(id));
         if !is_wanted || membership.declined_version(knowledge, at, owner).is_some() {
             return;
         }

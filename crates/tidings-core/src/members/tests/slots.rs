@@ -1,4 +1,4 @@
-//! Whose place among the members goes to whom.
+//! Whose slot among the members goes to whom.
 
 use super::*;
 
@@ -17,9 +17,9 @@ fn forged_nodes_displace_no_live_or_joining_members() {
     assert_eq!(
         (world.members.len(), world.stats.nodes_refused),
         (101, 900),
-        "a quarter of all places, and the one live"
+        "a quarter of all slots, and the one live"
     );
-    // Who speaks itself has a place at once, and who was invented has none beside it.
+    // Who speaks itself has a slot at once, and who was invented has none beside it.
     world.hear_proved(&entry(&b, 1), Proof::Presence);
     assert_eq!((world.liveness(&b), world.members.len()), (Some(Liveness::Dead), 101));
     invent(&mut world, 1_000);
@@ -61,7 +61,7 @@ fn twice_evicted_member_still_blocks_its_former_run() {
     world.hear(&entry(&new, 5));
     world.tell_state(&new, set("key", "value", 1));
     invent(&mut world, 63);
-    // Whatever another host tells of takes the place that was given first.
+    // Whatever another host tells of takes the slot that was given first.
     world.host = "other";
     world.hear(&entry(&id("b", 1), 1));
     assert_eq!(world.liveness(&new), None);
@@ -73,7 +73,7 @@ fn twice_evicted_member_still_blocks_its_former_run() {
         world.hear(&entry(&id(&format!("c{number}"), 1), 1));
     }
     assert_eq!(world.liveness(&new), None);
-    // There is a place for hearsay by now.
+    // There is a slot for hearsay by now.
     world.silence(11);
     let other = id("e", 1);
     [&old, &other].into_iter().for_each(|node| world.hear(&entry(node, 100)));
@@ -128,7 +128,7 @@ fn host_forging_members_cannot_fill_all_unproven_slots() {
     world.config.limits.max_nodes = 400;
     world.host = "liar";
     invent(&mut world, 1_000);
-    assert_eq!(world.members.len(), 100, "all places for those that were only heard of");
+    assert_eq!(world.members.len(), 100, "all slots for those that were only heard of");
     // A few that others tell of, and one that speaks itself, are taken in at once.
     world.host = "honest";
     let told: Vec<NodeId> = (0..40).map(|number| id(&format!("told{number}"), 1)).collect();

@@ -1,6 +1,6 @@
-//! Key-values that exceed this node's limits: whose they are, when to ask for them again, and who makes room.
+//! Key-values that exceed this node's limits: whose they are, when to ask for them again, and how to free capacity.
 //!
-//! Room is made by forgetting whole members. A single entry that was dropped would never be sent again, and a member
+//! Capacity is freed by forgetting whole members. A single entry that was dropped would never be sent again, and a member
 //! that seems dead may only be cut off.
 
 use alloc::vec::Vec;
@@ -21,7 +21,8 @@ use crate::status::snapshot::Liveness;
 /// The rounds after which declined key-values are requested again although nothing has changed.
 const DECLINED_ROUNDS: u32 = 60;
 
-/// Making room frees one part in this many of `max_state_bytes`, so that not every piece of a transfer has to wait for it.
+/// Members are forgotten until one part in this many of `max_state_bytes` is free. Otherwise each piece of a transfer
+/// would have to wait for capacity.
 const FREED_SHARE_DIVISOR: usize = 16;
 
 /// A live member whose key-values are incomplete on this node, because they exceed one of this node's limits.
@@ -42,10 +43,10 @@ impl fmt::Display for KeptOut {
     }
 }
 
-/// The members that wait for room.
+/// The members that wait for capacity.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(super) struct Room {
+pub(super) struct Capacity {
     #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
     shortages: LiteMap<NodeId, Shortage>,
     /// Whether this round has found too little to free. A search visits every member, so packets must not repeat it.
@@ -64,14 +65,14 @@ struct Shortage {
     declined: Option<u64>,
 }
 
-impl Room {
+impl Capacity {
     pub(super) fn forget(&mut self, owner: &NodeId) {
         self.shortages.remove(owner);
     }
 }
 
 impl Members {
-    /// Updates the shortage of the member `owner` after a delta, and makes room if that helps. `excess` is the first
+    /// Updates the shortage of the member `owner` after a delta, and frees capacity if that helps. `excess` is the first
     /// key-value that was left out. See [`Shortage::declined`] for `declined`.
     pub(crate) fn note_excess(
         &mut self,
@@ -80,12 +81,12 @@ impl Members {
         excess: Option<Excess>,
         declined: Option<u64>,
     ) {
-        let before = self.room.shortages.get(owner).copied();
+        let before = self.capacity.shortages.get(owner).copied();
         let Some(excess) = excess else {
             if let Some(shortage) = before
                 && self.get(owner).is_some_and(|peer| peer.complete_version >= shortage.excess.version)
             {
-                self.room.forget(owner);
+                self.capacity.forget(owner);
             }
             return;
         };
@@ -96,29 +97,29 @@ impl Members {
         }
 
         let since = before.map_or(env.now, |shortage| shortage.since);
-        self.room.shortages.insert(owner.clone(), Shortage { excess, since, tried_at: env.now, declined });
-        if excess.limit == Limit::StateBytes && self.is_live(owner) && !self.room.is_exhausted {
-            self.make_room(env, excess.growth);
+        self.capacity.shortages.insert(owner.clone(), Shortage { excess, since, tried_at: env.now, declined });
+        if excess.limit == Limit::StateBytes && self.is_live(owner) && !self.capacity.is_exhausted {
+            self.free_capacity(env, excess.growth);
         }
     }
 
-    /// Returns the version up to which this node declines a member's key-values. Returns `None` if there is room again,
+    /// Returns the version up to which this node declines a member's key-values. Returns `None` if there is capacity again,
     /// or if later versions exist, which may be small or be the member's farewell.
     ///
     /// Protocol: `kept-out`.
     pub(crate) fn declined_version(&self, now: Instant, config: &Config, owner: &NodeId) -> Option<u64> {
-        let shortage = self.room.shortages.get(owner)?;
+        let shortage = self.capacity.shortages.get(owner)?;
         let declined = shortage.declined?;
         let peer = self.get(owner)?;
         let is_worth_asking = peer.heard_version.max(peer.complete_version) > declined
-            || self.has_room_for(peer, shortage.excess, &config.limits)
+            || self.has_capacity_for(peer, shortage.excess, &config.limits)
             || now >= shortage.tried_at + config.gossip_interval * DECLINED_ROUNDS;
         if is_worth_asking { None } else { Some(declined) }
     }
 
     /// Returns whether a key-value of `owner` was left out, and has not arrived since.
-    pub(crate) fn waits_for_room(&self, owner: &NodeId) -> bool {
-        self.room.shortages.contains_key(owner)
+    pub(crate) fn waits_for_capacity(&self, owner: &NodeId) -> bool {
+        self.capacity.shortages.contains_key(owner)
     }
 
     /// See [`Node::kept_out`](crate::Node::kept_out).
@@ -130,21 +131,21 @@ impl Members {
         })
     }
 
-    /// Makes room for the live members that still wait for it. Called once per round.
+    /// Frees capacity for the live members that still wait for it. Called once per round.
     pub(super) fn free_bytes(&mut self, env: &mut Env<'_>) {
-        self.room.is_exhausted = false;
+        self.capacity.is_exhausted = false;
         let free = self.unused_bytes(&env.config.limits);
         let excesses = self.live_shortages().map(|(_, shortage)| shortage.excess);
         let waiting = excesses.filter(|excess| excess.limit == Limit::StateBytes && excess.growth > free);
         if let Some(needed) = waiting.map(|excess| excess.growth).min() {
-            self.make_room(env, needed);
+            self.free_capacity(env, needed);
         }
     }
 
     /// Returns the shortages of live members, without those at versions that the owner says it has not written.
     fn live_shortages(&self) -> impl Iterator<Item = (&NodeId, &Shortage)> {
         let is_behind = |peer: &Peer| peer.liveness() == Liveness::Live && peer.heard_version > peer.complete_version;
-        self.room.shortages.iter().filter(move |(owner, _)| self.get(owner).is_some_and(is_behind))
+        self.capacity.shortages.iter().filter(move |(owner, _)| self.get(owner).is_some_and(is_behind))
     }
 
     /// Returns what all members together leave of `max_state_bytes`.
@@ -153,7 +154,7 @@ impl Members {
     }
 
     /// Returns whether the limit that kept `excess` out would admit it now.
-    fn has_room_for(&self, peer: &Peer, excess: Excess, limits: &Limits) -> bool {
+    fn has_capacity_for(&self, peer: &Peer, excess: Excess, limits: &Limits) -> bool {
         match excess.limit {
             Limit::StateBytes => excess.growth <= self.unused_bytes(limits),
             Limit::StateBytesPerNode => {
@@ -168,7 +169,7 @@ impl Members {
     /// that is more. Forgets none if all together hold too few, and spares those that have only just ended.
     ///
     /// Protocol: `make-room`, `forget-whole`.
-    fn make_room(&mut self, env: &mut Env<'_>, needed: usize) {
+    fn free_capacity(&mut self, env: &mut Env<'_>, needed: usize) {
         let config = env.config;
         if needed <= self.unused_bytes(&config.limits) {
             return;
@@ -180,7 +181,7 @@ impl Members {
             // Peers may know later signs of life than this node does. Only one from now on shows that the member is back.
             self.ended.note_end(&id, env.now);
         }
-        self.room.is_exhausted = self.unused_bytes(&config.limits) < wanted;
+        self.capacity.is_exhausted = self.unused_bytes(&config.limits) < wanted;
     }
 
     /// Returns the members to forget now, so that `wanted` bytes become free: those that have left before the dead, and
@@ -200,7 +201,8 @@ impl Members {
                 break;
             }
             free += peer.state.bytes();
-            // This node passes the farewell or the verdict on first. No other member gives way in the meantime.
+            // A member that has only just ended stays until this node has passed on its farewell or verdict. Its bytes
+            // already count as free, so that no other member is forgotten instead.
             if env.now >= peer.since() + env.config.longest_farewell() {
                 chosen.push(id.clone());
             }

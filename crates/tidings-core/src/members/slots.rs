@@ -1,4 +1,4 @@
-//! Assigns the limited places among the members. Most are for nodes that have been live here, few for those known
+//! Assigns the limited slots among the members. Most are for nodes that have been live here, few for those known
 //! only by hearsay.
 //!
 //! Protocol: `member-slots`.
@@ -10,33 +10,34 @@ use crate::config::Config;
 use crate::members::{Env, Members, NodeReport, Peer, Provenance};
 use crate::status::event::EventKind;
 
-/// Nodes that were never live here get at most one in this many places.
+/// Nodes that were never live here get at most one in this many slots.
 const UNPROVEN_ONE_IN: usize = 4;
 
 /// The lower bound of that quota, unless `max_nodes` is smaller.
 const MIN_UNPROVEN: usize = 64;
 
-/// When all places are taken, up to one in this many is freed.
+/// When all slots are taken, up to one in this many is freed.
 const FREED_ONE_IN: usize = 16;
 
-/// How long a departed node keeps its place when places run out, in multiples of `max_interval`.
+/// How long a departed node keeps its slot when slots run out, in multiples of `max_interval`.
 const DEPARTED_INTERVALS: u32 = 3;
 
 impl Members {
-    /// Reserves memory for this many unknown nodes, or for as many of them as would get a place.
+    /// Reserves memory for this many unknown nodes, or for as many of them as would get a slot.
     pub(crate) fn expect(&mut self, strangers: usize, config: &Config) {
         let free = config.limits.max_nodes.saturating_sub(self.peers.len());
         let unproven = max_unproven(config).saturating_sub(self.unproven.len());
-        let places = strangers.min(free).min(unproven);
-        self.peers.reserve(places);
-        self.unproven.reserve(places);
+        let slots = strangers.min(free).min(unproven);
+        self.peers.reserve(slots);
+        self.unproven.reserve(slots);
     }
 
-    /// Gives an unknown node a place, evicting an unproven node if none is free. Returns `None` if it gets no place.
-    pub(super) fn take_place(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> Option<usize> {
+    /// Gives an unknown node a slot, evicting an unproven node if none is free. Returns `None` if it gets no slot.
+    pub(super) fn take_slot(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> Option<usize> {
         let spoke = matches!(report.provenance, Provenance::Own(_));
-        let has_room = self.peers.len() < env.config.limits.max_nodes && self.unproven.len() < max_unproven(env.config);
-        let position = if has_room { self.peers.len() } else { self.vacate_place(env, spoke)? };
+        let has_free_slot =
+            self.peers.len() < env.config.limits.max_nodes && self.unproven.len() < max_unproven(env.config);
+        let position = if has_free_slot { self.peers.len() } else { self.vacate_slot(env, spoke)? };
 
         let report = &report.with_at_least(self.ended.heartbeat_of(report));
         let id = report.id.clone();
@@ -51,11 +52,11 @@ impl Members {
         peer.spoke = spoke;
 
         self.unproven.insert(env.source, spoke, position);
-        if has_room {
+        if has_free_slot {
             self.push(env, id, peer);
         } else if let Some((old_id, old)) = self.replace(env, position, id, peer) {
             let has_returned = old.cold().is_some_and(|cold| cold.has_returned);
-            if (old.keys_reported || has_returned || old.predecessor().is_some()) && self.ended.has_room(env) {
+            if (old.keys_reported || has_returned || old.predecessor().is_some()) && self.ended.has_capacity(env) {
                 self.ended.forget(env, old_id.clone(), &old);
             } else {
                 self.ended.discard_predecessor(&old);
@@ -69,17 +70,17 @@ impl Members {
         Some(position)
     }
 
-    /// Returns whether half of all places, and half of those for nodes that were never live here, are free.
-    pub(super) fn has_spare_places(&self, config: &Config) -> bool {
+    /// Returns whether half of all slots, and half of those for nodes that were never live here, are free.
+    pub(super) fn has_spare_slots(&self, config: &Config) -> bool {
         self.peers.len() < config.limits.max_nodes / 2 && self.unproven.len() < max_unproven(config) / 2
     }
 
     /// Picks a node to evict, takes it out of `unproven`, and returns its position, which the caller must fill.
     ///
-    /// A host that has reported fewer unproven nodes than another takes a place from that one, so no host can fill all
-    /// places. If no host has clearly more, the oldest node is the candidate. A newcomer that `spoke` itself evicts it
+    /// A host that has reported fewer unproven nodes than another takes a slot from that one, so no host can fill all
+    /// slots. If no host has clearly more, the oldest node is the candidate. A newcomer that `spoke` itself evicts it
     /// if it was known only by hearsay or for longer than `max_interval`; any other newcomer only if both hold.
-    fn vacate_place(&mut self, env: &Env<'_>, spoke: bool) -> Option<usize> {
+    fn vacate_slot(&mut self, env: &Env<'_>, spoke: bool) -> Option<usize> {
         let position = match self.unproven.first_of_larger(env.source) {
             Some(position) => position,
             None => {
@@ -98,8 +99,8 @@ impl Members {
         if position < self.peers.len() { Some(position) } else { None }
     }
 
-    /// If all places are taken, forgets some of the nodes that ended longest ago.
-    pub(super) fn free_places(&mut self, env: &mut Env<'_>) {
+    /// If all slots are taken, forgets some of the nodes that ended longest ago.
+    pub(super) fn free_slots(&mut self, env: &mut Env<'_>) {
         self.is_crowded = false;
         if self.peers.len() < env.config.limits.max_nodes {
             return;

@@ -1,5 +1,5 @@
-//! Checks that a released agent opens a data directory with shared keys, and runs beside a participant, and that a
-//! rolling upgrade loses no shared write.
+//! Checks that a released agent opens a data directory with shared keys, and runs beside a participant, that a rolling
+//! upgrade loses no shared write, and that each version fetches a large map from the other.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,6 +14,7 @@ const WAIT: Wait = Wait { timeout: PATIENCE, interval: Duration::from_millis(50)
 const FIRST_RELEASE: &str = "4f8477e";
 /// The first release with shared keys.
 const FIRST_PARTICIPANT: &str = "bcde5e7";
+const LARGE_MAP_KEYS: usize = 1_000;
 
 pub(crate) fn run(new: &Program) -> Vec<(String, Result<String>)> {
     let releases = Release::all().skip_while(|release| release.to_string() != FIRST_RELEASE);
@@ -24,7 +25,51 @@ pub(crate) fn run(new: &Program) -> Vec<(String, Result<String>)> {
     let participants = Release::all().skip_while(|release| release.to_string() != FIRST_PARTICIPANT);
     let roll = |release: Release| roll(new, &release.program("tidings")?);
     let upgrades = participants.map(|release| (format!("shared keys in an upgrade from {release}"), roll(release)));
-    directories.chain(upgrades).collect()
+    let mut results: Vec<_> = directories.chain(upgrades).collect();
+
+    for release in Release::all().skip_while(|release| release.to_string() != FIRST_PARTICIPANT) {
+        let from_old = release.program("tidings").and_then(|old| share_large_map(&old, new));
+        results.push((format!("a large shared map from {release}"), from_old));
+        let to_old = release.program("tidings").and_then(|old| share_large_map(new, &old));
+        results.push((format!("a large shared map to {release}"), to_old));
+    }
+    results
+}
+
+/// Lets a newcomer fetch a keeper's map of several pages, and then overwrite every key.
+fn share_large_map(keeper: &Program, newcomer: &Program) -> Result<String> {
+    let write_all = |agent: &Agent, value: &str| -> Result<serde_json::Value> {
+        let mut entries = serde_json::Map::new();
+        for number in 0..LARGE_MAP_KEYS {
+            let key = format!("key-{number}");
+            let written = agent.api.call("PUT", &format!("/v1/shared/{key}"), &format!("{value} {number:064}"))?;
+            entries.insert(key, serde_json::from_str(&written)?);
+        }
+        Ok(entries.into())
+    };
+
+    // Gossip carries recent writes. After a restart the keeper has none, so its map can only travel in pages.
+    let directory = tempfile::tempdir()?;
+    let path = directory.path().display().to_string();
+    let flags = ["--cluster-id", "shared-large", "--name", "keeper", "--data-dir", &path];
+    let writer = start_sharing(keeper, &flags)?;
+    let first = write_all(&writer, "first")?;
+    writer.leave(PATIENCE)?;
+    let keeper = start_sharing(keeper, &flags)?;
+
+    let flags = ["--cluster-id", "shared-large", "--name", "newcomer", "--seed", keeper.address()?];
+    let newcomer = start_sharing(newcomer, &flags)?;
+    WAIT.until("the newcomer has the keeper's map", || Ok(newcomer.api.get("/v1/shared")? == first))?;
+    let fetched: usize = newcomer.api.metric("tidings_shared_entries_repaired_total")?;
+    ensure!(fetched == LARGE_MAP_KEYS, "{fetched} entries came in pages");
+
+    let second = write_all(&newcomer, "second")?;
+    WAIT.until("the keeper has the newcomer's writes", || Ok(keeper.api.get("/v1/shared")? == second))?;
+    for agent in [&keeper, &newcomer] {
+        let rejected: u64 = agent.api.metric("tidings_shared_messages_rejected_total")?;
+        ensure!(rejected == 0, "an agent rejected {rejected} messages of the map");
+    }
+    Ok(format!("{LARGE_MAP_KEYS} keys arrived in pages, and their new values came back"))
 }
 
 /// Replaces three agents in turn, each right after confirmed writes and deletions. While the versions are mixed, the

@@ -125,13 +125,9 @@ mod testing;
 mod transport;
 pub mod wire;
 
-#[doc(hidden)]
-pub use basics::compact;
 pub use basics::error::ConfigError;
 pub use basics::id::{Address, DialRule, HostNameError, NodeId, ParseAddressError, ParseDialRuleError, Run};
 pub use basics::identity::{CertificateNames, PeerIdentity};
-#[doc(hidden)]
-pub use basics::pasted;
 pub use basics::time::Instant;
 pub use basics::work::Work;
 pub use config::limits::{DecodeLimits, Limits, MAX_BROADCAST_BYTES, MAX_VERSION};
@@ -148,8 +144,6 @@ pub use node::endpoint::{Channels, ConnectionId, Endpoint, EndpointConfig, Outpu
 pub use node::shared_map::{CopiesId, MapError, MapParticipant, SharedChange, SharedEntry, SharedLimit, SharedStats};
 pub use node::{DialError, Node};
 pub use pacer::Handshake;
-#[doc(hidden)]
-pub use state::ABSENT_KEY;
 #[cfg(feature = "json")]
 pub use state::JsonError;
 pub use state::{
@@ -157,34 +151,34 @@ pub use state::{
     NodeState, RESERVED_PREFIX, SetError, ValueStatus, VersionedValue,
 };
 pub use status::event::{Event, EventKind};
-#[doc(hidden)]
-pub use status::placement::Candidates;
 pub use status::placement::owners_among;
 pub use status::snapshot::{Contact, DialFailure, Liveness, Member, Snapshot};
 pub use status::stats::{PacketCounts, RejectedCounts, Stats};
 pub use suspicion::evidence::Evidence;
-#[doc(hidden)]
-pub use transport::datagrams::unheard::INITIAL_TCP_ONLY_TIME;
 pub use transport::datagrams::{Carried, Datagram, Recipient};
 #[cfg(feature = "key")]
 pub use transport::keys::{Keys, KeysError, RotationError};
 pub use transport::link::{Keeping, Link, LinkError, LinkPhase};
 pub use wire::claim::DialectClaim;
 
-/// The parts of the shared map that only `tidings-driver` and the fuzzer need.
+/// What the other crates of tidings, the tests and the fuzzer need beyond the public API. Any release may change it.
 #[doc(hidden)]
-pub mod shared_map {
-    pub use crate::basics::map_names::{MARKER_KEY, WRITE_PREFIX, is_map_key, marker};
-    pub use crate::node::shared_map::host::{
-        MapHost, Obstacle, check_dialect, check_start, has_message, take_messages,
-    };
-    pub use crate::node::shared_map::replica::{HARD_CAP_FACTOR, Output, Replica, View};
-}
-
-/// The parts of [`TestNetwork`] that only this crate's tests and the fuzzer need.
-#[doc(hidden)]
-pub mod test_network {
+pub mod internal {
+    pub use crate::basics::{compact, pasted};
     pub use crate::node::endpoint::test_network::{Flight, Input};
+    pub use crate::node::own_seeds::is_alone_at;
+    pub use crate::state::{ABSENT_KEY, protect_key};
+    pub use crate::status::placement::Candidates;
+    pub use crate::transport::datagrams::unheard::INITIAL_TCP_ONLY_TIME;
+
+    /// The parts from which a driver runs the shared map.
+    pub mod shared_map {
+        pub use crate::basics::map_names::{MARKER_KEY, WRITE_PREFIX, is_map_key, marker};
+        pub use crate::node::shared_map::host::{
+            MapHost, Obstacle, check_dialect, check_start, has_message, take_messages,
+        };
+        pub use crate::node::shared_map::replica::{HARD_CAP_FACTOR, Output, Replica, View, parse_published};
+    }
 }
 
 /// The buffer in which outputs hold their bytes.

@@ -639,7 +639,7 @@ mod kept;
 mod leaving;
 mod messages;
 mod own_addresses;
-mod own_seeds;
+pub(crate) mod own_seeds;
 mod pacing;
 mod packet;
 mod pool;

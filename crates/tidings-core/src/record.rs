@@ -441,6 +441,7 @@ impl Deref for Recorder {
     }
 }
 
+// The trait is in `internal`. An implementation has no name to list there, so it is hidden here.
 #[doc(hidden)]
 impl MapHost for Recorder {
     fn node(&self) -> &Node {

@@ -12,8 +12,8 @@ mod tree;
 mod value;
 mod version;
 
-pub use batch::Batch;
 pub(crate) use batch::Change;
+pub use batch::{Batch, protect_key};
 pub(crate) use claim::Claim;
 pub use entry::ENTRY_OVERHEAD;
 #[cfg(feature = "json")]

@@ -10,7 +10,7 @@ mod generated;
 
 use allocation_counter::measure;
 use prost::Message as _;
-use tidings_core::shared_map::Replica;
+use tidings_core::internal::shared_map::Replica;
 use tidings_core::{Address, DecodeLimits, Instant, NodeId, wire};
 
 use generated::{EntryPb, KindPb, TidingsPacketPb, TidingsPb};

@@ -12,7 +12,8 @@ use std::{fmt, ptr};
 
 use futures_core::Stream;
 use futures_lite::stream;
-use tidings_core::{Member, NodeId, compact};
+use tidings_core::internal::compact;
+use tidings_core::{Member, NodeId};
 
 use crate::group::selector::{Selector, is_same_process};
 use crate::group::task::Groups;

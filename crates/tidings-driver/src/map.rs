@@ -11,7 +11,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::{Message, SharedEntry, SharedStats, shared_map};
+use tidings_core::internal::shared_map;
+use tidings_core::{Message, SharedEntry, SharedStats};
 
 use crate::node::Shared;
 use participation::Participation;

@@ -8,7 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use litemap::LiteMap;
-use tidings_core::{Address, compact};
+use tidings_core::Address;
+use tidings_core::internal::compact;
 use tracing::debug;
 
 use crate::error::failure::Failure;

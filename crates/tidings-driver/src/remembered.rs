@@ -12,7 +12,8 @@ use std::time::{Duration, Instant};
 
 use futures_lite::future::or;
 use indexmap::IndexSet;
-use tidings_core::{Address, Liveness, Member, Node, NodeId, Outcome, Snapshot, compact};
+use tidings_core::internal::compact;
+use tidings_core::{Address, Liveness, Member, Node, NodeId, Outcome, Snapshot};
 use tracing::{info, warn};
 
 use self::hosts::Hosts;

@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::{Error, ErrorKind, Read, Result};
 use std::path::Path;
 
-pub use tidings_core::pasted::{QUOTES, is_blank, plain};
+pub use tidings_core::internal::pasted::{QUOTES, is_blank, plain};
 
 /// Without this limit, the path of a disk image or of `/dev/zero` would fill the memory.
 const MAX_FILE_BYTES: u64 = 16 << 20;

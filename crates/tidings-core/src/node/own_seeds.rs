@@ -87,13 +87,6 @@ impl OwnSeeds {
 }
 
 impl Node {
-    /// Whether so many dials of `seed` have led back to this node that no other is behind it.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_alone_at(&self, seed: &Address) -> bool {
-        self.own_seeds.returns(seed) >= CONCLUSIVE_RETURNS
-    }
-
     /// Handles a dial that has led back to this node. Plans another while that may show more, and otherwise backs off.
     pub(super) fn reached_itself(&mut self, at: Moment, exchange: ExchangeId, address: &Address) {
         self.exchanges.returned(exchange);
@@ -104,7 +97,7 @@ impl Node {
             // This node answers sooner than a slow one, which an earlier dial may have reached.
             let has_overtaken = self.exchanges.silent().any(|(other, to, _)| other < exchange && to == address);
             seed.returns = seed.returns.saturating_add(u32::from(!is_shared && !has_overtaken));
-            is_undecided = if is_shared { !self.is_synced() } else { !self.is_alone_at(address) };
+            is_undecided = if is_shared { !self.is_synced() } else { !is_alone_at(self, address) };
         }
 
         self.own_seeds.redials.retain(|(_, seed)| seed != address);
@@ -122,4 +115,10 @@ impl Node {
             self.knowledge.pacer.want(at.now, Dial::new(seed, Purpose::Try).with(Priority::Members));
         }
     }
+}
+
+/// Whether so many dials of `seed` have led back to `node` that no other is behind it.
+#[must_use]
+pub fn is_alone_at(node: &Node, seed: &Address) -> bool {
+    node.own_seeds.returns(seed) >= CONCLUSIVE_RETURNS
 }

@@ -39,6 +39,7 @@ pub struct CopiesId(u64);
 /// One member's copy of the shared map. See [`Endpoint::enable_shared_map`](crate::Endpoint::enable_shared_map).
 #[derive(Debug)]
 pub struct MapParticipant {
+    // Public for the async driver, like the hidden methods below.
     #[doc(hidden)]
     pub replica: Replica,
     is_marker_outdated: bool,
@@ -89,6 +90,8 @@ impl MapParticipant {
     }
 }
 
+// Users only read a participant, and its owner drives it through these. They are methods because they change the private
+// state that the public getters read, and public because one owner, the async driver, is another crate.
 #[doc(hidden)]
 impl MapParticipant {
     /// Creates an empty map for a node that has published its marker.

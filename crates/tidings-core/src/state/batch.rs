@@ -96,16 +96,6 @@ impl Batch {
         self.changes.is_empty()
     }
 
-    /// Drops the deletions of a key that only the driver may change, and fails if the batch sets it.
-    #[doc(hidden)]
-    pub fn protect(&mut self, reserved: &str) -> Result<(), SetError> {
-        if self.changes.iter().any(|change| matches!(change, Change::Set { key, .. } if key == reserved)) {
-            return Err(SetError::ReservedKey { key: reserved.into() });
-        }
-        self.changes.retain(|change| !matches!(change, Change::Delete { key } if key == reserved));
-        Ok(())
-    }
-
     pub(crate) fn expected(&self) -> &[Expected] {
         &self.expected
     }
@@ -113,4 +103,13 @@ impl Batch {
     pub(crate) fn changes(&self) -> &[Change] {
         &self.changes
     }
+}
+
+/// Drops the deletions of a key that only the driver may change, and fails if the batch sets it.
+pub fn protect_key(batch: &mut Batch, reserved: &str) -> Result<(), SetError> {
+    if batch.changes.iter().any(|change| matches!(change, Change::Set { key, .. } if key == reserved)) {
+        return Err(SetError::ReservedKey { key: reserved.into() });
+    }
+    batch.changes.retain(|change| !matches!(change, Change::Delete { key } if key == reserved));
+    Ok(())
 }

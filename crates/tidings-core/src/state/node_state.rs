@@ -25,7 +25,6 @@ pub const AUTHORITIES_KEY: &str = "tidings.tls";
 pub const AGENT_KEY: &str = "tidings.agent";
 
 /// The key with a member's lapsed and starting instances. It is written like any other, but yields its room.
-#[doc(hidden)]
 pub const ABSENT_KEY: &str = "agent.absent";
 
 /// The maximum length of the value of [`AGENT_KEY`], in bytes.

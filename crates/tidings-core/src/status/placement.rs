@@ -97,7 +97,6 @@ impl Snapshot {
 
 /// The members that may own keys, each with its name, in order of name. Snapshots and the driver's groups place keys
 /// through this type.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Candidates<I>(pub I);
 

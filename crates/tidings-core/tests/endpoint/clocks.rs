@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::Channels::{Streams, StreamsAndDatagrams};
-use tidings_core::test_network::Input;
+use tidings_core::internal::Input;
 use tidings_core::{
     Channels, Endpoint, EventKind, Instant, Lifetime, MessageError, MessageKind, Output, TestNetwork, Warning,
 };

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use tidings_core::Channels::{SecuredStreams, Streams, StreamsAndDatagrams};
-use tidings_core::test_network::Input;
+use tidings_core::internal::Input;
 use tidings_core::{
     Bytes, Config, Endpoint, EndpointConfig, EventKind, Instant, Keys, Lifetime, NodeId, Outcome, Output, Response,
     RotationError, TestNetwork, Warning,

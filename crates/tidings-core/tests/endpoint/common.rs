@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chacha20::ChaCha8Rng;
+use tidings_core::internal::{Flight, Input};
 use tidings_core::rand_core::SeedableRng;
-use tidings_core::test_network::{Flight, Input};
 use tidings_core::{
     Bytes, CertificateNames, Channels, Config, ConnectionId, Endpoint, EndpointConfig, EventKind, Keys, NodeId, Output,
     PeerIdentity, TestNetwork, Warning,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::Channels::StreamsAndDatagrams;
-use tidings_core::test_network::Input;
+use tidings_core::internal::Input;
 use tidings_core::{Address, Batch, Keys, Lifetime, TestNetwork};
 
 use crate::common::{SECOND, add, address, formed, keys, live, network, warnings};

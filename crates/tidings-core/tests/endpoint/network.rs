@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::Channels::{SecuredStreams, Streams, StreamsAndDatagrams};
-use tidings_core::test_network::Input;
+use tidings_core::internal::Input;
 use tidings_core::{Address, Config, EndpointConfig, EventKind, Lifetime, NodeId, Outcome, Output, TestNetwork};
 
 use crate::common::{SECOND, add, config, events, formed, keys, live, start, warnings};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::Channels::{SecuredStreams, Streams, StreamsAndDatagrams};
-use tidings_core::test_network::{Flight, Input};
+use tidings_core::internal::{Flight, Input};
 use tidings_core::{ConnectionId, Instant, LinkError, PeerIdentity, Rejected, TestNetwork, Warning};
 
 use crate::common::{SECOND, add, address, certificate, config, formed, keys, live, network, node_id, start, warnings};

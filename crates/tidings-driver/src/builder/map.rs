@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidings_core::shared_map::{Obstacle, check_start};
+use tidings_core::internal::shared_map::{Obstacle, check_start};
 use tidings_core::{MapParticipant, Node, SharedEntry};
 
 use super::Builder;

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures_lite::future::Boxed;
-use tidings_core::{Address, Config, EndpointConfig, Lifetime, Node, NodeId, SetError, shared_map};
+use tidings_core::internal::shared_map;
+use tidings_core::{Address, Config, EndpointConfig, Lifetime, Node, NodeId, SetError};
 use tracing::{Instrument, warn};
 
 use super::Builder;

@@ -8,7 +8,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_lite::future::or;
-use tidings_core::{Conflict, Instant, Liveness, MAX_COPIES, Member, Node, NodeId, Snapshot, compact};
+use tidings_core::internal::compact;
+use tidings_core::{Conflict, Instant, Liveness, MAX_COPIES, Member, Node, NodeId, Snapshot};
 
 use super::Cluster;
 use crate::error::wait::WaitError;

@@ -3,6 +3,7 @@
 use std::fmt::{self, Display};
 use std::sync::Arc;
 
+use tidings_core::internal::protect_key;
 use tidings_core::{Batch, Instant, Lifetime, SetError, VersionedValue};
 
 use super::Cluster;
@@ -123,7 +124,7 @@ impl<R> Cluster<R> {
     pub fn write(&self, mut batch: Batch) -> Result<u64, WriteError> {
         self.unless_stopped(|node, now| {
             if let Some(key) = self.shared().protection.reserved_key() {
-                batch.protect(key)?;
+                protect_key(&mut batch, key)?;
             }
             node.write(now, &batch)
         })

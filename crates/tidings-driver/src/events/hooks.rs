@@ -7,7 +7,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use futures_lite::future::yield_now;
-use tidings_core::{EventKind, Liveness, Member, NodeId, VersionedValue, compact};
+use tidings_core::internal::compact;
+use tidings_core::{EventKind, Liveness, Member, NodeId, VersionedValue};
 use tracing::{error, warn};
 
 use crate::events::death::Death;

@@ -10,7 +10,8 @@ use std::task::{Context, Poll, Waker};
 use event_listener::EventListener;
 use futures_core::Stream;
 use futures_lite::stream;
-use tidings_core::{Member, NodeId, compact};
+use tidings_core::internal::compact;
+use tidings_core::{Member, NodeId};
 
 use crate::node::Shared;
 use crate::node::live::{live, live_values};

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use tidings_core::{Instant, compact};
+use tidings_core::Instant;
+use tidings_core::internal::compact;
 
 use crate::node::liveness::{
     Absence, CONFIRMED_AFTER, Cut, HOLD_AFTER_RECONNECT, HOLD_AFTER_RESTART, RESTART_TIME, Timeline,

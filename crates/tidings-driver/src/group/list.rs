@@ -8,7 +8,8 @@ use std::{fmt, slice};
 use arc_swap::Guard;
 use indexmap::IndexSet;
 use litemap::LiteMap;
-use tidings_core::{Candidates, Member, compact};
+use tidings_core::Member;
+use tidings_core::internal::{Candidates, compact};
 
 #[derive(Default)]
 pub(super) struct List {

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 use event_listener::EventListener;
 use futures_core::Stream;
 use tidings_core::SharedChange;
-use tidings_core::shared_map::View;
+use tidings_core::internal::shared_map::View;
 
 use super::SharedMap;
 

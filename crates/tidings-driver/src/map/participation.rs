@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use arc_swap::ArcSwap;
 use event_listener::Event;
 use litemap::LiteMap;
-use tidings_core::shared_map::{View, take_messages};
+use tidings_core::internal::shared_map::{View, take_messages};
 use tidings_core::{CopiesId, Instant, MapError, MapParticipant, Message, SharedEntry};
 use tracing::info;
 

@@ -3,7 +3,7 @@
 use std::future::{Future, pending};
 
 use futures_lite::future::{or, yield_now};
-use tidings_core::shared_map::{check_dialect, has_message, take_messages};
+use tidings_core::internal::shared_map::{check_dialect, has_message, take_messages};
 use tidings_core::{Event, MapParticipant};
 
 use super::SharedMap;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_lite::future::or;
-use tidings_core::shared_map::check_dialect;
+use tidings_core::internal::shared_map::check_dialect;
 use tidings_core::{CopiesId, NodeId, SharedEntry};
 
 use super::{SharedError, SharedMap};

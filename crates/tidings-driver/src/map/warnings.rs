@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidings_core::shared_map::HARD_CAP_FACTOR;
+use tidings_core::internal::shared_map::HARD_CAP_FACTOR;
 use tidings_core::{Config, Instant, MapParticipant, Node, NodeId};
 
 use crate::encryption::Protection;

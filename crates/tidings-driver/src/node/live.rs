@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tidings_core::{Instant, Liveness, Member, Node, NodeId, Snapshot, compact};
+use tidings_core::internal::compact;
+use tidings_core::{Instant, Liveness, Member, Node, NodeId, Snapshot};
 
 use crate::node::stale::Stale;
 

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use tidings_core::{Address, Carried, Deadline, EventKind, Outcome, Recipient, Via, shared_map};
+use tidings_core::internal::shared_map;
+use tidings_core::{Address, Carried, Deadline, EventKind, Outcome, Recipient, Via};
 use tracing::{debug, info, warn};
 
 use crate::node::lifecycle::Farewell;

@@ -12,7 +12,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
 use litemap::LiteMap;
-use tidings_core::{EventKind, Instant, Node, NodeId, compact, shared_map};
+use tidings_core::internal::{compact, shared_map};
+use tidings_core::{EventKind, Instant, Node, NodeId};
 
 use crate::node::stale::key_index::KeyIndex;
 

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use if_addrs::{IfAddr, Interface};
 use litemap::LiteMap;
-use tidings_core::compact;
+use tidings_core::internal::compact;
 
 /// Why an address is a poor choice to advertise, the mildest reason first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tidings_driver::Member;
-pub use tidings_driver::core::ABSENT_KEY;
+pub use tidings_driver::core::internal::ABSENT_KEY;
 
 use super::{MAX_NAME_BYTES, check_id};
 

@@ -5,6 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
+use tidings_tokio::core::internal::shared_map::parse_published;
 use tidings_tokio::{SharedEntry, SharedMap};
 
 use super::answers::Value;
@@ -142,7 +143,7 @@ impl Data {
     /// Returns the write of a shared key that this event's key publishes with `value`, if it is one.
     fn shared_write(&self, value: Option<&str>) -> Option<SharedEntry> {
         self.key.as_ref().filter(|key| key.starts_with(SharedMap::WRITE_PREFIX))?;
-        SharedEntry::from_text(value?)
+        parse_published(value?)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::test_network::{Flight, Input};
+use tidings_core::internal::{Flight, Input};
 use tidings_core::wire::frame;
 use tidings_core::{Channels, Instant, Lifetime, Outcome, TestNetwork, invariants};
 

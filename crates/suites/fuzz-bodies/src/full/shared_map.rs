@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use tidings_core::shared_map::{Output as ReplicaOutput, Replica};
+use tidings_core::internal::shared_map::{Output as ReplicaOutput, Replica};
 use tidings_core::{Address, Instant, NodeId, SharedEntry};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];

@@ -11,6 +11,7 @@ use crate::basics::identity::PeerIdentity;
 use crate::basics::time::Instant;
 use crate::exchange::{Deadline, Outcome, Rejected, Via};
 use crate::node::Node;
+use crate::node::own_seeds::is_alone_at;
 use crate::transport::link::{Link, LinkError, LinkPhase};
 
 /// How long a finished connection waits for the peer to close its side. Closing with unread data would reset the
@@ -212,7 +213,7 @@ impl Connection {
             return;
         }
 
-        if node.seeds().iter().all(|seed| seed == node.id().gossip_advertise_addr() || node.is_alone_at(seed)) {
+        if node.seeds().iter().all(|seed| seed == node.id().gossip_advertise_addr() || is_alone_at(node, seed)) {
             node.set_first(cx.now, true);
         } else if node.own_seeds.returns(&self.peer) == 2 && node.knowledge().members.len() == 0 {
             // Once is normal for a name that stands for all members.

@@ -27,6 +27,7 @@ pub trait MapHost {
     fn receive(&mut self, now: Instant) -> Option<Message>;
 }
 
+// The trait is in `internal`. An implementation has no name to list there, so it is hidden here.
 #[doc(hidden)]
 impl MapHost for Node {
     fn node(&self) -> &Node {

@@ -36,7 +36,7 @@ use slots::Slots;
 use table::{Merged, Table};
 use wire::{Kind, Message};
 
-pub use entry::SharedEntry;
+pub use entry::{SharedEntry, parse_published};
 pub(super) use slots::REUSE_AFTER;
 pub use table::HARD_CAP_FACTOR;
 pub use view::{SharedChange, View};
@@ -58,16 +58,28 @@ const TICK: Duration = Duration::from_millis(250);
 
 /// What a [`Replica`] asks its node to do.
 #[derive(Debug)]
-#[doc(hidden)]
 pub enum Output {
     /// Send a direct message. A failure need not be reported.
-    Send { to: NodeId, body: Vec<u8> },
+    Send {
+        /// The recipient.
+        to: NodeId,
+        /// The message, with the map's tag.
+        body: Vec<u8>,
+    },
     /// Publish a write under the own key with this number. After a failure, call [`Replica::spread_soon`].
-    Publish { slot: usize, text: String },
+    Publish {
+        /// The number of the key.
+        slot: usize,
+        /// The value of the key.
+        text: String,
+    },
     /// Publish that the map is open.
     Opened,
     /// A confirmation has all its copies.
-    Confirmed { ticket: u64 },
+    Confirmed {
+        /// What [`Replica::confirm`] returned.
+        ticket: u64,
+    },
 }
 
 /// Offers that are due because others may lack something.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use tidings_core::compact;
+use tidings_core::internal::compact;
 
 use super::Advertise;
 use crate::error::advertise::AdvertiseError;

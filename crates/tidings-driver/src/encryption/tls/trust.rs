@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use rustls::pki_types::TrustAnchor;
-use tidings_core::compact;
+use tidings_core::internal::compact;
 
 /// A node that trusts more CAs, such as a system's whole bundle, lists none of them.
 const MAX_LISTED: usize = 32;

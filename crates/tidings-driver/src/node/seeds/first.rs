@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 
+use tidings_core::internal::is_alone_at;
 use tidings_core::{Address, Node};
 
 use crate::node::Shared;
@@ -16,7 +17,7 @@ impl Shared {
     /// Handles a dial of `to` that has reached this node at `address`. A seed's address may be a load balancer's, so it
     /// counts as this node's own only if it is local, or once the core has dialled it often enough.
     pub(crate) fn reached_itself<R: Runtime>(&self, to: &Address, address: SocketAddr) {
-        if self.read(|node, _| node.is_alone_at(to) || !node.seeds().contains(to)) || self.listens_at::<R>(address) {
+        if self.read(|node, _| is_alone_at(node, to) || !node.seeds().contains(to)) || self.listens_at::<R>(address) {
             self.names.reached_itself(address);
         }
     }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tidings_services::internal::health::{MAX_NAMED, Peer, Peers, Report};
-use tidings_tokio::core::{INITIAL_TCP_ONLY_TIME, Instant};
+use tidings_tokio::core::Instant;
+use tidings_tokio::core::internal::INITIAL_TCP_ONLY_TIME;
 use tidings_tokio::{Cluster, ClusterStats, Direction, ExchangeOutcome, Member, NodeId, RecentExchange, Snapshot};
 
 use super::Now;

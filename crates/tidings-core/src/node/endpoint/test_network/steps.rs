@@ -10,6 +10,8 @@ use crate::basics::identity::PeerIdentity;
 use crate::basics::time::Instant;
 use crate::node::endpoint::ConnectionId;
 
+// These are methods because `run_for` and `run_until` are built from them, on the network's private state. They are hidden
+// because they expose the order of delivery, which any release may change.
 #[doc(hidden)]
 impl TestNetwork {
     /// Advances to the next flight or timer, or to `end`. Returns `false` if nothing was left to do.

@@ -50,23 +50,22 @@ impl SharedEntry {
         }
     }
 
-    /// Parses a published text. Returns `None` unless it is a valid entry.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn from_text(text: &str) -> Option<SharedEntry> {
-        let (stamp, rest) = text.split_once(' ')?;
-        let (length, rest) = rest.split_once(' ')?;
-        let (key, rest) = rest.split_at_checked(length.parse().ok()?)?;
-        let value = if rest.is_empty() { None } else { Some(rest.strip_prefix('=')?.into()) };
-
-        let entry = SharedEntry { key: key.into(), value, stamp: stamp.parse().ok()? };
-        entry.check().ok()?;
-        Some(entry)
-    }
-
     pub(super) fn hash(&self) -> u64 {
         hash(&self.to_text())
     }
+}
+
+/// Parses a published text. Returns `None` unless it is a valid entry.
+#[must_use]
+pub fn parse_published(text: &str) -> Option<SharedEntry> {
+    let (stamp, rest) = text.split_once(' ')?;
+    let (length, rest) = rest.split_once(' ')?;
+    let (key, rest) = rest.split_at_checked(length.parse().ok()?)?;
+    let value = if rest.is_empty() { None } else { Some(rest.strip_prefix('=')?.into()) };
+
+    let entry = SharedEntry { key: key.into(), value, stamp: stamp.parse().ok()? };
+    entry.check().ok()?;
+    Some(entry)
 }
 
 pub(super) fn check_lengths(key: &str, value: Option<&str>) -> Result<(), MapError> {

@@ -143,10 +143,10 @@ fn wrong_type_or_text_is_refused_but_an_unknown_kind_is_not() {
 #[test]
 fn published_text_keeps_any_key_and_value() {
     for written in [entry("a=b c", Some("=1 2"), 0), entry("é=", None, MAX_STAMP), entry("k", Some(""), 5)] {
-        assert_eq!(SharedEntry::from_text(&written.to_text()), Some(written));
+        assert_eq!(parse_published(&written.to_text()), Some(written));
     }
     for text in ["", "1 0 =v", "1 1 é", "1 9 k", "1 1 kv", "-1 1 k", "9007199254740992 1 k"] {
-        assert_eq!(SharedEntry::from_text(text), None, "{text:?}");
+        assert_eq!(parse_published(text), None, "{text:?}");
     }
 }
 

@@ -303,7 +303,7 @@ pub struct EndedPb {
 pub struct TidingsPb {
     #[prost(enumeration = "KindPb", tag = "1")]
     pub kind: i32,
-    /// The sender's protocol revision. lowest_revision is the oldest one that the sender understands.
+    /// The sender's protocol revision, currently 2. lowest_revision is the oldest one that it understands, currently 1.
     #[prost(uint32, tag = "2")]
     pub revision: u32,
     #[prost(uint32, tag = "3")]
@@ -328,7 +328,7 @@ pub struct TidingsPb {
     /// The sender's own entry, with its full node id.
     #[prost(message, optional, tag = "10")]
     pub own: ::core::option::Option<EntryPb>,
-    /// Recent membership changes that the sender is spreading.
+    /// Recent membership changes that the sender is spreading. In the answer to a `cursor`, also the page of the table.
     #[prost(message, repeated, tag = "11")]
     pub rumours: ::prost::alloc::vec::Vec<EntryPb>,
     /// The sum of each bucket of the fingerprint, as 4-byte little-endian numbers.
@@ -348,14 +348,14 @@ pub struct TidingsPb {
     /// The result of a probe that the reader requested with `ask`.
     #[prost(message, optional, tag = "17")]
     pub report: ::core::option::Option<ReportPb>,
-    /// Requests the reader's member table, starting at this hash.
+    /// Requests the reader's member table, starting at this hash. A joining node begins with an explicit 0.
     #[prost(fixed64, optional, tag = "18")]
     pub cursor: ::core::option::Option<u64>,
     /// The sender does not know the reader, and asks the reader to introduce itself.
     #[prost(bool, tag = "19")]
     pub who: bool,
-    /// The hash at which this page of the requested member table ends. Absent on the last page.
-    /// If it equals the request's cursor, the sender has spent its budget, and `rumours` names up to two members to ask.
+    /// The hash at which this page of the requested member table ends, and the next `cursor`. Absent on the last page. If it
+    /// equals the request's cursor, the sender has no budget left, and `rumours` names up to two other members to ask.
     #[prost(fixed64, optional, tag = "20")]
     pub next: ::core::option::Option<u64>,
     /// The sender wants to continue after the reply. In an ANSWER, this requests a MORE. In a PROBE and its ANSWER, it

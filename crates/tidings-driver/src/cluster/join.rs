@@ -20,7 +20,8 @@ pub enum JoinError {
     Stopped,
     /// No member of this cluster answered.
     NoAnswer {
-        /// Each address with the reason for its failure. A reason begins with the text of its [`Outcome`].
+        /// Each address with the reason for its failure. A reason begins with the text of its
+        /// [`Outcome`](crate::Outcome).
         tried: Vec<(Address, String)>,
     },
 }

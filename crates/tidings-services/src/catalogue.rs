@@ -27,9 +27,9 @@ use tidings_driver::{AnyCluster, Change, Group, Member, Runtime, Snapshot};
 use self::locality::{Locality, loopback_services};
 use self::request::Requested;
 use self::restored::{Restored, keep_reviewed};
-use self::service::{Instances, Service};
+use self::service::{Instances, ServiceGroup};
 use crate::keys::is_loopback;
-use crate::keys::offers::{Offer, offer_prefixes, offers, service_name};
+use crate::keys::offers::{Claim, offer_prefixes, offers, service_name};
 use crate::task::Task;
 use crate::warning::Warning;
 
@@ -67,7 +67,7 @@ struct Shared {
     /// Held by whoever writes `services`, and locked first.
     turn: Mutex<()>,
     /// By name in lower case. Change it only [in turn](Shared::in_turn).
-    services: RwLock<BTreeMap<String, Arc<Service>>>,
+    services: RwLock<BTreeMap<String, Arc<ServiceGroup>>>,
     revision: AtomicU64,
     revised: Event,
     /// Locked before `services`.
@@ -286,7 +286,7 @@ impl Catalogue {
     }
 
     /// Returns the services that are followed, by name: all, or `only` the one with this name in lower case.
-    fn services(&self, only: Option<&str>) -> BTreeMap<String, Arc<Service>> {
+    fn services(&self, only: Option<&str>) -> BTreeMap<String, Arc<ServiceGroup>> {
         let services = read(&self.shared.services);
         let Some(name) = only else { return services.clone() };
         match services.get(name) {
@@ -391,7 +391,7 @@ impl Shared {
         }
 
         // While an instance restarts, the group may hold its former process, whose keys the node has dropped.
-        let is_wanted = |service: &Service| {
+        let is_wanted = |service: &ServiceGroup| {
             service.keys().iter().any(|key| offered.contains(&**key)) || !service.instances().is_empty()
         };
         let mut services = read(&self.services).clone();
@@ -414,7 +414,7 @@ impl Shared {
         let names: BTreeSet<_> = self.cluster.snapshot().members.iter().flat_map(loopback_services).collect();
         for name in names {
             let Some(keys) = read(&self.services).get(&name).map(|service| service.keys().clone()) else { continue };
-            let service = Service::new(&self.cluster, &self.locality, name.clone(), keys, self.hold);
+            let service = ServiceGroup::new(&self.cluster, &self.locality, name.clone(), keys, self.hold);
             write(&self.services).insert(name, Arc::new(service));
         }
     }
@@ -429,7 +429,7 @@ impl Shared {
             let name = service_name(key);
             let mut keys = read(&self.services).get(&name).map(|known| known.keys().clone()).unwrap_or_default();
             keys.insert(key.to_owned());
-            let service = Arc::new(Service::new(&self.cluster, &self.locality, name.clone(), keys, self.hold));
+            let service = Arc::new(ServiceGroup::new(&self.cluster, &self.locality, name.clone(), keys, self.hold));
             write(&self.services).insert(name, service);
         }
 
@@ -443,7 +443,7 @@ impl Shared {
 
 /// Returns the keys that make a service known. An invalid value does not: `service.name=shop` may mean something else.
 fn service_keys(member: &Member) -> impl Iterator<Item = &str> {
-    offers(member, None).filter(|(_, offer)| !matches!(offer, Offer::Invalid(_))).map(|(key, _)| key)
+    offers(member, None).filter(|(_, offer)| !matches!(offer, Claim::Invalid(_))).map(|(key, _)| key)
 }
 
 fn has_capitals(member: &Member) -> bool {

@@ -15,7 +15,7 @@ use tidings_driver::{Cluster, IntoAddress, Runtime};
 use self::error::ServiceError;
 use self::found::Service;
 use self::offer::Offer;
-use self::offers::Offers;
+use self::offers::Publisher;
 use crate::catalogue::Catalogue;
 use crate::keys::{DEFAULT_ID, check_id, check_name_to_find, check_name_to_offer};
 
@@ -28,7 +28,7 @@ const DEFAULT_HOLD: Duration = Duration::from_secs(3_600);
 /// outlive it. All `Services` of one node share their offers.
 #[derive(Clone)]
 pub struct Services {
-    offers: Arc<Offers>,
+    offers: Arc<Publisher>,
     catalogue: Catalogue,
 }
 
@@ -52,7 +52,7 @@ impl Services {
     /// The same as for `new`.
     #[must_use]
     pub fn with_hold<R: Runtime>(node: &Cluster<R>, hold: Duration) -> Services {
-        Services { offers: Offers::of(node), catalogue: Catalogue::on_request(node, hold) }
+        Services { offers: Publisher::of(node), catalogue: Catalogue::on_request(node, hold) }
     }
 
     /// Offers the service `name` at `address`, until the offer is dropped. Clients call at once, so listen first.

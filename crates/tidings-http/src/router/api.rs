@@ -8,7 +8,7 @@ use futures_lite::future::Boxed;
 use serde::Deserialize;
 use tidings_driver::AnyCluster;
 use tidings_services::internal::history::History;
-use tidings_services::internal::registry::{Offers, Registrations, offers_of_key};
+use tidings_services::internal::registry::{Publisher, Registrations, offers_of_key};
 use tidings_services::internal::{Catalogue, now_ms};
 use tidings_tokio::{Lifetime, SharedMap};
 use tokio::time::Instant;
@@ -68,7 +68,7 @@ pub(crate) struct Inner {
     /// `None` unless this node derives keys from its instances and drains.
     pub(super) registrations: Option<Arc<Registrations>>,
     /// The program's registry, once this API has written to it. It ends the leases, so it must outlast the program's offers.
-    pub(super) offers: OnceLock<Arc<Offers>>,
+    pub(super) offers: OnceLock<Arc<Publisher>>,
     pub(super) writer: Option<SharedWriter>,
     pub(super) shared_map: Option<SharedMap>,
     pub(super) store_shared: Option<StoreShared>,

@@ -13,7 +13,7 @@ use tidings_driver::{Address, Liveness, Member, Snapshot};
 use super::saved::SavedInstance;
 use crate::catalogue::service::Instance;
 use crate::keys::is_drained;
-use crate::keys::offers::{Offer, instance_offers};
+use crate::keys::offers::{Claim, instance_offers};
 
 /// How long a member's keys may take to follow its join.
 const TIME_FOR_KEYS: Duration = Duration::from_secs(3);
@@ -95,8 +95,8 @@ impl Known<'_> {
             return true;
         }
         let offers = instance_offers(member, Some(service));
-        let is_there = |offer: &Offer<'_>| matches!(offer, Offer::Address(address) if *address == stored.address);
-        if offers.get(&(service.to_owned(), &*stored.id)).is_some_and(|offer| !matches!(offer, Offer::Address(_))) {
+        let is_there = |offer: &Claim<'_>| matches!(offer, Claim::Address(address) if *address == stored.address);
+        if offers.get(&(service.to_owned(), &*stored.id)).is_some_and(|offer| !matches!(offer, Claim::Address(_))) {
             return true;
         }
 
@@ -104,7 +104,7 @@ impl Known<'_> {
         if self.has_fetched_ended && !member.is_live() && member.state.max_version() > 0 {
             return !offers.values().any(is_there);
         }
-        !offers.is_empty() && !offers.values().any(|offer| matches!(offer, Offer::Address(_)))
+        !offers.is_empty() && !offers.values().any(|offer| matches!(offer, Claim::Address(_)))
     }
 
     /// Returns whether a member is live, and its keys have had time to arrive.

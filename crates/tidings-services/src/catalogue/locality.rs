@@ -12,7 +12,7 @@ use event_listener::Event;
 use tidings_driver::{Address, AnyCluster, Member, Runtime};
 
 use crate::keys::is_loopback;
-use crate::keys::offers::{Offer, instance_offers};
+use crate::keys::offers::{Claim, instance_offers};
 
 /// The most host names that are looked up.
 const MAX_NAMES: usize = 4_096;
@@ -52,11 +52,11 @@ impl Locality {
     }
 
     /// Returns what a member says about its instances, as far as that holds for this node.
-    pub(crate) fn offers<'a>(&self, member: &'a Member, only: Option<&str>) -> BTreeMap<(String, &'a str), Offer<'a>> {
+    pub(crate) fn offers<'a>(&self, member: &'a Member, only: Option<&str>) -> BTreeMap<(String, &'a str), Claim<'a>> {
         let mut offers = instance_offers(member, only);
         for offer in offers.values_mut() {
-            if matches!(offer, Offer::Address(address) if !self.can_call(member, address)) {
-                *offer = Offer::Invalid(OUT_OF_REACH);
+            if matches!(offer, Claim::Address(address) if !self.can_call(member, address)) {
+                *offer = Claim::Invalid(OUT_OF_REACH);
             }
         }
         offers
@@ -173,7 +173,7 @@ impl Hosts {
 pub(crate) fn loopback_services(member: &Member) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for ((name, _), offer) in instance_offers(member, None) {
-        if matches!(&offer, Offer::Address(address) if is_loopback(address)) {
+        if matches!(&offer, Claim::Address(address) if is_loopback(address)) {
             names.insert(name);
         }
     }

@@ -11,7 +11,7 @@ use tidings_driver::internal::group_revision;
 use tidings_driver::{Member, Runtime};
 use tracing::warn;
 
-use super::service::{Instances, Service};
+use super::service::{Instances, ServiceGroup};
 use super::{Catalogue, Lookup, MAX_SERVICES, Shared, lock, read};
 use crate::keys::plain_key;
 
@@ -37,7 +37,7 @@ pub(crate) struct Answer {
 }
 
 struct Source {
-    service: Arc<Service>,
+    service: Arc<ServiceGroup>,
     /// Those of the catalogue and of the service's group, before the lookup.
     revisions: (u64, u64),
 }
@@ -175,7 +175,7 @@ impl Request {
         cluster.is_running().then(|| or(or(rejoined, group_changed), or(synced, revised)))
     }
 
-    fn service(&self) -> Option<Arc<Service>> {
+    fn service(&self) -> Option<Arc<ServiceGroup>> {
         read(&self.catalogue.shared.services).get(&self.name).cloned()
     }
 }

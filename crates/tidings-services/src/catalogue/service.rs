@@ -9,7 +9,7 @@ use tidings_driver::internal::{indexed_group, upcoming_holds};
 use tidings_driver::{Address, AnyCluster, Group, Member, MemberList};
 
 use super::locality::Locality;
-use crate::keys::offers::Offer;
+use crate::keys::offers::Claim;
 use crate::keys::{MODE_KEY, SERVICE_PREFIX, is_drained, is_loopback, list_key, parse_target};
 
 /// An instance of a service that gets requests: it serves, or is held.
@@ -57,7 +57,7 @@ pub fn instance_at(address: Address) -> Instance {
 pub type Instances = Arc<[Instance]>;
 
 /// The group of a service.
-pub(crate) struct Service {
+pub(crate) struct ServiceGroup {
     /// In lower case.
     name: String,
     /// The spellings of its key, of which there is usually one.
@@ -68,14 +68,14 @@ pub(crate) struct Service {
     parsed: Mutex<(MemberList, Instances)>,
 }
 
-impl Service {
+impl ServiceGroup {
     pub(crate) fn new(
         cluster: &AnyCluster,
         locality: &Arc<Locality>,
         name: String,
         keys: BTreeSet<String>,
         hold: Duration,
-    ) -> Service {
+    ) -> ServiceGroup {
         let list = list_key(&name);
         let serves = {
             let (name, keys, list, locality) = (name.clone(), keys.clone(), list.clone(), Arc::clone(locality));
@@ -94,7 +94,7 @@ impl Service {
         let group = indexed_group(cluster, SERVICE_PREFIX, chosen, hold, serves);
 
         let parsed = Mutex::new(parse(&group.load(), &name, locality));
-        Service { name, keys, group, locality: Arc::clone(locality), parsed }
+        ServiceGroup { name, keys, group, locality: Arc::clone(locality), parsed }
     }
 
     pub(crate) fn keys(&self) -> &BTreeSet<String> {
@@ -136,7 +136,7 @@ pub(crate) fn serving(member: &Member, service: &str, locality: &Locality) -> Ve
 
     let mut instances = Vec::new();
     for ((_, id), offer) in locality.offers(member, Some(service)) {
-        if let Offer::Address(address) = offer {
+        if let Claim::Address(address) = offer {
             let is_held = !member.is_live();
             instances.push(Instance { member: member.name().to_owned(), id: id.to_owned(), address, is_held });
         }

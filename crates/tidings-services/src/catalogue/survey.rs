@@ -6,7 +6,7 @@ use tidings_driver::{Liveness, Member, Snapshot};
 
 use super::Catalogue;
 use super::service::Instance;
-use crate::keys::offers::Offer;
+use crate::keys::offers::Claim;
 use crate::keys::{drain_reason, is_drained};
 
 /// Reasons come from other members, so they are cut to this many characters.
@@ -37,16 +37,16 @@ impl State {
         [State::Serving, State::Failing, State::Drained, State::Dead, State::Held, State::Left, State::Invalid];
 
     /// The state of a member that is not held.
-    fn of(member: &Member, offer: &Offer<'_>) -> State {
+    fn of(member: &Member, offer: &Claim<'_>) -> State {
         match (offer, member.liveness) {
-            (Offer::Invalid(_), _) => State::Invalid,
-            (Offer::Left(_), _) | (_, Liveness::Left) => State::Left,
+            (Claim::Invalid(_), _) => State::Invalid,
+            (Claim::Left(_), _) | (_, Liveness::Left) => State::Left,
             // A drained host may be switched off, and its services stopped.
             _ if is_drained(member) => State::Drained,
-            (Offer::Drained(..), _) => State::Drained,
+            (Claim::Drained(..), _) => State::Drained,
             (_, Liveness::Dead) => State::Dead,
-            (Offer::Failing(_), _) => State::Failing,
-            (Offer::Address(_), _) => State::Serving,
+            (Claim::Failing(_), _) => State::Failing,
+            (Claim::Address(_), _) => State::Serving,
         }
     }
 
@@ -89,18 +89,18 @@ pub struct InstanceHealth {
 }
 
 impl InstanceHealth {
-    fn new(member: &Member, id: &str, offer: &Offer<'_>) -> InstanceHealth {
+    fn new(member: &Member, id: &str, offer: &Claim<'_>) -> InstanceHealth {
         let still_drained;
         let (address, why) = match offer {
-            Offer::Address(address) => (Some(address), drain_reason(member)),
-            Offer::Drained(address, "") => (address.as_ref(), drain_reason(member)),
-            Offer::Failing(reason) => (None, drain_reason(member).or(Some(reason))),
-            Offer::Drained(address, reason) => (address.as_ref(), Some(*reason)),
-            Offer::Left(reason) => {
+            Claim::Address(address) => (Some(address), drain_reason(member)),
+            Claim::Drained(address, "") => (address.as_ref(), drain_reason(member)),
+            Claim::Failing(reason) => (None, drain_reason(member).or(Some(reason))),
+            Claim::Drained(address, reason) => (address.as_ref(), Some(*reason)),
+            Claim::Left(reason) => {
                 still_drained = format!("still drained: {reason}");
                 (None, Some(still_drained.trim_end_matches(": ")))
             }
-            Offer::Invalid(reason) => (None, Some(*reason)),
+            Claim::Invalid(reason) => (None, Some(*reason)),
         };
         InstanceHealth {
             member: member.name().to_owned(),
@@ -108,8 +108,8 @@ impl InstanceHealth {
             state: State::of(member, offer),
             address: address.map(ToString::to_string),
             why: why.map(|reason| format!("{reason:.MAX_REASON_CHARS$}")),
-            is_drained: is_drained(member) || matches!(offer, Offer::Drained(..) | Offer::Left(_)),
-            is_unregistered: matches!(offer, Offer::Left(_)),
+            is_drained: is_drained(member) || matches!(offer, Claim::Drained(..) | Claim::Left(_)),
+            is_unregistered: matches!(offer, Claim::Left(_)),
         }
     }
 }

@@ -11,7 +11,7 @@ use super::{
 
 /// What a member says about one of its instances.
 #[derive(Debug)]
-pub(crate) enum Offer<'a> {
+pub(crate) enum Claim<'a> {
     Address(Address),
     /// The service's check fails, for this reason.
     Failing(&'a str),
@@ -23,19 +23,19 @@ pub(crate) enum Offer<'a> {
     Invalid(&'static str),
 }
 
-impl Offer<'_> {
+impl Claim<'_> {
     fn of(value: &str) -> Self {
-        parse_target(value).map_or_else(Offer::Invalid, Offer::Address)
+        parse_target(value).map_or_else(Claim::Invalid, Claim::Address)
     }
 }
 
 /// Returns what a member says about each instance of all services or `only` one, by the service's name and the id.
-pub(crate) fn instance_offers<'a>(member: &'a Member, only: Option<&str>) -> BTreeMap<(String, &'a str), Offer<'a>> {
+pub(crate) fn instance_offers<'a>(member: &'a Member, only: Option<&str>) -> BTreeMap<(String, &'a str), Claim<'a>> {
     let mut instances = BTreeMap::new();
     for (key, offer) in offers(member, only) {
         // Of two spellings, the first that has an address counts.
         let instance = (service_name(key), DEFAULT_ID);
-        if !matches!(instances.get(&instance), Some(Offer::Address(_))) {
+        if !matches!(instances.get(&instance), Some(Claim::Address(_))) {
             instances.insert(instance, offer);
         }
     }
@@ -43,17 +43,17 @@ pub(crate) fn instance_offers<'a>(member: &'a Member, only: Option<&str>) -> BTr
     let is_wanted = |key: &str| only.is_none_or(|only| key[LIST_PREFIX.len()..] == *only);
     for (key, held) in member.state.iter_prefix(LIST_PREFIX).filter(|(key, _)| is_wanted(key)) {
         let (Some((name, _)), Some(List(list))) = (classify(key), List::parse(&held.value)) else { continue };
-        let has_plain_key = matches!(instances.remove(&(name.clone(), DEFAULT_ID)), Some(Offer::Address(_)));
+        let has_plain_key = matches!(instances.remove(&(name.clone(), DEFAULT_ID)), Some(Claim::Address(_)));
         for (id, listed) in list {
             let reason =
                 || [id, ALL_IDS].into_iter().find_map(|id| member.get(&drain_key(&name, id))).unwrap_or_default();
             let offer = match listed {
-                Listed::Serving(address) if has_plain_key => Offer::Address(address),
-                Listed::Serving(_) => Offer::Invalid("a list counts only beside an address in service.NAME; set that"),
-                Listed::Drained(address) => Offer::Drained(address, reason()),
-                Listed::Left => Offer::Left(reason()),
-                Listed::Failing => Offer::Failing(failure(member, &name, id).unwrap_or("its member gives no reason")),
-                Listed::Invalid => Offer::Invalid("the address is not HOST:PORT, or the state is unknown"),
+                Listed::Serving(address) if has_plain_key => Claim::Address(address),
+                Listed::Serving(_) => Claim::Invalid("a list counts only beside an address in service.NAME; set that"),
+                Listed::Drained(address) => Claim::Drained(address, reason()),
+                Listed::Left => Claim::Left(reason()),
+                Listed::Failing => Claim::Failing(failure(member, &name, id).unwrap_or("its member gives no reason")),
+                Listed::Invalid => Claim::Invalid("the address is not HOST:PORT, or the state is unknown"),
             };
             instances.insert((name.clone(), id), offer);
         }
@@ -70,7 +70,7 @@ fn failure<'a>(member: &'a Member, service: &str, id: &str) -> Option<&'a str> {
 }
 
 /// Returns the member's plain keys for all services or `only` one, each with what the member says about it.
-pub(crate) fn offers<'a>(member: &'a Member, only: Option<&str>) -> impl Iterator<Item = (&'a str, Offer<'a>)> {
+pub(crate) fn offers<'a>(member: &'a Member, only: Option<&str>) -> impl Iterator<Item = (&'a str, Claim<'a>)> {
     let is_wanted = move |key: &str| {
         let name = key.strip_prefix(SERVICE_PREFIX).unwrap_or_default();
         !name.is_empty() && only.is_none_or(|only| name.eq_ignore_ascii_case(only))
@@ -79,10 +79,10 @@ pub(crate) fn offers<'a>(member: &'a Member, only: Option<&str>) -> impl Iterato
     let published = member.state.iter_prefix(SERVICE_PREFIX).filter(move |(key, _)| is_wanted(key));
     let failing = failing(&member.state)
         .filter(move |(key, _)| is_wanted(key) && member.get(key).is_none())
-        .map(|(key, reason)| (key, Offer::Failing(reason)));
-    published.map(|(key, held)| (key, Offer::of(&held.value))).chain(failing).map(|(key, offer)| {
+        .map(|(key, reason)| (key, Claim::Failing(reason)));
+    published.map(|(key, held)| (key, Claim::of(&held.value))).chain(failing).map(|(key, offer)| {
         let is_too_long = key.len() > SERVICE_PREFIX.len() + MAX_NAME_BYTES;
-        (key, if is_too_long { Offer::Invalid("the service's name has over 253 bytes; shorten it") } else { offer })
+        (key, if is_too_long { Claim::Invalid("the service's name has over 253 bytes; shorten it") } else { offer })
     })
 }
 

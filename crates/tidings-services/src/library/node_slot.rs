@@ -9,7 +9,7 @@ use futures_lite::future::or;
 use tidings_driver::{Change, Changes, Cluster, Runtime};
 use tracing::warn;
 
-use super::offers::{Offers, lock};
+use super::offers::{Publisher, lock};
 use crate::registry::{Registry, Scope};
 
 /// A withdrawal has normally reached another member after this time.
@@ -21,7 +21,7 @@ pub(super) struct NodeSlot {
     /// It holds the marks of abandoned offers.
     pub(super) registry: Arc<Mutex<Registry>>,
     /// Locked before the registry.
-    pub(super) offers: Mutex<Weak<Offers>>,
+    pub(super) offers: Mutex<Weak<Publisher>>,
     /// A serving instance that was withdrawn so recently that no other member may know.
     unheard: Mutex<Option<Scope>>,
     withdrawals: Arc<Event>,

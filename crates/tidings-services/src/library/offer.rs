@@ -8,7 +8,7 @@ use std::time::Duration;
 use tidings_driver::{Address, Dialect, MAX_COPIES};
 
 use super::error::ServiceError;
-use super::offers::{Key, Offers, shortened};
+use super::offers::{Key, Publisher, shortened};
 use crate::registry::ending::Ending;
 
 /// A drain counts its waits in steps of this length.
@@ -29,7 +29,7 @@ const STEPS_TO_CONNECT: u32 = 3;
 /// To stop without a failed request: await `drain`, finish the open requests, and then let the node leave.
 #[must_use = "an offer is withdrawn when it is dropped"]
 pub struct Offer {
-    offers: Arc<Offers>,
+    offers: Arc<Publisher>,
     key: Key,
     address: Address,
     /// Another offer may have its key by the time that it is dropped.
@@ -37,7 +37,7 @@ pub struct Offer {
 }
 
 impl Offer {
-    pub(super) fn new(offers: &Arc<Offers>, name: &str, id: &str, address: Address) -> Result<Offer, ServiceError> {
+    pub(super) fn new(offers: &Arc<Publisher>, name: &str, id: &str, address: Address) -> Result<Offer, ServiceError> {
         let key = (name.to_owned(), id.to_owned());
         // The host of a pair such as `("[::]", 80)` still has its brackets.
         let address = match address.host().strip_prefix('[').and_then(|host| host.strip_suffix(']')) {

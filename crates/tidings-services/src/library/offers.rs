@@ -23,7 +23,7 @@ use crate::task::Task;
 pub(super) type Key = (String, String);
 
 /// The registry of a program. Its [`Services`](crate::Services) and offers keep it, and so does an API that has written to it.
-pub struct Offers {
+pub struct Publisher {
     pub(super) cluster: AnyCluster,
     /// Works outside the runtime.
     pub(super) sleep: Box<dyn Fn(Duration) -> Sleep + Send + Sync>,
@@ -45,7 +45,7 @@ struct Offered {
 }
 
 /// Returns the offers of the program of `cluster`, if `key` belongs to one of their services.
-pub fn offers_of_key<R>(cluster: &Cluster<R>, key: &str) -> Option<Arc<Offers>> {
+pub fn offers_of_key<R>(cluster: &Cluster<R>, key: &str) -> Option<Arc<Publisher>> {
     let (name, _) = classify(key)?;
     let offers = find(cluster)?;
     let is_own = !offers.registrations.keys(Some(&name)).is_empty() || offers.registrations.is_expected(key);
@@ -58,12 +58,12 @@ pub fn registry_of<R>(cluster: &Cluster<R>) -> Option<Arc<Registrations>> {
     Some(Arc::clone(&offers.registrations))
 }
 
-fn find<R>(cluster: &Cluster<R>) -> Option<Arc<Offers>> {
+fn find<R>(cluster: &Cluster<R>) -> Option<Arc<Publisher>> {
     lock(&cluster.extension::<NodeSlot>().offers).upgrade()
 }
 
-impl Offers {
-    pub(super) fn of<R: Runtime>(cluster: &Cluster<R>) -> Arc<Offers> {
+impl Publisher {
+    pub(super) fn of<R: Runtime>(cluster: &Cluster<R>) -> Arc<Publisher> {
         let slot = NodeSlot::of(cluster);
         let mut current = lock(&slot.offers);
         if let Some(offers) = current.upgrade() {
@@ -72,7 +72,7 @@ impl Offers {
 
         let registrations = Arc::new(Registrations::sharing(cluster, Arc::clone(&slot.registry)));
         let timer = R::timer();
-        let offers = Arc::new(Offers {
+        let offers = Arc::new(Publisher {
             cluster: cluster.to_any(),
             sleep: Box::new(move |time| timer(R::now() + time)),
             // A mounted API may write keys with a lifetime.
@@ -257,7 +257,7 @@ impl Offers {
     }
 }
 
-impl Drop for Offers {
+impl Drop for Publisher {
     /// Withdraws what an API has added. Its leases would never end, since the keys derived from them have no lifetime.
     fn drop(&mut self) {
         let current = lock(&self.slot.offers);

@@ -13,7 +13,7 @@ use self::reference::{Name, Reference, released_reader};
 use super::draft::MAX_LAPSES;
 use super::drains::MAX_WAITING_DRAINS;
 use super::*;
-use crate::keys::offers::{Offer, instance_offers};
+use crate::keys::offers::{Claim, instance_offers};
 use crate::keys::{ABSENT_KEY, Absence, FORMER_MODE_KEY, MAINTENANCE, MODE_KEY, absences, is_drained};
 
 const SERVICES: [&str; 2] = ["mail", "orders"];
@@ -87,7 +87,7 @@ impl Host {
         let member = self.member();
         let offers = instance_offers(&member, None).into_iter().filter(|_| !is_drained(&member));
         let serving = offers.filter_map(|((name, _), offer)| match offer {
-            Offer::Address(address) => Some((name, address.to_string())),
+            Claim::Address(address) => Some((name, address.to_string())),
             _ => None,
         });
         serving.collect()

@@ -193,7 +193,8 @@ mod tests {
         let unreached = |kind: io::ErrorKind| Failure::Unreached(kind.into()).reason();
         assert_eq!(unreached(io::ErrorKind::ConnectionRefused), Outcome::Refused);
         assert_eq!(unreached(io::ErrorKind::PermissionDenied), Outcome::NotOpened);
-        assert_eq!(Failure::Unreached(io::Error::from_raw_os_error(13)).reason(), Outcome::Unreachable);
+        #[cfg(unix)]
+        assert_eq!(Failure::Unreached(io::Error::from_raw_os_error(libc::EACCES)).reason(), Outcome::Unreachable);
         assert_eq!(unreached(io::ErrorKind::AddrNotAvailable), Outcome::NotOpened);
     }
 
@@ -209,7 +210,10 @@ mod tests {
     #[test]
     fn failure_reason_starts_with_its_outcome_text() {
         let told = |failure: Failure| describe_failure(failure.reason(), &failure);
-        let refused = io::Error::from_raw_os_error(111);
+        #[cfg(unix)]
+        let refused = io::Error::from_raw_os_error(libc::ECONNREFUSED);
+        #[cfg(windows)]
+        let refused = io::Error::from_raw_os_error(10_061); // WSAECONNREFUSED
         assert_eq!(told(Failure::Unreached(refused)), "connection refused");
         assert_eq!(told(Failure::ConnectTimedOut), "timed out while connecting");
         assert_eq!(told(Failure::NotAllowed), "not dialled: dial_allowed excludes all addresses of the host");

@@ -104,11 +104,19 @@ impl fmt::Display for StartError {
                 f,
                 "listen: no address found for {address} ({source}); use an address of this machine, such as 127.0.0.1:7001"
             ),
-            StartError::Listen { address, source } => write!(
-                f,
-                "listen: cannot listen on {address} ({source}); use an address of this machine and a free port, or \
-                 port 0 to get any free port"
-            ),
+            StartError::Listen { address, source } => {
+                write!(
+                    f,
+                    "listen: cannot listen on {address} ({source}); use an address of this machine and a free port, or \
+                     port 0 to get any free port"
+                )?;
+                if cfg!(target_os = "macos") && address.port() == 7000 && source.kind() == io::ErrorKind::AddrInUse {
+                    f.write_str(
+                        ". On macOS, AirPlay Receiver holds port 7000; you can turn it off in System Settings",
+                    )?;
+                }
+                Ok(())
+            }
             StartError::Datagrams { address, source } => {
                 let free = if source.kind() == io::ErrorKind::AddrInUse { "free that UDP port, or " } else { "" };
                 write!(f, "transport: udp cannot be used on {address} ({source}); {free}set transport to auto or tcp")

@@ -319,6 +319,13 @@ impl Record {
             .any(|loss| loss.members.contains(&stop.member))
     }
 
+    /// Returns whether a row is a clean stop after which this node has not seen the member. It may have missed a return.
+    pub(super) fn is_last_stop(&self, row: &Row) -> bool {
+        let is_latest = || self.member_rows.about((&row.member, None)).next().is_some_and(|(_, last)| last == row);
+        row.cause == Cause::Stopped
+            && (row.is_open() || (row.is_end_missed && !self.is_listed(&row.member) && is_latest()))
+    }
+
     pub(super) fn is_listed(&self, name: &str) -> bool {
         self.members.contains_key(name)
     }

@@ -44,13 +44,9 @@ pub struct OutageLog {
 #[derive(Clone, Copy, PartialEq)]
 enum Stage {
     /// It was first listed at this time, when the node had completed so many exchanges.
-    Waiting {
-        since: Instant,
-        exchanges: u64,
-    },
-    Logged {
-        at_ms: u64,
-    },
+    Waiting { since: Instant, exchanges: u64 },
+    /// It had this age when it was logged. The wall clock may be set before it ends.
+    Logged { at: Instant, age: Duration },
     /// The line about this node's isolation covers it.
     BehindCut,
 }
@@ -128,14 +124,15 @@ impl OutageLog {
             };
             if is_due {
                 lines.push(Line::Began(beginning(problem)));
-                stage = Stage::Logged { at_ms: problem.at_ms.unwrap_or(problems.now_ms) };
+                let age_ms = problem.at_ms.map_or(0, |at_ms| problems.now_ms.saturating_sub(at_ms));
+                stage = Stage::Logged { at: now, age: Duration::from_millis(age_ms) };
             }
             self.outages.insert(service.clone(), stage);
         }
 
         for (service, stage) in previous {
-            if let Stage::Logged { at_ms } = stage {
-                lines.push(Line::Ended(self.ending(&service, problems.now_ms.saturating_sub(at_ms))));
+            if let Stage::Logged { at, age } = stage {
+                lines.push(Line::Ended(self.ending(&service, age + now.saturating_duration_since(at))));
             }
         }
 
@@ -156,8 +153,8 @@ impl OutageLog {
         self.outages.iter().filter(|(_, stage)| **stage == Stage::BehindCut).map(|(name, _)| name.clone()).collect()
     }
 
-    fn ending(&self, service: &str, length_ms: u64) -> String {
-        let length = humantime::format_duration(Duration::from_secs(length_ms / 1_000));
+    fn ending(&self, service: &str, length: Duration) -> String {
+        let length = humantime::format_duration(Duration::from_secs(length.as_secs()));
         match self.catalogue.service(service) {
             Lookup::Found(instances) if instances.iter().any(|instance| !instance.is_held()) => {
                 format!("{service} serves again after {length}")

@@ -31,6 +31,8 @@ pub(super) struct Instance {
     pub(super) tenure: Tenure,
     /// It has made up for one lapse, which may be its own, and so excuses no other.
     pub(super) has_replaced: bool,
+    /// When its id last ended under a drain. It ran beside those that had ended by then, and so replaces none of them.
+    paused_at: Option<Instant>,
     /// The registry's step in which it was first registered or drained, or 0 until that step has settled.
     pub(super) since: u64,
 }
@@ -130,7 +132,8 @@ impl Instance {
         let came_afterwards = end.step.is_some_and(|step| step < self.since);
         // An abandoned offer is a known failure, whoever started shortly before it.
         let took_over = end.ending == Ending::Expired && ended.tenure.is_followed_by(self.tenure.registered_at);
-        if self.has_replaced || self.drain.is_some() || !(came_afterwards || took_over) {
+        let is_sibling = self.paused_at.is_some_and(|at| end.at <= at);
+        if self.has_replaced || is_sibling || self.drain.is_some() || !(came_afterwards || took_over) {
             return None;
         }
         if self.serves() {
@@ -243,8 +246,10 @@ impl Instance {
             return;
         }
 
-        if !was_known || self.verdict() == Some(Verdict::Replaced) {
-            // The id of a replaced instance is free for a new one, as when blue and green take turns.
+        if !was_known || self.end.as_ref().is_some_and(End::is_final) {
+            // After a routine end, an id is free for a new instance, as when blue and green take turns.
+            let was_drained = was_known && self.verdict() == Some(Verdict::Meant);
+            self.paused_at = self.end.as_ref().filter(|_| was_drained).map(|end| end.at);
             self.since = 0;
             self.tenure.registered_at = now;
             self.has_replaced = false;

@@ -120,7 +120,14 @@ impl LocalService {
         let mut awaited = BTreeSet::new();
         for (_, id) in ended {
             // An offer takes its drain with it, in the step in which it ends.
-            let is_drained = host.is_drained || self.drains(&id) || was_drained(&id);
+            let mut is_drained = self.drains(&id) || old.is_some_and(|old| old.drains(&id));
+            if self.instance(&id).verdict() != Some(Verdict::Failure) {
+                is_drained |= host.is_drained || host.was_drained;
+            } else if host.is_drained && !is_drained {
+                // A host's drain says nothing about an earlier failure, whose mark returns at the undrain.
+                continue;
+            }
+
             let (state, successor) = self.successor(&id, &awaited, now).unzip();
             let Some(end) = &mut self.instance(&id).end else { continue };
             let verdict = end.judge(is_drained, state);

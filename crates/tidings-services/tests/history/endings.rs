@@ -269,3 +269,53 @@ fn drain_of_a_host_names_it_and_keeps_its_order_across_restarts() {
     site.run(3.0);
     reads(&site, json!({"member": "a"}), &["*10 instances on a are still drained*"]);
 }
+
+#[test]
+fn member_came_back_only_if_the_restarted_observer_has_seen_it() {
+    for (returns, line) in [
+        (true, "a and observer stopped cleanly and came back*"),
+        (false, "observer stopped cleanly and came back; a stopped cleanly, in *"),
+    ] {
+        let mut site = Site::small(2);
+        for host in ["a", OBSERVER] {
+            site.sim.request_stop(host);
+            site.run(5.0);
+        }
+        if returns {
+            site.sim.restart("a");
+        }
+        site.run(5.0);
+        site.sim.restart(OBSERVER);
+        site.run(20.0);
+        reads(&site, json!({}), &[line]);
+    }
+}
+
+#[test]
+fn member_stays_replaced_after_a_restart_of_the_observer() {
+    let mut site = Site::small(2);
+    let _old = site.start_program("old", "mail");
+    site.run(20.0);
+    let _new = site.start_program("new", "mail");
+    site.sim.request_stop("old");
+    site.run(15.0);
+    restart(&mut site, OBSERVER);
+    reads(&site, json!({"since_s": 40}), &["*old was replaced*"]);
+}
+
+#[test]
+fn outage_begins_with_the_stop_of_an_agent_that_returns_without_its_instance() {
+    let mut site = Site::small(1);
+    site.write("a", "service.mail", Some("a:25"), Lifetime::Forever);
+    site.write("b", "service.mail", Some("b:25"), Lifetime::For(Duration::from_secs(3)));
+    site.run(30.0);
+    let stopped_at = site.now();
+    site.sim.request_stop("a");
+    site.run(9.0);
+    site.sim.restart("a");
+    site.run(15.0);
+
+    let lines = reads(&site, json!({"trouble": true}), &["! lapsed*", OUTAGE]);
+    let began = lines[1]["at_ms"].as_u64().unwrap();
+    assert!((stopped_at..stopped_at + 2_000).contains(&began), "{began} {stopped_at}");
+}

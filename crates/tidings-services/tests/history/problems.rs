@@ -1,11 +1,13 @@
 //! The list of present problems, and the lines that it gives the log.
 
-use std::time::Duration;
+use std::sync::{Arc, Mutex, mpsc};
+use std::time::{Duration, UNIX_EPOCH};
 
 use tidings_driver::core::{Instant, Lifetime, Node};
 use tidings_driver::{Address, Config, NodeId};
 use tidings_services::internal::Warning;
 use tidings_services::internal::problems::{Line, OutageLog, Problems, Severity, Sources, Verdict};
+use tidings_sim::runtime::{Runtime, Simulated};
 
 use crate::site::{HOSTS, IDS, OBSERVER, Site};
 
@@ -150,6 +152,71 @@ fn outage_is_logged_when_it_begins_and_when_it_ends() {
 
     site.probe("c", "w1", None);
     logs(&mut site, &mut log, 5, &["orders serves again after 1m"]);
+}
+
+#[test]
+fn logged_length_counts_from_the_start_of_the_outage_and_ignores_the_clock() {
+    for step_ms in [86_400_000, -86_400_000] {
+        let mut site = Site::small(1);
+        offer(&site, "a", "mail", Lifetime::For(Duration::from_secs(3)));
+        site.run(40.0);
+        let mut log = OutageLog::new(site.catalogue(), site.history());
+        logs(&mut site, &mut log, 5, &["! mail has no serving instance"]);
+
+        let time = UNIX_EPOCH + Duration::from_millis(site.now().saturating_add_signed(step_ms));
+        site.sim.set_wall_clock(OBSERVER, time);
+        logs(&mut site, &mut log, 25, &[]);
+        offer(&site, "a", "mail", Lifetime::Forever);
+        site.run(3.0);
+
+        // Only a host sees a clock that was set.
+        let log = Arc::new(Mutex::new(log));
+        let (sender, lines) = mpsc::channel();
+        site.sim.host("logger", move || {
+            let (log, sender) = (Arc::clone(&log), sender.clone());
+            async move {
+                Simulated::sleep(Duration::from_secs(1)).await;
+                sender.send(log.lock().unwrap().tick()).unwrap();
+            }
+        });
+        site.sim.set_wall_clock("logger", time + Duration::from_secs(28));
+        site.run(2.0);
+        let lines = lines.try_recv().unwrap();
+        assert!(matches!(&lines[..], [Line::Ended(it)] if it.starts_with("mail serves again after 1m ")), "{lines:?}");
+    }
+}
+
+#[test]
+fn crash_loop_under_new_names_leaves_one_mark_and_siblings_one_each() {
+    for (pause, remaining) in [(0.5, &["mail at p2 has crashed", "mail at p3 has crashed"][..]), (6.0, &[])] {
+        let mut site = Site::small(1);
+        for name in ["p1", "p2", "p3"] {
+            site.start_broken_program(name, "mail");
+            site.run(pause);
+        }
+        site.run(10.0);
+        lists(&site, &["mail has no serving instance"]);
+
+        let _repaired = site.start_program("p4", "mail");
+        site.run(5.0);
+        lists(&site, remaining);
+    }
+}
+
+#[test]
+fn drain_of_a_host_only_hides_an_earlier_outage() {
+    for (seconds_to_drain, afterwards) in [(2.0, &[][..]), (10.0, &["mail has no serving instance"])] {
+        let mut site = Site::small(1);
+        offer(&site, "a", "mail", Lifetime::For(Duration::from_secs(5)));
+        site.run(seconds_to_drain);
+        site.write("a", "mode", Some("maintenance"), Lifetime::Forever);
+        site.run(10.0);
+        lists(&site, &[]);
+
+        site.write("a", "mode", None, Lifetime::Forever);
+        site.run(5.0);
+        lists(&site, afterwards);
+    }
 }
 
 #[test]

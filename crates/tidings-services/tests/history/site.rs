@@ -132,6 +132,16 @@ impl Site {
         self.shared.lock().offers.remove(name).expect("the program has started")
     }
 
+    /// Starts a program whose offer panics before anybody has seen it serve, and which leaves 3 s later.
+    pub(crate) fn start_broken_program(&mut self, name: &'static str, service: &'static str) {
+        self.sim.host(name, move || async move {
+            let node = start(name, |builder| builder).await;
+            panic_with(Services::new(&node).offer(service, "0.0.0.0:80").expect("a valid offer"));
+            Simulated::sleep(Duration::from_secs(3)).await;
+            node.leave().await;
+        });
+    }
+
     /// Makes the observer's node drop a member, as it does an hour after the member's end.
     pub(crate) fn drop_member(&mut self, name: &str) {
         let node = self.shared.lock().observer.clone().expect("the observer has started");

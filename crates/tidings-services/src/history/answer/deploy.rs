@@ -94,6 +94,8 @@ enum Outcome {
     Started,
     Removed,
     Failed,
+    /// It stopped, and this node cannot tell whether it has ever returned.
+    Left,
     Stopped,
     Drained,
     Starting,
@@ -109,6 +111,7 @@ impl Outcome {
             _ if replaced.covers(row) => Outcome::Replaced,
             Cause::Joined => Outcome::Joined,
             Cause::Stopped if row.is_open() => Outcome::Stopped,
+            _ if replaced.is_last_stop(row) => Outcome::Left,
             _ if row.instance.is_none() => Outcome::Restarted,
             _ if is_retired(row) => Outcome::Removed,
             Cause::Starting if row.is_open() => Outcome::Starting,
@@ -135,6 +138,7 @@ impl Outcome {
             Outcome::Failed => {
                 ["was taken out of service, and then failed", "were taken out of service, and then failed"]
             }
+            Outcome::Left => ["stopped cleanly"; 2],
             Outcome::Stopped => ["stopped cleanly and is still away", "stopped cleanly and are still away"],
             Outcome::Drained => ["is still drained", "are still drained"],
             Outcome::Starting => ["is still starting", "are still starting"],
@@ -225,7 +229,8 @@ pub(super) fn text(steps: &[&Entry<'_>], replaced: &Replaced<'_>) -> String {
         text = format!("{}: {text}", rows[0].service());
     }
 
-    let span = rows.iter().map(|row| end(row)).max().unwrap_or(0).saturating_sub(rows[0].from);
+    let ends = rows.iter().map(|row| if replaced.is_last_stop(row) { row.from } else { end(row) });
+    let span = ends.max().unwrap_or(0).saturating_sub(rows[0].from);
     if span >= SECOND / 2 && !rows.iter().any(|row| replaced.is_ongoing(row)) {
         text += &format!(", in {}", in_words(span));
     }

@@ -12,8 +12,12 @@ use crate::registry::ending::have_started_together;
 /// Bounds the search for one member's successor, so that a storm of joins cannot make an answer slow.
 const MAX_CANDIDATES: usize = 256;
 
-/// When each replaced member stopped, by name.
-pub(super) struct Replaced<'a>(BTreeMap<&'a str, Millis>);
+/// What became of the members that stopped cleanly.
+pub(super) struct Replaced<'a> {
+    record: &'a Record,
+    /// When each replaced member stopped, by name.
+    stopped_at: BTreeMap<&'a str, Millis>,
+}
 
 impl<'a> Replaced<'a> {
     /// Pairs each clean stop with a member that joined at about that time, and has the same services.
@@ -23,13 +27,13 @@ impl<'a> Replaced<'a> {
         for (_, row) in record.member_rows.iter() {
             if row.cause == Cause::Joined {
                 joined_at.insert(&*row.member, row.from);
-            } else if row.cause == Cause::Stopped && row.is_open() && !record.is_named_in_loss(row) {
+            } else if record.is_last_stop(row) && !record.is_named_in_loss(row) {
                 stops.push(row);
             }
         }
-        let mut replaced = BTreeMap::new();
+        let mut stopped_at = BTreeMap::new();
         if stops.is_empty() {
-            return Replaced(replaced);
+            return Replaced { record, stopped_at };
         }
 
         let services = services_by_member(record);
@@ -55,20 +59,26 @@ impl<'a> Replaced<'a> {
             });
             if let Some((&successor, _)) = successor {
                 newcomers.remove(&successor);
-                replaced.insert(&*stop.member, stop.from);
+                stopped_at.insert(&*stop.member, stop.from);
             }
         }
-        Replaced(replaced)
+        Replaced { record, stopped_at }
     }
 
     /// Returns whether a row is the stop of a replaced member, or the drain or withdrawal that led up to that.
     pub(super) fn covers(&self, row: &Row) -> bool {
-        let Some(stopped) = self.0.get(&*row.member) else { return false };
+        let Some(stopped) = self.stopped_at.get(&*row.member) else { return false };
         match row.cause {
-            Cause::Stopped | Cause::Drained => row.is_open(),
+            Cause::Stopped => self.is_last_stop(row),
+            Cause::Drained => row.is_open(),
             Cause::Withdrawn => row.is_open() && row.from.abs_diff(*stopped) <= MAX_PAUSE,
             _ => false,
         }
+    }
+
+    /// See [`Record::is_last_stop`].
+    pub(super) fn is_last_stop(&self, row: &Row) -> bool {
+        self.record.is_last_stop(row)
     }
 
     /// Returns whether an absence lasts, and somebody may be waiting for its end.

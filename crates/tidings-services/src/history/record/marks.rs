@@ -8,8 +8,18 @@ use crate::history::cause::Cause;
 use crate::history::row::{Millis, Row};
 use crate::history::rows::RowId;
 
+/// A new instance that has not replaced a lapsed one yet. They sort by age.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Newcomer<'a> {
+    since: &'a mut Option<Millis>,
+    member: &'a String,
+    /// If it has lapsed itself, when its member appeared. Its mark replaces only that of a member that had ended by then,
+    /// so that a crash loop leaves one mark, and siblings that crash together leave one each.
+    failed_start: Option<Millis>,
+}
+
 impl Record {
-    /// Ends each lapse whose member was forgotten, or for which a successor serves at any member.
+    /// Ends each lapse whose member was forgotten, or for which a successor serves or has lapsed at any member.
     pub(super) fn review_marks(&mut self, now: Millis) {
         if !self.is_watching()
             && self.member_rows.iter().next_back().is_some_and(|(_, row)| row.cause == Cause::OwnStart)
@@ -26,11 +36,17 @@ impl Record {
         }
 
         let mut newcomers = BTreeMap::<Box<str>, Vec<_>>::new();
-        for (name, known) in self.members.iter_mut().filter(|(_, known)| known.is_live()) {
+        for (member, known) in &mut self.members {
+            let is_live = known.is_live();
             for instance in &mut known.instances {
-                if instance.cause.is_none() && instance.new_since.is_some() {
-                    newcomers.entry(instance.service.clone()).or_default().push((&mut instance.new_since, name));
-                }
+                let Some(since) = instance.new_since else { continue };
+                let failed_start = match (instance.cause, known.confirmed_at) {
+                    (None, _) if is_live => None,
+                    (Some(Cause::Lapsed), Some(appeared)) => Some(appeared.min(since)),
+                    _ => continue,
+                };
+                let newcomer = Newcomer { since: &mut instance.new_since, member, failed_start };
+                newcomers.entry(instance.service.clone()).or_default().push(newcomer);
             }
         }
         for instances in newcomers.values_mut() {
@@ -41,16 +57,18 @@ impl Record {
             let Some(mark) = self.instance_rows.get(id) else { continue };
             if !mark.is_excused {
                 let Some(instances) = newcomers.get_mut(mark.service()) else { continue };
-                let mut lapsed_at = mark.from.saturating_add_signed(mark.clock_step);
+                let marked_at = mark.from.saturating_add_signed(mark.clock_step);
+                let mut lapsed_at = marked_at;
                 if mark.is_noticed_late {
                     // Its successor may have started while this node was not watching either.
                     lapsed_at = lapsed_at.min(self.blind_from);
                 }
-                let first = instances.partition_point(|(since, _)| **since < Some(lapsed_at));
-                if first == instances.len() {
-                    continue;
-                }
-                let (since, member) = instances.remove(first);
+                let first = instances.partition_point(|new| *new.since < Some(lapsed_at));
+                let end = self.member_rows.open((&mark.member, None));
+                let ended_at = end.map_or(0, |(_, end)| end.from.saturating_add_signed(end.clock_step)).max(marked_at);
+                let follows = |new: &Newcomer<'_>| new.failed_start.is_none_or(|at| ended_at < at);
+                let Some(offset) = instances[first..].iter().position(follows) else { continue };
+                let Newcomer { since, member, .. } = instances.remove(first + offset);
                 *since = None;
                 self.changed.insert(Key::Member(member.clone()));
             }

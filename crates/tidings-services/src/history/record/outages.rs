@@ -143,6 +143,12 @@ impl Record {
             return Onset::Impending;
         }
 
+        // A member that has returned without its instance has no open row, but took the service away when it went.
+        for (_, row) in self.member_rows.iter() {
+            if row.has_service(service) && row.from <= now {
+                from = from.max(row.from);
+            }
+        }
         if let Some((_, previous)) = self.instance_rows.about(("", Some((service, "")))).next() {
             from = from.max(previous.changed_at().min(now));
         }

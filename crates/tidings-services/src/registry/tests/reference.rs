@@ -44,6 +44,9 @@ struct Instance {
     has_replaced: bool,
     /// The number of the newest instance at the time of its lapse.
     newest_at_lapse: u64,
+    lapsed_at: Duration,
+    /// When its id last lapsed under a drain.
+    paused_at: Option<Duration>,
     registered_at: Duration,
     renewed_at: Duration,
     /// When its check must have passed.
@@ -116,6 +119,7 @@ impl Reference {
                 if other.0 != name.0
                     || !follows
                     || new.has_replaced
+                    || new.paused_at >= Some(old.lapsed_at)
                     || self.is_drained(other)
                     || awaited.contains(&other)
                 {
@@ -141,10 +145,14 @@ impl Reference {
     }
 
     fn enter(&mut self, name: Name) -> &mut Instance {
-        if self.instances.get(&name).is_none_or(|instance| instance.is_replaced) {
+        let old = self.instances.get(&name);
+        if old.is_none_or(|old| old.has_lapsed && !old.is_missed && !old.is_pending) {
+            let paused_at = old.filter(|old| !old.is_replaced).map(|old| old.lapsed_at);
             self.newest += 1;
-            self.instances
-                .insert(name, Instance { number: self.newest, registered_at: self.now, ..Instance::default() });
+            self.instances.insert(
+                name,
+                Instance { number: self.newest, registered_at: self.now, paused_at, ..Instance::default() },
+            );
         }
         if let Some(drain) = self.drains.get_mut(&own_scope(name)) {
             drain.removed_at = None;
@@ -224,7 +232,8 @@ impl Reference {
         for (name, was_drained) in before {
             let is_drained = self.is_drained(name);
             let instance = self.instances.get_mut(&name).unwrap();
-            instance.is_missed &= !is_drained;
+            let scopes = [Scope::Service(name.0.into()), own_scope(name)];
+            instance.is_missed &= !scopes.iter().any(|scope| self.drains.contains_key(scope));
             instance.is_pending &= !is_drained;
             if was_drained && !is_drained && instance.is_checked {
                 (instance.address, instance.lease) = (None, None);
@@ -262,6 +271,7 @@ impl Reference {
         instance.has_lapsed = !instance.is_checked;
         instance.is_pending = instance.has_lapsed && !is_drained;
         instance.newest_at_lapse = self.newest;
+        instance.lapsed_at = self.now;
     }
 
     /// Checks start again. Of the past, only the missed instances are known.
@@ -276,6 +286,9 @@ impl Reference {
             (instance.registered_at, instance.renewed_at) = (self.now, self.now);
             instance.start_ends = self.now + 60 * SECOND;
             instance.has_replaced = false;
+            instance.lapsed_at = self.now;
+            instance.paused_at = None;
+            instance.is_missed &= !self.drains.contains_key(&Scope::Host);
         }
     }
 }

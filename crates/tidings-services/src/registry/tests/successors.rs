@@ -66,3 +66,17 @@ fn long_reasons_push_no_mark_out() {
     }
     assert_eq!(marks(&host), 40);
 }
+
+#[test]
+fn id_that_ended_drained_succeeds_only_those_that_outlasted_it() {
+    for (green_lease, expected) in [(LEASE / 2, 1), (LEASE * 2, 0)] {
+        let mut host = host_with_blue();
+        host.set(GREEN, "h:2", Some(green_lease));
+        host.set("agent.drain.orders/blue", "", None);
+        host.wait(LEASE + MINUTE);
+        host.delete("agent.drain.orders/blue");
+        host.set(BLUE, "h:1", None);
+        host.wait(LEASE);
+        assert_eq!(marks(&host), expected, "{green_lease:?}");
+    }
+}

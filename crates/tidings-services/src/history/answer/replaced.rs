@@ -24,9 +24,13 @@ impl<'a> Replaced<'a> {
     pub(super) fn find(record: &'a Record) -> Replaced<'a> {
         let mut joined_at = BTreeMap::new();
         let mut stops = Vec::new();
+        // A member that was there from the beginning may have started together with those that joined just after it.
+        let mut history_began = 0;
         for (_, row) in record.member_rows.iter() {
             if row.cause == Cause::Joined {
                 joined_at.insert(&*row.member, row.from);
+            } else if row.cause == Cause::OwnStart {
+                history_began = row.from;
             } else if record.is_last_stop(row) && !record.is_named_in_loss(row) {
                 stops.push(row);
             }
@@ -43,7 +47,7 @@ impl<'a> Replaced<'a> {
         }
 
         for stop in stops {
-            let started = joined_at.get(&*stop.member).copied().unwrap_or(0);
+            let started = joined_at.get(&*stop.member).copied().unwrap_or(history_began);
             let needed = &services[&*stop.member];
             let window = (stop.from.saturating_sub(MAX_PAUSE), "")..(stop.from.saturating_add(MAX_PAUSE), "");
             let successor = newcomers.range(window).take(MAX_CANDIDATES).find(|((joined, name), offered)| {

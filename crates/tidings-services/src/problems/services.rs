@@ -149,13 +149,18 @@ impl<'a> Evidence<'a> {
             let absent = self.ongoing.and_then(|ongoing| ongoing.members.get(&instance.member));
             let went_with_member = absent.is_some_and(|absent| absent.services.iter().any(|it| **it == *service));
             let what = match instance.state {
-                State::Dead => "went with its member, which is dead".to_owned(),
-                State::Held => format!("is held ({})", instance.why.as_deref().unwrap_or_default()),
-                State::Left if went_with_member => "went with its member, which has left".to_owned(),
-                State::Failing if faulty.is_empty() => "has not passed its check yet".to_owned(),
+                State::Dead => "went with its member, which is dead",
+                State::Held => "is held",
+                State::Left if went_with_member => "went with its member, which has left",
+                State::Failing if faulty.is_empty() => "has not passed its check yet",
                 _ => continue,
             };
-            causes.push(format!("{} {what}", spelt(service, &instance.id, &instance.member)));
+            let why = match (&instance.why, instance.state) {
+                (None, _) => String::new(),
+                (Some(why), State::Held | State::Failing) => format!(" ({why})"),
+                (Some(why), _) => format!(" (before that: {why})"),
+            };
+            causes.push(format!("{} {what}{why}", spelt(service, &instance.id, &instance.member)));
             members.insert(&instance.member);
             last_failure = last_failure.max(absent.map(|absent| absent.at_ms));
         }

@@ -130,7 +130,11 @@ fn outage_stays_listed_when_the_agent_of_the_failing_instance_stops() {
     site.sim.request_stop("a");
     for _ in 0..100 {
         site.run(0.1);
-        assert_eq!(lists(&site, &["mail has no serving instance"]).present[0].at_ms, began);
+        let outage = lists(&site, &["mail has no serving instance"]).present.remove(0);
+        assert!(
+            outage.at_ms == began && outage.cause.as_ref().is_some_and(|cause| cause.contains("HTTP 500")),
+            "{outage:?}"
+        );
     }
 }
 

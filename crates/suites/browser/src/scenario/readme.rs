@@ -11,7 +11,7 @@ use crate::tab::{DESKTOP, Look, Tab};
 
 pub(super) fn readme(stage: &Stage) -> Result<()> {
     let (_agents, tab) = shop_in_trouble(stage, 6)?;
-    tab.look(Look { height: 770, ..DESKTOP })?;
+    tab.look(Look { height: 810, ..DESKTOP })?;
     tab.until(
         "some age",
         "/failing \\(for (\\d\\d s|\\d+ min)/.test(document.getElementById('troubles').textContent)",

@@ -2,8 +2,9 @@
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::json;
-use tidings_harness::{Agent, Attempt, Wait};
+use tidings_harness::{Agent, Attempt, Wait, free_port};
 
+use crate::agent::Launch;
 use crate::stage::Stage;
 use crate::tab::{DEATH, DESKTOP, PHONE, SOON, Tab, WAIT};
 
@@ -31,10 +32,15 @@ pub(super) fn status(stage: &Stage) -> Result<()> {
     }
     tab.shows("#timeline", "mail had no serving instance")?;
 
-    // The outage outlasts the agent that has published the failure.
+    // The outage outlasts a restart of that agent, although the instance then seems to be only starting.
     agents.remove(3).leave(SOON)?;
     tab.shows("#count-left", "1")?;
-    tab.shows("#troubles li", "mail has no serving instance")?;
+    let closed = format!("127.0.0.1:{}", free_port()?);
+    let checks = Some(format!(r#"{{ "service.mail" = {{ value = "{closed}", tcp = "{closed}" }} }}"#));
+    let restarted = stage.start(&Launch { checks, ..Launch::joining("mail-1", &agents[0])? })?;
+    tab.shows("#service-rows [data-name=mail]", "connection refused")?;
+    tab.holds("the outage leads", "/^mail .*no serving/.test(document.querySelector('#troubles li').textContent)")?;
+
     let expected = [
         "critical  mail has no serving instance",
         "critical  cache-1 is dead",
@@ -51,6 +57,7 @@ pub(super) fn status(stage: &Stage) -> Result<()> {
     agents[0].api.call("POST", "/v1/nodes/cache-1/forget", "")?;
     agents[1].api.set("agent.instance.orders/w2", "127.0.0.1:8081")?;
     agents[1].api.set("service.mail", "127.0.0.1:25")?;
+    restarted.api.set("mode", "maintenance")?;
     agents[2].api.call("DELETE", "/v1/keys/agent.failing.service.orders", "")?;
     agree(stage, &agents[0], &tab, &[])?;
     tab.has_nothing_wrong()

@@ -9,6 +9,7 @@ use std::task::{Context, Poll, ready};
 use futures_core::Stream;
 use futures_core::future::BoxFuture;
 use tidings_driver::Address;
+use tidings_services::internal::processes;
 use tidings_services::{Instance, Instances, Service};
 use tower::discover::Change;
 use tracing::warn;
@@ -74,7 +75,7 @@ impl<F> DiscoverService<F> {
     /// Queues the differences. Additions come first, so that the balancer is never empty in between.
     fn compare(&mut self, instances: &Instances) {
         let mut former = std::mem::take(&mut self.known);
-        for (instance, &process) in instances.iter().zip(instances.processes()) {
+        for (instance, &process) in instances.iter().zip(processes(instances)) {
             let server = Server { address: instance.address().clone(), process };
             let key = format!("{}/{}", instance.member(), instance.id());
             if former.remove(&key).as_ref() != Some(&server) {

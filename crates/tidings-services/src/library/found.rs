@@ -99,13 +99,6 @@ impl Instances {
     pub fn is_same(&self, other: &Instances) -> bool {
         Arc::ptr_eq(&self.0.instances, &other.0.instances) && self.is_inconclusive() == other.is_inconclusive()
     }
-
-    /// For each instance, a number that changes when its member restarts. For tidings-tower.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn processes(&self) -> &[Option<u64>] {
-        &self.0.processes
-    }
 }
 
 impl Deref for Instances {
@@ -137,4 +130,10 @@ impl fmt::Debug for Instances {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_inconclusive() { f.write_str("inconclusive") } else { self.0.instances.fmt(f) }
     }
+}
+
+/// Returns, for each instance, a number that changes when its member restarts. For tidings-tower.
+#[must_use]
+pub fn processes(instances: &Instances) -> &[Option<u64>] {
+    &instances.0.processes
 }

@@ -21,6 +21,7 @@ HANDLE_LACKS = {
     "check_set": "serves the agent's data directory; set() raises the same errors",
     "builder": "the constructor takes the settings",
     "delete_after_ttl": "it is for aiocluster's programs, which have tidings.aiocluster; set takes a lifetime",
+    "extension": "stores a Rust library's state under its type",
     "force_set_keys": "set_keys(force=True)",
     "is_encrypted": "encryption",
     "live_nodes_watch": FORMER,
@@ -33,6 +34,7 @@ HANDLE_LACKS = {
     "set_with": "set(lifetime=..)",
     "subscribe": "events()",
     "subscribe_prefix": "events(prefix)",
+    "to_any": "a Python handle has no type parameter for its runtime",
     "uses_datagrams": "it is for the agent's /v1/stats; stats() counts the datagrams",
 }
 

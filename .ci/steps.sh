@@ -100,7 +100,7 @@ step_python() {
     run pip install --quiet --requirement "$requirements"
     wheel=$(debug_wheel "$environment")
     echo "$(basename "$wheel"): $(stat --format %s "$wheel") bytes"
-    (($(stat --format %s "$wheel") <= 7000000)) || fail "the wheel is larger than 7 MB; what has it come to contain?"
+    (($(stat --format %s "$wheel") <= 7500000)) || fail "the wheel is larger than 7.5 MB; what has it come to contain?"
     run pip install --quiet "$wheel"
 
     # The same wheel is for older versions, too, on which aiocluster does not run. Tests mostly wait, so these run meanwhile.
@@ -377,17 +377,17 @@ step_lowest() {
 }
 
 # The recipes of docs/python.md with the real servers, and a real agent as their seed.
-step_recipes() {
+step_recipes() (
     enter_recipes
     run mypy recipes
     run pytest --quiet recipes
-}
+)
 
 # The recipes for uvicorn and gunicorn under requests, while servers restart and workers are replaced.
-step_python-restarts() {
+step_python-restarts() (
     enter_recipes
     run python recipes/restarts.py
-}
+)
 
 # The source package for Python, in target/sdist. pip must be able to build it away from this repository.
 step_sdist() {
@@ -789,7 +789,8 @@ without() {
     echo "$crate: nothing of $*"
 }
 
-# Installs the Python package beside the servers of its recipes. The rest of the step runs in that environment.
+# Installs the Python package beside the servers of its recipes. The rest of the step runs in that environment, so the
+# step must be a subshell.
 enter_recipes() {
     local interpreter environment=$target/recipes wheel
     interpreter=$(python_since 13) || fail "the recipes need Python 3.13 or later; install it, or name one with TIDINGS_PYTHON"

@@ -47,6 +47,8 @@ pub trait AgentOptions {
     fn diagnostics(self, part: Arc<dyn Diagnostics>) -> ApiBuilder;
 }
 
+// rustdoc would otherwise list these methods on the page of `ApiBuilder`.
+#[doc(hidden)]
 impl AgentOptions for ApiBuilder {
     fn stored_history(mut self, stored: oneshot::Receiver<Record>) -> ApiBuilder {
         self.history = Some(stored);

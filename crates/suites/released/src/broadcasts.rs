@@ -16,9 +16,9 @@ const FIRST_RELEASE: &str = "4f8477e";
 const RESTARTS: usize = 3;
 
 /// Restarts an agent of each release, and one of this version, beside an agent of this version.
-pub(crate) fn run(new: &Program) -> Vec<(String, Result<String>)> {
+pub(crate) fn run(chosen: &[Release], new: &Program) -> Vec<(String, Result<String>)> {
     let mut outcomes = vec![("a restarting agent of this version".to_owned(), check(new, new))];
-    for release in Release::all().skip_while(|release| release.to_string() != FIRST_RELEASE) {
+    for release in crate::since(FIRST_RELEASE, chosen) {
         let outcome = release.program("tidings").and_then(|old| check(new, &old));
         outcomes.push((format!("a restarting agent of {release}"), outcome));
     }

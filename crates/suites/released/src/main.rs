@@ -22,6 +22,9 @@ struct Arguments {
     /// Check this `tidings` binary instead of building one
     #[arg(long, value_name = "PATH", global = true)]
     program: Option<PathBuf>,
+    /// Check only against this release, given by its first seven digits
+    #[arg(long, value_name = "COMMIT", value_parser = release, global = true)]
+    release: Option<Release>,
     #[command(subcommand)]
     command: Command,
 }
@@ -36,9 +39,6 @@ enum Command {
         /// Leave out the releases that commits.txt marks as covered by a later one
         #[arg(long)]
         skip_covered: bool,
-        /// Compare only with this release, given by its first seven digits
-        #[arg(long, value_name = "COMMIT", value_parser = release, conflicts_with = "skip_covered")]
-        release: Option<Release>,
     },
     /// Replace agents of each release one by one, and go back, in several clusters side by side; and change a cluster's key
     Upgrade {
@@ -58,6 +58,11 @@ fn release(commit: &str) -> Result<Release, &'static str> {
     Release::all().find(|release| release.to_string() == commit).ok_or("commits.txt has no such commit")
 }
 
+/// Returns those of the `chosen` releases that are not older than `first`.
+fn since(first: &str, chosen: &[Release]) -> impl Iterator<Item = Release> {
+    Release::all().skip_while(move |release| release.to_string() != first).filter(|release| chosen.contains(release))
+}
+
 fn main() -> ExitCode {
     match run(Arguments::parse()) {
         Ok(code) => code,
@@ -68,22 +73,29 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(Arguments { program, command }: Arguments) -> Result<ExitCode> {
+fn run(Arguments { program, release, command }: Arguments) -> Result<ExitCode> {
     let agent = program.map_or_else(Program::build, Program::at)?;
+    let releases = match release {
+        Some(release) => vec![release],
+        None => Release::all().collect(),
+    };
+
     let outcomes = match command {
-        Command::Interface { simulator, skip_covered, release } => {
+        Command::Interface { simulator, skip_covered } => {
             let simulator = simulator.map_or_else(|| Program::build_named("tidings-sim"), Program::at)?;
-            Release::all()
+            releases
+                .into_iter()
                 .filter(|it| !(skip_covered && it.is_covered()))
-                .filter(|it| release.is_none_or(|chosen| chosen == *it))
                 .map(|it| (format!("the interface of {it}"), interface::check(it, &agent, &simulator)))
                 .collect()
         }
-        Command::Upgrade { clusters } => upgrade::run(&clusters, &agent)?,
-        Command::Broadcasts => broadcasts::run(&agent),
-        Command::SharedKeys => shared_keys::run(&agent),
-        Command::Freshness => upgrade::freshness(&agent),
+        Command::Upgrade { clusters } => upgrade::run(&clusters, &releases, &agent)?,
+        Command::Broadcasts => broadcasts::run(&releases, &agent),
+        Command::SharedKeys => shared_keys::run(&releases, &agent),
+        Command::Freshness => upgrade::freshness(&releases, &agent),
     };
+    anyhow::ensure!(!outcomes.is_empty(), "this check does not apply to that release; choose a later one");
+
     let mut code = ExitCode::SUCCESS;
     for (name, outcome) in outcomes {
         match outcome {

@@ -16,18 +16,18 @@ const FIRST_RELEASE: &str = "4f8477e";
 const FIRST_PARTICIPANT: &str = "bcde5e7";
 const LARGE_MAP_KEYS: usize = 1_000;
 
-pub(crate) fn run(new: &Program) -> Vec<(String, Result<String>)> {
-    let releases = Release::all().skip_while(|release| release.to_string() != FIRST_RELEASE);
+pub(crate) fn run(chosen: &[Release], new: &Program) -> Vec<(String, Result<String>)> {
+    let releases = crate::since(FIRST_RELEASE, chosen);
     let check = |release: Release| check(new, &release.program("tidings")?);
     let directories =
         releases.map(|release| (format!("a data directory with shared keys in {release}"), check(release)));
 
-    let participants = Release::all().skip_while(|release| release.to_string() != FIRST_PARTICIPANT);
+    let participants = crate::since(FIRST_PARTICIPANT, chosen);
     let roll = |release: Release| roll(new, &release.program("tidings")?);
     let upgrades = participants.map(|release| (format!("shared keys in an upgrade from {release}"), roll(release)));
     let mut results: Vec<_> = directories.chain(upgrades).collect();
 
-    for release in Release::all().skip_while(|release| release.to_string() != FIRST_PARTICIPANT) {
+    for release in crate::since(FIRST_PARTICIPANT, chosen) {
         let from_old = release.program("tidings").and_then(|old| share_large_map(&old, new));
         results.push((format!("a large shared map from {release}"), from_old));
         let to_old = release.program("tidings").and_then(|old| share_large_map(new, &old));

@@ -24,20 +24,20 @@ pub(crate) const CLUSTERS: [(&str, Variant); 6] = [
 ];
 
 /// Measures how fresh values stay during an upgrade, from each release in turn.
-pub(crate) fn freshness(new: &Program) -> Vec<(String, Result<String>)> {
+pub(crate) fn freshness(releases: &[Release], new: &Program) -> Vec<(String, Result<String>)> {
     let from = |release: Release| {
         let (name, (_, variant)) = (format!("freshness from {release}"), CLUSTERS[0]);
         let writes = release.program("tidings").and_then(|old| story::freshness(&name, variant, &old, new));
         (name, writes.map(|writes| format!("none of {writes} writes was lost")))
     };
-    Release::all().map(from).collect()
+    releases.iter().copied().map(from).collect()
 }
 
 /// Clusters mostly wait, but the released agents are not optimised: twenty clusters starve them on two cores.
 const MAX_CLUSTERS_AT_ONCE: usize = 5;
 
 /// Runs the chosen clusters, or all if none is chosen. Returns each one's name and outcome.
-pub(crate) fn run(chosen: &[String], new: &Program) -> Result<Vec<(String, Result<String>)>> {
+pub(crate) fn run(chosen: &[String], releases: &[Release], new: &Program) -> Result<Vec<(String, Result<String>)>> {
     let mut planned = Vec::new();
     for (name, variant) in
         CLUSTERS.into_iter().filter(|(name, _)| chosen.is_empty() || chosen.iter().any(|it| it == name))
@@ -47,7 +47,7 @@ pub(crate) fn run(chosen: &[String], new: &Program) -> Result<Vec<(String, Resul
             continue;
         }
         let before = planned.len();
-        for release in Release::all() {
+        for release in releases {
             let old = release.program("tidings")?;
             // The first release does not support cluster keys.
             if variant.encryption != Encryption::Key || new_key(&old).is_ok() {

@@ -134,7 +134,7 @@ fn sample_keeps_its_lapses_and_outages() {
     let one = watching(directory.agent(&[]));
 
     let keys = super::data_dir::values(&one);
-    assert_eq!([&keys["agent.absent"], &keys["service.orders"]], ["orders/blue=lapsed", "10.0.0.1:82"]);
+    assert_eq!(keys, json!({"agent.absent": "orders/blue=lapsed", "agent.instance.orders/green": "10.0.0.1:82"}));
     let own = absence(&one, "one", "lapsed");
     assert_eq!((&own["at_ms"], &own["ongoing"]), (&json!(4_952_492_922_260_u64), &json!(true)));
     let other = absence(&one, "a", "lapsed");

@@ -45,6 +45,7 @@ impl fmt::Display for Encryption {
 pub(crate) enum Protection {
     /// Traffic is not encrypted.
     None,
+    /// The node's TLS state. This `Endpoint` is unrelated to the core's type of that name.
     Tls(Box<Endpoint>),
     Key(Keyring),
     /// The user's network verifies certificates. A key applies in addition.

@@ -1,4 +1,5 @@
-//! Resolves conflicts between processes that use the same name.
+//! Resolves conflicts between processes that use the same name, and refuses a name that belongs to another certificate.
+//! Also lists the nodes that a round of the aiocluster dialect should ask directly, even those without a conflict.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;

@@ -1,4 +1,5 @@
-//! Replaces `tls` when that feature is off. No endpoint can exist, so none of this code is ever called.
+//! Replaces the module `tls` when the feature `tls-no-provider`, which `tls` enables, is off. No TLS endpoint can
+//! exist then, so none of this code is ever called.
 
 use std::time::SystemTime;
 

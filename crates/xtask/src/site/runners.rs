@@ -51,7 +51,7 @@ impl Runners {
             let (beginning, runner) = line.split_once(" | ").with_context(|| format!("no ' | ' in {line:?}"))?;
             match runner.split_once(' ') {
                 Some(("ci", step)) => {
-                    ensure!(steps.contains(&format!("\nstep_{step}() {{")), "{line:?}: .ci/run has no step {step}");
+                    ensure!(steps.contains(&format!("\nstep_{step}() ")), "{line:?}: .ci/run has no step {step}");
                 }
                 Some(("test", file)) => ensure!(root.join(file).is_file(), "{line:?}: there is no {file}"),
                 Some(("nothing:", _)) => {}

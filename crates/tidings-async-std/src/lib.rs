@@ -7,7 +7,7 @@
 //! Members gossip over UDP and TCP, detect which of them are live, and replicate each member's key-values to all others.
 //! A member can also join a cluster of Python aiocluster nodes.
 //!
-#![doc = include_str!("start.md")]
+#![doc = tidings_driver::internal::overview!(start)]
 //!
 //! # Example
 //!
@@ -41,7 +41,7 @@
 //!
 //! [RUSTSEC-2025-0052]: https://rustsec.org/advisories/RUSTSEC-2025-0052.html
 //!
-#![doc = include_str!("features.md")]
+#![doc = tidings_driver::internal::overview!(features)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod datagrams;
@@ -125,12 +125,12 @@ pub mod network {
 
 /// A handle to a running member of a cluster, on async-std.
 ///
-#[doc = include_str!("cluster.md")]
+#[doc = tidings_driver::internal::overview!(cluster)]
 pub type Cluster = tidings_driver::Cluster<AsyncStd>;
 
 /// Configures a member and starts it.
 ///
-#[doc = include_str!("builder.md")]
+#[doc = tidings_driver::internal::overview!(builder)]
 pub type Builder = tidings_driver::Builder<AsyncStd>;
 
 /// A handle that does not keep its node running; see [`weak_handle`](tidings_driver::Builder::weak_handle).

@@ -48,7 +48,7 @@ type ParsedAddress = Result<Address, ParseAddressError>;
 
 /// Configures a node and starts it. [`Cluster::builder`] returns one.
 ///
-#[doc = include_str!("builder/overview.md")]
+#[doc = crate::overviews::overview!(builder)]
 #[must_use = "a builder does nothing until it is started"]
 pub struct Builder<R> {
     name: String,

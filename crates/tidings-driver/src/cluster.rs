@@ -58,7 +58,7 @@ pub use write::WriteError;
 ///
 /// After a shutdown, the handle still answers from the node's last state, and rejects writes.
 ///
-#[doc = include_str!("cluster/overview.md")]
+#[doc = crate::overviews::overview!(cluster)]
 #[must_use = "the node stops when its last handle is dropped"]
 pub struct Cluster<R> {
     handle: Arc<Handle>,

@@ -2,6 +2,7 @@
 
 // For the runtime crates.
 pub use crate::builder::start::{Life, life};
+pub use crate::overviews::overview;
 pub use crate::runtime::flaws::AddressFlaw;
 pub use crate::runtime::host::{begin_connect, resolve, resolve_ipv4};
 pub use crate::runtime::segments::announce_segment_size;

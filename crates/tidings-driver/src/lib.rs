@@ -36,6 +36,7 @@ mod names;
 pub mod network;
 mod node;
 mod notices;
+mod overviews;
 pub mod prelude;
 #[cfg_attr(not(feature = "record"), path = "record/disabled.rs")]
 mod record;

@@ -3,7 +3,7 @@
 //! Members gossip over UDP and TCP, detect which of them are live, and replicate each member's key-values to all others.
 //! A member can also join a cluster of Python aiocluster nodes.
 //!
-#![doc = include_str!("start.md")]
+#![doc = tidings_driver::internal::overview!(start)]
 //!
 //! # Example
 //!
@@ -37,7 +37,7 @@
 //! `sync` for that. In a program without an executor, call `smol::block_on` to wait for the start, for events and for the
 //! leave. All other calls return at once.
 //!
-#![doc = include_str!("features.md")]
+#![doc = tidings_driver::internal::overview!(features)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod datagrams;
@@ -120,12 +120,12 @@ pub mod network {
 
 /// A handle to a running member of a cluster, on smol.
 ///
-#[doc = include_str!("cluster.md")]
+#[doc = tidings_driver::internal::overview!(cluster)]
 pub type Cluster = tidings_driver::Cluster<Smol>;
 
 /// Configures a member and starts it.
 ///
-#[doc = include_str!("builder.md")]
+#[doc = tidings_driver::internal::overview!(builder)]
 pub type Builder = tidings_driver::Builder<Smol>;
 
 /// A handle that does not keep its node running; see [`weak_handle`](tidings_driver::Builder::weak_handle).

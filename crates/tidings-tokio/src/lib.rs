@@ -3,7 +3,7 @@
 //! Members gossip over UDP and TCP, detect which of them are live, and replicate each member's key-values to all others.
 //! A member can also join a cluster of Python aiocluster nodes.
 //!
-#![doc = include_str!("start.md")]
+#![doc = tidings_driver::internal::overview!(start)]
 //!
 //! # Example
 //!
@@ -34,7 +34,7 @@
 //! Call [`Builder::start`] inside a tokio runtime, single- or multi-threaded, with its I/O and time drivers enabled
 //! (`enable_all`).
 //!
-#![doc = include_str!("features.md")]
+#![doc = tidings_driver::internal::overview!(features)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod datagrams;
@@ -123,12 +123,12 @@ pub mod network {
 
 /// A handle to a running member of a cluster, on tokio.
 ///
-#[doc = include_str!("cluster.md")]
+#[doc = tidings_driver::internal::overview!(cluster)]
 pub type Cluster = tidings_driver::Cluster<Tokio>;
 
 /// Configures a member and starts it.
 ///
-#[doc = include_str!("builder.md")]
+#[doc = tidings_driver::internal::overview!(builder)]
 pub type Builder = tidings_driver::Builder<Tokio>;
 
 /// A handle that does not keep its node running; see [`weak_handle`](tidings_driver::Builder::weak_handle).

@@ -5,18 +5,14 @@
 
 other_systems=(i686-unknown-linux-gnu x86_64-pc-windows-gnu x86_64-unknown-linux-musl aarch64-unknown-linux-gnu)
 
-# The core's unit tests, and the vectors of placement and of the wire format. Its other tests run whole clusters, which
-# is slow where not even std is optimised; the simulation stands in for them.
-core_tests=(--lib --test placement --test vectors)
-
 # The simulation whose trace must be the same on all systems. It is short, since it runs emulated and not optimised.
 compared_simulation=(run --nodes 5 --loss 0.1 --writes 2 --crash 1 --crash-at 30s --for 60s --checks off)
 
-# Runs the core's tests, a simulation and an agent on the system $1. The native programs are in the folder $2.
+# Runs tests, a simulation and an agent on the system $1. The native programs are in the folder $2.
 run_elsewhere() (
     local system=$1 native=$2 programs=$target/elsewhere/$1/debug
     local options=(--locked --target "$system") runner=(env) suffix=""
-    local features=(--no-default-features --features "data-dir,key,cli")
+    local built=(-p tidings -p tidings-sim --no-default-features --features "data-dir,key,cli") tests=test_core
     local variable=${system//-/_}
 
     # Also where std is not built: build scripts read it, and all systems share the crates that run on the host.
@@ -24,7 +20,7 @@ run_elsewhere() (
     "prepare_$variable"
     export "CARGO_TARGET_${variable^^}_RUNNER=${runner[*]}"
 
-    run cargo build "${options[@]}" -p tidings -p tidings-sim --bins "${features[@]}"
+    run cargo build "${options[@]}" --bins "${built[@]}"
     run unshare --net .ci/mixed-cluster "$native/tidings" "${runner[@]}" "$programs/tidings$suffix"
 
     local ours theirs
@@ -33,17 +29,29 @@ run_elsewhere() (
     [[ $ours == "$theirs" ]] || fail "the simulation has the trace $theirs on $system, and $ours here"
     echo "the simulation has the trace $ours on both systems"
 
-    PROPTEST_CASES=4 run cargo test "${options[@]}" -p tidings-core --all-features "${core_tests[@]}" --no-fail-fast -- --quiet
+    PROPTEST_CASES=4 "$tests" "${options[@]}" --no-fail-fast
 )
+
+# The core's unit tests, and the vectors of placement and of the wire format. Its other tests run whole clusters, which
+# is slow where not even std is optimised; the simulation stands in for them.
+test_core() {
+    run cargo test "$@" -p tidings-core --all-features --lib --test placement --test vectors -- --quiet
+}
+
+# The README's `cargo test`, in a network that has only loopback.
+test_all_under_wine() {
+    wineserver --wait
+    run unshare --net sh -c 'ip link set lo up && exec "$@"' sh cargo test "$@" -- --quiet
+}
 
 trace_of() {
     run "$@" "${compared_simulation[@]}" | grep -oP '^ *trace +\K[0-9a-f]{16}'
 }
 
-### The toolchains. Each `prepare_` may set `options`, `features`, `runner` and `suffix` of run_elsewhere.
+### The toolchains. Each `prepare_` may set `options`, `built`, `tests`, `runner` and `suffix` of run_elsewhere.
 
 need_other_systems() {
-    local program folder
+    local program
     need_network_tools
     for program in wine x86_64-w64-mingw32-gcc qemu-aarch64 musl-gcc aarch64-linux-gnu-gcc i686-linux-gnu-gcc; do
         command -v "$program" >/dev/null && continue
@@ -51,11 +59,15 @@ need_other_systems() {
         install --no-install-recommends wine wine64 gcc-mingw-w64-x86-64-win32 qemu-user musl-tools \
             gcc-aarch64-linux-gnu libc6-dev-arm64-cross gcc-i686-linux-gnu libc6-dev-i386-cross
     done
+    need_rust_source
+}
 
-    # conda-forge has the standard library only for Arm. The others are built from its source.
+# conda-forge has the standard library only for 64-bit Arm. The others are built from its source.
+need_rust_source() {
+    local folder
     folder=$(from_conda rust-elsewhere --no-deps \
         {rust,rust-src,rust-std-x86_64-unknown-linux-gnu,rust-std-aarch64-unknown-linux-gnu}="$rust_for_systems") ||
-        fail "the step elsewhere needs micromamba, which gets a Rust with the source of its standard library"
+        fail "this step needs micromamba, which gets a Rust with the source of its standard library"
     PATH=$folder:$PATH
     rustlib=${folder%/bin}/lib/rustlib
 }
@@ -77,7 +89,7 @@ prepare_i686_unknown_linux_gnu() {
     runner=("$libraries/ld-linux.so.2" --library-path "$libraries")
 
     # No other step compiles for 32 bits, so this agent also gets TLS and DNS.
-    features=()
+    built=(-p tidings -p tidings-sim)
 }
 
 # A static program needs musl's start files and an unwinder, which come with a prebuilt standard library.
@@ -104,6 +116,9 @@ prepare_x86_64_pc_windows_gnu() {
     export WINEPREFIX=$target/elsewhere/$system/wine WINEDEBUG=-all WINEDLLOVERRIDES='mscoree,mshtml=' LC_ALL=C.UTF-8
     runner=(wine)
     suffix=.exe
+    tests=test_all_under_wine
+    # With the features of the tests, so that nothing is compiled twice.
+    built=(--tests)
     trap 'wineserver --kill || true' EXIT
 
     # Wine 8 lacks the library from which std takes random bytes.

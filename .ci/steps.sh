@@ -40,7 +40,7 @@ step_format() {
     run cargo fmt --manifest-path fuzz/Cargo.toml --check
     run cargo fmt --manifest-path "$bench" --all --check
     run cargo fmt --manifest-path "$python" --check
-    run rustfmt --check --edition 2024 crates/tidings-core/tests/no_std_probe/src/lib.rs
+    run rustfmt --check --edition 2024 crates/tidings-core/tests/no_std_probe/src/main.rs
 }
 
 # The README's command, and then the suites' own tests, which include the comparison with the released APIs. One command
@@ -348,7 +348,7 @@ step_lowest() {
     rm -rf "$copy"
     mkdir -p "$copy/crates/suites"
     cp -r .cargo Cargo.toml deny.toml LICENSE-* README.md docs proto "$copy"
-    cp -rL crates/tidings-{core,driver,http,services,sim,tokio,smol,async-std} "$copy/crates"
+    cp -rL crates/tidings-{core,driver,http,services,sim,tokio,tower,smol,async-std} "$copy/crates"
 
     # Only what users depend on is to be lowest, so tests and their dependencies come in afterwards.
     sed -i 's/^members = .*/members = ["crates\/tidings*"]/; /^default-members = /d' "$copy/Cargo.toml"
@@ -516,7 +516,7 @@ step_fuzz() {
     done
 }
 
-# What is published compiles for Windows and macOS without a warning.
+# What is published compiles for Windows and macOS without a warning, and so do its tests and examples.
 step_systems() {
     local folder system links
     folder=$(other_rust "$rust_for_systems" "${systems[@]}")
@@ -525,20 +525,20 @@ step_systems() {
     # So does that of SQLite, unless it is told that the system has the library.
     local -x LIBSQLITE3_SYS_USE_PKG_CONFIG=1 SQLITE3_LIB_DIR=$target
     for system in "${systems[@]}"; do
-        PATH=$folder:$PATH CARGO_TARGET_DIR=$target/systems run cargo check --locked --all-features --keep-going \
+        PATH=$folder:$PATH CARGO_TARGET_DIR=$target/systems run cargo check --locked --all-features --all-targets --keep-going \
             $(published | sed 's/^/--package=/') \
             --target "$system" --config "target.$system.$links.rustc-link-lib=[]" --config "target.$system.rustflags=['-Dwarnings']"
     done
 }
 
-# The core's tests, a simulation and an agent with 32 bits, under Wine, with musl and on Arm. SYSTEMS chooses among them.
+# Tests, a simulation and an agent with 32 bits, under Wine, with musl and on Arm. SYSTEMS chooses among them.
 step_elsewhere() (
     local system rustlib
     build
     need_other_systems
 
-    # The toolchain and one system's build take over 3 GB. So the step runs before most others, and leaves nothing behind.
-    trap 'rm -rf "$target/elsewhere" "$target/tools/rust-elsewhere"' EXIT
+    # One system's build takes gigabytes. So the step runs before most others, and deletes its builds.
+    trap 'rm -rf "$target/elsewhere"' EXIT
     for system in ${SYSTEMS:-${other_systems[*]}}; do
         TIMEFORMAT="$system: %0U s user, %0S s system"
         time run_elsewhere "$system" "$target/debug"
@@ -623,10 +623,20 @@ step_runtimes() {
     without tidings-async-std smol tokio
 }
 
-# The tests that are too slow for `cargo test`: those that compile the core without std.
-step_no-std() {
-    run cargo test --locked "${workspace[@]}" --tests -- --ignored --skip hundred_seeds
-}
+# The core for a Cortex-M4F, which has no std: it compiles with and without its features, and links into a program.
+step_no-std() (
+    local system=thumbv7em-none-eabihf probe=crates/tidings-core/tests/no_std_probe rustlib
+    local options=(--target "$system" "-Zbuild-std=core,alloc")
+    need_rust_source
+    export RUSTC_BOOTSTRAP=1 CARGO_TARGET_DIR=$target/no-std
+    run cargo check --locked "${options[@]}" -p tidings-core --no-default-features
+    run cargo check --locked "${options[@]}" -p tidings-core --no-default-features --features json,key,record
+
+    cp Cargo.lock "$probe"
+    run cargo clippy "${options[@]}" --manifest-path "$probe/Cargo.toml" -- -D warnings
+    run cargo build --release "${options[@]}" --manifest-path "$probe/Cargo.toml"
+    size "$CARGO_TARGET_DIR/$system/release/no-std-probe" | awk 'NR == 2 { print $1 + $2, "bytes of flash" }'
+)
 
 step_corpus() {
     run cargo test --locked "${workspace[@]}" --test corpus -- "$corpus_test"

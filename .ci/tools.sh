@@ -167,12 +167,13 @@ from_rustup() {
 from_conda() {
     local prefix=$target/tools/$1
     command -v micromamba >/dev/null || return
-    if [[ ! -e $prefix/complete ]]; then
+    mkdir -p "$target/tools"
+    (
+        flock 9
+        [[ ! -e $prefix/complete ]] || exit 0
         rm -rf "$prefix"
-        mkdir -p "$target/tools"
-        run flock "$target/tools/lock" micromamba create --quiet --yes --prefix "$prefix" --channel conda-forge "${@:2}" >&2 || return
-        touch "$prefix/complete"
-    fi
+        run micromamba create --quiet --yes --prefix "$prefix" --channel conda-forge "${@:2}" >&2 && touch "$prefix/complete"
+    ) 9>"$target/tools/lock" || return
     echo "$prefix/bin"
 }
 

@@ -451,7 +451,9 @@ fn printed_config_is_always_valid_toml() {
         "--log-filter",
         "",
     ];
-    let strange = TemporaryFile::new("line\nbreak", "gossip_count = 4");
+    // Windows allows no line break in a file's name. DEL is just as invalid in a TOML comment.
+    let name = if cfg!(windows) { "del\x7fete" } else { "line\nbreak" };
+    let strange = TemporaryFile::new(name, "gossip_count = 4");
     let first = load(&[&words[..], &["--config", strange.path()]].concat(), &[]).unwrap();
     assert_eq!(first.settings.key_values, [("k".into(), "3".into()), ("l".into(), "2".into())], "the last one counts");
     let file = TemporaryFile::new("reprinted", &print(&first, false));

@@ -540,7 +540,10 @@ mod tests {
         for (text, dialect) in [("nodes = 3", Dialect::Aiocluster), ("protocol.dialect = 'tidings'", Dialect::Tidings)]
         {
             fs::write(&file, text).unwrap();
-            assert_eq!(dialect_of(&format!("--scenario {}", file.display())), dialect, "{text}");
+            // `parse` would split a path that has a space.
+            let mut args = parse("--scenario FILE").unwrap();
+            *args.scenario.as_mut().unwrap() = file.clone();
+            assert_eq!(setup(&args).unwrap().scenario.protocol.dialect, dialect, "{text}");
         }
         fs::remove_file(file).unwrap();
     }

@@ -79,9 +79,11 @@ async fn each_rejection_is_logged_once_with_peer_and_reason() {
         let bytes = bytes.to_vec();
         let peer = tokio::task::spawn_blocking(move || {
             let mut stream = TcpStream::connect(address).unwrap();
+            // macOS may no longer tell the address after a reset.
+            let peer = stream.local_addr().unwrap();
             stream.write_all(&bytes).unwrap();
             let _ = stream.read(&mut [0]);
-            stream.local_addr().unwrap()
+            peer
         });
         peers.push((peer.await.unwrap(), reason));
     }

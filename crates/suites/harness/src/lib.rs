@@ -29,7 +29,7 @@ pub use cpu::CpuGroup;
 #[cfg(unix)]
 pub use keys::{KeyFile, new_key};
 pub use name_server::{NameServer, Zone};
-pub use port::free_port;
+pub use port::{exclude_spawns, free_port};
 pub use process::{Running, field_of};
 pub use program::Program;
 pub use released::{Release, build_folder, repository};

@@ -6,7 +6,7 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::ops::Range;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, Result};
 use socket2::{Domain, Socket, Type};
@@ -25,6 +25,7 @@ struct Block {
 pub fn free_port() -> Result<u16> {
     static BLOCKS: Mutex<Vec<Block>> = Mutex::new(Vec::new());
 
+    let _turn = exclude_spawns();
     let mut blocks = BLOCKS.lock().unwrap_or_else(PoisonError::into_inner);
     loop {
         if let Some(port) = blocks.last_mut().and_then(|block| block.unused.find(|port| try_port(*port).is_ok())) {
@@ -34,6 +35,14 @@ pub fn free_port() -> Result<u16> {
     }
 }
 
+/// Keeps other threads from spawning a child, on macOS. There a new socket or pipe can be inherited for a moment, and a
+/// child's copy of a socket blocks its port even if it never listens.
+#[must_use]
+pub fn exclude_spawns() -> Option<MutexGuard<'static, ()>> {
+    static TURN: Mutex<()> = Mutex::new(());
+    cfg!(target_os = "macos").then(|| TURN.lock().unwrap_or_else(PoisonError::into_inner))
+}
+
 fn reserve() -> Option<Block> {
     PORTS.step_by(BLOCK_LENGTH.into()).find_map(|first| {
         let reservation = TcpListener::bind((Ipv4Addr::LOCALHOST, first)).ok()?;
@@ -41,7 +50,7 @@ fn reserve() -> Option<Block> {
     })
 }
 
-/// The socket never listens, so a copy in a child that is just being spawned does not block the port.
+/// The socket never listens, so on Linux a copy in a child that is just being spawned does not block the port.
 fn try_port(port: u16) -> io::Result<()> {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
     // On Windows, this option would share the port with a listener.

@@ -40,6 +40,7 @@ impl Running {
 
     /// Starts `command` without waiting for a ready line, and captures whichever of its outputs are piped.
     pub fn spawn(command: &mut Command) -> Result<Running> {
+        let _turn = crate::port::exclude_spawns();
         let mut child =
             command.spawn().with_context(|| format!("{} did not start", command.get_program().display()))?;
         let (sender, lines) = channel();

@@ -66,7 +66,9 @@ fn key_is_set_watched_and_deleted() {
 #[test]
 fn checked_service_is_followed_until_it_fails() {
     let address = own_address();
+    let turn = tidings_harness::exclude_spawns();
     let service = TcpListener::bind(&address).unwrap();
+    drop(turn);
     let proxy = start("proxy", &[]);
     let check = format!("{{ service.orders = {{ value = '{address}', tcp = '{address}' }} }}");
     let _backend = join("backend", &proxy, &["--checks", &check]);

@@ -290,14 +290,14 @@ step_holding() {
 
 # Services of agents, of a released agent, and of programs in Rust and Python, in one cluster.
 step_library() {
-    local environment=$target/library wheel
+    local environment=$target/library wheel released
     need_dns_clients
     need_network_tools
-    step_released
+    released=$(xtask released program | tail -n 1)
     wheel=$(wheel_in_new_environment "$environment")
     run "$environment/bin/pip" install --quiet "$wheel"
     program tidings-operations library --program "$target/debug/tidings" --python "$environment/bin/python" \
-        --released "$target/released/8c1e255/tidings"
+        --released "$released"
 }
 
 # The processor time of a DNS query, beside Consul.

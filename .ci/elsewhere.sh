@@ -114,6 +114,8 @@ prepare_x86_64_pc_windows_gnu() {
     local objects=$rustlib/x86_64-pc-windows-gnu/lib object
     options+=(-Zbuild-std)
     export WINEPREFIX=$target/elsewhere/$system/wine WINEDEBUG=-all WINEDLLOVERRIDES='mscoree,mshtml=' LC_ALL=C.UTF-8
+    # The main thread gets 1 MB of stack, as with Microsoft's linker.
+    export CARGO_TARGET_X86_64_PC_WINDOWS_GNU_RUSTFLAGS=-Clink-arg=-Wl,--stack,1048576
     runner=(wine)
     suffix=.exe
     tests=test_all_under_wine

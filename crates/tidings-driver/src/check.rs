@@ -22,7 +22,8 @@ const MOMENT: Duration = Duration::from_millis(20);
 /// Checks that `R` does what nodes rely on: timers, tasks, threads, the resolver, TCP and, unless `transport` is
 /// [`Tcp`](Transport::Tcp), UDP. Then it lets two nodes gossip. Await it inside the runtime, in a test.
 ///
-/// It uses threads and sockets on 127.0.0.1, so it does not suit a simulated runtime. It takes under a second.
+/// It uses threads and sockets on 127.0.0.1, so it does not suit a simulated runtime. It takes under a second,
+/// or a few on Windows, which is slow to refuse a connection.
 ///
 /// # Errors
 ///

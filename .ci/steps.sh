@@ -67,14 +67,9 @@ step_matrix() {
     )
 }
 
-# The programs of the released commits, which other steps compare with. Built once, from the repository's history.
-step_released() {
-    xtask released program
-}
-
-# The commands, flags, settings, routes and metrics of the released programs.
+# The commands, flags, settings, routes and metrics of the released programs, as they were recorded.
 step_interface() {
-    program tidings-released interface --skip-covered --program "$target/debug/tidings" --simulator "$target/debug/tidings-sim"
+    program tidings-released interface --recorded --program "$target/debug/tidings" --simulator "$target/debug/tidings-sim"
 }
 
 # With the real aiocluster; the command makes its own Python environment.
@@ -206,7 +201,7 @@ step_interop-all() {
     optimised tidings-interop run
 }
 
-# Also of the releases that a later one covers.
+# With the programs of all releases, built from the repository's history. It also checks the recordings.
 step_interface-all() {
     program tidings-released interface --program "$target/debug/tidings" --simulator "$target/debug/tidings-sim"
 }

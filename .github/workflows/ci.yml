@@ -39,7 +39,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # The released commits are built from the history.
+          # The released commits are read from the history.
           fetch-depth: 0
       - uses: actions/setup-python@v6
         with:

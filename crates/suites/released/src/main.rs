@@ -36,10 +36,12 @@ enum Command {
         /// Check this `tidings-sim` binary instead of building one
         #[arg(long, value_name = "PATH")]
         simulator: Option<PathBuf>,
-        /// Leave out the releases that commits.txt marks as covered by a later one
+        /// Compare with the recorded interfaces, and build no release
         #[arg(long)]
-        skip_covered: bool,
+        recorded: bool,
     },
+    /// Write down the interface of each release that commits.txt does not mark as covered
+    Record,
     /// Replace agents of each release one by one, and go back, in several clusters side by side; and change a cluster's key
     Upgrade {
         /// Run only this cluster; may be repeated [default: all]
@@ -81,13 +83,18 @@ fn run(Arguments { program, release, command }: Arguments) -> Result<ExitCode> {
     };
 
     let outcomes = match command {
-        Command::Interface { simulator, skip_covered } => {
+        Command::Interface { simulator, recorded } => {
             let simulator = simulator.map_or_else(|| Program::build_named("tidings-sim"), Program::at)?;
+            let check = if recorded { interface::check_recorded } else { interface::check };
             releases
                 .into_iter()
-                .filter(|it| !(skip_covered && it.is_covered()))
-                .map(|it| (format!("the interface of {it}"), interface::check(it, &agent, &simulator)))
+                .filter(|it| !(recorded && it.is_covered()))
+                .map(|it| (format!("the interface of {it}"), check(it, &agent, &simulator)))
                 .collect()
+        }
+        Command::Record => {
+            let needed = releases.into_iter().filter(|it| !it.is_covered());
+            needed.map(|it| (format!("the interface of {it}"), interface::record(it))).collect()
         }
         Command::Upgrade { clusters } => upgrade::run(&clusters, &releases, &agent)?,
         Command::Broadcasts => broadcasts::run(&releases, &agent),

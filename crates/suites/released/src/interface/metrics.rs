@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Result;
+use serde::{Deserialize, Serialize};
 use tidings_harness::{Attempt, Program, Wait};
 
 use crate::agent;
@@ -14,16 +15,18 @@ const WAIT: Wait = Wait { timeout: Duration::from_secs(90), interval: Duration::
 /// Labels with a fixed set of values, which are part of the released interface too.
 const WORDS: [&str; 6] = ["direction", "outcome", "kind", "reason", "state", "transport"];
 
-/// Lists the ready-line fields, metric families and series of `released` that `today` lacks.
-pub(super) fn lost_metrics(released: &Program, today: &Program) -> Result<Vec<String>> {
-    let ((old_ready, old), (ready, new)) = (measure(released)?, measure(today)?);
-    let fields = old_ready.split(' ').filter_map(|field| Some(field.split_once('=')?.0));
-    let fields = fields.filter(|name| tidings_harness::field_of(&ready, name).is_none());
-    Ok(fields.map(|name| format!("the ready line lacks {name}")).chain(lost(&old, &new)).collect())
+/// The names in an agent's ready line and metrics, without their values.
+#[derive(Deserialize, PartialEq, Serialize)]
+pub(super) struct Reported {
+    ready: BTreeSet<String>,
+    /// Each is a name and a type.
+    families: BTreeSet<String>,
+    /// Each is a name and its labels, with commas between them. Only the labels in [`WORDS`] keep their values.
+    series: BTreeSet<String>,
 }
 
-/// Starts two agents and returns the second one's ready line and metrics.
-fn measure(program: &Program) -> Result<(String, String)> {
+/// Starts two agents and returns what the second one reports.
+pub(super) fn observe(program: &Program) -> Result<Reported> {
     let start = |name: &str, more: &[&str]| {
         let flags = [&["--name", name, "--listen", "127.0.0.1:0", "--set", "k=v"], more].concat();
         agent::start(program, &flags.into_iter().map(str::to_owned).collect::<Vec<_>>())
@@ -35,34 +38,38 @@ fn measure(program: &Program) -> Result<(String, String)> {
         let metrics = api.call("GET", "/metrics", "")?;
         // The last series to appear.
         if metrics.contains("\ntidings_member_phi{") {
-            return Ok(Attempt::Done((two.process.ready().to_owned(), metrics)));
+            return Ok(Attempt::Done(parse(two.process.ready(), &metrics)));
         }
         Ok(Attempt::NotYet(format!("{} shows no tidings_member_phi:\n{metrics}", program.path().display())))
     })
 }
 
-/// Lists the metric families and series of `released` that `today` lacks. A series may gain labels.
-fn lost(released: &str, today: &str) -> Vec<String> {
-    let families = released.lines().filter(|line| line.starts_with("# TYPE "));
-    let families = families.filter(|family| !today.lines().any(|line| line == *family));
-    let now: Vec<_> = series(today).collect();
-    let series =
-        series(released).filter(|(name, labels)| !now.iter().any(|it| it.0 == *name && it.1.is_superset(labels)));
-    let series = series.map(|(name, labels)| format!("/metrics lacks {name} with {labels:?}"));
-    families.map(|family| format!("/metrics lacks {family}")).chain(series).collect()
+/// Lists the ready-line fields, metric families and series of `released` that `today` lacks. A series may gain labels.
+pub(super) fn lost_metrics(released: &Reported, today: &Reported) -> Vec<String> {
+    let now = Vec::from_iter(today.series.iter().map(|series| BTreeSet::from_iter(series.split(','))));
+    let is_lost = |series: &&String| !now.iter().any(|parts| series.split(',').all(|part| parts.contains(part)));
+
+    let fields = released.ready.difference(&today.ready).map(|name| format!("the ready line lacks {name}"));
+    let metrics = released.families.difference(&today.families).chain(released.series.iter().filter(is_lost));
+    fields.chain(metrics.map(|metric| format!("/metrics lacks {metric}"))).collect()
 }
 
-/// Parses each series into its name and labels. Only the labels in [`WORDS`] keep their values.
-fn series(metrics: &str) -> impl Iterator<Item = (&str, BTreeSet<&str>)> {
+fn parse(ready: &str, metrics: &str) -> Reported {
     let samples = metrics.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.rsplit_once(' '));
-    samples.map(|(series, _)| {
+    let series = samples.map(|(series, _)| {
         let (name, labels) = series.trim_end_matches('}').split_once('{').unwrap_or((series, ""));
         let labels = labels.split(',').filter_map(|label| {
             let (name, _) = label.split_once('=')?;
             Some(if WORDS.contains(&name) { label } else { name })
         });
-        (name, labels.collect())
-    })
+        Vec::from_iter([name].into_iter().chain(labels)).join(",")
+    });
+
+    Reported {
+        ready: ready.split(' ').filter_map(|field| Some(field.split_once('=')?.0.to_owned())).collect(),
+        families: metrics.lines().filter_map(|line| line.strip_prefix("# TYPE ")).map(str::to_owned).collect(),
+        series: series.collect(),
+    }
 }
 
 #[cfg(test)]
@@ -80,7 +87,7 @@ mod tests {
             ("", 2),
         ];
         for (today, count) in cases {
-            assert_eq!(lost(released, today).len(), count, "{today}");
+            assert_eq!(lost_metrics(&parse("", released), &parse("", today)).len(), count, "{today}");
         }
     }
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::process::{self, Command, Stdio};
 use std::{env, fmt, fs};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
+use serde::{Deserialize, Serialize};
 use tidings_harness::Program;
 use toml::{Table, Value};
 
@@ -54,66 +55,78 @@ impl fmt::Display for Given<'_> {
     }
 }
 
-/// Lists the settings that `today` prints differently from `released`, given the same flag, variable or file.
-pub(super) fn lost_settings(released: &Program, today: &Program) -> Result<Vec<String>> {
-    let mut lost = Vec::new();
-    let mut compare = |given: &Given<'_>, names: &[&String], then: &Settings| -> Result<bool> {
-        let (now, before) = (parse(&print_config(today, given)?)?, lost.len());
-        for old in names {
-            let name = RENAMED.iter().find(|(name, _)| name == old).map_or(old.as_str(), |(_, new)| new);
-            if now.get(name) != then.get(*old) {
-                let [then, now] = [then.get(*old), now.get(name)].map(|it| it.map_or("gone".into(), Value::to_string));
-                lost.push(format!("given {given}, the setting {name} was {then}, and is {now}"));
-            }
-        }
-        Ok(lost.len() == before)
-    };
-    let defaults = parse(&print_config(released, &Given::Nothing)?)?;
-    ensure!(defaults.len() > 40, "the released agent has only these settings: {defaults:?}");
-    compare(&Given::Nothing, &defaults.keys().collect::<Vec<_>>(), &defaults)?;
-
-    let mut untried = Vec::new();
-    for flag in flags(released.path(), "agent")?.iter().filter(|flag| !NO_SETTINGS.contains(&flag.as_str())) {
-        let Some(Sample { value, name, printed }) = sample_for(released, flag, &defaults)? else {
-            untried.push(format!("{flag} takes none of {SAMPLES:?}; add a value to SAMPLES in {}", file!()));
-            continue;
-        };
-        let then = parse(&printed)?;
-        let changed: Vec<&String> = then.keys().filter(|name| then.get(*name) != defaults.get(*name)).collect();
-        let variable = format!("TIDINGS_{}", name.replace('.', "_").to_uppercase());
-        for given in [Given::Flag(format!("{flag}={value}")), Given::Variable(&variable, value), Given::File(&printed)]
-        {
-            // On a difference, check the release too: this test may be at fault, for example if a variable is not named
-            // after its setting.
-            if !compare(&given, &changed, &then)? && parse(&print_config(released, &given)?)? != then {
-                untried.push(format!("the released agent does not take {given} as it takes {flag} either"));
-            }
-        }
-    }
-    lost.extend(untried);
-    Ok(lost)
+/// The settings of an agent, and what each flag does to them.
+#[derive(Deserialize, PartialEq, Serialize)]
+pub(super) struct Accepted {
+    defaults: Settings,
+    flags: BTreeMap<String, Sample>,
 }
 
 /// A non-default value that a flag accepts.
+#[derive(Deserialize, PartialEq, Serialize)]
 struct Sample {
-    value: &'static str,
+    value: String,
     /// The setting that the flag sets.
     name: String,
-    /// The output of `--print-config` with the flag set to this value.
-    printed: String,
+    /// The settings that then differ from the defaults.
+    changed: Settings,
 }
 
-fn sample_for(released: &Program, flag: &str, defaults: &Settings) -> Result<Option<Sample>> {
+/// Tries each flag of the `released` agent.
+pub(super) fn observe(released: &Program) -> Result<Accepted> {
+    let defaults = parse(&print_config(released, &Given::Nothing)?)?;
+    ensure!(defaults.len() > 40, "the released agent has only these settings: {defaults:?}");
+
+    let mut samples = BTreeMap::new();
+    for flag in flags(released.path(), "agent")?.into_iter().filter(|flag| !NO_SETTINGS.contains(&flag.as_str())) {
+        let sample = sample_for(released, &flag, &defaults)?;
+        samples.insert(flag, sample);
+    }
+    Ok(Accepted { defaults, flags: samples })
+}
+
+/// Lists the settings that `today` prints differently from `released`, given the same flag, variable or file.
+pub(super) fn lost_settings(released: &Accepted, today: &Program) -> Result<Vec<String>> {
+    let mut lost = Vec::new();
+    let mut compare = |given: Given<'_>, expected: &Settings| -> Result<()> {
+        let now = parse(&print_config(today, &given)?)?;
+        for (old, then) in expected {
+            let name = RENAMED.iter().find(|(name, _)| name == old).map_or(old.as_str(), |(_, new)| new);
+            if now.get(name) != Some(then) {
+                let now = now.get(name).map_or("gone".into(), Value::to_string);
+                lost.push(format!("given {given}, the setting {name} was {then}, and is {now}"));
+            }
+        }
+        Ok(())
+    };
+    compare(Given::Nothing, &released.defaults)?;
+
+    for (flag, Sample { value, name, changed }) in &released.flags {
+        let variable = format!("TIDINGS_{}", name.replace('.', "_").to_uppercase());
+        let mut all = released.defaults.clone();
+        all.extend(changed.clone());
+        let file = String::from_iter(all.iter().map(|(name, value)| format!("{name} = {value}\n")));
+
+        compare(Given::Flag(format!("{flag}={value}")), changed)?;
+        compare(Given::Variable(&variable, value), changed)?;
+        compare(Given::File(&file), changed)?;
+    }
+    Ok(lost)
+}
+
+fn sample_for(released: &Program, flag: &str, defaults: &Settings) -> Result<Sample> {
     for value in SAMPLES {
         let printed = print_config(released, &Given::Flag(format!("{flag}={value}")))?;
         // Keep only the table headers and the line that names the flag as its source.
         let lines = printed.lines().filter(|line| line.starts_with('[') || line.ends_with(&format!("# from {flag}")));
         let set = parse(&lines.collect::<Vec<_>>().join("\n"))?;
         if let Some((name, _)) = set.into_iter().find(|(name, value)| defaults.get(name) != Some(value)) {
-            return Ok(Some(Sample { value, name, printed }));
+            let mut changed = parse(&printed)?;
+            changed.retain(|name, value| defaults.get(name) != Some(value));
+            return Ok(Sample { value: value.to_owned(), name, changed });
         }
     }
-    Ok(None)
+    bail!("{flag} takes none of {SAMPLES:?}; add a value to SAMPLES in {}", file!())
 }
 
 /// Returns the output of `agent --print-config`. The exit code is ignored, since settings are printed even if no agent

@@ -14,6 +14,9 @@ const DELAYED: Duration = Duration::from_millis(900);
 /// The delay that the manual states for a silent host behind HAProxy, with half a second for a busy machine.
 pub(super) const HAPROXY_DELAY: Duration = Duration::from_millis(4_500);
 
+/// HAProxy applies `fall` in full only to a server that has passed as many checks. The manual states this time.
+const HAPROXY_PROBATION: Duration = Duration::from_secs(2);
+
 const OUTAGES: usize = 5;
 const OUTAGE: Duration = Duration::from_millis(1_500);
 /// Not a multiple of HAProxy's check interval, so that each outage begins at another point of it.
@@ -21,6 +24,7 @@ const BETWEEN_OUTAGES: Duration = Duration::from_millis(4_100);
 
 /// Drops all packets between the proxies and their backends, five times. The clients still reach the proxies.
 pub(super) fn brief_outages(site: &Site) -> Result<()> {
+    thread::sleep(HAPROXY_PROBATION);
     match [HAPROXY, NGINX].map(|proxy| outages_behind(site, proxy)) {
         [Err(first), Err(second)] => Err(second.context(format!("{first:#}; and"))),
         [first, second] => first.and(second),

@@ -69,11 +69,13 @@ pub(crate) fn check(args: &DeploysArgs, program: &Path, folder: &Path) -> Result
     restart_crashed_worker(site, first)?;
 
     turn_retries_on(site)?;
-    silence::brief_outages(site)?;
     silence::with_one_client(site, NGINX, ONE_TIMEOUT)?;
     silence::under_load(site, NGINX, TWO_TIMEOUTS)?;
     silence::with_one_client(site, HAPROXY, silence::HAPROXY_DELAY)?;
-    silence::under_load(site, HAPROXY, silence::HAPROXY_DELAY)
+    silence::under_load(site, HAPROXY, silence::HAPROXY_DELAY)?;
+
+    // Last, because nginx then avoids some servers for 10 s, so that its retries no longer alternate between hosts.
+    silence::brief_outages(site)
 }
 
 /// Runs each line by itself, since a shell goes on after a failure before `&&`. The hosts work side by side.

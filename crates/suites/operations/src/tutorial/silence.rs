@@ -89,6 +89,7 @@ fn unplugged(
     slowest: impl FnOnce() -> Result<Duration>,
 ) -> Result<()> {
     let what = format!("an unplugged backend behind {setting}");
+    let live = site.proxy.run("tidings members --state live --json | jq '.members | length'")?;
     site.backends[1].set_link("down")?;
     let slowest = slowest().context(what.clone())?;
     site.backends[1].set_link("up")?;
@@ -97,7 +98,7 @@ fn unplugged(
     ensure!(slowest <= max_delay, "{what}: a request took {slowest:.2?}; allowed: {max_delay:?}");
     passed(&format!("{what}: no request failed, and the slowest took {slowest:.2?}"))?;
 
-    site.wait_on_all("tidings members", "4 live")?;
+    site.wait_on_all("tidings members", &format!("{} live", live.trim()))?;
     site.wait_until_all_serve(NGINX)?;
     site.wait_until_all_serve(HAPROXY)
 }

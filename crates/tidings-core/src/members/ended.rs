@@ -239,6 +239,10 @@ impl EndedRuns {
         let has_returned = is_other_run || says_so || report.lived_after(self.presumed_end(env, report.id, signs));
 
         let is_beat = !has_returned && signs.count_beat(env, report.heartbeat.saturating_sub(heartbeat));
+        if is_leaving {
+            // Its heartbeat rises with each of those packets.
+            signs.beats = 0;
+        }
         if is_beat {
             self.update(&RunId { id: report.id.clone(), run }, report.heartbeat, signs);
         }

@@ -87,8 +87,9 @@ fn hearsay_does_not_revive_a_forgotten_leaver() {
     assert!(!world.node.is_live(&leaving), "{:?}", world.events());
 }
 
+/// A leaver goes on calling for seconds if a peer has no room for its keys.
 #[test]
-fn own_late_packet_does_not_revive_a_forgotten_leaver() {
+fn own_late_packets_do_not_revive_a_forgotten_leaver() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 2)]);
     let leaving = world.peers[1].id.clone();
     world.peers[1].farewell = Some(world.peers[1].farewell());
@@ -96,8 +97,17 @@ fn own_late_packet_does_not_revive_a_forgotten_leaver() {
         world.pass(Duration::from_millis(100));
     }
     world.node.forget(world.now, &leaving).expect("it has left");
+    for _ in 0..10 {
+        world.call(1);
+        assert!(world.node.node_state(&leaving).is_none(), "{:?}", world.events());
+        world.pass(Duration::from_millis(200));
+    }
+
+    // A process that outlasts any farewell has not left.
+    world.peers[1].farewell = None;
+    world.pass(Duration::from_secs(3));
     world.call(1);
-    assert!(world.node.node_state(&leaving).is_none(), "{:?}", world.events());
+    assert!(world.node.is_live(&leaving), "{:?}", world.events());
 }
 
 #[test]

@@ -240,6 +240,9 @@ mod tests {
         let last = usize::try_from(before.steps).unwrap() - 1;
         assert_eq!(before.node.get("key").as_deref(), Some(&*value(last)), "the first file replays up to the gap");
         assert_eq!((after.node.get("key").as_deref(), after.steps, after.end), (Some("after"), 1, End::Complete));
+
+        // Windows may keep a folder until its files are closed.
+        drop(file);
         fs::remove_dir_all(folder).unwrap();
     }
 }

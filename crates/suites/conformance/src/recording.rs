@@ -214,11 +214,13 @@ pub async fn names_of_peers_are_recorded_and_keys_are_not<R: Runtime>() {
 
 /// When the recording cannot be written, it stops and the node keeps running.
 pub async fn a_recording_that_fails_leaves_the_node_running<R: Runtime>() {
+    // A folder blocks the first rotation.
     let folder = Folder::new();
+    fs::create_dir_all(folder.former().join("kept")).expect("a folder");
+
     let first = start(node::<R>("first").record(folder.path(), 64 << 10)).await;
     let second = start(node::<R>("second").seed(first.local_addr().to_string())).await;
     until::<R>("both are alive", || sees(&first, &second) && sees(&second, &first)).await;
-    fs::remove_dir_all(&folder.0).expect("the folder can be taken away");
     until::<R>("the recording fails", || {
         first.set("large", format!("{:?}{}", first.get("large").is_some(), "x".repeat(9_000))).expect("the value fits");
         first.delete("large").expect("a plain key");

@@ -35,7 +35,7 @@ impl Authority {
     /// Panics if the key cannot be generated.
     #[must_use]
     pub fn new(name: &str) -> Authority {
-        Authority::with_key(name, KeyPair::generate().expect("a key"))
+        Authority::with_key(name, new_key())
     }
 
     /// Creates an authority with this key.
@@ -109,7 +109,7 @@ impl Authority {
     }
 
     fn sign(&self, params: CertificateParams) -> Identity {
-        self.sign_key(params, &KeyPair::generate().expect("a key"))
+        self.sign_key(params, &new_key())
     }
 
     fn sign_key(&self, params: CertificateParams, key: &KeyPair) -> Identity {
@@ -184,4 +184,9 @@ impl Drop for Files {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.folder);
     }
+}
+
+/// Names the curve, because rcgen's default varies, and benchmarks depend on the cost of a signature.
+fn new_key() -> KeyPair {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key")
 }

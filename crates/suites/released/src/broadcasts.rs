@@ -14,6 +14,9 @@ const WAIT: Wait = Wait { timeout: PATIENCE, interval: Duration::from_millis(5) 
 /// The first release whose agent has messages.
 const FIRST_RELEASE: &str = "4f8477e";
 const RESTARTS: usize = 3;
+/// The transports, each with the time between a kill and the next start. A datagram to the killed process is repeated over
+/// TCP, where the next process may get it. Guarantee 16 allows that for 1 s.
+const DOWNTIMES: [(&str, Duration); 2] = [("tcp", Duration::ZERO), ("udp", Duration::from_secs(1))];
 
 /// Restarts an agent of each release, and one of this version, beside an agent of this version.
 pub(crate) fn run(chosen: &[Release], new: &Program) -> Vec<(String, Result<String>)> {
@@ -26,11 +29,19 @@ pub(crate) fn run(chosen: &[Release], new: &Program) -> Vec<(String, Result<Stri
 }
 
 fn check(new: &Program, restarting: &Program) -> Result<String> {
-    let author = agent::start(new, &["--name", "author", "--listen", "127.0.0.1:0"].map(str::to_owned))?;
+    for (transport, downtime) in DOWNTIMES {
+        check_over(transport, downtime, new, restarting).with_context(|| format!("over {transport}"))?;
+    }
+    Ok(format!("over TCP and UDP, it got each of {RESTARTS} broadcasts once, and its own arrived"))
+}
+
+fn check_over(transport: &str, downtime: Duration, new: &Program, restarting: &Program) -> Result<()> {
+    let flags = ["--name", "author", "--listen", "127.0.0.1:0", "--transport", transport];
+    let author = agent::start(new, &flags.map(str::to_owned))?;
     let address = format!("127.0.0.1:{}", free_port()?);
-    let flags = ["--name", "reader", "--listen", &address, "--seed", author.address()?].map(str::to_owned);
+    let flags = ["--name", "reader", "--listen", &address, "--seed", author.address()?, "--transport", transport];
     let start_reader = || {
-        let reader = agent::start(restarting, &flags)?;
+        let reader = agent::start(restarting, &flags.map(str::to_owned))?;
         for (agent, other) in [(&reader, "author"), (&author, "reader")] {
             WAIT.until("the agents list each other", || Ok(agent::live_members(agent)?.contains_key(other)))?;
         }
@@ -45,6 +56,7 @@ fn check(new: &Program, restarting: &Program) -> Result<String> {
         WAIT.until("the broadcast arrives", || Ok(messages(&reader)? == 1))?;
 
         reader.process.kill();
+        thread::sleep(downtime);
         reader = start_reader()?;
         ensure!(messages(&reader)? == 0, "the restarted agent got the broadcast again");
     }
@@ -52,7 +64,7 @@ fn check(new: &Program, restarting: &Program) -> Result<String> {
     let before = messages(&author)?;
     broadcast(&reader)?;
     WAIT.until("the restarted agent's broadcast arrives", || Ok(messages(&author)? == before + 1))?;
-    Ok(format!("it got each of {RESTARTS} broadcasts once, and its own arrived"))
+    Ok(())
 }
 
 fn broadcast(agent: &Agent) -> Result<()> {

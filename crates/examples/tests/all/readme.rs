@@ -65,7 +65,7 @@ async fn grpc_servers_share_calls_and_stop_despite_an_open_stream() {
             client.ready().await.unwrap();
             let path = "/hello.Greeter/Greet".parse().unwrap();
             client.client_streaming(Request::new(stream::pending()), path, ProstCodec::<String, String>::new()).await
-        })
+        });
     })
     .await;
 }

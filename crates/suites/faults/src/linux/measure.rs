@@ -3,6 +3,7 @@
 
 mod crowd;
 mod flock;
+mod history;
 mod kills;
 mod usage;
 
@@ -44,6 +45,9 @@ pub(crate) struct Measurement {
     /// Let each member of the crowd offer this many instances of one service, in place of its other key-values
     #[arg(long, value_name = "N", requires = "crowd", conflicts_with = "services", value_parser = clap::value_parser!(u8).range(1..=12))]
     instances: Option<u8>,
+    /// Measure one agent with an empty history, and with a full one
+    #[arg(long)]
+    history: bool,
     /// How long to measure an idle cluster
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u16).range(1..))]
     seconds: u16,
@@ -78,9 +82,12 @@ pub(crate) fn measure(program: &Program, wanted: &Measurement) -> Result<String>
         let row = among(program, count, keys, time);
         quiet.push(row.with_context(|| format!("one agent among {count} members"))?.to_string());
     }
-    let tables = [(HEAD, quiet), (kills::HEAD, killed)].into_iter().filter(|(_, rows)| !rows.is_empty());
+    let histories = if wanted.history { history::rows(program)? } else { Vec::new() };
+
+    let tables = [(HEAD, quiet), (kills::HEAD, killed), (history::HEAD, histories)];
+    let tables = tables.into_iter().filter(|(_, rows)| !rows.is_empty());
     let tables: Vec<_> = tables.map(|(head, rows)| format!("{head}\n{}", rows.join("\n"))).collect();
-    ensure!(!tables.is_empty(), "nothing to measure; give --agents, --kills or --crowd");
+    ensure!(!tables.is_empty(), "nothing to measure; give --agents, --kills, --crowd or --history");
     Ok(tables.join("\n\n"))
 }
 

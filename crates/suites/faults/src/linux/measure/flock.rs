@@ -2,6 +2,7 @@
 
 use std::io::{BufRead as _, BufReader};
 use std::os::unix::process::CommandExt as _;
+use std::path::Path;
 use std::process::{Command, id};
 use std::sync::mpsc::Sender;
 use std::thread;
@@ -21,6 +22,15 @@ pub(super) const KEYS: usize = 10;
 
 /// Starts an agent whose name and loopback address derive from `number`.
 pub(super) fn start_agent(program: &Program, number: u8, seed: Option<&str>, secrets: &mut Secrets) -> Result<Agent> {
+    Agent::start(&mut command(program, number, seed, secrets), HTTP_TIMEOUT).with_context(|| format!("agent {number}"))
+}
+
+/// Starts a lone agent with this data directory.
+pub(super) fn start_agent_with_data(program: &Program, directory: &Path) -> Result<Agent> {
+    Agent::start(command(program, 0, None, &mut Secrets::None).arg("--data-dir").arg(directory), HTTP_TIMEOUT)
+}
+
+fn command(program: &Program, number: u8, seed: Option<&str>, secrets: &mut Secrets) -> Command {
     let host = host(number);
     let (name, gossip, http) = (format!("agent-{number}"), format!("{host}:7000"), format!("{host}:8000"));
     let mut command = Command::new(program.path());
@@ -29,7 +39,7 @@ pub(super) fn start_agent(program: &Program, number: u8, seed: Option<&str>, sec
     command.args((0..KEYS).flat_map(|key| ["--set".into(), format!("key-{key}=a value of the usual length, {key}")]));
     command.args(secrets.flags(&name, &host));
     command.env_remove("RUST_LOG").process_group(0);
-    Agent::start(&mut command, HTTP_TIMEOUT).context(name)
+    command
 }
 
 /// Waits until the agent sees exactly `count` members as live or suspect, including itself.

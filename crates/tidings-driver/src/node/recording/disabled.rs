@@ -18,6 +18,7 @@ impl Recording {
         match *self {}
     }
 
+    #[allow(clippy::extra_unused_type_parameters, reason = "it has the signature of the real one")]
     pub(crate) async fn flush_regularly<R: Runtime>(&self) {
         match *self {}
     }

@@ -50,7 +50,7 @@ pub fn dead_links(folder: &Path, skipped: &[&str]) -> Result<Vec<String>> {
 
 /// Returns the ids of the methods on the page of a type alias in `folder`. rustdoc keeps those methods in a script.
 fn ids_of_aliased_type(folder: &Path, page: &str) -> Result<Vec<String>> {
-    let Some(script) = values(page, "src=\"").find(|source| source.contains("/type.impl/")) else {
+    let Some(script) = values(page, "<script src=\"").find(|source| source.contains("/type.impl/")) else {
         return Ok(Vec::new());
     };
     let path = folder.join(script);
@@ -157,7 +157,9 @@ mod tests {
         fs::write(folder.path().join("type.impl/struct.A.js"), r#"["<section id=\"method.get\">"]"#)?;
         let page = r##"<a href="#method.get"></a><a href="#method.set"></a><script src="./type.impl/struct.A.js">"##;
         fs::write(folder.path().join("type.B.html"), page)?;
-        assert_eq!(dead_links(folder.path(), &[])?, ["type.B.html: #method.set: there is no such anchor"]);
+        fs::write(folder.path().join("listing.html"), r#"&lt;script src="./type.impl/missing.js"&gt;"#)?;
+        let dead = dead_links(folder.path(), &["listing.html"])?;
+        assert_eq!(dead, ["type.B.html: #method.set: there is no such anchor"]);
         Ok(())
     }
 }

@@ -463,8 +463,8 @@ step_supply() {
 
 # The simulator's longest tests, and many more clusters, each with the sizes and faults of its seed.
 step_swarm() {
-    local dialect edition
-    simulate --ignored
+    local dialect edition have_tests_passed=true
+    simulate --ignored || have_tests_passed=false
     run cargo test --locked "${workspace[@]}" --lib -- --ignored long_histories
     run cargo test --locked "${workspace[@]}" --test restarts -- --ignored --nocapture
     for dialect in aiocluster tidings; do
@@ -476,6 +476,7 @@ step_swarm() {
     done
     run "$target/simulation/tidings-sim" swarm --edition 5 --dialect tidings --seeds "${SWARM_SEEDS:-100}" --jobs 2 --keep-going
     run "$target/simulation/tidings-sim" users --from 50 --seeds "$((5 * ${SWARM_SEEDS:-100}))" --jobs 2
+    $have_tests_passed || fail "one of the simulator's long tests has failed; see the start of this step"
 }
 
 # The README's fuzz command, with only a time limit added. It builds few crates, and unpacks the seeds of both dialects itself.

@@ -461,22 +461,25 @@ step_supply() {
     fi
 }
 
-# The simulator's longest tests, and many more clusters, each with the sizes and faults of its seed.
+# The simulator's longest tests, and many more clusters, each with the sizes and faults of its seed. A part that fails does
+# not keep the others from running.
 step_swarm() {
-    local dialect edition have_tests_passed=true
-    simulate --ignored || have_tests_passed=false
-    run cargo test --locked "${workspace[@]}" --lib -- --ignored long_histories
-    run cargo test --locked "${workspace[@]}" --test restarts -- --ignored --nocapture
+    local dialect edition failed=() seeds=${SWARM_SEEDS:-100}
+    # The first part builds it.
+    local simulator=$target/simulation/tidings-sim
+    part() { run "$@" || failed+=("$*"); }
+
+    part simulate --ignored
+    part cargo test --locked "${workspace[@]}" --lib -- --ignored long_histories
+    part cargo test --locked "${workspace[@]}" --test restarts -- --ignored --nocapture
     for dialect in aiocluster tidings; do
-        # The tests above have built it.
         for edition in 1 2 3; do
-            run "$target/simulation/tidings-sim" swarm --seeds "${SWARM_SEEDS:-100}" --jobs 2 --dialect "$dialect" \
-                --edition "$edition"
+            part "$simulator" swarm --seeds "$seeds" --jobs 2 --dialect "$dialect" --edition "$edition"
         done
     done
-    run "$target/simulation/tidings-sim" swarm --edition 5 --dialect tidings --seeds "${SWARM_SEEDS:-100}" --jobs 2 --keep-going
-    run "$target/simulation/tidings-sim" users --from 50 --seeds "$((5 * ${SWARM_SEEDS:-100}))" --jobs 2
-    $have_tests_passed || fail "one of the simulator's long tests has failed; see the start of this step"
+    part "$simulator" swarm --edition 5 --dialect tidings --seeds "$seeds" --jobs 2 --keep-going
+    part "$simulator" users --from 50 --seeds "$((5 * seeds))" --jobs 2
+    ((${#failed[@]} == 0)) || fail "these parts have failed:$(printf '\n  %s' "${failed[@]}")"
 }
 
 # The README's fuzz command, with only a time limit added. It builds few crates, and unpacks the seeds of both dialects itself.

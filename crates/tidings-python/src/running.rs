@@ -9,6 +9,7 @@ use futures_lite::{StreamExt, stream};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyTuple};
 use pythonize::pythonize;
+use tidings_services::internal::warn_of_open_offer;
 use tidings_tokio::{Batch, Lifetime, Message, NodeId, SeedState, Snapshot, Subscription, WaitError};
 
 use crate::Cluster;
@@ -552,9 +553,10 @@ impl Running {
     }
 
     /// Signals the node's threads to end, without waiting. Does nothing in a forked child.
-    fn stop(&self) {
-        if let Ok(inner) = self.0.get() {
-            inner.background.stop();
+    fn stop(&self, py: Python<'_>) {
+        if let Ok(Inner { cluster, background, .. }) = self.0.get() {
+            background.run(py, || warn_of_open_offer(cluster));
+            background.stop();
         }
     }
 }

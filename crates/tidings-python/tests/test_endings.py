@@ -102,11 +102,31 @@ async def main():
 asyncio.run(main())
 with tidings.blocking.Cluster("blocking-leave") as cluster:
     offer(cluster)
-offer(tidings.blocking.Cluster("exit").start())
+with tidings.blocking.Cluster("shutdown") as cluster:
+    offer(cluster)
+    cluster.shutdown()
+offer(tidings.blocking.Cluster("blocking-exit").start())
+loop = asyncio.new_event_loop()
+offer(loop.run_until_complete(tidings.Cluster("async-exit").start()))
 offer(tidings.blocking.Cluster("drained").start()).drain()
 """)
     _, errors = process.communicate(timeout=PATIENCE)
     lines = errors.splitlines()
-    assert len(lines) == 3, errors
-    for name in ("async-leave", "blocking-leave", "exit"):
+    assert len(lines) == 5, errors
+    for name in ("async-leave", "blocking-leave", "shutdown", "blocking-exit", "async-exit"):
         assert any(name in line and "drain" in line and "withdraw" in line for line in lines), errors
+
+
+def test_node_that_leaves_just_after_a_withdrawal_does_not_warn(program: Program) -> None:
+    process = program("""
+import time
+from tidings.blocking import Cluster
+
+with Cluster("client") as client, Cluster("server", seeds=[client.address]) as server:
+    offer = server.services().offer("web", "h:1")
+    while len(server.live_nodes()) < 2:
+        time.sleep(0.01)
+    offer.withdraw()
+""")
+    _, errors = process.communicate(timeout=PATIENCE)
+    assert (process.returncode, errors) == (0, "")

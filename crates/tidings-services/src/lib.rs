@@ -62,6 +62,7 @@ pub mod internal {
     pub use crate::catalogue::survey::{InstanceHealth, MAX_REASON_CHARS, ServiceHealth, State, survey};
     pub use crate::catalogue::{Catalogue, Lookup, MAX_SERVICES};
     pub use crate::library::found::processes;
+    pub use crate::library::node_slot::warn_of_open_offer;
     pub use crate::library::offer::abandon;
     pub use crate::task::Task;
     pub use crate::time::{now_ms, seconds};

@@ -2,7 +2,7 @@
 
 pub(crate) mod error;
 pub(crate) mod found;
-mod node_slot;
+pub(crate) mod node_slot;
 pub(crate) mod offer;
 pub(crate) mod offers;
 

@@ -1,7 +1,6 @@
 //! What a node keeps of its offers for as long as it lives, even if a panic drops all of its `Services`.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use event_listener::Event;
@@ -25,25 +24,16 @@ pub(super) struct NodeSlot {
     /// A serving instance that was withdrawn so recently that no other member may know.
     unheard: Mutex<Option<Scope>>,
     withdrawals: Arc<Event>,
-    task: Latch,
-    warning: Latch,
-}
-
-/// Lets something happen once.
-#[derive(Default)]
-struct Latch(AtomicBool);
-
-impl Latch {
-    fn is_first(&self) -> bool {
-        !self.0.swap(true, Ordering::SeqCst)
-    }
+    task: OnceLock<()>,
+    /// Locked until the warning is in the log, so that no caller returns before that.
+    has_warned: Mutex<bool>,
 }
 
 impl NodeSlot {
     /// Returns the slot of a node, whose task then runs until the node leaves or stops.
     pub(super) fn of<R: Runtime>(cluster: &Cluster<R>) -> Arc<NodeSlot> {
         let slot = cluster.extension::<NodeSlot>();
-        if slot.task.is_first() {
+        if slot.task.set(()).is_ok() {
             let name = cluster.name().to_owned();
             let own = cluster.changes(move |member| member.name() == name).keys([""; 0]).ignore_other_keys();
             let timing = time_withdrawals::<R>(Arc::downgrade(&slot), Arc::clone(&slot.withdrawals));
@@ -57,13 +47,20 @@ impl NodeSlot {
         self.withdrawals.notify(1);
     }
 
+    /// A leave delivers the node's last writes.
+    fn note_leave(&self) {
+        *lock(&self.unheard) = None;
+    }
+
     /// The other members cannot tell such a stop from a crash, so only this program's log can explain their alert.
     pub(super) fn warn_of_open_offer(&self) {
         let serving = lock(&self.registry).serving().next();
+        let mut has_warned = lock(&self.has_warned);
         let open = serving.or(lock(&self.unheard).take());
         if let Some(instance) = open
-            && self.warning.is_first()
+            && !*has_warned
         {
+            *has_warned = true;
             warn!(
                 "this node stops while others list {instance}; if that is the last instance, they hold it and alert. \
                  Call the offer's `drain` or `withdraw`, and then let the node leave"
@@ -76,6 +73,16 @@ impl Drop for NodeSlot {
     fn drop(&mut self) {
         self.warn_of_open_offer();
     }
+}
+
+/// Warns of an open offer, unless the node has done so. Call it before you end the node's runtime and its log, because
+/// the task that would warn may not run again.
+pub fn warn_of_open_offer<R: Runtime>(cluster: &Cluster<R>) {
+    let slot = cluster.extension::<NodeSlot>();
+    if !cluster.member(cluster.name()).is_some_and(|own| own.is_live()) {
+        slot.note_leave();
+    }
+    slot.warn_of_open_offer();
 }
 
 /// Follows this node's own entry in the list of members, through its moves to its end.
@@ -91,8 +98,7 @@ async fn follow_node(slot: Weak<NodeSlot>, mut own: Changes) {
                 }
             }
             Some(Change::Removed(_)) => {
-                // A leave delivers the node's last writes.
-                *lock(&slot.unheard) = None;
+                slot.note_leave();
                 return slot.warn_of_open_offer();
             }
             None => return slot.warn_of_open_offer(),

@@ -3,6 +3,8 @@
 # Workspaces of their own, as fuzz/ is.
 bench=crates/suites/bench/Cargo.toml
 python=crates/tidings-python/Cargo.toml
+sensor=crates/examples/embassy
+wasm_probe=crates/tidings-core/tests/wasm_probe
 
 # With these, other packages would get more features than `cargo test` gives them, and all would be compiled again.
 workspace=(--workspace --exclude xtask --exclude tidings-examples --exclude tidings-turmoil)
@@ -40,7 +42,7 @@ step_format() {
     run cargo fmt --manifest-path fuzz/Cargo.toml --check
     run cargo fmt --manifest-path "$bench" --all --check
     run cargo fmt --manifest-path "$python" --check
-    run rustfmt --check --edition 2024 crates/tidings-core/tests/no_std_probe/src/main.rs
+    run rustfmt --check --edition 2024 "$sensor/src/main.rs" "$wasm_probe/src/main.rs"
 }
 
 # The README's command, and then the suites' own tests, which include the comparison with the released APIs. One command
@@ -653,19 +655,50 @@ step_runtimes() {
     without tidings-async-std smol tokio
 }
 
-# The core for a Cortex-M4F, which has no std: it compiles with and without its features, and links into a program.
+# The core for a Cortex-M4F, which has no std: it compiles with and without its features.
 step_no-std() (
-    local system=thumbv7em-none-eabihf probe=crates/tidings-core/tests/no_std_probe rustlib
-    local options=(--target "$system" "-Zbuild-std=core,alloc")
+    local options=(--target thumbv7em-none-eabihf "-Zbuild-std=core,alloc") rustlib
     need_rust_source
     export RUSTC_BOOTSTRAP=1 CARGO_TARGET_DIR=$target/no-std
     run cargo check --locked "${options[@]}" -p tidings-core --no-default-features
     run cargo check --locked "${options[@]}" -p tidings-core --no-default-features --features json,key,record
+)
 
-    cp Cargo.lock "$probe"
-    run cargo clippy "${options[@]}" --manifest-path "$probe/Cargo.toml" -- -D warnings
-    run cargo build --release "${options[@]}" --manifest-path "$probe/Cargo.toml"
-    size "$CARGO_TARGET_DIR/$system/release/no-std-probe" | awk 'NR == 2 { print $1 + $2, "bytes of flash" }'
+# The example for a Cortex-M4F under qemu, beside three agents. DEVICE_SECONDS shortens its five minutes.
+step_device() {
+    local firmware=$target/no-std/thumbv7em-none-eabihf/release/sensor
+    [[ $(id -u) == 0 ]] || fail "the device step needs root, for a network namespace with a tap device"
+    need_network_tools
+    need_qemu_system_arm
+    build_sensor
+    size "$firmware" | awk 'NR == 2 { print $1 + $2, "bytes of flash, and", $2 + $3, "of statics, with the heap" }'
+    build
+    run unshare --net .ci/device-cluster "$target/debug/tidings" "$firmware"
+}
+
+build_sensor() (
+    local options=(--locked --release "-Zbuild-std=core,alloc") rustlib
+    need_rust_source
+    export RUSTC_BOOTSTRAP=1 CARGO_TARGET_DIR=$target/no-std
+    # Only there does cargo read the example's .cargo/config.toml.
+    cd "$sensor"
+    run cargo build "${options[@]}"
+    run cargo clippy "${options[@]}" -- -D warnings
+)
+
+# A seeded cluster of endpoints on wasm32-unknown-unknown, under Node.js. Every packet must be the same as natively.
+step_wasm() (
+    local system=wasm32-unknown-unknown options=(--manifest-path "$wasm_probe/Cargo.toml") seeds=(1 2 3) rustlib native in_wasm
+    need_node
+    need_rust_source
+    export RUSTC_BOOTSTRAP=1 CARGO_TARGET_DIR=$target/wasm
+    cp Cargo.lock "$wasm_probe"
+    run cargo build "${options[@]}" --target "$system" "-Zbuild-std=std,panic_abort"
+    in_wasm=$(run node "$wasm_probe/run.mjs" "$CARGO_TARGET_DIR/$system/debug/wasm-probe.wasm" "${seeds[@]}") ||
+        fail "the cluster fails in wasm"
+    native=$(run cargo run "${options[@]}" -- "${seeds[@]}") || fail "the cluster fails natively"
+    printf 'natively:\n%s\nin wasm:\n%s\n' "$native" "$in_wasm"
+    [[ -n $native && $native == "$in_wasm" ]] || fail "the fingerprints differ"
 )
 
 step_corpus() {

@@ -137,6 +137,20 @@ need_serf() {
     fi
 }
 
+need_qemu_system_arm() {
+    if ! command -v qemu-system-arm >/dev/null; then
+        can_install || fail "the device step needs qemu-system-arm; install it"
+        install --no-install-recommends qemu-system-arm
+    fi
+}
+
+need_node() {
+    if ! command -v node >/dev/null; then
+        can_install || fail "the wasm step needs Node.js; install it"
+        install --no-install-recommends nodejs
+    fi
+}
+
 need_actionlint() {
     if ! command -v actionlint >/dev/null; then
         local folder

@@ -27,8 +27,8 @@ pub(crate) fn bound(host: &Host) -> usize {
 }
 
 #[test]
-fn manual_prints_these_settings() {
-    let example = include_str!("device.rs");
+fn manual_prints_the_settings_of_the_example() {
+    let example = include_str!("../../../examples/embassy/src/limits.rs");
     let (_, function) = example.split_once("pub(crate) ").unwrap();
     assert!(MANUAL.contains(function), "docs/embedding.md lacks\n{function}");
 }

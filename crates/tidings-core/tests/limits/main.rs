@@ -4,6 +4,7 @@
 #![cfg(test)]
 #![expect(clippy::print_stdout, reason = "the figures of docs/embedding.md")]
 
+#[path = "../../../examples/embassy/src/limits.rs"]
 mod device;
 mod drawn;
 mod heap;

@@ -46,7 +46,8 @@ impl Runners {
     /// step of `.ci/run`, `test FILE` with a path relative to `root`, or `nothing: REASON`. Fails at the first invalid
     /// line.
     pub fn read(table: &str, root: &Path) -> Result<Runners> {
-        let steps = fs::read_to_string(root.join(".ci/steps.sh")).context("cannot read .ci/steps.sh")?;
+        let files = fs::read_dir(root.join(".ci/steps")).context("cannot read .ci/steps")?;
+        let steps = files.map(|file| fs::read_to_string(file?.path())).collect::<Result<String, _>>()?;
         let mut rows = Vec::new();
         for line in table.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let (beginning, runner) = line.split_once(" | ").with_context(|| format!("no ' | ' in {line:?}"))?;

@@ -115,7 +115,7 @@ class Offer(BaseOffer):
     def drain(self, reason: str = "") -> bool:
         """Stops new requests, and waits until the other members have had time to hear. Keep serving meanwhile.
 
-        Returns whether any member has confirmed it. That takes about 3 s, and at most 8 s in the tidings dialect.
+        Returns whether any member has confirmed it. That takes about 3 s, and at most 9 s in the tidings dialect.
         """
         return _result(self._offer.drain(reason))
 

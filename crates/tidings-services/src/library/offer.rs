@@ -76,8 +76,9 @@ impl Offer {
     /// stopped, and clients that it cannot reach may [hold](crate::Services::with_hold) the instance.
     ///
     /// It waits up to 3 s for six members to confirm, or all if there are fewer. It then gives gossip and the requests
-    /// under way 3 s, or 4 s from 100 members on, and 5 s from 1,000. A node that lists no other live member does not
-    /// wait. Among aiocluster nodes, these times count rounds of gossip, if those are longer than a second.
+    /// under way 3 s, or 4 s from 100 members on, and a second more for each further power of ten. A node that lists no
+    /// other live member does not wait. Among aiocluster nodes, these times count rounds of gossip, if those are longer
+    /// than a second.
     ///
     /// The drain begins with this call, even if the future is dropped. So several offers can be drained together.
     pub fn drain(&self, reason: &str) -> impl Future<Output = bool> + Send + use<> {

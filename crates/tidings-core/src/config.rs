@@ -210,7 +210,7 @@ impl ExchangeTimeouts {
 
 /// Settings of the phi-accrual failure detector, with aiocluster's names.
 ///
-/// The defaults differ from aiocluster's. They were chosen by measurement (docs/benchmarks.md, "The aiocluster
+/// The defaults differ from aiocluster's. They were chosen by measurement (tidings-sim's README, "The aiocluster
 /// dialect"): they detect crashes sooner than [`FailureDetectorConfig::aiocluster`], especially of nodes that started
 /// recently, and raise fewer false alarms when packets are lost. Nodes with different settings can share a
 /// cluster.

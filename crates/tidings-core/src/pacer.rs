@@ -268,7 +268,7 @@ impl Pacer {
     }
 
     /// Returns the processor time that an exchange takes on a carrier, in multiples of an exchange in datagrams.
-    /// docs/benchmarks.md has the measurement.
+    /// crates/suites/bench/README.md has the measurement.
     pub(crate) fn cost(&self, carrier: Carrier) -> u32 {
         match (carrier, self.handshake) {
             (Carrier::Datagrams | Carrier::Reused, _) => 1,

@@ -1,4 +1,4 @@
-//! Times the list of problems at one of 1,000 simulated members, with a full history. docs/benchmarks.md has the result.
+//! Times the list of problems at one of 1,000 simulated members, with a full history. README.md has the result.
 
 use std::hint::black_box;
 use std::io::{self, Write};

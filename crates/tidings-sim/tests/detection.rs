@@ -1,4 +1,4 @@
-//! The bounds that the failure detector's defaults were chosen for; docs/benchmarks.md has the measurements.
+//! The bounds that the failure detector's defaults were chosen for; README.md has the measurements.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Pauses, restarts and deploys leave no trace. `tidings-sim ordinary` draws them at random; these tests tell single
 //! stories, and print their figures.
 
-#![allow(clippy::print_stdout, reason = "docs/benchmarks.md has the figures")]
+#![allow(clippy::print_stdout, reason = "README.md has the figures")]
 
 use std::time::Duration;
 

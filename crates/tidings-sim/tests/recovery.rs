@@ -1,7 +1,7 @@
 //! The dead go, and storms end. The swarm's fifth edition checks the guarantees; these tests hold single faults to
 //! tighter bounds, and print their figures.
 
-#![allow(clippy::print_stdout, reason = "docs/benchmarks.md has the figures")]
+#![allow(clippy::print_stdout, reason = "README.md has the figures")]
 
 use std::ops::Range;
 use std::time::Duration;

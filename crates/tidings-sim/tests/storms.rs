@@ -1,7 +1,7 @@
 //! Gossip backs off when it fills a link, and a link that is merely poor does not slow detection. Each test prints its
 //! figures.
 
-#![allow(clippy::print_stdout, reason = "docs/benchmarks.md has the figures")]
+#![allow(clippy::print_stdout, reason = "README.md has the figures")]
 
 use std::ops::Range;
 use std::path::Path;

@@ -28,6 +28,7 @@ use crate::node::own_seeds::OwnSeeds;
 use crate::node::seed_search::SeedSearch;
 use crate::pacer::backoff::Backoff;
 use crate::pacer::{Carrier, LATE};
+use crate::state::OwnState;
 use crate::status::event::{Event, EventKind};
 use crate::status::stats::Stats;
 use crate::suspicion::{ActiveClock, InputGaps};
@@ -186,7 +187,7 @@ impl Node {
     /// Call this at the time that [`Node::poll_timeout`] returned. Earlier calls have no effect.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.caller_clock.observe_timer(now);
-        let deadline = self.next_deadline(self.now).unwrap_or(Instant::FAR_FUTURE);
+        let deadline = self.next_due().unwrap_or(Instant::FAR_FUTURE);
         self.input(now, |node, at| {
             node.clock.timer_came(at.now, deadline, node.knowledge.config.shortest_suspicion() / 4);
 
@@ -241,7 +242,7 @@ impl Node {
     /// The time has a resolution of nanoseconds. **Round it up** for a coarser timer or clock, or it never comes.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.next_deadline(self.now).map(|deadline| self.caller_clock.timer_for(deadline))
+        self.next_due().map(|deadline| self.caller_clock.timer_for(deadline))
     }
 
     /// Returns the earliest deadline in the node's time, as of an input at `last_input`.
@@ -370,30 +371,51 @@ impl Node {
         &self.knowledge.stats
     }
 
-    /// Exposes internal state to `invariants`.
+    // ---- for the layers above: the endpoint, the shared map, recordings and invariants ----
+
     pub(crate) fn knowledge(&self) -> &Knowledge {
         &self.knowledge
     }
 
-    /// Exposes internal state to `invariants`.
     pub(crate) fn exchanges(&self) -> &Exchanges {
         &self.exchanges
     }
 
-    /// Exposes internal state to `invariants`.
     pub(crate) fn tidings(&self) -> Option<&Tidings> {
         self.tidings.as_deref()
+    }
+
+    pub(crate) fn datagrams(&self) -> &Datagrams {
+        &self.datagrams
+    }
+
+    pub(crate) fn caller_clock(&self) -> &CallerClock {
+        &self.caller_clock
+    }
+
+    pub(crate) fn caller_clock_mut(&mut self) -> &mut CallerClock {
+        &mut self.caller_clock
+    }
+
+    /// Returns the node's time of the last input.
+    pub(crate) fn last_input(&self) -> Instant {
+        self.now
+    }
+
+    /// Like [`Node::poll_timeout`], in the node's time.
+    pub(crate) fn next_due(&self) -> Option<Instant> {
+        self.next_deadline(self.now)
+    }
+
+    /// For reserving keys. A write must go through [`Node::set`], or no peer hears of it.
+    pub(crate) fn own_mut(&mut self) -> &mut OwnState {
+        &mut self.knowledge.own
     }
 
     /// Lets the tests of `record` corrupt the state.
     #[cfg(all(test, feature = "record"))]
     pub(crate) fn knowledge_mut(&mut self) -> &mut Knowledge {
         &mut self.knowledge
-    }
-
-    /// Exposes internal state to `invariants`.
-    pub(crate) fn datagrams(&self) -> &Datagrams {
-        &self.datagrams
     }
 
     /// Exposes the undrained transmits to `record`.
@@ -426,7 +448,7 @@ impl Node {
     }
 
     /// Advances the node's time, never backwards, and detects a pause of this process.
-    fn advance_time(&mut self, now: Instant) -> Moment {
+    pub(crate) fn advance_time(&mut self, now: Instant) -> Moment {
         let before = self.now;
         // Time stops just before its end, so that a timer set for later is never due at once.
         self.now = self.now.max(now).min(Instant::FAR_FUTURE - Duration::from_nanos(1));

@@ -21,7 +21,7 @@ const CENTURY: Duration = MAX_LEAP.saturating_mul(36_525);
 
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(super) struct CallerClock {
+pub(crate) struct CallerClock {
     /// What the caller passed last.
     reading: Instant,
     /// How far the node's time is ahead of the caller's clock.
@@ -49,7 +49,7 @@ impl CallerClock {
     }
 
     /// Notes a reading, and returns it in the node's time. A stale reading stays stale, and repeating one changes nothing.
-    pub(super) fn observe(&mut self, mut reading: Instant) -> Instant {
+    pub(crate) fn observe(&mut self, mut reading: Instant) -> Instant {
         // An overflow yields the end of time, from which the node could not count on.
         if reading == Instant::FAR_FUTURE && self.latest < Instant::ZERO + CENTURY * 2 {
             reading = Instant::ZERO + CENTURY;
@@ -73,7 +73,7 @@ impl CallerClock {
     }
 
     /// Like [`CallerClock::observe`], for a reading of the caller's timer.
-    pub(super) fn observe_timer(&mut self, reading: Instant) -> Instant {
+    pub(crate) fn observe_timer(&mut self, reading: Instant) -> Instant {
         let time = self.observe(reading);
         if let Some(behind) = &mut self.behind {
             behind.has_timer = true;
@@ -97,28 +97,28 @@ impl CallerClock {
         }
     }
 
-    pub(super) fn latest(&self) -> Instant {
+    pub(crate) fn latest(&self) -> Instant {
         self.latest
     }
 
-    pub(super) fn node_time(&self, reading: Instant) -> Instant {
+    pub(crate) fn node_time(&self, reading: Instant) -> Instant {
         reading + self.offset
     }
 
-    pub(super) fn caller_time(&self, time: Instant) -> Instant {
+    pub(crate) fn caller_time(&self, time: Instant) -> Instant {
         if time == Instant::FAR_FUTURE { time } else { time - self.offset }
     }
 
     /// Returns when the caller's timer should run for a deadline in the node's time. That is soon if the clock seems to
     /// have stepped back, since only further readings can confirm it.
-    pub(super) fn timer_for(&self, deadline: Instant) -> Instant {
+    pub(crate) fn timer_for(&self, deadline: Instant) -> Instant {
         let deadline = self.caller_time(deadline);
         let is_in_doubt = self.behind.is_some_and(|behind| behind.has_timer || !behind.advanced.is_zero());
         if is_in_doubt { deadline.min(self.reading + MAX_ADVANCE) } else { deadline }
     }
 
     /// Returns the size of the last step back, once.
-    pub(super) fn take_step(&mut self) -> Option<Duration> {
+    pub(crate) fn take_step(&mut self) -> Option<Duration> {
         self.unreported_step.take()
     }
 }

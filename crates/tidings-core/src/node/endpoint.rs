@@ -137,8 +137,8 @@ impl Endpoint {
     ///
     /// A call that comes late tells the node that it is CPU-starved; see [`Node::detect_lateness`].
     pub fn handle_timeout(&mut self, now: Instant) {
-        let time = self.node.caller_clock.observe_timer(now);
-        if self.node.next_deadline(self.node.now).is_some_and(|due| due <= time) {
+        let time = self.node.caller_clock_mut().observe_timer(now);
+        if self.node.next_due().is_some_and(|due| due <= time) {
             self.node.handle_timeout(now);
         }
         if let Some(interval) = self.polling.note(time, self.node.stats().timers_late) {
@@ -270,11 +270,12 @@ impl Endpoint {
 
     fn poll_node(&mut self, now: Instant) -> Option<Output> {
         self.settle(now);
-        if let Some(step) = self.node.caller_clock.take_step() {
-            self.starvation.note_clock_step(self.node.caller_clock.latest());
+        if let Some(step) = self.node.caller_clock_mut().take_step() {
+            self.starvation.note_clock_step(self.node.caller_clock().latest());
             self.warn(Warning::ClockSteppedBack(step));
         }
-        if self.starvation.note(self.node.now, self.node.knowledge.pacer.busy_since(self.node.now)) {
+        if self.starvation.note(self.node.last_input(), self.node.knowledge().pacer.busy_since(self.node.last_input()))
+        {
             self.warn(Warning::CpuStarved);
         }
 
@@ -315,8 +316,8 @@ impl Endpoint {
     pub fn poll_timeout(&self) -> Instant {
         let lingering = self.connections.values().filter_map(Connection::deadline);
         let of_map = self.map.as_ref().map(|map| map.poll_timeout());
-        let deadline = lingering.chain(self.node.next_deadline(self.node.now)).chain(of_map).min();
-        self.node.caller_clock.timer_for(deadline.unwrap_or(Instant::FAR_FUTURE))
+        let deadline = lingering.chain(self.node.next_due()).chain(of_map).min();
+        self.node.caller_clock().timer_for(deadline.unwrap_or(Instant::FAR_FUTURE))
     }
 
     // ---- the node ----
@@ -350,8 +351,8 @@ impl Endpoint {
 
     /// Counts a datagram against the rate limit, and returns whether it may be read.
     fn admit_datagram(&mut self, now: Instant) -> bool {
-        self.node.caller_clock.observe(now);
-        let now = self.node.caller_clock.latest();
+        self.node.caller_clock_mut().observe(now);
+        let now = self.node.caller_clock().latest();
         let is_admitted = self.datagrams_read.opens_at(DATAGRAM_BURST) <= now;
         if is_admitted {
             self.datagrams_read.add(now, DATAGRAM_INTERVAL, DATAGRAM_BURST + DATAGRAM_INTERVAL);

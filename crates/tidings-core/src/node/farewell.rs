@@ -33,7 +33,7 @@ impl Node {
     }
 
     /// Returns whether the node has emitted [`EventKind::LeaveFinished`].
-    pub(super) fn has_finished_leaving(&self) -> bool {
+    pub(crate) fn has_finished_leaving(&self) -> bool {
         self.knowledge.own.has_left() && self.leaving.is_none()
     }
 

@@ -43,7 +43,7 @@ impl Node {
     }
 
     /// Like [`Node::send`], in the node's own time.
-    pub(super) fn send_at(&mut self, at: Moment, to: &NodeId, body: &[u8]) -> Result<MessageId, MessageError> {
+    pub(crate) fn send_at(&mut self, at: Moment, to: &NodeId, body: &[u8]) -> Result<MessageId, MessageError> {
         self.with_messages(at, |messenger| messenger.send(to, body))
     }
 
@@ -96,7 +96,7 @@ impl Node {
     }
 
     /// Like [`Node::receive`], in the node's own time.
-    pub(super) fn receive_at(&mut self, at: Moment) -> Option<Message> {
+    pub(crate) fn receive_at(&mut self, at: Moment) -> Option<Message> {
         let message = self.input_at(at, |node, _| node.knowledge.messages.receive())?;
         Some(message.map_deadline(|until| self.caller_clock.caller_time(until)))
     }

@@ -76,10 +76,6 @@ impl OwnSeeds {
         }
     }
 
-    pub(super) fn returns(&self, seed: &Address) -> u32 {
-        self.seeds.get(seed).map_or(0, |seed| seed.returns)
-    }
-
     /// Returns when to dial the next seed again.
     pub(super) fn due(&self) -> Option<Instant> {
         self.redials.iter().map(|(at, _)| *at).min()
@@ -87,6 +83,11 @@ impl OwnSeeds {
 }
 
 impl Node {
+    /// Returns how many dials of `seed` in a row have led back to this node.
+    pub(crate) fn returns_from(&self, seed: &Address) -> u32 {
+        self.own_seeds.seeds.get(seed).map_or(0, |seed| seed.returns)
+    }
+
     /// Handles a dial that has led back to this node. Plans another while that may show more, and otherwise backs off.
     pub(super) fn reached_itself(&mut self, at: Moment, exchange: ExchangeId, address: &Address) {
         self.exchanges.returned(exchange);
@@ -120,5 +121,5 @@ impl Node {
 /// Whether so many dials of `seed` have led back to `node` that no other is behind it.
 #[must_use]
 pub fn is_alone_at(node: &Node, seed: &Address) -> bool {
-    node.own_seeds.returns(seed) >= CONCLUSIVE_RETURNS
+    node.returns_from(seed) >= CONCLUSIVE_RETURNS
 }

@@ -144,7 +144,7 @@ impl MapParticipant {
     /// Stops waiting for keepers that are live, but have failed every dial of this node. Call it after `handle_timeout`.
     pub fn skip_unreachable(&mut self, node: &Node, now: Instant) {
         self.replica.skip_keepers(now, |keeper| {
-            node.member(node.caller_clock.caller_time(now), keeper.name()).is_some_and(
+            node.member(node.caller_clock().caller_time(now), keeper.name()).is_some_and(
                 |Member { liveness, contact, .. }| {
                     liveness == Liveness::Live && contact.round_trip.is_none() && contact.failure.is_some()
                 },
@@ -162,7 +162,7 @@ impl MapParticipant {
         value: Option<&str>,
         stamp: Option<u64>,
     ) -> Result<SharedEntry, MapError> {
-        if host.node().knowledge.own.has_left() {
+        if host.node().knowledge().own.has_left() {
             return Err(MapError::Stopped);
         }
         if !self.is_open() {
@@ -230,7 +230,7 @@ impl MapParticipant {
     }
 
     fn update_member(&mut self, node: &Node, now: Instant, name: &str) {
-        let member = node.member(node.caller_clock.caller_time(now), name).filter(Member::is_live);
+        let member = node.member(node.caller_clock().caller_time(now), name).filter(Member::is_live);
         let is_open = member.as_ref().and_then(|member| parse_marker(member.get(MARKER_KEY)?));
 
         if name == node.id().name() {

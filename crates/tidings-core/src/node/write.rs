@@ -27,7 +27,7 @@ impl Node {
     }
 
     /// Like [`Node::set`], in the node's own time.
-    pub(super) fn set_at(&mut self, at: Moment, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, SetError> {
+    pub(crate) fn set_at(&mut self, at: Moment, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, SetError> {
         self.input_at(at, |node, at| {
             check_set(&node.knowledge, &node.knowledge.own, key, value, lifetime)?;
             make_room(&mut node.knowledge, at, key, value);

@@ -14,7 +14,7 @@ use crate::wire::tidings::NodeHash;
 use super::Tidings;
 use super::membership::is_wanted;
 use super::news::{NEWS_FANOUT, surge};
-use super::view::{Among, NEVER};
+use super::view::{Among, NEVER, RANDOM_ROUNDS, UNREACHABLE_ONE_IN};
 
 /// A seed is tried about once in this many rounds, in case the cluster has split.
 const SEED_ROUNDS: usize = 60;
@@ -24,9 +24,6 @@ const MAX_SCANNED_PER_SEED: usize = 16;
 
 /// The number of members that each round sweeps, whatever the size of the cluster.
 const MEMBERS_PER_SWEEP: usize = 8;
-
-/// Unreachable live members are eligible in one of this many draws of a round, because they may become reachable.
-pub(super) const UNREACHABLE_ONE_IN: usize = 8;
 
 /// A busy node compares tables with a random member once in this many rounds, because that often takes a connection.
 const BUSY_ROUNDS: u64 = 2;
@@ -40,9 +37,6 @@ const MAX_VERIFICATION_DIALS: usize = 2;
 
 /// For how many rounds a new challenger is asked whether it still runs. After that, only the sweep asks it.
 const ASKING_ROUNDS: u32 = 3;
-
-/// A quiet node opens each of its random exchanges (`gossip_count` minus one) only once in this many rounds.
-pub(super) const RANDOM_ROUNDS: usize = 5;
 
 impl Tidings {
     /// Runs one round: expires old state and opens exchanges. Returns whether there is no peer to gossip with, in which

@@ -18,6 +18,12 @@ use super::membership::{HashAndId, MAX_NEIGHBOURS_SCANNED, Membership, is_wanted
 /// Excludes unreachable members from a draw. Used to pick a peer for news or for a question.
 pub(super) const NEVER: usize = 0;
 
+/// Unreachable live members are eligible in one of this many draws of a round, because they may become reachable.
+pub(super) const UNREACHABLE_ONE_IN: usize = 8;
+
+/// A quiet node opens each of its random exchanges (`gossip_count` minus one) only once in this many rounds.
+pub(super) const RANDOM_ROUNDS: usize = 5;
+
 /// After this many unanswered exchanges in a row, this node prefers members that have answered before. Any peer can
 /// report thousands of members that do not exist. Gossip must continue among the real ones while the others are
 /// detected.

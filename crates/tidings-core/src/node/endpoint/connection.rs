@@ -156,7 +156,7 @@ impl Connection {
                 Err(error) => self.fail(cx, error),
             },
             Stage::Finishing(outcome) => self.finish(cx, outcome),
-            Stage::Lingering { until, .. } if self.is_at_end || cx.node.caller_clock.node_time(cx.now) >= until => {
+            Stage::Lingering { until, .. } if self.is_at_end || cx.node.caller_clock().node_time(cx.now) >= until => {
                 self.close(cx, Outcome::Done)
             }
             _ => return false,
@@ -220,7 +220,7 @@ impl Connection {
 
         if node.seeds().iter().all(|seed| seed == node.id().gossip_advertise_addr() || is_alone_at(node, seed)) {
             node.set_first(cx.now, true);
-        } else if node.own_seeds.returns(&self.peer) == 2 && node.knowledge().members.len() == 0 {
+        } else if node.returns_from(&self.peer) == 2 && node.knowledge().members.len() == 0 {
             // Once is normal for a name that stands for all members.
             self.warn(cx, Warning::OwnSeed);
         }
@@ -231,7 +231,7 @@ impl Connection {
         if let LinkError::Frame(FrameError::TooLong { .. }) = error {
             let exchange = self.via.exchange();
             // If a key-value is the cause, the endpoint warns of that, and names its owner.
-            self.has_warned |= matches!(cx.node.exchanges.purpose(exchange), Some((Purpose::Transfer(_), _)));
+            self.has_warned |= matches!(cx.node.exchanges().purpose(exchange), Some((Purpose::Transfer(_), _)));
             cx.node.handle_too_long(cx.now, exchange);
         }
 
@@ -261,7 +261,7 @@ impl Connection {
             // The connection counts against the node's limits until it is closed.
             Via::Accepted(_) => Some(outcome),
         };
-        self.stage = Stage::Lingering { until: cx.node.caller_clock.observe(cx.now) + LINGER, unreported };
+        self.stage = Stage::Lingering { until: cx.node.caller_clock_mut().observe(cx.now) + LINGER, unreported };
         cx.outputs.push_back(Output::Finish { connection: self.id() });
     }
 

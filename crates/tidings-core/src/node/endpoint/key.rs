@@ -40,9 +40,9 @@ impl Endpoint {
     /// Returns an error if the ids cannot be published. The current keys stay in use.
     pub fn force_set_keys(&mut self, now: Instant, keys: Keys) -> Result<(), RotationError> {
         // Peers rely on the ids, so no other write may change them.
-        let pinned = self.node.knowledge.own.pinned.take();
+        let pinned = self.node.own_mut().pinned.take();
         let published = self.node.set(now, Keys::PUBLISHED_AS, &keys.ids(), Lifetime::Forever);
-        self.node.knowledge.own.pinned = if published.is_ok() { Some(Keys::PUBLISHED_AS.into()) } else { pinned };
+        self.node.own_mut().pinned = if published.is_ok() { Some(Keys::PUBLISHED_AS.into()) } else { pinned };
         published.map_err(RotationError::Publish)?;
 
         self.encryption.keys = Some(keys);

@@ -85,6 +85,6 @@ impl LimitWarnings {
         let Output::Warning { reason, .. } = output else { return false };
         let Some(reached) = Reached::of(reason) else { return false };
         let quiet_time = QUIET_TIME.max(2 * node.config().gossip_interval);
-        self.last_reached.insert(reached, node.now).is_some_and(|last| node.now < last + quiet_time)
+        self.last_reached.insert(reached, node.last_input()).is_some_and(|last| node.last_input() < last + quiet_time)
     }
 }

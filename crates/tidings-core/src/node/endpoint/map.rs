@@ -47,11 +47,11 @@ impl Endpoint {
         if let Err(error) = self.node.set(now, MARKER_KEY, marker(false), Lifetime::Forever) {
             return Err(ConfigError::new("shared_map", "on", format!("only if the node can publish that; {error}")));
         }
-        self.node.knowledge.own.reserves_map_keys = true;
+        self.node.own_mut().reserves_map_keys = true;
 
         let mut participant = MapParticipant::new(&self.node);
         participant.replica.restore(saved);
-        participant.catch_up(&self.node, self.node.now);
+        participant.catch_up(&self.node, self.node.last_input());
         self.map = Some(Box::new(EndpointMap {
             participant,
             sending: BTreeSet::new(),
@@ -122,7 +122,7 @@ impl Endpoint {
         count: usize,
     ) -> Result<CopiesId, MapError> {
         let map = self.map.as_mut().ok_or(MapError::Disabled)?;
-        map.participant.ask_for_copies(self.node.caller_clock.observe(now), entry, count)
+        map.participant.ask_for_copies(self.node.caller_clock_mut().observe(now), entry, count)
     }
 
     /// Ends a request for copies without an output. The write stands. Does nothing if the request has ended.
@@ -141,7 +141,7 @@ impl Endpoint {
         stamp: Option<u64>,
     ) -> Result<SharedEntry, MapError> {
         let map = self.map.as_mut().ok_or(MapError::Disabled)?;
-        let now = self.node.caller_clock.observe(now);
+        let now = self.node.caller_clock_mut().observe(now);
         let mut host = EndpointHost { node: &mut self.node, sending: &mut map.sending };
         map.participant.write(&mut host, now, unix_time, key, value, stamp)
     }
@@ -176,7 +176,7 @@ pub(super) struct EndpointMap {
 
 impl EndpointMap {
     pub(super) fn handle_event(&mut self, node: &mut Node, now: Instant, event: &Event) {
-        let now = node.caller_clock.observe(now);
+        let now = node.caller_clock_mut().observe(now);
         if mem::replace(&mut self.last_event, event.sequence) + 1 != event.sequence {
             self.participant.catch_up(node, now);
         }
@@ -185,7 +185,7 @@ impl EndpointMap {
 
     pub(super) fn read_messages(&mut self, node: &mut Node, now: Instant) {
         for message in take_messages(node, now) {
-            self.participant.replica.handle_message(node.now, &message.from, &message.body);
+            self.participant.replica.handle_message(node.last_input(), &message.from, &message.body);
         }
     }
 
@@ -196,7 +196,7 @@ impl EndpointMap {
 
     /// Does what is due, once the node's events are drained. Returns whether the node may have new outputs.
     pub(super) fn advance(&mut self, node: &mut Node, now: Instant) -> bool {
-        let now = node.caller_clock.observe(now);
+        let now = node.caller_clock_mut().observe(now);
         self.participant.handle_timeout(now, MapParticipant::can_open(node));
         self.participant.skip_unreachable(node, now);
         let needs_flush = self.participant.needs_flush();
@@ -241,9 +241,9 @@ impl MapHost for EndpointHost<'_> {
 
     fn set(&mut self, now: Instant, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, SetError> {
         let at = self.node.advance_time(now);
-        self.node.knowledge.own.reserves_map_keys = false;
+        self.node.own_mut().reserves_map_keys = false;
         let version = self.node.set_at(at, key, value, lifetime);
-        self.node.knowledge.own.reserves_map_keys = true;
+        self.node.own_mut().reserves_map_keys = true;
         version
     }
 

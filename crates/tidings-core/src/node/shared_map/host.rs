@@ -77,7 +77,7 @@ pub fn check_dialect(node: &Node) -> Result<(), MapError> {
 /// Returns whether the node's inbox has a message for the map.
 #[must_use]
 pub fn has_message(node: &Node) -> bool {
-    node.knowledge.messages.has_map_message()
+    node.knowledge().messages.has_map_message()
 }
 
 /// Takes the map's messages out of the inbox. Until the next input, [`Node::receive`] returns only the application's.

@@ -6,7 +6,7 @@ use core::time::Duration;
 use crate::basics::id::NodeId;
 use crate::basics::time::LastSeen;
 use crate::dialect::tidings::MemberRef;
-use crate::dialect::tidings::round::{RANDOM_ROUNDS, UNREACHABLE_ONE_IN};
+use crate::dialect::tidings::view::{RANDOM_ROUNDS, UNREACHABLE_ONE_IN};
 use crate::exchange::{Priority, Purpose};
 use crate::members::Peer;
 use crate::pacer::Dial;

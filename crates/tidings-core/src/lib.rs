@@ -108,6 +108,7 @@ extern crate self as tidings_core;
 mod basics;
 mod config;
 mod dialect;
+mod endpoint;
 mod exchange;
 pub mod invariants;
 mod knowledge;
@@ -118,6 +119,7 @@ mod pacer;
 pub mod reconcile;
 #[cfg(feature = "record")]
 pub mod record;
+mod shared_map;
 mod state;
 mod status;
 pub mod suspicion;
@@ -134,17 +136,17 @@ pub use basics::work::Work;
 pub use config::limits::{DecodeLimits, Limits, MAX_BROADCAST_BYTES, MAX_VERSION};
 pub use config::settings::{Settings, SettingsRange};
 pub use config::{Config, DetectionConfig, Dialect, ExchangeTimeouts, FailureDetectorConfig};
+pub use endpoint::test_network::TestNetwork;
+pub use endpoint::{Channels, ConnectionId, Endpoint, EndpointConfig, Output, Warning};
 pub use exchange::{Abort, Deadline, ExchangeId, Next, Outcome, Rejected, Reply, Transmit, Via, caller_network};
 pub use knowledge::EventRoom;
 pub use knowledge::confirmation::MAX_COPIES;
 pub use members::conflict::Conflict;
 pub use members::{ForgetError, KeptOut};
 pub use messages::{Message, MessageError, MessageId, MessageKind, Response};
-pub use node::endpoint::test_network::TestNetwork;
-pub use node::endpoint::{Channels, ConnectionId, Endpoint, EndpointConfig, Output, Warning};
-pub use node::shared_map::{CopiesId, MapError, MapParticipant, SharedChange, SharedEntry, SharedLimit, SharedStats};
 pub use node::{DialError, Node};
 pub use pacer::Handshake;
+pub use shared_map::{CopiesId, MapError, MapParticipant, SharedChange, SharedEntry, SharedLimit, SharedStats};
 #[cfg(feature = "json")]
 pub use state::JsonError;
 pub use state::{
@@ -166,8 +168,8 @@ pub use wire::claim::DialectClaim;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::basics::{compact, pasted};
-    pub use crate::node::endpoint::test_network::{Flight, Input};
-    pub use crate::node::own_seeds::is_alone_at;
+    pub use crate::endpoint::test_network::{Flight, Input};
+    pub use crate::node::seeds::own_seeds::is_alone_at;
     pub use crate::state::{ABSENT_KEY, protect_key};
     pub use crate::status::placement::Candidates;
     pub use crate::transport::datagrams::unheard::INITIAL_TCP_ONLY_TIME;
@@ -175,10 +177,8 @@ pub mod internal {
     /// The parts from which a driver runs the shared map.
     pub mod shared_map {
         pub use crate::basics::map_names::{MARKER_KEY, WRITE_PREFIX, is_map_key, marker};
-        pub use crate::node::shared_map::host::{
-            MapHost, Obstacle, check_dialect, check_start, has_message, take_messages,
-        };
-        pub use crate::node::shared_map::replica::{HARD_CAP_FACTOR, Output, Replica, View, parse_published};
+        pub use crate::shared_map::host::{MapHost, Obstacle, check_dialect, check_start, has_message, take_messages};
+        pub use crate::shared_map::replica::{HARD_CAP_FACTOR, Output, Replica, View, parse_published};
     }
 }
 

@@ -60,9 +60,9 @@ use crate::exchange::{Abort, ExchangeId, Outcome, Rejected, Reply, Transmit, Via
 use crate::knowledge::EventRoom;
 use crate::members::ForgetError;
 use crate::messages::{Message, MessageError, MessageId, Response};
-use crate::node::shared_map::host::MapHost;
 use crate::node::{DialError, Node};
 use crate::pacer::Handshake;
+use crate::shared_map::host::MapHost;
 use crate::state::{Batch, Lifetime, SetError};
 use crate::status::event::Event;
 use crate::transport::datagrams::{Carried, Datagram};

@@ -16,7 +16,7 @@ const PACKETS: Schema = Schema { source: "proto/tidings.proto", output: "crates/
 
 const SHARED_MAP: Schema = Schema {
     source: "proto/shared_map.proto",
-    output: "crates/tidings-core/src/node/shared_map/replica/wire/generated.rs",
+    output: "crates/tidings-core/src/shared_map/replica/wire/generated.rs",
 };
 
 const SCHEMAS: [Schema; 2] = [PACKETS, SHARED_MAP];

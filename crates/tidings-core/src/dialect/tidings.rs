@@ -15,27 +15,11 @@
 //! where the message's time in transit is known exactly: in answers and the messages after them, but never in the
 //! message that opens an exchange.
 
-mod broadcasts;
 mod detector;
-mod ended_fetch;
-mod entries;
 mod exchange;
-mod hear;
-mod key_values;
-mod last_writes;
 mod membership;
-mod messages;
 mod news;
-mod partners;
-mod reconcile;
 mod replication;
-mod round;
-mod rumours;
-mod sender;
-mod sizes;
-mod step;
-mod syncing;
-mod table;
 mod view;
 
 use crate::basics::id::NodeId;
@@ -45,18 +29,17 @@ use crate::knowledge::Knowledge;
 use crate::pacer::Carrier;
 use crate::wire::tidings::NodeHash;
 
-use broadcasts::BroadcastRepair;
 use detector::{Detection, Prober};
-use ended_fetch::EndedFetch;
-pub(crate) use key_values::MAX_REPLY_DATAGRAMS;
-use last_writes::LastWrites;
-pub(crate) use membership::WARM_UP_ROUNDS;
+use exchange::broadcasts::BroadcastRepair;
+use exchange::ended_fetch::EndedFetch;
+pub(crate) use exchange::key_values::MAX_REPLY_DATAGRAMS;
+pub(crate) use exchange::messages::Messenger;
+pub(crate) use exchange::step::{Opened, Progress, Step};
 use membership::{Membership, Moved};
-pub(crate) use messages::Messenger;
+pub(crate) use membership::{Sender, WARM_UP_ROUNDS};
 use news::{Change, NewsQueue, Origin};
+use replication::last_writes::LastWrites;
 use replication::{Replication, Replicator};
-pub(crate) use sender::Sender;
-pub(crate) use step::{Opened, Progress, Step};
 use view::View;
 
 /// The minimum `max_payload_size`: a normal message, the Syn that precedes it when the peer is unknown, and room for

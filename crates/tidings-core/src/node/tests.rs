@@ -353,7 +353,7 @@ fn a_farewell_that_reaches_nobody_ends_after_some_rounds() {
     let now = net.now;
     net.node("a").leave(now);
     net.carry("a");
-    net.run(u64::from(leaving::ROUNDS) - 1);
+    net.run(u64::from(leave::state::ROUNDS) - 1);
     assert_eq!(net.events("a"), [""; 0]);
     net.run(1);
     assert_eq!(net.events("a"), ["left; notified 0 nodes, and could not reach 2 more"]);

@@ -6,9 +6,9 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::agreement::Claimant;
-use super::pacing::{DatagramPlan, Opening};
+use super::connections::pacing::{DatagramPlan, Opening};
+use super::connections::reuse::Pooled;
 use super::packet::Incoming;
-use super::pool::Pooled;
 use super::{Node, timing};
 use crate::basics::id::hash::NodeHash;
 use crate::basics::id::{Address, NodeId};

@@ -142,17 +142,17 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "dial-window",
-        switches: &[("node/window.rs", "used >= WINDOW", "&& !OFF")],
+        switches: &[("node/connections/window.rs", "used >= WINDOW", "&& !OFF")],
         scenarios: &[EDGE_DEPLOY],
     },
     Rule {
         name: "hanging-handshakes",
-        switches: &[("node/window.rs", "!self.knowledge.pacer.is_busy(now)", "&& !OFF")],
+        switches: &[("node/connections/window.rs", "!self.knowledge.pacer.is_busy(now)", "&& !OFF")],
         scenarios: &[EDGE_DEPLOY],
     },
     Rule {
         name: "futile-fallback",
-        switches: &[("node/pacing.rs", "!self.datagrams.may_be_blocked(now, this.to)", "&& !OFF")],
+        switches: &[("node/connections/pacing.rs", "!self.datagrams.may_be_blocked(now, this.to)", "&& !OFF")],
         scenarios: &[THIN_LINK],
     },
 ];

@@ -1,5 +1,14 @@
 //! Creates and processes the messages of an exchange.
 
+pub(super) mod broadcasts;
+mod compare_tables;
+pub(super) mod ended_fetch;
+mod hear;
+pub(super) mod key_values;
+pub(super) mod messages;
+pub(super) mod round;
+pub(super) mod step;
+
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -18,17 +27,17 @@ use crate::wire::tidings::{
     FollowUp, Kind, Lists, Message, Named, Packet, REVISION, Report, Request, Versions, encode_with, entry_len,
 };
 
-use super::hear::Heard;
-use super::key_values::DeltaSource;
-use super::messages::longest_message;
-use super::news::{Missed, NewsRecipient, Origin};
-use super::reconcile::accepts_ranges_of;
-use super::sender::Sender;
-use super::sizes::{BRIEF_MESSAGE, ENVELOPE, USUAL_MESSAGE};
-use super::step::{Asked, Opened, Progress, Step};
-use super::table::Scope;
+use self::compare_tables::accepts_ranges_of;
+use self::hear::Heard;
+use self::key_values::DeltaSource;
+use self::messages::longest_message;
+use self::step::{Asked, Opened, Progress, Step};
+use super::Tidings;
+use super::membership::Sender;
+use super::membership::sizes::{BRIEF_MESSAGE, ENVELOPE, USUAL_MESSAGE};
+use super::membership::table::Scope;
+use super::news::{Missed, NewsRecipient, Origin, rumours};
 use super::view::View;
-use super::{Tidings, rumours};
 
 /// One in this many messages carries this node's settings, as does every message that introduces it.
 const SETTINGS_ONE_IN: u64 = 16;

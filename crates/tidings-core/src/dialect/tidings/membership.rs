@@ -1,5 +1,10 @@
 //! The members as this dialect lists them: by hash, with their fingerprint, and with the runs that were replaced.
 
+pub(super) mod entries;
+mod sender;
+pub(super) mod sizes;
+pub(super) mod table;
+
 use alloc::vec;
 use core::time::Duration;
 
@@ -16,9 +21,9 @@ use crate::status::snapshot::Liveness;
 use crate::wire::aiocluster::size::Sizes;
 use crate::wire::tidings::{Entry, Message, Named, NodeHash, Status};
 
-use super::sender::Sender;
-use super::sizes::{MAX_NEWS_DELTA_BYTES, TABLE_PIECE, accepts};
-use super::table::{Counted, CountedAs, FADE_TIME, Fingerprints, Table};
+pub(crate) use self::sender::Sender;
+use self::sizes::{MAX_NEWS_DELTA_BYTES, TABLE_PIECE, accepts};
+use self::table::{Counted, CountedAs, FADE_TIME, Fingerprints, Table};
 
 /// A node is quiet after this many rounds in which no peer showed a different fingerprint.
 const QUIET_ROUNDS: u8 = 3;

@@ -1,6 +1,7 @@
 //! The news that this node passes on, and how it is packed into messages.
 
 mod change;
+pub(super) mod rumours;
 pub(super) mod surge;
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -15,11 +16,11 @@ use crate::members::Peer;
 use crate::pacer::{Bucket, Carrier};
 use crate::wire::tidings::{Entry, Message, NodeHash, entry_len};
 
-use super::entries::says_the_same;
+use self::rumours::{Rumour, Rumours};
+use super::membership::Sender;
+use super::membership::entries::says_the_same;
+use super::membership::sizes::{BRIEF_MESSAGE, ENVELOPE, MAX_NEWS_DELTA_BYTES, USUAL_MESSAGE, range_len};
 use super::replication::add_short_state;
-use super::rumours::{self, Rumour, Rumours};
-use super::sender::Sender;
-use super::sizes::{BRIEF_MESSAGE, ENVELOPE, MAX_NEWS_DELTA_BYTES, USUAL_MESSAGE, range_len};
 use super::view::{View, subject_of};
 pub(super) use change::{Change, Origin};
 

@@ -9,10 +9,12 @@ mod changes;
 mod copies;
 mod giving;
 mod lacking;
+pub(super) mod last_writes;
 mod lists;
 mod roster;
 mod serving;
 mod short;
+mod syncing;
 mod transfers;
 
 use alloc::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,7 @@
 //! Reads membership and detection together: what this node says about a member, and which members it dials.
 
+mod partners;
+
 use alloc::vec::Vec;
 
 use crate::basics::id::NodeId;

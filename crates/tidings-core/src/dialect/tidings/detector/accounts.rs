@@ -3,7 +3,9 @@
 use core::time::Duration;
 
 use crate::basics::time::{Instant, LastSeen};
-use crate::dialect::tidings::{MemberRef, Sender, news::Change};
+use crate::dialect::tidings::MemberRef;
+use crate::dialect::tidings::membership::Sender;
+use crate::dialect::tidings::news::Change;
 use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::status::snapshot::Liveness;

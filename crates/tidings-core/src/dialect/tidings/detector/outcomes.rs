@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use crate::basics::id::NodeId;
 use crate::basics::time::Instant;
-use crate::dialect::tidings::Sender;
+use crate::dialect::tidings::membership::Sender;
 use crate::exchange::{Outcome, Pending, Priority, Purpose};
 use crate::members::Peer;
 use crate::pacer::{Carrier, Dial};

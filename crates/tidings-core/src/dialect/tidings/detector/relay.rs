@@ -3,7 +3,8 @@
 use core::time::Duration;
 
 use crate::basics::time::{Instant, LastSeen};
-use crate::dialect::tidings::{MemberRef, Sender};
+use crate::dialect::tidings::MemberRef;
+use crate::dialect::tidings::membership::Sender;
 use crate::exchange::{Priority, Purpose};
 use crate::pacer::Dial;
 use crate::wire::tidings::{NodeHash, ProbeOutcome, Report};

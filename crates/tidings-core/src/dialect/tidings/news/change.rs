@@ -1,7 +1,7 @@
 //! Decides which changes become news, and how urgent they are.
 
 use crate::basics::time::Moment;
-use crate::dialect::tidings::rumours::Topic;
+use crate::dialect::tidings::news::rumours::Topic;
 use crate::exchange::Priority;
 use crate::wire::tidings::NodeHash;
 

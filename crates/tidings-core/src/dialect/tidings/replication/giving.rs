@@ -4,15 +4,15 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::basics::compact;
+use crate::dialect::tidings::membership::Sender;
+use crate::dialect::tidings::membership::entries::{by_hash, known_of};
+use crate::dialect::tidings::membership::sizes::{ENVELOPE, MAX_NEWS_DELTA_BYTES, TABLE_PIECE, USUAL_MESSAGE};
 use crate::knowledge::Knowledge;
 use crate::reconcile::{Budget, Delta, Known, News, draw, news_of, pack, pack_whole};
 use crate::wire::aiocluster::size::Sizes;
 use crate::wire::tidings::{Message, NodeHash, PieceSize};
 
-use super::super::entries::{by_hash, known_of};
 use super::super::membership::Membership;
-use super::super::sender::Sender;
-use super::super::sizes::{ENVELOPE, MAX_NEWS_DELTA_BYTES, TABLE_PIECE, USUAL_MESSAGE};
 use super::Replicator;
 use super::short::{SHORT_ANSWER_ONE_IN, SHORT_DELTA_BYTES};
 

@@ -7,12 +7,12 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::basics::protobuf::Fields;
+use crate::dialect::tidings::membership::sizes::MAX_NEWS_DELTA_BYTES;
 use crate::exchange::Purpose;
 use crate::reconcile::{Known, NodeDelta, pack_whole};
 use crate::wire::aiocluster::size::Sizes;
 use crate::wire::tidings::{Hint, Listed, Lists, Message, NodeHash, Offer, Slice, Update};
 
-use super::super::sizes::MAX_NEWS_DELTA_BYTES;
 use super::super::view::starting_hash;
 use super::Replicator;
 use super::changes::{RecentChange, recent};

@@ -5,9 +5,8 @@
 use alloc::vec::Vec;
 
 use crate::basics::id::Run;
+use crate::dialect::tidings::membership::table::Table;
 use crate::wire::tidings::{Lists, MAX_LIST_ITEMS, NodeHash, Slice};
-
-use super::super::table::Table;
 
 /// A member of a slice, and the version up to which this node holds its key-values.
 #[derive(Clone, Copy, Debug)]

@@ -8,13 +8,13 @@ use core::time::Duration;
 use litemap::LiteMap;
 
 use crate::basics::time::Instant;
+use crate::dialect::tidings::membership::Sender;
 use crate::exchange::{ExchangeId, Source};
 use crate::knowledge::Knowledge;
 use crate::pacer::Handshake;
 use crate::reconcile::Delta;
 use crate::wire::tidings::{MAX_REFERRALS, Message, NodeHash, PieceSize};
 
-use super::super::sender::Sender;
 use super::budget::{HOST_SHARE_DIVISOR, SendBudget};
 use super::giving::wants_of;
 use super::{Replication, Replicator};

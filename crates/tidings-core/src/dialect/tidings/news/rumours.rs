@@ -1,0 +1,313 @@
+//! News that is being spread (a *rumour* for each node), and how often each piece was told.
+
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::basics::time::Instant;
+use crate::wire::tidings::NodeHash;
+
+/// The most rumours in the queue. When it is full, the most told one is dropped; fingerprint comparison still finds
+/// that change.
+const MAX_RUMOURS: usize = 2_048;
+
+/// How many fully spread rumours are kept, and for how long. A peer whose fingerprint differs has probably missed some
+/// of them.
+const MAX_RECENT: usize = 64;
+const RECENT_TTL: Duration = Duration::from_secs(60);
+
+/// With more queued rumours than this, messages have no room for the key-values of all newcomers. In a surge,
+/// rumours wait about twice as long.
+const MAX_RUMOURS_WITH_KEYS: usize = 8;
+
+/// What is new in a node's entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Topic {
+    /// The member itself. Readers need its full id.
+    Member,
+    /// Its incarnation or its versions.
+    Numbers,
+    /// An accusation, or a sign of life that refutes one. Readers need the exact age.
+    Silence,
+}
+
+/// News of one node. The content is read from the member when the news is told, so it is never out of date.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Rumour {
+    /// How often it has been told.
+    transmits: u32,
+    /// Whether this node has passed its news on since the rumour began. Answers do not count.
+    is_passed_on: bool,
+    /// Whether the node's entry is news, and not only its farewell.
+    pub(super) is_entry: bool,
+    /// Whether the entry carries the full id, because readers may not know the node.
+    pub(in super::super) is_in_full: bool,
+    /// Whether the newcomer's key-values rely on this rumour, and are not offered.
+    carries_keys: bool,
+    /// Whether the news depends on an exact age. Such news is sent only in messages whose transit time is known.
+    pub(super) is_aged: bool,
+    /// The node has left. Its key-values above this version are news. They end with its farewell, if that is here.
+    pub(super) farewell_from: Option<u64>,
+}
+
+impl Rumour {
+    /// Returns whether the news is of a join, and the member has been neither accused nor seen to leave since.
+    pub(super) fn is_join(self) -> bool {
+        self.is_in_full && !self.is_aged && self.farewell_from.is_none()
+    }
+}
+
+/// The queue of rumours, least told first.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(in super::super) struct Rumours {
+    of: BTreeMap<NodeHash, Rumour>,
+    order: BTreeSet<(u32, NodeHash)>,
+    /// The number of queued rumours with `is_aged`.
+    aged: usize,
+    /// The fully spread rumours and when each was retired, latest first.
+    recent: VecDeque<(Instant, NodeHash, Rumour)>,
+}
+
+impl Rumours {
+    /// Only this and [`Rumours::take`] change the queue.
+    fn put(&mut self, hash: NodeHash, rumour: Rumour) {
+        if rumour.is_aged {
+            self.aged += 1;
+        }
+        self.order.insert((rumour.transmits, hash));
+        self.of.insert(hash, rumour);
+    }
+
+    fn take(&mut self, hash: NodeHash) -> Option<Rumour> {
+        let rumour = self.of.remove(&hash)?;
+        self.order.remove(&(rumour.transmits, hash));
+        if rumour.is_aged {
+            self.aged = self.aged.saturating_sub(1);
+        }
+        Some(rumour)
+    }
+
+    /// Queues a node's rumour as never told, after `add` has put the news in it.
+    fn begin(&mut self, hash: NodeHash, add: impl FnOnce(&mut Rumour)) {
+        let mut rumour = Rumour { transmits: 0, is_passed_on: false, ..self.take(hash).unwrap_or_default() };
+        if self.of.len() >= MAX_RUMOURS
+            && let Some(&(_, most_sent)) = self.order.last()
+        {
+            self.remove(most_sent);
+        }
+        add(&mut rumour);
+        self.put(hash, rumour);
+    }
+
+    /// Queues a node's entry as news.
+    pub(super) fn add(&mut self, hash: NodeHash, topic: Topic) {
+        self.begin(hash, |rumour| {
+            rumour.is_entry = true;
+            rumour.is_in_full |= topic == Topic::Member;
+            rumour.is_aged = topic == Topic::Silence;
+        });
+    }
+
+    /// Queues a node's farewell as news, with its key-values above version `from`.
+    pub(in super::super) fn add_farewell(&mut self, hash: NodeHash, from: u64) {
+        self.begin(hash, |rumour| {
+            rumour.farewell_from = Some(rumour.farewell_from.map_or(from, |before| before.min(from)))
+        });
+    }
+
+    /// Returns the queued rumours, least told first.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (NodeHash, Rumour)> {
+        self.order.iter().filter_map(|(_, hash)| Some((*hash, *self.of.get(hash)?)))
+    }
+
+    /// Returns the recently retired rumours, latest first.
+    pub(super) fn recent(&self, now: Instant) -> impl Iterator<Item = (NodeHash, Rumour)> {
+        let recent = self.recent.iter().take_while(move |(at, ..)| *at + RECENT_TTL > now);
+        recent.map(|(_, hash, rumour)| (*hash, *rumour))
+    }
+
+    /// Counts `times` more transmissions of a rumour. At `max_transmits`, the rumour leaves the queue, and is kept as
+    /// recent unless it depends on an age.
+    ///
+    /// Protocol: `news-repeats`.
+    pub(in super::super) fn count(&mut self, now: Instant, hash: NodeHash, times: u32, max_transmits: u32) {
+        let Some(mut rumour) = self.take(hash) else { return };
+        rumour.transmits = rumour.transmits.saturating_add(times);
+        if rumour.transmits < max_transmits {
+            self.put(hash, rumour);
+        } else if !rumour.is_aged {
+            self.recent.retain(|(_, other, _)| *other != hash);
+            self.recent.truncate(MAX_RECENT - 1);
+            self.recent.push_front((now, hash, rumour));
+        }
+    }
+
+    /// Records that this node now passes its news on. Rumours that retired before that return for one more message,
+    /// because the next member may lack them, whatever others know.
+    pub(super) fn pass_on(&mut self) {
+        let early = self.recent.iter().filter(|(_, hash, rumour)| !rumour.is_passed_on && !self.of.contains_key(hash));
+        let room = MAX_RUMOURS.saturating_sub(self.of.len());
+        let returning: Vec<_> = early.take(room).copied().collect();
+        for (_, hash, rumour) in returning {
+            self.put(hash, rumour);
+        }
+        let recent = self.recent.iter_mut().map(|(.., rumour)| rumour);
+        for rumour in self.of.values_mut().chain(recent) {
+            rumour.is_passed_on = true;
+        }
+    }
+
+    /// Counts all rumours as told a few more times, because a peer has the same fingerprint. A fingerprint has no ages,
+    /// so among aged rumours it confirms only deaths.
+    pub(in super::super) fn count_as_known(
+        &mut self,
+        now: Instant,
+        max_transmits: u32,
+        is_dead: impl Fn(NodeHash) -> bool,
+    ) {
+        const TRANSMITS_PER_AGREEMENT: u32 = 3;
+        let known = self.of.iter().filter(|(hash, rumour)| !rumour.is_aged || is_dead(**hash));
+        for hash in known.map(|(hash, _)| *hash).collect::<Vec<_>>() {
+            self.count(now, hash, TRANSMITS_PER_AGREEMENT, max_transmits);
+        }
+    }
+
+    pub(in super::super) fn remove(&mut self, hash: NodeHash) {
+        self.recent.retain(|(_, other, _)| *other != hash);
+        self.take(hash);
+    }
+
+    /// Returns whether the count of aged rumours matches the queue.
+    pub(in super::super) fn is_consistent(&self) -> bool {
+        self.aged == self.of.values().filter(|rumour| rumour.is_aged).count()
+    }
+
+    /// Returns whether any queued rumour is about a member that has just joined.
+    pub(in super::super) fn has_newcomers(&self) -> bool {
+        self.of.values().any(|rumour| rumour.is_in_full)
+    }
+
+    /// Returns whether there is so little news that joins carry their members' short key-values.
+    ///
+    /// Protocol: `members-before-keys`.
+    pub(super) fn are_few(&self, is_surge: bool) -> bool {
+        self.of.len() <= if is_surge { 2 * MAX_RUMOURS_WITH_KEYS } else { MAX_RUMOURS_WITH_KEYS }
+    }
+
+    /// Leaves a member's first key-values to the news of its join, if that has yet to be passed on. Returns whether it
+    /// did.
+    ///
+    /// Protocol: `keys-with-join`.
+    pub(in super::super) fn carry_keys(&mut self, hash: NodeHash, is_surge: bool) -> bool {
+        let are_few = self.are_few(is_surge);
+        let Some(rumour) = self.of.get_mut(&hash) else { return false };
+        rumour.carries_keys = are_few && rumour.is_join() && !rumour.is_passed_on;
+        rumour.carries_keys
+    }
+
+    /// Takes back [`Rumours::carry_keys`]. Returns whether the key-values had relied on the rumour.
+    pub(super) fn stop_carrying_keys(&mut self, hash: NodeHash) -> bool {
+        self.of.get_mut(&hash).is_some_and(|rumour| core::mem::take(&mut rumour.carries_keys))
+    }
+
+    pub(in super::super) fn len(&self) -> usize {
+        self.of.len()
+    }
+
+    /// Returns how many queued rumours depend on an exact age.
+    pub(in super::super) fn aged(&self) -> usize {
+        self.aged
+    }
+}
+
+/// Returns how often each node passes a rumour on: the logarithm of the cluster size, plus a margin.
+pub(in super::super) fn retransmit_limit(nodes: usize) -> u32 {
+    nodes.max(1).ilog2() + 5
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::secs;
+    use alloc::vec;
+
+    #[test]
+    fn least_sent_rumour_goes_first_and_retires_at_limit() {
+        let mut rumours = Rumours::default();
+        (0..3).for_each(|number| rumours.add(NodeHash(number), Topic::Numbers));
+        rumours.count(secs(1), NodeHash(0), 1, 3);
+        let order = |rumours: &Rumours| rumours.iter().map(|(hash, _)| hash.0).collect::<Vec<_>>();
+        assert_eq!(order(&rumours), [1, 2, 0]);
+        rumours.count(secs(1), NodeHash(0), 1, 3);
+        rumours.count(secs(1), NodeHash(0), 1, 3);
+        assert_eq!(order(&rumours), [1, 2]);
+    }
+
+    #[test]
+    fn updated_rumour_resets_its_count_and_merges_topics() {
+        let mut rumours = Rumours::default();
+        rumours.add_farewell(NodeHash(1), 5);
+        rumours.count(secs(1), NodeHash(1), 1, 9);
+        rumours.add(NodeHash(1), Topic::Member);
+        rumours.add_farewell(NodeHash(1), 8);
+        let (_, rumour) = rumours.iter().next().unwrap();
+        assert_eq!(rumour, Rumour { is_entry: true, is_in_full: true, farewell_from: Some(5), ..Rumour::default() });
+    }
+
+    #[test]
+    fn rumour_known_to_peers_retires_sooner() {
+        let mut rumours = Rumours::default();
+        rumours.add(NodeHash(1), Topic::Member);
+        rumours.add(NodeHash(2), Topic::Silence);
+        rumours.add(NodeHash(3), Topic::Silence);
+        let is_dead = |hash| hash == NodeHash(3);
+        (0..2).for_each(|_| rumours.count_as_known(secs(1), 7, is_dead));
+        assert_eq!(rumours.iter().count(), 3);
+        rumours.count_as_known(secs(1), 7, is_dead);
+        assert_eq!(rumours.iter().map(|(hash, _)| hash.0).collect::<Vec<_>>(), [2], "a suspicion is in no fingerprint");
+        assert_eq!(rumours.aged(), 1);
+        rumours.count(secs(1), NodeHash(2), 1, 1);
+        assert_eq!(rumours.aged(), 0);
+    }
+
+    #[test]
+    fn rumour_retired_unsent_returns_for_one_message() {
+        let mut rumours = Rumours::default();
+        rumours.add_farewell(NodeHash(1), 5);
+        rumours.pass_on();
+        rumours.add_farewell(NodeHash(2), 5);
+        rumours.count_as_known(secs(1), 3, |_| false);
+        assert_eq!(rumours.iter().count(), 0);
+        rumours.pass_on();
+        assert_eq!(rumours.iter().map(|(hash, _)| hash.0).collect::<Vec<_>>(), [2]);
+        rumours.count(secs(1), NodeHash(2), 1, 3);
+        rumours.pass_on();
+        assert_eq!(rumours.iter().count(), 0);
+    }
+
+    #[test]
+    fn retired_rumours_are_kept_for_one_minute() {
+        let mut rumours = Rumours::default();
+        rumours.add_farewell(NodeHash(1), 5);
+        rumours.add(NodeHash(2), Topic::Silence);
+        (1..=2).for_each(|number| rumours.count(secs(9), NodeHash(number), 1, 1));
+        rumours.add_farewell(NodeHash(1), 6);
+        rumours.count(secs(10), NodeHash(1), 1, 1);
+        let recent =
+            |now| rumours.recent(secs(now)).map(|(hash, rumour)| (hash.0, rumour.farewell_from)).collect::<Vec<_>>();
+        assert_eq!(
+            (recent(69), recent(70)),
+            (vec![(1, Some(6))], vec![]),
+            "once for each node; an age would be too old"
+        );
+    }
+
+    #[test]
+    fn rumour_queue_is_bounded() {
+        let mut rumours = Rumours::default();
+        (0..20_000).for_each(|number| rumours.add(NodeHash(number), Topic::Numbers));
+        assert_eq!((rumours.iter().count(), rumours.of.len()), (MAX_RUMOURS, MAX_RUMOURS));
+    }
+}

@@ -1,0 +1,53 @@
+//! Dials an address at the user's request.
+
+use core::fmt;
+
+use crate::basics::id::Address;
+use crate::basics::time::Instant;
+use crate::exchange::{ExchangeId, Purpose};
+use crate::node::Node;
+
+/// Why an address was not dialled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum DialError {
+    /// `dial_allowed` excludes the address.
+    NotAllowed,
+    /// The limit on open exchanges is reached.
+    Busy,
+}
+
+impl fmt::Display for DialError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            DialError::NotAllowed => "dial_allowed excludes this address; add its network there",
+            DialError::Busy => "max_concurrent_gossip exchanges are already open; retry later, or raise the limit",
+        })
+    }
+}
+
+impl core::error::Error for DialError {}
+
+impl Node {
+    /// Opens an exchange with `address` at once, independently of the gossip rounds, and returns its id. The exchange
+    /// has a connection of its own, and ends with it. If such an exchange already waits for an answer from this address,
+    /// returns that one.
+    ///
+    /// The address is not trusted more than one known by hearsay. The node that answers becomes a member like any
+    /// other.
+    ///
+    /// # Errors
+    /// Returns an error if no exchange was opened.
+    pub fn dial(&mut self, now: Instant, address: &Address) -> Result<ExchangeId, DialError> {
+        self.input(now, |node, at| {
+            // Other exchanges may run in datagrams, move to another connection, or leave theirs open.
+            let has_own_connection = |purpose| matches!(purpose, Purpose::Try | Purpose::Farewell { .. });
+            if let Some((exchange, _)) = node.exchanges.dialling(address).find(|(_, it)| has_own_connection(*it)) {
+                return Ok(exchange);
+            }
+            let error =
+                if node.knowledge.config.allows_dial(address) { DialError::Busy } else { DialError::NotAllowed };
+            node.dial_at_once(at, address.clone()).ok_or(error)
+        })
+    }
+}

@@ -1,0 +1,402 @@
+//! One participant's table, and the protocol that keeps it equal to the others'.
+//!
+//! Gossip carries new writes, as keys of their writer. Messages repair the rest: every few seconds a node offers the hash
+//! of its table to a random participant, and the two fetch what differs. A node that learns something in this way offers
+//! its hash to a few more, so a repair spreads as fast as a write.
+//!
+//! Call [`Replica::handle_timeout`] after each batch of inputs and at [`Replica::poll_timeout`], then take the outputs.
+
+mod copies;
+mod entry;
+mod opening;
+mod participants;
+mod published;
+mod pulls;
+mod slots;
+mod table;
+mod view;
+mod wire;
+
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::mem;
+use core::time::Duration;
+
+use super::error::{MapError, SharedLimit};
+use super::stats::SharedStats;
+use crate::basics::id::NodeId;
+use crate::basics::time::Instant;
+use copies::Confirmation;
+use opening::Opening;
+use participants::Participants;
+use published::DeferredValues;
+use pulls::Pull;
+use slots::Slots;
+use table::{Merged, Table};
+use wire::{Kind, Message};
+
+pub use entry::{SharedEntry, parse_published};
+pub(super) use slots::REUSE_AFTER;
+pub use table::HARD_CAP_FACTOR;
+pub use view::{SharedChange, View};
+
+/// The time between two offers to a random participant.
+const OFFER_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How long gossip has to deliver an entry that came by message, before this node concludes that others lack it too.
+const SPREAD_DELAY: Duration = Duration::from_millis(500);
+
+/// The most entries whose arrival by gossip is awaited.
+const MAX_AWAITED: usize = 256;
+
+/// About this many participants make an offer to one that returns. If all did, healing would cost the square of the cluster.
+const OFFERS_ON_RETURN: usize = 4;
+
+/// How often the timeouts of the opening, pulls and confirmations are checked.
+const TICK: Duration = Duration::from_millis(250);
+
+/// What a [`Replica`] asks its node to do.
+#[derive(Debug)]
+pub enum Output {
+    /// Send a direct message. A failure need not be reported.
+    Send {
+        /// The recipient.
+        to: NodeId,
+        /// The message, with the map's tag.
+        body: Vec<u8>,
+    },
+    /// Publish a write under the own key with this number. After a failure, call [`Replica::spread_soon`].
+    Publish {
+        /// The number of the key.
+        slot: usize,
+        /// The value of the key.
+        text: String,
+    },
+    /// Publish that the map is open.
+    Opened,
+    /// A confirmation has all its copies.
+    Confirmed {
+        /// What [`Replica::confirm`] returned.
+        ticket: u64,
+    },
+}
+
+/// Offers that are due because others may lack something.
+#[derive(Debug)]
+struct Spreading {
+    at: Instant,
+    /// The hashes of the entries in question. The offers are dropped if gossip delivers them all. `None` if it cannot.
+    awaited: Option<Vec<u64>>,
+}
+
+/// A participant's table, and its exchanges with the others.
+#[derive(Debug)]
+pub struct Replica {
+    table: Table,
+    participants: Participants,
+    slots: Slots,
+    /// `None` once the map is open.
+    opening: Option<Opening>,
+    /// Whether the whole table of an open participant has been merged.
+    has_open_answer: bool,
+    skipped_keepers: Vec<NodeId>,
+    has_refused_saved: bool,
+    deferred: Option<DeferredValues>,
+    pulls: Vec<Pull>,
+    /// In order of ticket.
+    confirmations: Vec<Confirmation>,
+    last_ticket: u64,
+    spreading: Option<Spreading>,
+    next_offer: Instant,
+    next_tick: Instant,
+    outputs: Vec<Output>,
+    counters: SharedStats,
+}
+
+impl Replica {
+    /// Creates the replica of the node `own` from saved entries.
+    #[must_use]
+    pub fn new(own: &NodeId, saved: &[SharedEntry]) -> Replica {
+        let mut replica = Replica {
+            table: Table::default(),
+            participants: Participants::new(own),
+            slots: Slots::default(),
+            opening: Some(Opening::default()),
+            has_open_answer: false,
+            skipped_keepers: Vec::new(),
+            has_refused_saved: false,
+            deferred: None,
+            pulls: Vec::new(),
+            confirmations: Vec::new(),
+            last_ticket: 0,
+            spreading: None,
+            next_offer: Instant::ZERO,
+            next_tick: Instant::ZERO,
+            outputs: Vec::new(),
+            counters: SharedStats::default(),
+        };
+        replica.restore(saved);
+        replica
+    }
+
+    /// Merges the valid ones of these saved entries.
+    pub fn restore(&mut self, saved: &[SharedEntry]) {
+        for entry in saved.iter().filter(|entry| entry.check().is_ok()) {
+            self.merge(entry);
+        }
+    }
+
+    /// Withholds saved entries until the map is open. Merges them then, if the map is empty, has all of them, or has
+    /// one with a stamp from a clock. Otherwise they are taken for another cluster's.
+    pub fn restore_if_related(&mut self, saved: &[SharedEntry]) {
+        /// Lower stamps are chosen by users, as for the defaults that all their clusters have.
+        const MIN_CLOCK_STAMP: u64 = 1_000_000_000_000;
+
+        let is_held = |entry: &SharedEntry| self.table.view.get(&entry.key) == Some(entry);
+        let is_related =
+            saved.iter().all(is_held) || saved.iter().any(|entry| entry.stamp >= MIN_CLOCK_STAMP && is_held(entry));
+        if let Some(opening) = &mut self.opening {
+            opening.withheld = saved.to_vec();
+        } else if self.table.is_empty() || is_related {
+            self.restore(saved);
+        } else {
+            self.has_refused_saved = true;
+        }
+    }
+
+    /// Returns whether [`restore_if_related`](Replica::restore_if_related) has found its entries unrelated.
+    #[must_use]
+    pub fn has_refused_saved(&self) -> bool {
+        self.has_refused_saved
+    }
+
+    /// Writes a value or a deletion. Returns the entry that the table then has: the former one if `stamp` loses.
+    pub fn write(
+        &mut self,
+        now: Instant,
+        wall_clock_ms: u64,
+        key: &str,
+        value: Option<&str>,
+        stamp: Option<u64>,
+    ) -> Result<SharedEntry, MapError> {
+        if !self.is_open() {
+            return Err(MapError::NotOpen);
+        }
+        let entry = self.stamped(wall_clock_ms, key, value, stamp).inspect_err(|error| {
+            self.counters.writes_refused += u64::from(matches!(error, MapError::Limit { .. }));
+        })?;
+
+        self.counters.writes += 1;
+        if self.merge(&entry) == Merged::Changed {
+            match self.slots.take(now, key) {
+                Some(slot) => self.outputs.push(Output::Publish { slot, text: entry.to_text() }),
+                None => self.spread_soon(now),
+            }
+        }
+        Ok(self.table.view.get(key).cloned().unwrap_or(entry))
+    }
+
+    /// Handles the body of a direct message that begins with the map's tag.
+    pub fn handle_message(&mut self, now: Instant, from: &NodeId, body: &[u8]) {
+        self.counters.bytes_received += body.len() as u64;
+        let Some(message) = Message::decode(body) else {
+            self.counters.messages_rejected += 1;
+            return;
+        };
+
+        match message.kind {
+            Kind::Ask => self.send(from, Message::new(Kind::Tell)),
+            Kind::Tell | Kind::Offer => self.hear_summary(now, from, &message),
+            Kind::Fetch => self.serve(from, message),
+            Kind::Page | Kind::LastPage => self.hear_page(now, from, &message),
+            Kind::Store => {
+                if self.repair(now, &message.entries) {
+                    self.send(from, Message { ticket: message.ticket, ..Message::new(Kind::Stored) });
+                }
+            }
+            Kind::Stored => self.hear_stored(from, message.ticket),
+            Kind::Unknown => {}
+        }
+    }
+
+    /// Notes that another live member has the map.
+    pub fn insert_participant(&mut self, id: &NodeId, is_open: bool) {
+        let is_new = self.participants.insert(id, is_open);
+        if is_new && is_open && self.is_open() && self.participants.is_one_of(OFFERS_ON_RETURN) {
+            self.send(id, Message::new(Kind::Offer));
+        }
+    }
+
+    /// Notes that no live member of this name has the map.
+    pub fn remove_participant(&mut self, name: &str) {
+        if self.participants.remove(name) {
+            self.end_pulls_from(name);
+        }
+    }
+
+    /// Forgets all participants, so that they can be inserted anew.
+    pub(crate) fn clear_participants(&mut self) {
+        self.participants.clear();
+    }
+
+    /// Has the table compared with a few others soon, because gossip has failed to carry a write.
+    pub fn spread_soon(&mut self, now: Instant) {
+        let at = self.spreading.as_ref().map_or(now + SPREAD_DELAY, |spreading| spreading.at);
+        self.spreading = Some(Spreading { at, awaited: None });
+    }
+
+    /// Does what the inputs and the time have made due.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        self.advance_pulls(now);
+        self.advance_opening(now);
+        self.advance_deferred(now);
+
+        if self.next_tick <= now {
+            self.next_tick = now + TICK;
+            (0..self.confirmations.len()).for_each(|position| self.ask_for_copies(now, position));
+        }
+        if self.spreading.take_if(|spreading| spreading.at <= now).is_some() && self.is_open() {
+            self.spread();
+        }
+        if self.next_offer <= now {
+            self.next_offer = now + OFFER_INTERVAL;
+            if self.is_open()
+                && let Some(peer) = self.participants.random_open()
+            {
+                self.send(&peer, Message::new(Kind::Offer));
+            }
+        }
+    }
+
+    /// Returns when to call [`handle_timeout`](Replica::handle_timeout) if no input comes first.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Instant {
+        let is_opening = self.opening.as_ref().is_some_and(Opening::is_synced);
+        let is_waiting = is_opening || !self.pulls.is_empty() || !self.confirmations.is_empty();
+        let due = if is_waiting { self.next_offer.min(self.next_tick) } else { self.next_offer };
+        self.spreading.as_ref().map_or(due, |spreading| due.min(spreading.at))
+    }
+
+    pub(super) fn has_outputs(&self) -> bool {
+        !self.outputs.is_empty()
+    }
+
+    /// Takes the outputs, oldest first.
+    pub fn take_outputs(&mut self) -> Vec<Output> {
+        mem::take(&mut self.outputs)
+    }
+
+    /// Returns whether the map is open.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.opening.is_none()
+    }
+
+    /// Returns all entries in order of key.
+    #[must_use]
+    pub fn entries(&self) -> Vec<SharedEntry> {
+        self.table.view.entries()
+    }
+
+    /// Returns whether the map is empty without any open participant having said so.
+    #[must_use]
+    pub fn is_new(&self) -> bool {
+        self.table.is_empty() && !self.has_open_answer
+    }
+
+    /// Returns the stamps and keys of the kept deletions, in ascending order.
+    #[must_use]
+    pub fn deletions(&self) -> &[(u64, Arc<str>)] {
+        &self.table.deletions
+    }
+
+    /// Returns the present entries.
+    #[must_use]
+    pub fn view(&self) -> &Arc<View> {
+        &self.table.view
+    }
+
+    /// Returns the sizes and counters.
+    #[must_use]
+    pub fn stats(&self) -> SharedStats {
+        SharedStats {
+            values: self.table.values,
+            deletions: self.table.deletions.len() as u64,
+            bytes: self.table.bytes,
+            participants: self.participants.len() as u64 + 1,
+            ..self.counters
+        }
+    }
+
+    /// Returns the entry of a local write, if it is within the limits.
+    fn stamped(
+        &self,
+        wall_clock_ms: u64,
+        key: &str,
+        value: Option<&str>,
+        stamp: Option<u64>,
+    ) -> Result<SharedEntry, MapError> {
+        entry::check_lengths(key, value)?;
+        SharedLimit::Stamp.check(stamp.unwrap_or(0))?;
+
+        let stamp = stamp.unwrap_or_else(|| self.table.next_stamp(key, value.is_none(), wall_clock_ms));
+        let entry = SharedEntry { key: key.into(), value: value.map(Arc::from), stamp };
+        entry.check()?;
+        self.table.check_room(&entry, 1)?;
+        Ok(entry)
+    }
+
+    fn merge(&mut self, entry: &SharedEntry) -> Merged {
+        let merged = self.table.merge(entry);
+        self.counters.entries_refused += u64::from(merged == Merged::Refused);
+        merged
+    }
+
+    /// Merges entries that came by message. Returns whether all were within the hard cap.
+    fn repair(&mut self, now: Instant, entries: &[SharedEntry]) -> bool {
+        let mut has_room = true;
+        for entry in entries {
+            match self.merge(entry) {
+                Merged::Changed => {
+                    self.counters.entries_repaired += 1;
+                    self.await_gossip(now, entry);
+                }
+                Merged::Known => {}
+                Merged::Refused => has_room = false,
+            }
+        }
+        has_room
+    }
+
+    /// Plans to spread an entry, unless gossip turns out to be carrying it.
+    fn await_gossip(&mut self, now: Instant, entry: &SharedEntry) {
+        let spreading = self.spreading.get_or_insert(Spreading { at: now + SPREAD_DELAY, awaited: Some(Vec::new()) });
+        match &mut spreading.awaited {
+            Some(awaited) if awaited.len() < MAX_AWAITED => awaited.push(entry.hash()),
+            awaited => *awaited = None,
+        }
+    }
+
+    /// Makes three offers. Those to random participants spread quickly, and that to the successor leaves nobody out.
+    fn spread(&mut self) {
+        self.spreading = None;
+        let peers = [self.participants.successor(), self.participants.random_open(), self.participants.random_open()];
+        for (position, peer) in peers.iter().enumerate() {
+            if let Some(id) = peer
+                && !peers[..position].contains(peer)
+            {
+                self.send(id, Message::new(Kind::Offer));
+            }
+        }
+    }
+
+    fn send(&mut self, to: &NodeId, message: Message) {
+        let body = Message { hash: self.table.hash, is_open: self.is_open(), ..message }.encode();
+        self.counters.bytes_sent += body.len() as u64;
+        self.outputs.push(Output::Send { to: to.clone(), body });
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -248,21 +248,25 @@ impl Node {
     /// Returns the earliest deadline in the node's time, as of an input at `last_input`.
     fn next_deadline(&self, last_input: Instant) -> Option<Instant> {
         let when = |active| self.clock.when(active);
+        let of_tidings = self.tidings.as_ref().and_then(|it| it.next_due(&self.knowledge, self.usual_carrier()));
+        let of_leaving = self.leaving.as_ref().map(|leaving| leaving.next_due(last_input));
+
+        // Each deadline is derived from state, and names what `handle_timeout` calls for it.
         let deadlines = [
-            Some(self.next_round),
-            self.knowledge.own.next_deadline(),
-            self.knowledge.members.next_due().map(when),
-            self.knowledge.messages.next_due(),
-            self.exchanges.next_due().map(when),
-            self.exchanges.next_late_at(),
-            self.datagrams.next_silent_at(),
-            self.knowledge.pool.next_slow_at(),
-            self.tidings.as_ref().and_then(|tidings| tidings.next_due(&self.knowledge, self.usual_carrier())),
-            self.knowledge.pacer.due(last_input),
-            self.seed_search.due(),
-            self.own_seeds.due(),
-            self.leaving.as_ref().map(|leaving| leaving.next_due(last_input)),
-            self.next_hanging_at(last_input),
+            Some(self.next_round),                       // run_round
+            self.knowledge.own.next_deadline(),          // OwnState::expire_lifetimes
+            self.knowledge.members.next_due().map(when), // Knowledge::refresh_due
+            self.knowledge.messages.next_due(),          // run_tidings_timers, in Messenger::deliver
+            self.exchanges.next_due().map(when),         // end_overdue
+            self.exchanges.next_late_at(),               // run_tidings_timers
+            self.datagrams.next_silent_at(),             // fall_back_to_connections
+            self.knowledge.pool.next_slow_at(),          // redial_slow_exchanges
+            of_tidings,                                  // run_tidings_timers, in Tidings::wake
+            self.knowledge.pacer.due(last_input),        // release_dials, after each input
+            self.seed_search.due(),                      // search_seeds
+            self.own_seeds.due(),                        // redial_seeds
+            of_leaving,                                  // finish_farewell_if_over
+            self.next_hanging_at(last_input),            // pass_over_hanging, after each input
         ];
         deadlines.into_iter().flatten().min()
     }

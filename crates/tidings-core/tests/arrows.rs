@@ -1,6 +1,6 @@
-//! Who imports whom: no module of the crate's root needs itself by way of others, and those that both dialects share know
-//! nothing of any dialect, of the wire or of the node. The first also holds for tidings-services and the HTTP router.
-//! The driver's modules keep to the floors that its README draws.
+//! Who imports whom. The modules of the core, of its tidings dialect and of the driver keep to the floors that the
+//! documentation draws. Those of tidings-services and of the HTTP router form no cycle. The modules that both dialects
+//! share know nothing of any dialect, of the wire or of the node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -94,12 +94,34 @@ fn in_cycles(mut arrows: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String,
     }
 }
 
+/// Checks the imports against the diagram in `page` that begins with the floor `top`. A module may import only those
+/// that come after it, so there is no cycle.
+fn assert_floors(page: &str, top: &str, arrows: &BTreeMap<String, BTreeSet<String>>) {
+    let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(page)).expect("the page is here");
+    let diagram = text.lines().skip_while(|line| !line.starts_with(&format!("    {top} ")));
+    // Each line begins with the name of its floor.
+    let floors = diagram.take_while(|line| !line.is_empty());
+    let drawn: Vec<&str> = floors.flat_map(|line| line.split_whitespace().skip(1)).collect();
+    let mut sorted = drawn.clone();
+    sorted.sort_unstable();
+    assert_eq!(sorted, Vec::from_iter(arrows.keys()), "the diagram in {page} must show each module once");
+
+    // A name that the root passes on counts as wrong too, because it would hide its module.
+    let mut wrong = Vec::new();
+    for (position, module) in drawn.iter().enumerate() {
+        let above = arrows[*module].iter().filter(|imported| !drawn[position..].contains(&imported.as_str()));
+        wrong.extend(above.map(|imported| format!("{module} imports {imported}")));
+    }
+    assert!(wrong.is_empty(), "move what they share to a lower floor, or pass it as an argument: {wrong:#?}");
+}
+
 #[test]
 fn module_imports_have_no_cycles() {
-    let arrows = arrows("src", "", |module, _| module);
-    assert!(arrows["node"].contains("members"), "{arrows:?}");
-    let cycles = in_cycles(arrows);
-    assert!(cycles.is_empty(), "move what they share to a module below: {cycles:#?}");
+    let mut arrows = arrows("src", "", |module, _| module);
+    // Only files that the tests compile can name it.
+    arrows.values_mut().for_each(|named| _ = named.remove("testing"));
+    assert!(arrows["endpoint"].contains("node") && arrows["shared_map"].contains("node"), "{arrows:?}");
+    assert_floors("../../docs/architecture.md", "tools", &arrows);
 }
 
 #[test]
@@ -159,12 +181,13 @@ fn only_the_pacing_module_starts_exchanges() {
 #[test]
 fn modules_of_the_tidings_dialect_have_no_import_cycle() {
     // The detector has two layers: other modules read its state, and its prober acts on them.
-    let arrows = arrows("src/dialect/tidings", "dialect::tidings::", |module, code| {
+    let mut arrows = arrows("src/dialect/tidings", "dialect::tidings::", |module, code| {
         if module == "detector" && code.contains("impl Prober") { "prober".to_owned() } else { module }
     });
     assert!(arrows["replication"].contains("view"), "{arrows:?}");
-    let cycles = in_cycles(arrows);
-    assert!(cycles.is_empty(), "move what they share to a module below: {cycles:#?}");
+    // The dialect's own file defines these two.
+    arrows.values_mut().for_each(|named| named.retain(|name| name != "Tidings" && name != "MemberRef"));
+    assert_floors("../../docs/architecture.md", "speaks", &arrows);
 }
 
 #[test]
@@ -183,27 +206,7 @@ fn modules_of_the_services_and_of_the_router_have_no_import_cycle() {
 
 #[test]
 fn modules_of_the_driver_import_only_what_its_readme_draws_below_them() {
-    let readme = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tidings-driver/README.md");
-    let readme = fs::read_to_string(readme).expect("the README is here");
-    let diagram =
-        readme.lines().skip_while(|line| !line.starts_with("    exports ")).take_while(|line| !line.is_empty());
-    // Each line begins with the name of its floor.
-    let drawn: Vec<&str> = diagram.flat_map(|line| line.split_whitespace().skip(1)).collect();
-
     let arrows = arrows("../tidings-driver/src", "", |module, _| module);
     assert!(arrows["exchange"].contains("node"), "{arrows:?}");
-    let mut sorted = drawn.clone();
-    sorted.sort_unstable();
-    assert_eq!(sorted, Vec::from_iter(arrows.keys()), "the diagram must show each module once");
-
-    // A name that the crate's root passes on counts as wrong too, because it would hide its module.
-    let mut wrong = Vec::new();
-    for (position, module) in drawn.iter().enumerate() {
-        for imported in &arrows[*module] {
-            if !drawn[position..].contains(&imported.as_str()) {
-                wrong.push(format!("{module} imports {imported}"));
-            }
-        }
-    }
-    assert!(wrong.is_empty(), "move what they share to a lower floor, or pass it as an argument: {wrong:#?}");
+    assert_floors("../tidings-driver/README.md", "exports", &arrows);
 }

@@ -7,6 +7,7 @@ use super::Node;
 use crate::basics::error::{ConfigError, within};
 use crate::basics::protobuf::Fields;
 use crate::basics::time::{Instant, LastSeen, Moment};
+use crate::config::Dialect;
 use crate::exchange::{ExchangeId, Outcome, Purpose};
 use crate::knowledge::EventRoom;
 use crate::knowledge::confirmation::MAX_COPIES;
@@ -67,7 +68,7 @@ impl Node {
     /// serves them and they fit. It asks one member in each round.
     #[must_use]
     pub fn has_fetched_ended(&self) -> bool {
-        let tidings = self.tidings.as_ref().filter(|_| self.knowledge.dialect() == crate::Dialect::Tidings);
+        let tidings = self.tidings.as_ref().filter(|_| self.knowledge.dialect() == Dialect::Tidings);
         self.is_synced() && tidings.is_none_or(|tidings| !tidings.is_fetching_ended(&self.knowledge))
     }
 

@@ -1,4 +1,5 @@
-//! The phi-accrual failure detector: measures a node's silence in multiples of its mean heartbeat interval.
+//! The phi-accrual failure detector of aiocluster's dialect: measures a node's silence in multiples of its mean
+//! heartbeat interval.
 //!
 //! It follows "The φ Accrual Failure Detector" (Hayashibara et al., 2004) in aiocluster's simplified form: phi is the
 //! time since the last heartbeat divided by the mean interval, without a logarithm, and the mean starts from a

@@ -12,7 +12,7 @@
 //! - 18, listening on the advertised address alone: `addresses::listening_and_advertised_address_may_differ`. Here: a
 //!   node does not gossip with itself.
 //!
-//! 11 is also counted, key-value by key-value, where packing is: in `src/delta/tests.rs`.
+//! 11 is also counted, key-value by key-value, where packing is: in `src/reconcile/pack/tests.rs`.
 
 mod exchanges;
 mod key_values;

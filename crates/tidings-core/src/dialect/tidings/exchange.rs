@@ -1,4 +1,4 @@
-//! Creates and processes the messages of an exchange.
+//! Creates and processes the messages of an exchange. Its modules handle the parts of a message, and start the rounds.
 
 pub(super) mod broadcasts;
 mod compare_tables;

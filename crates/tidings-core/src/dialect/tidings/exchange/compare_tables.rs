@@ -1,4 +1,4 @@
-//! Reconciles the tables of two nodes: compares what differs, gives what is missing, and serves nodes that join.
+//! Compares the member tables of two nodes: finds what differs, gives what is missing, and serves nodes that join.
 
 use alloc::collections::BTreeSet;
 use alloc::vec;

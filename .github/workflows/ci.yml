@@ -29,7 +29,7 @@ jobs:
       - uses: actions/checkout@v5
       - run: rustup toolchain install ${{ env.RUSTUP_TOOLCHAIN }} --profile minimal --no-self-update --component clippy
       - uses: Swatinem/rust-cache@v2
-      - run: .ci/run lints oldest
+      - run: .ci/run lints
 
   # It takes longest, so it starts only if the quick checks pass.
   gate:

@@ -68,10 +68,10 @@ step_faults() {
     program tidings-faults run --program "$target/debug/tidings" --scenario={forming,late-seed,one-file,ipv6,leaving,partition}
 }
 
-# The documentation's pages and its site, with every link and command in them.
+# The documentation's pages, with every link and command in them, and the tests of xtask.
 step_site() {
     run cargo test --locked -p xtask --no-default-features
-    xtask site build --to "$target/site"
+    xtask site check
 }
 
 # Clusters in virtual time.

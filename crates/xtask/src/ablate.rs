@@ -1,8 +1,9 @@
 //! Ablation: runs the same simulated seeds with and without a rule of the protocol.
 //!
-//! The switches are planted in a copy of the core, as [mutants](crate::mutants) are. The product has none.
+//! The switches are planted in a copy of the core. The product has none.
 
 mod rules;
+mod tree;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,7 +17,7 @@ use serde_json::Value;
 use tidings_harness::{build_folder, repository};
 
 use self::rules::{COMMON, RULES, SOURCES};
-use crate::mutants::Tree;
+use self::tree::Tree;
 
 /// The figures that are compared, each with its place in the simulator's report. Less is better.
 const FIGURES: [(&str, &str); 4] = [
@@ -41,8 +42,8 @@ pub struct Args {
 /// Builds the simulator with all switches, and prints the figures of the chosen rules.
 #[allow(clippy::print_stdout, reason = "it is a command")]
 pub fn run(args: &Args) -> Result<()> {
-    let folder = build_folder().join("mutants");
-    let simulator = build(&folder)?;
+    let folder = build_folder().join("ablate");
+    let simulator = Tree::copy(&repository(), &folder, &switched(&repository())?, RULES.len())?.build_simulator()?;
     let (file, reached) = (folder.join("scenario.toml"), folder.join("reached"));
 
     for (number, rule) in RULES.iter().enumerate().filter(|(_, rule)| args.rules.iter().any(|name| name == rule.name)) {
@@ -88,29 +89,18 @@ fn switched(repository: &Path) -> Result<BTreeMap<PathBuf, String>> {
             let text = files.remove(&file).map_or_else(|| fs::read_to_string(repository.join(&file)), Ok)?;
             let count = text.matches(code).count();
             ensure!(count == 1, "{} has `{code}` {count} times; update the switch of {}", file.display(), rule.name);
-            let addition = addition.replace("OFF", &format!("crate::mutant::on({number})"));
+            let addition = addition.replace("OFF", &format!("crate::ablation::is_off({number})"));
             files.insert(file, text.replace(code, &format!("{code} {addition}")));
         }
     }
     Ok(files)
 }
 
-/// Builds the simulator in a copy of the repository, and returns its path.
-fn build(folder: &Path) -> Result<PathBuf> {
-    let files = switched(&repository())?;
-    let tree = Tree::copy(&repository(), folder, &files.keys().map(PathBuf::as_path).collect(), RULES.len())?;
-    for (file, text) in &files {
-        tree.write(file, text.as_bytes())?;
-    }
-    ensure!(tree.cargo("build").args(["-p", "tidings-sim"]).status()?.success(), "the switches do not compile");
-    Ok(tree.target.join("simulation/tidings-sim"))
-}
-
 /// Runs one seed, and returns its report. `off` is the number of the rule to leave out.
 fn simulate(simulator: &Path, scenario: &Path, seed: u64, off: Option<usize>, reached: &Path) -> Result<Value> {
     let mut command = Command::new(simulator);
     command.args(["run", "--json", "--seed", &seed.to_string(), "--scenario"]).arg(scenario);
-    command.env("MUTANTS_REACHED", reached).env("MUTANT", off.map(|number| number.to_string()).unwrap_or_default());
+    command.env("RULES_REACHED", reached).env("RULE_OFF", off.map(|number| number.to_string()).unwrap_or_default());
     let output = command.output()?;
     serde_json::from_slice(&output.stdout).with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())
 }

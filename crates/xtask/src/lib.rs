@@ -5,7 +5,5 @@ pub mod ablate;
 pub mod api;
 #[cfg(feature = "codegen")]
 pub mod codegen;
-#[cfg(unix)]
-pub mod mutants;
 pub mod released;
 pub mod site;

@@ -16,13 +16,10 @@ enum Tool {
     /// Write the core's protobuf types from the schemas in proto
     #[cfg(feature = "codegen")]
     Codegen,
-    /// Plant bugs in the core, and list those that the tests miss
-    #[cfg(unix)]
-    Mutants(xtask::mutants::Args),
     /// Unpack or build the released versions
     #[command(subcommand)]
     Released(xtask::released::Command),
-    /// Build the documentation's site, and check links and commands
+    /// Check the documentation's links, commands and code
     #[command(subcommand)]
     Site(xtask::site::Command),
 }
@@ -34,8 +31,6 @@ fn main() -> ExitCode {
         Tool::Api { json } => xtask::api::run(&json),
         #[cfg(feature = "codegen")]
         Tool::Codegen => xtask::codegen::run(),
-        #[cfg(unix)]
-        Tool::Mutants(args) => xtask::mutants::run(&args),
         Tool::Released(command) => xtask::released::run(&command),
         Tool::Site(command) => xtask::site::run(command),
     };

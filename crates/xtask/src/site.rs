@@ -1,19 +1,17 @@
-//! Builds and checks the documentation: the Markdown pages, the site generated from them, and the API reference.
+//! Checks the documentation: the Markdown pages, and the API reference.
 
 mod book;
+mod check;
 mod command;
-mod html;
 mod markdown;
 mod play;
+mod reference;
 mod runners;
 #[cfg(test)]
 mod tests;
-mod write;
 
-pub use book::{Book, Target};
+pub use book::Book;
 pub use command::{Command, run};
-pub use html::dead_links;
 pub use markdown::{Found, Page};
 pub use play::{Step, play, steps};
 pub use runners::Runners;
-pub use write::write;

@@ -18,17 +18,6 @@ pub struct Book {
     pages: BTreeMap<PathBuf, Page>,
 }
 
-/// The destination of a link.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Target {
-    /// An external URL.
-    Elsewhere,
-    /// A page's path in the repository, with an optional heading anchor.
-    Page(PathBuf, Option<String>),
-    /// Any other file or folder of the repository.
-    File(PathBuf),
-}
-
 impl Book {
     /// Reads every Markdown file below `root`. Fails if a file is unreadable or there are none.
     pub fn read(root: &Path) -> Result<Book> {
@@ -44,7 +33,7 @@ impl Book {
                 } else if kind.is_file() && path.extension().is_some_and(|extension| extension == "md") {
                     let source =
                         fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
-                    pages.insert(path.strip_prefix(root)?.to_path_buf(), Page::new(source));
+                    pages.insert(path.strip_prefix(root)?.to_path_buf(), Page::new(&source));
                 }
             }
         }
@@ -80,10 +69,10 @@ impl Book {
         self.pages.get(path)
     }
 
-    /// Resolves `link` on the page `from`. The error explains why the link is broken.
-    pub fn target(&self, from: &Path, link: &str) -> Result<Target, String> {
+    /// Follows `link` on the page `from`, unless it is an external URL. The error explains why the link is broken.
+    fn follow(&self, from: &Path, link: &str) -> Result<(), String> {
         if link.contains("://") || link.starts_with("mailto:") {
-            return Ok(Target::Elsewhere);
+            return Ok(());
         }
         let (file, anchor) = link.split_once('#').map_or((link, None), |(file, anchor)| (file, Some(anchor)));
         let path = match file {
@@ -94,14 +83,14 @@ impl Book {
             return match (self.root.join(&path).exists(), anchor) {
                 (false, _) => Err(format!("there is no {}", path.display())),
                 (true, Some(_)) => Err(format!("{} is not a page, so it has no anchors", path.display())),
-                (true, None) => Ok(Target::File(path)),
+                (true, None) => Ok(()),
             };
         };
         match anchor {
             Some(anchor) if !page.anchors.iter().any(|known| known == anchor) => {
                 Err(format!("{} has no heading #{anchor}", path.display()))
             }
-            _ => Ok(Target::Page(path, anchor.map(str::to_owned))),
+            _ => Ok(()),
         }
     }
 
@@ -109,7 +98,7 @@ impl Book {
     #[must_use]
     pub fn dead_links(&self) -> Vec<String> {
         let links = self.pages().flat_map(|(path, page)| page.links.iter().map(move |link| (path, link)));
-        let dead = links.filter_map(|(path, link)| Some((path, link, self.target(path, &link.text).err()?)));
+        let dead = links.filter_map(|(path, link)| Some((path, link, self.follow(path, &link.text).err()?)));
         dead.map(|(path, link, why)| format!("{}:{}: {}: {why}", path.display(), link.line, link.text)).collect()
     }
 }
@@ -143,10 +132,6 @@ mod tests {
         fs::write(folder.path().join("docs/page.md"), page)?;
 
         let book = Book::read(folder.path())?;
-        let from = Path::new("docs/page.md");
-        let top = Target::Page("README.md".into(), Some("top".into()));
-        assert_eq!(book.target(from, "../README.md#top"), Ok(top));
-        assert_eq!(book.target(from, "../LICENSE"), Ok(Target::File("LICENSE".into())));
         assert_eq!(
             book.dead_links(),
             [

@@ -1,28 +1,25 @@
-//! `cargo xtask site`: builds the documentation site, and checks its links and commands. See this crate's README.md.
+//! `cargo xtask site`: checks the documentation's links, commands and code. See this crate's README.md.
 
+use std::env;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, ensure};
 use clap::Subcommand;
-use tidings_harness::{Program, repository};
+use tidings_harness::Program;
 
-use super::{Book, dead_links, play, steps, write};
+use super::{Book, check, play, reference, steps};
 
 /// The page whose commands `play` runs.
 const FIRST_STEPS: &str = "docs/getting-started.md";
 /// rustdoc's own pages and source listings, whose links are not checked.
 const RUSTDOCS_OWN: [&str; 3] = ["help.html", "settings.html", "src"];
 
-/// Builds the documentation site, and checks the documentation.
+/// Checks the documentation.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Write the site, and check every link in it.
-    Build {
-        /// The output directory.
-        #[arg(long, value_name = "DIRECTORY", default_value = "target/site")]
-        to: PathBuf,
-    },
+    /// Check the pages' links and anchors, and that a test or a step covers each command and each block of Rust.
+    Check,
     /// Check every link in the API reference that 'cargo doc' has written.
     Reference {
         /// The directory that holds the API reference.
@@ -37,18 +34,18 @@ pub enum Command {
     },
 }
 
-/// Runs the command. Fails on a broken link, or on output that differs from its page.
+/// Runs the command on the checkout that contains the working directory. Fails if it finds a fault.
 pub fn run(command: Command) -> Result<()> {
-    let root = repository();
-    let book = Book::read(&root)?;
+    let here = env::current_dir()?;
+    let root = here.ancestors().find(|folder| folder.join(check::COMMANDS).is_file());
+    let root = root.with_context(|| format!("{} is not in a checkout of tidings; run this in one", here.display()))?;
+    let book = Book::read(root)?;
     match command {
-        Command::Build { to } => {
-            all_lead_somewhere(book.dead_links())?;
-            write(&book, &root, &to)?;
-            all_lead_somewhere(dead_links(&to, &[])?)?;
-            writeln!(std::io::stdout(), "{} pages, from {}", book.pages().count(), to.join("index.html").display())?;
+        Command::Check => {
+            fail_on(&[book.dead_links(), check::commands(&book, root)?, check::rust(&book, root)?].concat())?;
+            writeln!(std::io::stdout(), "checked {} pages in {}", book.pages().count(), root.display())?;
         }
-        Command::Reference { at } => all_lead_somewhere(dead_links(&at, &RUSTDOCS_OWN)?)?,
+        Command::Reference { at } => fail_on(&reference::dead_links(&at, &RUSTDOCS_OWN)?)?,
         Command::Play { program } => {
             let program = program.map_or_else(Program::build, Program::at)?;
             let page = book.page(Path::new(FIRST_STEPS)).with_context(|| format!("there is no {FIRST_STEPS}"))?;
@@ -58,9 +55,7 @@ pub fn run(command: Command) -> Result<()> {
     Ok(())
 }
 
-fn all_lead_somewhere(dead: Vec<String>) -> Result<()> {
-    if dead.is_empty() {
-        return Ok(());
-    }
-    bail!("{} links lead nowhere:\n{}", dead.len(), dead.join("\n"))
+fn fail_on(faults: &[String]) -> Result<()> {
+    ensure!(faults.is_empty(), "the documentation has these faults:\n{}", faults.join("\n"));
+    Ok(())
 }

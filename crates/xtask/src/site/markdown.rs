@@ -4,9 +4,6 @@ use std::collections::BTreeMap;
 
 use pulldown_cmark::{CodeBlockKind, Event, Options, Parser, Tag, TagEnd};
 
-/// The Markdown extensions that the pages use.
-pub(crate) const OPTIONS: Options = Options::ENABLE_TABLES;
-
 /// A piece of text from a page, with its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Found {
@@ -19,10 +16,6 @@ pub struct Found {
 /// A parsed Markdown page.
 #[derive(Clone, Debug, Default)]
 pub struct Page {
-    /// The page's Markdown source.
-    pub source: String,
-    /// The first heading.
-    pub title: String,
     /// The anchor of each heading, in order.
     pub anchors: Vec<String>,
     /// The destinations of links and images, as written.
@@ -36,25 +29,19 @@ pub struct Page {
 impl Page {
     /// Parses a page from its Markdown source.
     #[must_use]
-    pub fn new(source: String) -> Page {
+    pub fn new(source: &str) -> Page {
         let mut page = Page::default();
         let line_ends: Vec<usize> = source.match_indices('\n').map(|(at, _)| at).collect();
         let mut anchors = Anchors::default();
         let (mut heading, mut block): (Option<String>, Option<(String, Found)>) = (None, None);
-        for (event, range) in Parser::new_ext(&source, OPTIONS).into_offset_iter() {
+        for (event, range) in Parser::new_ext(source, Options::ENABLE_TABLES).into_offset_iter() {
             let found = |text: &str| Found {
                 text: text.to_owned(),
                 line: line_ends.partition_point(|end| *end < range.start) + 1,
             };
             match event {
                 Event::Start(Tag::Heading { .. }) => heading = Some(String::new()),
-                Event::End(TagEnd::Heading(_)) => {
-                    let text = heading.take().unwrap_or_default();
-                    page.anchors.push(anchors.of(&text));
-                    if page.title.is_empty() {
-                        page.title = text;
-                    }
-                }
+                Event::End(TagEnd::Heading(_)) => page.anchors.extend(heading.take().map(|text| anchors.of(&text))),
                 Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) => {
                     page.links.push(found(&dest_url));
                 }
@@ -80,7 +67,6 @@ impl Page {
                 _ => {}
             }
         }
-        page.source = source;
         page
     }
 }
@@ -108,10 +94,8 @@ mod tests {
     #[test]
     fn markdown_parser_extracts_anchors_links_and_code() {
         let page = Page::new(
-            "# A `b`, c_d\n\n[x](y.md#z) ![](p.png)\n\n    one\n    two\n\n```sh\nthree\n```\n\n## Same\n\n## Same\n"
-                .into(),
+            "# A `b`, c_d\n\n[x](y.md#z) ![](p.png)\n\n    one\n    two\n\n```sh\nthree\n```\n\n## Same\n\n## Same\n",
         );
-        assert_eq!(page.title, "A b, c_d");
         assert_eq!(page.anchors, ["a-b-c_d", "same", "same-1"]);
         let links: Vec<_> = page.links.iter().map(|link| (link.text.as_str(), link.line)).collect();
         assert_eq!(links, [("y.md#z", 3), ("p.png", 3)]);

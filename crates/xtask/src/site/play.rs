@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn console_blocks_parse_into_commands_and_expected_output() {
-        let page = Page::new("```console\n$ one\n$ two\nNODE 4s 90da541\n```\n\n```sh\n$ three\n```\n".into());
+        let page = Page::new("```console\n$ one\n$ two\nNODE 4s 90da541\n```\n\n```sh\n$ three\n```\n");
         let [one, two] = &steps(&page)[..] else { panic!("{:?}", steps(&page)) };
         assert_eq!((one.command.line, one.output.len()), (2, 0));
         assert_eq!((two.command.text.as_str(), two.command.line), ("two", 3));

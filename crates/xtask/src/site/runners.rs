@@ -112,7 +112,7 @@ mod tests {
             "Run `cargo test -p a`, and see `tidings`.\n\n    $ tidings members\n    tidings = {{ path = \"x\" }}\n    one\n\n\
              ```sh\ncargo build \\\n    --release\n```\n\n```{PLAYED}\n$ tidings keys\n```\n"
         );
-        let found: Vec<_> = commands(&Page::new(source)).map(|command| command.text).collect();
+        let found: Vec<_> = commands(&Page::new(&source)).map(|command| command.text).collect();
         assert_eq!(found, ["tidings members", "cargo build     --release", "cargo test -p a"]);
     }
 }

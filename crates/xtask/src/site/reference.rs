@@ -1,4 +1,4 @@
-//! Checks the links in a folder of HTML, such as the site or rustdoc's output.
+//! Checks the links in the API reference, as rustdoc has written it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -14,7 +14,7 @@ const OTHERS: [&str; 2] = ["id=\"trait-implementations\"", "id=\"blanket-impleme
 
 /// Returns every broken link as `DOCUMENT: LINK: reason`, except in the `skipped` documents and folders. External links
 /// are not followed. Fails if a document is unreadable or there are none.
-pub fn dead_links(folder: &Path, skipped: &[&str]) -> Result<Vec<String>> {
+pub(super) fn dead_links(folder: &Path, skipped: &[&str]) -> Result<Vec<String>> {
     let mut documents = BTreeMap::new();
     let mut folders = vec![folder.to_path_buf()];
     while let Some(folder) = folders.pop() {

@@ -14,10 +14,8 @@ const COMMAND: &str = "cargo xtask codegen";
 
 const PACKETS: Schema = Schema { source: "proto/tidings.proto", output: "crates/tidings-core/src/wire/generated.rs" };
 
-const SHARED_MAP: Schema = Schema {
-    source: "proto/shared_map.proto",
-    output: "crates/tidings-core/src/shared_map/replica/wire/generated.rs",
-};
+const SHARED_MAP: Schema =
+    Schema { source: "proto/shared_map.proto", output: "crates/tidings-core/src/shared_map/replica/wire/generated.rs" };
 
 const SCHEMAS: [Schema; 2] = [PACKETS, SHARED_MAP];
 

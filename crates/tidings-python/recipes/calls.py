@@ -231,7 +231,7 @@ async def measure(host: Host, stack: AsyncExitStack) -> list[str]:
 async def main() -> None:
     shell("ip link set lo up; ip link add switch up address 02:00:00:00:00:01 type bridge")
     shell(f"ip address add {SWITCH}/24 dev switch")
-    # Everything is local, and grpcio and httpx would obey these.
+    # Everything is local, and the controls would obey these.
     for variable in [name for name in os.environ if name.lower().endswith("_proxy")]:
         del os.environ[variable]
 

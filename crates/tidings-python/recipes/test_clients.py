@@ -1,6 +1,7 @@
 """Which addresses the clients of docs/python.md try, and which calls they repeat. calls.py has the real faults."""
 
 import asyncio
+import os
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager
@@ -134,6 +135,24 @@ def test_answered_call_is_not_repeated(library: str, answer: bytes | None, listi
 
     asyncio.run(main())
     assert executed == 30
+
+
+@pytest.mark.parametrize("library", LIBRARIES)
+def test_proxy_of_the_environment_is_ignored(
+    library: str, listing: Listing, closed: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for variable in [name for name in os.environ if name.lower().endswith("_proxy")]:
+        monkeypatch.delenv(variable)
+    monkeypatch.setenv("http_proxy", f"http://{closed}")
+
+    async def handle() -> bytes:
+        return b"done"
+
+    async def main() -> None:
+        async with server(library, handle) as address, printed(library, PATIENCE) as call:
+            assert await call(listing.of(address)) == b"done"
+
+    asyncio.run(main())
 
 
 @pytest.mark.parametrize("library", LIBRARIES)

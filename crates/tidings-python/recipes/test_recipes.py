@@ -204,6 +204,13 @@ def test_gunicorn_offers_its_tcp_listener_behind_a_unix_socket(host: Host) -> No
     assert [instance.address[1] for instance in web.load()] == [host.port]
 
 
+@pytest.mark.parametrize("listener", ["unix:web.sock", "0.0.0.0:8080 --reuse-port"])
+def test_gunicorn_says_that_it_needs_a_tcp_listener(host: Host, listener: str) -> None:
+    host.serve(GUNICORN.replace("0.0.0.0:8080", listener))
+    assert host.server.wait(PATIENCE) != 0
+    assert "give --bind a TCP address" in host.log("server")
+
+
 @pytest.mark.parametrize("command", WITH_WORKERS)
 def test_server_workers_join_and_leave_on_reload(host: Host, command: str) -> None:
     host.serve(command)

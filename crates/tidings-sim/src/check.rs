@@ -48,7 +48,7 @@ use crate::fault::FaultKind;
 use crate::host_fault::HostFault;
 use crate::random::Random;
 use crate::scenario::{Checks, Scenario};
-use crate::world::World;
+use crate::world::{World, address};
 
 /// The maximum number of nodes that sampled checks watch.
 const MAX_WATCHED: usize = 32;
@@ -255,7 +255,7 @@ impl Checker {
         }
         invariants::isolation(present, replica).map_err(|found| broken_invariant(world, found))?;
         let name = present.id().name();
-        let past = self.final_states.range(NodeId::new(name, 0, crate::address(0))..).map(|(_, node)| node);
+        let past = self.final_states.range(NodeId::new(name, 0, address(0))..).map(|(_, node)| node);
         let past = past.take_while(|node| node.id().name() == name).filter(|node| node.id() != present.id());
         for owner in past.chain([present]).filter(|owner| !self.history.is_doubtful(owner.id())) {
             invariants::ownership(owner, replica).map_err(|found| broken_invariant(world, found))?;

@@ -6,26 +6,11 @@ use bytes::Bytes;
 use tidings_core::{Dialect, ExchangeId, ExchangeTimeouts, Instant, Node, NodeId, Via};
 
 use crate::costs::Handshake;
+use crate::link::Side;
 
 /// Identifies a connection. Ids are never reused within a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ConnectionId(u64);
-
-/// One end of a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Side {
-    Dialler,
-    Acceptor,
-}
-
-impl Side {
-    pub(crate) fn other(self) -> Side {
-        match self {
-            Side::Dialler => Side::Acceptor,
-            Side::Acceptor => Side::Dialler,
-        }
-    }
-}
 
 #[derive(Clone, Debug)]
 pub(crate) struct End {

@@ -12,8 +12,8 @@ use tidings_core::{DecodeLimits, Instant, PeerIdentity};
 
 use crate::clock::Clock;
 use crate::forgery::Forged;
-use crate::queue::SimEvent;
 use crate::stranger::Actor;
+use crate::world::event::SimEvent;
 
 /// The state of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tidings_core::Instant;
 
-use crate::plan::Action;
 use crate::scenario::Scenario;
 use crate::text::{Who, duration};
 
@@ -55,18 +53,5 @@ impl HostFault {
             return Err(format!("at is {at:?}, but the run ends after {end:?}; set an earlier at or a longer for"));
         }
         self.who.check("who", scenario.nodes, false)
-    }
-
-    /// Returns the timed actions of this fault for these nodes.
-    pub(crate) fn plan(&self, who: &[usize]) -> Vec<(Instant, Action)> {
-        let at = Instant::ZERO + self.at;
-        let of_node = |node: usize| match self.kind {
-            HostFaultKind::Reject { duration } => {
-                vec![(at, Action::Fence(node, true)), (at + duration, Action::Fence(node, false))]
-            }
-            HostFaultKind::ClockBack { by } => vec![(at, Action::ClockBack(node, by))],
-            HostFaultKind::Replace { down } => vec![(at, Action::PowerOff(node)), (at + down, Action::Replace(node))],
-        };
-        who.iter().copied().flat_map(of_node).collect()
     }
 }

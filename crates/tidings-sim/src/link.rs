@@ -13,6 +13,22 @@ use crate::random::Random;
 use crate::text::parse_duration;
 use crate::uplink::Bottleneck;
 
+/// One end of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Side {
+    Dialler,
+    Acceptor,
+}
+
+impl Side {
+    pub(crate) fn other(self) -> Side {
+        match self {
+            Side::Dialler => Side::Acceptor,
+            Side::Acceptor => Side::Dialler,
+        }
+    }
+}
+
 /// The latency of a packet, evenly distributed between `min` and `max`. With the probability `tail`, it doubles, then
 /// doubles again with the same probability, and so on, up to a factor of 64.
 ///

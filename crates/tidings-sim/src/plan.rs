@@ -7,8 +7,9 @@ use tidings_core::Instant;
 use crate::fault::{Fault, FaultKind, Generation};
 use crate::forgery::Forgery;
 use crate::host::Refuser;
+use crate::host_fault::{HostFault, HostFaultKind};
+use crate::hosts::Quota;
 use crate::random::Random;
-use crate::setup::Quota;
 use crate::world::{Listens, QuotaId};
 
 /// Identifies a process that a fault adds to the scenario's nodes, by the fault and a number within that fault.
@@ -120,6 +121,21 @@ impl Fault {
             }
         }
         (who, plan)
+    }
+}
+
+impl HostFault {
+    /// Returns the timed actions of this fault for these nodes.
+    pub(crate) fn plan(&self, who: &[usize]) -> Vec<(Instant, Action)> {
+        let at = Instant::ZERO + self.at;
+        let of_node = |node: usize| match self.kind {
+            HostFaultKind::Reject { duration } => {
+                vec![(at, Action::Fence(node, true)), (at + duration, Action::Fence(node, false))]
+            }
+            HostFaultKind::ClockBack { by } => vec![(at, Action::ClockBack(node, by))],
+            HostFaultKind::Replace { down } => vec![(at, Action::PowerOff(node)), (at + down, Action::Replace(node))],
+        };
+        who.iter().copied().flat_map(of_node).collect()
     }
 }
 

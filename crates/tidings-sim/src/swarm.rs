@@ -317,7 +317,7 @@ fn smaller_scenarios(scenario: &Scenario, report: &Report) -> Vec<Scenario> {
 mod tests {
     use super::*;
     use crate::check::Rule;
-    use crate::setup::{Hosts, Quota};
+    use crate::hosts::{Hosts, Quota};
 
     #[test]
     fn swarm_scenarios_are_valid_and_round_trip() {

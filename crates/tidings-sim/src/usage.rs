@@ -8,9 +8,9 @@ use tidings_core::wire::tidings::hash_of;
 use tidings_core::{Instant, Node, NodeId};
 
 use crate::host::Spent;
+use crate::hosts::Hosts;
 use crate::measure::{Measure, Percentiles};
 use crate::scenario::Scenario;
-use crate::setup::Hosts;
 use crate::world::World;
 
 /// The length of [`HostReport::before`].

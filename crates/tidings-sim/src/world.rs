@@ -1,6 +1,7 @@
 //! The simulated world: hosts, links, a clock and the queue of events.
 
 mod datagram;
+pub(crate) mod event;
 mod exchange;
 mod introduce;
 mod late_openings;
@@ -26,15 +27,16 @@ use tidings_core::wire::aiocluster::NodeDigest;
 use tidings_core::{Address, Event, Instant, Node, NodeId, Outcome, Response, Transmit, invariants};
 
 use self::late_openings::LateOpenings;
-use crate::connection::{Connections, Dial, Side};
+use crate::connection::{Connections, Dial};
 use crate::costs;
 use crate::host::{Host, Middlebox, Process, Program};
-use crate::link::{LinkConfig, Network};
+use crate::link::{LinkConfig, Network, Side};
 use crate::processor::Processor;
-use crate::queue::{Queue, SimEvent};
+use crate::queue::Queue;
 use crate::random::Random;
 use crate::stranger::Actor;
 use crate::trace::{Note, Trace};
+use crate::world::event::SimEvent;
 
 pub(crate) use datagram::Post;
 pub use introduce::Introduction;

@@ -7,7 +7,8 @@ use std::fmt;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, IntoDeserializer, MapAccess, Visitor};
 
-use super::{Hosts, Setup};
+use super::Setup;
+use crate::hosts::Hosts;
 use crate::scenario::Scenario;
 
 impl<'de> Deserialize<'de> for Setup {

@@ -4,10 +4,10 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::host::Middlebox;
+use crate::hosts::Hosts;
 use crate::link::Detour;
 use crate::random::Random;
 use crate::scenario::Scenario;
-use crate::setup::Hosts;
 use crate::world::World;
 
 /// The largest datagram payload that still fits in 1,200 bytes after encryption.

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use super::count;
 use crate::fault::FaultKind;
+use crate::hosts::{Hosts, Quota};
 use crate::random::Random;
 use crate::scenario::Scenario;
-use crate::setup::{Hosts, Quota, Setup};
+use crate::setup::Setup;
 use crate::text::Who;
 
 /// Puts a scenario on realistic hosts, with quotas for half of the seeds. A third of those have almost no other faults,

@@ -6,10 +6,11 @@ use tidings_core::Dialect;
 
 use super::{count, once};
 use crate::fault::{Fault, FaultKind, Generation};
+use crate::hosts::{Hosts, Quota};
 use crate::link::{Latency, LinkConfig};
 use crate::random::Random;
 use crate::scenario::{Scenario, Workload};
-use crate::setup::{Hosts, Quota, Setup};
+use crate::setup::Setup;
 use crate::text::Who;
 
 /// When the outage begins. The nodes have measured their links by then.

@@ -7,10 +7,11 @@ use tidings_core::Dialect;
 use super::{count, once};
 use crate::fault::{Fault, FaultKind};
 use crate::host_fault::{HostFault, HostFaultKind};
+use crate::hosts::Hosts;
 use crate::link::{Latency, LinkConfig};
 use crate::random::Random;
 use crate::scenario::{Scenario, Workload};
-use crate::setup::{Hosts, Setup};
+use crate::setup::Setup;
 use crate::text::Who;
 use crate::uplink::Uplink;
 

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use crate::hosts::WriteRate;
 use crate::random::Random;
-use crate::setup::{Setup, WriteRate};
+use crate::setup::Setup;
 
 use super::count;
 

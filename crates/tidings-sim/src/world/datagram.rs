@@ -10,9 +10,9 @@ use super::World;
 use crate::costs;
 use crate::host::Program;
 use crate::link::{Delivery, Detour};
-use crate::queue::SimEvent;
 use crate::trace::{Note, PART, header_len};
 use crate::uplink::Bottleneck;
+use crate::world::event::SimEvent;
 
 /// A datagram that would take longer is lost, unless an uplink queues it or the network
 /// [holds it back](crate::Network::delay_datagrams).

@@ -6,12 +6,12 @@ use bytes::Bytes;
 use tidings_core::{ExchangeId, Next, Outcome, PeerIdentity, Via, invariants};
 
 use super::World;
-use crate::connection::{ConnectionId, Dial, Dialler, Side};
+use crate::connection::{ConnectionId, Dial, Dialler};
 use crate::costs;
 use crate::host::Program;
-use crate::link::Delivery;
-use crate::queue::{Arrival, Copy, SimEvent};
+use crate::link::{Delivery, Side};
 use crate::trace::Note;
+use crate::world::event::{Arrival, Copy, SimEvent};
 
 impl World {
     pub(super) fn dial(&mut self, from: usize, to: usize, dial: Dial) {

@@ -4,10 +4,11 @@ use bytes::Bytes;
 use tidings_core::{Handshake, PeerIdentity};
 
 use super::World;
-use crate::connection::{ConnectionId, Content, Side};
+use crate::connection::{ConnectionId, Content};
 use crate::costs::{self, Step};
-use crate::queue::SimEvent;
+use crate::link::Side;
 use crate::trace::Note;
+use crate::world::event::SimEvent;
 
 /// The maximum number of TLS tickets that a node keeps per peer. Each ticket resumes one connection.
 const MOST_TICKETS: u8 = 8;

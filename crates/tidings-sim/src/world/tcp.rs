@@ -7,11 +7,11 @@ use std::time::Duration;
 use tidings_core::Instant;
 
 use super::World;
-use crate::connection::{ConnectionId, Content, Flight, Side, State};
+use crate::connection::{ConnectionId, Content, Flight, State};
 use crate::host::Process;
-use crate::link::Delivery;
-use crate::queue::{Arrival, Copy, SimEvent};
+use crate::link::{Delivery, Side};
 use crate::trace::Note;
+use crate::world::event::{Arrival, Copy, SimEvent};
 
 /// The size of the IPv4 and TCP headers, with timestamps. A SYN has more options.
 const HEADERS: usize = 52;

@@ -8,8 +8,8 @@ use super::World;
 use crate::costs;
 use crate::host::{Host, Spent};
 use crate::processor::Processor;
-use crate::queue::SimEvent;
 use crate::trace::Note;
+use crate::world::event::SimEvent;
 
 /// The maximum number of unread datagrams per process: the number of short ones that Linux's default buffer holds.
 const MOST_DATAGRAMS: usize = 256;

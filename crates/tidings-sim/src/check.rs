@@ -44,9 +44,9 @@ pub(crate) use runs::Runs;
 pub(crate) use troubles::Trouble;
 pub use violation::{Rule, Violation};
 
-use crate::fault::FaultKind;
-use crate::host_fault::HostFault;
 use crate::random::Random;
+use crate::scenario::fault::FaultKind;
+use crate::scenario::host_fault::HostFault;
 use crate::scenario::{Checks, Scenario};
 use crate::world::{World, address};
 

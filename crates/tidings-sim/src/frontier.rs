@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::fault::{Fault, FaultKind};
-use crate::link::LinkConfig;
 use crate::measure::Percentiles;
+use crate::net::LinkConfig;
+use crate::run::run_with_tap;
+use crate::scenario::fault::{Fault, FaultKind};
 use crate::scenario::{Checks, Protocol, Scenario, ScenarioError};
-use crate::simulation::run_with_tap;
 use crate::text::{Who, duration, optional_duration};
 
 use self::shadow::Shadow;

@@ -5,7 +5,7 @@
 //! replay every failure as often as you need.
 //!
 //! - [`World`] is the cluster for your own tests: add nodes, let time pass, and crash, pause, cut off or heal them.
-//! - [`Scenario`] describes a run as data. [`run`] executes it and checks the core's invariants, the key-values
+//! - [`Scenario`] describes a run as data. [`run()`] executes it and checks the core's invariants, the key-values
 //!   against what their owners wrote, and the nodes' events. Its [`Report`] contains the measurements.
 //! - [`Setup`] puts a scenario on realistic [`Hosts`], with processor time, quotas and TCP's retransmissions.
 //! - [`Network`], [`Queue`] and [`Measure`] are the links, the event queue and the measurements on their own, so that
@@ -23,62 +23,43 @@
 //! Only the command needs the feature `cli`, which is on by default.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-mod check;
-mod clock;
-mod connection;
-mod costs;
-mod fault;
-mod forgery;
-pub mod frontier;
-mod host;
-mod host_fault;
-mod hosts;
-mod link;
-mod measure;
 #[cfg(feature = "cli")]
-mod ordinary;
+mod campaigns;
+mod check;
+pub mod frontier;
+mod measure;
+mod net;
 mod outcome;
-mod plan;
-mod processor;
-mod queue;
 mod random;
+mod run;
 #[cfg(feature = "runtime")]
 pub mod runtime;
 mod scenario;
-mod setup;
-mod simulation;
-mod staleness;
-mod stranger;
 pub mod swarm;
 mod text;
-mod trace;
-mod uplink;
-mod usage;
-#[cfg(feature = "cli")]
-mod users;
 mod world;
 
 pub use check::{Rule, Violation};
-pub use fault::{Fault, FaultKind, Generation};
-pub use forgery::{ForgedStatus, Forgery};
-pub use host::{Middlebox, Process, Refuser};
-pub use host_fault::{HostFault, HostFaultKind};
-pub use hosts::{Hosts, Quota, WriteRate};
-pub use link::{Delivery, Detour, Latency, LinkConfig, Network};
+pub use measure::staleness::Staleness;
+pub use measure::usage::{Crash, FalseDeaths, HostReport, Usage};
 pub use measure::{FalsePositives, Measure, Percentiles, Sample};
+pub use net::queue::Queue;
+pub use net::uplink::Uplink;
+pub use net::{Delivery, Detour, Latency, LinkConfig, Network};
 pub use outcome::Report;
-pub use queue::Queue;
 pub use random::Random;
+pub use run::setup::Setup;
+pub use run::{RunOptions, run, run_with};
+pub use scenario::fault::{Fault, FaultKind, Generation};
+pub use scenario::host_fault::{HostFault, HostFaultKind};
+pub use scenario::hosts::{Hosts, Quota, WriteRate};
 pub use scenario::{Checks, Protocol, Scenario, ScenarioError, Workload};
-pub use setup::Setup;
-pub use simulation::{RunOptions, run, run_with};
-pub use staleness::Staleness;
-pub use stranger::{ForgedAddress, ForgedGeneration, Holding, Lie, Stranger};
 pub use text::{Share, Who};
 pub use tidings_core::record::{self, play, replay};
-pub use trace::PacketText;
-pub use uplink::Uplink;
-pub use usage::{Crash, FalseDeaths, HostReport, Usage};
+pub use world::forgery::{ForgedStatus, Forgery};
+pub use world::host::{Middlebox, Process, Refuser};
+pub use world::stranger::{ForgedAddress, ForgedGeneration, Holding, Lie, Stranger};
+pub use world::trace::PacketText;
 pub use world::{Introduction, Listens, QuotaId, Traffic, World, address};
 
 /// Parts that the `tidings-sim` command and this crate's tests use. They can change in any release.
@@ -91,12 +72,12 @@ pub mod internal {
     /// The simulation behind `tidings-sim ordinary`.
     #[cfg(feature = "cli")]
     pub mod ordinary {
-        pub use crate::ordinary::{Farewells, Outcome, run};
+        pub use crate::campaigns::ordinary::{Farewells, Outcome, run};
     }
 
     /// The simulations behind `tidings-sim users`.
     #[cfg(feature = "cli")]
     pub mod users {
-        pub use crate::users::{Guarantee, Outcome, routing, run};
+        pub use crate::campaigns::users::{Guarantee, Outcome, routing, run};
     }
 }

@@ -1,5 +1,8 @@
 //! Measurements of a run.
 
+pub(crate) mod staleness;
+pub(crate) mod usage;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -4,9 +4,9 @@ use serde::Serialize;
 use tidings_core::Dialect;
 
 use crate::check::Rule;
+use crate::measure::staleness::Staleness;
+use crate::measure::usage::HostReport;
 use crate::measure::{Percentiles, Sample};
-use crate::staleness::Staleness;
-use crate::usage::HostReport;
 
 /// The results of a run. Serialises to one JSON object.
 #[derive(Clone, Debug, Serialize)]

@@ -1,12 +1,17 @@
 //! Scenarios: complete descriptions of a run, as data.
 
+pub(crate) mod fault;
+pub(crate) mod host_fault;
+pub(crate) mod hosts;
+pub(crate) mod plan;
+
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tidings_core::{Address, Config, Dialect, Instant, NodeId};
 
-use crate::fault::{Fault, FaultKind};
-use crate::link::LinkConfig;
+use self::fault::{Fault, FaultKind};
+use crate::net::LinkConfig;
 use crate::text::{Who, duration, optional_duration};
 use crate::world::address;
 

@@ -10,13 +10,13 @@ mod writes;
 
 use std::time::Duration;
 
-use crate::fault::{Fault, FaultKind, Generation};
-use crate::link::{Latency, LinkConfig};
+use crate::net::{Latency, LinkConfig};
 use crate::outcome::Report;
 use crate::random::Random;
+use crate::run::run_and_catch;
+use crate::run::setup::Setup;
+use crate::scenario::fault::{Fault, FaultKind, Generation};
 use crate::scenario::{Checks, Protocol, Scenario, ScenarioError, Workload};
-use crate::setup::Setup;
-use crate::simulation::run_and_catch;
 use crate::text::Who;
 
 /// Generates the scenario of a seed: the number of nodes, their settings, and the faults.
@@ -198,7 +198,7 @@ fn kind(random: &mut Random, nodes: usize, longest: Duration) -> FaultKind {
     }
 }
 
-/// Like [`run`](crate::run), but a panic ends the run as a violation, with the panic's text.
+/// Like [`run`](crate::run()), but a panic ends the run as a violation, with the panic's text.
 ///
 /// # Errors
 /// Returns an error if the scenario is invalid.
@@ -317,7 +317,7 @@ fn smaller_scenarios(scenario: &Scenario, report: &Report) -> Vec<Scenario> {
 mod tests {
     use super::*;
     use crate::check::Rule;
-    use crate::hosts::{Hosts, Quota};
+    use crate::scenario::hosts::{Hosts, Quota};
 
     #[test]
     fn swarm_scenarios_are_valid_and_round_trip() {

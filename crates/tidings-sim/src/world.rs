@@ -1,19 +1,27 @@
 //! The simulated world: hosts, links, a clock and the queue of events.
 
+mod clock;
+mod connection;
+mod costs;
 mod datagram;
-pub(crate) mod event;
+mod event;
 mod exchange;
+pub(crate) mod forgery;
+pub(crate) mod host;
 mod introduce;
 mod late_openings;
 mod listeners;
 mod machine;
 mod middlebox;
+mod processor;
 mod protection;
 mod record;
 mod refusal;
+pub(crate) mod stranger;
 mod tcp;
 #[cfg(test)]
 mod tests;
+pub(crate) mod trace;
 mod user;
 mod work;
 
@@ -26,17 +34,16 @@ use std::time::Duration;
 use tidings_core::wire::aiocluster::NodeDigest;
 use tidings_core::{Address, Event, Instant, Node, NodeId, Outcome, Response, Transmit, invariants};
 
+use self::connection::{Connections, Dial};
+use self::event::SimEvent;
+use self::host::{Host, Middlebox, Process, Program};
 use self::late_openings::LateOpenings;
-use crate::connection::{Connections, Dial};
-use crate::costs;
-use crate::host::{Host, Middlebox, Process, Program};
-use crate::link::{LinkConfig, Network, Side};
-use crate::processor::Processor;
-use crate::queue::Queue;
+use self::processor::Processor;
+use self::stranger::Actor;
+use self::trace::{Note, Trace};
+use crate::net::queue::Queue;
+use crate::net::{LinkConfig, Network, Side};
 use crate::random::Random;
-use crate::stranger::Actor;
-use crate::trace::{Note, Trace};
-use crate::world::event::SimEvent;
 
 pub(crate) use datagram::Post;
 pub use introduce::Introduction;

@@ -7,9 +7,9 @@ use std::time::Duration;
 use tidings_core::{Instant, Liveness, NodeId};
 
 use super::runs::Runs;
-use crate::fault::FaultKind;
-use crate::host_fault::{HostFault, HostFaultKind};
 use crate::scenario::Scenario;
+use crate::scenario::fault::FaultKind;
+use crate::scenario::host_fault::{HostFault, HostFaultKind};
 use crate::world::World;
 
 /// Limits on how long nodes may remember a run after it has ended.

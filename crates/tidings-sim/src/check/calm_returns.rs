@@ -6,8 +6,8 @@ use tidings_core::Instant;
 
 use super::troubles::Trouble;
 use super::{Rule, Violation};
+use crate::net::uplink::Uplink;
 use crate::scenario::Scenario;
-use crate::uplink::Uplink;
 use crate::world::World;
 
 /// The time after the end of the last fault from which traffic must be low.

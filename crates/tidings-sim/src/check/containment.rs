@@ -7,9 +7,9 @@ use std::time::Duration;
 use tidings_core::{EventKind, Instant, NodeId};
 
 use super::{Rule, Violation};
-use crate::fault::{Fault, FaultKind};
 use crate::measure::Measure;
 use crate::scenario::Scenario;
+use crate::scenario::fault::{Fault, FaultKind};
 use crate::text::Who;
 use crate::world::World;
 

@@ -8,8 +8,8 @@ use tidings_core::{EventKind, Instant, NodeId};
 
 use super::Runs;
 use super::violation::{Rule, Violation};
-use crate::fault::FaultKind;
 use crate::scenario::Scenario;
+use crate::scenario::fault::FaultKind;
 use crate::world::World;
 
 /// The maximum number of running nodes that may be missing from some node's live set while one stranger lies.

@@ -6,10 +6,10 @@ use tidings_core::{EventKind, NodeId};
 
 use super::Runs;
 use super::violation::{Rule, Violation};
-use crate::fault::FaultKind;
 use crate::scenario::Scenario;
-use crate::stranger::Lie;
+use crate::scenario::fault::FaultKind;
 use crate::world::World;
+use crate::world::stranger::Lie;
 
 /// Checks the precedence rule in scenarios whose only faults are nodes that end, come and go, or are invented by
 /// strangers.

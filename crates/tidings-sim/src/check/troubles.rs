@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tidings_core::Instant;
 
-use crate::fault::{Fault, FaultKind};
-use crate::host_fault::{HostFault, HostFaultKind};
+use crate::scenario::fault::{Fault, FaultKind};
+use crate::scenario::host_fault::{HostFault, HostFaultKind};
 
 /// The longest stall during which the dead still have to go.
 const LONGEST_STALL: Duration = Duration::from_secs(10);

@@ -13,8 +13,8 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::tcp::{Balancer, Connection, Flight, Host};
 use super::udp::Datagram;
-use crate::link::{Delivery, LinkConfig, Network};
-use crate::queue::Queue;
+use crate::net::queue::Queue;
+use crate::net::{Delivery, LinkConfig, Network};
 use crate::random::Random;
 
 thread_local! {

@@ -15,7 +15,7 @@ use tidings_core::Instant;
 use super::engine::{self, Carrier, Engine, Program};
 use super::executor::{Crash, Delay, Executor};
 use super::tcp::Balancer;
-use crate::link::{Latency, LinkConfig};
+use crate::net::{Latency, LinkConfig};
 use crate::random::Random;
 
 /// The host on which [`Sim::block_on`] runs.

@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 use futures_io::{AsyncRead, AsyncWrite};
 
 use super::engine::{self, Engine};
-use crate::link::Side;
+use crate::net::Side;
 
 /// A listening socket. Dropping it frees its port and resets connections that were not accepted yet.
 #[derive(Debug)]

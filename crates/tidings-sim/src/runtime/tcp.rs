@@ -13,7 +13,7 @@ use tidings_core::Instant;
 
 use super::engine::{Carrier, Engine, SimEvent, Waiting};
 use super::udp::Bound;
-use crate::link::{Delivery, Side};
+use crate::net::{Delivery, Side};
 
 /// The maximum number of bytes that have been sent but not yet read by the peer.
 const WINDOW: usize = 256 << 10;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use tidings_driver::DatagramSocket;
 
 use super::engine::{self, Carrier, Engine, SimEvent, Waiting};
-use crate::link::Delivery;
+use crate::net::Delivery;
 
 /// The size of the IP and UDP headers.
 const HEADERS: usize = 28;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::random::Random;
-use crate::setup::Setup;
+use crate::run::setup::Setup;
 
 /// Turns on connection reuse for seven seeds in eight. A third of those have no datagrams, and half have proxies, NATs
 /// or both, with an idle timeout between a third of a round and 30 rounds.

@@ -1,7 +1,7 @@
 //! Adds misdirected and late datagrams, for the third edition of the swarm.
 
 use crate::random::Random;
-use crate::setup::Setup;
+use crate::run::setup::Setup;
 
 /// Half of the seeds get late datagrams, and a third get addresses whose datagrams reach the wrong host.
 pub(super) fn with_strays(mut setup: Setup) -> Setup {

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use super::count;
-use crate::fault::FaultKind;
-use crate::hosts::{Hosts, Quota};
 use crate::random::Random;
+use crate::run::setup::Setup;
 use crate::scenario::Scenario;
-use crate::setup::Setup;
+use crate::scenario::fault::FaultKind;
+use crate::scenario::hosts::{Hosts, Quota};
 use crate::text::Who;
 
 /// Puts a scenario on realistic hosts, with quotas for half of the seeds. A third of those have almost no other faults,

@@ -5,12 +5,12 @@ use std::time::Duration;
 use tidings_core::Dialect;
 
 use super::{count, once};
-use crate::fault::{Fault, FaultKind, Generation};
-use crate::hosts::{Hosts, Quota};
-use crate::link::{Latency, LinkConfig};
+use crate::net::{Latency, LinkConfig};
 use crate::random::Random;
+use crate::run::setup::Setup;
+use crate::scenario::fault::{Fault, FaultKind, Generation};
+use crate::scenario::hosts::{Hosts, Quota};
 use crate::scenario::{Scenario, Workload};
-use crate::setup::Setup;
 use crate::text::Who;
 
 /// When the outage begins. The nodes have measured their links by then.

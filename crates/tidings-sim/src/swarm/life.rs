@@ -4,14 +4,14 @@
 use std::time::Duration;
 
 use super::count;
-use crate::fault::{Fault, FaultKind, Generation};
-use crate::forgery::{ForgedStatus, Forgery};
-use crate::link::{Latency, LinkConfig};
+use crate::net::{Latency, LinkConfig};
 use crate::random::Random;
 use crate::scenario::Scenario;
-use crate::stranger::{BEYOND_WHAT_IS_WRITTEN, ForgedAddress, ForgedGeneration, Lie};
+use crate::scenario::fault::{Fault, FaultKind, Generation};
 use crate::text::Who;
 use crate::world::Listens;
+use crate::world::forgery::{ForgedStatus, Forgery};
+use crate::world::stranger::{BEYOND_WHAT_IS_WRITTEN, ForgedAddress, ForgedGeneration, Lie};
 
 /// Adds the condition that the scenario's seed selects. The remainders are chosen so that the seeds in
 /// `regressions.txt` keep their scenarios.

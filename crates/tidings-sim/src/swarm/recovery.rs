@@ -5,15 +5,15 @@ use std::time::Duration;
 use tidings_core::Dialect;
 
 use super::{count, once};
-use crate::fault::{Fault, FaultKind};
-use crate::host_fault::{HostFault, HostFaultKind};
-use crate::hosts::Hosts;
-use crate::link::{Latency, LinkConfig};
+use crate::net::uplink::Uplink;
+use crate::net::{Latency, LinkConfig};
 use crate::random::Random;
+use crate::run::setup::Setup;
+use crate::scenario::fault::{Fault, FaultKind};
+use crate::scenario::host_fault::{HostFault, HostFaultKind};
+use crate::scenario::hosts::Hosts;
 use crate::scenario::{Scenario, Workload};
-use crate::setup::Setup;
 use crate::text::Who;
-use crate::uplink::Uplink;
 
 /// When the first fault begins. The quiet level has been measured by then.
 const START: Duration = Duration::from_secs(55);

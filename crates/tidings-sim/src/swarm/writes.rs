@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::hosts::WriteRate;
 use crate::random::Random;
-use crate::setup::Setup;
+use crate::run::setup::Setup;
+use crate::scenario::hosts::WriteRate;
 
 use super::count;
 

@@ -6,13 +6,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidings_core::{PeerIdentity, Recipient, invariants};
 
-use super::World;
-use crate::costs;
-use crate::host::Program;
-use crate::link::{Delivery, Detour};
-use crate::trace::{Note, PART, header_len};
-use crate::uplink::Bottleneck;
-use crate::world::event::SimEvent;
+use super::event::SimEvent;
+use super::host::Program;
+use super::trace::{Note, PART, header_len};
+use super::{World, costs};
+use crate::net::uplink::Bottleneck;
+use crate::net::{Delivery, Detour};
 
 /// A datagram that would take longer is lost, unless an uplink queues it or the network
 /// [holds it back](crate::Network::delay_datagrams).

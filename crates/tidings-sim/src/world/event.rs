@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use tidings_core::{Instant, Via};
 
+use super::connection::ConnectionId;
 use super::{Post, Tcp};
-use crate::connection::ConnectionId;
-use crate::link::Side;
+use crate::net::Side;
 
 /// A scheduled event of the simulated world.
 #[derive(Clone, Debug)]

@@ -5,13 +5,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidings_core::{ExchangeId, Next, Outcome, PeerIdentity, Via, invariants};
 
-use super::World;
-use crate::connection::{ConnectionId, Dial, Dialler};
-use crate::costs;
-use crate::host::Program;
-use crate::link::{Delivery, Side};
-use crate::trace::Note;
-use crate::world::event::{Arrival, Copy, SimEvent};
+use super::connection::{ConnectionId, Dial, Dialler};
+use super::event::{Arrival, Copy, SimEvent};
+use super::host::Program;
+use super::trace::Note;
+use super::{World, costs};
+use crate::net::{Delivery, Side};
 
 impl World {
     pub(super) fn dial(&mut self, from: usize, to: usize, dial: Dial) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidings_core::{Dialect, Instant, NodeId};
 
-use crate::connection::Dialler;
+use super::connection::Dialler;
 
 /// When the kernels of acceptors completed connections, as far as it affects the ages that nodes report.
 #[derive(Debug, Default)]

@@ -6,13 +6,13 @@ use bytes::Bytes;
 use tidings_core::record::Recorder;
 use tidings_core::{Address, Config, ConfigError, Instant, Node, NodeId, PeerIdentity};
 
+use super::clock::Clock;
+use super::forgery::Forgery;
+use super::host::{Host, Process, Program};
+use super::stranger::{Actor, Stranger};
+use super::trace::Note;
 use super::{Listens, World, ip};
-use crate::clock::Clock;
-use crate::forgery::Forgery;
-use crate::host::{Host, Process, Program};
-use crate::link::LinkConfig;
-use crate::stranger::{Actor, Stranger};
-use crate::trace::Note;
+use crate::net::LinkConfig;
 
 impl World {
     /// Starts a node on a new host at the address that `config` advertises, and returns its index.

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use tidings_core::{ExchangeId, Instant, Outcome};
 
 use super::World;
-use crate::connection::ConnectionId;
-use crate::host::Middlebox;
-use crate::link::Side;
-use crate::world::event::SimEvent;
+use super::connection::ConnectionId;
+use super::event::SimEvent;
+use super::host::Middlebox;
+use crate::net::Side;
 
 impl World {
     /// Calls [`Node::reuse_connections`](tidings_core::Node::reuse_connections) on nodes that start from now on. By default,

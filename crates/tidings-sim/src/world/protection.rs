@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use tidings_core::{Handshake, PeerIdentity};
 
-use super::World;
-use crate::connection::{ConnectionId, Content};
-use crate::costs::{self, Step};
-use crate::link::Side;
-use crate::trace::Note;
-use crate::world::event::SimEvent;
+use super::connection::{ConnectionId, Content};
+use super::costs::Step;
+use super::event::SimEvent;
+use super::trace::Note;
+use super::{World, costs};
+use crate::net::Side;
 
 /// The maximum number of TLS tickets that a node keeps per peer. Each ticket resumes one connection.
 const MOST_TICKETS: u8 = 8;

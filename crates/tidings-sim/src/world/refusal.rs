@@ -1,9 +1,9 @@
 //! Faults that block or reset connections to a host whose process is running.
 
 use super::World;
-use crate::host::Refuser;
-use crate::link::Side;
-use crate::world::event::SimEvent;
+use super::event::SimEvent;
+use super::host::Refuser;
+use crate::net::Side;
 
 impl World {
     /// Calls [`Node::detect_refusals`](tidings_core::Node::detect_refusals) on nodes that start from now on. By default, it

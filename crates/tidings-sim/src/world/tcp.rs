@@ -7,11 +7,11 @@ use std::time::Duration;
 use tidings_core::Instant;
 
 use super::World;
-use crate::connection::{ConnectionId, Content, Flight, State};
-use crate::host::Process;
-use crate::link::{Delivery, Side};
-use crate::trace::Note;
-use crate::world::event::{Arrival, Copy, SimEvent};
+use super::connection::{ConnectionId, Content, Flight, State};
+use super::event::{Arrival, Copy, SimEvent};
+use super::host::Process;
+use super::trace::Note;
+use crate::net::{Delivery, Side};
 
 /// The size of the IPv4 and TCP headers, with timestamps. A SYN has more options.
 const HEADERS: usize = 52;

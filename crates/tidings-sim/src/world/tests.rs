@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidings_core::{Config, Instant, NodeId, Recipient};
 
+use super::connection::Dial;
 use super::{World, address};
-use crate::connection::Dial;
 use crate::{HostReport, LinkConfig, Report, Rule, Setup};
 
 const fn ms(millis: u64) -> Duration {

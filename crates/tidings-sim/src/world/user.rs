@@ -7,7 +7,7 @@ use tidings_core::record::Recorder;
 use tidings_core::{ForgetError, Instant, Lifetime, Message, MessageError, MessageId, NodeId, Response, SetError};
 
 use super::World;
-use crate::trace::Note;
+use super::trace::Note;
 
 impl World {
     /// Sets a key on a running node. Returns `None` if the node is not running.

@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use tidings_core::Instant;
 
-use super::World;
-use crate::costs;
-use crate::host::{Host, Spent};
-use crate::processor::Processor;
-use crate::trace::Note;
-use crate::world::event::SimEvent;
+use super::event::SimEvent;
+use super::host::{Host, Spent};
+use super::processor::Processor;
+use super::trace::Note;
+use super::{World, costs};
 
 /// The maximum number of unread datagrams per process: the number of short ones that Linux's default buffer holds.
 const MOST_DATAGRAMS: usize = 256;

@@ -65,8 +65,8 @@ lint_workspace() {
 }
 
 simulate() {
-    run cargo test --locked --profile simulation -p tidings-core -p tidings-sim --no-fail-fast \
-        --test model --test work --test memory --test allocation --test clusters -- "$@"
+    run cargo test --locked --profile simulation -p tidings-core -p tidings-sim -p tidings-driver-tests --no-fail-fast \
+        --test model --test work --test memory --test allocation --test clusters --test simulated -- "$@"
 }
 
 # The crates that are published. The Python package is none of them.

@@ -1,5 +1,16 @@
 //! The bounds that the failure detector's defaults were chosen for; README.md has the measurements.
 
+mod containment;
+mod dialect;
+mod isolation;
+mod load;
+mod one_way;
+mod presets;
+mod recovery;
+mod refusals;
+mod settings;
+mod storms;
+
 use std::time::Duration;
 
 use tidings_core::{Config, Dialect, Instant, NodeId};

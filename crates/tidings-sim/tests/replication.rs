@@ -2,7 +2,10 @@
 //! measurements.
 #![allow(clippy::print_stdout, reason = "docs/benchmarks.md quotes these figures")]
 
+mod arrival;
+mod exhaustive;
 mod limits;
+mod long_packets;
 mod offers;
 mod transfers;
 

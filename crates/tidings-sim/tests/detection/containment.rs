@@ -51,7 +51,7 @@ fn pair_that_is_cut_off_reports_isolation() {
 
 #[test]
 fn starved_cluster_finds_a_killed_tenth_within_20_s() {
-    let mut setup: Setup = toml::from_str(include_str!("../scenarios/quota-kill-300.toml")).expect("a scenario");
+    let mut setup: Setup = toml::from_str(include_str!("../../scenarios/quota-kill-300.toml")).expect("a scenario");
     setup.scenario.duration = setup.scenario.faults[0].at + Duration::from_secs(20);
     let report = setup.run().expect("a valid scenario");
     assert_eq!((report.detection_s.count, report.false_positives), (30 * 270, 0));

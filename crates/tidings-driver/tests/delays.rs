@@ -1,4 +1,4 @@
-//! Random task delays, and the driver's conformance suite under such delays.
+//! The conformance suite under random task delays.
 //!
 //! A delayed task finds several things due at once, or finds that another task has acted in the meantime.
 //! `DELAY_SEED=N` tries other delays.
@@ -7,26 +7,9 @@ use std::env;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use tidings_sim::runtime::{Runtime, Sim, Simulated};
+use tidings_sim::runtime::{Sim, Simulated};
 
-use super::{MINUTE, SECOND};
-
-#[test]
-fn wake_up_delays_respect_their_share_and_maximum() {
-    let mut sim = Sim::new(1);
-    sim.set_task_delay(0.25, SECOND);
-    let late = sim.block_on(60 * MINUTE, async {
-        let mut late = 0;
-        for _ in 0..1_000 {
-            let due = Simulated::now() + SECOND;
-            Simulated::sleep_until(due).await;
-            assert!(Simulated::now() <= due + SECOND);
-            late += usize::from(Simulated::now() > due);
-        }
-        late
-    });
-    assert!((200..300).contains(&late), "{late}");
-}
+use super::MINUTE;
 
 fn delayed(probability: f64, longest: Duration, scenario: impl Future<Output = ()> + 'static) {
     let mut sim = Sim::new(env::var("DELAY_SEED").map_or(1, |seed| seed.parse().expect("DELAY_SEED is a number")));

@@ -1,16 +1,13 @@
-//! Tests of the simulated runtime: its time, its network, its failure messages, and the driver on it.
+//! The driver on the simulated runtime, checked through its public methods.
 
 mod accepting;
 mod delays;
 mod deploys;
-mod ending;
-mod excuses;
 mod groups;
 mod hooks;
 mod key;
 mod membership;
 mod messages;
-mod network;
 mod pods;
 mod racks;
 mod remembered;
@@ -19,7 +16,6 @@ mod resizing;
 mod seeds;
 mod shared_map;
 mod synced;
-mod tcp;
 
 use std::time::Duration;
 

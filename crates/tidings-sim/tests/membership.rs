@@ -1,0 +1,13 @@
+//! Who is a member: joins, leaves, restarts, moves and upgrades.
+
+mod ages;
+mod changeover;
+mod crowds;
+mod deploy_costs;
+mod joining;
+mod leaving;
+mod moves;
+mod ordinary_days;
+mod runs;
+mod upgrade;
+mod virtual_address;

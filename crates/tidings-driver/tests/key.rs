@@ -1,13 +1,8 @@
 //! Clusters with a key.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
-use std::future::pending;
-use std::rc::Rc;
-
 use tidings_conformance::key::{KeyFile, OLD, STEPS};
 use tidings_core::{Batch, Lifetime, SetError};
-use tidings_driver::{StartError, WriteError};
+use tidings_driver::WriteError;
 use tidings_sim::runtime::{Cluster, Sim};
 
 use super::pods::Pods;
@@ -15,21 +10,13 @@ use super::{MINUTE, SECOND};
 
 /// Starts one node per key file, each on its own host.
 fn start(sim: &mut Sim, files: &[KeyFile]) -> Vec<Cluster> {
-    let started = Rc::new(RefCell::new(BTreeMap::new()));
-    for (index, file) in files.iter().enumerate() {
-        let (started, path) = (started.clone(), file.path().to_owned());
-        sim.host(&format!("n{index}"), move || {
-            let builder = Cluster::builder(format!("n{index}")).listen(format!("n{index}:7000"));
-            let (builder, started) = (builder.seed("n0:7000").key_file(&path), started.clone());
-            async move {
-                let node = builder.start().await?;
-                started.borrow_mut().insert(index, node);
-                pending::<Result<(), StartError>>().await
-            }
-        });
+    let (pods, names) = (Pods::default(), Vec::from_iter((0..files.len()).map(|index| format!("n{index}"))));
+    for (name, file) in names.iter().zip(files) {
+        let path = file.path().to_owned();
+        pods.start(sim, name, move |builder| builder.seed("n0:7000").key_file(&path));
     }
-    sim.run_until(MINUTE, || started.borrow().len() == files.len());
-    started.take().into_values().collect()
+    sim.run_until(MINUTE, || names.iter().all(|name| pods.has_started(name)));
+    names.iter().map(|name| pods.node(name)).collect()
 }
 
 /// Whether every node has every owner's value of this key.

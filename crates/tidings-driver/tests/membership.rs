@@ -1,7 +1,5 @@
 //! When members are listed, replaced and forgotten.
 
-use std::future::pending;
-
 use tidings_core::Liveness;
 use tidings_driver::LeaveReport;
 use tidings_sim::runtime::{Builder, Cluster, Sim};
@@ -102,15 +100,6 @@ fn node_that_slept_through_a_death_does_not_introduce_the_dead_member() {
     }
 }
 
-/// Starts another process with the name "x", on the host "elsewhere".
-fn start_namesake(sim: &mut Sim, configure: fn(Builder) -> Builder) {
-    sim.host("elsewhere", move || async move {
-        let builder = Cluster::builder("x").listen("elsewhere:7000");
-        let _node = configure(builder).start().await.expect("the node starts");
-        pending::<()>().await;
-    });
-}
-
 /// Stalls "x", so that its peers are patient with it, and restarts it at another address. Returns whether all list the
 /// new process 3 s after the first suspicion.
 fn replaces_busy_suspect(configure: fn(Builder) -> Builder) -> bool {
@@ -124,7 +113,7 @@ fn replaces_busy_suspect(configure: fn(Builder) -> Builder) -> bool {
 
     sim.partition(["x"], nodes.iter().map(Cluster::name));
     pods.crash(&mut sim, "x");
-    start_namesake(&mut sim, configure);
+    Pods::default().start_on(&mut sim, "elsewhere", "x", configure);
     let is_trusted = |node: &Cluster| node.member("x").is_some_and(|x| x.id == former && x.liveness == Liveness::Live);
     sim.run_until(MINUTE, || !nodes.iter().all(is_trusted));
 
@@ -142,7 +131,7 @@ fn later_run_replaces_a_suspect_only_under_a_key() {
 fn running_namesakes_under_a_key_do_not_alternate() {
     let (mut sim, pods) = (Sim::new(1), Pods::default());
     let nodes = quiet_cluster(&mut sim, &pods, 3, with_key);
-    start_namesake(&mut sim, with_key);
+    Pods::default().start_on(&mut sim, "elsewhere", "x", with_key);
     sim.run_for(20 * SECOND);
 
     for host in ["x", "elsewhere", "x", "elsewhere"] {

@@ -1,29 +1,26 @@
 //! What the manual promises about broadcasts and messages, checked through the methods of `Cluster`.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
-use std::future::pending;
 use std::ops::Range;
-use std::rc::Rc;
 use std::time::Duration;
 
 use futures_lite::future::{block_on, poll_once};
 use tidings_driver::Transport;
-use tidings_sim::runtime::{Cluster, Sim};
+use tidings_sim::runtime::{Builder, Cluster, Sim};
 
+use super::pods::Pods;
 use super::{MINUTE, SECOND};
 
 /// Members on the hosts `n0`, `n1` and so on, with round trips of up to 40 ms. The first two are the seeds.
 struct Hosts {
     sim: Sim,
     names: Vec<String>,
-    nodes: Rc<RefCell<BTreeMap<usize, Cluster>>>,
+    pods: Pods,
 }
 
 impl Hosts {
     fn quiet(seed: u64, count: usize, transport: Transport) -> Hosts {
         let names = (0..count).map(|index| format!("n{index}")).collect();
-        let mut hosts = Hosts { sim: Sim::new(seed), names, nodes: Rc::default() };
+        let mut hosts = Hosts { sim: Sim::new(seed), names, pods: Pods::default() };
         hosts.sim.set_latency(SECOND / 100..=SECOND / 50);
 
         for index in 0..count {
@@ -36,17 +33,8 @@ impl Hosts {
 
     /// Starts the member with this index on a new host.
     fn start(&mut self, index: usize, host: &str, transport: Transport) {
-        let nodes = Rc::clone(&self.nodes);
-        let address = format!("{host}:7000");
-        self.sim.host(host, move || {
-            let builder = Cluster::builder(format!("n{index}")).listen(address.clone());
-            let nodes = Rc::clone(&nodes);
-            async move {
-                let node = builder.seeds(["n0:7000", "n1:7000"]).transport(transport).start().await;
-                nodes.borrow_mut().insert(index, node.expect("the node starts"));
-                pending::<()>().await;
-            }
-        });
+        let configure = move |builder: Builder| builder.seeds(["n0:7000", "n1:7000"]).transport(transport);
+        self.pods.start_on(&mut self.sim, host, &self.names[index], configure);
     }
 
     /// Runs a test in a cluster with datagrams, and in one without.
@@ -58,7 +46,7 @@ impl Hosts {
     }
 
     fn node(&self, index: usize) -> Cluster {
-        self.nodes.borrow()[&index].clone()
+        self.pods.node(&self.names[index])
     }
 
     fn broadcast(&self, author: usize, count: usize, bytes: usize) {

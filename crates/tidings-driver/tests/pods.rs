@@ -7,19 +7,26 @@ use std::rc::Rc;
 
 use tidings_sim::runtime::{Builder, Cluster, Sim};
 
-/// The handle of each host's latest node.
+/// The handle of the latest node of each name.
 #[derive(Clone, Default)]
 pub(super) struct Pods(Rc<RefCell<BTreeMap<String, Cluster>>>);
 
 impl Pods {
     /// Adds a host whose node listens on port 7000, with the further settings of `configure`.
     pub(super) fn start(&self, sim: &mut Sim, name: &str, configure: impl Fn(Builder) -> Builder + 'static) {
-        let pods = self.clone();
-        let host = name.to_owned();
-        sim.host(name, move || {
-            let builder = configure(Cluster::builder(&host).listen(format!("{host}:7000")));
-            pods.clone().run(builder)
-        });
+        self.start_on(sim, name, name, configure);
+    }
+
+    /// Like [`Pods::start`], on a host whose name is not the node's.
+    pub(super) fn start_on(
+        &self,
+        sim: &mut Sim,
+        host: &str,
+        name: &str,
+        configure: impl Fn(Builder) -> Builder + 'static,
+    ) {
+        let (pods, name, address) = (self.clone(), name.to_owned(), format!("{host}:7000"));
+        sim.host(host, move || pods.clone().run(configure(Cluster::builder(&name).listen(address.clone()))));
     }
 
     async fn run(self, builder: Builder) {
@@ -36,6 +43,10 @@ impl Pods {
 
     pub(super) fn node(&self, name: &str) -> Cluster {
         self.0.borrow()[name].clone()
+    }
+
+    pub(super) fn has_started(&self, name: &str) -> bool {
+        self.0.borrow().contains_key(name)
     }
 
     pub(super) fn is_synced(&self, name: &str) -> bool {

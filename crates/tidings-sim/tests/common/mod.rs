@@ -4,7 +4,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::{Config, Dialect, EventKind, Instant, Lifetime, Liveness, Node, NodeId, Stats};
+use tidings_core::{
+    CertificateNames, Config, Dialect, EventKind, Instant, Lifetime, Liveness, Node, NodeId, PeerIdentity, Stats,
+};
 use tidings_sim::{LinkConfig, Report, Setup, World, address};
 
 /// The id of a node's run.
@@ -18,6 +20,19 @@ pub(crate) fn config(index: usize, generation: u64) -> Config {
     config.dialect = Some(Dialect::Aiocluster);
     config.seeds = vec![address(0), address(1)];
     config
+}
+
+/// Returns the id of the node that runs on the host `index`.
+pub(crate) fn id_of(world: &World, index: usize) -> NodeId {
+    world.node(index).expect("a running node").id().clone()
+}
+
+pub(crate) fn certificate(name: &str) -> PeerIdentity {
+    PeerIdentity::RequiredCertificate(Arc::new(CertificateNames::new(vec![name.to_owned()], Vec::new())))
+}
+
+pub(crate) fn pass(world: &mut World, time: Duration) {
+    world.run_until(world.now() + time);
 }
 
 pub(crate) fn secs(seconds: u64) -> Instant {
@@ -41,6 +56,24 @@ pub(crate) fn cluster(seed: u64, nodes: usize, change: impl Fn(&mut Config)) -> 
     for index in 0..nodes {
         assert_eq!(live_names(&world, index).len(), nodes, "node {index} must know all nodes");
     }
+    world.take_events();
+    world
+}
+
+/// Starts nodes in tidings' dialect, whose seed is the first one, and runs them until `end`. `change` may alter the
+/// world and the config before each node starts.
+pub(crate) fn settle(
+    mut world: World,
+    nodes: usize,
+    end: Instant,
+    change: impl Fn(usize, &mut World, &mut Config),
+) -> World {
+    for index in 0..nodes {
+        let mut config = Config { dialect: Some(Dialect::Tidings), seeds: vec![address(0)], ..config(index, 1) };
+        change(index, &mut world, &mut config);
+        world.add(config).expect("a valid config");
+    }
+    world.run_until(end);
     world.take_events();
     world
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::common::*;
 use tidings_core::wire::tidings::hash_of;
-use tidings_core::{Address, Config, Dialect, EventKind};
+use tidings_core::{Address, Config, EventKind};
 use tidings_sim::{ForgedStatus, Forgery, LinkConfig, Refuser, World, address};
 
 const VICTIM: usize = 1;
@@ -19,15 +19,10 @@ fn settled_with(seed: u64, nodes: usize, loss: f64, change: impl Fn(usize, &mut 
     let mut world = World::new(seed, LinkConfig { loss, ..LinkConfig::default() });
     // One seed in four uses only connections, as with TLS.
     world.set_max_datagram_bytes(if seed % 4 == 3 { 0 } else { 1_160 });
-    for index in 0..nodes {
-        let mut config = Config { dialect: Some(Dialect::Tidings), seeds: vec![address(0)], ..config(index, 1) };
+    settle(world, nodes, secs(60) + Duration::from_millis(seed * 137 % 1_000), |index, world, config| {
         world.detect_refusals(true);
-        change(index, &mut world, &mut config);
-        world.add(config).expect("a valid config");
-    }
-    world.run_until(secs(60) + Duration::from_millis(seed * 137 % 1_000));
-    world.take_events();
-    world
+        change(index, world, config);
+    })
 }
 
 /// Runs for `seconds`, and returns each event with the elapsed seconds and the index of its node.

@@ -1,11 +1,10 @@
 //! A single lying stranger cannot corrupt the cluster, because nodes believe what a member reports about itself in a
 //! direct exchange.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use crate::common::*;
-use tidings_core::{CertificateNames, Config, Dialect, NodeId, PeerIdentity};
+use tidings_core::{Config, Dialect, NodeId};
 use tidings_sim::{ForgedAddress, ForgedGeneration, Holding, Lie, LinkConfig, Stranger, World, address};
 
 /// The index of the stranger's address.
@@ -86,10 +85,6 @@ fn forged_huge_version_does_not_freeze_key_values() {
     world.run_until(secs(90));
     let after: Vec<_> = (0..5).map(|index| value(&world, index, &id_of(&world, 1), "role")).collect();
     assert_eq!(after, vec![Some("another".to_string()); 5]);
-}
-
-fn id_of(world: &World, index: usize) -> NodeId {
-    world.node(index).expect("a running node").id().clone()
 }
 
 #[test]
@@ -206,10 +201,6 @@ fn five_with_certificates() -> World {
     assert!(agree(&world, &[0, 1, 2, 3, 4]));
     world.take_events();
     world
-}
-
-fn certificate(tls_name: &str) -> PeerIdentity {
-    PeerIdentity::RequiredCertificate(Arc::new(CertificateNames::new(vec![tls_name.to_string()], Vec::new())))
 }
 
 #[test]

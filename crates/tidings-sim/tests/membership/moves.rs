@@ -3,12 +3,8 @@
 use std::time::Duration;
 
 use crate::common::*;
-use tidings_core::{EventKind, Liveness, NodeId};
+use tidings_core::{EventKind, Liveness};
 use tidings_sim::{World, address};
-
-fn id_of(world: &World, index: usize) -> NodeId {
-    world.node(index).expect("a running node").id().clone()
-}
 
 fn move_to(world: &mut World, index: usize, place: usize) {
     world.set_advertise_addr(index, address(place)).expect("a running node").expect("a valid address");

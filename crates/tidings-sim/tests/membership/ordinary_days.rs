@@ -8,13 +8,11 @@ use std::time::Duration;
 use tidings_core::EventKind;
 use tidings_sim::{LinkConfig, World};
 
-use crate::common::{agree, formed, id, obituaries, realistic_cluster_in, secs, set, time_until, value, with_latency};
+use crate::common::{
+    agree, formed, id, obituaries, pass, realistic_cluster_in, secs, set, time_until, value, with_latency,
+};
 
 const SECOND: Duration = Duration::from_secs(1);
-
-fn pass(world: &mut World, time: Duration) {
-    world.run_until(world.now() + time);
-}
 
 fn quiet_cluster(seed: u64, nodes: usize, link: LinkConfig) -> World {
     let mut world = World::new(seed, link);

@@ -1,10 +1,11 @@
 //! The hosts of a `World`: certificates, clones, strangers, and retired hosts.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::{CertificateNames, Config, Dialect, Instant, Liveness, NodeId, PeerIdentity};
+use tidings_core::{Config, Dialect, Instant, Liveness, NodeId};
 use tidings_sim::{Holding, LinkConfig, Listens, Process, Stranger, World, address};
+
+use crate::common::certificate;
 
 fn config(index: usize, tls_name: Option<&str>) -> Config {
     let tls_name = tls_name.map(str::to_string);
@@ -12,10 +13,6 @@ fn config(index: usize, tls_name: Option<&str>) -> Config {
     config.dialect = Some(Dialect::Aiocluster);
     config.seeds = vec![address(0)];
     config
-}
-
-fn certificate(name: &str) -> PeerIdentity {
-    PeerIdentity::RequiredCertificate(Arc::new(CertificateNames::new(vec![name.to_string()], Vec::new())))
 }
 
 fn live(world: &World, index: usize) -> usize {

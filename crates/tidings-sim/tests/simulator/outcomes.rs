@@ -1,16 +1,13 @@
 //! The packet engine reports a failed dial with the outcome that the driver reports.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::{Address, CertificateNames, Config, NodeId, Outcome, PeerIdentity};
+use tidings_core::{Address, Config, NodeId, Outcome};
 use tidings_sim::{LinkConfig, World, address};
 
-const SETTLE: Duration = Duration::from_secs(20);
+use crate::common::certificate;
 
-fn certificate(name: &str) -> PeerIdentity {
-    PeerIdentity::RequiredCertificate(Arc::new(CertificateNames::new(vec![name.to_owned()], Vec::new())))
-}
+const SETTLE: Duration = Duration::from_secs(20);
 
 /// Starts the nodes `a` and `b` with certificates. `b` advertises `advertised`.
 fn pair(advertised: Address) -> World {

@@ -11,13 +11,7 @@ fn settled(nodes: usize, datagram_bytes: usize, detects_refusals: bool) -> World
     world.set_max_datagram_bytes(datagram_bytes);
     world.use_realistic_hosts(true);
     world.detect_refusals(detects_refusals);
-    for index in 0..nodes {
-        let config = Config { dialect: Some(Dialect::Tidings), seeds: vec![address(0)], ..config(index, 1) };
-        world.add(config).expect("a valid config");
-    }
-    world.run_until(secs(60));
-    world.take_events();
-    world
+    settle(world, nodes, secs(60), |_, _, _| {})
 }
 
 fn run(world: &mut World, millis: u64) {

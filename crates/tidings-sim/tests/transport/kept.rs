@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::common::*;
 use tidings_core::{Config, Dialect, Lifetime, invariants};
-use tidings_sim::{Checks, HostReport, Hosts, LinkConfig, Middlebox, Quota, Scenario, Setup, Who, World, address};
+use tidings_sim::{Checks, HostReport, Hosts, LinkConfig, Middlebox, Quota, Scenario, Setup, Who, World};
 
 const VICTIM: usize = 1;
 
@@ -13,15 +13,10 @@ fn settled(seed: u64, nodes: usize, change: impl Fn(usize, &mut World, &mut Conf
     let mut world = World::new(seed, LinkConfig::default());
     world.use_realistic_hosts(false);
     world.detect_refusals(true);
-    for index in 0..nodes {
-        let mut config = Config { dialect: Some(Dialect::Tidings), seeds: vec![address(0)], ..config(index, 1) };
+    settle(world, nodes, secs(60) + Duration::from_millis(seed * 137 % 1_000), |index, world, config| {
         world.reuse_connections(true);
-        change(index, &mut world, &mut config);
-        world.add(config).expect("a valid config");
-    }
-    world.run_until(secs(60) + Duration::from_millis(seed * 137 % 1_000));
-    world.take_events();
-    world
+        change(index, world, config);
+    })
 }
 
 fn plain(_: usize, _: &mut World, _: &mut Config) {}

@@ -6,6 +6,8 @@ use std::time::Duration;
 use tidings_core::{Config, Instant, Message, MessageError, MessageKind, NodeId, Response};
 use tidings_sim::{LinkConfig, World, address, replay};
 
+use crate::common::pass;
+
 const SECOND: Duration = Duration::from_secs(1);
 
 fn id(index: usize) -> NodeId {
@@ -22,10 +24,6 @@ fn cluster(seed: u64, nodes: usize, loss: f64) -> World {
     }
     world.run_until(Instant::from_secs(20));
     world
-}
-
-fn pass(world: &mut World, time: Duration) {
-    world.run_until(world.now() + time);
 }
 
 /// Empties the inboxes of all nodes, and returns the messages by reader.

@@ -15,13 +15,8 @@ fn settled(seed: u64, nodes: usize, one_way: Duration) -> World {
     world.set_max_datagram_bytes(1_160);
     world.use_realistic_hosts(true);
     world.detect_refusals(true);
-    for index in 0..nodes {
-        let config = Config { dialect: Some(Dialect::Tidings), seeds: vec![address(0)], ..config(index, 1) };
-        world.add(config).expect("a valid config");
-    }
-    world.run_until(secs(90));
+    let world = settle(world, nodes, secs(90), |_, _, _| {});
     assert!(agree(&world, &Vec::from_iter(0..nodes)));
-    world.take_events();
     world
 }
 

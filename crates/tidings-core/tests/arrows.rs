@@ -1,6 +1,6 @@
-//! Who imports whom. The modules of the core, of its tidings dialect and of the driver keep to the floors that the
-//! documentation draws. Those of tidings-services and of the HTTP router form no cycle. The modules that both dialects
-//! share know nothing of any dialect, of the wire or of the node.
+//! Who imports whom. The modules of the core, of its tidings dialect, of the driver and of the simulator keep to the
+//! floors that the documentation draws. Those of tidings-services and of the HTTP router form no cycle. The modules
+//! that both dialects share know nothing of any dialect, of the wire or of the node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -27,7 +27,7 @@ fn rust_files(folder: &Path, files: &mut Vec<PathBuf>) {
 
 /// The source without comments and without what only the tests see, which stands at the end of a file.
 fn code(source: &str) -> String {
-    let source = source.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
+    let source = source.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
     source.lines().filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n")
 }
 
@@ -77,8 +77,8 @@ fn arrows(folder: &str, path: &str, name: impl Fn(String, &str) -> String) -> BT
             .replace(&to_folder, "crate::");
         arrows.entry(name(module, &code)).or_default().extend(named(&code));
     }
-    // The root names all, and what only tests use may name whom it likes.
-    ["lib", "testing"].iter().for_each(|name| drop(arrows.remove(*name)));
+    // The root names all, a program is a crate of its own, and what only tests use may name whom it likes.
+    ["lib", "bin", "testing"].iter().for_each(|name| drop(arrows.remove(*name)));
     arrows
 }
 
@@ -209,4 +209,11 @@ fn modules_of_the_driver_import_only_what_its_readme_draws_below_them() {
     let arrows = arrows("../tidings-driver/src", "", |module, _| module);
     assert!(arrows["exchange"].contains("node"), "{arrows:?}");
     assert_floors("../tidings-driver/README.md", "exports", &arrows);
+}
+
+#[test]
+fn modules_of_the_simulator_import_only_what_its_readme_draws_below_them() {
+    let arrows = arrows("../tidings-sim/src", "", |module, _| module);
+    assert!(arrows["world"].contains("net"), "{arrows:?}");
+    assert_floors("../tidings-sim/README.md", "searches", &arrows);
 }

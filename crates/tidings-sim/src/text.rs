@@ -23,7 +23,8 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 
 /// Durations as text, `1m 30s` or `20ms`. For `#[serde(with = ...)]`.
 pub(crate) mod duration {
-    use super::Duration;
+    use std::time::Duration;
+
     use serde::{Deserialize, Deserializer, Serializer, de::Error};
 
     pub(crate) fn serialize<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
@@ -32,26 +33,27 @@ pub(crate) mod duration {
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
         let text = String::deserialize(deserializer)?;
-        super::parse_duration(&text)
+        crate::text::parse_duration(&text)
             .map_err(|error| D::Error::custom(format!("{text:?} is not a duration ({error}); examples: 1m 30s, 20ms")))
     }
 }
 
 /// Optional durations as text. For `#[serde(with = ...)]`.
 pub(crate) mod optional_duration {
-    use super::Duration;
+    use std::time::Duration;
+
     use serde::{Deserialize, Deserializer, Serializer};
 
     pub(crate) fn serialize<S: Serializer>(duration: &Option<Duration>, serializer: S) -> Result<S::Ok, S::Error> {
         match duration {
-            Some(duration) => super::duration::serialize(duration, serializer),
+            Some(duration) => crate::text::duration::serialize(duration, serializer),
             None => serializer.serialize_none(),
         }
     }
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
         #[derive(Deserialize)]
-        struct Text(#[serde(with = "super::duration")] Duration);
+        struct Text(#[serde(with = "crate::text::duration")] Duration);
         Ok(Option::deserialize(deserializer)?.map(|Text(duration)| duration))
     }
 }

@@ -1,4 +1,4 @@
-//! Seeds that once found a bug, and a few more, on every `cargo test`.
+//! Seeds that once found a bug, and a few more.
 
 use std::panic::catch_unwind;
 

@@ -28,6 +28,10 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! About half of this crate's source is for the agent and tidings-http: the history of members and instances, the
+//! agents' health reports, and the list of present problems. That half has no public item, and only the feature
+//! `history` compiles it.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod catalogue;

@@ -8,6 +8,8 @@ mod play;
 mod reference;
 mod runners;
 #[cfg(test)]
+mod selection;
+#[cfg(test)]
 mod tests;
 
 pub use book::Book;

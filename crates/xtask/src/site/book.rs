@@ -104,7 +104,7 @@ impl Book {
 }
 
 /// Resolves the relative path `link` against the page `from`. Returns `None` if it leaves the repository.
-fn joined(from: &Path, link: &str) -> Option<PathBuf> {
+pub(super) fn joined(from: &Path, link: &str) -> Option<PathBuf> {
     let mut path = from.parent()?.to_path_buf();
     for part in Path::new(link).components() {
         match part {

@@ -85,7 +85,7 @@ impl Runners {
 }
 
 /// Returns a page's commands, except those that [`play`](super::play()) runs.
-fn commands(page: &Page) -> impl Iterator<Item = Found> {
+pub(super) fn commands(page: &Page) -> impl Iterator<Item = Found> {
     let shell = page.code.iter().filter(|(language, _)| matches!(language.as_str(), "" | "sh"));
     let lines = shell.flat_map(|(_, block)| {
         let text = block.text.replace("\\\n", "");

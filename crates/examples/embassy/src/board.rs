@@ -2,6 +2,7 @@
 
 mod clock;
 mod ethernet;
+mod executor;
 mod memory;
 
 use core::fmt::{self, Write};
@@ -11,6 +12,7 @@ use core::{ptr, slice, str};
 use cortex_m::peripheral::SCB;
 
 pub(crate) use ethernet::Ethernet;
+pub(crate) use executor::Executor;
 pub(crate) use memory::memory_use;
 
 const UART_DATA: Register = Register(0x4000_4000);

@@ -3,20 +3,21 @@
 //! All tasks run on one executor, so each calls the endpoint itself. Only [`Driver::run`] takes its outputs.
 
 mod tcp;
+mod udp;
 
 use core::cell::RefCell;
 use core::net::SocketAddr;
 
 use embassy_executor::Spawner;
-use embassy_futures::select::{Either3, select3};
-use embassy_net::udp::{PacketMetadata, UdpSocket};
+use embassy_futures::select::select;
 use embassy_net::{IpAddress, IpEndpoint, Stack};
 use embassy_sync::blocking_mutex::raw::NoopRawMutex;
-use embassy_time::{Duration, Timer, with_timeout};
+use embassy_time::Timer;
 use tidings_core::{Endpoint, Event, Instant, Node, Outcome, Output};
 
 use crate::board::say;
 use tcp::Sockets;
+use udp::Outbox;
 
 type Signal<T> = embassy_sync::signal::Signal<NoopRawMutex, T>;
 
@@ -26,12 +27,6 @@ pub(crate) const PORT: u16 = 7000;
 /// The number of sockets, with the one for UDP.
 pub(crate) const SOCKETS: usize = tcp::SOCKETS + 1;
 
-/// Longer datagrams are lost, so no member's `max_datagram_bytes` may exceed this.
-const MAX_DATAGRAM_BYTES: usize = 1_472;
-
-/// How long a datagram may wait for room in the socket.
-const SEND_TIMEOUT: Duration = Duration::from_millis(20);
-
 pub(crate) fn now() -> Instant {
     Instant::from_nanos(embassy_time::Instant::now().as_micros() * 1_000)
 }
@@ -40,11 +35,17 @@ pub(crate) struct Driver {
     endpoint: RefCell<Endpoint>,
     was_called: Signal<()>,
     sockets: Sockets,
+    outbox: Outbox,
 }
 
 impl Driver {
     pub(crate) fn new(endpoint: Endpoint) -> Driver {
-        Driver { endpoint: RefCell::new(endpoint), was_called: Signal::new(), sockets: Sockets::default() }
+        Driver {
+            endpoint: RefCell::new(endpoint),
+            was_called: Signal::new(),
+            sockets: Sockets::default(),
+            outbox: Outbox::new(),
+        }
     }
 
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Node) -> T) -> T {
@@ -60,34 +61,29 @@ impl Driver {
     /// Runs the endpoint, and passes its events to `on_event`, which must not block.
     pub(crate) async fn run(&'static self, spawner: Spawner, stack: Stack<'static>, on_event: impl Fn(Event)) -> ! {
         tcp::spawn_tasks(spawner, stack, self);
+        spawner.spawn(udp::run(stack, self).expect("the task is not running yet"));
 
-        let (mut incoming_heads, mut incoming) = ([PacketMetadata::EMPTY; 16], [0; 4_096]);
-        let (mut outgoing_heads, mut outgoing) = ([PacketMetadata::EMPTY; 16], [0; 4_096]);
-        let mut udp = UdpSocket::new(stack, &mut incoming_heads, &mut incoming, &mut outgoing_heads, &mut outgoing);
-        udp.bind(PORT).expect("the socket is new");
-
-        let mut datagram = [0; MAX_DATAGRAM_BYTES];
         loop {
             self.call(Endpoint::handle_timeout);
             while let Some(output) = self.call(Endpoint::poll_output) {
-                self.carry_out(output, &mut udp, &on_event).await;
+                self.carry_out(output, &on_event);
             }
             self.was_called.reset();
 
             // Round up, or the timer would fire just before the deadline.
             let due = self.endpoint.borrow().poll_timeout().as_nanos().div_ceil(1_000);
-            let timer = Timer::at(embassy_time::Instant::from_micros(due));
-            let woken = select3(udp.recv_from(&mut datagram), self.was_called.wait(), timer).await;
-            if let Either3::First(Ok((len, from))) = woken {
-                let from = socket_addr(from.endpoint);
-                self.call(|endpoint, now| endpoint.handle_datagram(now, from, &mut datagram[..len]));
-            }
+            select(self.was_called.wait(), Timer::at(embassy_time::Instant::from_micros(due))).await;
         }
     }
 
-    async fn carry_out(&self, output: Output, udp: &mut UdpSocket<'_>, on_event: impl Fn(Event)) {
+    fn carry_out(&self, output: Output, on_event: impl Fn(Event)) {
         match output {
-            Output::Datagram { to, bytes } => send(udp, to.to_socket_addr(), &bytes).await,
+            Output::Datagram { to, bytes } => {
+                if let Some(SocketAddr::V4(to)) = to.to_socket_addr() {
+                    // A datagram that does not fit is dropped.
+                    _ = self.outbox.try_send((to, bytes));
+                }
+            }
             Output::Connect { connection, to, .. } => {
                 let dialled = match to.to_socket_addr() {
                     Some(SocketAddr::V4(to)) => self.sockets.dial(connection, to),
@@ -105,16 +101,6 @@ impl Driver {
             Output::Warning { peer, reason } => say!("warning: {peer}: {reason}"),
             _ => {}
         }
-    }
-}
-
-/// Sends a datagram, or drops it.
-async fn send(udp: &mut UdpSocket<'_>, to: Option<SocketAddr>, bytes: &[u8]) {
-    let Some(SocketAddr::V4(to)) = to else { return };
-    if with_timeout(SEND_TIMEOUT, udp.send_to(bytes, to)).await.is_err() {
-        // A datagram for a host that does not answer ARP holds up all later ones, until the socket is closed.
-        udp.close();
-        udp.bind(PORT).expect("the socket is closed");
     }
 }
 

@@ -31,7 +31,7 @@ use driver::{Driver, PORT};
 const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 9, 0, 2);
 const SEED: Ipv4Addr = Ipv4Addr::new(10, 9, 0, 1);
 
-#[embassy_executor::main]
+#[embassy_executor::main(entry = "cortex_m_rt::entry", executor = "board::Executor")]
 async fn main(spawner: Spawner) {
     let board = board::start();
     // The entropy must differ at each start. Otherwise nonces repeat, which breaks the encryption.

@@ -25,6 +25,9 @@ pub(super) const SOCKETS: usize = LISTENERS + DIALLERS;
 /// The size of a socket's buffer in each direction.
 const BUFFER_BYTES: usize = 2_048;
 
+/// How long a listener waits for a caller to complete TCP's handshake. The stack would wait for ever.
+const ACCEPT_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// How long a socket waits for the peer to acknowledge its last bytes.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -88,6 +91,7 @@ async fn listener(stack: Stack<'static>, driver: &'static Driver, slot: &'static
     let (mut incoming, mut outgoing) = ([0; BUFFER_BYTES], [0; BUFFER_BYTES]);
     loop {
         let mut socket = TcpSocket::new(stack, &mut incoming, &mut outgoing);
+        socket.set_timeout(Some(ACCEPT_TIMEOUT));
         if socket.accept(PORT).await.is_ok()
             && let Some(from) = socket.remote_endpoint()
             && let Some(connection) = driver.call(|endpoint, now| endpoint.accept(now, socket_addr(from)))
@@ -123,6 +127,7 @@ async fn dialler(stack: Stack<'static>, driver: &'static Driver, slot: &'static 
 
 /// Reads and writes until the connection fails. It sets no timeout, because the endpoint has its own.
 async fn serve(driver: &Driver, slot: &Slot, connection: ConnectionId, socket: &mut TcpSocket<'_>) {
+    socket.set_timeout(None);
     socket.set_nagle_enabled(false);
     let (reader, writer) = socket.split();
     let ended = select(read(driver, connection, reader), write(driver, slot, connection, writer)).await;

@@ -200,7 +200,7 @@ other_rust() {
     run timeout 300 rustup toolchain install --no-self-update --profile minimal "$version" "${options[@]}" >&2 &&
         from_rustup "$version" "$@" && return
     # Its only other dependency is a C compiler, and the machine has one.
-    from_conda "rust-$version" --no-deps "${packages[@]}" && return
+    from_conda "rust-$version${1:+-$1}" --no-deps "${packages[@]}" && return
     fail "Rust $version${1:+ for $*} is missing, and neither rustup nor micromamba could install it"
 }
 

@@ -63,12 +63,12 @@ build_sensor() (
 
 # A seeded cluster of endpoints on wasm32-unknown-unknown, under Node.js. Every packet must be the same as natively.
 step_wasm() (
-    local system=wasm32-unknown-unknown options=(--manifest-path "$wasm_probe/Cargo.toml") seeds=(1 2 3) rustlib native in_wasm
+    local system=wasm32-unknown-unknown options=(--manifest-path "$wasm_probe/Cargo.toml") seeds=(1 2 3) folder native in_wasm
     need_node
-    need_rust_source
-    export RUSTC_BOOTSTRAP=1 CARGO_TARGET_DIR=$target/wasm
+    folder=$(other_rust "$rust_for_systems" "$system")
+    export PATH=$folder:$PATH CARGO_TARGET_DIR=$target/wasm
     cp Cargo.lock "$wasm_probe"
-    run cargo build "${options[@]}" --target "$system" "-Zbuild-std=std,panic_abort"
+    run cargo build "${options[@]}" --target "$system"
     in_wasm=$(run node "$wasm_probe/run.mjs" "$CARGO_TARGET_DIR/$system/debug/wasm-probe.wasm" "${seeds[@]}") ||
         fail "the cluster fails in wasm"
     native=$(run cargo run "${options[@]}" -- "${seeds[@]}") || fail "the cluster fails natively"

@@ -51,7 +51,7 @@ pub(crate) enum Purpose {
 pub(crate) enum Priority {
     /// Proves that this node lives, or says that it leaves. The allowance does not apply.
     Vital,
-    /// This node's own probes.
+    /// This node's own probes, and the one comparison of tables that it needs while it is throttled.
     Probe,
     /// News of members, and missed broadcasts, which expire.
     Members,

@@ -151,6 +151,21 @@ pub(super) const RULES: &[Rule] = &[
         scenarios: &[EDGE_DEPLOY],
     },
     Rule {
+        name: "nearby-comparison",
+        switches: &[("dialect/tidings/exchange/round.rs", "rounds.is_multiple_of(COMPARISON_ROUNDS)", "&& !OFF")],
+        scenarios: &[EDGE_DEPLOY],
+    },
+    Rule {
+        name: "unaided-case",
+        switches: &[("dialect/tidings/detector/probing.rs", "case.has_own_instants()", "&& !OFF")],
+        scenarios: &[RACK_BESIDE_LIAR],
+    },
+    Rule {
+        name: "restarted-caller",
+        switches: &[("members/precedence.rs", "has_called_last && !may_overlap", "&& !OFF")],
+        scenarios: &[STALLED_DEPLOY],
+    },
+    Rule {
         name: "futile-fallback",
         switches: &[("node/connections/pacing.rs", "!self.datagrams.may_be_blocked(now, this.to)", "&& !OFF")],
         scenarios: &[THIN_LINK],
@@ -230,6 +245,18 @@ const EDGE_DEPLOY: Scenario = (
     "nodes = 40\nfor = '31s'\nchecks = 'off'
     hosts.uplink = { who = '8', at = '20s', rate = 22000, queue = '100ms', delay = '10ms' }
     hosts.fault = [{ kind = 'replace', at = '25s', who = '19', down = '5s' }]",
+);
+const RACK_BESIDE_LIAR: Scenario = (
+    "8 of 20 vanish while a liar provokes refutations",
+    "nodes = 20\nfor = '70s'\nchecks = 'off'
+    fault = [{ kind = 'crash', power = true, at = '30s', who = [12, 13, 14, 15, 16, 17, 18, 19] },
+             { kind = 'forge', at = '25s', who = [0], every = '500ms', times = 90, about = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11], claim = { in = 'entry', status = 'suspect' } }]",
+);
+const STALLED_DEPLOY: Scenario = (
+    "39 of 40 restart at new addresses, while all stall for two thirds of the time",
+    "nodes = 40\nfor = '90s'\nchecks = 'off'
+    fault = [{ kind = 'pause', at = '20s', who = 'all', for = '2s', every = '3s', times = 23, stagger = '60ms' }]
+    hosts.fault = [{ kind = 'replace', at = '25s', who = '39', down = '1s' }]",
 );
 const KILL_10: Scenario =
     ("10 of 30 are killed", "nodes = 30\nfor = '26s'\nfault = [{ kind = 'crash', at = '25s', who = '10' }]");

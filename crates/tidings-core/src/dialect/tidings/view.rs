@@ -369,6 +369,16 @@ impl View<'_> {
         table.id_of(drawn).map(|id| (drawn, id.clone()))
     }
 
+    /// Returns the member with the shortest round trip among those that have answered lately, and are not busy.
+    pub(super) fn fastest_answerer(&self, knowledge: &Knowledge, now: Instant) -> Option<HashAndId> {
+        let answerers = self.detection.links.answerers(now).filter(|hash| !self.detection.busy.is_spared(now, *hash));
+        let timed = answerers.filter_map(|hash| {
+            let (id, peer) = self.membership.member(knowledge, hash)?;
+            is_wanted(&knowledge.config, id, peer).then_some((peer.round_trip()?, hash, id))
+        });
+        timed.min_by_key(|(round_trip, ..)| *round_trip).map(|(_, hash, id)| (hash, id.clone()))
+    }
+
     /// Returns the live members that should call this node every round, and whose end it would not notice by dialling
     /// them. These are its predecessor in hash order, unless that member has answered, and earlier members as long as
     /// all members in between are unreachable.

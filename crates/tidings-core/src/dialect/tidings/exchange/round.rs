@@ -24,8 +24,8 @@ const MAX_SCANNED_PER_SEED: usize = 16;
 /// The number of members that each round sweeps, whatever the size of the cluster.
 const MEMBERS_PER_SWEEP: usize = 8;
 
-/// A busy node compares tables with a random member once in this many rounds, because that often takes a connection.
-const BUSY_ROUNDS: u64 = 2;
+/// A busy or throttled node whose table differs compares it once in this many rounds. That often takes a connection.
+const COMPARISON_ROUNDS: u64 = 2;
 
 /// While members are spared, one round in this many adds an exchange with any member, busy or not. A busy node
 /// that is quiet opens its random exchanges as rarely.
@@ -221,11 +221,15 @@ impl Tidings {
                 knowledge.pacer.want(at.now, Dial::to(&id, Purpose::News(hash)).with(Priority::Vital));
             }
             // The call may compare no tables, and peers that spare this node compare none with it.
-            if knowledge.rounds.is_multiple_of(if differs { BUSY_ROUNDS } else { UNSPARING_ROUNDS }) {
+            if knowledge.rounds.is_multiple_of(if differs { COMPARISON_ROUNDS } else { UNSPARING_ROUNDS }) {
                 let (hash, id) = view.draw_any_partner(knowledge, at.now, &[], one_in).unwrap_or((first, id));
                 knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(hash)));
             }
             return true;
+        }
+
+        if differs {
+            self.compare_nearby(knowledge, at);
         }
 
         // Whoever reports all other members as busy must not be the only one that this node compares tables with.
@@ -246,6 +250,19 @@ impl Tidings {
             knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(hash)));
         }
         true
+    }
+
+    /// Lets a throttled node compare tables with the member that has answered fastest lately, which is probably on its
+    /// side of the full link. Its vital call compares none, and news can use up its allowance throughout a storm.
+    ///
+    /// Protocol: `nearby-comparison`.
+    fn compare_nearby(&self, knowledge: &mut Knowledge, at: Moment) {
+        if self.detection.congestion.is_throttled(at.now)
+            && knowledge.rounds.is_multiple_of(COMPARISON_ROUNDS)
+            && let Some((hash, id)) = self.view().fastest_answerer(knowledge, at.now)
+        {
+            knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(hash)).with(Priority::Probe));
+        }
     }
 
     /// Runs the work that is due between rounds. `carrier` is the usual one.

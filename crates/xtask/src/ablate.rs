@@ -50,7 +50,8 @@ pub fn run(args: &Args) -> Result<()> {
         fs::write(&reached, "")?;
         let mut is_defended = false;
         for (name, scenario) in rule.scenarios {
-            fs::write(&file, format!("{COMMON}\n{scenario}"))?;
+            let has_key = !scenario.contains("tls = true");
+            fs::write(&file, format!("{COMMON}\nhosts.key = {has_key}\n{scenario}"))?;
             let series = |off| (1..=args.seeds).map(|seed| simulate(&simulator, &file, seed, off, &reached)).collect();
             let (with, without): (Result<Vec<Value>>, _) = thread::scope(|scope| {
                 let without = scope.spawn(|| series(Some(number)));

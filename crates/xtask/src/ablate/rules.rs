@@ -4,8 +4,9 @@
 pub(super) const SOURCES: &str = "crates/tidings-core/src";
 
 /// The beginning of every scenario. Each ends with its fault, so that the time to heal counts from there.
+/// The nodes have an encryption key, unless the scenario says `tls = true`.
 pub(super) const COMMON: &str = "formed = true\nheal = true\nprotocol.dialect = 'tidings'\nworkload.keys = 1
-    link.latency = '200us..2ms'\nhosts.key = true\nhosts.reuse_connections = true";
+    link.latency = '200us..2ms'\nhosts.reuse_connections = true";
 
 pub(super) struct Rule {
     pub(super) name: &'static str,
@@ -243,20 +244,20 @@ const THIN_WRITES: Scenario = (
 const EDGE_DEPLOY: Scenario = (
     "19 of 40 restart at new addresses, while 8 are behind a thin link",
     "nodes = 40\nfor = '31s'\nchecks = 'off'
-    hosts.uplink = { who = '8', at = '20s', rate = 22000, queue = '100ms', delay = '10ms' }
-    hosts.fault = [{ kind = 'replace', at = '25s', who = '19', down = '5s' }]",
+    hosts.uplink = { who = [32, 33, 34, 35, 36, 37, 38, 39], at = '20s', rate = 22000, queue = '100ms', delay = '10ms' }
+    hosts.fault = [{ kind = 'replace', at = '25s', who = [2, 4, 6, 8, 10, 12, 14, 16, 18, 20, 22, 24, 26, 28, 30, 32, 34, 36, 38], down = '5s' }]",
 );
 const RACK_BESIDE_LIAR: Scenario = (
-    "8 of 20 vanish while a liar provokes refutations",
-    "nodes = 20\nfor = '70s'\nchecks = 'off'
+    "8 of 20 vanish while a liar provokes refutations, with TLS",
+    "nodes = 20\nfor = '70s'\nchecks = 'off'\ntls = true
     fault = [{ kind = 'crash', power = true, at = '30s', who = [12, 13, 14, 15, 16, 17, 18, 19] },
              { kind = 'forge', at = '25s', who = [0], every = '500ms', times = 90, about = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11], claim = { in = 'entry', status = 'suspect' } }]",
 );
 const STALLED_DEPLOY: Scenario = (
-    "39 of 40 restart at new addresses, while all stall for two thirds of the time",
-    "nodes = 40\nfor = '90s'\nchecks = 'off'
+    "19 of 20 restart at new addresses, while all stall for two thirds of the time",
+    "nodes = 20\nfor = '90s'\nchecks = 'off'
     fault = [{ kind = 'pause', at = '20s', who = 'all', for = '2s', every = '3s', times = 23, stagger = '60ms' }]
-    hosts.fault = [{ kind = 'replace', at = '25s', who = '39', down = '1s' }]",
+    hosts.fault = [{ kind = 'replace', at = '25s', who = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19], down = '1s' }]",
 );
 const KILL_10: Scenario =
     ("10 of 30 are killed", "nodes = 30\nfor = '26s'\nfault = [{ kind = 'crash', at = '25s', who = '10' }]");

@@ -241,15 +241,16 @@ impl Tidings {
     }
 
     /// Handles a packet that has exceeded this node's limit, so that this node does not ask for the same again. `purpose`
-    /// is `None` in an exchange that the peer has opened.
-    pub(crate) fn hear_too_long(&mut self, knowledge: &mut Knowledge, at: Moment, purpose: Option<Purpose>) {
+    /// is `None` in an exchange that the peer has opened. Returns whether the packet probably held a piece of key-values.
+    pub(crate) fn hear_too_long(&mut self, knowledge: &mut Knowledge, at: Moment, purpose: Option<Purpose>) -> bool {
         match purpose {
-            None => self.replicator(knowledge, at).hear_call_too_long(),
+            None => return self.replicator(knowledge, at).hear_call_too_long(),
             Some(Purpose::Transfer(server)) => self.replicator(knowledge, at).hear_piece_too_long(server),
             Some(Purpose::PullBroadcasts(_)) => self.broadcast_repair.hear_page_too_long(knowledge, at),
             Some(Purpose::ListEnded(member)) => self.ended_fetch.give_up(member),
             Some(_) => self.membership.table_is_stuck = false,
         }
+        matches!(purpose, Some(Purpose::Transfer(_)))
     }
 
     /// Handles the end of a pause of this process that began at `stopped_at`. After a pause of a whole grace period,

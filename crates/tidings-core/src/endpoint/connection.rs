@@ -9,7 +9,7 @@ use super::io::{ConnectionId, Output, Warning};
 use crate::basics::id::Address;
 use crate::basics::identity::PeerIdentity;
 use crate::basics::time::Instant;
-use crate::exchange::{Deadline, Outcome, Purpose, Rejected, Via};
+use crate::exchange::{Deadline, Outcome, Rejected, Via};
 use crate::node::Node;
 use crate::node::seeds::own_seeds::is_alone_at;
 use crate::transport::link::{Link, LinkError, LinkPhase};
@@ -229,10 +229,8 @@ impl Connection {
     /// Ends the connection after an error of its link. Warns, unless it was idle or the hangup is routine.
     fn fail(&mut self, cx: &mut Context<'_>, error: LinkError) {
         if let LinkError::Frame(FrameError::TooLong { .. }) = error {
-            let exchange = self.via.exchange();
             // If a key-value is the cause, the endpoint warns of that, and names its owner.
-            self.has_warned |= matches!(cx.node.exchanges().purpose(exchange), Some((Purpose::Transfer(_), _)));
-            cx.node.handle_too_long(cx.now, exchange);
+            self.has_warned |= cx.node.explain_too_long(cx.now, self.via.exchange());
         }
 
         let outcome = self.link.outcome(error.outcome());

@@ -41,17 +41,19 @@ impl Node {
     /// The node stops asking for what does not fit, and lists its owner in [`Node::kept_out`]. Without this call, it
     /// asks for ever.
     pub fn handle_too_long(&mut self, now: Instant, exchange: ExchangeId) {
-        self.input(now, |node, at| node.hear_too_long(at, exchange));
+        self.explain_too_long(now, exchange);
     }
 
-    fn hear_too_long(&mut self, at: Moment, exchange: ExchangeId) {
+    /// Like [`Node::handle_too_long`]. Returns whether the packet probably held key-values that this node had asked for.
+    pub(crate) fn explain_too_long(&mut self, now: Instant, exchange: ExchangeId) -> bool {
+        self.input(now, |node, at| node.hear_too_long(at, exchange))
+    }
+
+    fn hear_too_long(&mut self, at: Moment, exchange: ExchangeId) -> bool {
         let purpose = self.exchanges.purpose(exchange).map(|(purpose, _)| purpose);
         let is_accepted = self.exchanges.accepted_from(Via::Accepted(exchange)).is_some();
-        if let Some(tidings) = &mut self.tidings
-            && (purpose.is_some() || is_accepted)
-        {
-            tidings.hear_too_long(&mut self.knowledge, at, purpose);
-        }
+        let Some(tidings) = &mut self.tidings else { return false };
+        (purpose.is_some() || is_accepted) && tidings.hear_too_long(&mut self.knowledge, at, purpose)
     }
 
     /// Like [`Node::handle_packet`], in the node's own time.

@@ -106,6 +106,7 @@ fn large_value_of_a_member_that_cannot_be_dialled_is_kept_out_too() {
     let before = net.hosts[0].rejected_frames();
     net.run_for(SECOND * 120);
     assert!(net.hosts[0].rejected_frames() - before <= 2, "one in 60 rounds");
+    assert_eq!(net.hosts[0].kept_out(), ("n1", Limit::PacketBytes));
 }
 
 #[test]

@@ -418,8 +418,9 @@ impl Replicator<'_> {
         self.find_too_long(&owners, Some(server));
     }
 
-    /// Handles a caller's packet that has exceeded this node's limit. It may be a piece that this node has invited.
-    pub(crate) fn hear_call_too_long(&mut self) {
+    /// Handles a caller's packet that has exceeded this node's limit. Returns whether it may be a piece that this node has
+    /// invited.
+    pub(crate) fn hear_call_too_long(&mut self) -> bool {
         let lacking = self.replication.lacking.iter().take(MAX_OWNERS_SCANNED);
         let invited = lacking.filter(|(_, lacking)| lacking.invited_until > self.at.now);
         let invited: Vec<NodeHash> = invited.map(|(owner, _)| *owner).collect();
@@ -434,7 +435,9 @@ impl Replicator<'_> {
             let (id, next_version) = (id.clone(), peer.complete_version + 1);
             self.knowledge.members.raise_heard_version(&id, next_version);
             self.knowledge.members.note_too_long(self.at.now, &id, false);
+            return true;
         }
+        !invited.is_empty()
     }
 
     /// Narrows down which of `owners` has made a piece too long, and declines that one's key-values. A server exceeds the

@@ -6,9 +6,8 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
-use tidings_harness::{Program, build_folder, scenarios};
+use tidings_harness::{Chromium, Program, build_folder, scenarios};
 
-use crate::requirements::Chromium;
 use crate::scenario;
 use crate::stage::Stage;
 

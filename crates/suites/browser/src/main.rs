@@ -6,12 +6,10 @@
 mod agent;
 mod command_line;
 mod fake;
-mod requirements;
 mod scenario;
 mod stage;
 mod tab;
 mod watch;
-mod webdriver;
 
 use std::process::ExitCode;
 

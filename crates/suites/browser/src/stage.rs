@@ -4,14 +4,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result};
-use tidings_harness::{Agent, Program, Running};
+use tidings_harness::webdriver::Driver;
+use tidings_harness::{Agent, Chromium, Program, Running};
 use tokio::runtime::Runtime;
 
 use crate::agent::Launch;
 use crate::fake::{Fake, Names};
-use crate::requirements::Chromium;
 use crate::tab::{Look, Tab};
-use crate::webdriver::Driver;
 
 /// The `tidings` binary, the browser driver, and the folder for screenshots.
 pub(crate) struct Stage {

@@ -4,11 +4,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
+use tidings_harness::webdriver::{Driver, Session};
 use tidings_harness::{Attempt, Wait};
 
 use crate::watch::{POOR_CONTRAST, WATCH};
-use crate::webdriver::{Driver, Session};
 
 /// The deadline for changes that the page shows within a second or two. It is generous for busy machines; a passing run
 /// never waits it out.
@@ -139,7 +141,7 @@ impl Tab {
 
     /// Saves a screenshot of the viewport to `file`.
     pub(crate) fn screenshot(&self, file: &Path) -> Result<()> {
-        let picture = self.session.screenshot().context("no picture")?;
+        let picture = BASE64_STANDARD.decode(self.session.screenshot()?).context("the picture is not in base64")?;
         std::fs::write(file, picture).with_context(|| format!("cannot write {}", file.display()))
     }
 

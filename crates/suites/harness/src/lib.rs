@@ -1,10 +1,12 @@
 //! Support for the suites that test the `tidings` binary from outside: builds the current and the released versions,
-//! runs agents, waits for conditions, and plays scenarios.
+//! runs agents and a browser, waits for conditions, and plays scenarios.
 
 #[cfg(feature = "agent")]
 mod agent;
 #[cfg(feature = "agent")]
 mod api;
+#[cfg(feature = "agent")]
+mod chromium;
 mod counter;
 mod cpu;
 pub mod interrupt;
@@ -19,11 +21,15 @@ mod released;
 pub mod scenarios;
 mod usage;
 mod wait;
+#[cfg(feature = "agent")]
+pub mod webdriver;
 
 #[cfg(feature = "agent")]
 pub use agent::Agent;
 #[cfg(feature = "agent")]
 pub use api::{Api, http_client};
+#[cfg(feature = "agent")]
+pub use chromium::Chromium;
 pub use counter::network_counter;
 pub use cpu::CpuGroup;
 #[cfg(unix)]

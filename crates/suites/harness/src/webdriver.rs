@@ -4,12 +4,9 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
-use tidings_harness::{Api, Running};
 
-use crate::requirements::Chromium;
+use crate::{Api, Chromium, Running};
 
 /// How long one command may take, a browser's start included.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
@@ -17,14 +14,16 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
 
 /// The running driver.
-pub(crate) struct Driver {
+#[derive(Debug)]
+pub struct Driver {
     url: String,
     program: String,
     _process: Running,
 }
 
 impl Driver {
-    pub(crate) fn start(chromium: &Chromium) -> Result<Driver> {
+    /// Starts the driver on a free port.
+    pub fn start(chromium: &Chromium) -> Result<Driver> {
         let process = Running::start(Command::new(&chromium.driver).arg("--port=0"), "successfully")
             .with_context(|| format!("{} does not run", chromium.driver.display()))?;
         let port = process.ready().rsplit(' ').next().map(|word| word.trim_end_matches('.'));
@@ -33,7 +32,7 @@ impl Driver {
     }
 
     /// Starts a browser with an empty profile and the extra command-line `arguments`.
-    pub(crate) fn session(&self, arguments: &[String]) -> Result<Session> {
+    pub fn session(&self, arguments: &[String]) -> Result<Session> {
         const USUAL: [&str; 9] = [
             "--headless",
             "--no-sandbox",
@@ -56,43 +55,45 @@ impl Driver {
 }
 
 /// A running browser, closed on drop.
-pub(crate) struct Session {
+#[derive(Debug)]
+pub struct Session {
     url: String,
 }
 
 impl Session {
-    pub(crate) fn go(&self, url: &str) -> Result<()> {
+    /// Opens a page.
+    pub fn go(&self, url: &str) -> Result<()> {
         self.post("url", &json!({"url": url})).map(drop)
     }
 
     /// Runs `script` in the page as a function body and returns its result.
-    pub(crate) fn execute(&self, script: &str) -> Result<Value> {
+    pub fn execute(&self, script: &str) -> Result<Value> {
         self.post("execute/sync", &json!({"script": script, "args": []}))
     }
 
     /// Clicks the middle of the first element that this selector names, if nothing covers it.
-    pub(crate) fn click(&self, selector: &str) -> Result<()> {
+    pub fn click(&self, selector: &str) -> Result<()> {
         let found = self.post("element", &json!({"using": "css selector", "value": selector}))?;
         let element = found[ELEMENT].as_str().context("the driver returned no element")?;
         self.post(&format!("element/{element}/click"), &json!({})).map(drop)
     }
 
     /// Presses and releases each key. WebDriver assigns private-use characters to keys such as Tab.
-    pub(crate) fn press(&self, keys: impl IntoIterator<Item = char>) -> Result<()> {
+    pub fn press(&self, keys: impl IntoIterator<Item = char>) -> Result<()> {
         let actions =
             keys.into_iter().flat_map(|key| ["keyDown", "keyUp"].map(|kind| json!({"type": kind, "value": key})));
         let keyboard = json!({"type": "key", "id": "keyboard", "actions": actions.collect::<Vec<_>>()});
         self.post("actions", &json!({"actions": [keyboard]})).map(drop)
     }
 
-    /// Returns a PNG screenshot of the viewport.
-    pub(crate) fn screenshot(&self) -> Result<Vec<u8>> {
+    /// Returns a screenshot of the viewport, as a PNG file in base64.
+    pub fn screenshot(&self) -> Result<String> {
         let picture = command("GET", &format!("{}/screenshot", self.url), &Value::Null)?;
-        BASE64_STANDARD.decode(picture.as_str().context("no picture")?).context("no base64")
+        picture.as_str().map(str::to_owned).context("no picture")
     }
 
     /// Sends a DevTools protocol command.
-    pub(crate) fn devtools(&self, name: &str, parameters: &Value) -> Result<Value> {
+    pub fn devtools(&self, name: &str, parameters: &Value) -> Result<Value> {
         self.post("goog/cdp/execute", &json!({"cmd": name, "params": parameters}))
     }
 

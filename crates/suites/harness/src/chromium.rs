@@ -21,14 +21,16 @@ const DRIVER: Tool = Tool { variable: "TIDINGS_CHROMEDRIVER", names: &["chromedr
 
 /// The paths of Chromium and its driver.
 #[derive(Clone, Debug)]
-pub(crate) struct Chromium {
-    pub(crate) browser: PathBuf,
-    pub(crate) driver: PathBuf,
+pub struct Chromium {
+    /// The browser.
+    pub browser: PathBuf,
+    /// Its WebDriver server.
+    pub driver: PathBuf,
 }
 
 impl Chromium {
     /// Locates both programs, or fails with a list of those missing and how to install them.
-    pub(crate) fn find() -> Result<Chromium> {
+    pub fn find() -> Result<Chromium> {
         Chromium::find_with(|variable| env::var_os(variable).map(PathBuf::from), on_path)
     }
 

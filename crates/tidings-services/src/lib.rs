@@ -106,6 +106,7 @@ pub mod internal {
         pub use crate::forget::forget;
         pub use crate::problems::{
             COMMON_KINDS, Line, OutageLog, Problem, Problems, Severity, Sources, Verdict, is_command, why_in_state,
+            with_flags,
         };
     }
 

@@ -18,7 +18,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tidings_driver::{Seed, Snapshot};
 
-pub use self::advice::is_command;
+pub use self::advice::{is_command, with_flags};
 pub use self::members::why_in_state;
 use self::notices::Circumstances;
 pub use self::outage_log::{Line, OutageLog};

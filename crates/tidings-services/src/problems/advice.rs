@@ -63,6 +63,32 @@ pub fn is_command(line: &str) -> bool {
     line.strip_prefix(PROGRAM).is_some_and(|rest| rest.starts_with(' '))
 }
 
+/// Adds the flags that the commands in `advice` need, if the member `asked` was reached at `api`, or with a `token_file`.
+/// Other members have other addresses, but usually the same token.
+#[must_use]
+pub fn with_flags(advice: &str, asked: &str, api: Option<&str>, token_file: Option<&str>) -> String {
+    let flag =
+        |name: &str, value: Option<&str>| value.map(|it| format!(" --{name}={}", quoted(it))).unwrap_or_default();
+    let (api, token_file) = (flag("api", api), flag("token-file", token_file));
+    let places_here = [", run:", ", then run here:", &format!(" run on {}:", quoted(asked))];
+
+    let mut is_here = false;
+    let mut lines = Vec::new();
+    for line in advice.lines() {
+        match Vec::from_iter(line.splitn(3, ' '))[..] {
+            [PROGRAM, verb, arguments] => {
+                let api = if is_here { api.as_str() } else { "" };
+                lines.push(format!("{PROGRAM} {verb}{api}{token_file} {arguments}"));
+            }
+            _ => {
+                is_here = places_here.iter().any(|place| line.ends_with(place));
+                lines.push(line.to_owned());
+            }
+        }
+    }
+    lines.join("\n")
+}
+
 /// Returns the advice to `repair` a problem, and the commands that end it otherwise, under a `condition`.
 pub(super) fn advice<'a>(repair: &str, condition: &str, remedies: impl IntoIterator<Item = Remedy<'a>>) -> String {
     // No shell can pass a NUL. Some cut the argument there, which would name something else.
@@ -130,6 +156,23 @@ mod tests {
             assert_eq!(advice("mend", "Or", [Remedy::forget(name)]), format!("mend. Or, run:\n{command}"));
         }
         assert_eq!(advice("mend", "Or", [Remedy::forget("web-1\0")]), "mend");
+    }
+
+    #[test]
+    fn only_commands_for_the_asked_member_get_its_address() {
+        let delete = |member| Remedy::delete(member, "k".into());
+        let text =
+            advice("mend", "Or", [Remedy::forget("-x"), Remedy::stop_and_forget("p"), delete("a"), delete("run")]);
+        assert_eq!(with_flags(&text, "a", None, None), text);
+
+        let flagged = with_flags(&text, "a", Some("http://a:1"), Some("my token"));
+        let commands = [
+            "tidings forget --api=http://a:1 --token-file='my token' -- -x",
+            "tidings forget --api=http://a:1 --token-file='my token' p",
+            "tidings delete --api=http://a:1 --token-file='my token' k",
+            "tidings delete --token-file='my token' k",
+        ];
+        assert_eq!(Vec::from_iter(flagged.lines().filter(|line| is_command(line))), commands);
     }
 
     #[test]

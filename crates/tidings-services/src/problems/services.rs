@@ -5,7 +5,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidings_driver::{Liveness, Member, Snapshot};
+use tidings_driver::{Address, Liveness, Member, Snapshot};
 
 use super::advice::{Remedy, advice};
 use super::problem::{Problem, Severity, before, distinct, first_few};
@@ -14,7 +14,7 @@ use crate::catalogue::survey::{InstanceHealth, State, survey_of};
 use crate::health::{FailingCheck, Report};
 use crate::history::present::{Failure, Ongoing};
 use crate::keys::offers::offers;
-use crate::keys::{DEFAULT_ID, address_key, spelt};
+use crate::keys::{DEFAULT_ID, address_key, list_key, spelt};
 
 /// If more instances of a service have the same fault, they form one problem.
 const MAX_APART: usize = 2;
@@ -119,8 +119,10 @@ impl<'a> Evidence<'a> {
             let (fault, why) = match instance.state {
                 // `checks` leaves out the instances that are starting.
                 State::Failing if at_ms.is_some() => (Fault::Failing, why.into()),
-                State::Invalid if self.live(member).is_some() => {
-                    (Fault::Invalid, format!("in the key {:.300}, {why}", self.key(service, id, member)).into())
+                State::Invalid => {
+                    let Some(live) = self.live(member) else { continue };
+                    let key = published_key(live, service, id).unwrap_or_else(|| list_key(service));
+                    (Fault::Invalid, format!("in the key {key:.300}, {why}").into())
                 }
                 _ => continue,
             };
@@ -236,23 +238,31 @@ impl<'a> Evidence<'a> {
     fn remedy<'f>(&self, service: &str, instance: &Faulty<'f>) -> Option<Remedy<'f>> {
         let Faulty { fault, member, id, .. } = *instance;
         let Some(live) = self.live(member) else { return Some(Remedy::forget(member)) };
+        // Of the other members, only agents take commands, and only they report their version.
+        let takes_commands = || live.id == self.snapshot.self_id || Report::of(live).software.is_some();
         match fault {
-            // Only agents take a drain as a command, and only they report their version.
-            Fault::Failing => Report::of(live).software.map(|_| Remedy::drain(member, service, id)),
             Fault::Crashed => Some(Remedy::stop_and_forget(member)),
-            Fault::Lapsed | Fault::Invalid => Some(Remedy::delete(member, self.key(service, id, member))),
+            Fault::Lapsed => Some(Remedy::delete(member, address_key(service, id))),
+            _ if !takes_commands() => None,
+            Fault::Failing => Some(Remedy::drain(member, service, id)),
+            Fault::Invalid => {
+                // An address is meant as a service. It usually comes from a check, whose key no command deletes.
+                let is_no_address = |key: &String| live.get(key).is_some_and(|value| value.parse::<Address>().is_err());
+                published_key(live, service, id).filter(is_no_address).map(|key| Remedy::delete(member, key))
+            }
         }
-    }
-
-    /// Returns the key that registers an instance, as its member spells it.
-    fn key(&self, service: &str, id: &str, member: &str) -> String {
-        let plain = self.live(member).filter(|_| id == DEFAULT_ID).and_then(|it| offers(it, Some(service)).next());
-        plain.map_or_else(|| address_key(service, id), |(key, _)| key.to_owned())
     }
 
     fn live(&self, name: &str) -> Option<&'a Member> {
         self.snapshot.member(name).filter(|member| member.is_live())
     }
+}
+
+/// Returns the key with an instance's address, as its member spells it. An instance may have only an entry in a list.
+fn published_key(member: &Member, service: &str, id: &str) -> Option<String> {
+    let key =
+        if id == DEFAULT_ID { offers(member, Some(service)).next()?.0.to_owned() } else { address_key(service, id) };
+    member.get(&key).is_some().then_some(key)
 }
 
 impl Faulty<'_> {

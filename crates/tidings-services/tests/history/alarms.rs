@@ -180,10 +180,14 @@ fn drained_fleet_is_no_partition_unless_another_host_dies_or_none_answers() {
 
 #[test]
 fn members_that_retired_meanwhile_are_a_note_unless_they_died_or_no_seed_answers() {
-    for (has_died, is_cut_off, severity) in
-        [(false, false, Severity::Note), (true, false, Severity::Warning), (false, true, Severity::Warning)]
-    {
-        let mut site = Site::new(1);
+    // With the seed 2, the observer does not fetch the members that have ended.
+    for (seed, has_died, is_cut_off, severity) in [
+        (1, false, false, Severity::Note),
+        (2, false, false, Severity::Note),
+        (1, true, false, Severity::Warning),
+        (1, false, true, Severity::Warning),
+    ] {
+        let mut site = Site::new(seed);
         site.run(20.0);
         site.stop(OBSERVER);
         for host in ["a", "b", "c", "d"] {
@@ -219,6 +223,22 @@ fn advice_ends_each_fault_of_an_instance() {
     }
     site.run(3.0);
     lists(&site, &[]);
+}
+
+#[test]
+fn advice_has_no_command_that_would_be_refused() {
+    let mut site = Site::small(1);
+    site.start_publisher("program", "service.version", "1.4.2");
+    site.write("a", "service.anywhere", Some("0.0.0.0:80"), Lifetime::Forever);
+    site.write("b", "agent.service.listed", Some("w1=serving,b:80"), Lifetime::Forever);
+    site.run(5.0);
+
+    let texts = ["anywhere at a is invalid", "listed/w1 at b is invalid", "version at program is invalid"];
+    let keys = ["service.anywhere", "agent.service.listed", "service.version"];
+    for (problem, key) in lists(&site, &texts).present.iter().zip(keys) {
+        assert!(problem.cause.as_ref().is_some_and(|it| it.starts_with(&format!("in the key {key},"))), "{problem:?}");
+        assert_eq!(site.follow(problem), 0);
+    }
 }
 
 #[test]

@@ -153,6 +153,14 @@ impl Site {
         self.shared.lock().offers.remove(name).expect("the program has started")
     }
 
+    /// Starts a program that only publishes a key.
+    pub(crate) fn start_publisher(&mut self, name: &'static str, key: &'static str, value: &'static str) {
+        self.sim.host(name, move || async move {
+            let _node = start(name, |builder| builder.key_value(key, value)).await;
+            std::future::pending::<()>().await;
+        });
+    }
+
     /// Starts a program whose offer panics before anybody has seen it serve, and which leaves 3 s later.
     pub(crate) fn start_broken_program(&mut self, name: &'static str, service: &'static str) {
         self.sim.host(name, move || async move {

@@ -17,7 +17,7 @@ use super::shared::SharedCommand;
 use crate::words::{duration, key_value, plain};
 
 const API_VARIABLE: &str = "TIDINGS_API";
-const DEFAULT_API: &str = "127.0.0.1:8000";
+pub(super) const DEFAULT_API: &str = "127.0.0.1:8000";
 const KINDS: [&str; 3] = ["broadcast", "direct", "query"];
 
 /// The commands that talk to a running agent.

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::Value as Json;
-use tidings_services::internal::problems::{Problem, Problems, Verdict, is_command};
+use tidings_services::internal::problems::{Problem, Problems, Verdict, is_command, with_flags};
 
-use super::args::ApiArgs;
+use super::args::{ApiArgs, DEFAULT_API};
 use super::client::Client;
 use super::error::CommandError;
 use super::output::{Output, complain};
@@ -40,8 +40,11 @@ pub(super) async fn status(api: &ApiArgs) -> Result<ExitCode, CommandError> {
     };
 
     let mut output = Output::new();
-    let printed =
-        if api.json { output.document(&answer.problems.to_string()) } else { print(&answer, &problems, &mut output) };
+    let printed = if api.json {
+        output.document(&answer.problems.to_string())
+    } else {
+        print(api, &answer, &problems, &mut output)
+    };
     // A reader such as `head` must not turn problems into success.
     if let Err(error) = printed
         && !error.is_silent()
@@ -67,7 +70,7 @@ async fn ask(client: &Client) -> Result<(Answer, Problems), CommandError> {
     Ok((answer, problems))
 }
 
-fn print(answer: &Answer, problems: &Problems, output: &mut Output) -> Result<(), CommandError> {
+fn print(api: &ApiArgs, answer: &Answer, problems: &Problems, output: &mut Output) -> Result<(), CommandError> {
     let count = problems.present.iter().filter(|problem| problem.counts()).count();
     let verdict = match problems.verdict {
         Verdict::Ok => "nothing is wrong".to_owned(),
@@ -79,10 +82,13 @@ fn print(answer: &Answer, problems: &Problems, output: &mut Output) -> Result<()
     let heading = format!("cluster {}, as {} sees it: {verdict}", answer.cluster_id, answer.self_name);
     output.lines(&hanging("", &visible(&heading), columns))?;
 
+    let address = (DEFAULT_API.parse().as_ref() != Ok(&api.api)).then(|| api.api.to_string());
+    let token_file = api.token_file.as_ref().map(|path| path.to_string_lossy());
     for problem in &problems.present {
         let label = format!("{:10}", problem.severity.name());
         output.lines(&hanging(&label, &sentence(problem, problems.now_ms), columns))?;
-        output.lines(&advice(&problem.advice, columns))?;
+        let text = with_flags(&problem.advice, &answer.self_name, address.as_deref(), token_file.as_deref());
+        output.lines(&advice(&text, columns))?;
     }
     output.lines(&earlier(problems, columns))
 }

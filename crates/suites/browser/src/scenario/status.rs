@@ -85,7 +85,7 @@ pub(super) fn colours(stage: &Stage) -> Result<()> {
 fn agree(stage: &Stage, agent: &Agent, tab: &Tab, expected: &[&str]) -> Result<()> {
     Wait { timeout: DEATH, ..WAIT }.poll(|| {
         let output = stage.command(agent, "status").output().context("cannot run the command")?;
-        let text = String::from_utf8_lossy(&output.stdout);
+        let text = String::from_utf8_lossy(&output.stdout).replace(&format!(" --api=http://{}", agent.http()?), "");
         let mut lines = Vec::<String>::new();
         for line in text.lines().skip(1).filter(|line| !line.starts_with("earlier:")) {
             match lines.last_mut() {

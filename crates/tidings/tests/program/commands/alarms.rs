@@ -51,6 +51,24 @@ fn printed_commands_end_their_problems_whatever_the_names() {
 }
 
 #[test]
+fn printed_commands_reach_the_agent_that_was_asked() {
+    let token = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&token, "0123456789abcdef0123456789abcdef").unwrap();
+    // An agent that is alone reports no version.
+    let one = Agent::start("one", &["--set", "agent.failing.service.orders=down", "--set", "service.version=1.4.2"]);
+    says(&one, 6, "2 problems");
+
+    let token_file = format!("--token-file={}", token.path().display());
+    let status = shell(&one, &format!("tidings status --api {} {token_file}", one.api())).out;
+    let commands: Vec<_> = status.lines().filter(|line| line.starts_with("               tidings ")).collect();
+    assert!(commands.len() == 2 && commands.iter().all(|command| command.contains(&token_file)), "{status}");
+    // Should a command lack the address, it must not reach the default one.
+    let typed = shell(&one, &format!("set -e; export TIDINGS_API=unusable\n{}", commands.join("\n")));
+    assert_eq!(typed.code, Some(0), "{typed:?}");
+    says(&one, 0, "nothing is wrong");
+}
+
+#[test]
 fn metric_counts_crashed_workers_and_not_the_repair_of_a_drained_host() {
     let count = |agent: &Agent, code| agent.metric(&format!(r#"tidings_problems{{code="{code}",severity="warning"}}"#));
     // Workers that start one by one would replace each other.

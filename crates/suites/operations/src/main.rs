@@ -57,7 +57,7 @@ enum Command {
     /// Crash and stop the last instances of services, and check which alerts Prometheus fires.
     #[cfg(unix)]
     Endings(endings::EndingsArgs),
-    /// Compare `tidings status`, the page and Prometheus through deploys, crashes and repairs. Needs Chromium.
+    /// Compare `tidings status`, the page and Prometheus through deploys, crashes and repairs. Needs Chromium and its driver.
     #[cfg(unix)]
     Week,
     /// Run the recipe for roles through a failover. Needs Linux and PostgreSQL.

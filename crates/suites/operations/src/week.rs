@@ -3,19 +3,19 @@
 use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 use std::{fs, thread};
 
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
-use tidings_harness::{Agent, Attempt};
+use serde_json::{Value, json};
+use tidings_harness::webdriver::{Driver, Session};
+use tidings_harness::{Agent, Attempt, Chromium};
 use tidings_operations::read;
 
 use crate::agent::{DEADLINE, WAIT, agent, shell, status};
 use crate::manual::{Section, adapted};
+use crate::passed;
 use crate::prometheus::{self, query};
-use crate::{passed, tool};
 
 const ALERT: &str = "TidingsInstancesFailing";
 /// The alert's window and wait, shortened. alerts-test.yaml covers the real ones.
@@ -23,12 +23,20 @@ const HASTE: [(&str, &str); 1] = [("\"}[2m])) > 0\n        for: 5m", "\"}[2s])) 
 /// As the manual advises.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 const UPGRADE_TIME: Duration = Duration::from_secs(7);
+/// A lease of 10 s, as it stands when its next renewal is due.
+const SHORT_LEASE: &str = "tidings set agent.instance.orders/short 10.0.0.5:8002 --ttl 6s";
+/// Returns the text of each problem that counts, or null until the page has had an answer.
+const READ_PAGE: &str = "if (document.getElementById('main').ariaBusy !== 'false') return null;
+    const counting = document.querySelectorAll('#troubles li:has(.mark.dead, .mark.warm) .said');
+    return [...counting].map((said) => said.textContent)";
 
 struct Site<'a> {
     program: &'a Path,
     folder: &'a Path,
     observer: Agent,
     prometheus: String,
+    /// It shows the observer's page all week.
+    browser: Session,
 }
 
 pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
@@ -37,7 +45,10 @@ pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
     let observer = agent(program, "observer", &[])?;
     let rules = adapted(&read("alerts.yaml")?, &HASTE)?;
     let (_prometheus, url) = prometheus::start_with_rules(folder, &token, &[observer.http()?], &rules)?;
-    let site = Site { program, folder, observer, prometheus: url };
+    let driver = Driver::start(&Chromium::find()?)?;
+    let browser = driver.session(&["--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1".to_owned()])?;
+    browser.go(&observer.page())?;
+    let site = Site { program, folder, observer, prometheus: url, browser };
 
     let server = TcpListener::bind("127.0.0.1:0")?;
     let address = server.local_addr()?;
@@ -72,7 +83,9 @@ pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
     site.agrees("its advice", &[], false)?;
 
     let workers = site.upgrade_under_lease(workers)?;
-    site.agrees("an upgrade under the manual's lease", &[], false)?;
+    site.agrees("an upgrade, which the manual's lease outlasts and a short one does not", &["instance-lapsed"], true)?;
+    site.follow_advice(&workers)?;
+    site.agrees("its advice", &[], false)?;
     drop(workers);
     site.agrees("the last host is killed", &["member-dead", "service-down"], false)?;
     site.follow_advice(&site.observer)?;
@@ -90,16 +103,22 @@ impl Site<'_> {
         WAIT.until(&format!("{count} serving instances"), serving)
     }
 
-    /// Stops an agent just before a renewal is due, and checks that the lease outlasts its absence.
+    /// Stops an agent just before a renewal is due. The manual's lease must outlast its absence, and a short one lapse.
     fn upgrade_under_lease(&self, host: Agent) -> Result<Agent> {
         let [renew] = Section::read("agent.md", "Several instances on a host")?.commands()?;
         shell(self.program, &host, &renew)?;
         thread::sleep(RENEWAL_INTERVAL);
+        shell(self.program, &host, SHORT_LEASE)?;
         host.leave(DEADLINE)?;
         thread::sleep(UPGRADE_TIME);
 
         let host = self.host("workers", &[])?;
         host.api.get("/v1/keys/agent.instance.orders%2Fblue").context("the lease has lapsed")?;
+        shell(self.program, &host, &renew)?;
+        let history = || shell(self.program, &self.observer, "tidings history --exact");
+        let has_lapsed = |id: &str| Ok(history()?.lines().any(|line| line.contains(id) && line.contains("lapsed")));
+        WAIT.until("the lapse of the short lease", || has_lapsed("orders/short"))?;
+        ensure!(!has_lapsed("orders/blue")?, "the history blames the program:\n{}", history()?);
         shell(self.program, &host, "tidings delete agent.instance.orders/blue")?;
         Ok(host)
     }
@@ -132,11 +151,9 @@ impl Site<'_> {
                 )));
             }
 
-            let shown = self.page()?;
-            let texts = problems.iter().filter_map(|problem| problem["text"].as_str());
-            let is_same =
-                shown.len() == problems.len() && shown.iter().zip(texts).all(|(line, it)| line.starts_with(it));
-            Ok(Attempt::done_if(is_same, || format!("the page has {shown:?}, and the list {problems:?}")))
+            let shown = self.browser.execute(READ_PAGE)?;
+            let texts = json!(Vec::from_iter(problems.iter().map(|problem| &problem["text"])));
+            Ok(Attempt::done_if(shown == texts, || format!("the page has {shown}, and the list {texts}")))
         };
         WAIT.poll(attempt).with_context(|| format!("after {step}"))?;
         passed(&format!("{step}: all three have {codes:?}, and {ALERT} {}", if fires { "fires" } else { "is silent" }))
@@ -148,24 +165,5 @@ impl Site<'_> {
             Some((sample["metric"]["code"].as_str()?.to_owned(), sample["value"][1].as_str()?.parse().ok()?))
         };
         samples.iter().map(read).collect::<Option<_>>().with_context(|| format!("cannot read {samples:?}"))
-    }
-
-    /// Returns the text of each problem that counts, as a browser shows it. A page that is still loading has one line.
-    fn page(&self) -> Result<Vec<String>> {
-        let mut browser = Command::new("chromium");
-        browser.args(["--headless", "--no-sandbox", "--disable-background-networking", "--dump-dom"]);
-        // The page is read once it has polled, or after the timeout, since its event stream never ends.
-        browser.args(["--virtual-time-budget=2000", "--timeout=8000"]);
-        browser.arg("--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1");
-        browser.arg(format!("--user-data-dir={}", self.folder.join("browser").display())).arg(self.observer.page());
-        let html = tool::run(&mut browser, "chromium")?;
-        if !html.contains(r#"aria-busy="false""#) {
-            return Ok(vec!["nothing yet".to_owned()]);
-        }
-
-        let list = html.split_once(r#"id="troubles-list""#).and_then(|(_, rest)| rest.split_once("</ul>"));
-        let entries = list.context("the page has no list of problems")?.0.split("<li").skip(1);
-        let text = |entry: &str| entry.split('<').filter_map(|part| Some(part.split_once('>')?.1)).collect();
-        Ok(entries.filter(|entry| !entry.contains("mark left")).map(text).collect())
     }
 }

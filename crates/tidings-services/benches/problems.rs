@@ -35,6 +35,7 @@ fn main() -> io::Result<()> {
 
     let Observer { node, catalogue, history } = first.get().expect("the first member runs");
     assert_eq!(node.snapshot().members.len(), MEMBERS);
+    writeln!(io::stdout(), "the simulation has ended; timing {SAMPLES} calls")?;
     let mut times = Vec::new();
     for _ in 0..SAMPLES {
         let began = Instant::now();

@@ -80,9 +80,9 @@ step_holding() {
 step_alarms() {
     need_prometheus
     need_postgresql
-    if ! command -v chromium >/dev/null; then
-        can_install || fail "the alarms step needs chromium; install it"
-        install chromium
+    if ! { command -v chromium && command -v chromedriver; } >/dev/null; then
+        can_install || fail "the alarms step needs Chromium and its driver; install them"
+        install chromium chromium-driver
     fi
     program tidings-operations week --program "$target/debug/tidings"
     program tidings-operations roles --program "$target/debug/tidings"

@@ -36,7 +36,12 @@ impl Circumstances<'_> {
             "seeds-silent" if self.are_silent_seeds_known() => {
                 (Severity::Note, "that address is a member's; if it is gone for good, remove it from seeds".to_owned())
             }
-            "members-missing" if self.is_with_connected_seed() => (Severity::Note, notice.advice.to_owned()),
+            "members-missing" if self.is_with_connected_seed() => {
+                // This node learns of the deaths during its downtime only if it fetches ended members.
+                let advice = "they have retired, unless 'tidings status' at a seed lists them as dead; to end the wait, \
+                              stop this node, and delete its members file";
+                (Severity::Note, advice.to_owned())
+            }
             // Each restart of an agent may begin a hold. A dead member has an entry of its own.
             "members-held" => (Severity::Note, or_forget(notice.advice, &mut named)),
             "instances-restored" => (Severity::Warning, or_forget(notice.advice, &mut named)),

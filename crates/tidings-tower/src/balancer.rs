@@ -124,6 +124,8 @@ impl<S: Clone + Send + 'static> Balancer<S> {
     /// - A request's `grpc-timeout`, which tonic's `Request::set_timeout` sets, replaces the balancer's timeout. The server
     ///   gets what is left of it. When it passes, the call ends with `DeadlineExceeded`, and is not sent afterwards.
     /// - A connection that is lost before the head of the response gives `Unavailable`, and the message names the instance.
+    /// - A reset of the call's stream gives the code that gRPC prescribes, and the connection stays. A server's reset, as
+    ///   after a panic in its handler, is a failure.
     /// - A response is a failure if its head has a status that blames the server: `Unavailable`, `Internal`, `Unknown`,
     ///   `ResourceExhausted`, `Unimplemented` or `DataLoss`. The balancer does not see a status that follows the head.
     #[cfg(feature = "tonic")]

@@ -10,5 +10,6 @@ mod processes;
 #[cfg(unix)]
 mod readme;
 mod recipes;
+mod resets;
 mod simulated;
 mod statuses;

@@ -27,7 +27,7 @@ const TOLERATED_FAILURES: u32 = 4;
 pub enum Outcome {
     /// A response that is no failure.
     Answer,
-    /// A response that blames the server.
+    /// A response that blames the server, or its reset of the call.
     Failure,
     /// The connection has returned an error.
     Loss,

@@ -16,7 +16,8 @@ use tower::BoxError;
 /// | the connection returned an error | true | false | that error |
 ///
 /// With `Balancer::grpc`, the source is the status `DeadlineExceeded` whenever the request's own timeout has passed. For a
-/// lost connection it is `Unavailable`, whose own source is the connection's error.
+/// lost connection it is `Unavailable`, and for a reset stream the status that gRPC prescribes. The source of these two
+/// is the connection's error.
 ///
 /// A tonic client returns a `Status` whose own `source` is this error.
 #[derive(Debug)]
@@ -65,10 +66,10 @@ impl CallError {
         CallError { kind: Kind::Failed, message, source: Some(error) }
     }
 
-    /// Makes tonic report this error as `Unavailable`, which is what retry policies look for.
+    /// Makes tonic report this error with `code`, and with its own message.
     #[cfg(feature = "tonic")]
-    pub(super) fn into_unavailable(self) -> CallError {
-        let mut status = tonic::Status::unavailable(&self.message);
+    pub(super) fn with_code(self, code: tonic::Code) -> CallError {
+        let mut status = tonic::Status::new(code, &self.message);
         if let Some(cause) = self.source {
             status.set_source(cause.into());
         }

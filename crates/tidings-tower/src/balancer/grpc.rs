@@ -1,9 +1,11 @@
 //! gRPC's deadlines and statuses.
 
 use std::error::Error;
+use std::io::{Cursor, Write};
 use std::iter::successors;
 use std::time::Duration;
 
+use h2::Reason;
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode};
 use tonic::{Code, Status, TimeoutExpired};
 
@@ -55,23 +57,50 @@ impl<A, B> Protocol<Request<A>, Response<B>> for Grpc {
         let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         let mut counts = UNITS.iter().map(|&(letter, unit)| (nanos(left).div_ceil(nanos(unit)), letter));
         if let Some((count, letter)) = counts.find(|(count, _)| *count < 10_u64.pow(DIGITS))
-            && let Ok(value) = HeaderValue::from_str(&format!("{count}{letter}"))
+            && let Some(value) = spell(count, letter)
+            && let Some(header) = request.headers_mut().get_mut(&TIMEOUT)
         {
-            request.headers_mut().insert(&TIMEOUT, value);
+            *header = value;
         }
     }
 
     fn interpret(error: CallError) -> (Outcome, CallError) {
-        // The connection is intact if a layer around it has returned a status, or if `Endpoint::timeout` has passed.
-        let outcome = successors(error.source(), |&it| it.source()).find_map(|cause| match cause.downcast_ref() {
-            Some(status) if blames_server(Status::code(status)) => Some(Outcome::Failure),
-            Some(_) => Some(Outcome::Answer),
-            None => cause.is::<TimeoutExpired>().then_some(Outcome::Silence),
-        });
-        match outcome {
-            Some(outcome) => (outcome, error),
-            None => (Outcome::Loss, error.into_unavailable()),
+        // In three cases the connection is intact: a layer around it has returned a status, `Endpoint::timeout` has
+        // passed, or only the call's stream was reset.
+        if let Some(status) = cause::<Status>(&error) {
+            (if blames_server(status.code()) { Outcome::Failure } else { Outcome::Answer }, error)
+        } else if cause::<TimeoutExpired>(&error).is_some() {
+            (Outcome::Silence, error)
+        } else if let Some(reset) = cause::<h2::Error>(&error).filter(|it| it.is_reset()) {
+            // A server resets the stream if its handler panics, and a client if it cannot encode the request.
+            let outcome = if reset.is_remote() { Outcome::Failure } else { Outcome::Silence };
+            let code = code_of_reset(reset.reason());
+            (outcome, error.with_code(code))
+        } else {
+            (Outcome::Loss, error.with_code(Code::Unavailable))
         }
+    }
+}
+
+/// Spells a timeout on the stack, since `format!` would allocate twice for each call.
+fn spell(count: u64, letter: char) -> Option<HeaderValue> {
+    let mut text = Cursor::new([0; DIGITS as usize + 1]);
+    write!(text, "{count}{letter}").ok()?;
+    HeaderValue::from_bytes(text.get_ref().get(..text.position().try_into().ok()?)?).ok()
+}
+
+fn cause<E: Error + 'static>(error: &CallError) -> Option<&E> {
+    successors(error.source(), |&it| it.source()).find_map(|it| it.downcast_ref())
+}
+
+/// Follows the specification of gRPC over HTTP/2. tonic does so only with its feature `server`.
+fn code_of_reset(reason: Option<Reason>) -> Code {
+    match reason {
+        Some(Reason::REFUSED_STREAM) => Code::Unavailable,
+        Some(Reason::CANCEL) => Code::Cancelled,
+        Some(Reason::ENHANCE_YOUR_CALM) => Code::ResourceExhausted,
+        Some(Reason::INADEQUATE_SECURITY) => Code::PermissionDenied,
+        _ => Code::Internal,
     }
 }
 

@@ -111,7 +111,7 @@ impl Problems {
     #[must_use]
     pub fn of(sources: Sources<'_>) -> Problems {
         let Sources { snapshot, seeds, is_current, catalogue, history, notices, now_ms } = sources;
-        let snapshot = &*history.map_or(Cow::Borrowed(snapshot), |history| history.without_forgotten(snapshot));
+        let snapshot = &*history.map_or(Cow::Borrowed(snapshot), |history| history.without_excused(snapshot));
         let ongoing = history.and_then(History::ongoing);
         let is_current = is_current && (history.is_none() || ongoing.is_some());
         let is_conclusive = catalogue.is_none_or(Catalogue::is_conclusive);

@@ -10,7 +10,7 @@ use super::cause::Cause;
 use super::observer::run;
 use super::record::Record;
 use super::record::losses::SHOWN_FOR;
-use super::row::{HOUR, Millis, Row};
+use super::row::{HOUR, Millis, Row, WAS_DRAINED};
 
 /// A copy, so that nobody holds the record's lock while reading all members.
 #[derive(Default)]
@@ -123,11 +123,17 @@ impl History {
         Some(ongoing)
     }
 
-    /// Leaves out the forgotten members that the node has fetched again. The observer drops them within a second.
-    pub(crate) fn without_forgotten<'a>(&self, snapshot: &'a Snapshot) -> Cow<'a, Snapshot> {
+    /// Leaves out the excused members that the node has just fetched again, and that look like any dead one: the forgotten
+    /// until the observer drops them, and the drained until their keys arrive.
+    pub(crate) fn without_excused<'a>(&self, snapshot: &'a Snapshot) -> Cow<'a, Snapshot> {
+        let record = self.record();
+        let keyless = snapshot.members.iter().filter(|member| !member.is_live() && member.state.max_version() == 0);
+        let ends = keyless.filter_map(|member| record.member_rows.open((member.name(), None)));
+        let drained = ends.filter(|(_, end)| end.why.as_deref() == Some(WAS_DRAINED));
+
         let mut rest = Cow::Borrowed(snapshot);
-        for (name, forgotten_run) in self.record().forgotten() {
-            if snapshot.member(name).is_some_and(|member| !member.is_live() && run(member) == forgotten_run) {
+        for (name, excused_run) in record.forgotten().chain(drained.map(|(_, end)| (&*end.member, end.run))) {
+            if snapshot.member(name).is_some_and(|member| !member.is_live() && run(member) == excused_run) {
                 rest.to_mut().members.retain(|member| member.name() != name);
             }
         }

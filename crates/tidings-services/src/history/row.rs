@@ -17,6 +17,9 @@ pub(super) const MINUTE: Millis = 60 * SECOND;
 pub(super) const HOUR: Millis = 60 * MINUTE;
 pub(super) const DAY: Millis = 24 * HOUR;
 
+/// The [reason](Row::why) in the row of a member that was drained when it ended. Data directories store this.
+pub(super) const WAS_DRAINED: &str = "it was drained";
+
 /// For how long after its end a row is shown.
 pub(super) const RETENTION: Millis = 30 * DAY;
 

@@ -1,5 +1,7 @@
 //! A problem's advice ends it, and what was announced is no problem. Each case has a control that must stay loud.
 
+use std::time::Duration;
+
 use serde_json::json;
 use tidings_driver::core::Lifetime;
 use tidings_services::internal::problems::{Severity, Verdict};
@@ -128,6 +130,31 @@ fn old_lapse_is_past_only_if_as_many_instances_serve() {
 }
 
 #[test]
+fn lapse_of_a_dropped_member_ends_if_that_returns_without_its_mark() {
+    for has_mark in [false, true] {
+        let mut site = Site::small(1);
+        site.start_worker("a", "mail/w1");
+        site.start_worker("b", "mail/w2");
+        site.run(20.0);
+        site.stop_worker("a", "mail/w1");
+        site.run(15.0);
+        site.sim.crash("a");
+        site.run(15.0);
+        site.drop_member("a");
+        site.run(5.0);
+        lists(&site, &["mail/w1 at a has lapsed"]);
+
+        site.sim.restart("a");
+        site.run(0.1);
+        if has_mark {
+            site.write("a", "agent.instance.mail/w1", Some("a:25"), Lifetime::For(Duration::from_millis(1)));
+        }
+        site.run(15.0);
+        lists(&site, if has_mark { &["mail/w1 at a has lapsed"] } else { &[] });
+    }
+}
+
+#[test]
 fn forgotten_member_stays_excused_after_a_restart_until_it_dies_again() {
     let mut site = Site::small(1);
     site.store("a", "service.mail", Some("a:25"));
@@ -155,6 +182,29 @@ fn forgotten_member_stays_excused_after_a_restart_until_it_dies_again() {
     site.sim.restart(OBSERVER);
     site.run(20.0);
     assert!(site.problems().present.iter().any(|problem| problem.text == "a is dead"), "{:?}", site.problems());
+}
+
+#[test]
+fn drained_member_that_is_fetched_again_is_no_problem_before_its_keys_arrive() {
+    let mut site = Site::small(1);
+    site.store("a", "mode", Some("maintenance"));
+    site.run(2.0);
+    for name in ["a", "b"] {
+        site.sim.crash(name);
+    }
+    site.run(15.0);
+    restart_observer(&mut site);
+
+    let mut has_lacked_keys = false;
+    for _ in 0..1_000 {
+        site.run(0.005);
+        let lacks_keys = |name| site.observer().member(name).is_some_and(|member| member.state.max_version() == 0);
+        has_lacked_keys |= lacks_keys("a");
+        let dead = site.problems().present.into_iter().filter(|problem| problem.code == "member-dead");
+        let dead = Vec::from_iter(dead.flat_map(|problem| problem.members));
+        assert_eq!(dead, Vec::from_iter(site.observer().member("b").map(|_| "b")));
+    }
+    assert!(has_lacked_keys && site.observer().member("b").is_some());
 }
 
 #[test]

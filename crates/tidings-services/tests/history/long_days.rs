@@ -3,6 +3,7 @@
 //! `HISTORY_SEEDS=FIRST..END` plays other days. On each third day, all that happens is announced, and nothing may count.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use fastrand::Rng;
 use tidings_driver::core::Lifetime;
@@ -262,7 +263,9 @@ fn repairs_and_advice_empty_the_list_for_good() {
             drained: BTreeSet::new(),
             log: Vec::new(),
         };
-        if let Err(fault) = day.pass(seed % 3 != 0) {
+        // The site panics if a command is refused. The log explains that too.
+        let outcome = catch_unwind(AssertUnwindSafe(|| day.pass(seed % 3 != 0)));
+        if let Err(fault) = outcome.unwrap_or_else(|_| Err("a panic".to_owned())) {
             faults.push(format!("HISTORY_SEEDS={seed}..{}: {fault}\n  {}", seed + 1, day.log.join("\n  ")));
         }
     }

@@ -19,7 +19,8 @@ struct Newcomer<'a> {
 }
 
 impl Record {
-    /// Ends each lapse whose member was forgotten, or for which a successor serves or has lapsed at any member.
+    /// Ends each lapse whose member was forgotten or is back without its mark, or for which a successor serves or has lapsed
+    /// at any member.
     pub(super) fn review_marks(&mut self, now: Millis) {
         if !self.is_watching()
             && self.member_rows.iter().next_back().is_some_and(|(_, row)| row.cause == Cause::OwnStart)
@@ -28,6 +29,13 @@ impl Record {
             for instance in self.members.values_mut().flat_map(|known| &mut known.instances) {
                 instance.new_since = None;
             }
+        }
+
+        // No command could end such a lapse: there is no key to delete, and a live member is not forgotten.
+        let is_back =
+            |row: &Row| self.members.get(&*row.member).is_some_and(|it| it.is_live() && it.has_shown_keys(now));
+        for id in self.orphaned_marks(is_back) {
+            self.instance_rows.update(id, |row| row.end(now));
         }
 
         let marks = self.orphaned_marks(|_| true);

@@ -2,7 +2,7 @@
 
 use super::{Key, Phase, Record, Sighting, has_settled, log_return};
 use crate::history::cause::Cause;
-use crate::history::row::{Millis, Row};
+use crate::history::row::{Millis, Row, WAS_DRAINED};
 
 impl Record {
     /// Takes note of a member's state. Repeating it changes nothing.
@@ -101,7 +101,7 @@ impl Record {
 
         let mut row = Row { is_noticed_late, is_excused, ..known.row(&member.name, cause, from) };
         if member.is_drained {
-            (row.services, row.why) = (Box::default(), Some("it was drained".into()));
+            (row.services, row.why) = (Box::default(), Some(WAS_DRAINED.into()));
         } else if cause == Cause::Silent {
             row.why = member.dial_failure.map(|outcome| format!("last dial: {outcome}").into());
         }

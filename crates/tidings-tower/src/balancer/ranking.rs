@@ -1,6 +1,6 @@
 //! Which connection gets the next call.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::time::Instant;
 
 use foldhash::fast::FixedState;
@@ -18,7 +18,8 @@ pub(super) struct Ranking<T> {
 
 #[derive(Default)]
 struct Index {
-    order: BTreeMap<Rank, Id>,
+    /// Sorted. Most calls move the first connection to the end, for which a tree would hold the pool's lock much longer.
+    order: VecDeque<(Rank, Id)>,
     /// When each ejection ends.
     returns: BTreeSet<(Instant, Id)>,
     /// The connections that are not a last choice, the reliable ones among them, and the open calls of them all.
@@ -45,12 +46,22 @@ impl Entry {
 }
 
 impl Index {
+    /// Returns how many connections have a lower rank.
+    #[inline]
+    fn position(&self, rank: Rank) -> usize {
+        match (self.order.front(), self.order.back()) {
+            (Some((first, _)), _) if rank <= *first => 0,
+            (_, Some((last, _))) if rank > *last => self.order.len(),
+            _ => self.order.partition_point(|(other, _)| *other < rank),
+        }
+    }
+
     #[inline]
     fn replace(&mut self, id: Id, old: Option<Entry>, new: Option<Entry>) {
         let has_moved = old.map(|it| it.rank) != new.map(|it| it.rank);
         if let Some(Entry { rank, ejected_until, is_reliable, open }) = old {
             if has_moved {
-                self.order.remove(&rank);
+                self.order.remove(self.position(rank));
             }
             if let Some(end) = ejected_until {
                 self.returns.remove(&(end, id));
@@ -63,7 +74,7 @@ impl Index {
         }
         if let Some(Entry { rank, ejected_until, is_reliable, open }) = new {
             if has_moved {
-                self.order.insert(rank, id);
+                self.order.insert(self.position(rank), (rank, id));
             }
             if let Some(end) = ejected_until {
                 self.returns.insert((end, id));

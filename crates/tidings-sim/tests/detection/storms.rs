@@ -60,6 +60,15 @@ fn deploy_among_100_kills_hardly_anybody_behind_a_thin_link() {
     }
 }
 
+/// The restarted members join in the storm after the cut, and the link drops packets without delaying them much.
+#[test]
+#[ignore = "takes a quarter of a minute"]
+fn calm_returns_behind_a_short_queue() {
+    for report in run("short-queue", &scenario("short-queue"), 101..111) {
+        assert_eq!(report.violations, [""; 0]);
+    }
+}
+
 #[test]
 fn writes_start_no_storm_on_a_thin_link() {
     for report in run("thin-writes", &scenario("thin-writes"), 2..3) {

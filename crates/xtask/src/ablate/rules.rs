@@ -152,6 +152,20 @@ pub(super) const RULES: &[Rule] = &[
         scenarios: &[EDGE_DEPLOY],
     },
     Rule {
+        name: "short-queue",
+        switches: &[(
+            "dialect/tidings/detector/congestion.rs",
+            "answer.is_datagram && now < self.window_until",
+            "&& !OFF",
+        )],
+        scenarios: &[DEPLOY_IN_CUT],
+    },
+    Rule {
+        name: "crowded-out",
+        switches: &[("dialect/tidings/detector/outcomes.rs", "has_table(self.knowledge, self.at.now))", "&& !OFF")],
+        scenarios: &[DEPLOY_IN_CUT],
+    },
+    Rule {
         name: "nearby-comparison",
         switches: &[("dialect/tidings/exchange/round.rs", "rounds.is_multiple_of(COMPARISON_ROUNDS)", "&& !OFF")],
         scenarios: &[EDGE_DEPLOY],
@@ -246,6 +260,13 @@ const EDGE_DEPLOY: Scenario = (
     "nodes = 40\nfor = '31s'\nchecks = 'off'
     hosts.uplink = { who = [32, 33, 34, 35, 36, 37, 38, 39], at = '20s', rate = 22000, queue = '100ms', delay = '10ms' }
     hosts.fault = [{ kind = 'replace', at = '25s', who = [2, 4, 6, 8, 10, 12, 14, 16, 18, 20, 22, 24, 26, 28, 30, 32, 34, 36, 38], down = '5s' }]",
+);
+const DEPLOY_IN_CUT: Scenario = (
+    "11 of 44 restart at new addresses, while a thin link with a short queue is cut",
+    "nodes = 44\nfor = '65s'\nchecks = 'off'
+    hosts.uplink = { who = [1, 4, 5, 9, 17, 22, 23, 24, 29, 34, 38, 39, 40, 43], at = '25s', rate = 14400, queue = '50ms', delay = '7ms' }
+    fault = [{ kind = 'partition', at = '27s', who = [1, 4, 5, 9, 17, 22, 23, 24, 29, 34, 38, 39, 40, 43], for = '38s' }]
+    hosts.fault = [{ kind = 'replace', at = '30s', who = [11, 12, 15, 17, 23, 28, 30, 31, 35, 38, 40], down = '4s' }]",
 );
 const RACK_BESIDE_LIAR: Scenario = (
     "8 of 20 vanish while a liar provokes refutations, with TLS",

@@ -380,8 +380,11 @@ impl View<'_> {
     }
 
     /// Returns the live members that should call this node every round, and whose end it would not notice by dialling
-    /// them. These are its predecessor in hash order, unless that member has answered, and earlier members as long as
-    /// all members in between are unreachable.
+    /// them. These are its predecessor in hash order, unless that member has answered the last dial, and earlier members
+    /// as long as all members in between are unreachable.
+    ///
+    /// One failed dial suffices. This node rarely dials its predecessor, so the nodes that do may have given up long
+    /// before it counts as unreachable here.
     pub(super) fn expected_callers(&self, knowledge: &Knowledge) -> Vec<NodeHash> {
         let mut expected = Vec::new();
         for (hash, id) in self.membership.table.predecessors(self.membership.own, MAX_NEIGHBOURS_SCANNED) {
@@ -394,7 +397,8 @@ impl View<'_> {
             }
 
             let is_unreachable = self.detection.one_way.is_unreachable(hash);
-            if is_unreachable || self.detection.one_way.has_reopened(hash) || peer.round_trip().is_none() {
+            let has_answered = peer.round_trip().is_some() && !peer.has_failed();
+            if is_unreachable || self.detection.one_way.has_reopened(hash) || !has_answered {
                 expected.push(hash);
             }
             if !is_unreachable {

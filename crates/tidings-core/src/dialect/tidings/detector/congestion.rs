@@ -2,9 +2,9 @@
 //!
 //! Loss makes nodes probe harder, which is right unless the probes cause the loss. So there are two questions:
 //!
-//! - **Should this node send less?** Its own dials tell: their answers wait in a [`queue`], handshakes hang, or so many
-//!   dials hang that its *window* is full. The node is then *throttled*. A mistake costs little, so little evidence
-//!   suffices.
+//! - **Should this node send less?** Its own dials tell: their answers wait in a [`queue`], handshakes hang, so many
+//!   dials hang that its *window* is full, or so many fail that it cannot get the member table. The node is then
+//!   *throttled*. A mistake costs little, so little evidence suffices.
 //! - **Should it wait longer for a verdict?** Only while accusations also prove false. The node is then *congested*,
 //!   which is the state that users see.
 //!
@@ -28,6 +28,9 @@ const THROTTLE_AFTER_SLOW_ANSWER: Duration = Duration::from_secs(10);
 
 /// How long a full window or hanging handshakes throttle a node.
 const THROTTLE_AFTER_HANGING: Duration = Duration::from_secs(5);
+
+/// How long a node stays throttled that is crowded out. The messages that show this get through only now and then.
+const THROTTLE_WHILE_CROWDED_OUT: Duration = Duration::from_secs(10);
 
 /// For this long after a refutation, a throttled node is congested.
 const PATIENCE: Duration = Duration::from_secs(15);
@@ -118,6 +121,11 @@ impl Congestion {
         self.throttle(now, THROTTLE_AFTER_HANGING);
     }
 
+    /// Records that loss keeps the member table from this node.
+    pub(super) fn note_crowding_out(&mut self, now: Instant) {
+        self.throttle(now, THROTTLE_WHILE_CROWDED_OUT);
+    }
+
     /// Records that an accusation of `member` has proved false. That of a busy member does not count, because the link
     /// did not cause its silence.
     pub(crate) fn note_refutation(&mut self, now: Instant, member: NodeHash, busy: &Busy) {
@@ -144,7 +152,7 @@ impl Congestion {
 
     /// Records an answer. Returns whether it has waited in a queue, so that the pacer must slow down.
     ///
-    /// Protocol: `throttle`, `wariness`.
+    /// Protocol: `throttle`, `wariness`, `short-queue`.
     pub(super) fn note_answer(&mut self, now: Instant, answer: Answer) -> bool {
         let refuted_at = self.refutations[0].map(|(at, _)| at).unwrap_or_default();
         self.answers.count(now, answer, refuted_at.max(self.throttled_until));
@@ -160,7 +168,10 @@ impl Congestion {
                 self.wary_until = self.wary_until.max(now + BRIEF_MEMORY);
             }
         }
-        if !self.is_wary(now) {
+
+        // A short queue drops far more answers than it delays, so it may never show.
+        let confirms_window = answer.is_datagram && now < self.window_until;
+        if !self.is_wary(now) && !confirms_window {
             return false;
         }
 

@@ -19,6 +19,9 @@ use super::{Prober, congestion};
 /// Unanswered news also opens a case once one in this many members does not answer.
 const MASS_FAILURE_ONE_IN: usize = 8;
 
+/// Joins that are still news explain why a node lacks up to one in this many members.
+const NEWCOMERS_ONE_IN: usize = 8;
+
 impl Prober<'_> {
     /// Handles an exchange that a live member has opened.
     pub(crate) fn called(&mut self, by: NodeHash) {
@@ -26,6 +29,19 @@ impl Prober<'_> {
         self.detection.reach.hear_peer();
         // A call right after a hangup may be the member's last message.
         self.detection.hangup.take_if(|hangup| hangup.member == by && self.at.now > hangup.at + BATCH);
+    }
+
+    /// Handles a message from a member that counts `listed` live members. Throttles this node if a storm seems to crowd it
+    /// out: it loses much, and cannot get the table.
+    ///
+    /// A node that starts behind a full link has no other evidence. It has seen no calm times, and hears no refutations.
+    ///
+    /// Protocol: `crowded-out`.
+    pub(crate) fn hear_member_count(&mut self, listed: usize) {
+        let lacks_members = listed - listed / NEWCOMERS_ONE_IN > self.knowledge.members.len() + 1;
+        if self.detection.links.loses_much() && (lacks_members || !self.view().has_table(self.knowledge, self.at.now)) {
+            self.detection.congestion.note_crowding_out(self.at.now);
+        }
     }
 
     /// Records that a member has answered this node, or done what it was asked.

@@ -10,7 +10,7 @@ use crate::basics::time::LastSeen;
 use crate::config::Config;
 use crate::dialect::tidings::tests::first_report;
 use crate::dialect::tidings::{MemberRef, Tidings};
-use crate::exchange::{Outcome, Pending, Purpose};
+use crate::exchange::{Outcome, Pending, Priority, Purpose};
 use crate::pacer::{Carrier, Dial};
 use crate::suspicion::{Account, Accusation, Accuser};
 use crate::testing::{config, id, random};
@@ -388,5 +388,54 @@ fn throttled_node_waits_longer_only_after_a_refutation() {
         assert_eq!(waits.until_late, Duration::from_secs(until_late));
         judge.accuse(12_500, 10_000, 12_000, By::ThisNode);
         assert_eq!(judge.verdict_in(12_500..30_000), Some(verdict));
+    }
+}
+
+#[test]
+fn heavy_loss_throttles_only_a_node_that_lacks_members() {
+    let is_throttled = |failures, has_table: bool, listed| {
+        let mut judge = Judge::among(6);
+        judge.tidings.membership.cursor = (!has_table).then_some(NodeHash(0));
+        (0..failures).for_each(|_| judge.tidings.detection.links.exchange_failed());
+        judge.prober(10_000).hear_member_count(listed);
+        [19_999, 20_000].map(|now| judge.tidings.detection.congestion.is_throttled(at(now)))
+    };
+    assert_eq!(is_throttled(10, false, 0), [true, false]);
+    assert_eq!(is_throttled(10, true, 9), [true, false]);
+
+    assert_eq!(is_throttled(10, true, 6), [false; 2], "a lossy link needs more probes");
+    assert_eq!(is_throttled(0, false, 9), [false; 2], "the table is under way");
+}
+
+/// Other nodes stop dialling a member that they cannot reach, and rely on its successor to miss its calls.
+#[test]
+fn node_expects_the_calls_of_a_predecessor_that_has_missed_a_dial() {
+    let mut judge = Judge::among(2);
+    let expected = |judge: &Judge| judge.tidings.view().expected_callers(&judge.knowledge);
+
+    judge.knowledge.members.answered(&judge.id, Duration::from_millis(1));
+    assert_eq!(expected(&judge), []);
+    judge.knowledge.members.failed(&judge.id, at(10_000), Outcome::TimedOut);
+    assert_eq!(expected(&judge), [judge.x]);
+    judge.knowledge.members.answered(&judge.id, Duration::from_millis(1));
+    assert_eq!(expected(&judge), []);
+}
+
+#[test]
+fn throttled_node_compares_tables_with_its_fastest_peer() {
+    for is_throttled in [true, false] {
+        let mut judge = Judge::among(6);
+        for (name, millis) in [("b", 300), ("x", 1), ("c", 200)] {
+            judge.knowledge.members.answered(&id(name, 1), Duration::from_millis(millis));
+            judge.tidings.detection.links.answered(at(10_000), judge.knowledge.hash_of(&id(name, 1)));
+        }
+        if is_throttled {
+            judge.tidings.detection.congestion.note_hanging_handshakes(at(10_000));
+        }
+
+        judge.tidings.round(&mut judge.knowledge, Moment { now: at(10_000), active: at(10_000) }, &[], &[]);
+        let mut dials = core::iter::from_fn(|| judge.knowledge.pacer.release(at(10_000), |_| false));
+        let comparison = dials.find(|dial| dial.priority == Priority::Probe).map(|dial| dial.purpose);
+        assert_eq!(comparison, is_throttled.then_some(Purpose::Round(judge.x)));
     }
 }

@@ -81,6 +81,7 @@ impl Tidings {
         }
 
         self.hear_busy(at, from, message);
+        self.prober(knowledge, at).hear_member_count(message.known as usize);
         if let Some(own) = &message.own {
             knowledge.members.hear_incarnation(from.id, own.incarnation, from.is_proved());
             let source = VersionSource { hash: from.hash, is_sure: from.is_proved() };

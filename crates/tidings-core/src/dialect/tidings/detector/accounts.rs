@@ -16,11 +16,16 @@ use super::case::{Case, MAX_CASES_WITH_EXTRA_PROBES};
 use super::doubt::{Basis, Input, OwnProbe, Role, Suspicion};
 use super::doubts::Timer;
 use super::verdict::{LAST_CALL_INTERVAL, time_to_refute};
+use super::verification::FEW_ACCUSATIONS;
 use super::{Detection, Prober};
 
 /// An accusation is old if its last failure is longer ago than this. A node that hears it only then was paused or cut
 /// off.
 const MAX_ACCUSATION_AGE: Duration = Duration::from_secs(10);
+
+/// The same at a node that has stalled since. Among nodes that keep stalling, each hop can take a whole stall. If they all
+/// withheld the accusation until they could afford a probe, it would need minutes to reach everyone.
+const MAX_ACCUSATION_AGE_AFTER_STALL: Duration = Duration::from_secs(30);
 
 impl Detection {
     /// Updates a member's record from its account, and returns whether that is news. `by` is the accuser, if the account
@@ -119,9 +124,17 @@ impl Detection {
 
         // An old accusation may stem from a partition that has healed, so even a busy node must verify it. The longer
         // suspicion is no safeguard here: it counts from the start of the silence, and may be over already.
-        let is_old = failed_at.silence(now) > MAX_ACCUSATION_AGE;
+        let is_old = failed_at.silence(now) > self.max_accusation_age(failed_at);
         let may_stem_from_cut = !has_failed && is_old && by.is_some_and(|by| !by.port_refuses && !by.is_lone);
         self.plan_verification(config, now, member, due, may_stem_from_cut);
+    }
+
+    /// Returns the age above which a new accusation is old. This node's own stall explains why a few arrive late. Many
+    /// suggest a cut nevertheless.
+    fn max_accusation_age(&self, failed_at: LastSeen) -> Duration {
+        let is_explained =
+            self.doubts.suspects_len() <= FEW_ACCUSATIONS && self.stalls.has_any_since(failed_at.instant());
+        if is_explained { MAX_ACCUSATION_AGE_AFTER_STALL } else { MAX_ACCUSATION_AGE }
     }
 
     /// Ends the suspicion of a member that is alive, and learns from the mistake.

@@ -29,6 +29,11 @@ impl Stalls {
         self.0 = Some(Series { since, until: now + time_to_refute(config) });
     }
 
+    /// Returns whether this process has stalled since `then`, or had only just resumed.
+    pub(super) fn has_any_since(&self, then: Instant) -> bool {
+        self.0.is_some_and(|series| then < series.until)
+    }
+
     /// Returns for how long stalls have prevented all verdicts.
     pub(super) fn lasted(&self, now: Instant) -> Duration {
         let series = self.0.filter(|series| now < series.until);

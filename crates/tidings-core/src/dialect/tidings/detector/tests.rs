@@ -439,3 +439,19 @@ fn throttled_node_compares_tables_with_its_fastest_peer() {
         assert_eq!(comparison, is_throttled.then_some(Purpose::Round(judge.x)));
     }
 }
+
+#[test]
+fn own_stall_explains_why_an_accusation_arrives_late() {
+    let is_passed_on = |stall: Option<(u64, u64)>, now| {
+        let mut judge = Judge::among(6);
+        if let Some((from, until)) = stall {
+            judge.tidings.detection.stalls.note(at(from), at(until), &judge.knowledge.config);
+        }
+        judge.accuse(now, 18_000, 20_000, By::Peer);
+        judge.doubts().may_spread(judge.x)
+    };
+    assert_eq!([50_000, 50_001].map(|now| is_passed_on(Some((22_000, 30_000)), now)), [true, false]);
+
+    assert_eq!([30_000, 30_001].map(|now| is_passed_on(None, now)), [true, false]);
+    assert!(!is_passed_on(Some((10_000, 18_000)), 35_000), "the stall was over before the failure");
+}

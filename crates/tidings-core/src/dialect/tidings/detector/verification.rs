@@ -29,7 +29,7 @@ const MAX_WAIT_MULTIPLIER: u32 = 5;
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Up to this many false accusations are refuted in time, and at little cost.
-const FEW_ACCUSATIONS: usize = 8;
+pub(super) const FEW_ACCUSATIONS: usize = 8;
 
 /// The most accusations to examine for their accusers.
 const MAX_ACCUSATIONS_SCANNED: usize = 64;

@@ -162,7 +162,7 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "crowded-out",
-        switches: &[("dialect/tidings/detector/outcomes.rs", "has_table(self.knowledge, self.at.now))", "&& !OFF")],
+        switches: &[("dialect/tidings/detector/outcomes.rs", "|| !self.detection.links.loses_much()", "|| OFF")],
         scenarios: &[DEPLOY_IN_CUT],
     },
     Rule {

@@ -170,7 +170,7 @@ impl Congestion {
         }
 
         // A short queue drops far more answers than it delays, so it may never show.
-        let confirms_window = answer.is_datagram && now < self.window_until;
+        let confirms_window = answer.is_datagram && now < self.window_until && self.answers.is_unusual(answer);
         if !self.is_wary(now) && !confirms_window {
             return false;
         }

@@ -22,6 +22,9 @@ const MASS_FAILURE_ONE_IN: usize = 8;
 /// Joins that are still news explain why a node lacks up to one in this many members.
 const NEWCOMERS_ONE_IN: usize = 8;
 
+/// A new node has this many rounds to get the table. That suffices on a link that merely loses a third of its packets.
+const ROUNDS_TO_JOIN: u64 = 10;
+
 impl Prober<'_> {
     /// Handles an exchange that a live member has opened.
     pub(crate) fn called(&mut self, by: NodeHash) {
@@ -38,8 +41,13 @@ impl Prober<'_> {
     ///
     /// Protocol: `crowded-out`.
     pub(crate) fn hear_member_count(&mut self, listed: usize) {
-        let lacks_members = listed - listed / NEWCOMERS_ONE_IN > self.knowledge.members.len() + 1;
-        if self.detection.links.loses_much() && (lacks_members || !self.view().has_table(self.knowledge, self.at.now)) {
+        if self.knowledge.rounds < ROUNDS_TO_JOIN || !self.detection.links.loses_much() {
+            return;
+        }
+
+        let expected = listed.min(self.knowledge.config.limits.max_nodes);
+        let lacks_members = expected - expected / NEWCOMERS_ONE_IN > self.knowledge.members.len() + 1;
+        if lacks_members || !self.view().has_table(self.knowledge, self.at.now) {
             self.detection.congestion.note_crowding_out(self.at.now);
         }
     }

@@ -393,18 +393,22 @@ fn throttled_node_waits_longer_only_after_a_refutation() {
 
 #[test]
 fn heavy_loss_throttles_only_a_node_that_lacks_members() {
-    let is_throttled = |failures, has_table: bool, listed| {
+    let is_throttled = |listed, prepare: fn(&mut Judge)| {
         let mut judge = Judge::among(6);
-        judge.tidings.membership.cursor = (!has_table).then_some(NodeHash(0));
-        (0..failures).for_each(|_| judge.tidings.detection.links.exchange_failed());
+        (judge.knowledge.rounds, judge.tidings.membership.cursor) = (10, None);
+        (0..10).for_each(|_| judge.tidings.detection.links.exchange_failed());
+        prepare(&mut judge);
         judge.prober(10_000).hear_member_count(listed);
-        [19_999, 20_000].map(|now| judge.tidings.detection.congestion.is_throttled(at(now)))
+        assert!(!judge.tidings.detection.congestion.is_throttled(at(20_000)));
+        judge.tidings.detection.congestion.is_throttled(at(19_999))
     };
-    assert_eq!(is_throttled(10, false, 0), [true, false]);
-    assert_eq!(is_throttled(10, true, 9), [true, false]);
+    assert!(is_throttled(9, |_| ()));
+    assert!(is_throttled(0, |judge| judge.tidings.membership.cursor = Some(NodeHash(0))));
 
-    assert_eq!(is_throttled(10, true, 6), [false; 2], "a lossy link needs more probes");
-    assert_eq!(is_throttled(0, false, 9), [false; 2], "the table is under way");
+    assert!(!is_throttled(6, |_| ()), "a lossy link needs more probes");
+    assert!(!is_throttled(9, |judge| judge.tidings.detection.links.discount(10)), "the news is under way");
+    assert!(!is_throttled(9, |judge| judge.knowledge.rounds = 9), "it has only just started");
+    assert!(!is_throttled(9, |judge| judge.knowledge.config.limits.max_nodes = 5), "it has no room for more");
 }
 
 /// Other nodes stop dialling a member that they cannot reach, and rely on its successor to miss its calls.

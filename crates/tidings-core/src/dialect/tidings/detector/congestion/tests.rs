@@ -155,4 +155,10 @@ fn one_slow_datagram_suffices_while_the_window_applies() {
 
     assert!(!reacts(110, after(SLOW)));
     assert!(!reacts(110, Answer { is_datagram: false, ..after(LATE) }), "TCP retransmits");
+    assert!(!reacts(110, Answer { base: LATE, ..after(LATE * 2) }), "new members want tokens");
+
+    let mut jittery = Congestion::default();
+    answer(&mut jittery, 0..100, 10, after(LATE));
+    jittery.note_hanging_handshakes(secs(100));
+    assert!(!jittery.note_answer(secs(110), after(LATE)));
 }

@@ -78,8 +78,8 @@ impl Node {
         self.is_window_full(now) && self.needs_room(now, dial)
     }
 
-    /// Returns whether `dial` needs a new connection, or is a probe that a verdict can do without. If the window held
-    /// all dials back, the dead would stay listed.
+    /// Returns whether `dial` needs a new connection that this node can do without. If the window held all dials back,
+    /// the dead would stay listed.
     fn needs_room(&self, now: Instant, dial: &Dial) -> bool {
         let Some(tidings) = &self.tidings else { return false };
         let is_regular = |member| tidings.view().is_regular(&self.knowledge, now, member);
@@ -88,8 +88,8 @@ impl Node {
             Purpose::Deliver(_) | Purpose::Transfer(_) => false,
             // Any number of seeds may be stopped, and must not keep this node from the one that answers.
             Purpose::Try => tidings.membership.has_joined(),
-            Purpose::Probe(member) => !tidings.detection.doubts.awaits_first_evidence(member),
             _ if dial.suits_datagrams() && self.datagrams.may_reach(now, &dial.to) => false,
+            Purpose::Probe(member) => !tidings.detection.doubts.awaits_first_evidence(member),
             purpose => !(purpose.may_share_connection() && purpose.dialled().is_some_and(is_regular)),
         }
     }

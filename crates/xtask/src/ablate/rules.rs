@@ -152,15 +152,6 @@ pub(super) const RULES: &[Rule] = &[
         scenarios: &[EDGE_DEPLOY],
     },
     Rule {
-        name: "short-queue",
-        switches: &[(
-            "dialect/tidings/detector/congestion.rs",
-            "answer.is_datagram && now < self.window_until",
-            "&& !OFF",
-        )],
-        scenarios: &[DEPLOY_IN_CUT],
-    },
-    Rule {
         name: "crowded-out",
         switches: &[("dialect/tidings/detector/outcomes.rs", "|| !self.detection.links.loses_much()", "|| OFF")],
         scenarios: &[DEPLOY_IN_CUT],

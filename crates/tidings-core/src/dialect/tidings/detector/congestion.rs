@@ -152,7 +152,7 @@ impl Congestion {
 
     /// Records an answer. Returns whether it has waited in a queue, so that the pacer must slow down.
     ///
-    /// Protocol: `throttle`, `wariness`, `short-queue`.
+    /// Protocol: `throttle`, `wariness`.
     pub(super) fn note_answer(&mut self, now: Instant, answer: Answer) -> bool {
         let refuted_at = self.refutations[0].map(|(at, _)| at).unwrap_or_default();
         self.answers.count(now, answer, refuted_at.max(self.throttled_until));
@@ -168,10 +168,7 @@ impl Congestion {
                 self.wary_until = self.wary_until.max(now + BRIEF_MEMORY);
             }
         }
-
-        // A short queue drops far more answers than it delays, so it may never show.
-        let confirms_window = answer.is_datagram && now < self.window_until && self.answers.is_unusual(answer);
-        if !self.is_wary(now) && !confirms_window {
+        if !self.is_wary(now) {
             return false;
         }
 

@@ -13,9 +13,6 @@ const EXCESS_FACTOR: u32 = 3;
 const MIN_EXCESS: u32 = 3;
 const MIN_CALM_ANSWERS: u32 = 20;
 
-/// A link has jitter if more than one in this many answers is slow in calm times.
-const JITTER_ONE_IN: u32 = 50;
-
 /// Answers are counted in periods of this length.
 const PERIOD: Duration = Duration::from_secs(10);
 
@@ -81,11 +78,6 @@ impl Answers {
 
         let (_, latest) = &mut self.recent[1];
         *latest = latest.plus(Tally { all: 1, slow: answer.is_unexplained().into() });
-    }
-
-    /// Returns whether neither a token nor the jitter of calm times explains an answer's delay.
-    pub(super) fn is_unusual(&self, answer: Answer) -> bool {
-        answer.is_unexplained() && self.calm.slow <= self.calm.all / JITTER_ONE_IN
     }
 
     /// Returns whether far more answers are slow than in calm times.

@@ -143,22 +143,3 @@ fn window_lasts_only_if_it_is_full_just_after_a_refutation() {
     assert!(congestion.is_throttled(secs(125)) && !congestion.is_congested(secs(125)));
     assert_eq!([129, 130].map(|second| congestion.window(secs(second))), [Some(secs(0)..=secs(129)), None]);
 }
-
-#[test]
-fn one_slow_datagram_suffices_while_the_window_applies() {
-    let reacts = |second, answer| {
-        let mut congestion = calm();
-        congestion.note_hanging_handshakes(secs(100));
-        congestion.note_answer(secs(second), answer)
-    };
-    assert_eq!([129, 130].map(|second| reacts(second, after(LATE))), [true, false]);
-
-    assert!(!reacts(110, after(SLOW)));
-    assert!(!reacts(110, Answer { is_datagram: false, ..after(LATE) }), "TCP retransmits");
-    assert!(!reacts(110, Answer { base: LATE, ..after(LATE * 2) }), "new members want tokens");
-
-    let mut jittery = Congestion::default();
-    answer(&mut jittery, 0..100, 10, after(LATE));
-    jittery.note_hanging_handshakes(secs(100));
-    assert!(!jittery.note_answer(secs(110), after(LATE)));
-}

@@ -7,6 +7,7 @@ use tidings_core::wire::tidings::{Entry, Kind, Message, Named, Status, hash_of};
 use tidings_core::{Address, EventKind, Handshake, Lifetime, NodeId, Run};
 
 use crate::peers::*;
+use crate::verdicts::until_dead;
 
 /// The node, a relay, and the holder of the name "b".
 fn relay_and_holder() -> (World, NodeId) {
@@ -73,8 +74,8 @@ fn losing_challenger_does_not_delay_the_holders_death() {
 /// All others hold another process with the same id, so nobody accuses the run that this node holds.
 #[test]
 fn silent_member_is_dialled_when_peers_report_another_run() {
-    // With one exchange per round, the node dials only the first peer.
-    let mut world = World::with(in_ring_order(2), |config| config.gossip_count = 1);
+    // With one exchange per round, the node dials only the first peer. It would miss the calls only of the last.
+    let mut world = World::with(in_ring_order(3), |config| config.gossip_count = 1);
     let (twin, other_run) = (world.peers[1].id.clone(), Run::new(9).expect("the number of a run"));
     world.peers[1].is_silent = true;
     let mut is_live_after_hearsay = |silence| {
@@ -82,7 +83,7 @@ fn silent_member_is_dialled_when_peers_report_another_run() {
         assert!(world.node.is_live(&twin), "nothing has made the node dial it");
         world.peers[0].says = vec![entry(&twin, other_run, 0, Status::Dead { silent_ms: 5_000, failed_ms: 1_000 })];
         world.call(0);
-        world.pass(Duration::from_secs(12));
+        until_dead(&mut world, Duration::from_secs(12));
         world.node.is_live(&twin)
     };
     assert!(is_live_after_hearsay(1), "it was seen a moment ago");

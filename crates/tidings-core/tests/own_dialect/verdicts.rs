@@ -9,7 +9,7 @@ use crate::peers::*;
 
 /// Lets time pass. Whoever is asked about a silent peer reports that it did not answer. Gives how soon a node was declared
 /// dead, and what was told of it.
-fn until_dead(world: &mut World, within: Duration) -> Option<(Duration, Vec<EventKind>)> {
+pub(crate) fn until_dead(world: &mut World, within: Duration) -> Option<(Duration, Vec<EventKind>)> {
     let (began, mut told) = (world.now, Vec::new());
     while world.now < began + within {
         world.pass(Duration::from_millis(100));

@@ -26,7 +26,7 @@ impl Node {
     ///
     /// Protocol: `dial-window`.
     pub(super) fn is_window_full(&self, now: Instant) -> bool {
-        let Some(counted) = self.tidings.as_ref().and_then(|tidings| tidings.detection.congestion.window(now)) else {
+        let Some(counted) = self.tidings.as_ref().and_then(|tidings| tidings.detection.window(now)) else {
             return false;
         };
 

@@ -99,7 +99,7 @@ impl Congestion {
     /// So only dials that were made since the refutations began, and are slow, can start the window.
     ///
     /// Protocol: `dial-window`.
-    pub(crate) fn window(&self, now: Instant) -> Option<RangeInclusive<Instant>> {
+    pub(super) fn window(&self, now: Instant) -> Option<RangeInclusive<Instant>> {
         if now < self.window_until {
             return Some(Instant::ZERO..=now);
         }

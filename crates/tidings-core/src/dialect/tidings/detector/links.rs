@@ -21,6 +21,9 @@ const LOSSY: f64 = 0.08;
 /// The failure ratio above which a connection that hangs has more likely lost a packet than its peer.
 const HEAVY_LOSS: f64 = 0.2;
 
+/// The failure ratio above which ordinary probing leaves as many dials unanswered as a full link does.
+const SEVERE_LOSS: f64 = 0.4;
+
 /// The state of this node's links, which decides how much a failed probe proves.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -71,6 +74,11 @@ impl Links {
     /// Returns whether many of this node's exchanges with members that are not busy fail.
     pub(crate) fn loses_much(&self) -> bool {
         self.failure_ratio() > HEAVY_LOSS
+    }
+
+    /// Returns whether about half of those exchanges fail, or more.
+    pub(super) fn loses_half(&self) -> bool {
+        self.failure_ratio() > SEVERE_LOSS
     }
 
     /// Returns the evidence that one failure is worth.

@@ -1,5 +1,7 @@
 //! What a shortage of processor time, or a full link, changes about detection.
 
+use core::ops::RangeInclusive;
+
 use crate::basics::time::Instant;
 use crate::knowledge::Knowledge;
 use crate::wire::tidings::NodeHash;
@@ -40,5 +42,15 @@ impl Detection {
             spares_member,
             is_cpu_starved,
         }
+    }
+
+    /// Returns from which period the unanswered dials count against the window, or `None` if there is no window.
+    ///
+    /// A network that loses half of its packets brings both unanswered dials and the odd refutation. There, only other
+    /// evidence can throttle a node.
+    ///
+    /// Protocol: `dial-window`.
+    pub(crate) fn window(&self, now: Instant) -> Option<RangeInclusive<Instant>> {
+        self.congestion.window(now).filter(|_| self.congestion.is_throttled(now) || !self.links.loses_half())
     }
 }

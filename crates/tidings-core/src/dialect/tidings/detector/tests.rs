@@ -459,3 +459,18 @@ fn own_stall_explains_why_an_accusation_arrives_late() {
     assert_eq!([30_000, 30_001].map(|now| is_passed_on(None, now)), [true, false]);
     assert!(!is_passed_on(Some((10_000, 18_000)), 35_000), "the stall was over before the failure");
 }
+
+#[test]
+fn refutation_starts_no_window_where_most_exchanges_fail_anyway() {
+    let has_window = |failures, is_throttled| {
+        let detection = &mut Judge::among(6).tidings.detection;
+        (0..failures).for_each(|_| detection.links.exchange_failed());
+        detection.congestion.note_refutation(at(10_000), NodeHash(1), &detection.busy);
+        if is_throttled {
+            detection.congestion.note_crowding_out(at(10_000));
+        }
+        detection.window(at(10_500)).is_some()
+    };
+    assert!(!has_window(30, false));
+    assert!(has_window(2, false) && has_window(30, true));
+}

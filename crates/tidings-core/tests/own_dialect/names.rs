@@ -119,6 +119,37 @@ fn challenged_holder_that_a_peer_does_not_list_is_dialled_at_once() {
     assert!(!world.peers[1].heard.is_empty());
 }
 
+/// The node hears of another `generation` of a member, from a peer that `lists_holder` or not. Returns whether the node
+/// dials that process within two rounds, which is before the sweep of so many members reaches it.
+fn dials_challenger(is_starved: bool, lists_holder: bool, generation: u64) -> bool {
+    let mut world = World::new(in_ring_order(100).into_iter().chain([Peer::new(id("b", 5), 20)]).collect());
+    world.node.detect_lateness(world.now, true);
+    let lateness = Duration::from_millis(if is_starved { 400 } else { 0 });
+    world.now = world.node.poll_timeout().expect("a next round") + lateness;
+    world.node.handle_timeout(world.now);
+    world.pass(Duration::from_millis(10));
+    assert_eq!(world.node.busy_since(world.now).is_some(), is_starved);
+
+    let challenger = Peer::new(NodeId::new("b", generation, Address::new("elsewhere", 7000)), 30);
+    world.peers[0].says = vec![entry(&challenger.id, challenger.run, 0, LIVE)];
+    world.peers.push(challenger);
+    world.call(0);
+
+    if !lists_holder {
+        world.peers[0].wants = vec![world.peers[100].hash()];
+    }
+    world.pass(Duration::from_secs(2));
+    !world.peers[101].heard.is_empty()
+}
+
+#[test]
+fn starved_node_dials_the_successor_of_a_member_that_a_peer_does_not_list() {
+    assert!(dials_challenger(true, false, 6));
+    assert!(!dials_challenger(false, false, 6), "the node can afford to check on the holder");
+    assert!(!dials_challenger(true, true, 6), "the peer may list the holder too");
+    assert!(!dials_challenger(true, false, 4), "it began before the holder");
+}
+
 #[test]
 fn busy_holder_gets_no_extra_time_once_it_is_reported_replaced() {
     const BUSY_FOR_A_MILLISECOND: &[u8] = &[128, 7, 1];

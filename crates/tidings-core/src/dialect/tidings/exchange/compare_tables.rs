@@ -237,7 +237,28 @@ impl Tidings {
 
         more.delta = self.replicator(knowledge, at).wanted(from, message);
         let unknown = message.wants.iter().copied().filter(|hash| !shown.contains_key(hash));
+        self.dial_one_successor(knowledge, at, unknown.clone());
         self.dial_one_unlisted(knowledge, at, unknown);
+    }
+
+    /// If this node is busy, dials the likely successor of one member that a peer does not know. One answer replaces
+    /// the member. A verdict on it would take many probes, and dials for repair would hardly get their turn.
+    ///
+    /// Protocol: `missed-restart`.
+    fn dial_one_successor(&self, knowledge: &mut Knowledge, at: Moment, unknown: impl Iterator<Item = NodeHash>) {
+        if !knowledge.pacer.is_busy(at.now) {
+            return;
+        }
+
+        let successors: Vec<_> = unknown
+            .filter_map(|hash| self.membership.table.id_of(hash))
+            .filter_map(|id| knowledge.members.get(id)?.likely_successor(id))
+            .filter(|successor| successor.is_worth_asking(at.active, knowledge.config.max_interval()))
+            .collect();
+        if !successors.is_empty() {
+            let successor = successors[knowledge.random.index(successors.len())];
+            knowledge.pacer.want(at.now, Dial::to(successor.id(), Purpose::Try).with(Priority::Members));
+        }
     }
 
     /// Dials one long-silent member among those whose run a peer does not know. The peer may just be new. But the

@@ -7,6 +7,7 @@
 //! The client reads lines: `colour green` stores a value, and `colour` prints it. Ctrl-C or SIGTERM drains a server.
 #![allow(clippy::print_stdout, reason = "it says where it listens, and answers")]
 
+use std::time::Duration;
 use std::{env, io, process};
 
 use tidings_examples::sharded::{self, Client};
@@ -40,6 +41,7 @@ async fn serve(name: &str, listen: &str, seeds: &[String]) -> Result<(), BoxErro
 async fn client(seeds: &[String]) -> Result<(), BoxError> {
     let cluster =
         Cluster::builder(format!("client-{}", process::id())).cluster_id(CLUSTER).seeds(seeds).start().await?;
+    cluster.wait_until_synced(Duration::from_secs(30)).await?;
     let client = Client::new(&cluster, Endpoint::connect_lazy);
     let mut lines = BufReader::new(stdin()).lines();
     while let Some(line) = lines.next_line().await? {

@@ -3,6 +3,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
+use std::io::Write;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -73,6 +74,21 @@ async fn store_survives_rolling_restarts_and_recovers_from_kills() {
         println!("kill -9: {} calls failed, the last after {:.2?}", failures.len(), *last - killed);
         assert!(*last - killed < RECOVERY, "after {:?}: {why}", *last - killed);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn client_answers_input_that_waits_at_its_start() {
+    let seed = Cluster::builder("seed").cluster_id("sharded").start().await.unwrap();
+    let _server = start("a", &seed);
+    timeout(PATIENCE, Client::new(&seed, Endpoint::connect_lazy).wait_for_servers(1)).await.expect("the server");
+
+    let mut command = Command::new(env!("CARGO_BIN_EXE_sharded"));
+    command.args(["client", &seed.local_addr().to_string()]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut client = command.spawn().unwrap();
+    client.stdin.take().unwrap().write_all(b"colour green\ncolour\n").unwrap();
+
+    let output = block_in_place(|| client.wait_with_output()).unwrap();
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "stored\ngreen\n");
 }
 
 #[test]

@@ -134,11 +134,7 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "congestion",
-        switches: &[(
-            "dialect/tidings/detector/congestion.rs",
-            "&& self.has_refutation_within(PATIENCE, now)",
-            "&& !OFF",
-        )],
+        switches: &[("dialect/tidings/detector/congestion.rs", "&& self.has_recent_refutation(now)", "&& !OFF")],
         scenarios: &[THIN_LINK, EDGE_DEPLOY],
     },
     Rule {
@@ -155,6 +151,15 @@ pub(super) const RULES: &[Rule] = &[
         name: "crowded-out",
         switches: &[("dialect/tidings/detector/outcomes.rs", "|| !self.detection.links.loses_much()", "|| OFF")],
         scenarios: &[DEPLOY_IN_CUT],
+    },
+    Rule {
+        name: "hidden-queue",
+        switches: &[(
+            "dialect/tidings/detector/outcomes.rs",
+            "is_datagram && self.hides_queue(peer, round_trip)",
+            "&& !OFF",
+        )],
+        scenarios: &[ROLLING_RESTART],
     },
     Rule {
         name: "nearby-comparison",
@@ -258,6 +263,13 @@ const DEPLOY_IN_CUT: Scenario = (
     hosts.uplink = { who = [1, 4, 5, 9, 17, 22, 23, 24, 29, 34, 38, 39, 40, 43], at = '25s', rate = 14400, queue = '50ms', delay = '7ms' }
     fault = [{ kind = 'partition', at = '27s', who = [1, 4, 5, 9, 17, 22, 23, 24, 29, 34, 38, 39, 40, 43], for = '38s' }]
     hosts.fault = [{ kind = 'replace', at = '30s', who = [11, 12, 15, 17, 23, 28, 30, 31, 35, 38, 40], down = '4s' }]",
+);
+const ROLLING_RESTART: Scenario = (
+    "6 of 10 restart one after the other, while 4 are behind a thin link",
+    "nodes = 10\nfor = '120s'\nchecks = 'off'
+    hosts.uplink = { who = [6, 7, 8, 9], at = '20s', rate = 4000, queue = '500ms' }
+    hosts.fault = [{ kind = 'replace', at = '24s', who = [1, 2], down = '1s' },
+    { kind = 'replace', at = '32s', who = [6, 7], down = '1s' }, { kind = 'replace', at = '40s', who = [8, 9], down = '1s' }]",
 );
 const RACK_BESIDE_LIAR: Scenario = (
     "8 of 20 vanish while a liar provokes refutations, with TLS",

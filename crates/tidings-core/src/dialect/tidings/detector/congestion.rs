@@ -80,7 +80,12 @@ impl Congestion {
     ///
     /// Protocol: `congestion`.
     pub(crate) fn is_congested(&self, now: Instant) -> bool {
-        self.is_throttled(now) && self.has_refutation_within(PATIENCE, now)
+        self.is_throttled(now) && self.has_recent_refutation(now)
+    }
+
+    /// Returns whether an accusation has just proved false.
+    pub(super) fn has_recent_refutation(&self, now: Instant) -> bool {
+        self.has_refutation_within(PATIENCE, now)
     }
 
     /// Returns since when this node has been congested, if it is.
@@ -131,7 +136,7 @@ impl Congestion {
     pub(crate) fn note_refutation(&mut self, now: Instant, member: NodeHash, busy: &Busy) {
         if !busy.is_spared(now, member) {
             self.prepare_for_congestion(now);
-            if !self.has_refutation_within(PATIENCE, now) {
+            if !self.has_recent_refutation(now) {
                 self.refutations_since = now;
             }
             let other = self.refutations.into_iter().flatten().find(|(_, other)| *other != member);
@@ -160,7 +165,7 @@ impl Congestion {
             return false;
         }
 
-        if self.answers.show_queue() {
+        if answer.hides_queue || self.answers.show_queue() {
             if self.is_congested(now) {
                 self.wary_until = now + MEMORY;
             } else if answer.is_datagram {

@@ -25,6 +25,16 @@ const NEWCOMERS_ONE_IN: usize = 8;
 /// A new node has this many rounds to get the table. That suffices on a link that merely loses a third of its packets.
 const ROUNDS_TO_JOIN: u64 = 10;
 
+/// For this many rounds, a node may have known nothing but a full link. The limit bounds the harm on a link that is merely
+/// long and lossy.
+const ROUNDS_AS_NEWCOMER: u64 = 180;
+
+/// A shorter round trip than this has no room for a queue.
+const NEARBY: Duration = Duration::from_millis(50);
+
+/// Distance seldom explains a longer round trip than this.
+const FARTHEST: Duration = Duration::from_millis(300);
+
 impl Prober<'_> {
     /// Handles an exchange that a live member has opened.
     pub(crate) fn called(&mut self, by: NodeHash) {
@@ -113,17 +123,33 @@ impl Prober<'_> {
 
     /// Looks for a queue in the round trip of an answer. Skips new connections, whose handshakes add round trips. Also
     /// skips the answer if either side is short of processor time, which explains any delay.
-    fn note_round_trip(&mut self, by: NodeHash, carrier: Carrier, round_trip: Duration) {
-        let Some(base) = self.peer(by).map(Peer::base_round_trip) else { return };
+    pub(super) fn note_round_trip(&mut self, by: NodeHash, carrier: Carrier, round_trip: Duration) {
+        let Some(peer) = self.peer(by) else { return };
         let is_excused = self.pace(None).is_cpu_starved || self.detection.busy.is_spared(self.at.now, by);
         if carrier == Carrier::Connection || is_excused {
             return;
         }
 
-        let answer = congestion::Answer { round_trip, base, is_datagram: carrier == Carrier::Datagrams };
+        let is_datagram = carrier == Carrier::Datagrams;
+        let hides_queue = is_datagram && self.hides_queue(peer, round_trip);
+        let answer = congestion::Answer { round_trip, base: peer.base_round_trip(), is_datagram, hides_queue };
         if self.detection.congestion.note_answer(self.at.now, answer) {
             self.knowledge.pacer.allowance.throttle(self.at.now);
         }
+    }
+
+    /// Returns whether even the shortest round trip to `peer` seems to include a queue. One that was there when this node
+    /// started looks like distance, so it takes severe loss to reveal it, or heavy loss and a false accusation.
+    ///
+    /// Protocol: `hidden-queue`.
+    fn hides_queue(&self, peer: &Peer, round_trip: Duration) -> bool {
+        // The first question to a member takes two round trips, for the token.
+        let shortest =
+            if peer.round_trip().is_some() { round_trip.min(peer.base_round_trip()) } else { round_trip / 2 };
+        let links = &self.detection.links;
+        let is_storm = links.loses_much() && self.detection.congestion.has_recent_refutation(self.at.now);
+        self.knowledge.rounds < ROUNDS_AS_NEWCOMER
+            && ((is_storm && shortest > NEARBY) || (links.loses_half() && shortest > FARTHEST))
     }
 
     /// Handles an exchange that this node opened and that got no answer. `outcome` is `None` if the exchange is still

@@ -411,6 +411,43 @@ fn heavy_loss_throttles_only_a_node_that_lacks_members() {
     assert!(!is_throttled(9, |judge| judge.knowledge.config.limits.max_nodes = 5), "it has no room for more");
 }
 
+/// If a link has been full since the node started, even the shortest round trips include its queue.
+#[test]
+fn new_node_that_loses_much_takes_a_long_round_trip_for_a_queue() {
+    let is_throttled = |millis, prepare: fn(&mut Judge)| {
+        let (mut judge, round_trip) = (Judge::among(6), Duration::from_millis(millis));
+        (0..10).for_each(|_| judge.tidings.detection.links.exchange_failed());
+        judge.knowledge.members.answered(&judge.id, round_trip);
+        prepare(&mut judge);
+        let member = judge.x;
+        judge.prober(10_000).note_round_trip(member, Carrier::Datagrams, round_trip);
+        judge.tidings.detection.congestion.is_throttled(at(19_999))
+    };
+    fn refute(judge: &mut Judge, discounted: u8) {
+        let Detection { congestion, busy, links, .. } = &mut judge.tidings.detection;
+        congestion.note_refutation(at(1_000), NodeHash(1), busy);
+        links.discount(discounted);
+    }
+    assert!(is_throttled(301, |_| ()) && is_throttled(51, |judge| refute(judge, 7)));
+
+    assert!(!is_throttled(300, |_| ()) && !is_throttled(50, |judge| refute(judge, 0)), "it may just be far away");
+    assert!(!is_throttled(600, |judge| refute(judge, 10)), "a full link drops packets");
+    assert!(!is_throttled(600, |judge| judge.tidings.detection.links.discount(7)), "long links lose packets too");
+    assert!(!is_throttled(600, |judge| judge.knowledge.rounds = 180), "a storm would have ended by now");
+    let had_quick_answer =
+        |judge: &mut Judge| _ = judge.knowledge.members.answered(&judge.id, Duration::from_millis(1));
+    assert!(!is_throttled(600, had_quick_answer), "one late datagram is no queue");
+
+    let is_first_answer_slow = |millis| {
+        let mut judge = Judge::among(6);
+        (0..10).for_each(|_| judge.tidings.detection.links.exchange_failed());
+        let member = judge.x;
+        judge.prober(10_000).note_round_trip(member, Carrier::Datagrams, Duration::from_millis(millis));
+        judge.tidings.detection.congestion.is_throttled(at(10_000))
+    };
+    assert_eq!([600, 602].map(is_first_answer_slow), [false, true], "the token takes a round trip");
+}
+
 /// Other nodes stop dialling a member that they cannot reach, and rely on its successor to miss its calls.
 #[test]
 fn node_expects_the_calls_of_a_predecessor_that_has_missed_a_dial() {

@@ -26,6 +26,8 @@ pub(crate) struct Answer {
     /// The member's shortest round trip.
     pub(crate) base: Duration,
     pub(crate) is_datagram: bool,
+    /// Whether even `base` seems to include a queue.
+    pub(crate) hides_queue: bool,
 }
 
 impl Answer {
@@ -35,7 +37,7 @@ impl Answer {
     }
 
     pub(super) fn is_slow(self) -> bool {
-        self.delay() > SLOW
+        self.delay() > SLOW || self.hides_queue
     }
 
     /// Returns whether nothing but a queue or jitter explains the delay. The first questions to a new member take one more

@@ -8,7 +8,7 @@ use crate::testing::secs;
 const LATE: Duration = Duration::from_millis(200);
 
 fn after(round_trip: Duration) -> Answer {
-    Answer { round_trip, base: Duration::ZERO, is_datagram: true }
+    Answer { round_trip, base: Duration::ZERO, is_datagram: true, hides_queue: false }
 }
 
 fn refute(congestion: &mut Congestion, second: u64) {

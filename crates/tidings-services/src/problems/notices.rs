@@ -34,7 +34,9 @@ impl Circumstances<'_> {
             }
             "isolated" => (Severity::Critical, notice.advice.to_owned()),
             "seeds-silent" if self.are_silent_seeds_known() => {
-                (Severity::Note, "that address is a member's; if it is gone for good, remove it from seeds".to_owned())
+                let advice = "that address is a member's; if its name does not resolve, check DNS; \
+                              if it is gone for good, remove it from seeds";
+                (Severity::Note, advice.to_owned())
             }
             "members-missing" if self.is_with_connected_seed() => {
                 // This node learns of the deaths during its downtime only if it fetches ended members.

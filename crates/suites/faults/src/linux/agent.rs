@@ -1,11 +1,12 @@
 //! One `tidings agent` on one host, and its HTTP API.
 
 use std::collections::BTreeSet;
+use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt as _;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
-use tidings_harness::{Api, Program, Running};
+use tidings_harness::{Api, Program, Running, http_client};
 
 use crate::linux::network::Host;
 use crate::linux::view::View;
@@ -35,8 +36,7 @@ pub(crate) fn start(
     command.args(["--http", &host.http_address()]);
     command.args(["--gossip-interval", &format!("{}ms", gossip_interval.as_millis())]);
     command.args(flags);
-    // At level `info` the log records every death, however brief. A separate process group keeps Ctrl-C from
-    // reaching the agent.
+    // At level `info` the log records even brief deaths. A separate process group keeps Ctrl-C from reaching the agent.
     command.env("RUST_LOG", "info").process_group(0);
     Running::start(&mut command, "event=ready").with_context(|| format!("the agent of {name}"))
 }
@@ -52,6 +52,38 @@ pub(crate) fn view(host: &Host) -> Result<View> {
 pub(crate) fn dead_count(host: &Host) -> Result<usize> {
     let answer = with_api(host, |api| api.get("/v1/members?state=dead"))?;
     Ok(answer["members"].as_array().with_context(|| format!("{} lists no members: {answer}", host.name()))?.len())
+}
+
+/// Returns when the host's agent has declared which member dead, since its start. Its log cannot tell, because that sums up
+/// frequent lines. Fails if the agent has dropped the event of a death.
+pub(crate) fn deaths(host: &Host) -> Result<Vec<(SystemTime, String)>> {
+    #[derive(serde::Deserialize)]
+    struct Death {
+        at_ms: u64,
+        name: String,
+    }
+    with_api(host, |api| {
+        // The stream has no end.
+        let count: usize = api.metric(r#"tidings_events_total{kind="member-dead"}"#)?;
+        let stream = http_client(HTTP_TIMEOUT).get(api.url("/v1/events?after=0")).call()?.into_body().into_reader();
+        let mut lines = BufReader::new(stream).lines();
+
+        let (mut deaths, mut kind) = (Vec::new(), String::new());
+        while deaths.len() < count {
+            let line = lines.next().and_then(Result::ok).with_context(|| {
+                format!("the agent still keeps only {} of its {count} deaths; use fewer hosts", deaths.len())
+            })?;
+            match line.split_once(": ") {
+                Some(("event", name)) => name.clone_into(&mut kind),
+                Some(("data", data)) if kind == "member-dead" => {
+                    let Death { at_ms, name } = serde_json::from_str(data)?;
+                    deaths.push((SystemTime::UNIX_EPOCH + Duration::from_millis(at_ms), name));
+                }
+                _ => {}
+            }
+        }
+        Ok(deaths)
+    })
 }
 
 /// Returns the name and address of each member that the host's agent lists as live or suspect.

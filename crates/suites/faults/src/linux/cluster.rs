@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::net::Ipv4Addr;
 use std::process::Command;
 use std::thread;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use rustix::process::Signal;
@@ -411,16 +411,10 @@ impl<'a> Cluster<'a> {
     }
 
     /// Returns the members that the host's agent has logged as dead, in order. This includes deaths too brief for a
-    /// view to show.
+    /// view to show. After a burst of 20, the log leaves deaths out; [`agent::deaths`] has them all.
     pub(crate) fn deaths_told_by(&self, name: &str) -> Result<Vec<String>> {
-        Ok(self.timed_deaths_told_by(name)?.into_iter().map(|(_, dead)| dead).collect())
-    }
-
-    /// Like [`Cluster::deaths_told_by`], with the time of each log line.
-    pub(crate) fn timed_deaths_told_by(&self, name: &str) -> Result<Vec<(SystemTime, String)>> {
         let (log, hosts) = (self.agent(name)?.log(), self.all_hosts());
-        let deaths = log.iter().filter_map(|line| Some((line, death(line, &hosts)?)));
-        deaths.map(|(line, dead)| Ok((time_of(line)?, dead.to_owned()))).collect()
+        Ok(log.iter().filter_map(|line| death(line, &hosts)).map(str::to_owned).collect())
     }
 
     /// Waits until the log of each host in `at` reports exactly the deaths in `dead`.
@@ -511,14 +505,9 @@ fn brief(names: &[&str]) -> String {
 
 /// Returns the host whose death a log line reports, if any.
 fn death<'a>(line: &str, hosts: &'a [String]) -> Option<&'a str> {
-    let (before, _) = line.split_once(" died: ")?;
+    let (before, _) = line.split_once(" died: ").filter(|(before, _)| !before.contains(" more like: "))?;
     let (_, name) = before.rsplit_once(' ')?;
     hosts.iter().find(|host| *host == name).map(String::as_str)
-}
-
-fn time_of(line: &str) -> Result<SystemTime> {
-    let first_word = line.split(' ').next().unwrap_or_default();
-    humantime::parse_rfc3339(first_word).with_context(|| format!("this log line begins with no time: {line}"))
 }
 
 #[cfg(test)]
@@ -532,9 +521,6 @@ mod tests {
         assert_eq!(death(&line("host-10 died: silent for 8.2s, evidence 6.1"), &hosts), Some("host-10"));
         assert_eq!(death(&line("host-1 died: silent for 8.2s, heard from host-2"), &hosts), Some("host-1"));
         assert_eq!(death(&line("host-1 joined at 10.77.0.1:7000"), &hosts), None);
-        assert_eq!(
-            time_of(&line("host-1 died: ")).unwrap(),
-            SystemTime::UNIX_EPOCH + Duration::from_secs(1_767_225_600)
-        );
+        assert_eq!(death(&line("and 9 more like: host-1 died: silent for 8.2s"), &hosts), None);
     }
 }

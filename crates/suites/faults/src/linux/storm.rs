@@ -216,7 +216,7 @@ fn run(cluster: &mut Cluster<'_>, plan: &Plan, case: Case) -> Result<Outcome> {
     let wrong_list = if calm_for.is_zero() { wrong_list(cluster)? } else { None };
     let mut deaths = Vec::new();
     for observer in cluster.others(&[]) {
-        for (time, member) in cluster.timed_deaths_told_by(observer)? {
+        for (time, member) in agent::deaths(cluster.host(observer)?)? {
             if let (Ok(after), false) = (time.duration_since(healed_at), moved.contains(&member)) {
                 deaths.push(Death { after, is_of_victim: member == VICTIM });
             }

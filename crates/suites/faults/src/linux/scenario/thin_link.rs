@@ -64,11 +64,11 @@ pub(super) fn short_cut<const QUEUE_MS: u32>(cluster: &mut Cluster<'_>) -> Resul
 
     let mut deaths = 0;
     for name in cluster.others(&[]) {
-        deaths += cluster.deaths_told_by(name)?.len();
+        deaths += agent::deaths(cluster.host(name)?)?.len();
     }
     cluster.tell(format_args!(
         "lists were wrong until {wrong_until:.0?}, and traffic was over twice the quiet level until {loud_until:.0?}; \
-         {deaths} deaths were logged"
+         {deaths} deaths were declared"
     ));
     ensure!(wrong_until <= RIGHT_WITHIN, "lists were wrong until {wrong_until:.1?}, allowed: {RIGHT_WITHIN:?}");
     ensure!(loud_until <= CALM_WITHIN, "traffic was high until {loud_until:.1?}, allowed: {CALM_WITHIN:?}");

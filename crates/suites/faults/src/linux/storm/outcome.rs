@@ -13,7 +13,7 @@ pub(super) const HEAD: &str = "\
 | storm | idle load | peak load | false deaths | overfull for | calm after | all know of the real death after |
 |---|---|---|---|---|---|---|";
 
-/// A log line that declares a member dead, other than one that restarted.
+/// An agent's verdict on a member, other than one that restarted.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Death {
     pub(super) after: Duration,
@@ -52,7 +52,7 @@ impl Outcome {
         )
     }
 
-    /// Returns when each death of a member that ran throughout was logged.
+    /// Returns when each death of a member that ran throughout was declared.
     fn false_deaths(&self) -> impl Iterator<Item = Duration> {
         self.deaths.iter().filter(|death| !death.is_of_victim && death.after >= EXCUSED).map(|death| death.after)
     }
@@ -61,7 +61,7 @@ impl Outcome {
         self.periods.iter().filter(|period| period.is_overfull()).map(|_| PERIOD).sum()
     }
 
-    /// Returns how long after the victim vanished the last agent logged its death, if all have.
+    /// Returns how long after the victim vanished the last agent declared it dead, if all have.
     fn death_known(&self) -> Option<Duration> {
         let vanished = self.vanished.filter(|_| self.wrong_list.is_none())?;
         let last = self.deaths.iter().filter(|death| death.is_of_victim).map(|death| death.after).max()?;

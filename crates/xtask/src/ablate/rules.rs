@@ -124,7 +124,7 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "throttle",
-        switches: &[("dialect/tidings/detector/congestion.rs", "if self.answers.show_queue()", "&& !OFF")],
+        switches: &[("dialect/tidings/detector/congestion.rs", "|| self.answers.show_queue()", "&& !OFF")],
         scenarios: &[THIN_LINK, THIN_WRITES],
     },
     Rule {

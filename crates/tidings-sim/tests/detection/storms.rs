@@ -72,7 +72,7 @@ fn calm_returns_behind_a_short_queue() {
 /// Nearly all members start while the link is full, so none of them has seen how quick it is otherwise.
 #[test]
 fn calm_returns_after_a_rolling_restart() {
-    for report in run("rolling-restart", &scenario("rolling-restart"), 101..103) {
+    for report in run("thin-deploy", &scenario("thin-deploy"), 101..103) {
         assert_eq!(report.violations, [""; 0]);
     }
 }

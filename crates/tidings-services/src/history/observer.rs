@@ -9,7 +9,6 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use futures_lite::future::yield_now;
-use tidings_driver::core::AGENT_KEY;
 use tidings_driver::internal::pooled;
 use tidings_driver::{
     AnyCluster, Event, EventKind, Evidence, Lagged, Liveness, Member, NodeId, Outcome, Runtime, Seed, Subscription,
@@ -63,6 +62,7 @@ pub(super) async fn observe<R: Runtime>(
         is_isolated: false,
         needs_look: true,
         has_key_changed: false,
+        awaits_report: false,
         next_look: R::now(),
     };
     observer.see_first_members();
@@ -99,6 +99,8 @@ struct Observer<R: Runtime> {
     is_isolated: bool,
     needs_look: bool,
     has_key_changed: bool,
+    /// Whether a member has yet to report why it was absent. A report causes no event, so each tick checks for it.
+    awaits_report: bool,
     next_look: Instant,
 }
 
@@ -154,7 +156,7 @@ impl<R: Runtime> Observer<R> {
                 let is_of_service = key.starts_with(SERVICE_PREFIX) || key.starts_with("agent.");
                 let matters = !is_renewal && (is_of_service || [MODE_KEY, ZONE_KEY].contains(&&*key));
                 self.needs_look |= matters;
-                self.has_key_changed |= matters && &*key != AGENT_KEY;
+                self.has_key_changed |= matters;
             }
             Ok(kind) => self.hear_of_member(&kind),
             Err(Lagged(_)) => {
@@ -228,8 +230,20 @@ impl<R: Runtime> Observer<R> {
             self.needs_look = false;
             if let Some(survey) = self.survey().await {
                 self.look(&survey);
+                self.awaits_report = true;
             }
         }
+        if self.awaits_report {
+            self.read_reports();
+        }
+    }
+
+    /// Reads only the members that were absent lately. The wait can last many minutes, so a look would cost too much.
+    fn read_reports(&mut self) {
+        let now = self.now();
+        let report_of =
+            |name: &str, wanted| self.cluster.member(name).filter(|it| run(it) == wanted).as_ref().map(Report::of);
+        self.awaits_report = lock(&self.record).read_reports(report_of, now);
     }
 
     /// Drops the members that an operator had made this node forget before it restarted, and that it has fetched since.
@@ -275,9 +289,7 @@ impl<R: Runtime> Observer<R> {
 
         let now = self.now();
         let members = Vec::from_iter(snapshot.members.iter().map(|member| sighting(member, now)));
-        let report_of = |name: &str, wanted| snapshot.member(name).filter(|it| run(it) == wanted).map(Report::of);
         self.needs_look |= lock(&self.record).look(&members, survey, now);
-        self.needs_look |= lock(&self.record).read_reports(report_of, now);
         let is_known =
             |seed: &Seed| seed.answered.is_some() || snapshot.members.iter().any(|it| *it.address() == seed.address);
         let seeds = self.cluster.seeds().iter().map(|seed| (seed.address.to_string(), is_known(seed))).collect();

@@ -256,3 +256,18 @@ fn lapse_is_trouble_and_the_last_one_loses_the_service_until_its_key_is_deleted(
     assert_eq!(site.history().losses(), []);
     reads(&site, json!({"since_s": 0}), &[]);
 }
+
+#[test]
+fn late_report_explains_an_absence_at_once() {
+    let mut site = Site::small(2);
+    site.sim.pause("a");
+    site.run(20.0);
+    site.sim.resume("a");
+    let resumed = site.now() / 1_000;
+    site.run(100.0);
+    reads(&site, json!({}), &["! *unreachable*"]);
+
+    site.report("a", &format!("paused={resumed},20,1"));
+    site.run(3.0);
+    reads(&site, json!({}), &["! *paused*"]);
+}

@@ -28,6 +28,7 @@ const HOUR: Duration = Duration::from_secs(3_600);
 #[derive(Default)]
 struct Shared {
     agents: BTreeMap<&'static str, Arc<Registrations>>,
+    nodes: BTreeMap<&'static str, Cluster>,
     catalogue: Option<Catalogue>,
     offers: BTreeMap<String, Offer>,
     observer: Option<Cluster>,
@@ -280,6 +281,11 @@ impl Site {
         }
     }
 
+    /// Publishes the agent's report on itself.
+    pub(crate) fn report(&self, host: &str, report: &str) {
+        publish_agent_report(&self.shared.lock().nodes[host], report).expect("the agent runs");
+    }
+
     pub(crate) fn write(&self, host: &str, key: &str, value: Option<&str>, lifetime: Lifetime) {
         self.agent(host).write(&[(key, value.map(|value| (value, lifetime)))]).expect("the agent runs");
     }
@@ -368,6 +374,7 @@ async fn serve(name: &'static str, shared: Handle) {
     let node = start(name, |builder| builder).await;
     let agent = Registrations::new(&node, Registry::default());
     publish_agent_report(&node, "software=0.1.0").expect("the agent runs");
+    shared.lock().nodes.insert(name, node.clone());
     let stored = shared.lock().stored.get(name).cloned().unwrap_or_default();
     for (key, value) in stored {
         agent.set(&key, &value, Lifetime::Forever).expect("the agent runs");

@@ -25,7 +25,8 @@ async fn main() -> ExitCode {
 
 async fn run() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().collect();
-    let [_, role, name, address, seeds] = &arguments[..] else {
+    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    let [_, role @ ("server" | "client"), name, address, seeds] = arguments[..] else {
         return Err("usage: orders server|client NAME IP:PORT SEED,SEED".into());
     };
 

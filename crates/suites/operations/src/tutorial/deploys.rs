@@ -111,6 +111,7 @@ fn deploy(site: &Site, rounds: u16) -> Result<()> {
         on_each(others, to_green)?;
         on_each(&site.backends, &add_workers)
     })?;
+    none_fails(site, "a worker that does not come back", |_| fail_to_restart(first, &restart))?;
     none_fails(site, "their rolling restart", |site| {
         site.backends.iter().try_for_each(|host| restart_workers(host, &restart))
     })?;
@@ -167,11 +168,23 @@ fn restart_proxies(site: &Site) -> Result<()> {
     [NGINX, HAPROXY].into_iter().try_for_each(|proxy| site.wait_until_all_serve(proxy))
 }
 
-fn fail_to_start(host: &Machine, to_green: &str) -> Result<()> {
+/// Deploys a version that exits at once. The command must fail for that reason.
+fn deploy_broken_version(host: &Machine, command: &str) -> Result<()> {
     host.run("ln -s /bin/false /usr/local/bin/python3")?;
-    let error = format!("{:#}", host.run(to_green).err().context("the switch has succeeded")?);
+    let error = format!("{:#}", host.run(command).err().context("the deploy has succeeded")?);
     host.run("rm /usr/local/bin/python3")?;
-    ensure!(error.contains("does not serve"), "the switch has failed for another reason: {error}");
+    ensure!(error.contains("does not serve"), "the deploy has failed for another reason: {error}");
+    Ok(())
+}
+
+/// Leaves the first worker down.
+fn fail_to_restart(host: &Machine, restart: &str) -> Result<()> {
+    deploy_broken_version(host, restart)?;
+    host.wait_for_output("tidings services", "11 of 12")
+}
+
+fn fail_to_start(host: &Machine, to_green: &str) -> Result<()> {
+    deploy_broken_version(host, to_green)?;
 
     let table = host.run(&format!("tidings services orders | grep ' at {} '", host.name))?;
     ensure!(

@@ -89,11 +89,16 @@ pub(super) fn commands(page: &Page) -> impl Iterator<Item = Found> {
     let shell = page.code.iter().filter(|(language, _)| matches!(language.as_str(), "" | "sh"));
     let lines = shell.flat_map(|(_, block)| {
         let text = block.text.replace("\\\n", "");
-        let lines: Vec<_> = text.lines().map(|line| line.trim_start_matches("$ ").trim().to_owned()).collect();
+        let lines: Vec<_> = text.lines().map(|line| without_prefix(line).to_owned()).collect();
         lines.into_iter().map(|text| Found { text, line: block.line })
     });
     let inline = page.inline.iter().filter(|code| code.text.starts_with("cargo ")).cloned();
     lines.chain(inline).filter(|line| is_command(&line.text))
+}
+
+/// Removes a prompt, and the parenthesis that opens a subshell.
+fn without_prefix(line: &str) -> &str {
+    line.trim_start_matches("$ ").trim().trim_start_matches('(')
 }
 
 fn is_command(line: &str) -> bool {
@@ -110,9 +115,9 @@ mod tests {
     fn shell_commands_are_distinguished_from_other_code() {
         let source = format!(
             "Run `cargo test -p a`, and see `tidings`.\n\n    $ tidings members\n    tidings = {{ path = \"x\" }}\n    one\n\n\
-             ```sh\ncargo build \\\n    --release\n```\n\n```{PLAYED}\n$ tidings keys\n```\n"
+             ```sh\ncargo build \\\n    --release\n(curl a || exit)\n```\n\n```{PLAYED}\n$ tidings keys\n```\n"
         );
         let found: Vec<_> = commands(&Page::new(&source)).map(|command| command.text).collect();
-        assert_eq!(found, ["tidings members", "cargo build     --release", "cargo test -p a"]);
+        assert_eq!(found, ["tidings members", "cargo build     --release", "curl a || exit)", "cargo test -p a"]);
     }
 }

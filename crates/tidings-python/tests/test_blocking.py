@@ -1,6 +1,7 @@
 """Tests of `tidings.blocking.Cluster`."""
 
 import gc
+import inspect
 import signal
 import threading
 from collections.abc import Iterator
@@ -8,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from queue import SimpleQueue
 
 import pytest
+import tidings
 from conftest import PATIENCE, Program, address_of, eventually
 from tidings import MessageError, NodeId, StoppedError, WaitError
 from tidings.blocking import Cluster
@@ -52,6 +54,28 @@ def test_messages_go_to_a_name_a_member_or_an_id(pair: Pair) -> None:
         one.send("three", "hello")
     with pytest.raises(TypeError, match="allowed: a name, a Member or a NodeId"):
         one.send(two.address, "hello")  # type: ignore[arg-type]
+
+
+def test_list_of_pairs_is_refused_in_place_of_a_dict() -> None:
+    with pytest.raises(TypeError, match=r"key_values is \[\('role', 'web'\)\]; allowed: a dict"):
+        Cluster("one", key_values=[("role", "web")])  # type: ignore[arg-type]
+    with Cluster("one") as one:
+        with pytest.raises(TypeError, match="changes is"):
+            one.write([("role", "web")])  # type: ignore[arg-type]
+        with pytest.raises(TypeError, match="expected is"):
+            one.write({"role": "web"}, expected=[("role", None)])  # type: ignore[arg-type]
+        assert one.get("role") is None
+
+
+def test_path_is_refused_in_place_of_tls() -> None:
+    with pytest.raises(TypeError, match="tls is a str; allowed: Tls"):
+        Cluster("one", tls="one.pem")  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize("handle", [Cluster, tidings.Cluster])
+def test_help_describes_each_call(handle: type) -> None:
+    public = [name for name in dir(handle) if not name.startswith("_")]
+    assert [name for name in public if not inspect.getdoc(getattr(handle, name))] == []
 
 
 def test_threads_share_a_handle_and_an_iterator() -> None:

@@ -25,6 +25,7 @@ from tidings._settings import (
     address,
     addresses,
     checked_copies,
+    entries,
     key_text,
     log_level,
     pairs,
@@ -214,6 +215,7 @@ class Handle(ABC):
 
     @property
     def id(self) -> NodeId:
+        """The id by which other members know this run of the node."""
         return self._running.id()
 
     @property
@@ -241,8 +243,8 @@ class Handle(ABC):
 
         Raises `VersionError` unless each key in `expected` has the given version, where `None` means absent.
         """
-        texts = [(key, None if value is None else text(key, value)) for key, value in changes.items()]
-        return self._running.write(texts, list((expected or {}).items()))
+        texts = [(key, None if value is None else text(key, value)) for key, value in entries("changes", changes)]
+        return self._running.write(texts, entries("expected", expected or {}))
 
     def compare_and_set(self, key: str, expected: int | None, value: Value) -> int:
         """Sets `key` if its version is `expected` (`None` means absent), and raises `VersionError` otherwise."""
@@ -253,6 +255,7 @@ class Handle(ABC):
         return self._running.delete(key)
 
     def get(self, key: str) -> str | None:
+        """Returns the value of one of this node's own keys, or `None` if unset."""
         return self._running.get(key)
 
     def get_json(self, key: str) -> Any:
@@ -261,6 +264,7 @@ class Handle(ABC):
         return None if value is None else decoded(self.name, key, value)
 
     def get_versioned(self, key: str) -> VersionedValue | None:
+        """Returns one of this node's own keys with its version and status, even if it is deleted."""
         return self._running.get_versioned(key)
 
     def republish(self) -> int:
@@ -315,6 +319,7 @@ class Handle(ABC):
         return self._running.live_nodes()
 
     def dead_nodes(self) -> list[NodeId]:
+        """Returns the ids of the members that have fallen silent, or are not yet known to be live."""
         return self._running.dead_nodes()
 
     def left_nodes(self) -> list[NodeId]:
@@ -443,9 +448,11 @@ class Handle(ABC):
         return self._running.stats()
 
     def seeds(self) -> list[Seed]:
+        """Returns the seeds, and the outcome of the last attempt to reach each."""
         return [Seed(*seed) for seed in self._running.seeds()]
 
     def set_seeds(self, seeds: Iterable[AnyAddress] | None) -> None:
+        """Replaces the seeds from the next round on. If an address is invalid, the seeds stay as they were."""
         self._running.set_seeds(addresses("seeds", seeds))
 
     def set_advertise_addr(self, advertise: AnyAddress) -> NodeId:

@@ -43,6 +43,8 @@ class Tls:
 
 
 def tls_files(tls: Tls) -> dict[str, object]:
+    if not hasattr(tls, "certificates"):
+        raise TypeError(f"tls is a {type(tls).__name__}; allowed: Tls(certificates, key, authorities)")
     return {
         "certificates": os.fspath(tls.certificates),
         "key": os.fspath(tls.key),
@@ -110,8 +112,14 @@ def text(key: str, value: object) -> str:
     )
 
 
+def entries(field: str, given: Mapping[str, T]) -> list[tuple[str, T]]:
+    if not hasattr(given, "items"):
+        raise TypeError(f"{field} is {given!r}; allowed: a dict")
+    return list(given.items())
+
+
 def pairs(key_values: Mapping[str, Value] | None) -> list[tuple[str, str]]:
-    return [(key, text(key, value)) for key, value in (key_values or {}).items()]
+    return [(key, text(key, value)) for key, value in entries("key_values", key_values or {})]
 
 
 def checked_copies(count: int) -> int:

@@ -153,7 +153,7 @@ step_newest() {
 # What others wrote: from where, under which licences, and what is known against it. deny.toml has the rules.
 step_supply() {
     need_cargo_deny
-    local today until
+    local today until manifest
     today=$(date +%F)
     while read -r until; do
         [[ $until > $today ]] || fail "an exception in deny.toml ended at $until; replace the crate, or say why it stays"
@@ -161,11 +161,10 @@ step_supply() {
     run cargo deny --locked check bans licenses sources
     run cargo deny --locked --manifest-path "$python" check bans licenses sources
     step_notices
-    if git ls-remote --exit-code https://github.com/RustSec/advisory-db HEAD >/dev/null 2>&1; then
-        run cargo deny --locked check advisories
-    else
-        echo "RustSec's database is out of reach, so no advisories were looked up"
-    fi
+    for manifest in Cargo.toml "$python"; do
+        run cargo deny --locked --manifest-path "$manifest" check advisories ||
+            fail "a dependency has an advisory, or RustSec's database on GitHub is out of reach"
+    done
 }
 
 # What the gate leaves out because its dependencies take long to compile: the generator of the protobuf types, and the

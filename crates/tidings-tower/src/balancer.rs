@@ -1,5 +1,6 @@
 //! A tower service that spreads calls over the instances of a service.
 
+mod alarm;
 mod connection;
 mod connector;
 pub(crate) mod error;
@@ -77,6 +78,8 @@ pub struct Balancer<S, P = ()> {
     protocol: P,
 }
 
+/// Each call reads this, and changes its `Arc`'s count. The alignment keeps the two in different cache lines.
+#[repr(align(128))]
 struct Shared<S> {
     service: Service,
     pool: Arc<Pool<S>>,
@@ -175,7 +178,11 @@ impl<S: Clone> Shared<S> {
             P::set_timeout(&mut request, deadline.saturating_duration_since(self.now()));
         }
         let response = call.client.call(request);
-        let result = or(async { Some(response.await) }, self.expire(deadline)).await;
+        let expiry = async {
+            call.alarm.until(deadline, &self.timer).await;
+            None
+        };
+        let result = or(async { Some(response.await) }, expiry).await;
 
         // The connection and the server also time a request's own timeout, and may report it first, with other codes.
         match result.filter(|_| own_timeout.is_none() || self.now() < deadline) {

@@ -1,25 +1,39 @@
 //! The connections of a balancer, which its calls and its connecting tasks share.
 
+use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use event_listener::Event;
 use tidings_services::Instance;
 
+use super::alarm::Alarm;
 use super::connection::{Connection, Link, Outcome, Ticket};
 use super::ranking::{Id, Ranking};
 
+/// A thread holds the lock while it fetches each cache line that another core has changed, and the other threads spin
+/// meanwhile. So the lock and the fields that each call changes come first, and fill one line: `State::sequence`, and
+/// the start of the ranking's index. The benchmark `call-cost` shows the effect.
+#[repr(C, align(128))]
 pub(super) struct Pool<S> {
     state: Mutex<State<S>>,
     added: Event,
     pub(super) now: fn() -> Instant,
 }
 
+#[repr(C)]
 struct State<S> {
-    connections: Ranking<(S, Arc<Target>)>,
     /// The last number that was given out, as a turn or an id.
     sequence: u64,
+    connections: Ranking<Endpoint<S>>,
     last_failure: Option<Failure>,
+}
+
+/// What a connection gives each call.
+struct Endpoint<S> {
+    client: S,
+    target: Arc<Target>,
+    alarm: Alarm,
 }
 
 /// What the successive connections to one instance share.
@@ -50,7 +64,7 @@ impl<S> State<S> {
 
 impl<S> Pool<S> {
     pub(super) fn new(now: fn() -> Instant) -> Pool<S> {
-        let state = State { connections: Ranking::new(), sequence: 0, last_failure: None };
+        let state = State { sequence: 0, connections: Ranking::new(), last_failure: None };
         Pool { state: Mutex::new(state), added: Event::new(), now }
     }
 
@@ -72,10 +86,12 @@ impl<S> Pool<S> {
         let id = state.connections.choose(sees_failures, |id| tried.iter().any(|call| call.id == id))?;
         let turn = state.next_number();
 
-        state.connections.update(id, |connection, shared| {
+        state.connections.update(id, |connection, endpoint| {
             // The user's `clone` comes first, so that its panic leaves the ranking intact.
-            let (client, target) = shared.clone();
-            Call { client, outcome: Outcome::Silence, pool: self, id, ticket: connection.begin_call(turn), target }
+            let client = endpoint.client.clone();
+            let (target, alarm) = (Arc::clone(&endpoint.target), mem::take(&mut endpoint.alarm));
+            let ticket = connection.begin_call(turn);
+            Call { client, alarm, outcome: Outcome::Silence, pool: self, id, ticket, target }
         })
     }
 
@@ -97,7 +113,7 @@ impl<S> Pool<S> {
     fn add(&self, client: S, target: Arc<Target>) -> Id {
         let mut state = self.lock();
         let id = state.next_number();
-        state.connections.insert(id, Connection::new(id), (client, target));
+        state.connections.insert(id, Connection::new(id), Endpoint { client, target, alarm: Alarm::default() });
         drop(state);
 
         self.added.notify(usize::MAX);
@@ -107,13 +123,13 @@ impl<S> Pool<S> {
     /// The connection's open calls go on, since each has its own clone of the client.
     fn remove(&self, id: Id, failure: Option<Failure>) {
         let mut state = self.lock();
-        let Some((_client, target)) = state.connections.remove(id) else { return };
+        let Some(endpoint) = state.connections.remove(id) else { return };
         if failure.is_some() {
             state.last_failure = failure;
         }
         drop(state);
 
-        target.troubled.notify(usize::MAX);
+        endpoint.target.troubled.notify(usize::MAX);
     }
 
     fn lock(&self) -> MutexGuard<'_, State<S>> {
@@ -138,8 +154,8 @@ impl<S> Slot<S> {
     }
 
     pub(super) fn replace(&mut self, mut client: S) {
-        let renew = |connection: &mut Connection, (former, _): &mut (S, _)| {
-            std::mem::swap(former, &mut client);
+        let renew = |connection: &mut Connection, endpoint: &mut Endpoint<S>| {
+            mem::swap(&mut endpoint.client, &mut client);
             connection.renew();
         };
 
@@ -180,6 +196,7 @@ impl<S> Drop for Slot<S> {
 /// An open call. Dropping it reports its outcome to its connection.
 pub(super) struct Call<'a, S> {
     pub(super) client: S,
+    pub(super) alarm: Alarm,
     pub(super) outcome: Outcome,
     pool: &'a Pool<S>,
     id: Id,
@@ -213,7 +230,8 @@ impl<S> Call<'_, S> {
 
 impl<S> Drop for Call<'_, S> {
     fn drop(&mut self) {
-        let is_in_doubt = self.pool.lock().connections.update(self.id, |connection, _| {
+        let is_in_doubt = self.pool.lock().connections.update(self.id, |connection, endpoint| {
+            endpoint.alarm.adopt(&mut self.alarm);
             connection.end_call(self.ticket, self.outcome, self.pool.now);
             connection.link != Link::Sound
         });

@@ -11,21 +11,24 @@ use super::connection::{BATCH, Connection, Rank};
 pub(super) type Id = u64;
 
 /// Connections with their clients, and indexes that spare a call from looking at them all.
+#[repr(C)]
 pub(super) struct Ranking<T> {
-    connections: HashMap<Id, (Connection, T), FixedState>,
     index: Index,
+    connections: HashMap<Id, (Connection, T), FixedState>,
 }
 
+/// The fields before `returns` share a cache line with the lock of the [pool](super::pool::Pool), which has no room for more.
 #[derive(Default)]
+#[repr(C)]
 struct Index {
     /// Sorted. Most calls move the first connection to the end, for which a tree would hold the pool's lock much longer.
     order: VecDeque<(Rank, Id)>,
+    /// The connections that are not a last choice, the reliable ones among them, and the open calls of them all.
+    preferred: u32,
+    reliable: u32,
+    open: usize,
     /// When each ejection ends.
     returns: BTreeSet<(Instant, Id)>,
-    /// The connections that are not a last choice, the reliable ones among them, and the open calls of them all.
-    preferred: usize,
-    reliable: usize,
-    open: usize,
 }
 
 /// What the index holds about one connection.
@@ -68,7 +71,7 @@ impl Index {
             }
             if !rank.is_last_choice {
                 self.preferred -= 1;
-                self.reliable -= usize::from(is_reliable);
+                self.reliable -= u32::from(is_reliable);
                 self.open -= open;
             }
         }
@@ -81,7 +84,7 @@ impl Index {
             }
             if !rank.is_last_choice {
                 self.preferred += 1;
-                self.reliable += usize::from(is_reliable);
+                self.reliable += u32::from(is_reliable);
                 self.open += open;
             }
         }
@@ -90,7 +93,7 @@ impl Index {
 
 impl<T> Ranking<T> {
     pub(super) fn new() -> Ranking<T> {
-        Ranking { connections: HashMap::default(), index: Index::default() }
+        Ranking { index: Index::default(), connections: HashMap::default() }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -159,6 +162,8 @@ impl<T> Ranking<T> {
         if sees_failures {
             (preferred, open) = (preferred - 1, open - connection.open);
         }
-        (2 * open).checked_div(preferred).is_some_and(|twice_the_mean| connection.open > twice_the_mean + BATCH)
+        (2 * open)
+            .checked_div(preferred as usize)
+            .is_some_and(|twice_the_mean| connection.open > twice_the_mean + BATCH)
     }
 }

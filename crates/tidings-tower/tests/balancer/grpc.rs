@@ -96,6 +96,18 @@ fn own_timeout_replaces_the_balancers_unless_it_is_malformed() {
 }
 
 #[test]
+fn timeout_of_an_answered_call_does_not_affect_the_next() {
+    simulate([Healthy], async |site| {
+        let mut balancer = plain(&site).await.grpc();
+        for earlier in ["1S", "5S", "1H"] {
+            balancer.call(request(order(WORK), Some(earlier))).await.unwrap();
+            let (status, time) = fail(&balancer, request(order(MINUTE), Some("5S"))).await;
+            assert_eq!((status.code(), time), (Code::DeadlineExceeded, 5 * SECOND), "after {earlier}");
+        }
+    });
+}
+
+#[test]
 fn server_gets_what_is_left_of_the_timeout() {
     simulate([Congested], async |site| {
         let mut balancer = plain(&site).await.grpc();

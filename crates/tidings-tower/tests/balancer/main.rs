@@ -1,9 +1,10 @@
-//! Tests of the balancer, in virtual time.
+//! Tests of the balancer. All but `real_timers` run in virtual time.
 #![cfg(test)]
 
 #[cfg(feature = "tonic")]
 mod grpc;
 mod random;
+mod real_timers;
 mod restarts;
 mod rules;
 mod sick;

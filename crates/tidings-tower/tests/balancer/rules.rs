@@ -169,6 +169,24 @@ fn one_deadline_covers_the_wait_and_the_answer() {
 }
 
 #[test]
+fn call_expires_at_its_own_deadline_whenever_another_task_has_called_before() {
+    for pause in [WORK, TIMEOUT / 2, TIMEOUT - WORK, TIMEOUT, MINUTE] {
+        simulate([Healthy], async move |site| {
+            let earlier = site.call(WORK / 2);
+            Simulated::spawn(async { assert!(earlier.await.is_ok()) });
+            Simulated::sleep(pause).await;
+
+            // The second call follows one that has expired.
+            for _ in 0..2 {
+                let began = Simulated::now();
+                assert!(site.call(MINUTE).await.unwrap_err().is_timeout());
+                assert_eq!(Simulated::now() - began, TIMEOUT, "after {pause:?}");
+            }
+        });
+    }
+}
+
+#[test]
 fn error_says_why_nothing_was_sent() {
     let reasons = [
         (Refusing, "connection refused"),

@@ -230,8 +230,9 @@ pub trait Runtime: Send + Sync + 'static {
     fn sleep_until(deadline: Instant) -> impl Future<Output = ()> + Send;
 
     /// Returns a function that does the same as [`sleep_until`](Runtime::sleep_until), on any thread. A
-    /// [`Cluster`](crate::Cluster) uses it, because its methods may be called outside the runtime. Default:
-    /// `sleep_until` itself, for runtimes whose timers work everywhere.
+    /// [`Cluster`](crate::Cluster) uses it, because its methods may be called outside the runtime. One task
+    /// may begin to await a timer, and another may take it over. Default: `sleep_until` itself, for runtimes whose timers
+    /// work everywhere.
     fn timer() -> impl Fn(Instant) -> Sleep + Send + Sync + 'static {
         |deadline| Box::pin(Self::sleep_until(deadline))
     }

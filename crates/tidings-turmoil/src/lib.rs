@@ -29,14 +29,15 @@
 mod datagrams;
 mod world;
 
-use std::future::Ready;
+use std::future::{Ready, poll_fn};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::pin::pin;
+use std::task::Waker;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures_lite::future::poll_once;
-use tidings_driver::{DatagramSocket, Runtime};
+use tidings_driver::{DatagramSocket, Runtime, Sleep};
 use tokio::task::coop::unconstrained;
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
 use turmoil::net::{TcpListener, TcpStream};
@@ -150,6 +151,18 @@ impl Runtime for Turmoil {
 
     async fn sleep_until(deadline: Instant) {
         tokio::time::sleep(deadline.saturating_duration_since(world::now())).await;
+    }
+
+    fn timer() -> impl Fn(Instant) -> Sleep + Send + Sync + 'static {
+        |deadline| {
+            // A timer of tokio stops with the host that has set it. So each task that takes this one over sets its own.
+            let mut running: Option<(Waker, Sleep)> = None;
+            Box::pin(poll_fn(move |context| {
+                running.take_if(|(task, _)| !task.will_wake(context.waker()));
+                let set = || (context.waker().clone(), Box::pin(Turmoil::sleep_until(deadline)) as Sleep);
+                running.get_or_insert_with(set).1.as_mut().poll(context)
+            }))
+        }
     }
 
     fn spawn(task: impl Future<Output = ()> + Send + 'static) {

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
-use futures_lite::future::block_on;
+use futures_lite::future::{block_on, poll_once};
 use tidings_driver::{Liveness, Runtime, StartError, Transport};
 use tidings_turmoil::{Builder, Cluster, Turmoil, simulation};
 use turmoil::{IpVersion, Sim};
@@ -177,6 +177,39 @@ fn simulated_node_ignores_the_real_machines_addresses() -> turmoil::Result {
         Ok(())
     });
     sim.run()
+}
+
+/// The calls of a `Balancer` pass timers on in this way.
+#[test]
+fn timer_outlives_the_host_that_first_awaited_it() -> turmoil::Result {
+    const WAIT: Duration = Duration::from_secs(2);
+    for crashes in [false, true] {
+        let mut sim = simulation(8).build();
+        let (sender, timers) = channel();
+        sim.host("a", move || {
+            let sender = sender.clone();
+            async move {
+                let deadline = Turmoil::now() + WAIT;
+                let mut timer = Turmoil::timer()(deadline);
+                assert!(poll_once(&mut timer).await.is_none());
+                sender.send((deadline, timer)).unwrap();
+                if crashes { pending().await } else { Ok(()) }
+            }
+        });
+        sim.step()?;
+        if crashes {
+            sim.crash("a");
+        }
+
+        let (deadline, timer) = timers.try_recv()?;
+        sim.client("b", async move {
+            timer.await;
+            assert!((deadline..deadline + WAIT / 100).contains(&Turmoil::now()));
+            Ok(())
+        });
+        sim.run()?;
+    }
+    Ok(())
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::mem;
 use std::pin::Pin;
-use std::task::Waker;
+use std::task::{Poll, Waker};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tidings_core::Instant;
@@ -45,7 +45,7 @@ pub(super) struct Engine {
     /// The runtime's clock at the start. Only differences from this value matter.
     origin: std::time::Instant,
     pub(super) queue: Queue<SimEvent>,
-    timers: BTreeMap<u64, Waiting>,
+    timers: BTreeMap<u64, Waker>,
     last_id: u64,
     /// The host whose code is currently running.
     pub(super) host: usize,
@@ -91,7 +91,7 @@ pub(super) struct StopSignal {
     waiting: Waiting,
 }
 
-/// The wakers of the tasks that wait for one timer or socket.
+/// The wakers of the tasks that wait for one socket or signal.
 #[derive(Debug, Default)]
 pub(super) struct Waiting(Vec<Waker>);
 
@@ -211,20 +211,24 @@ impl Engine {
         mem::take(&mut self.spawned)
     }
 
-    /// Returns whether `deadline` has passed, and otherwise registers `waker` for it. `timer` stores the timer's id
-    /// between polls.
-    pub(super) fn is_due(&mut self, deadline: std::time::Instant, timer: &mut Option<u64>, waker: &Waker) -> bool {
+    /// Registers `waker` for `deadline`, unless that has passed. `timer` stores the timer's id between polls. Also returns
+    /// the timer's former waker, which the caller must drop outside the engine.
+    pub(super) fn poll_timer(
+        &mut self,
+        deadline: std::time::Instant,
+        timer: &mut Option<u64>,
+        waker: &Waker,
+    ) -> (Poll<()>, Option<Waker>) {
         let deadline = Instant::ZERO + deadline.saturating_duration_since(self.origin);
         if deadline <= self.at {
-            return true;
+            return (Poll::Ready(()), None);
         }
         let id = *timer.get_or_insert_with(|| {
             self.last_id += 1;
             self.queue.push(deadline, SimEvent::Timer(self.last_id));
             self.last_id
         });
-        self.timers.entry(id).or_default().add(waker);
-        false
+        (Poll::Pending, self.timers.insert(id, waker.clone()))
     }
 
     /// Returns whether the current host was asked to stop, and otherwise registers `waker` for that.
@@ -244,8 +248,8 @@ impl Engine {
         true
     }
 
-    /// Cancels a timer. Returns its wakers, which the caller must drop outside the engine.
-    pub(super) fn forget_timer(&mut self, timer: u64) -> Option<Waiting> {
+    /// Cancels a timer. Returns its waker, which the caller must drop outside the engine.
+    pub(super) fn forget_timer(&mut self, timer: u64) -> Option<Waker> {
         self.timers.remove(&timer)
     }
 
@@ -263,11 +267,7 @@ impl Engine {
         // The event of a cancelled timer may lie in the past.
         self.at = self.at.max(at);
         match event {
-            SimEvent::Timer(timer) => {
-                if let Some(mut waiting) = self.timers.remove(&timer) {
-                    waiting.wake(&mut self.woken);
-                }
-            }
+            SimEvent::Timer(timer) => self.woken.extend(self.timers.remove(&timer)),
             SimEvent::Arrives(flight) => self.arrive(flight),
             SimEvent::Again(flight) => self.send_again(flight),
             SimEvent::Datagram(datagram) => self.deliver(datagram),

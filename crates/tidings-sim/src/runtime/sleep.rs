@@ -22,16 +22,15 @@ impl Future for Sleep {
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let this = self.get_mut();
-        match engine::existing(|engine| engine.is_due(this.deadline, &mut this.timer, context.waker())) {
-            true => Poll::Ready(()),
-            false => Poll::Pending,
-        }
+        let (poll, _former_waker) =
+            engine::existing(|engine| engine.poll_timer(this.deadline, &mut this.timer, context.waker()));
+        poll
     }
 }
 
 impl Drop for Sleep {
     fn drop(&mut self) {
-        // Drop the timer's wakers here, after the engine has been released.
+        // Drop the timer's waker here, after the engine has been released.
         drop(self.timer.and_then(|timer| engine::with(|engine| engine.forget_timer(timer))));
     }
 }

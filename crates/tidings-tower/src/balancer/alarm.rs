@@ -6,8 +6,8 @@ use tidings_driver::Sleep;
 
 /// A timer that goes on running after its call has ended.
 ///
-/// Setting and cancelling a timer both take a lock that all threads of the runtime share. Most calls end long before
-/// their deadline, so the timer of an earlier call is enough for them.
+/// On tokio, setting and cancelling a timer both take a lock that all threads share. Most calls end long before their
+/// deadline, so the timer of an earlier call is enough for them. Between calls, it may keep the last caller's waker.
 #[derive(Default)]
 pub(super) struct Alarm {
     running: Option<(Instant, Sleep)>,

@@ -53,12 +53,22 @@ impl Directory {
     /// Starts the agent after these shell commands. A limit on the size of files stands in for a full disk, which needs
     /// root.
     pub(super) fn limited_agent(&self, limits: &str, more: &[&str]) -> Agent {
+        self.undo_interrupted_commits();
         Agent::start_by("one", &self.flags(more), |args| {
             let mut shell = Command::new("sh");
             shell.args(["-c", &format!("{limits}; exec \"$@\""), "sh", env!("CARGO_BIN_EXE_tidings")]);
             shell.args(args).stdout(Stdio::piped()).stderr(Stdio::piped());
             Running::spawn(shell)
         })
+    }
+
+    /// A killed agent may have left a commit half done. To undo it, SQLite overwrites pages. A full disk allows that, but
+    /// a limit on the size of files does not.
+    fn undo_interrupted_commits(&self) {
+        let files = fs::read_dir(self.0.path()).unwrap().map(|file| file.unwrap().path());
+        for file in files.filter(|file| file.extension().is_some_and(|it| it == "sqlite")) {
+            Connection::open(file).unwrap().execute_batch("BEGIN IMMEDIATE; COMMIT").unwrap();
+        }
     }
 
     fn flags<'a>(&'a self, more: &[&'a str]) -> Vec<&'a str> {

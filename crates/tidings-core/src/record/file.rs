@@ -15,10 +15,10 @@ use crate::node::Node;
 ///
 /// Inputs and outputs of all formats in `FIRST_WRITTEN_BY` must stay readable. So add new enum variants at the end, and
 /// if a type gains a field, read older formats with a type that lacks it.
-pub const FORMAT: u32 = 11;
+pub const FORMAT: u32 = 12;
 
 /// The commit that first wrote each released format. That commit can replay such recordings.
-pub(super) const FIRST_WRITTEN_BY: [(u32, &str); 9] = [
+pub(super) const FIRST_WRITTEN_BY: [(u32, &str); 10] = [
     (2, "3cc0002"),
     (3, "63bdc72"),
     (4, "853b2dc"),
@@ -28,6 +28,7 @@ pub(super) const FIRST_WRITTEN_BY: [(u32, &str); 9] = [
     (8, "8c1e255"),
     (9, "e4683b3"),
     (10, "65c559d"),
+    (11, "276d219"),
 ];
 
 pub(super) const MAGIC: [u8; 8] = *b"TIDINGS\n";

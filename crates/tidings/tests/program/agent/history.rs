@@ -163,6 +163,29 @@ fn sample_keeps_the_reason_of_a_crash_and_all_its_other_files() {
 }
 
 #[test]
+fn sample_keeps_who_was_drained_and_who_was_forgotten() {
+    let directory = Directory::from_sample("1-forgotten");
+    let one = watching(directory.agent(&["--shared"]));
+
+    let drained = absence(&one, "drained", "port-refused");
+    assert!(drained["text"].as_str().unwrap().contains("it was drained"), "{drained}");
+    assert_eq!(absence(&one, "gone", "port-refused")["services"], json!(["billing"]));
+    assert_eq!(absence(&one, "a", "lapsed")["at_ms"], 4_952_696_716_717_u64);
+    assert_eq!(one.get("/v1/keys/zone")["value"], "north");
+    eventually("readiness", || (one.call("GET", "/readyz", b"").status == 200).then_some(()));
+    assert_eq!(one.get("/v1/shared/limit")["value"], "100");
+    stop(one);
+
+    let history = Connection::open(file(&directory)).unwrap();
+    let stored = |key: &str| -> String {
+        history.query_row("SELECT value FROM entries WHERE key = ?1", [key], |row| row.get(0)).unwrap()
+    };
+    assert!(stored("forgotten/gone").contains(r#""run":300807"#));
+    assert!(stored("instance/0000000002").contains(r#""served_before":3"#));
+    assert!(!file(&directory).with_extension("sqlite.old").exists());
+}
+
+#[test]
 fn crashes_raise_a_notice_and_clean_restarts_do_not() {
     let one = watching(Agent::start("one", &[]));
     let address = own_address();

@@ -283,3 +283,31 @@ fn member_that_stalls_after_a_long_pause_pulls_broadcasts_within_five_seconds() 
         });
     }
 }
+
+#[test]
+fn flood_of_one_member_displaces_no_message_of_another() {
+    let mut hosts = Hosts::quiet(1, 2, Transport::Auto);
+    let small_inbox = |builder: Builder| builder.config(|config| config.limits.max_queued_message_bytes = 1 << 20);
+    hosts.pods.start(&mut hosts.sim, "reader", move |builder| small_inbox(builder.seed("n0:7000")));
+    hosts.sim.run_for(10 * SECOND);
+    let (faulty, quiet, reader) = (hosts.node(0), hosts.node(1), hosts.pods.node("reader"));
+    let senders = || Vec::from_iter(std::iter::from_fn(|| block_on(poll_once(reader.receive()))?).map(|it| it.from));
+
+    quiet.broadcast("before").expect("within the limits");
+    assert_eq!((0..1_000).filter(|_| faulty.broadcast(vec![7; 1_000]).is_ok()).count(), 100);
+    quiet.broadcast("after").expect("within the limits");
+    hosts.sim.run_for(5 * SECOND);
+    assert_eq!(senders().iter().filter(|from| **from == quiet.id()).count(), 2);
+
+    let (to, sender) = (reader.id(), quiet.clone());
+    let accepted = hosts.sim.block_on(MINUTE, async move {
+        let mut accepted = 0;
+        while faulty.send(&to, vec![7; 10_000]).await.is_ok() {
+            accepted += 1;
+        }
+        sender.send(&to, vec![7; 10_000]).await.expect("half of the inbox is free");
+        accepted
+    });
+    assert!((45..=52).contains(&accepted), "{accepted}");
+    assert_eq!(senders().last(), Some(&quiet.id()));
+}

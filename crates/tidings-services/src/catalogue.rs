@@ -5,6 +5,7 @@
 
 mod contradiction;
 pub(crate) mod locality;
+mod overflow;
 pub(crate) mod request;
 mod restored;
 pub(crate) mod saved;
@@ -25,16 +26,15 @@ use tidings_driver::internal::pooled;
 use tidings_driver::{AnyCluster, Change, Group, Member, Runtime, Snapshot};
 
 use self::locality::{Locality, loopback_services};
+use self::overflow::{MAX_SERVICES, Overflow, choose};
 use self::request::Requested;
 use self::restored::{Restored, keep_reviewed};
-use self::service::{Instances, ServiceGroup};
+use self::service::{Instance, Instances, ServiceGroup};
 use crate::keys::is_loopback;
 use crate::keys::offers::{Claim, offer_prefixes, offers, service_name};
 use crate::task::Task;
 use crate::warning::Warning;
 
-/// The most service keys that are followed.
-pub const MAX_SERVICES: usize = 1_024;
 /// How often the catalogue drops the names that no member has any more.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -82,8 +82,8 @@ struct Shared {
     nobody: Group,
     /// When the first sweep of the synced node filled `services`. It is set while `restored` is locked.
     ready_at: OnceLock<Instant>,
-    /// Some service keys are not followed.
-    is_full: AtomicBool,
+    /// `None` if all service keys are followed. Locked last.
+    overflow: RwLock<Option<Overflow>>,
     is_leaving: AtomicBool,
 }
 
@@ -117,7 +117,7 @@ impl Catalogue {
             domains: RwLock::default(),
             nobody: cluster.group(|_| false).keys([""; 0]).ignore_other_keys().hold(hold),
             ready_at: OnceLock::new(),
-            is_full: AtomicBool::new(false),
+            overflow: RwLock::default(),
             is_leaving: AtomicBool::new(false),
         });
 
@@ -263,7 +263,13 @@ impl Catalogue {
 
     /// Returns whether there are more services than it follows.
     pub fn is_full(&self) -> bool {
-        self.shared.is_full.load(Ordering::SeqCst)
+        read(&self.shared.overflow).is_some()
+    }
+
+    /// Returns a warning that names the member with the most services, if some are not followed.
+    #[must_use]
+    pub fn overflow_notice(&self) -> Option<Warning> {
+        read(&self.shared.overflow).as_ref().map(Overflow::notice)
     }
 
     /// Stops answering, since a node that leaves drops out of its own lists.
@@ -351,7 +357,7 @@ async fn follow_members<R: Runtime>(shared: &Arc<Shared>) {
                 }
             }
             if !service_keys(&member).all(|key| shared.follows(key)) {
-                blocking::<R>(shared, move |shared| _ = shared.add(service_keys(&member))).await;
+                blocking::<R>(shared, move |shared| shared.add(&member)).await;
             }
             yield_now().await;
         }
@@ -379,9 +385,6 @@ impl Shared {
     /// Makes the catalogue match all members, including those that have ended.
     fn sweep(&self) {
         let Snapshot { members, at, .. } = self.cluster.snapshot();
-        let requested = self.requested_keys();
-        let offered: BTreeSet<&str> =
-            members.iter().flat_map(service_keys).chain(requested.iter().map(|key| &**key)).collect();
 
         if self.indexes_members() {
             let spellings = members.iter().filter(|member| has_capitals(member)).map(spelling).collect();
@@ -390,17 +393,36 @@ impl Shared {
             *write(&self.domains) = domains;
         }
 
-        // While an instance restarts, the group may hold its former process, whose keys the node has dropped.
-        let is_wanted = |service: &ServiceGroup| {
-            service.keys().iter().any(|key| offered.contains(&**key)) || !service.instances().is_empty()
-        };
-        let mut services = read(&self.services).clone();
-        services.retain(|name, service| self.is_requested(name) && is_wanted(service));
-        *write(&self.services) = services;
-
-        if self.add(offered.iter().copied()) {
-            self.is_full.store(false, Ordering::SeqCst);
+        let followed = read(&self.services).clone();
+        let lists = Vec::from_iter(followed.values().map(|service| (service, service.instances())));
+        let requested = self.requested_keys();
+        let mut offered = BTreeMap::<&str, Vec<&str>>::new();
+        for member in &members {
+            service_keys(member).for_each(|key| offered.entry(key).or_default().push(member.name()));
         }
+        for (service, instances) in &lists {
+            // While an instance restarts, the group may hold its former process, whose keys the node has dropped.
+            let is_wanted = !instances.is_empty() || service.keys().iter().any(|key| offered.contains_key(&**key));
+            for key in service.keys().iter().filter(|_| is_wanted) {
+                offered.entry(key).or_default().extend(instances.iter().map(Instance::member));
+            }
+        }
+        offered.retain(|key, _| self.is_requested(&service_name(key)));
+        // Each request counts as a member of its own, so that an earlier one never gives way to a later one.
+        offered.extend(requested.iter().map(|key| (&**key, vec![&**key])));
+
+        let (chosen, overflow) = choose(&offered, |key| self.follows(key));
+        // A service that is left out must at no moment seem not to exist.
+        if overflow.is_some() {
+            write(&self.overflow).clone_from(&overflow);
+        }
+        let mut services = BTreeMap::new();
+        for (name, keys) in by_name(chosen) {
+            let kept = followed.get(&name).filter(|service| *service.keys() == keys).cloned();
+            services.insert(name.clone(), kept.unwrap_or_else(|| self.group(name, keys)));
+        }
+        *write(&self.services) = services;
+        *write(&self.overflow) = overflow;
 
         let mut restored = write(&self.restored);
         if self.ready_at.set(at).is_ok() {
@@ -414,31 +436,45 @@ impl Shared {
         let names: BTreeSet<_> = self.cluster.snapshot().members.iter().flat_map(loopback_services).collect();
         for name in names {
             let Some(keys) = read(&self.services).get(&name).map(|service| service.keys().clone()) else { continue };
-            let service = ServiceGroup::new(&self.cluster, &self.locality, name.clone(), keys, self.hold);
-            write(&self.services).insert(name, Arc::new(service));
-        }
-    }
-
-    /// Follows these keys too, as far as the limit allows. Returns whether all of them are followed.
-    fn add<'a>(&self, keys: impl Iterator<Item = &'a str>) -> bool {
-        let followed: usize = read(&self.services).values().map(|service| service.keys().len()).sum();
-        let mut new_keys = keys.filter(|key| !self.follows(key));
-
-        for key in new_keys.by_ref().take(MAX_SERVICES.saturating_sub(followed)) {
-            // Another spelling of a known name needs a new group, since a group's keys are fixed.
-            let name = service_name(key);
-            let mut keys = read(&self.services).get(&name).map(|known| known.keys().clone()).unwrap_or_default();
-            keys.insert(key.to_owned());
-            let service = Arc::new(ServiceGroup::new(&self.cluster, &self.locality, name.clone(), keys, self.hold));
+            let service = self.group(name.clone(), keys);
             write(&self.services).insert(name, service);
         }
-
-        let all_fit = new_keys.next().is_none();
-        if !all_fit {
-            self.is_full.store(true, Ordering::SeqCst);
-        }
-        all_fit
     }
+
+    /// Follows a member's keys too. If they do not fit, a sweep decides who gives way.
+    fn add(&self, member: &Member) {
+        let followed: usize = read(&self.services).values().map(|service| service.keys().len()).sum();
+        let new_keys = Vec::from_iter(service_keys(member).filter(|key| !self.follows(key)));
+
+        if followed + new_keys.len() > MAX_SERVICES {
+            // The member that is to blame must not cause a sweep with each of its writes.
+            let least_load = read(&self.overflow).as_ref().map_or(usize::MAX, |overflow| overflow.least_load);
+            if service_keys(member).count() < least_load {
+                self.sweep();
+            }
+            return;
+        }
+
+        for (name, mut keys) in by_name(new_keys) {
+            // Another spelling of a known name needs a new group, since a group's keys are fixed.
+            keys.extend(read(&self.services).get(&name).into_iter().flat_map(|known| known.keys().clone()));
+            let service = self.group(name.clone(), keys);
+            write(&self.services).insert(name, service);
+        }
+    }
+
+    fn group(&self, name: String, keys: BTreeSet<String>) -> Arc<ServiceGroup> {
+        Arc::new(ServiceGroup::new(&self.cluster, &self.locality, name, keys, self.hold))
+    }
+}
+
+/// Sorts service keys by the name in lower case that they spell.
+fn by_name<'a>(keys: impl IntoIterator<Item = &'a str>) -> BTreeMap<String, BTreeSet<String>> {
+    let mut names = BTreeMap::<_, BTreeSet<_>>::new();
+    for key in keys {
+        names.entry(service_name(key)).or_default().insert(key.to_owned());
+    }
+    names
 }
 
 /// Returns the keys that make a service known. An invalid value does not: `service.name=shop` may mean something else.

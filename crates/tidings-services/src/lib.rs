@@ -47,6 +47,7 @@ mod library;
 #[cfg(feature = "history")]
 mod problems;
 mod registry;
+mod shares;
 mod task;
 mod time;
 mod warning;
@@ -66,10 +67,11 @@ pub mod internal {
     pub use crate::catalogue::saved::{Saved, SavedServices};
     pub use crate::catalogue::service::{Instances, instance_at};
     pub use crate::catalogue::survey::{InstanceHealth, MAX_REASON_CHARS, ServiceHealth, State, survey};
-    pub use crate::catalogue::{Catalogue, Lookup, MAX_SERVICES};
+    pub use crate::catalogue::{Catalogue, Lookup};
     pub use crate::library::found::processes;
     pub use crate::library::node_slot::warn_of_open_offer;
     pub use crate::library::offer::abandon;
+    pub use crate::shares::{Share, shares};
     pub use crate::task::Task;
     pub use crate::time::{now_ms, seconds};
     pub use crate::warning::Warning;

@@ -5,6 +5,7 @@
 //! not problems.
 
 mod advice;
+mod crowds;
 mod earlier;
 mod members;
 mod notices;
@@ -150,6 +151,7 @@ impl Problems {
             }
         }
 
+        crowds::thin_out(&mut present);
         // Isolation comes first, since it casts doubt on all the rest. The sort is stable, so services precede members.
         present.sort_by_key(|problem| (problem.severity, problem.code != "isolated"));
 

@@ -145,3 +145,23 @@ fn ended_member_is_kept_if_eviction_would_not_help() {
     assert_eq!(reader.kept_out().len(), 1);
     assert!(has_all(&reader, &old));
 }
+
+#[test]
+fn large_owner_keeps_later_keys_out_only_if_its_own_limit_lets_it_take_all_room() {
+    for is_bounded in [true, false] {
+        let mut sim = Sim::new(1);
+        let limit: fn(&mut Limits) = match is_bounded {
+            true => |limits| (limits.max_state_bytes, limits.max_state_bytes_per_node) = (1_000_000, 500_000),
+            false => |limits| limits.max_state_bytes = 1_000_000,
+        };
+        let reader = reader_with(&mut sim, limit);
+        let early = owner_of(&mut sim, "early", 10);
+        sim.run_until(MINUTE, || has_all(&reader, &early));
+        let _large = owner_of(&mut sim, "large", 2_000);
+        sim.run_for(MINUTE);
+
+        let late = owner_of(&mut sim, "late", 20);
+        sim.run_for(MINUTE);
+        assert_eq!((has_all(&reader, &early), has_all(&reader, &late)), (true, is_bounded));
+    }
+}

@@ -1,7 +1,6 @@
 use tidings_tokio::{Cluster, Tokio};
 use tokio::time::{sleep, timeout};
 
-use super::service::Instance;
 use super::survey::{State, survey};
 use super::*;
 
@@ -160,6 +159,34 @@ async fn services_past_the_limit_displace_none() {
     };
     eventually("room for all", has_room).await;
     lists(&catalogue, "first", &["observer=host:80"]).await;
+}
+
+#[tokio::test]
+async fn member_with_the_most_services_gives_way_first() {
+    let (cluster, catalogue) = observer().await;
+    let junk = Vec::from_iter((0..1_100).map(|number| format!("service.job-{number}")));
+    let junk = Vec::from_iter(junk.iter().map(|key| (&**key, "faulty:80")).chain([("service.shared", "faulty:80")]));
+    let ended = join("ended", &cluster, &[("service.mail", "ended:25")]).await;
+    lists(&catalogue, "mail", &["ended=ended:25"]).await;
+    ended.leave().await;
+
+    let faulty = join("faulty", &cluster, &junk).await;
+    eventually("a full catalogue", || catalogue.is_full()).await;
+    let _late = join("late", &cluster, &[("service.orders", "late:80"), ("service.shared", "late:80")]).await;
+    let restarted = Catalogue::start::<Tokio>(&cluster.to_any(), HOUR);
+    for catalogue in [&catalogue, &restarted] {
+        lists(catalogue, "orders", &["late=late:80"]).await;
+        lists(catalogue, "shared", &["faulty=faulty:80", "late=late:80"]).await;
+        lists(catalogue, "mail", &["ended=ended:25 (held)"]).await;
+    }
+
+    // The services of a member that has ended give way too.
+    faulty.leave().await;
+    cluster.set("service.zebra", "observer:80").unwrap();
+    lists(&catalogue, "zebra", &["observer=observer:80"]).await;
+    let notice = catalogue.overflow_notice().unwrap();
+    assert!(notice.text.ends_with("faulty publishes 1101, of which 80 are neither held nor in DNS"), "{notice:?}");
+    assert_eq!(catalogue.services(None).len(), MAX_SERVICES);
 }
 
 #[tokio::test]

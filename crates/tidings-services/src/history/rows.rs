@@ -1,8 +1,11 @@
 //! A table of rows with a bounded size.
 
+mod usage;
+
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::hash::{BuildHasher, RandomState};
 
+use self::usage::Usage;
 use super::row::{MINUTE, Millis, Row};
 
 pub(super) const MAX_ROWS: usize = 10_000;
@@ -116,15 +119,38 @@ impl Rows {
         }
     }
 
-    /// Frees a twentieth of the table. It drops what has expired, and then merges the rows of the subjects that have the
-    /// most. Only then does it drop the oldest rows: first routine, then what is over, and then the rest.
+    /// Frees a twentieth of the table. It drops what has expired. Then the members give way that use over half of the
+    /// table, then those with a tenth and a hundredth, and only then all.
     ///
     /// Nothing else removes expired rows, so that a clock that is wrong for a while destroys none.
     fn evict(&mut self, now: Millis) {
         self.free_capacity(|_, row| row.has_expired(now));
 
+        // Otherwise, a table that is full of trouble would drop each clean stop before its member can return.
+        let recent = self.next_id.saturating_sub(self.rows.len() as u64 / 10);
+        for parts in [2, 10, 100, usize::MAX] {
+            if self.has_capacity(self.rows.len()) {
+                return;
+            }
+            let fair = (MAX_ROWS / parts, MAX_BYTES / parts);
+            self.merge_longest(&Usage::of(self, fair));
+
+            // The oldest go first: routine, then what is over, and then the rest. A member that merely uses much keeps
+            // the absences that still last.
+            let is_harsh = matches!(parts, 2 | usize::MAX);
+            let mut usage = Usage::of(self, fair);
+            self.free_capacity(|id, row| {
+                id < recent && row.cause.is_routine() && (is_harsh || !row.is_ongoing()) && usage.gives_up(id, row)
+            });
+            self.free_capacity(|id, row| id < recent && !row.is_open() && usage.gives_up(id, row));
+            self.free_capacity(|id, row| is_harsh && usage.gives_up(id, row));
+        }
+    }
+
+    /// Merges the rows of the subjects that have the most, among those whose members use too much.
+    fn merge_longest(&mut self, usage: &Usage) {
         let mut counts = BTreeMap::<u64, usize>::new();
-        for (hash, _) in &self.index {
+        for (hash, _) in self.index.iter().filter(|(_, id)| usage.is_excessive(*id)) {
             *counts.entry(*hash).or_default() += 1;
         }
         let mut counts = BinaryHeap::from_iter(counts.into_iter().map(|(hash, count)| (count, hash)));
@@ -135,19 +161,14 @@ impl Rows {
             self.compact(hash, limit);
             counts.push((limit, hash));
         }
-
-        // Otherwise, a table that is full of trouble would drop each clean stop before its member can return.
-        let recent = self.next_id.saturating_sub(self.rows.len() as u64 / 10);
-        self.free_capacity(|id, row| id < recent && row.cause.is_routine());
-        self.free_capacity(|id, row| id < recent && !row.is_open());
-        self.free_capacity(|_, _| true);
     }
 
-    fn free_capacity(&mut self, may_go: impl Fn(RowId, &Row) -> bool) {
+    /// Drops rows, the oldest first, until the table has capacity. Each row for which `goes` holds is dropped.
+    fn free_capacity(&mut self, mut goes: impl FnMut(RowId, &Row) -> bool) {
         let mut rows = std::mem::take(&mut self.rows);
         let mut count = rows.len();
         rows.retain(|(id, row)| {
-            let stays = self.has_capacity(count) || !may_go(*id, row);
+            let stays = self.has_capacity(count) || !goes(*id, row);
             if !stays {
                 count -= 1;
                 self.note_removal(*id, row);

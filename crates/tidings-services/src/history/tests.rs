@@ -295,6 +295,48 @@ fn many_flapping_members_push_no_lone_incident_out() {
     assert_eq!((world.each("a", "times"), world.each("flapping-0", "times")[1].take()), (json!([1]), json!(119)));
 }
 
+#[test]
+fn member_with_countless_instances_pushes_out_only_its_own_rows() {
+    let absence = |member: &str, service: String, cause, is_over: bool| Row {
+        until: is_over.then_some(20_000 * DAY),
+        services: [service.into()].into(),
+        instance: Some(if member.is_empty() { "" } else { "default" }.into()),
+        ..Row::new(member, cause, 20_000 * DAY)
+    };
+    for is_over in [false, true] {
+        let mut world = World::new(&[], &[]);
+        let rows = &mut world.record.instance_rows;
+        for (member, cause) in [("a", Drained), ("a", Failing), ("", Cause::Unserved)].repeat(20) {
+            rows.add(absence(member, "orders".into(), cause, true));
+        }
+        for number in 0..MAX_ROWS {
+            rows.add(absence("faulty", format!("job-{number}"), Failing, is_over));
+            rows.add(absence("", format!("job-{number}"), Cause::Unserved, is_over));
+        }
+
+        assert_eq!(rows.iter().filter(|(_, row)| row.service() == "orders").count(), 60);
+        assert!((MAX_ROWS / 2..=MAX_ROWS).contains(&rows.iter().count()), "the table is used, and bounded");
+    }
+}
+
+#[test]
+fn member_that_takes_countless_services_with_it_hides_no_other_loss() {
+    let mut world = with_lost_service();
+    world.live("faulty", 1);
+    let instance = |number| SurveyedInstance { service: format!("job-{number:04}").into(), ..Default::default() };
+    let mut survey = Survey::default();
+    survey.instances.insert("faulty".into(), (0..1_100).map(instance).collect());
+    for end in [None, Some((Refused, world.now + MINUTE))] {
+        world.now += MINUTE;
+        let faulty = Sighting { name: "faulty".into(), run: 1, end, has_keys: true, ..Sighting::default() };
+        world.record.see(&faulty, world.now);
+        world.record.look(&[faulty], &survey, world.now);
+    }
+
+    assert_eq!(world.record.losses().count(), 1_024);
+    assert!(world.record.losses().any(|(service, _)| service == "orders"));
+}
+
 /// Ten times as many absences as the tables keep. To see the times, run this in a release build with `--nocapture`.
 #[test]
 #[expect(clippy::print_stdout, reason = "a measurement")]

@@ -131,7 +131,11 @@ impl OutageLog {
         }
 
         for (service, stage) in previous {
-            if let Stage::Logged { at, age } = stage {
+            let Stage::Logged { at, age } = stage else { continue };
+            if self.recorded.contains(&service) && !self.serves(&service) {
+                // The list leaves out most of a crowd of outages.
+                self.outages.insert(service, stage);
+            } else {
                 lines.push(Line::Ended(self.ending(&service, age + now.saturating_duration_since(at))));
             }
         }
@@ -155,12 +159,15 @@ impl OutageLog {
 
     fn ending(&self, service: &str, length: Duration) -> String {
         let length = humantime::format_duration(Duration::from_secs(length.as_secs()));
-        match self.catalogue.service(service) {
-            Lookup::Found(instances) if instances.iter().any(|instance| !instance.is_held()) => {
-                format!("{service} serves again after {length}")
-            }
-            _ => format!("{service} no longer counts as down after {length}"),
+        if self.serves(service) {
+            format!("{service} serves again after {length}")
+        } else {
+            format!("{service} no longer counts as down after {length}")
         }
+    }
+
+    fn serves(&self, service: &str) -> bool {
+        matches!(self.catalogue.service(service), Lookup::Found(found) if found.iter().any(|it| !it.is_held()))
     }
 }
 

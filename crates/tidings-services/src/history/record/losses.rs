@@ -1,5 +1,6 @@
 //! Remembers the services whose last members ended without withdrawing or draining them, or whose last leases lapsed.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
@@ -8,6 +9,7 @@ use super::{Key, Known, Phase, Record};
 use crate::history::cause::Cause;
 use crate::history::row::{DAY, Millis, RETENTION, SECOND};
 use crate::history::survey::Survey;
+use crate::shares::shares;
 
 pub(in crate::history) const SHOWN_FOR: Millis = 3 * DAY;
 /// Members that ended within this time before the last one are among the last members too.
@@ -63,6 +65,8 @@ impl Record {
                 self.begin_loss(service.to_owned(), loss);
             }
         }
+
+        self.bound_losses();
 
         for (service, mut loss) in std::mem::take(&mut self.losses) {
             let named = loss.members.len();
@@ -191,12 +195,18 @@ impl Record {
     fn begin_loss(&mut self, service: String, loss: Loss) {
         self.losses.insert(service.clone(), loss);
         self.changed.insert(Key::Loss(service));
+    }
 
-        if self.losses.len() > MAX_LOSSES
-            && let Some(oldest) = self.losses.iter().min_by_key(|(_, loss)| loss.at).map(|(name, _)| name.clone())
-        {
-            self.losses.remove(&oldest);
-            self.changed.insert(Key::Loss(oldest));
+    /// Drops the losses beyond the limit: the oldest of the member that has the most.
+    fn bound_losses(&mut self) {
+        let Some(excess @ 1..) = self.losses.len().checked_sub(MAX_LOSSES) else { return };
+        let shares = shares(self.losses.values().map(|loss| loss.members.iter().map(|name| &**name)));
+        let mut ranked = Vec::from_iter(self.losses.iter().zip(shares));
+        ranked.sort_by_key(|((_, loss), share)| (Reverse(share.load), loss.at));
+
+        for service in Vec::from_iter(ranked[..excess].iter().map(|((service, _), _)| String::clone(service))) {
+            self.losses.remove(&service);
+            self.changed.insert(Key::Loss(service));
         }
     }
 

@@ -23,6 +23,6 @@ pub use limit::Limit;
 pub use node_state::{ABSENT_KEY, AGENT_KEY, AUTHORITIES_KEY, MAX_AGENT_REPORT_BYTES, NodeState, RESERVED_PREFIX};
 pub(crate) use node_state::{Applied, KeyChange, LEFT_KEY, MAX_FAREWELL_BYTES};
 pub use own::{Lifetime, SetError};
-pub(crate) use own::{OwnState, check_key};
+pub(crate) use own::{OwnState, Write, check_key, tells_of_health};
 pub use value::{KeyValueUpdate, ValueStatus, VersionedValue};
 pub(crate) use version::{Complete, LastHeld};

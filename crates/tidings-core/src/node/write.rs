@@ -9,7 +9,7 @@ use crate::dialect::aiocluster;
 use crate::knowledge::Knowledge;
 use crate::state::{
     AGENT_KEY, AUTHORITIES_KEY, Batch, Change, Lifetime, MAX_AGENT_REPORT_BYTES, OwnState, SetError, VersionedValue,
-    check_key,
+    Write, check_key, tells_of_health,
 };
 
 impl Node {
@@ -29,7 +29,7 @@ impl Node {
     /// Like [`Node::set`], in the node's own time.
     pub(crate) fn set_at(&mut self, at: Moment, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, SetError> {
         self.input_at(at, |node, at| {
-            check_set(&node.knowledge, &node.knowledge.own, key, value, lifetime)?;
+            check_set(&node.knowledge, &node.knowledge.own, Write::new(key, value), lifetime)?;
             make_room(&mut node.knowledge, at, key, value);
             Ok(node.knowledge.change_own(at, |own, changes| own.set(at.now, key, value, lifetime, changes)))
         })
@@ -41,7 +41,7 @@ impl Node {
     /// # Errors
     /// Returns the error that `set` would return.
     pub fn check_set(&self, key: &str, value: &str, lifetime: Lifetime) -> Result<(), SetError> {
-        check_set(&self.knowledge, &self.knowledge.own, key, value, lifetime)
+        check_set(&self.knowledge, &self.knowledge.own, Write::new(key, value), lifetime)
     }
 
     /// Deletes one of this node's keys and returns the version of its tombstone, or `None` if the key does not exist.
@@ -73,7 +73,9 @@ impl Node {
     pub fn publish_authorities(&mut self, now: Instant, ids: &str) -> Result<u64, SetError> {
         self.input(now, |node, at| {
             let knowledge = &mut node.knowledge;
-            if let Err(error) = check_limits(knowledge, &knowledge.own, AUTHORITIES_KEY, ids, Lifetime::Forever) {
+            if let Err(error) =
+                check_limits(knowledge, &knowledge.own, Write::new(AUTHORITIES_KEY, ids), Lifetime::Forever)
+            {
                 knowledge.change_own(at, |own, changes| own.delete(at.now, AUTHORITIES_KEY, changes));
                 return Err(error);
             }
@@ -100,7 +102,7 @@ impl Node {
 
             let fits = match report.len() {
                 ..=MAX_AGENT_REPORT_BYTES => {
-                    check_limits(knowledge, &knowledge.own, AGENT_KEY, report, Lifetime::Forever)
+                    check_limits(knowledge, &knowledge.own, Write::new(AGENT_KEY, report), Lifetime::Forever)
                 }
                 bytes => Err(SetError::ValueTooLong { key: AGENT_KEY.into(), bytes, max: MAX_AGENT_REPORT_BYTES }),
             };
@@ -137,14 +139,19 @@ impl Node {
         self.input(now, |node, at| {
             check_expected(&node.knowledge.own, batch)?;
 
+            // A check's key may have any name, but it changes together with the key that holds the check's failure.
+            let is_urgent =
+                batch.changes().iter().any(|(Change::Set { key, .. } | Change::Delete { key })| tells_of_health(key));
+
             // The clone is cheap: it shares all unchanged key-values.
             let mut own = node.knowledge.own.clone();
             let mut changes = Vec::new();
             for change in batch.changes() {
                 match change {
                     Change::Set { key, value, lifetime } => {
-                        check_set(&node.knowledge, &own, key, value, *lifetime)?;
-                        own.make_room(at.now, key, value, &node.knowledge.config.limits, &mut changes);
+                        let write = Write { key, value, is_urgent };
+                        check_set(&node.knowledge, &own, write, *lifetime)?;
+                        own.make_room(at.now, write, &node.knowledge.config.limits, &mut changes);
                         own.set(at.now, key, value, *lifetime, &mut changes);
                     }
                     Change::Delete { key } => {
@@ -166,7 +173,7 @@ impl Node {
 
 fn make_room(knowledge: &mut Knowledge, at: Moment, key: &str, value: &str) {
     let mut withdrawn = Vec::new();
-    knowledge.own.make_room(at.now, key, value, &knowledge.config.limits, &mut withdrawn);
+    knowledge.own.make_room(at.now, Write::new(key, value), &knowledge.config.limits, &mut withdrawn);
     knowledge.change_own(at, |_, changes| *changes = withdrawn);
 }
 
@@ -191,12 +198,11 @@ fn check_expected(own: &OwnState, batch: &Batch) -> Result<(), SetError> {
 pub(super) fn check_set(
     knowledge: &Knowledge,
     own: &OwnState,
-    key: &str,
-    value: &str,
+    write: Write<'_>,
     lifetime: Lifetime,
 ) -> Result<(), SetError> {
-    check_writable(own, key)?;
-    check_limits(knowledge, own, key, value, lifetime)
+    check_writable(own, write.key)?;
+    check_limits(knowledge, own, write, lifetime)
 }
 
 /// Checks that the user may change this key. Peers stop asking for key-values once they have the farewell.
@@ -208,13 +214,7 @@ fn check_writable(own: &OwnState, key: &str) -> Result<(), SetError> {
     if own.has_left() { Err(SetError::Left) } else { Ok(()) }
 }
 
-fn check_limits(
-    knowledge: &Knowledge,
-    own: &OwnState,
-    key: &str,
-    value: &str,
-    lifetime: Lifetime,
-) -> Result<(), SetError> {
-    let packet_len = aiocluster::packet_len_with(knowledge, key, value);
-    own.check_limits(key, value, lifetime, packet_len, knowledge.config.max_payload_size, &knowledge.config.limits)
+fn check_limits(knowledge: &Knowledge, own: &OwnState, write: Write<'_>, lifetime: Lifetime) -> Result<(), SetError> {
+    let packet_len = aiocluster::packet_len_with(knowledge, write.key, write.value);
+    own.check_limits(write, lifetime, packet_len, knowledge.config.max_payload_size, &knowledge.config.limits)
 }

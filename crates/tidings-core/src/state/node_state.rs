@@ -222,6 +222,11 @@ impl NodeState {
         between(&self.by_version, from, up_to)
     }
 
+    /// Returns the tombstones, in order of version.
+    pub(super) fn tombstones(&self) -> impl Iterator<Item = &Arc<Entry>> {
+        self.ending.iter().filter(|entry| !entry.value.is_readable())
+    }
+
     /// Returns whether the value of this version is only shown until its successor arrives.
     pub(crate) fn is_superseded(&self, version: u64) -> bool {
         self.superseded.get(&version).is_some()
@@ -478,8 +483,7 @@ impl NodeState {
     /// far. That resets the replicas, which may hold data from an earlier run of this node, or invented data.
     pub(crate) fn move_past(&mut self, version: u64) {
         let floor = version.max(self.max_version).saturating_add(1);
-        let tombstones = self.ending.iter().filter(|entry| !entry.value.is_readable());
-        let tombstones: Vec<Arc<Entry>> = tombstones.cloned().collect();
+        let tombstones: Vec<Arc<Entry>> = self.tombstones().cloned().collect();
         for entry in tombstones {
             self.remove(&entry.key);
         }

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 
-use super::entry::{ENTRY_OVERHEAD, entry_bytes};
+use super::entry::{ENTRY_OVERHEAD, Entry, entry_bytes};
 use super::node_state::{ABSENT_KEY, AGENT_KEY, AUTHORITIES_KEY, KeyChange, LEFT_KEY, NodeState, RESERVED_PREFIX};
 use super::value::ValueStatus;
 use crate::basics::map_names::{MARKER_KEY, WRITE_PREFIX, is_map_key, parse_marker};
@@ -74,7 +74,7 @@ pub enum SetError {
         /// `max_payload_size`.
         max: usize,
     },
-    /// The node already has `limits.max_keys_per_node` keys, including tombstones.
+    /// The node already has `limits.max_keys_per_node` keys, including tombstones, and nine tenths of them are live.
     TooManyKeys {
         /// The key.
         key: String,
@@ -147,11 +147,8 @@ impl fmt::Display for SetError {
                 write!(f, "with limits.decode.max_packet_bytes of at least {}", bytes.saturating_mul(2))
             }
             SetError::TooManyKeys { key, max } => {
-                write!(
-                    f,
-                    "key {key:?} would exceed limits.max_keys_per_node ({max}, including deleted keys until their "
-                )?;
-                write!(f, "grace period ends); delete keys and wait, or raise the limit")
+                write!(f, "key {key:?} would exceed limits.max_keys_per_node ({max}, including deleted keys); ")?;
+                write!(f, "delete keys until a tenth of that is free, or raise the limit")
             }
             SetError::StateTooLarge { key, max } => {
                 write!(
@@ -181,6 +178,48 @@ impl fmt::Display for SetError {
 }
 
 impl core::error::Error for SetError {}
+
+/// A key-value that is about to be set.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Write<'a> {
+    pub(crate) key: &'a str,
+    pub(crate) value: &'a str,
+    /// Whether it is part of a change that [tells of this node's health](tells_of_health).
+    pub(crate) is_urgent: bool,
+}
+
+impl<'a> Write<'a> {
+    pub(crate) fn new(key: &'a str, value: &'a str) -> Write<'a> {
+        Write { key, value, is_urgent: tells_of_health(key) }
+    }
+}
+
+/// What counts towards the limits on one node's key-values.
+#[derive(Clone, Copy, Debug)]
+struct Size {
+    entries: usize,
+    bytes: usize,
+}
+
+impl Size {
+    fn limit(limits: &Limits) -> Size {
+        Size { entries: limits.max_keys_per_node, bytes: limits.max_state_bytes_per_node }
+    }
+
+    /// Returns what is left if one of this many parts stays free.
+    fn sparing(self, parts: usize) -> Size {
+        Size { entries: self.entries - self.entries.div_ceil(parts), bytes: self.bytes - self.bytes.div_ceil(parts) }
+    }
+
+    fn fits(self, room: Size) -> bool {
+        self.entries <= room.entries && self.bytes <= room.bytes
+    }
+
+    fn remove(&mut self, key: &str, value: &str) {
+        self.entries -= 1;
+        self.bytes -= entry_bytes(key, value);
+    }
+}
 
 /// This node's own key-values, their deadlines, and its heartbeat.
 #[derive(Clone, Debug, Default)]
@@ -342,17 +381,17 @@ impl OwnState {
     }
 
     /// Checks that the key-value fits the limits, and that its lifetime is not zero. `packet_bytes` is the size of a
-    /// packet that carries only this key-value. The keys that yield to it do not count: see
+    /// packet that carries only this key-value. The keys and tombstones that yield to it do not count: see
     /// [`make_room`](OwnState::make_room).
     pub(crate) fn check_limits(
         &self,
-        key: &str,
-        value: &str,
+        write: Write<'_>,
         lifetime: Lifetime,
         packet_bytes: usize,
         max_payload_size: usize,
         limits: &Limits,
     ) -> Result<(), SetError> {
+        let Write { key, value, .. } = write;
         let named = || key.to_string();
         if lifetime == Lifetime::For(Duration::ZERO) {
             return Err(SetError::ZeroLifetime { key: named() });
@@ -369,57 +408,92 @@ impl OwnState {
             return Err(SetError::TooLargeForPacket { key: named(), bytes: packet_bytes, max: max_payload_size });
         }
 
-        if self.has_room(key, value, limits) {
+        let mut size = self.size_with(write);
+        if size.fits(Size::limit(limits)) || self.yielding_tombstones(write, limits).is_some() {
             return Ok(());
         }
-        let (mut entries, mut bytes) = self.size_with(key, value);
         for yielding in self.yielding_to(key).iter().flatten() {
-            if let Some(held) = self.state.get_versioned(yielding) {
-                entries -= 1;
-                bytes -= entry_bytes(yielding, &held.value);
+            // An urgent write counts no tombstone at all.
+            if let Some(held) = self.state.get_versioned(yielding).filter(|held| held.is_readable() || !write.is_urgent)
+            {
+                size.remove(yielding, &held.value);
             }
         }
+        if write.is_urgent {
+            self.tombstones_beside(key).for_each(|tombstone| size.remove(&tombstone.key, &tombstone.value.value));
+        }
+
         let max = limits.max_keys_per_node;
-        if entries > max && self.state.get_versioned(key).is_none() {
+        if size.entries > max && self.state.get_versioned(key).is_none() {
             return Err(SetError::TooManyKeys { key: named(), max });
         }
         let max = limits.max_state_bytes_per_node;
-        if bytes > max {
+        if size.bytes > max {
             return Err(SetError::StateTooLarge { key: named(), max });
         }
         Ok(())
     }
 
-    /// Withdraws less important keys until this key-value fits beside the rest. Receivers count these keys, and would count
-    /// their tombstones, so all tombstones are collected at once. That resets the replicas.
+    /// Collects tombstones early, or else withdraws less important keys, until this key-value fits beside the rest.
+    /// Receivers would count the tombstones of withdrawn keys, so all are then collected at once. That resets the replicas.
     ///
     /// Protocol: `reserved-yields`.
-    pub(crate) fn make_room(
-        &mut self,
-        now: Instant,
-        key: &str,
-        value: &str,
-        limits: &Limits,
-        changes: &mut Vec<KeyChange>,
-    ) {
-        if self.has_room(key, value, limits) {
+    pub(crate) fn make_room(&mut self, now: Instant, write: Write<'_>, limits: &Limits, changes: &mut Vec<KeyChange>) {
+        let room = Size::limit(limits);
+        if self.size_with(write).fits(room) {
             return;
         }
+        if let Some(version) = self.yielding_tombstones(write, limits) {
+            return self.collect_early(now, version);
+        }
 
-        for group in self.yielding_to(key) {
+        for group in self.yielding_to(write.key) {
             let state = Arc::make_mut(&mut self.state);
             for yielding in group {
                 self.lifetimes.cancel(&*yielding);
                 state.write(now, yielding, Arc::from(""), ValueStatus::Deleted, changes);
             }
-            let version = state.max_version();
-            state.renew_fading(version);
-            state.follow_gc(now, version, &mut Vec::new());
+            self.collect_early(now, self.state.max_version());
 
-            if self.has_room(key, value, limits) {
+            if self.size_with(write).fits(room) {
                 return;
             }
         }
+    }
+
+    /// Collects the tombstones up to `version`, and keeps the values whose grace period is still running.
+    fn collect_early(&mut self, now: Instant, version: u64) {
+        let state = Arc::make_mut(&mut self.state);
+        state.renew_fading(version);
+        state.follow_gc(now, version, &mut Vec::new());
+    }
+
+    /// Returns the version up to which tombstones give up their room to `write`, if that is enough.
+    ///
+    /// A replica that has missed a collected tombstone must fetch all keys again. So the oldest go first, and an ordinary
+    /// write leaves enough of them for a replica that lags. Otherwise, a busy writer would reset its replicas without end.
+    ///
+    /// Protocol: `tombstones-yield`.
+    fn yielding_tombstones(&self, write: Write<'_>, limits: &Limits) -> Option<u64> {
+        let collected_to_fit = |room: Size| {
+            let mut size = self.size_with(write);
+            self.tombstones_beside(write.key).find_map(|tombstone| {
+                size.remove(&tombstone.key, &tombstone.value.value);
+                size.fits(room).then_some(tombstone.value.version)
+            })
+        };
+
+        let room = Size::limit(limits);
+        match collected_to_fit(room.sparing(10)) {
+            Some(_) => collected_to_fit(room.sparing(20)),
+            None if write.is_urgent => collected_to_fit(room),
+            None => None,
+        }
+    }
+
+    /// Returns the tombstones of all keys but `key`, the oldest first.
+    fn tombstones_beside(&self, key: &str) -> impl Iterator<Item = &Arc<Entry>> {
+        self.state.tombstones().filter(move |tombstone| *tombstone.key != *key)
     }
 
     /// Returns the held keys that give up their room to `key`, in groups that go together, the least important first.
@@ -440,24 +514,24 @@ impl OwnState {
         groups
     }
 
-    fn has_room(&self, key: &str, value: &str, limits: &Limits) -> bool {
-        let (entries, bytes) = self.size_with(key, value);
-        entries <= limits.max_keys_per_node && bytes <= limits.max_state_bytes_per_node
-    }
-
-    /// Returns how many entries and bytes this state would have with the key-value.
-    fn size_with(&self, key: &str, value: &str) -> (usize, usize) {
-        let bytes = self.state.bytes() + entry_bytes(key, value);
-        match self.state.get_versioned(key) {
-            Some(held) => (self.state.entries(), bytes - entry_bytes(key, &held.value)),
-            None => (self.state.entries() + 1, bytes),
+    /// Returns the size that this state would have with the key-value.
+    fn size_with(&self, Write { key, value, .. }: Write<'_>) -> Size {
+        let mut size = Size { entries: self.state.entries() + 1, bytes: self.state.bytes() + entry_bytes(key, value) };
+        if let Some(held) = self.state.get_versioned(key) {
+            size.remove(key, &held.value);
         }
+        size
     }
 
     /// Checks this state for `invariants`. The error names the violated condition.
     pub(crate) fn check(&self) -> Result<(), &'static str> {
         self.state.check()
     }
+}
+
+/// Returns whether a change of this key may publish a drain, a failure or a recovery.
+pub(crate) fn tells_of_health(key: &str) -> bool {
+    key == "mode" || ["service.", "agent.", RESERVED_PREFIX].iter().any(|prefix| key.starts_with(prefix))
 }
 
 /// Returns an error if the key is reserved for the protocol.

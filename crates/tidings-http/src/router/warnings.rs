@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use tidings_driver::core::ENTRY_OVERHEAD;
 use tidings_driver::{AnyCluster, Cluster, internal};
 use tidings_services::internal::health::{names, slow_links};
 use tidings_services::internal::{Warning, seconds};
@@ -36,6 +37,7 @@ pub(crate) fn notices(api: &ClusterApi) -> Vec<Warning> {
         .chain(busy(&api.cluster))
         .chain(congested(&api.cluster))
         .chain(kept_out(&api.cluster))
+        .chain(own_keys(&api.cluster))
         .chain(missing_values(api))
         .chain(shared::notice(api))
         .chain(of_the_host(api))
@@ -201,6 +203,44 @@ fn kept_out(cluster: &AnyCluster) -> Vec<Warning> {
         });
     }
     warnings
+}
+
+/// Warns if this node's own keys take four fifths of a limit, and says whether live or deleted ones do.
+fn own_keys(cluster: &AnyCluster) -> Option<Warning> {
+    let own = cluster.node_state(&cluster.id())?;
+    let limits = cluster.config().limits;
+    let limits = [
+        ("max_keys_per_node", "keys", limits.max_keys_per_node, own.entries()),
+        ("max_state_bytes_per_node", "bytes", limits.max_state_bytes_per_node, own.bytes()),
+    ];
+    let is_near = |used: usize, max: usize| used >= max - max / 5;
+    if !limits.iter().any(|(_, _, max, used)| is_near(*used, *max)) {
+        return None;
+    }
+
+    let deleted = Vec::from_iter(own.iter_all().filter(|(_, held)| !held.is_readable()).map(|(key, _)| key.len()));
+    let deleted = [deleted.len(), deleted.iter().map(|bytes| bytes + ENTRY_OVERHEAD).sum()];
+    let near = limits.into_iter().zip(deleted).filter(|((_, _, max, used), _)| is_near(*used, *max));
+    let ((limit, unit, max, used), deleted) =
+        near.max_by_key(|((_, _, max, used), deleted)| is_near(used - deleted, *max))?;
+
+    let live = used - deleted;
+    let (culprit, advice) = if is_near(live, max) {
+        (
+            "live keys",
+            "delete keys, or raise that limit on all members; at the limit, a drain or a new service is refused",
+        )
+    } else {
+        (
+            "deleted keys",
+            "have the program reuse its keys' names, or lower marked_for_deletion_grace_period; at the limit, deletions \
+             are forgotten early, and a member that has missed one fetches all of this node's keys again",
+        )
+    };
+    let text = format!(
+        "{culprit} are filling this node's limits.{limit}: of {max} {unit}, {live} are live and {deleted} deleted"
+    );
+    Some(Warning::new("own-keys-near-limit", text, None, advice))
 }
 
 /// Warns if a member's key-values are overdue. Delays of a few seconds are normal on a lossy network.

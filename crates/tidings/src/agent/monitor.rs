@@ -269,7 +269,11 @@ impl Entry {
             Err(error) => {
                 // Withdraw a failing service even if there is no room for the reason.
                 let _ = registrations.delete(&outdated);
-                Err(Impairment::new(Cause::Limits, format!("its result cannot be published: {error}")))
+                let reason = match result {
+                    Ok(_) => format!("its result cannot be published: {error}"),
+                    Err(failure) => format!("it fails ({failure}), and that result cannot be published: {error}"),
+                };
+                Err(Impairment::new(Cause::Limits, reason))
             }
         }
     }

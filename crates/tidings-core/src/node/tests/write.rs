@@ -158,3 +158,69 @@ fn agent_report_is_short_and_no_write_of_the_user() {
     node.leave(secs(3));
     assert_eq!(node.publish_agent_report(secs(3), "report"), Err(SetError::Left));
 }
+
+/// Returns a node with room for 100 keys. `live` of them are live, and all others are deleted.
+fn full_node(live: usize) -> Node {
+    let mut config = config("a");
+    config.limits.max_keys_per_node = 100;
+    let mut node = node_with(config);
+    for number in 0..100 {
+        let key = alloc::format!("k{number:02}");
+        node.set(secs(1), &key, "v", Lifetime::Forever).unwrap();
+        if number >= live {
+            node.delete(secs(1), &key).unwrap();
+        }
+    }
+    node
+}
+
+#[test]
+fn oldest_tombstones_yield_to_any_write_while_a_tenth_is_not_live() {
+    let mut node = full_node(89);
+    node.set(secs(1), "job", "v", Lifetime::Forever).unwrap();
+    assert_eq!(keys(&node)[89..], ["k88", "k95", "k96", "k97", "k98", "k99"]);
+
+    let mut node = full_node(90);
+    assert!(matches!(node.set(secs(1), "job", "v", Lifetime::Forever), Err(SetError::TooManyKeys { .. })));
+    assert_eq!(keys(&node).len(), 100);
+}
+
+#[test]
+fn last_tombstone_yields_to_news_of_health() {
+    for key in ["mode", "service.orders", "agent.drain"] {
+        let mut node = full_node(98);
+        node.check_set(key, "v", Lifetime::Forever).unwrap();
+        node.set(secs(1), key, "v", Lifetime::Forever).unwrap();
+        assert!(!keys(&node).contains(&"k98".into()) && keys(&node).contains(&"k99".into()), "{key}");
+        node.publish_agent_report(secs(1), "report").unwrap();
+        assert_eq!(node.node_state(node.id()).unwrap().len(), 99, "no live key is lost");
+
+        full_node(100).set(secs(1), key, "v", Lifetime::Forever).unwrap_err();
+    }
+}
+
+#[test]
+fn check_fails_and_recovers_although_all_keys_are_live() {
+    let mut node = full_node(100);
+    node.write(secs(1), &Batch::new().delete("k00").set("other", "v")).unwrap_err();
+    node.write(secs(1), &Batch::new().delete("k00").set("agent.failing.k00", "refused")).unwrap();
+    node.write(secs(1), &Batch::new().delete("agent.failing.k00").set("k00", "v")).unwrap();
+    assert_eq!(keys(&node), keys(&full_node(100)));
+}
+
+#[test]
+fn churn_displaces_neither_a_report_nor_a_lapse_nor_a_fading_value() {
+    let mut config = config("a");
+    config.limits.max_state_bytes_per_node = 70_000;
+    let mut node = node_with(config);
+    node.publish_agent_report(secs(1), "report").unwrap();
+    node.set(secs(1), "agent.absent", "orders/blue=lapsed", Lifetime::Forever).unwrap();
+    node.set(secs(1), "fading", "v", Lifetime::GracePeriod).unwrap();
+
+    for job in (0..1_000).map(|number| alloc::format!("job-{number}")) {
+        node.set(secs(1), &job, "v", Lifetime::Forever).unwrap();
+        node.delete(secs(1), &job).unwrap();
+        assert!(node.node_state(node.id()).unwrap().bytes() <= 70_000);
+    }
+    assert!(["tidings.agent", "agent.absent", "fading"].iter().all(|key| node.get(key).is_some()));
+}

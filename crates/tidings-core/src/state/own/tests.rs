@@ -53,7 +53,7 @@ impl Own {
 
     fn check_set(&self, key: &str, value: &str, lifetime: Lifetime, packet_bytes: usize) -> Result<(), SetError> {
         check_key(key)?;
-        self.own.check_limits(key, value, lifetime, packet_bytes, 1_000, &self.limits)
+        self.own.check_limits(Write::new(key, value), lifetime, packet_bytes, 1_000, &self.limits)
     }
 
     fn error(&self, key: &str, value: &str) -> String {

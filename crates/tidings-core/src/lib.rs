@@ -169,6 +169,7 @@ pub use wire::claim::DialectClaim;
 pub mod internal {
     pub use crate::basics::{compact, pasted};
     pub use crate::endpoint::test_network::{Flight, Input};
+    pub use crate::node::seeds::founding::{outvoting_seeds, seeks_cluster};
     pub use crate::node::seeds::own_seeds::is_alone_at;
     pub use crate::state::{ABSENT_KEY, protect_key};
     pub use crate::status::placement::Candidates;

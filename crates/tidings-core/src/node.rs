@@ -26,6 +26,7 @@ use crate::node::seeds::founding::Founding;
 use crate::node::seeds::own_addresses::OwnAddresses;
 use crate::node::seeds::own_seeds::OwnSeeds;
 use crate::node::seeds::search::SeedSearch;
+use crate::node::seeds::verdicts::Verdicts;
 use crate::pacer::backoff::Backoff;
 use crate::pacer::{Carrier, LATE};
 use crate::state::OwnState;
@@ -64,6 +65,7 @@ pub struct Node {
     founding: Founding,
     own_addresses: OwnAddresses,
     own_seeds: OwnSeeds,
+    verdicts: Verdicts,
     isolation: Isolation,
     backoff: Backoff,
     /// The foreign cluster ids that were reported to the user.
@@ -109,6 +111,7 @@ impl Node {
             founding: Founding::default(),
             own_addresses: OwnAddresses::default(),
             own_seeds: OwnSeeds::default(),
+            verdicts: Verdicts::default(),
             isolation: Isolation::default(),
             backoff: Backoff::default(),
             other_clusters: BTreeSet::new(),
@@ -552,6 +555,9 @@ impl Node {
             }
             if !has_returned {
                 self.own_seeds.failed(self.now, address, outcome);
+            }
+            if outcome == Outcome::KeyRefused {
+                self.hear_refusal_of_key(address);
             }
             self.seed_search.hurry(self.now);
         }

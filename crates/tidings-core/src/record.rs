@@ -322,6 +322,12 @@ impl Recorder {
         self.step(now, || Input::SetFirst { is_first }, |node| node.set_first(now, is_first));
     }
 
+    /// See [`Node::handle_seed_verdict`].
+    pub fn handle_seed_verdict(&mut self, now: Instant, seed: &Address, address: SocketAddr, accepts: bool) {
+        let input = || Input::SeedVerdict { seed: Cow::Borrowed(seed), address, accepts };
+        self.step(now, input, |node| node.handle_seed_verdict(now, seed, address, accepts));
+    }
+
     /// See [`Node::set_handshake`].
     pub fn set_handshake(&mut self, now: Instant, handshake: Handshake) {
         self.step(now, || Input::SetHandshake { handshake }, |node| node.set_handshake(now, handshake));

@@ -31,6 +31,8 @@ const MIN_SLEEP: Duration = Duration::from_millis(1);
 /// process under a CPU quota may get only a few dozen iterations per time slice, and must run its timers in each slice
 /// to stay live.
 const MAX_HELD_ITERATIONS: u32 = 8;
+/// The time between two looks for lasting trouble that causes no event.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// The first pause after the system fails to accept a connection. It doubles with each further failure, up to a
 /// maximum.
 const MIN_ACCEPT_BACKOFF: Duration = Duration::from_millis(10);
@@ -123,6 +125,7 @@ async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     let mut busy_log = BusyLog::default();
     let mut congestion = Alarm::default();
     let mut limit_log = LimitLog::default();
+    let mut next_look = R::now();
     let mut held_iterations = 0;
     let mut has_slept = false;
     loop {
@@ -142,7 +145,11 @@ async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
 
         let now = R::now();
         busy_log.note(now, is_busy, deadline);
-        limit_log.check(now, shared);
+        if now >= next_look {
+            next_look = now + LOOK_INTERVAL;
+            limit_log.check(now, shared);
+            shared.check_verdicts();
+        }
         shared.hook_watch.check(now);
         match congestion.change(now, is_congested) {
             Some(true) => tracing::warn!(

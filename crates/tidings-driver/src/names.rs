@@ -181,6 +181,14 @@ impl Names {
         self.cache().names.get(name).map(|name| name.addresses.clone()).unwrap_or_default()
     }
 
+    /// Returns the cached addresses of `name` that lead only to this node.
+    pub(crate) fn own_among(&self, name: &Address) -> Vec<SocketAddr> {
+        let mut addresses = self.cached(name);
+        let (cache, now) = (self.cache(), self.clock.system_now());
+        addresses.retain(|address| cache.counts_as_own(now, *address));
+        addresses
+    }
+
     /// Caches the addresses that `name` had in an earlier run. They are expired, so they serve only until a lookup succeeds.
     pub(crate) fn restore(&self, name: &Address, mut addresses: Vec<SocketAddr>) {
         addresses.retain(|address| (self.is_allowed)(*address));

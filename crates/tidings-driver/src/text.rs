@@ -14,7 +14,7 @@ const MAX_FILE_BYTES: u64 = 16 << 20;
 /// The end of the refusal of a step in a change of keys or CAs.
 #[cfg(any(feature = "key", feature = "tls-no-provider"))]
 pub(crate) const WAIT_OR_FORCE: &str = "If these members have just taken the previous step, wait a few seconds and try \
-                                        again. To evict them, force the change";
+                                        again. If they are outdated too, or to evict them, force the change";
 
 /// Lists the first few names, and counts the others.
 #[cfg(any(feature = "key", feature = "tls-no-provider"))]

@@ -1,8 +1,13 @@
 //! Clusters with a key.
 
-use tidings_conformance::key::{KeyFile, OLD, STEPS};
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use tidings_conformance::key::{KeyFile, NEW, OLD, STEPS};
 use tidings_core::{Batch, Lifetime, SetError};
 use tidings_driver::WriteError;
+use tidings_driver::internal::notices;
 use tidings_sim::runtime::{Cluster, Sim};
 
 use super::pods::Pods;
@@ -97,4 +102,114 @@ fn no_write_changes_the_published_key_ids() {
 
     let plain = pods.node("plain");
     assert_eq!((plain.set(KEY, "mine"), plain.delete(KEY)), (Ok(1), Ok(Some(2))));
+}
+
+/// The ways in which a list of seeds can name the hosts.
+#[derive(Clone, Copy, Debug)]
+enum Seeds {
+    Addresses,
+    HostNames,
+    OneName,
+}
+
+const ALL_WAYS: [Seeds; 3] = [Seeds::Addresses, Seeds::HostNames, Seeds::OneName];
+
+/// Hosts that all have the same seeds. Those whose names begin with `stale` have another key.
+struct Fleet {
+    sim: Sim,
+    pods: Pods,
+    stale_file: KeyFile,
+    _current_file: KeyFile,
+}
+
+impl Fleet {
+    /// Only the hosts in `first` start at once. [`Sim::restart`] starts the `later` ones.
+    fn new(seed: u64, way: Seeds, seeds: &[&str], first: &[&str], later: &[&str]) -> Fleet {
+        let (mut sim, pods) = (Sim::new(seed), Pods::default());
+        let (current_file, stale_file) = (KeyFile::new(&[NEW]), KeyFile::new(&[OLD]));
+        let list = Rc::new(RefCell::new(Vec::<String>::new()));
+        for name in first.iter().chain(later) {
+            let path = if name.starts_with("stale") { stale_file.path() } else { current_file.path() }.to_owned();
+            let list = Rc::clone(&list);
+            pods.start(&mut sim, name, move |builder| builder.seeds(list.borrow().clone()).key_file(&path));
+            sim.crash(name);
+        }
+
+        sim.set_name("all", seeds.iter().copied());
+        *list.borrow_mut() = match way {
+            Seeds::Addresses => seeds.iter().map(|name| format!("{}:7000", sim.change_address(name))).collect(),
+            Seeds::HostNames => seeds.iter().map(|name| format!("{name}:7000")).collect(),
+            Seeds::OneName => vec!["all:7000".to_owned()],
+        };
+        first.iter().for_each(|name| sim.restart(name));
+        Fleet { sim, pods, stale_file, _current_file: current_file }
+    }
+
+    #[track_caller]
+    fn sync(&mut self, names: &[&str], limit: Duration) -> Duration {
+        self.sim.run_until(limit, || names.iter().all(|name| self.pods.is_synced(name)))
+    }
+
+    fn is_outvoted(&self, name: &str) -> bool {
+        notices(&self.pods.node(name)).iter().any(|notice| notice.topic.code == "seeds-refuse-key")
+    }
+}
+
+#[test]
+fn stale_minority_waits_until_it_gets_the_current_key() {
+    let (healthy, stale) = (["a", "b", "c"], ["stale-1", "stale-2"]);
+    for (seed, way) in (1..=6).zip(ALL_WAYS.into_iter().cycle()) {
+        let seeds = if seed <= 3 { &["a", "stale-1"][..] } else { &["a", "b", "c", "stale-1", "stale-2"] };
+        let mut fleet = Fleet::new(seed, way, seeds, &healthy, &stale);
+        fleet.sync(&healthy, 10 * SECOND);
+        stale.iter().for_each(|name| fleet.sim.restart(name));
+        fleet.sim.run_for(MINUTE);
+
+        // A restart of the healthy seed does not end the wait.
+        fleet.sim.crash("a");
+        fleet.sim.run_for(10 * SECOND);
+        fleet.sim.restart("a");
+        fleet.sim.run_for(MINUTE);
+        for name in stale {
+            assert_eq!(fleet.pods.node(name).live_nodes().len(), 2, "{way:?} {seeds:?}");
+            assert!(!fleet.pods.is_synced(name) && fleet.is_outvoted(name), "{way:?} {seeds:?}: {name}");
+        }
+
+        fleet.stale_file.write(&[NEW]);
+        for name in stale {
+            fleet.pods.node(name).force_reload_key().expect("a valid file");
+        }
+        fleet.sync(&stale, 10 * SECOND);
+        fleet.sim.run_for(10 * SECOND);
+        assert!(stale.iter().all(|name| !fleet.is_outvoted(name) && fleet.pods.node(name).live_nodes().len() == 5));
+    }
+}
+
+#[test]
+fn one_wrong_key_among_three_new_seeds_delays_nobody() {
+    let seeds = ["a", "b", "stale"];
+    for (seed, way) in (1..=12).zip(ALL_WAYS.into_iter().cycle()) {
+        let without = Fleet::new(seed, way, &seeds, &seeds[..2], &seeds[2..]).sync(&["a", "b"], 5 * SECOND);
+        let mut fleet = Fleet::new(seed, way, &seeds, &seeds, &[]);
+        let with = fleet.sync(&["a", "b"], 5 * SECOND);
+        assert!(with <= without + SECOND, "seed {seed}, {way:?}: {with:?} against {without:?}");
+        assert!(!fleet.pods.is_synced("stale"));
+    }
+}
+
+#[test]
+fn foreign_seed_holds_up_a_cold_start_only_while_it_is_there() {
+    for (seed, way) in (1..=6).zip(ALL_WAYS.into_iter().cycle()) {
+        let mut fleet = Fleet::new(seed, way, &["a", "stale"], &["a", "b", "stale"], &[]);
+        fleet.sim.run_for(MINUTE);
+        assert!(fleet.is_outvoted("a") && fleet.is_outvoted("b"), "{way:?}");
+
+        if seed <= 3 {
+            fleet.sim.crash("stale");
+            fleet.sync(&["a", "b"], 35 * SECOND);
+        } else {
+            fleet.pods.node("b").set_seeds(["a:7000"]).expect("a valid seed");
+            fleet.sync(&["a", "b"], 5 * SECOND);
+        }
+    }
 }

@@ -53,6 +53,7 @@ impl Node {
             }
             self.own_addresses.reached_another(to);
             self.own_seeds.reached_another(self.now, to);
+            self.note_verdict(to, to, true);
         }
         if is_certified {
             self.knowledge.members.bind(id, self.knowledge.config.limits.max_nodes);

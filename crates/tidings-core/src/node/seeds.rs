@@ -2,7 +2,8 @@
 //! there is none.
 
 pub(super) mod dial;
-pub(super) mod founding;
+pub(crate) mod founding;
 pub(super) mod own_addresses;
 pub(crate) mod own_seeds;
 pub(super) mod search;
+pub(super) mod verdicts;

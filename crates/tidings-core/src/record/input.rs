@@ -221,6 +221,15 @@ pub enum Input<'a> {
         /// The exchange.
         exchange: ExchangeId,
     },
+    /// [`Node::handle_seed_verdict`].
+    SeedVerdict {
+        /// The seed.
+        seed: Cow<'a, Address>,
+        /// One of its addresses.
+        address: SocketAddr,
+        /// Whether the node there accepts the key.
+        accepts: bool,
+    },
 }
 
 fn as_bytes<S: Serializer>(bytes: &&[u8], serializer: S) -> Result<S::Ok, S::Error> {
@@ -263,6 +272,9 @@ impl Input<'_> {
             Input::DetectRefusals { is_on } => Answer::from(&node.detect_refusals(now, *is_on)),
             Input::DetectLateness { is_on } => Answer::from(&node.detect_lateness(now, *is_on)),
             Input::SetFirst { is_first } => Answer::from(&node.set_first(now, *is_first)),
+            Input::SeedVerdict { seed, address, accepts } => {
+                Answer::from(&node.handle_seed_verdict(now, seed, *address, *accepts))
+            }
             Input::SetHandshake { handshake } => Answer::from(&node.set_handshake(now, *handshake)),
             Input::Established { exchange } => Answer::from(&node.handle_established(now, *exchange)),
             Input::TooLong { exchange } => Answer::from(&node.handle_too_long(now, *exchange)),
@@ -316,6 +328,9 @@ impl fmt::Display for Input<'_> {
             Input::DetectRefusals { is_on } => write!(f, "detect refusals: {is_on}"),
             Input::ReuseConnections { is_on } => write!(f, "reuse connections: {is_on}"),
             Input::SetFirst { is_first } => write!(f, "the node is the first: {is_first}"),
+            Input::SeedVerdict { seed, address, accepts } => {
+                write!(f, "the seed {seed} at {address} accepts the key: {accepts}")
+            }
             Input::DetectLateness { is_on } => write!(f, "detect lateness: {is_on}"),
             Input::SetReplicationInterval { interval } => write!(f, "set the replication interval to {interval:?}"),
             Input::SetTransferRate { rate } => write!(f, "set the transfer rate to {rate} bytes a second"),

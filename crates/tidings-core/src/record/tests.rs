@@ -176,6 +176,7 @@ fn recorded_inputs_and_outputs_round_trip() {
         net.nodes[0].handle_established(now, accepted);
         net.nodes[0].handle_too_long(now, accepted);
         net.nodes[0].set_first(now, true);
+        net.nodes[0].handle_seed_verdict(now, &Address::new("seed", 1), (LOCALHOST, 1).into(), false);
         net.nodes[0].detect_lateness(now, true);
         net.nodes[0].set_handshake(now, Handshake::Tls);
         net.nodes[0].set_replication_interval(now, Duration::from_secs(1)).unwrap();
@@ -190,7 +191,7 @@ fn recorded_inputs_and_outputs_round_trip() {
         net.take(&mut bytes);
 
         let mut recording = Recording::new(&bytes).unwrap();
-        let mut kinds = [false; 37];
+        let mut kinds = [false; 38];
         while let Some(step) = recording.next_step().unwrap() {
             kinds[match &step.input {
                 Input::Accept { from } => {
@@ -216,6 +217,7 @@ fn recorded_inputs_and_outputs_round_trip() {
                 Input::PublishAuthorities { .. } => 34,
                 Input::PublishAgentReport { .. } => 35,
                 Input::TooLong { .. } => 36,
+                Input::SeedVerdict { .. } => 37,
                 Input::Set { key, value, .. } => {
                     assert!(["kept", "fading", "short", "tidings.no", "gone"].contains(key) && value.len() == 1);
                     4
@@ -291,7 +293,7 @@ fn recorded_inputs_and_outputs_round_trip() {
             }] = true;
             assert!(step.output.is_some());
         }
-        assert_eq!(kinds, [true; 37]);
+        assert_eq!(kinds, [true; 38]);
     }
 }
 

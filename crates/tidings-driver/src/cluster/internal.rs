@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tidings_core::Member;
 use tidings_core::Outcome;
+use tidings_core::internal::seeks_cluster;
 
 use super::WriteError;
 use crate::cluster::Cluster;
@@ -16,6 +17,12 @@ use crate::notices::Notice;
 #[must_use]
 pub fn notices<R>(cluster: &Cluster<R>) -> Vec<Notice> {
     cluster.shared().notices.all()
+}
+
+/// Whether this node has a key, and cannot tell yet whether the peers that share it are its cluster.
+#[must_use]
+pub fn may_have_outdated_key<R>(cluster: &Cluster<R>) -> bool {
+    cluster.shared().protection.key().is_some() && cluster.shared().read(|node, _| seeks_cluster(node))
 }
 
 /// Why TCP to a member fails whatever the size of the packets, if it does.

@@ -24,7 +24,9 @@ pub(super) async fn connect<R: Runtime>(
 ) -> Result<(NetworkStream, SocketAddr), Failure> {
     let shared = &*exchange.shared;
     exchange.is_resolving.store(true, Ordering::Relaxed);
-    let addresses = shared.names.addresses::<R>(&transmit.to, R::now() + transmit.connect_timeout).await?;
+    let addresses = shared.names.addresses::<R>(&transmit.to, R::now() + transmit.connect_timeout).await;
+    shared.note_own_verdicts(&transmit.to);
+    let addresses = addresses?;
     exchange.is_resolving.store(false, Ordering::Relaxed);
 
     let share = transmit.connect_timeout / u32::try_from(addresses.len()).unwrap_or(u32::MAX).max(1);

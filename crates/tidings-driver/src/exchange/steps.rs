@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_core::wire::frame::FrameError;
-use tidings_core::{Handshake, Link, LinkError, LinkPhase, Node, Rejected, Transmit, Via};
+use tidings_core::{Handshake, Link, LinkError, LinkPhase, Node, Outcome, Rejected, Transmit, Via};
 use tracing::{debug, warn};
 
 use super::connect::connect;
@@ -62,8 +62,11 @@ pub(super) async fn run_dialled<R: Runtime>(open: &OpenExchange, transmit: &Tran
     }
 
     let secured =
-        secure::<R>(shared, shared.protection.connect(stream, transmit), Link::dialled(shared.max_frame)).await?;
-    let finished = send_request(open, secured, transmit).await?;
+        secure::<R>(shared, shared.protection.connect(stream, transmit), Link::dialled(shared.max_frame)).await;
+    if secured.as_ref().err().is_none_or(|failed| failed.failure.reason() == Outcome::KeyRefused) {
+        shared.note_verdict(&transmit.to, address, secured.is_ok());
+    }
+    let finished = send_request(open, secured?, transmit).await?;
 
     match finished.rejected {
         Some(Rejected::OwnPacket) => shared.reached_itself::<R>(&transmit.to, address),

@@ -8,25 +8,17 @@ use tracing::warn;
 
 use crate::node::Shared;
 
-/// The time between two looks at the node.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
 /// The minimum time between two warnings about one limit.
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Logs one line for each limit that is reached, however many members it affects.
 #[derive(Debug, Default)]
 pub(crate) struct LimitLog {
-    checked_at: Option<Instant>,
     warned_at: LiteMap<Limit, Instant>,
 }
 
 impl LimitLog {
     pub(crate) fn check(&mut self, now: Instant, shared: &Shared) {
-        if self.checked_at.is_some_and(|at| now < at + CHECK_INTERVAL) {
-            return;
-        }
-        self.checked_at = Some(now);
         for kept_out in shared.read(|node, now| node.kept_out(now)) {
             if self.warned_at.get(&kept_out.limit).is_none_or(|at| now >= *at + WARNING_INTERVAL) {
                 self.warned_at.insert(kept_out.limit, now);

@@ -1,6 +1,7 @@
 //! Tracks whether each seed answers.
 
 mod first;
+mod verdicts;
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, PoisonError};

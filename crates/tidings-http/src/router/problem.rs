@@ -53,7 +53,7 @@ impl Problem {
 
     /// The error for a node that has reached no member. It omits the seeds, because `/readyz` needs no token.
     pub(crate) fn not_ready() -> Problem {
-        let detail = "no member has been reached yet; `tidings members` of this agent says why";
+        let detail = "no member has been reached yet, or only ones that have not joined either; `tidings members` of this agent says why";
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail)
     }
 

@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, any_service, get, post, put};
 use axum::{Json, Router};
 use serde_json::json;
+use tidings_driver::internal::may_have_outdated_key;
 use tidings_services::internal::problems;
 use tidings_tokio::{ForgetError, SeedState};
 
@@ -171,7 +172,8 @@ async fn ready(State(api): State<ClusterApi>, RawQuery(query): RawQuery) -> Resp
     // Ignore a seed that is this node: with a shared seed list, the first node may have no other.
     seeds.retain(|seed| seed.state != SeedState::ThisNode);
     // That node stays ready when the seed begins to lead to one that is still starting, or has a wrong key.
-    if !seeds.is_empty() && !api.cluster.is_synced() && api.cluster.stats().core.exchanges_completed == 0 {
+    let has_met_nobody = !api.cluster.is_synced() && api.cluster.stats().core.exchanges_completed == 0;
+    if !seeds.is_empty() && (has_met_nobody || may_have_outdated_key(&api.cluster)) {
         return Problem::not_ready().into_response();
     }
     let wants_synced = query.iter().flat_map(|query| query.split('&')).any(|pair| {

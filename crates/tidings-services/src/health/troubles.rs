@@ -97,7 +97,8 @@ fn wrong_keys(snapshot: &Snapshot, reporters: &[Reporter<'_>], now: u64) -> Vec<
         };
         let witness_names = names(&witnesses.members, false);
         let text = format!("{culprit} has a different encryption key or cluster_id from {witness_names}");
-        let advice = "give that host the key_file and cluster_id of the others, or stop its agent";
+        let advice = "either side may be outdated, so compare key_file and cluster_id; on each outdated host, install \
+                      the current key file and run 'tidings reload --force', or correct cluster_id and restart";
         warnings.push(
             Warning::new("wrong-key", text, witnesses.longest, advice).about(owners.into_iter().map(Member::name)),
         );

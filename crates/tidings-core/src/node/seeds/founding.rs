@@ -47,6 +47,8 @@ pub(in crate::node) struct Founding {
     turn: Option<usize>,
     /// Which member has answered at which seed.
     answers: Vec<(Address, NodeHash)>,
+    /// The addresses of the seeds whose refusals of the key kept this node from founding in this round.
+    outvoted_by: Vec<Address>,
 }
 
 impl Founding {
@@ -103,7 +105,10 @@ impl Node {
         let is_patient = at.now < since + 2 * self.knowledge.config.exchange_timeouts.connect;
         let awaits_seed = is_patient && self.exchanges.silent().any(|(_, to, _)| self.seeds.contains(to));
         if founding.rounds >= FOUNDING_ROUNDS && !awaits_seed && !self.is_behind_with_names(at.now, since) {
-            return self.knowledge.catch_up.set_goal(at.now, &self.knowledge.members);
+            self.founding.outvoted_by = self.outvoted_by();
+            if self.founding.outvoted_by.is_empty() {
+                return self.knowledge.catch_up.set_goal(at.now, &self.knowledge.members);
+            }
         }
 
         for _ in 0..MAX_SEED_DIALS.min(self.seeds.len()) {
@@ -136,6 +141,20 @@ impl Node {
         if self.founding.answers.len() < MAX_ANSWERS {
             self.founding.answers.push((seed.clone(), peer));
         }
+        self.ask_further_seed(at);
+    }
+
+    /// Notes that the node at `address` has refused this node's key. A name may have other addresses that accept it.
+    pub(in crate::node) fn hear_refusal_of_key(&mut self, address: &Address) {
+        self.note_verdict(address, address, false);
+
+        let at = self.last_moment();
+        if address.to_socket_addr().is_none() && self.seeds.contains(address) && self.may_found(at) {
+            self.ask_further_seed(at);
+        }
+    }
+
+    fn ask_further_seed(&mut self, at: Moment) {
         if self.founding.further_dials < MAX_SEED_DIALS {
             self.founding.further_dials += 1;
             self.ask_next_seed(at);
@@ -148,7 +167,9 @@ impl Node {
     fn ask_next_seed(&mut self, at: Moment) {
         let knowledge = &mut self.knowledge;
         let avoided = self.own_addresses.avoided(at.now);
-        let may_repeat = knowledge.random.chance(REDIALLING_NODES, knowledge.members.live_len() + 1);
+        // Refusals that are not renewed would soon stop counting.
+        let may_repeat = knowledge.random.chance(REDIALLING_NODES, knowledge.members.live_len() + 1)
+            || !self.founding.outvoted_by.is_empty();
         let first = self.founding.turn.unwrap_or_else(|| knowledge.random.index(self.seeds.len()));
         let in_turn = self.seeds.iter().enumerate().cycle().skip(first.min(self.seeds.len()));
         for (position, seed) in in_turn.take(self.seeds.len()) {
@@ -160,4 +181,17 @@ impl Node {
             }
         }
     }
+}
+
+/// The addresses of the seeds that keep `node` from founding a cluster, because they refuse its encryption key.
+#[must_use]
+pub fn outvoting_seeds(node: &Node) -> &[Address] {
+    if node.is_synced() { &[] } else { &node.founding.outvoted_by }
+}
+
+/// Whether `node` has neither heard of a synced member nor founded a cluster.
+#[must_use]
+pub fn seeks_cluster(node: &Node) -> bool {
+    let catch_up = &node.knowledge.catch_up;
+    !catch_up.is_synced() && catch_up.seeks_goal() && catch_up.lead.is_none()
 }

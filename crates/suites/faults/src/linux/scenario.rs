@@ -126,6 +126,12 @@ pub(crate) const ALL: &[Scenario] = &[
         play: moving::ipv4,
     },
     Scenario {
+        name: "tunnel",
+        about: "an agent whose tunnel vanishes keeps its address, and moves only to one from which members answer",
+        setup: || Setup { hosts: 3, addressing: Addressing::Chosen, ..with_key() },
+        play: moving::tunnel,
+    },
+    Scenario {
         name: "moving-ipv6",
         about: "agents that choose their address ignore temporary and floating ones, and leave one that is withdrawn",
         setup: || Setup { hosts: 3, addressing: Addressing::Ipv6, ..Setup::default() },

@@ -108,6 +108,16 @@ impl Host<'_> {
         self.interfaces.len()
     }
 
+    pub(super) fn addresses(&self) -> Vec<IpAddr> {
+        self.interfaces.iter().map(|(_, ip)| *ip).collect()
+    }
+
+    /// Returns whether `to` is on another host, and this host would dial it from the address of `choice`.
+    pub(super) fn dials_from<R: Runtime>(&self, choice: &Choice, to: SocketAddr) -> bool {
+        self.entry(to.ip()).is_none()
+            && self.sources::<R>([to].into_iter()).iter().any(|source| source.ip() == choice.address.ip())
+    }
+
     /// Returns whether the host no longer has an address that it had.
     pub(super) fn has_lost(&self, choice: &Choice) -> bool {
         choice.interface.is_some() && !self.interfaces.is_empty() && self.entry(choice.address.ip()).is_none()

@@ -5,18 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_lite::future::zip;
-use tidings_core::{Address, ConfigError};
+use tidings_core::{Address, ConfigError, Member};
 use tracing::{info, warn};
 
 use super::Advertise;
 use super::choose::{Basis, CHOICE_HINT, Choice, Host, is_link_local, is_virtual_bridge};
 use crate::error::advertise::AdvertiseError;
 use crate::error::failure::Failure;
+use crate::exchange::join::dial_all;
 use crate::names::lookups::Lookups;
 use crate::node::Shared;
 use crate::notices::Topic;
 use crate::runtime::Runtime;
-use crate::runtime::deadline::{after, by, next};
+use crate::runtime::deadline::{after, by, next, within};
 
 /// How long a choice waits for the addresses of the seeds.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,6 +30,9 @@ const SETTLE_TIME: Duration = Duration::from_millis(500);
 const MAX_POLLS_PER_LOOKUP: u64 = 16;
 /// The maximum number of addresses of one seed whose routes count.
 const MAX_ROUTES_PER_SEED: usize = 32;
+/// About this many members are dialled at a time to find out whether a new address reaches the cluster.
+const MAX_WITNESSES: usize = 8;
+const WITNESS_TIMEOUT: Duration = Duration::from_secs(2);
 
 const UNUSABLE: Topic = Topic {
     code: "address-unusable",
@@ -62,7 +66,8 @@ impl Advertise {
             warn!("advertise: auto chooses without the seed {seed}, which is not resolved: {reason}");
         }
 
-        let current = Host::read::<R>(self, listening)?.choose::<R>(&seeds.addresses, None)?;
+        let host = Host::read::<R>(self, listening)?;
+        let current = host.choose::<R>(&seeds.addresses, None)?;
         let chosen = current.address;
         info!("advertise: {self} chose {chosen}, {}", current.basis.description());
 
@@ -70,7 +75,10 @@ impl Advertise {
             warn!("advertise: other hosts cannot dial {chosen}; if they should, {}", way_off_loopback(listening));
         }
 
-        Ok((chosen.into(), Some(Follower { setting: self.clone(), listening, seeds, current, pause: POLL_INTERVAL })))
+        let passed_over = host.addresses();
+        let follower =
+            Follower { setting: self.clone(), listening, seeds, current, passed_over, pause: POLL_INTERVAL, turn: 0 };
+        Ok((chosen.into(), Some(follower)))
     }
 }
 
@@ -80,7 +88,11 @@ pub(crate) struct Follower {
     listening: SocketAddr,
     seeds: SeedAddresses,
     current: Choice,
+    /// The host's addresses at the last poll that chose `current`.
+    passed_over: Vec<IpAddr>,
     pause: Duration,
+    /// The position, among the seeds and members, of the next one to dial from a new address.
+    turn: usize,
 }
 
 /// The result of polling the host.
@@ -88,6 +100,8 @@ pub(crate) struct Follower {
 pub(super) enum Verdict {
     Stay,
     Move(Choice),
+    /// The routes lead elsewhere now, as they also do while a tunnel is down. The node moves only if a member answers.
+    Try(Choice),
     /// Peers probably cannot dial the address, for this reason, and there is no better one.
     Stranded(&'static str),
 }
@@ -97,8 +111,11 @@ impl Follower {
     pub(crate) async fn run<R: Runtime>(mut self, shared: Arc<Shared>) {
         for polls in 1_u64.. {
             let verdict = self.poll::<R>();
-            if matches!(verdict, Verdict::Move(_)) {
+            let mut is_confirmed = false;
+            if let Verdict::Move(choice) | Verdict::Try(choice) = &verdict {
                 R::sleep(SETTLE_TIME).await;
+                is_confirmed = matches!(verdict, Verdict::Move(_)) || self.reaches_member::<R>(&shared, choice).await;
+                // An answer proves nothing if the former route has returned meanwhile.
                 if self.poll::<R>() != verdict {
                     continue;
                 }
@@ -112,7 +129,13 @@ impl Follower {
             let problem = match verdict {
                 Verdict::Stay => None,
                 Verdict::Stranded(reason) => Some(reason.to_owned()),
-                Verdict::Move(choice) => self.take(&shared, choice).err().map(|error| error.to_string()),
+                Verdict::Try(choice) if !is_confirmed => Some(format!(
+                    "its route to the members is gone, and none answers dials from {}",
+                    choice.address.ip()
+                )),
+                Verdict::Move(choice) | Verdict::Try(choice) => {
+                    self.take(&shared, choice).err().map(|error| error.to_string())
+                }
             };
             let problem = problem.map(|reason| format!("other hosts cannot dial this node at {advertised}: {reason}"));
             shared.notices.set(R::now(), UNUSABLE, problem);
@@ -133,8 +156,11 @@ impl Follower {
         match host.choose::<R>(&self.seeds.addresses, Some(self.current.address.ip())) {
             Ok(choice) if choice.address == self.current.address => {
                 self.current.basis = self.current.basis.max(choice.basis);
+                self.passed_over = host.addresses();
             }
-            Ok(choice) if is_better(&host, &self.current, &choice) => return Verdict::Move(choice),
+            Ok(choice) if is_better(&host, &self.current, &choice) => {
+                return if self.needs_evidence(&choice) { Verdict::Try(choice) } else { Verdict::Move(choice) };
+            }
             _ => {}
         }
 
@@ -148,6 +174,47 @@ impl Follower {
         } else {
             Verdict::Stay
         }
+    }
+
+    /// Returns whether only a route speaks for `new`, and it is not a new address of the same interface.
+    fn needs_evidence(&self, new: &Choice) -> bool {
+        let is_renumbered = new.interface.is_some()
+            && new.interface == self.current.interface
+            && !self.passed_over.contains(&new.address.ip());
+        self.setting == Advertise::Auto
+            && self.current.basis != Basis::Guess
+            && new.basis <= self.current.basis
+            && !is_renumbered
+    }
+
+    /// Dials a few members and seeds to which the routes lead from `choice`, and returns whether one answers. A node that
+    /// knows neither has nobody to lose.
+    async fn reaches_member<R: Runtime>(&mut self, shared: &Shared, choice: &Choice) -> bool {
+        let mut known = shared.read(|node, now| {
+            let mut members = node.snapshot(now).members;
+            members.retain(|member| member.id != *node.id());
+            Vec::from_iter(node.seeds().iter().chain(members.iter().map(Member::address)).cloned())
+        });
+        if known.is_empty() {
+            return true;
+        }
+
+        // Each attempt begins further on, since many of them may be gone for good.
+        let first = self.turn % known.len();
+        known.rotate_left(first);
+        self.turn = first + MAX_WITNESSES;
+
+        let Ok(host) = Host::read::<R>(&self.setting, self.listening) else { return false };
+        let mut witnesses = Vec::new();
+        for address in known {
+            if witnesses.len() >= MAX_WITNESSES {
+                break;
+            }
+            let mut resolved = address.to_socket_addr().map_or_else(|| shared.names.cached(&address), |it| vec![it]);
+            resolved.retain(|to| host.dials_from::<R>(choice, *to));
+            witnesses.extend(resolved.into_iter().take(MAX_WITNESSES / 2).map(Address::from));
+        }
+        within::<R, _>(WITNESS_TIMEOUT, dial_all(shared, witnesses)).await.is_some_and(|answer| answer.is_ok())
     }
 
     fn take(&mut self, shared: &Shared, choice: Choice) -> Result<(), ConfigError> {

@@ -118,6 +118,7 @@ fn verdict(follower: &mut Follower) -> String {
     match follower.poll::<MockRuntime>() {
         Verdict::Stay => "stays".to_owned(),
         Verdict::Move(choice) => choice.address.ip().to_string(),
+        Verdict::Try(choice) => format!("{} if a member answers", choice.address.ip()),
         Verdict::Stranded(reason) => reason.to_owned(),
     }
 }
@@ -193,4 +194,20 @@ fn loss_of_the_listening_address_is_reported() {
     let mut follower = follower("auto", "10.1.0.5", "");
     on("eth0=10.1.0.6", "0.0.0.0/0=10.1.0.6");
     assert!(verdict(&mut follower).contains("no longer has"));
+}
+
+#[test]
+fn route_that_is_left_over_moves_a_node_only_if_a_member_answers() {
+    const PUBLIC: &str = "0.0.0.0/0=203.0.113.5";
+    for tunnel in ["wg0", "eth0"] {
+        on(&format!("eth0=203.0.113.5 {tunnel}=10.1.0.5"), &format!("10.1.0.0/16=10.1.0.5 {PUBLIC}"));
+        let mut follower = follower("auto", "0.0.0.0", "10.1.0.9");
+
+        on("eth0=203.0.113.5", PUBLIC);
+        assert_eq!(verdict(&mut follower), "203.0.113.5 if a member answers");
+        on(&format!("eth0=203.0.113.5 {tunnel}=10.1.0.5"), PUBLIC);
+        assert_eq!(verdict(&mut follower), "203.0.113.5 if a member answers", "only the route is gone");
+        on(&format!("eth0=203.0.113.5 {tunnel}=10.1.0.6"), &format!("10.1.0.0/16=10.1.0.6 {PUBLIC}"));
+        assert_eq!(verdict(&mut follower), "10.1.0.6", "a new lease needs no witness");
+    }
 }

@@ -1,7 +1,8 @@
 //! Scenarios in which a host's addresses change under an agent that chooses among them.
 
-use std::fs;
 use std::net::{IpAddr, UdpSocket};
+use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use anyhow::{Result, ensure};
 
@@ -40,6 +41,29 @@ pub(super) fn ipv4(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.start_agent_with(MOVER, &["--advertise", "interface:eth0"])?;
     is_live_at(cluster, MOVER, "10.77.0.103:7000")?;
     cluster.everyone_is_live()
+}
+
+/// `eth0` stands for the tunnel. The default route is on `eth1`, over which no member answers.
+pub(super) fn tunnel(cluster: &mut Cluster<'_>) -> Result<()> {
+    cluster.everyone_is_live()?;
+    cluster.network().accept_only(&[1, 2, 3, 103].map(|last| IpAddr::from([10, 77, 0, last])))?;
+    for seconds in [4, 60] {
+        change(cluster, &format!("loses its tunnel for {seconds} s"), "addr flush dev eth0\n")?;
+        thread::sleep(Duration::from_secs(seconds));
+        complains_of(cluster, Some("10.77.0.3:7000"))?;
+        change(cluster, "has its tunnel again", "addr add 10.77.0.3/24 dev eth0\n")?;
+        complains_of(cluster, None)?;
+        cluster.everyone_is_live()?;
+        ensure!(!cluster.log_has(MOVER, "chose 10.66.0.3")?, "{MOVER} has moved to its public address");
+    }
+
+    let renamed = "addr flush dev eth0\nlink set eth0 down\nlink set eth0 name eth2\nlink set eth2 up\n\
+                   addr add 10.77.0.103/24 dev eth2\n";
+    change(cluster, "gets another address on another interface", renamed)?;
+    let changed = Instant::now();
+    is_live_at(cluster, MOVER, "10.77.0.103:7000")?;
+    ensure!(changed.elapsed() < Duration::from_secs(20), "{MOVER} has moved only after {:?}", changed.elapsed());
+    complains_of(cluster, None)
 }
 
 pub(super) fn ipv6(cluster: &mut Cluster<'_>) -> Result<()> {

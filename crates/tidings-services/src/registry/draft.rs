@@ -21,13 +21,15 @@ pub(super) struct Draft {
     pub(super) next: Registry,
     /// The changes of keys that belong to no service.
     others: Vec<Step>,
+    /// The keys in `others`, of which there may be as many as a settings file has.
+    other_keys: BTreeSet<String>,
     pub(super) events: Vec<Event>,
 }
 
 impl Draft {
     pub(super) fn new(old: &Registry, now: Instant, inputs: &[Input<'_>]) -> Draft {
         let next = Registry { step: old.step + 1, ..old.clone() };
-        let mut draft = Draft { next, others: Vec::new(), events: Vec::new() };
+        let mut draft = Draft { next, others: Vec::new(), other_keys: BTreeSet::new(), events: Vec::new() };
         for input in inputs {
             draft.apply(now, *input);
         }
@@ -100,7 +102,9 @@ impl Draft {
                 self.next.service_mut(&name).instance(&id).excuse_lapse();
             }
         } else {
-            self.others.retain(|(other, _)| other != key);
+            if !self.other_keys.insert(key.to_owned()) {
+                self.others.retain(|(other, _)| other != key);
+            }
             self.others.push((key.to_owned(), value.map(|(text, lifetime)| (text.to_owned(), lifetime))));
         }
     }

@@ -1,5 +1,6 @@
 //! The types of settings. Parses values from flags, variables and TOML, and formats them as TOML.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -194,8 +195,10 @@ fn address(text: &str) -> Result<Address, String> {
 /// Parses key-values. If a key is repeated, its last value wins.
 fn pairs(given: Given<'_>) -> Result<Vec<(String, String)>, String> {
     let mut pairs: Vec<(String, String)> = Vec::new();
+    let mut positions = BTreeMap::new();
     for (key, value) in pairs_in(given)? {
-        match pairs.iter_mut().find(|(known, _)| *known == key) {
+        let position = *positions.entry(key.clone()).or_insert(pairs.len());
+        match pairs.get_mut(position) {
             Some((_, earlier)) => *earlier = value,
             None => pairs.push((key, value)),
         }

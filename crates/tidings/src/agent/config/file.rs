@@ -1,5 +1,7 @@
 //! Reads the settings file.
 
+mod large;
+
 use std::path::Path;
 
 use serde::Deserialize;
@@ -14,6 +16,9 @@ use crate::words;
 
 /// Minimum Levenshtein similarity (1.0 is identical) at which a setting is suggested for an unknown name.
 const ALIKE: f64 = 0.7;
+/// An unknown name is cut to this length, and so is a faulty line. Either may be as long as the file.
+const MAX_NAME_CHARS: usize = 200;
+const MAX_LINE_CHARS: usize = 10_000;
 
 pub(super) fn read(path: &Path) -> Result<String, ConfigError> {
     words::read(path).map_err(|source| ConfigError::File { path: path.into(), source })
@@ -21,12 +26,17 @@ pub(super) fn read(path: &Path) -> Result<String, ConfigError> {
 
 /// Parses the file's `text` and returns its settings, those under deprecated names first.
 pub(super) fn settings(path: &Path, text: &str) -> Result<Vec<(Name, Value)>, ConfigError> {
-    let table = parse(text).map_err(|error| syntax_error(path, text, &error))?;
+    large::check(path, text)?;
+    let table = parse(text).map_err(|error| syntax_error(path, text, offset(&error), error.message()))?;
+    named(path, table)
+}
+
+/// Finds the setting for each entry of `table`.
+fn named(path: &Path, table: Table) -> Result<Vec<(Name, Value)>, ConfigError> {
     let mut found = Vec::new();
-    collect("", table, &mut found).map_err(|name| ConfigError::Unknown {
-        path: path.into(),
-        hint: hint(&name),
-        name,
+    collect("", table, &mut found).map_err(|name| {
+        let name = format!("{name:.MAX_NAME_CHARS$}");
+        ConfigError::Unknown { path: path.into(), hint: hint(&name), name }
     })?;
     found.sort_by_key(|(name, _)| !name.is_former());
     Ok(found)
@@ -40,21 +50,26 @@ fn parse(text: &str) -> Result<Table, toml::de::Error> {
     Table::deserialize(Deserializer::from(document))
 }
 
-/// Describes the error without its line: once the syntax is broken, nothing tells a credential from other text.
-fn syntax_error(path: &Path, text: &str, error: &toml::de::Error) -> ConfigError {
+fn offset(error: &toml::de::Error) -> usize {
+    error.span().map_or(0, |span| span.start)
+}
+
+/// Describes the error at this `offset` without its line: once the syntax is broken, nothing tells a credential from other text.
+fn syntax_error(path: &Path, text: &str, offset: usize, cause: &str) -> ConfigError {
     // The end of the text counts as part of the last line.
     let text = text.strip_suffix('\n').unwrap_or(text);
-    let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or(text);
+    let before = text.get(..offset).unwrap_or(text);
     let line = before.split('\n').count();
     let column = before.chars().rev().take_while(|c| *c != '\n').count() + 1;
 
     let content = text.split('\n').nth(line - 1).unwrap_or_default();
+    let content = &*format!("{content:.MAX_LINE_CHARS$}");
     let advice = match words::look_alike(content).map(u32::from) {
         Some(code) => format!("it contains U+{code:04X}, which only looks like a blank or a quote"),
         None if holds_secret(content) => "if that is the encryption key, name its file in key_file".to_owned(),
         None => "--print-config shows the correct format".to_owned(),
     };
-    ConfigError::Syntax { path: path.into(), line, column, cause: error.message().to_owned(), advice }
+    ConfigError::Syntax { path: path.into(), line, column, cause: cause.to_owned(), advice }
 }
 
 /// Appends the settings in a section to `found`, recursively. The error is the first unknown name.

@@ -1,6 +1,7 @@
 //! The node's own task: the gossip loop, the accept loop, and their shutdown.
 
 pub(crate) mod datagrams;
+pub(crate) mod udp_port;
 
 use std::future::{self, Future};
 use std::io;

@@ -20,6 +20,7 @@ use crate::encryption::Protection;
 use crate::encryption::key::Keyring;
 use crate::encryption::tls::Endpoint;
 use crate::error::start::StartError;
+use crate::gossip::udp_port::take_udp_port;
 use crate::gossip::{accept, run};
 use crate::group::task::{Groups, refresh_groups};
 use crate::map::{self, SharedMap};
@@ -76,7 +77,8 @@ impl<R: Runtime> Builder<R> {
         R::available().map_err(StartError::Runtime)?;
 
         let transport = if tls.is_some() || self.network.has_certificates() { Transport::Tcp } else { self.transport };
-        let Bound { listener, local_addr, datagrams } = Bound::new::<R>(&self.network, &listen, transport).await?;
+        let Bound { listener, local_addr, datagrams, is_udp_taken } =
+            Bound::new::<R>(&self.network, &listen, transport).await?;
         let (advertised, follower) = match &advertise {
             Some(advertise) => {
                 let chosen = advertise.choose::<R>(local_addr, self.network.host_ip(), &seeds).await;
@@ -101,10 +103,9 @@ impl<R: Runtime> Builder<R> {
         node.reuse_connections(clock.now(), self.reuses_connections);
         node.detect_lateness(clock.now(), true);
         node.set_handshake(clock.now(), protection.handshake());
-        if datagrams.is_some()
-            && let Some(overhead) = protection.datagram_overhead()
-        {
-            node.set_max_datagram_bytes(clock.now(), self.max_datagram_bytes - overhead);
+        let max_datagram_bytes = protection.datagram_overhead().map(|overhead| self.max_datagram_bytes - overhead);
+        if let Some(bytes) = max_datagram_bytes.filter(|_| datagrams.is_some()) {
+            node.set_max_datagram_bytes(clock.now(), bytes);
         }
         let record = self.record.map(|target| RecordFile::create(target, &mut node)).transpose()?;
 
@@ -138,7 +139,7 @@ impl<R: Runtime> Builder<R> {
         let port = Arc::new(Port::new(accept::<R>(Arc::clone(&shared), listener), datagrams));
         let upkeep = refresh_groups::<R>(Arc::clone(&shared), Arc::clone(&groups));
         let run = run::<R>(Arc::clone(&shared), Arc::clone(&port), upkeep);
-        let cluster = Cluster::new(Arc::clone(&shared), port, Arc::clone(&groups), map);
+        let cluster = Cluster::new(Arc::clone(&shared), Arc::clone(&port), Arc::clone(&groups), map);
         self.weak_handle.attach(&cluster);
 
         if let Some(record) = record {
@@ -160,6 +161,9 @@ impl<R: Runtime> Builder<R> {
         crate::renewal::start::<R>(&shared);
         if let Some(follower) = follower {
             while_running::<R>(&shared, follower.run::<R>(Arc::clone(&shared)));
+        }
+        if let Some(bytes) = max_datagram_bytes.filter(|_| is_udp_taken) {
+            while_running::<R>(&shared, take_udp_port::<R>(Arc::clone(&shared), port, bytes));
         }
 
         R::spawn(run.instrument(shared.span.clone()));

@@ -57,8 +57,8 @@ pub(crate) struct Carrier<'a> {
 
 impl<'a> Carrier<'a> {
     pub(crate) fn new<R: Runtime>(shared: &'a Shared, port: &'a Port) -> Carrier<'a> {
-        let incoming = port.with_udp(|_| vec![0; RECEIVE_BUFFER_BYTES]).unwrap_or_default();
-        Carrier { shared, port, incoming, outgoing: Vec::new(), received: 0, slice_ends: R::now() + SLICE, burst: 0 }
+        let (incoming, outgoing) = (Vec::new(), Vec::new());
+        Carrier { shared, port, incoming, outgoing, received: 0, slice_ends: R::now() + SLICE, burst: 0 }
     }
 
     /// Sends a datagram. A failure is only counted and logged, because the core retries over a connection.
@@ -105,7 +105,14 @@ impl<'a> Carrier<'a> {
             let mut polls = 0_u64;
             let next = poll_fn(|context| {
                 polls += 1;
-                self.port.with_udp(|socket| socket.poll_receive(context, &mut self.incoming)).unwrap_or(Poll::Pending)
+                let polled = self.port.with_udp(|socket| {
+                    // A node without a UDP socket needs no buffer.
+                    if self.incoming.is_empty() {
+                        self.incoming = vec![0; RECEIVE_BUFFER_BYTES];
+                    }
+                    socket.poll_receive(context, &mut self.incoming)
+                });
+                polled.unwrap_or(Poll::Pending)
             });
             let next = next.await;
             self.received += 1;

@@ -21,6 +21,8 @@ pub(crate) struct Bound {
     pub(crate) local_addr: SocketAddr,
     /// `None`: the node uses TCP only.
     pub(crate) datagrams: Option<Box<dyn DatagramSocket>>,
+    /// Another socket has the UDP port, and may release it later.
+    pub(crate) is_udp_taken: bool,
 }
 
 impl Bound {
@@ -34,11 +36,11 @@ impl Bound {
         loop {
             let (listener, local_addr) = bind::<R>(network, address).await?;
             if transport == Transport::Tcp {
-                return Ok(Bound { listener, local_addr, datagrams: None });
+                return Ok(Bound { listener, local_addr, datagrams: None, is_udp_taken: false });
             }
 
             let error = match network.bind_datagrams(local_addr).await {
-                Ok(socket) => return Ok(Bound { listener, local_addr, datagrams: Some(socket) }),
+                Ok(socket) => return Ok(Bound { listener, local_addr, datagrams: Some(socket), is_udp_taken: false }),
                 Err(error) => error,
             };
 
@@ -53,18 +55,19 @@ impl Bound {
             if transport == Transport::Udp {
                 return Err(StartError::Datagrams { address: local_addr.into(), source: error });
             }
+            let is_udp_taken = error.kind() == io::ErrorKind::AddrInUse;
             if error.kind() == io::ErrorKind::Unsupported {
                 info!(
                     "this node's runtime or network has no UDP, so it uses only TCP, which causes more traffic; \
                      implement bind_datagrams, or set the transport to TCP"
                 );
-            } else {
+            } else if !is_udp_taken {
                 warn!(
                     "UDP port {local_addr} cannot be used ({error}): this node uses only TCP, which \
                      causes more traffic"
                 );
             }
-            return Ok(Bound { listener, local_addr, datagrams: None });
+            return Ok(Bound { listener, local_addr, datagrams: None, is_udp_taken });
         }
     }
 }

@@ -44,6 +44,13 @@ impl Port {
         self.lock().as_ref()?.udp.as_deref().map(act)
     }
 
+    /// Adds a UDP socket that was bound late. Drops it if the sockets are closed.
+    pub(crate) fn set_udp(&self, udp: Box<dyn DatagramSocket>) {
+        if let Some(sockets) = self.lock().as_mut() {
+            sockets.udp = Some(udp);
+        }
+    }
+
     /// Stops listening. Connections that were accepted stay open.
     pub(crate) fn free(&self) {
         let sockets = self.lock().take();

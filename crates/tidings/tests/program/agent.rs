@@ -16,6 +16,8 @@ mod limits;
 mod log;
 mod messages;
 mod metrics;
+#[cfg(all(feature = "dns", feature = "key"))]
+mod one_host;
 mod page;
 mod probes;
 mod reload;

@@ -12,7 +12,7 @@ use rustix::process::Signal;
 use super::Agent;
 use crate::support::{DEADLINE, eventually, field, run};
 
-const DNS: [&str; 2] = ["--dns", "127.0.0.1:0"];
+pub(super) const DNS: [&str; 2] = ["--dns", "127.0.0.1:0"];
 
 fn query(name: &str, wanted: RecordType) -> Vec<u8> {
     Message::query().add_query(Query::query(Name::from_ascii(name).unwrap(), wanted)).to_vec().unwrap()
@@ -55,6 +55,11 @@ fn outcome(response: &Message) -> (ResponseCode, Vec<String>) {
     let mut data: Vec<_> = response.answers.iter().map(|record| record.data.to_string()).collect();
     data.sort();
     (response.response_code, data)
+}
+
+/// Asks for the addresses of a service, and returns the response's code.
+pub(super) fn code_for(agent: &Agent, service: &str) -> ResponseCode {
+    exchange(&udp(agent), &query(&format!("{service}.service.tidings"), A)).response_code
 }
 
 fn waits_for(agent: &Agent, name: &str, wanted: RecordType, code: ResponseCode, data: &[&str]) {

@@ -17,7 +17,6 @@ pub(crate) const WAIT_OR_FORCE: &str = "If these members have just taken the pre
                                         again. If they are outdated too, or to evict them, force the change";
 
 /// Lists the first few names, and counts the others.
-#[cfg(any(feature = "key", feature = "tls-no-provider"))]
 pub(crate) fn some_names(names: &[String]) -> String {
     const MAX_LISTED: usize = 8;
     let shown = names.iter().take(MAX_LISTED).map(|name| format!("{name:?}")).collect::<Vec<_>>().join(", ");

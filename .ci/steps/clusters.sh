@@ -48,6 +48,11 @@ step_kills() {
     run cargo test --locked "${workspace[@]}" --test program -- --ignored hundred_kills
 }
 
+# One host has thousands of services, a table of tombstones, a former key, or a huge settings file.
+step_one-host() {
+    run cargo test --locked "${workspace[@]}" --test program -- --test-threads 1 --ignored agent::one_host
+}
+
 # A hundred simulated rolling restarts, and as many runs of the balancer through random faults. The runtime for turmoil,
 # and the balancer and the examples with tonic: under turmoil, and as real processes.
 step_services() {

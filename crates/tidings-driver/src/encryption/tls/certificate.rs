@@ -29,6 +29,11 @@ pub(super) fn issuer_of(certificate: &CertificateDer<'_>) -> Result<Vec<u8>, Err
     Certificate::from_der(certificate)?.tbs_certificate().issuer().to_der()
 }
 
+/// Returns the certificate's subject as text, such as `CN=issuing CA`.
+pub(super) fn subject_of(certificate: &CertificateDer<'_>) -> Result<String, Error> {
+    Ok(Certificate::from_der(certificate)?.tbs_certificate().subject().to_string())
+}
+
 /// The start and end of a certificate's validity.
 pub(super) fn validity_of(certificate: &CertificateDer<'_>) -> Result<[SystemTime; 2], Error> {
     let certificate = Certificate::from_der(certificate)?;

@@ -15,7 +15,7 @@ use tidings_core::CertificateNames;
 use x509_cert::der::Error;
 
 use super::Configs;
-use super::certificate::{issuer_of, names_of, unfit, validity_of};
+use super::certificate::{issuer_of, names_of, subject_of, unfit, validity_of};
 use super::check::{Fault, fault_of, issuers_of};
 use super::peer_authorities::{ClientCertResolver, PeerAuthorities};
 use super::pem::{certificates_in, private_key_in};
@@ -36,10 +36,18 @@ pub(super) struct Loaded {
     pub(super) configs: Configs,
     /// The names in the node's own certificate.
     pub(super) names: CertificateNames,
-    /// The validity of the certificate that expires first: its start and end.
-    pub(super) validity: Option<[SystemTime; 2]>,
+    pub(super) first_to_expire: Option<Expiring>,
     pub(super) own: OwnCertificate,
     pub(super) stamp: Option<u64>,
+}
+
+/// That certificate of a node's chain which expires first.
+#[derive(Clone)]
+pub(super) struct Expiring {
+    /// Which one it is, as the subject of a sentence.
+    pub(super) name: String,
+    /// Its start and end.
+    pub(super) validity: [SystemTime; 2],
 }
 
 /// The properties of the node's own certificate that decide whether peers accept it.
@@ -77,6 +85,18 @@ impl PemFiles {
         let names = names_of(own).map_err(unreadable)?;
         let validities = chain.iter().map(validity_of).collect::<Result<Vec<_>, _>>().map_err(unreadable)?;
 
+        let first_to_expire = match validities.iter().copied().enumerate().min_by_key(|(_, [_, end])| *end) {
+            Some((0, validity)) => Some(Expiring { name: "this node's certificate".to_owned(), validity }),
+            Some((position, validity)) => {
+                let subject = subject_of(&chain[position]).map_err(unreadable)?;
+                Some(Expiring {
+                    name: format!("the intermediate certificate {subject:?} in this node's chain"),
+                    validity,
+                })
+            }
+            None => None,
+        };
+
         let roots = Arc::new(self.roots()?);
         let begin = validities[0][0];
         let own = OwnCertificate {
@@ -89,13 +109,7 @@ impl PemFiles {
         };
 
         let configs = configs(chain, key, roots, server_auth_only, provider, peer_authorities);
-        Ok(Loaded {
-            configs: configs.map_err(|error| self.unusable(error))?,
-            names,
-            validity: validities.into_iter().min_by_key(|[_, end]| *end),
-            own,
-            stamp,
-        })
+        Ok(Loaded { configs: configs.map_err(|error| self.unusable(error))?, names, first_to_expire, own, stamp })
     }
 
     /// Returns a hash of the files' contents, since renewals may keep their sizes and times. Returns `None` if one of

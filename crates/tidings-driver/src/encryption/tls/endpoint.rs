@@ -13,7 +13,7 @@ use x509_cert::der::Error;
 
 use super::certificate::{names_of, validity_of};
 use super::coalescing::Coalescing;
-use super::configs::{Loaded, OwnCertificate, PemFiles};
+use super::configs::{Expiring, Loaded, OwnCertificate, PemFiles};
 use super::peer_authorities::PeerAuthorities;
 use super::sessions::{EXPIRY_MARGIN, ResumptionWindow};
 use super::trust::Trust;
@@ -45,8 +45,8 @@ pub(crate) struct Endpoint {
 #[derive(Clone)]
 struct Current {
     configs: Configs,
-    /// The start and end of that certificate of the node which expires first, if known.
-    validity: Option<[SystemTime; 2]>,
+    /// `None` if the user supplied the configurations.
+    first_to_expire: Option<Expiring>,
     /// The [stamp](PemFiles::stamp) of the files when they were loaded.
     stamp: Option<u64>,
     /// The node's own certificate, if known.
@@ -57,8 +57,8 @@ struct Current {
 
 impl Current {
     fn expiry_warning(&self) -> Option<String> {
-        let [begin, end] = self.validity?;
-        warning(begin, end, now())
+        let Expiring { name, validity: [begin, end] } = self.first_to_expire.as_ref()?;
+        Some(format!("{name} {}", warning(*begin, *end, now())?))
     }
 }
 
@@ -102,7 +102,7 @@ impl Endpoint {
                 current
             }
             Source::Configs(configs) => {
-                Current { configs: configs.clone(), validity: None, stamp: None, own: None, sessions: None }
+                Current { configs: configs.clone(), first_to_expire: None, stamp: None, own: None, sessions: None }
             }
         };
 
@@ -184,7 +184,7 @@ impl Endpoint {
 
     /// When the first of the node's certificates expires.
     pub(crate) fn certificate_expiry(&self) -> Option<SystemTime> {
-        self.current.read().unwrap_or_else(PoisonError::into_inner).validity.map(|[_, end]| end)
+        self.current.read().unwrap_or_else(PoisonError::into_inner).first_to_expire.as_ref().map(|it| it.validity[1])
     }
 
     /// Returns whether peers that dial this node need no certificate.
@@ -323,11 +323,11 @@ impl Endpoint {
 
 /// Rejects this node's own certificate if it lacks the node's name.
 fn checked(loaded: Loaded, tls_name: Option<&str>) -> Result<Current, TlsError> {
-    let Loaded { configs, names, validity, own, stamp } = loaded;
+    let Loaded { configs, names, first_to_expire, own, stamp } = loaded;
     if let Some(tls_name) = tls_name.filter(|tls_name| !names.is_valid_for(tls_name)) {
         return Err(TlsError::TlsNameMismatch { tls_name: tls_name.into(), held: names });
     }
-    Ok(Current { configs, validity, stamp, own: Some(own), sessions: Some(ResumptionWindow::default()) })
+    Ok(Current { configs, first_to_expire, stamp, own: Some(own), sessions: Some(ResumptionWindow::default()) })
 }
 
 /// Returns the error for a certificate that peers would reject if they trust the same CAs as this node.
@@ -351,24 +351,24 @@ pub(super) fn time_left(validities: &[[SystemTime; 2]], now: SystemTime) -> Opti
     ends.min().map(|end| end.duration_since(now).unwrap_or_default())
 }
 
-/// Returns a warning if a certificate that is valid from `begin` to `end` is not valid yet, has expired, or expires
+/// Returns the predicate of a warning if a certificate that is valid from `begin` to `end` is not valid yet, has expired, or expires
 /// soon.
 fn warning(begin: SystemTime, end: SystemTime, now: SystemTime) -> Option<String> {
     const MAX_NOTICE: Duration = Duration::from_secs(30 * 86_400);
     if now < begin {
-        return Some("this node's certificate is not valid yet, so peers reject it".to_string());
+        return Some("is not valid yet, so peers reject it".to_string());
     }
 
     let Ok(left) = end.duration_since(now) else {
-        return Some("this node's certificate has expired, so peers reject it".to_string());
+        return Some("has expired, so peers reject it".to_string());
     };
     if left >= MAX_NOTICE.min(end.duration_since(begin).unwrap_or_default() / 10) {
         return None;
     }
 
     Some(match left.as_secs() / 3_600 {
-        0 => "this node's certificate expires in less than an hour".to_string(),
-        hours => format!("this node's certificate expires in {} days and {} hours", hours / 24, hours % 24),
+        0 => "expires in less than an hour".to_string(),
+        hours => format!("expires in {} days and {} hours", hours / 24, hours % 24),
     })
 }
 

@@ -363,6 +363,28 @@ fn no_session_outlives_a_certificate() {
     }
 }
 
+#[test]
+fn expiry_warning_says_which_certificate_of_the_chain_it_is() {
+    let (authority, pem) = root("authority");
+    let expiring = |mut params: CertificateParams| {
+        params.not_after = (SystemTime::now() + Duration::from_secs(86_400)).into();
+        params
+    };
+    let warning = |issuer_params, own_params| {
+        let (issuer, issuer_pem) = intermediate(&authority, issuer_params);
+        Node::new(&Files::new(&issue(&issuer, own_params).followed_by(&issuer_pem), &pem)).endpoint.expiry_warning()
+    };
+
+    assert_eq!(warning(authority_params("issuing"), node_params()), None);
+    let own = warning(authority_params("issuing"), expiring(node_params())).unwrap();
+    assert!(own.starts_with("this node's certificate expires in"), "{own}");
+    let issuer = warning(expiring(authority_params("issuing")), node_params()).unwrap();
+    assert!(
+        issuer.starts_with(r#"the intermediate certificate "CN=issuing" in this node's chain expires"#),
+        "{issuer}"
+    );
+}
+
 /// In TLS 1.2, the dialled node sends the last handshake message, which must not be held back.
 #[test]
 fn peer_with_older_tls_version_can_connect() {

@@ -2,6 +2,7 @@
 
 mod changes;
 mod error;
+mod future_writes;
 pub(crate) mod participation;
 pub(crate) mod task;
 mod wait;

@@ -356,6 +356,32 @@ fn later_write_wins_although_another_key_was_deleted_in_the_future() {
 }
 
 #[test]
+fn write_of_a_clock_that_is_ahead_is_a_warning_until_a_correct_clock_repeats_it() {
+    const CODE: &str = "shared-future-write";
+    let mut fleet = Fleet::new(1, 2);
+    for position in [7, 1_800_000_000_000_000] {
+        fleet.map("node-0").set_stamped("position", "1", position).unwrap();
+        fleet.sim.run_for(AGREEMENT);
+        assert!(!fleet.has_notice("node-1", CODE));
+    }
+
+    // The test's own writes read the clock of its host.
+    fleet.sim.set_wall_clock("test", Simulated::wall_clock() + TWO_DAYS / 2);
+    for value in ["on", "off"] {
+        fleet.write("node-0", "flag", Some(value));
+        fleet.sim.run_for(AGREEMENT);
+        assert!(fleet.has_notice("node-1", CODE));
+    }
+
+    fleet.sim.set_wall_clock("test", Simulated::wall_clock() - TWO_DAYS / 2);
+    fleet.sim.run_for(AGREEMENT);
+    assert!(fleet.has_notice("node-1", CODE));
+    fleet.write("node-1", "flag", Some("on"));
+    fleet.sim.run_for(AGREEMENT);
+    assert!(!fleet.has_notice("node-0", CODE) && !fleet.has_notice("node-1", CODE));
+}
+
+#[test]
 fn newcomer_that_fetches_ended_members_revives_no_value() {
     let mut fleet = Fleet::new(1, 2);
     fleet.write("node-1", "deleted", Some("value"));

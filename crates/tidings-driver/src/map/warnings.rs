@@ -5,6 +5,7 @@ use std::time::Duration;
 use tidings_core::internal::shared_map::HARD_CAP_FACTOR;
 use tidings_core::{Config, Instant, MapParticipant, Node, NodeId};
 
+use super::future_writes::{FutureWrites, MAX_LEAD};
 use crate::encryption::Protection;
 use crate::names::is_loopback;
 use crate::node::Shared;
@@ -22,13 +23,14 @@ const FUTURE_DELETION: Topic = Topic {
     code: "shared-future-deletion",
     advice: "correct the members' clocks, and give such keys a value again instead of deleting them",
 };
+const FUTURE_WRITE: Topic = Topic {
+    code: "shared-future-write",
+    advice: "correct the clock of its writer or of this host, and then write the key again",
+};
 const SILENT_PARTICIPANT: Topic = Topic {
     code: "shared-silent-participant",
     advice: "check the firewall and the advertised address there, since each start waits for that answer",
 };
-
-/// How far a deletion's stamp may be ahead of the wall clock without a warning.
-const MAX_LEAD: Duration = Duration::from_secs(3_600);
 
 /// The time between two looks at the node.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,12 +44,19 @@ pub(super) struct Warnings {
     next_check: Instant,
     refusals: Recent,
     skipped_keepers: Recent,
+    future_writes: FutureWrites,
 }
 
 impl Warnings {
     pub(super) fn new(has_memory: bool) -> Warnings {
         let never = Recent { count: 0, until: Instant::ZERO };
-        Warnings { has_memory, next_check: Instant::ZERO, refusals: never, skipped_keepers: never }
+        Warnings {
+            has_memory,
+            next_check: Instant::ZERO,
+            refusals: never,
+            skipped_keepers: never,
+            future_writes: FutureWrites::default(),
+        }
     }
 
     pub(super) fn check(&mut self, node: &Shared, map: &MapParticipant, unix_time: Duration) {
@@ -88,6 +97,15 @@ impl Warnings {
             )
         };
         set(FUTURE_DELETION, deletions.get(future).map(text));
+
+        let text = |(key, lead): (&str, Duration)| {
+            let hours = (lead.as_secs() + 1_800) / 3_600;
+            format!(
+                "shared key {key:?} was written by a clock that is about {hours} h ahead of this host's, so it can beat \
+                 later writes"
+            )
+        };
+        set(FUTURE_WRITE, self.future_writes.find(map.replica.view(), unix_time).map(text));
     }
 }
 

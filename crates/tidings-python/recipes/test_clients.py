@@ -113,6 +113,15 @@ def test_error_says_whether_no_instance_is_listed_or_none_answers(library: str, 
     asyncio.run(main())
 
 
+def test_grpcio_works_in_a_second_event_loop(listing: Listing, closed: str) -> None:
+    load("node")
+    load("attempts")
+    module, service = load("with_grpcio", PATIENCE), listing.of(closed)
+    for _ in range(2):
+        with pytest.raises(grpc.aio.AioRpcError):
+            asyncio.run(module.call(service, lambda channel: channel.unary_unary(PATH), b""))
+
+
 @pytest.mark.parametrize("library", LIBRARIES)
 @pytest.mark.parametrize("answer", [b"done", None])
 def test_answered_call_is_not_repeated(library: str, answer: bytes | None, listing: Listing, closed: str) -> None:

@@ -3,6 +3,284 @@
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:
+  - name: "TidingsServiceDown: the last undrained instance fails"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="service-down", severity="critical"}', values: '0x5 1x9'}
+      - {series: 'tidings_service_problems{job="tidings", instance="a", service="orders", code="service-down", severity="critical"}', values: '_x6 1x9'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '1x5 0x9'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="drained"}', values: '1x15'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples: [{labels: '{alertname="TidingsServiceDown"}', value: 1}]
+      - expr: count by (service) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples: [{labels: '{service="orders"}', value: 1}]
+  - name: "TidingsServiceDown: all instances are killed, and held"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="service-down", severity="critical"}', values: '1x10'}
+      - {series: 'tidings_service_problems{job="tidings", instance="a", service="orders", code="service-down", severity="critical"}', values: '1x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '0x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="held"}', values: '2x10'}
+      - {series: 'tidings_members_held{job="tidings", instance="a"}', values: '2x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsServiceDown"}', value: 1}]
+  - name: "TidingsServiceDown: the targets have a label service of their own"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_problems{job="tidings", instance="a", service="tidings", exported_service="orders", code="service-down", severity="critical"}', values: '1x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsServiceDown"}', value: 1}]
+      - expr: count by (service) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{service="orders"}', value: 1}]
+  - name: "TidingsServiceDown: only one agent has forgotten the members"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_problems{job="tidings", instance="a", service="orders", code="service-down", severity="critical"}', values: '1x10'}
+      - {series: 'tidings_service_lost{job="tidings", instance="a", service="orders"}', values: '1x10'}
+      - {series: 'tidings_service_lost{job="tidings", instance="b", service="orders"}', values: '0x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsServiceDown"}', value: 1}]
+  - name: "TidingsServiceDown: all instances are drained"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="service-down", severity="critical"}', values: '0x10'}
+      - {series: 'tidings_problems{job="tidings", instance="a", code="service-drained", severity="note"}', values: '1x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '0x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="drained"}', values: '2x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+  - name: "TidingsServiceDown: another agent sees it serve"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '3x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="serving"}', values: '0x10'}
+      - {series: 'tidings_service_problems{job="tidings", instance="b", service="orders", code="service-down", severity="critical"}', values: '1x10'}
+      - {series: 'tidings_problems{job="tidings", instance="b", code="service-down", severity="critical"}', values: '1x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+  - name: "TidingsServiceLost: one agent has forgotten the members"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_lost{job="tidings", instance="a", service="retired"}', values: '1x10'}
+      - {series: 'tidings_service_lost{job="tidings", instance="b", service="retired"}', values: '1x2 0x8'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+  - name: "TidingsServiceLost: unless one agent has forgotten the members, or sees an instance serve"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_service_lost{job="tidings", instance="a", service="orders"}', values: '1x10'}
+      - {series: 'tidings_service_lost{job="tidings", instance="a", service="retired"}', values: '1x10'}
+      - {series: 'tidings_service_lost{job="tidings", instance="b", service="retired"}', values: '1x2 0x8'}
+      - {series: 'tidings_service_lost{job="tidings", instance="a", service="far"}', values: '1x10'}
+      - {series: 'tidings_service_instances{job="tidings", instance="b", service="far", state="serving"}', values: '2x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsServiceLost"}', value: 1}]
+      - expr: count by (service) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{service="orders"}', value: 1}]
+  - name: "TidingsServiceLost: it takes over from the alert for an outage"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="service-down", severity="critical"}', values: '1x10'}
+      - {series: 'tidings_service_problems{job="tidings", instance="a", service="orders", code="service-down", severity="critical"}', values: '1x10'}
+      - {series: 'tidings_service_lost{job="tidings", instance="a", service="orders"}', values: '_x10 1'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsServiceLost"}', value: 1}]
+  - name: "TidingsProblemCritical: an agent is cut off"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="isolated", severity="critical"}', values: '_ 1x9'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{alertname="TidingsProblemCritical"}', value: 1}]
+  - name: "TidingsProblemCritical: an older agent lists an outage"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="service-down", severity="critical"}', values: '1x9'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{alertname="TidingsProblemCritical"}', value: 1}]
+  - name: "TidingsProblemCritical: a cut of a minute"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="isolated", severity="critical"}', values: '_ 1 1 stale'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples: []
+  - name: "TidingsMemberDied: two of three declare a member dead"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'up{job="tidings", instance="b"}', values: '1x60'}
+      - {series: 'up{job="tidings", instance="c"}', values: '1x60'}
+      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-dead"}', values: '0 0 0 1 1 1 1'}
+      - {series: 'tidings_events_total{job="tidings", instance="b", kind="member-dead"}', values: '0 0 0 1 1 1 1'}
+      - {series: 'tidings_events_total{job="tidings", instance="c", kind="member-dead"}', values: '0x6'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{labels: '{alertname="TidingsMemberDied"}', value: 1}]
+  - name: "TidingsMemberDied: one of three does"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'up{job="tidings", instance="b"}', values: '1x60'}
+      - {series: 'up{job="tidings", instance="c"}', values: '1x60'}
+      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-dead"}', values: '0 0 0 1 1 1 1'}
+      - {series: 'tidings_events_total{job="tidings", instance="b", kind="member-dead"}', values: '0x6'}
+      - {series: 'tidings_events_total{job="tidings", instance="c", kind="member-dead"}', values: '0x6'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples: []
+  - name: "TidingsMemberDied: the list has it"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="member-dead", severity="critical"}', values: '0 1x9'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{labels: '{alertname="TidingsMemberDied"}', value: 1}]
+  - name: "TidingsMemberDied: an agent that saw a drained host die has stopped since"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="b", code="crash-loop", severity="warning"}', values: '0x5 stale'}
+      - {series: 'tidings_events_total{job="tidings", instance="b", kind="member-dead"}', values: '0x2 1x2 stale'}
+      - {series: 'tidings_events_total{job="tidings", instance="b", kind="member-restarted"}', values: '0+1x5 stale'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples: []
+  - name: "TidingsMemberDied: a drained host is switched off"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="member-dead", severity="critical"}', values: '0x20'}
+      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-dead"}', values: '0x14 1x5'}
+      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="dialled", outcome="refused"}', values: '0+60x20'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+  - name: "TidingsInstancesFailing: a service that flaps"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="instance-failing", severity="warning"}', values: '0 1 0 1 0 1 0 1 0 1 0'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsInstancesFailing"}', value: 1}]
+  - name: "TidingsInstancesFailing: crashed workers, which two agents list"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="instance-lapsed", severity="warning"}', values: '1x10'}
+      - {series: 'tidings_problems{job="tidings", instance="b", code="instance-lapsed", severity="warning"}', values: '1x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsInstancesFailing"}', value: 1}]
+  - name: "TidingsInstancesFailing: a service that restarts"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="instance-failing", severity="warning"}', values: '0x7 1 1 0'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+  - name: "TidingsInstancesFailing: the repair of a drained host"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="instance-failing", severity="warning"}', values: '0x10'}
+      - {series: 'tidings_checks_failing{job="tidings", instance="a"}', values: '1x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+  - name: "TidingsInstancesFailing: it names the service"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="instance-failing", severity="warning"}', values: '1x9'}
+      - {series: 'tidings_service_problems{job="tidings", instance="a", service="orders", code="instance-failing", severity="warning"}', values: '1x9'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{labels: '{alertname="TidingsInstancesFailing"}', value: 1}]
+      - expr: count by (service) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{labels: '{service="orders"}', value: 1}]
+  - name: "TidingsProblemWarning: a full disk"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="data-dir-failing", severity="warning"}', values: '_ 1x9'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{alertname="TidingsProblemWarning"}', value: 1}]
+  - name: "TidingsProblemWarning: a note"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="busy", severity="note"}', values: '1x9'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+  - name: "TidingsProblemWarning: a rolling restart, in which each agent waits for a moment"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="shared-not-open", severity="warning"}', values: '1 stale'}
+      - {series: 'tidings_problems{job="tidings", instance="b", code="shared-not-open", severity="warning"}', values: '_ 1 stale'}
+      - {series: 'tidings_problems{job="tidings", instance="c", code="shared-not-open", severity="warning"}', values: '_ _ 1 stale'}
+      - {series: 'tidings_problems{job="tidings", instance="d", code="shared-not-open", severity="warning"}', values: '_ _ _ 1 stale'}
+      - {series: 'tidings_problems{job="tidings", instance="e", code="shared-not-open", severity="warning"}', values: '_ _ _ _ 1 stale'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
   - name: "TidingsNoAgents: all of them have gone from the discovery"
     interval: 1m
     input_series:
@@ -36,6 +314,58 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 3m
         exp_samples: []
+  - name: "TidingsAgentDown: it was drained"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1 1 0x30'}
+      - {series: 'tidings_drained{job="tidings", instance="a"}', values: '0 1 stale'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+  - name: "TidingsAgentDown: it was undrained again"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1 1 0x30'}
+      - {series: 'tidings_drained{job="tidings", instance="a"}', values: '1 0 stale'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{labels: '{alertname="TidingsAgentDown"}', value: 1}]
+  - name: "TidingsAgentDown: only its peers have seen the drain"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1 1 0x30'}
+      - {series: 'tidings_drained{job="tidings", instance="a"}', values: '0 0 stale'}
+      - {series: 'tidings_node_info{job="tidings", instance="a", node="web-1"}', values: '1 1 stale'}
+      - {series: 'tidings_member_excused{job="tidings", instance="b", member="web-1"}', values: '_ _ 1x30'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+  - name: "TidingsAgentDown: it is forgotten, and the targets have a label node of their own"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1 1 0x30'}
+      - {series: 'tidings_node_info{job="tidings", instance="a", node="rack-7", exported_node="web-1"}', values: '1 1 stale'}
+      - {series: 'tidings_member_excused{job="tidings", instance="b", member="web-1"}', values: '_x9 1x30'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+  - name: "TidingsAgentDown: it loses power beside a drained one"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1 1 0x30'}
+      - {series: 'up{job="tidings", instance="c"}', values: '1 1 0x30'}
+      - {series: 'tidings_drained{job="tidings", instance="a"}', values: '0 0 stale'}
+      - {series: 'tidings_node_info{job="tidings", instance="a", node="web-1"}', values: '1 1 stale'}
+      - {series: 'tidings_node_info{job="tidings", instance="c", node="web-2"}', values: '1 1 stale'}
+      - {series: 'tidings_member_excused{job="tidings", instance="b", member="web-2"}', values: '_ _ 1x30'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples: [{labels: '{alertname="TidingsAgentDown"}', value: 1}]
   - name: "TidingsGossipStopped: no round for 6 minutes"
     interval: 1m
     input_series:
@@ -76,6 +406,19 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 6m
         exp_samples: []
+  - name: "TidingsViewsDiffer: a rolling restart, of which each scrape catches another part"
+    interval: 15s
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'up{job="tidings", instance="b"}', values: '1x60'}
+      - {series: 'up{job="tidings", instance="c"}', values: '1x60'}
+      - {series: 'tidings_members{job="tidings", instance="a", state="live"}', values: '3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3'}
+      - {series: 'tidings_members{job="tidings", instance="b", state="live"}', values: '3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3'}
+      - {series: 'tidings_members{job="tidings", instance="c", state="live"}', values: '2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
   - name: "TidingsMembersMissing: three agents, each for itself"
     interval: 1m
     input_series:
@@ -101,19 +444,6 @@ tests:
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 8m
-        exp_samples: []
-  - name: "TidingsViewsDiffer: a rolling restart, of which each scrape catches another part"
-    interval: 15s
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'up{job="tidings", instance="b"}', values: '1x60'}
-      - {series: 'up{job="tidings", instance="c"}', values: '1x60'}
-      - {series: 'tidings_members{job="tidings", instance="a", state="live"}', values: '3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3'}
-      - {series: 'tidings_members{job="tidings", instance="b", state="live"}', values: '3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3'}
-      - {series: 'tidings_members{job="tidings", instance="c", state="live"}', values: '2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2 3 3 2'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 9m
         exp_samples: []
   - name: "TidingsMembersMissing: pods that are replaced one after the other, each with a new address"
     interval: 30s
@@ -162,189 +492,6 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: []
-  - name: "TidingsServiceDown: all checks fail"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '3x5 0x4'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="failing"}', values: '0x5 3x4'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsServiceDown"}', value: 1}]
-  - name: "TidingsServiceDown: only an agent that is cut off sees it so"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '3x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="dead"}', values: '0x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="serving"}', values: '0x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="dead"}', values: '3x10'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: []
-  - name: "TidingsServiceLost: one agent has forgotten the members"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_service_lost{job="tidings", instance="a", service="retired"}', values: '1x10'}
-      - {series: 'tidings_service_lost{job="tidings", instance="b", service="retired"}', values: '1x2 0x8'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: []
-  - name: "TidingsServiceLost: unless one agent has forgotten the members, or sees an instance serve"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_service_lost{job="tidings", instance="a", service="orders"}', values: '1x10'}
-      - {series: 'tidings_service_lost{job="tidings", instance="a", service="retired"}', values: '1x10'}
-      - {series: 'tidings_service_lost{job="tidings", instance="b", service="retired"}', values: '1x2 0x8'}
-      - {series: 'tidings_service_lost{job="tidings", instance="a", service="far"}', values: '1x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="b", service="far", state="serving"}', values: '2x10'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsServiceLost"}', value: 1}]
-      - expr: count by (service) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{service="orders"}', value: 1}]
-  - name: "TidingsServiceHeld: all instances are killed"
-    # Values from real agents, with each phase stretched.
-    interval: 1m
-    input_series:
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '2x2 0x8'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="dead"}', values: '0x2 0x8'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="held"}', values: '0x2 2x8'}
-      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="serving"}', values: '2x2 0x8'}
-      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="dead"}', values: '0x2 0x8'}
-      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="held"}', values: '0x2 2x8'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsServiceHeld"}', value: 1}]
-      - expr: count by (service) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{service="orders"}', value: 1}]
-  - name: "TidingsServiceHeld: two leave beside one that serves, and an older agent holds them"
-    # Values from real agents, with each phase stretched.
-    interval: 1m
-    input_series:
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '3x2 1x8'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="dead"}', values: '0x2 0x8'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="held"}', values: '0x2 0x8'}
-      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="serving"}', values: '3x2 1x8'}
-      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="dead"}', values: '0x2 0x8'}
-      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="held"}', values: '0x2 2x8'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: []
-  - name: "TidingsServiceDegraded: one of two is dead, and an agent that has restarted does not know it"
-    # Values from real agents, with each phase stretched.
-    interval: 1m
-    input_series:
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '2x1 1x6 1x2'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="dead"}', values: '0x1 1x6 1x2'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="held"}', values: '0x1 0x6 0x2'}
-      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="serving"}', values: '2x1 1x6 1x2'}
-      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="dead"}', values: '0x1 1x6 0x2'}
-      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="held"}', values: '0x1 0x6 0x2'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsServiceDegraded"}', value: 1}]
-  - name: "TidingsServiceDegraded: two of four are out"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '2x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="failing"}', values: '1x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="dead"}', values: '1x10'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsServiceDegraded"}', value: 1}]
-  - name: "TidingsServiceDegraded: only an instance that is cut off sees it so"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '2x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="dead"}', values: '1x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="serving"}', values: '1x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="dead"}', values: '2x10'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: []
-  - name: "TidingsServiceDegraded: one of four is dead, and one is drained"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '2x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="drained"}', values: '1x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="dead"}', values: '1x10'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: []
-  - name: "TidingsServiceDown: the targets have a label service of their own"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="tidings", exported_service="orders", state="serving"}', values: '0x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="tidings", exported_service="orders", state="failing"}', values: '2x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="tidings", exported_service="users", state="serving"}', values: '3x10'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsServiceDown"}', value: 1}]
-      - expr: count by (service) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{service="orders"}', value: 1}]
-  - name: "TidingsServiceHeld: the targets have a label service of their own"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="tidings", exported_service="orders", state="serving"}', values: '0x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="tidings", exported_service="orders", state="held"}', values: '2x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="tidings", exported_service="users", state="serving"}', values: '3x10'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsServiceHeld"}', value: 1}]
-      - expr: count by (service) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{service="orders"}', value: 1}]
-  - name: "TidingsServiceDegraded: the targets have a label service of their own"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="tidings", exported_service="orders", state="serving"}', values: '1x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="tidings", exported_service="orders", state="dead"}', values: '2x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="tidings", exported_service="users", state="serving"}', values: '3x10'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsServiceDegraded"}', value: 1}]
-      - expr: count by (service) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{service="orders"}', value: 1}]
-  - name: "TidingsServiceHeld: gossip is cut, and only its own host sees it serve"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_service_instances{job="tidings", instance="a", service="orders", state="serving"}', values: '1x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="serving"}', values: '0x10'}
-      - {series: 'tidings_service_instances{job="tidings", instance="b", service="orders", state="held"}', values: '1x10'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: []
   - name: "TidingsMembersHeld: gossip stays blocked"
     interval: 1m
     input_series:
@@ -363,88 +510,58 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: []
-  - name: "TidingsMemberDied: two of three declare a member dead"
+  - name: "TidingsWritesUnconfirmed: nobody has it after 8 minutes"
     interval: 1m
     input_series:
       - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'up{job="tidings", instance="b"}', values: '1x60'}
-      - {series: 'up{job="tidings", instance="c"}', values: '1x60'}
-      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-dead"}', values: '0 0 0 1 1 1 1'}
-      - {series: 'tidings_events_total{job="tidings", instance="b", kind="member-dead"}', values: '0 0 0 1 1 1 1'}
-      - {series: 'tidings_events_total{job="tidings", instance="c", kind="member-dead"}', values: '0x6'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 6m
-        exp_samples: [{labels: '{alertname="TidingsMemberDied"}', value: 1}]
-  - name: "TidingsMemberDied: one of three does"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'up{job="tidings", instance="b"}', values: '1x60'}
-      - {series: 'up{job="tidings", instance="c"}', values: '1x60'}
-      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-dead"}', values: '0 0 0 1 1 1 1'}
-      - {series: 'tidings_events_total{job="tidings", instance="b", kind="member-dead"}', values: '0x6'}
-      - {series: 'tidings_events_total{job="tidings", instance="c", kind="member-dead"}', values: '0x6'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 6m
-        exp_samples: []
-  - name: "TidingsFlapping: six deaths and returns"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-dead"}', values: '0 1 1 2 2 3 3 4 4 5 5 6x14'}
-      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-live"}', values: '0 0 1 1 2 2 3 3 4 4 5 5 6x13'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'up{job="tidings", instance="b"}', values: '1x60'}
-      - {series: 'up{job="tidings", instance="c"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 25m
-        exp_samples: [{labels: '{alertname="TidingsFlapping"}', value: 1}]
-  - name: "TidingsFlapping: six deaths, as in a failure of half a cluster"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-dead"}', values: '0 1 2 3 4 5 6x19'}
-      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-live"}', values: '6x25'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'up{job="tidings", instance="b"}', values: '1x60'}
-      - {series: 'up{job="tidings", instance="c"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 25m
-        exp_samples: []
-  - name: "TidingsRestarts: a member that crashes every other minute"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-restarted"}', values: '0 1 1 2 2 3 3 4 4 5 5'}
+      - {series: 'tidings_write_unconfirmed_seconds{job="tidings", instance="a"}', values: '0 0 30+60x10'}
+      - {series: 'tidings_members{job="tidings", instance="a", state="live"}', values: '3x12'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsRestarts"}', value: 1}]
-  - name: "TidingsRestarts: one crash"
+        exp_samples: [{labels: '{alertname="TidingsWritesUnconfirmed"}', value: 1}]
+  - name: "TidingsWritesUnconfirmed: there is nobody else"
     interval: 1m
     input_series:
       - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-restarted"}', values: '0 1x9'}
+      - {series: 'tidings_write_unconfirmed_seconds{job="tidings", instance="a"}', values: '0 0 30+60x10'}
+      - {series: 'tidings_members{job="tidings", instance="a", state="live"}', values: '1x12'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: []
-  - name: "TidingsRestarts: a rolling restart of ten agents, as each of them saw it"
+  - name: "TidingsEntriesSkipped: entries over a limit"
     interval: 1m
     input_series:
-      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-restarted"}', values: '0 0 2x28'}
-      - {series: 'tidings_events_total{job="tidings", instance="b", kind="member-restarted"}', values: '0 0 1x28'}
-      - {series: 'tidings_events_total{job="tidings", instance="c", kind="member-restarted"}', values: '0 0 2x28'}
-      - {series: 'tidings_events_total{job="tidings", instance="d", kind="member-restarted"}', values: '0 0 3x28'}
-      - {series: 'tidings_events_total{job="tidings", instance="e", kind="member-restarted"}', values: '0 0 1x28'}
-      - {series: 'tidings_events_total{job="tidings", instance="f", kind="member-restarted"}', values: '0 0 0x28'}
-      - {series: 'tidings_events_total{job="tidings", instance="g", kind="member-restarted"}', values: '0 0 4x28'}
-      - {series: 'tidings_events_total{job="tidings", instance="h", kind="member-restarted"}', values: '0 0 0x28'}
-      - {series: 'tidings_events_total{job="tidings", instance="i", kind="member-restarted"}', values: '0 0 2x28'}
-      - {series: 'tidings_events_total{job="tidings", instance="j", kind="member-restarted"}', values: '0 0 3x28'}
       - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_entries_skipped_total{job="tidings", instance="a"}', values: '0 0 0+2x13'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="TidingsEntriesSkipped"}', value: 1}]
+  - name: "TidingsEntriesSkipped: none"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_entries_skipped_total{job="tidings", instance="a"}', values: '0x15'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
+  - name: "TidingsNodesRefused: more nodes than the limit"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_nodes_refused_total{job="tidings", instance="a"}', values: '0 0 0+2x8'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsNodesRefused"}', value: 1}]
+  - name: "TidingsNodesRefused: none"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_nodes_refused_total{job="tidings", instance="a"}', values: '0x10'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
@@ -468,62 +585,6 @@ tests:
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 25m
-        exp_samples: []
-  - name: "TidingsSuspicions: a member that comes back every other minute"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-recovered"}', values: '0 1 1 2 2 3 3 4 4 5 5 6 6 7 7 8x5'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 20m
-        exp_samples: [{labels: '{alertname="TidingsSuspicions"}', value: 1}]
-  - name: "TidingsSuspicions: two that were slow once"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-recovered"}', values: '0 0 0 2x17'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 20m
-        exp_samples: []
-  - name: "TidingsMembersUnreached: a firewall"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_members_unreached{job="tidings", instance="a"}', values: '0 0 2x18'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 20m
-        exp_samples: [{labels: '{alertname="TidingsMembersUnreached"}', value: 1}]
-  - name: "TidingsMembersUnreached: a restart that takes 5 minutes"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_members_unreached{job="tidings", instance="a"}', values: '0 0 1x5 0x13'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 20m
-        exp_samples: []
-  - name: "TidingsWritesUnconfirmed: nobody has it after 8 minutes"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_write_unconfirmed_seconds{job="tidings", instance="a"}', values: '0 0 30+60x10'}
-      - {series: 'tidings_members{job="tidings", instance="a", state="live"}', values: '3x12'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsWritesUnconfirmed"}', value: 1}]
-  - name: "TidingsWritesUnconfirmed: there is nobody else"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_write_unconfirmed_seconds{job="tidings", instance="a"}', values: '0 0 30+60x10'}
-      - {series: 'tidings_members{job="tidings", instance="a", state="live"}', values: '1x12'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
         exp_samples: []
   - name: "TidingsAgentPaused: four pauses"
     interval: 1m
@@ -566,134 +627,6 @@ tests:
     input_series:
       - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
       - {series: 'tidings_busy_seconds{job="tidings", instance="a"}', values: '5 65 0x8'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: []
-  - name: "TidingsExchangesFailing: half of them time out"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="dialled", outcome="completed"}', values: '0+90x20'}
-      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="dialled", outcome="timed-out"}', values: '0+90x20'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 20m
-        exp_samples: [{labels: '{alertname="TidingsExchangesFailing"}', value: 1}]
-  - name: "TidingsExchangesFailing: a tenth of them"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="dialled", outcome="completed"}', values: '0+90x20'}
-      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="dialled", outcome="timed-out"}', values: '0+10x20'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 20m
-        exp_samples: []
-  - name: "TidingsTlsRefused: a certificate that ran out"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="accepted", outcome="tls-refused"}', values: '0x3 0+5x12'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 15m
-        exp_samples: [{labels: '{alertname="TidingsTlsRefused"}', value: 1}]
-  - name: "TidingsTlsRefused: none refused"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="accepted", outcome="tls-refused"}', values: '0x15'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 15m
-        exp_samples: []
-  - name: "TidingsKeyRefused: a peer with another key"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="accepted", outcome="key-refused"}', values: '0x3 0+5x12'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 15m
-        exp_samples: [{labels: '{alertname="TidingsKeyRefused"}', value: 1}]
-  - name: "TidingsKeyRefused: none refused"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="accepted", outcome="key-refused"}', values: '0x15'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 15m
-        exp_samples: []
-  - name: "TidingsCertificateExpiresSoon: in six days"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_certificate_expiry_timestamp_seconds{job="tidings", instance="a"}', values: '518400x15'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 15m
-        exp_samples: [{labels: '{alertname="TidingsCertificateExpiresSoon"}', value: 1}]
-  - name: "TidingsCertificateExpiresSoon: in eight days"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_certificate_expiry_timestamp_seconds{job="tidings", instance="a"}', values: '691200x15'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 15m
-        exp_samples: []
-  - name: "TidingsPacketsRejected: packets of another cluster"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_rejected_packets_total{job="tidings", instance="a", reason="other-cluster"}', values: '0+10x20'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 20m
-        exp_samples: [{labels: '{alertname="TidingsPacketsRejected"}', value: 1}]
-  - name: "TidingsPacketsRejected: a node that reached itself"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_rejected_packets_total{job="tidings", instance="a", reason="own-packet"}', values: '0+1x20'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 20m
-        exp_samples: []
-  - name: "TidingsEntriesSkipped: entries over a limit"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_entries_skipped_total{job="tidings", instance="a"}', values: '0 0 0+2x13'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 15m
-        exp_samples: [{labels: '{alertname="TidingsEntriesSkipped"}', value: 1}]
-  - name: "TidingsEntriesSkipped: none"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_entries_skipped_total{job="tidings", instance="a"}', values: '0x15'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 15m
-        exp_samples: []
-  - name: "TidingsNodesRefused: more nodes than the limit"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_nodes_refused_total{job="tidings", instance="a"}', values: '0 0 0+2x8'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsNodesRefused"}', value: 1}]
-  - name: "TidingsNodesRefused: none"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_nodes_refused_total{job="tidings", instance="a"}', values: '0x10'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
@@ -755,78 +688,6 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
         exp_samples: []
-  - name: "TidingsDataDirFailing: a full disk"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_data_dir_failures_total{job="tidings", instance="a"}', values: '0+6x10'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsDataDirFailing"}', value: 1}]
-  - name: "TidingsDataDirFailing: recovered"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_data_dir_failures_total{job="tidings", instance="a"}', values: '0 6x9'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: []
-  - name: "TidingsReloadFailed: for ten minutes"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_reload_failed{job="tidings", instance="a"}', values: '1x10'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsReloadFailed"}', value: 1}]
-  - name: "TidingsReloadFailed: a minute ago"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_reload_failed{job="tidings", instance="a"}', values: '0x8 1 1'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: []
-  - name: "TidingsDataDirSlow: 5 s a write"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_data_dir_write_seconds{job="tidings", instance="a"}', values: '5x10'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsDataDirSlow"}', value: 1}]
-  - name: "TidingsDataDirSlow: one slow write"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_data_dir_write_seconds{job="tidings", instance="a"}', values: '0x9 5'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: []
-  - name: "TidingsSharedKeysNotOpen: for ten minutes"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_shared_open{job="tidings", instance="a"}', values: '0x10'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsSharedKeysNotOpen"}', value: 1}]
-  - name: "TidingsSharedKeysNotOpen: a restart"
-    interval: 1m
-    input_series:
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-      - {series: 'tidings_shared_open{job="tidings", instance="a"}', values: '1x9 0'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: []
   - name: "TidingsSharedKeysNearLimit: nearly full"
     interval: 1m
     input_series:
@@ -841,62 +702,6 @@ tests:
     input_series:
       - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
       - {series: 'tidings_shared_usage_ratio{job="tidings", instance="a", limit="max_values"}', values: '0.5x10'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: []
-  - name: "TidingsInstancesFailing: a service that flaps"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_problems{job="tidings", instance="a", code="instance-failing", severity="warning"}', values: '0 1 0 1 0 1 0 1 0 1 0'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsInstancesFailing"}', value: 1}]
-  - name: "TidingsInstancesFailing: crashed workers, which two agents list"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_problems{job="tidings", instance="a", code="instance-lapsed", severity="warning"}', values: '1x10'}
-      - {series: 'tidings_problems{job="tidings", instance="b", code="instance-lapsed", severity="warning"}', values: '1x10'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsInstancesFailing"}', value: 1}]
-  - name: "TidingsInstancesFailing: a service that restarts"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_problems{job="tidings", instance="a", code="instance-failing", severity="warning"}', values: '0x7 1 1 0'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: []
-  - name: "TidingsInstancesFailing: the repair of a drained host"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_problems{job="tidings", instance="a", code="instance-failing", severity="warning"}', values: '0x10'}
-      - {series: 'tidings_checks_failing{job="tidings", instance="a"}', values: '1x10'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: []
-  - name: "TidingsCheckImpaired: silent name servers"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_checks_impaired{job="tidings", instance="a", cause="dns"}', values: '0x7 1 1 1'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsCheckImpaired"}', value: 1}]
-  - name: "TidingsCheckImpaired: one slow lookup"
-    interval: 1m
-    input_series:
-      - {series: 'tidings_checks_impaired{job="tidings", instance="a", cause="dns"}', values: '0x9 1'}
-      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
@@ -919,6 +724,24 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: []
+  - name: "TidingsNameRefused: a certificate under the name of another"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_names_refused_total{job="tidings", instance="a"}', values: '0 0 0 1x7'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsNameRefused"}', value: 1}]
+  - name: "TidingsNameRefused: none"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_names_refused_total{job="tidings", instance="a"}', values: '0x10'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
   - name: "TidingsNodeConflict: two of a name for 2 hours"
     interval: 1m
     input_series:
@@ -937,20 +760,239 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: []
-  - name: "TidingsNameRefused: a certificate under the name of another"
+  - name: "TidingsTlsRefused: a certificate that ran out"
     interval: 1m
     input_series:
-      - {series: 'tidings_names_refused_total{job="tidings", instance="a"}', values: '0 0 0 1x7'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="accepted", outcome="tls-refused"}', values: '0x3 0+5x12'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="TidingsTlsRefused"}', value: 1}]
+  - name: "TidingsTlsRefused: none refused"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="accepted", outcome="tls-refused"}', values: '0x15'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
+  - name: "TidingsKeyRefused: a peer with another key"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="accepted", outcome="key-refused"}', values: '0x3 0+5x12'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="TidingsKeyRefused"}', value: 1}]
+  - name: "TidingsKeyRefused: none refused"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="accepted", outcome="key-refused"}', values: '0x15'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
+  - name: "TidingsPacketsRejected: packets of another cluster"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_rejected_packets_total{job="tidings", instance="a", reason="other-cluster"}', values: '0+10x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidingsPacketsRejected"}', value: 1}]
+  - name: "TidingsPacketsRejected: a node that reached itself"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_rejected_packets_total{job="tidings", instance="a", reason="own-packet"}', values: '0+1x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+  - name: "TidingsFlapping: six deaths and returns"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-dead"}', values: '0 1 1 2 2 3 3 4 4 5 5 6x14'}
+      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-live"}', values: '0 0 1 1 2 2 3 3 4 4 5 5 6x13'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'up{job="tidings", instance="b"}', values: '1x60'}
+      - {series: 'up{job="tidings", instance="c"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples: [{labels: '{alertname="TidingsFlapping"}', value: 1}]
+  - name: "TidingsFlapping: six deaths, as in a failure of half a cluster"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-dead"}', values: '0 1 2 3 4 5 6x19'}
+      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-live"}', values: '6x25'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'up{job="tidings", instance="b"}', values: '1x60'}
+      - {series: 'up{job="tidings", instance="c"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples: []
+  - name: "TidingsFlapping: a member that comes back every other minute"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-recovered"}', values: '0 1 1 2 2 3 3 4 4 5 5 6 6 7 7 8x5'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidingsFlapping"}', value: 1}]
+  - name: "TidingsFlapping: two that were slow once"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-recovered"}', values: '0 0 0 2x17'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+  - name: "TidingsFlapping: a list with a history judges that"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="crash-loop", severity="warning"}', values: '0x20'}
+      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-recovered"}', values: '0+1x20'}
+      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-restarted"}', values: '0+1x20'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+  - name: "TidingsFlapping: a list without a history does not"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="member-dead", severity="critical"}', values: '0x20'}
+      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-recovered"}', values: '0+1x20'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidingsFlapping"}', value: 1}]
+  - name: "TidingsRestarts: a member that crashes every other minute"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-restarted"}', values: '0 1 1 2 2 3 3 4 4 5 5'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsRestarts"}', value: 1}]
+  - name: "TidingsRestarts: one crash"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-restarted"}', values: '0 1x9'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+  - name: "TidingsRestarts: a rolling restart of ten agents, as each of them saw it"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_events_total{job="tidings", instance="a", kind="member-restarted"}', values: '0 0 2x28'}
+      - {series: 'tidings_events_total{job="tidings", instance="b", kind="member-restarted"}', values: '0 0 1x28'}
+      - {series: 'tidings_events_total{job="tidings", instance="c", kind="member-restarted"}', values: '0 0 2x28'}
+      - {series: 'tidings_events_total{job="tidings", instance="d", kind="member-restarted"}', values: '0 0 3x28'}
+      - {series: 'tidings_events_total{job="tidings", instance="e", kind="member-restarted"}', values: '0 0 1x28'}
+      - {series: 'tidings_events_total{job="tidings", instance="f", kind="member-restarted"}', values: '0 0 0x28'}
+      - {series: 'tidings_events_total{job="tidings", instance="g", kind="member-restarted"}', values: '0 0 4x28'}
+      - {series: 'tidings_events_total{job="tidings", instance="h", kind="member-restarted"}', values: '0 0 0x28'}
+      - {series: 'tidings_events_total{job="tidings", instance="i", kind="member-restarted"}', values: '0 0 2x28'}
+      - {series: 'tidings_events_total{job="tidings", instance="j", kind="member-restarted"}', values: '0 0 3x28'}
       - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
-        exp_samples: [{labels: '{alertname="TidingsNameRefused"}', value: 1}]
-  - name: "TidingsNameRefused: none"
+        exp_samples: []
+  - name: "TidingsMembersUnreached: a firewall"
     interval: 1m
     input_series:
-      - {series: 'tidings_names_refused_total{job="tidings", instance="a"}', values: '0x10'}
       - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_members_unreached{job="tidings", instance="a"}', values: '0 0 2x18'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidingsMembersUnreached"}', value: 1}]
+  - name: "TidingsMembersUnreached: a restart that takes 5 minutes"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_members_unreached{job="tidings", instance="a"}', values: '0 0 1x5 0x13'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+  - name: "TidingsExchangesFailing: half of them time out"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="dialled", outcome="completed"}', values: '0+90x20'}
+      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="dialled", outcome="timed-out"}', values: '0+90x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidingsExchangesFailing"}', value: 1}]
+  - name: "TidingsExchangesFailing: a tenth of them"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="dialled", outcome="completed"}', values: '0+90x20'}
+      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="dialled", outcome="timed-out"}', values: '0+10x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+  - name: "TidingsCertificateExpiresSoon: in six days"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_certificate_expiry_timestamp_seconds{job="tidings", instance="a"}', values: '518400x15'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="TidingsCertificateExpiresSoon"}', value: 1}]
+  - name: "TidingsCertificateExpiresSoon: in eight days"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_certificate_expiry_timestamp_seconds{job="tidings", instance="a"}', values: '691200x15'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
+  - name: "TidingsCertificateExpiresSoon: the list judges a certificate that is renewed daily"
+    interval: 1m
+    input_series:
+      - {series: 'tidings_problems{job="tidings", instance="a", code="member-dead", severity="critical"}', values: '0x20'}
+      - {series: 'tidings_certificate_expiry_timestamp_seconds{job="tidings", instance="a"}', values: '86400x20'}
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+  - name: "TidingsSharedKeysNotOpen: for ten minutes"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_shared_open{job="tidings", instance="a"}', values: '0x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsSharedKeysNotOpen"}', value: 1}]
+  - name: "TidingsSharedKeysNotOpen: a restart"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_shared_open{job="tidings", instance="a"}', values: '1x9 0'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m

@@ -171,7 +171,7 @@ pub mod internal {
     pub use crate::endpoint::test_network::{Flight, Input};
     pub use crate::node::seeds::founding::{outvoting_seeds, seeks_cluster};
     pub use crate::node::seeds::own_seeds::is_alone_at;
-    pub use crate::state::{ABSENT_KEY, protect_key};
+    pub use crate::state::{ABSENT_KEY, FORGOTTEN_KEY, protect_key};
     pub use crate::status::placement::Candidates;
     pub use crate::transport::datagrams::unheard::INITIAL_TCP_ONLY_TIME;
 

@@ -20,7 +20,9 @@ pub use entry::ENTRY_OVERHEAD;
 pub use json::JsonError;
 pub(crate) use limit::Excess;
 pub use limit::Limit;
-pub use node_state::{ABSENT_KEY, AGENT_KEY, AUTHORITIES_KEY, MAX_AGENT_REPORT_BYTES, NodeState, RESERVED_PREFIX};
+pub use node_state::{
+    ABSENT_KEY, AGENT_KEY, AUTHORITIES_KEY, FORGOTTEN_KEY, MAX_AGENT_REPORT_BYTES, NodeState, RESERVED_PREFIX,
+};
 pub(crate) use node_state::{Applied, KeyChange, LEFT_KEY, MAX_FAREWELL_BYTES};
 pub use own::{Lifetime, SetError};
 pub(crate) use own::{OwnState, Write, check_key, tells_of_health};

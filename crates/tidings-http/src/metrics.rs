@@ -161,6 +161,7 @@ struct Scrape {
     busy_s: f64,
     congested_s: f64,
     name_conflicts: u64,
+    is_drained: bool,
     /// The keys of this node's failing checks, each with the reason.
     failing_checks: Vec<(String, String)>,
     /// The names and phi values of the most suspected members, highest first.
@@ -204,6 +205,7 @@ impl Scrape {
             busy_s: cluster.busy_for().unwrap_or_default().as_secs_f64(),
             congested_s: cluster.congested_for().unwrap_or_default().as_secs_f64(),
             name_conflicts: cluster.conflicts().len() as u64,
+            is_drained: snapshot.get(&snapshot.self_id).is_some_and(keys::is_drained),
             failing_checks: failing_checks(cluster),
             phi,
             phi_threshold: cluster.config().failure_detector.phi_threshold,
@@ -247,6 +249,7 @@ impl Scrape {
     }
 
     fn checks(&self, out: &mut Output<'_>) -> fmt::Result {
+        out.gauge("drained", "1 while this node's whole host is drained, else 0", self.is_drained.into())?;
         out.gauge("checks_failing", "Checks of this agent that fail", self.failing_checks.len() as u64)?;
         let rows = self.failing_checks.iter().map(|(key, reason)| ([("key", &**key), ("reason", &**reason)], 1));
         out.gauges("check_failing", "1 for each check of this agent that fails", rows)

@@ -11,6 +11,7 @@ mod diagnostics;
 mod events;
 mod exchanges;
 mod filter;
+mod forget;
 mod groups;
 mod history;
 mod inbox;

@@ -1,6 +1,6 @@
 //! What `tidings forget` does.
 
-use tidings_driver::{AnyCluster, ForgetError, NodeId};
+use tidings_driver::{AnyCluster, ForgetError, NodeId, WriteError};
 
 use crate::catalogue::Catalogue;
 use crate::history::History;
@@ -29,5 +29,40 @@ pub fn forget(
     match cluster.forget(&id) {
         Err(ForgetError::Unknown { .. }) if was_restored || was_expected => Ok(()),
         result => result,
+    }
+}
+
+/// Why a member was not forgotten everywhere. Nothing has changed.
+#[derive(Debug)]
+pub enum EverywhereError {
+    /// The member is live, or unknown.
+    Member(ForgetError),
+    /// The request does not fit beside this node's keys, or the node is leaving.
+    Key(WriteError),
+}
+
+/// Like [`forget`], and asks all other agents to end the member's alarms and holds. They release no name.
+///
+/// # Errors
+///
+/// Fails as `forget` does, and if the request cannot be published.
+pub fn forget_everywhere(
+    cluster: &AnyCluster,
+    catalogue: Option<&Catalogue>,
+    history: &History,
+    name: &str,
+) -> Result<(), EverywhereError> {
+    let member = cluster.member(name);
+    if let Some(member) = member.as_ref().filter(|member| member.is_live()) {
+        return Err(EverywhereError::Member(ForgetError::Live { node: member.id.clone() }));
+    }
+    if !history.forget_everywhere(cluster, name, member.as_ref()).map_err(EverywhereError::Key)? {
+        let node = NodeId::new(name, 0, cluster.id().gossip_advertise_addr().clone());
+        return Err(EverywhereError::Member(ForgetError::Unknown { node }));
+    }
+
+    match forget(cluster, catalogue, Some(history), name) {
+        Ok(()) | Err(ForgetError::Unknown { .. }) => Ok(()),
+        Err(error) => Err(EverywhereError::Member(error)),
     }
 }

@@ -6,6 +6,6 @@ mod slow_links;
 mod troubles;
 
 pub(crate) use self::checks::{FailingCheck, failing_checks};
-pub use self::report::{Incident, LOCAL_TROUBLES, MAX_NAMED, Peer, Peers, Report};
+pub use self::report::{Incident, LOCAL_TROUBLES, MAX_NAMED, OUT_OF_DESCRIPTORS, Peer, Peers, Report};
 pub use self::slow_links::slow_links;
 pub use self::troubles::{names, reported};

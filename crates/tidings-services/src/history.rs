@@ -5,34 +5,34 @@
 
 mod answer;
 mod cause;
+mod loops;
 mod observer;
 pub(crate) mod present;
 mod record;
+mod requests;
 mod row;
 mod rows;
 mod series;
+mod successors;
 mod survey;
 mod tally;
 #[cfg(test)]
 mod tests;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
-use tidings_driver::{AnyCluster, Member, Runtime};
+use tidings_driver::{AnyCluster, Member, Runtime, WriteError};
 
 pub(crate) use self::answer::groups::{MAX_GAP, MAX_SPAN};
 pub use self::answer::{Answer, Question};
 pub use self::record::Record;
 pub use self::record::stored::Key;
-use self::row::{MINUTE, Millis, in_words, millis};
-use self::series::{Series, last, span, times};
+use self::row::{Millis, millis};
 use crate::catalogue::Catalogue;
+use crate::keys::forgotten::Request;
 use crate::task::Task;
 use crate::warning::Warning;
-
-/// The most members whose crash loops get a notice.
-const MAX_NOTICES: usize = 3;
 
 /// The history of one node. Clones share their state.
 #[derive(Clone)]
@@ -65,15 +65,27 @@ impl History {
         self.record().forget(name, listed.map(observer::run), self.now_ms())
     }
 
+    /// Asks all agents to do so too. Returns whether this node knows of the member.
+    pub(crate) fn forget_everywhere(
+        &self,
+        cluster: &AnyCluster,
+        name: &str,
+        listed: Option<&Member>,
+    ) -> Result<bool, WriteError> {
+        let (mut record, now) = (self.record(), self.now_ms());
+        let Some(run) = listed.map(observer::run).or(record.ended_run(name)) else { return Ok(false) };
+        requests::make(cluster, &mut record, &Request { name: name.to_owned(), run, at_ms: now }, now)?;
+        Ok(true)
+    }
+
     /// Answers `GET /v1/history`.
     pub fn answer(&self, question: &Question) -> Answer {
         question.answer(&self.record(), (self.now)())
     }
 
-    /// Returns the crash loops of the last minutes.
+    /// Returns the notices about members that keep crashing, restarting or dropping out.
     pub fn notices(&self) -> Vec<Warning> {
-        let (record, now) = (self.record(), (self.now)());
-        record.crash_loops(now).take(MAX_NOTICES).map(|rows| crash_loop(&rows, now)).collect()
+        loops::notices(&self.record(), (self.now)())
     }
 
     /// Returns the services that are lost, each with `false` if an operator has accepted that.
@@ -81,22 +93,6 @@ impl History {
         let (record, now) = (self.record(), (self.now)());
         record.losses().filter_map(|(name, loss)| Some((name.to_owned(), loss.alerts(now)?))).collect()
     }
-}
-
-fn crash_loop(rows: Series<'_>, now: Millis) -> Warning {
-    const ADVICE: &str = "read its log, and look for OOM kills in dmesg; 'tidings history' has the times";
-
-    let (name, times, span) = (&rows[0].member, times(rows), span(rows, now));
-    let quiet = now.saturating_sub(last(rows).changed_at());
-    // The loop is over once two more crashes are overdue.
-    if quiet > MINUTE.max(2 * (span / (times - 1).max(1))) {
-        let (span, minutes) = (in_words(span), quiet / MINUTE);
-        let text =
-            format!("{name:.100} was in a crash loop for {span}, {minutes}m ago: {times} restarts without a goodbye");
-        return Warning::new("crash-loop", text, None, ADVICE).about([&**name]);
-    }
-    let text = format!("{name:.100} is in a crash loop: {times} restarts without a goodbye");
-    Warning::new("crash-loop", text, Duration::from_millis(span.saturating_add(quiet)), ADVICE).about([&**name])
 }
 
 fn wall_clock<R: Runtime>() -> Millis {

@@ -2,6 +2,8 @@
 
 pub(crate) mod absent;
 mod doubts;
+#[cfg(feature = "history")]
+pub(crate) mod forgotten;
 pub(crate) mod offers;
 mod target;
 

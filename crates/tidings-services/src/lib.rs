@@ -98,14 +98,14 @@ pub mod internal {
     #[cfg(feature = "history")]
     pub mod health {
         pub use crate::health::{
-            Incident, LOCAL_TROUBLES, MAX_NAMED, Peer, Peers, Report, names, reported, slow_links,
+            Incident, LOCAL_TROUBLES, MAX_NAMED, OUT_OF_DESCRIPTORS, Peer, Peers, Report, names, reported, slow_links,
         };
     }
 
     /// What is wrong now.
     #[cfg(feature = "history")]
     pub mod problems {
-        pub use crate::forget::forget;
+        pub use crate::forget::{EverywhereError, forget, forget_everywhere};
         pub use crate::problems::{
             COMMON_KINDS, Line, OutageLog, Problem, Problems, Severity, Sources, Verdict, is_command, why_in_state,
             with_flags,

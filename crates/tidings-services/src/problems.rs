@@ -5,6 +5,7 @@
 //! not problems.
 
 mod advice;
+mod causes;
 mod crowds;
 mod earlier;
 mod members;
@@ -17,7 +18,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tidings_driver::{Seed, Snapshot};
+use tidings_driver::{AnyCluster, Liveness, Seed, Snapshot};
 
 pub use self::advice::{is_command, with_flags};
 pub use self::members::why_in_state;
@@ -73,6 +74,8 @@ pub enum Verdict {
 pub struct Sources<'a> {
     /// All members.
     pub snapshot: &'a Snapshot,
+    /// Without it, the advice does not follow the node's latest exchanges.
+    pub cluster: Option<&'a AnyCluster>,
     /// The node's seeds.
     pub seeds: &'a [Seed],
     /// Whether the node was synced, and not leaving, before the snapshot was taken.
@@ -99,6 +102,7 @@ impl Problems {
         notices.extend(reported(&snapshot, now_ms / 1_000));
         Problems::of(Sources {
             snapshot: &snapshot,
+            cluster: Some(catalogue.cluster()),
             seeds: &catalogue.cluster().seeds(),
             is_current,
             catalogue: Some(catalogue),
@@ -111,7 +115,8 @@ impl Problems {
     /// Lists the problems that `sources` show.
     #[must_use]
     pub fn of(sources: Sources<'_>) -> Problems {
-        let Sources { snapshot, seeds, is_current, catalogue, history, notices, now_ms } = sources;
+        let Sources { snapshot, cluster, seeds, is_current, catalogue, history, notices, now_ms } = sources;
+        let listed = snapshot.members.len();
         let snapshot = &*history.map_or(Cow::Borrowed(snapshot), |history| history.without_excused(snapshot));
         let ongoing = history.and_then(History::ongoing);
         let is_current = is_current && (history.is_none() || ongoing.is_some());
@@ -131,19 +136,26 @@ impl Problems {
         present.extend(members::problems(snapshot, &ongoing, &checks, now_ms));
 
         let mut earlier = Vec::new();
+        let has_excused = snapshot.members.len() < listed;
         let circumstances = Circumstances { snapshot, seeds, ongoing: &ongoing, now_ms };
         for notice in notices {
             match notice.code {
                 // The list already has these two in more detail.
                 "check-failing" => {}
                 "members-held" if has_outage => {}
+                // The node still counts the members that it lists although nobody expects them back.
+                "isolated" if has_excused && snapshot.members.iter().all(|it| it.liveness != Liveness::Dead) => {}
                 "was-isolated" | "was-paused" | "crash-loop" if notice.since.is_none() => earlier.push(notice.text),
                 _ => present.push(circumstances.problem(notice)),
             }
         }
         earlier.extend(earlier::sentences(&ongoing, snapshot, now_ms));
 
+        causes::advise(&mut present, snapshot, cluster);
         for problem in &mut present {
+            if history.is_none() {
+                problem.advice = advice::for_one_node(&problem.advice);
+            }
             if matches!(&*problem.code, "busy" | "member-busy")
                 && problem.at_ms > Some(before(now_ms, BRIEF_STARVATION))
             {

@@ -138,7 +138,8 @@ async fn run_node(
     let leave = Arc::new(Notify::new());
     let api = api(&cluster, settings, &shared_keys, reconfigurer, dns.clone(), Arc::clone(&leave));
     let (restored_history, stored_history) = oneshot::channel();
-    let api = api.stored_history(stored_history).build();
+    let descriptors = Arc::<open_files::Descriptors>::default();
+    let api = api.diagnostics(descriptors.clone()).stored_history(stored_history).build();
     let mut beside = JoinSet::new();
     beside.spawn(Arc::clone(&registrations).keep_expiring::<Tokio>());
     beside.spawn(monitor.follow_rounds(registrations));
@@ -157,7 +158,7 @@ async fn run_node(
         tell_port(&cluster, &api, http.address);
     }
     beside.spawn(service::keep_alive(cluster.clone(), api.clone()));
-    beside.spawn(report::publish(cluster.clone(), vec![writer.clone(), failures.clone()]));
+    beside.spawn(report::publish(cluster.clone(), vec![writer.clone(), failures.clone(), descriptors]));
     beside.spawn(outages::log(api.clone()));
     beside.spawn(slow_links::log(cluster.clone()));
     beside.spawn(Arc::clone(&writer).keep_stored());

@@ -82,7 +82,7 @@ async fn carry_out(command: AgentCommand) -> Result<ExitCode, CommandError> {
         AgentCommand::Listen(args) => listen::listen(&args).await,
         AgentCommand::Views(args) => views::views(&args).await,
         AgentCommand::Join { address, api } => join::join(&address, &api).await,
-        AgentCommand::Forget { node, api } => members::forget(&node, &api).await,
+        AgentCommand::Forget { node, everywhere, api } => members::forget(&node, everywhere, &api).await,
         AgentCommand::Reload { settings, force, api } => reload::reload(settings, force, &api).await,
         AgentCommand::Leave(api) => order(&api, "/v1/leave", "the agent is leaving the cluster and will stop").await,
     };

@@ -41,7 +41,7 @@ pub(crate) fn scrape(program: &Path, folder: &Path) -> Result<()> {
     ];
     let data_dir = format!("--data-dir={}", folder.join("one").display());
     let one = agent(program, "one", &[&token_file[..], &[&data_dir, "--shared"]].concat())?;
-    let drained = ["--set=service.orders=10.0.0.5:8080", "--set=mode=maintenance"];
+    let drained = ["--set=service.orders=10.0.0.5:8080", "--set=agent.drain.orders/*=deploy"];
     let two = agent(program, "two", &[&token_file[..], &drained, &["--seed", one.address()?]].concat())?;
     check_metrics(folder, one.http()?)?;
     let (_prometheus, url) = start(folder, &token, &[one.http()?, two.http()?])?;

@@ -27,6 +27,9 @@ pub const AGENT_KEY: &str = "tidings.agent";
 /// The key with a member's lapsed and starting instances. It is written like any other, but yields its room.
 pub const ABSENT_KEY: &str = "agent.absent";
 
+/// The key with the ended members that an agent asks all others to forget. It yields its room too.
+pub const FORGOTTEN_KEY: &str = "agent.forgotten";
+
 /// The maximum length of the value of [`AGENT_KEY`], in bytes.
 pub const MAX_AGENT_REPORT_BYTES: usize = 256;
 

@@ -9,7 +9,9 @@ use core::fmt;
 use core::time::Duration;
 
 use super::entry::{ENTRY_OVERHEAD, Entry, entry_bytes};
-use super::node_state::{ABSENT_KEY, AGENT_KEY, AUTHORITIES_KEY, KeyChange, LEFT_KEY, NodeState, RESERVED_PREFIX};
+use super::node_state::{
+    ABSENT_KEY, AGENT_KEY, AUTHORITIES_KEY, FORGOTTEN_KEY, KeyChange, LEFT_KEY, NodeState, RESERVED_PREFIX,
+};
 use super::value::ValueStatus;
 use crate::basics::map_names::{MARKER_KEY, WRITE_PREFIX, is_map_key, parse_marker};
 use crate::basics::time::{Instant, Timers};
@@ -507,7 +509,8 @@ impl OwnState {
             groups.push(self.state.keys_with_prefix(WRITE_PREFIX).cloned().collect());
         }
 
-        for reserved in [AGENT_KEY, ABSENT_KEY, AUTHORITIES_KEY].into_iter().take_while(|reserved| *reserved != key) {
+        let yielding = [FORGOTTEN_KEY, AGENT_KEY, ABSENT_KEY, AUTHORITIES_KEY];
+        for reserved in yielding.into_iter().take_while(|reserved| *reserved != key) {
             groups.push(Vec::from_iter(self.state.get_versioned(reserved).map(|_| Arc::from(reserved))));
         }
         groups.retain(|group| !group.is_empty());

@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tidings_core::Member;
-use tidings_core::Outcome;
 use tidings_core::internal::seeks_cluster;
+use tidings_core::{Member, NodeId, Outcome};
 
 use super::WriteError;
 use crate::cluster::Cluster;
@@ -35,6 +34,18 @@ pub fn tcp_failure<R>(cluster: &Cluster<R>, name: &str) -> Option<Outcome> {
 #[must_use]
 pub fn lacking_first_keys<R>(cluster: &Cluster<R>) -> BTreeSet<String> {
     cluster.shared().read_liveness(|node, liveness, now| liveness.lacking_first_keys(node, now))
+}
+
+/// Like [`Cluster::forget`], but releases no name for another certificate. The core does both at once, so a member with a
+/// certificate stays listed, and only its holds end. Does nothing to a live member.
+pub fn dismiss<R>(cluster: &Cluster<R>, id: &NodeId) {
+    if id.tls_name().is_none() {
+        let _ = cluster.forget(id);
+        return;
+    }
+    let shared = cluster.shared();
+    shared.read_liveness(|_, liveness, _| liveness.drop_ended(id.name()));
+    shared.bus.observers.mark_everyone();
 }
 
 /// Like `group(condition).keys(keys).ignore_other_keys().hold(hold)`, for a condition that requires one of the

@@ -152,6 +152,13 @@ impl LivenessHistory {
         self.records.get(name).map(|record| &record.timeline)
     }
 
+    /// Drops the past of a member that has ended, so that no group holds it.
+    pub(crate) fn drop_ended(&mut self, name: &str) {
+        if self.of(name).is_some_and(|timeline| timeline.absence().is_some()) {
+            self.records.swap_remove(name);
+        }
+    }
+
     /// Returns the process before a member's latest restart, if this node saw it go.
     pub(crate) fn former(&self, name: &str) -> Option<&Arc<Member>> {
         let record = self.records.get(name)?;

@@ -9,7 +9,7 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, StatusCode, Version, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Version, header};
 use axum::middleware::{self, Next};
 use axum::response::Response;
 use futures_lite::{StreamExt, future, stream};
@@ -105,15 +105,22 @@ pub(super) async fn guard(access: &Access, name: &str, request: Request, next: N
         return Err(Problem::new(StatusCode::FORBIDDEN, "read-only", detail));
     }
 
-    if access.source.is_none() {
-        return Ok(next.run(request).await);
-    }
+    let is_read_token = !has_token && shown(&tokens.read_only, request.headers()) == Some(true);
     let headers = request.headers().clone();
     let needs_full = needs_full_token(&request);
+    let mut response = next.run(request).await;
+    if is_read_token {
+        // `tidings status` must not print commands with this token.
+        response.headers_mut().insert("tidings-token", HeaderValue::from_static("read-only"));
+    }
+
+    if access.source.is_none() {
+        return Ok(response);
+    }
     let is_allowed = move |tokens: &AcceptedTokens| {
         if needs_full { shown(&tokens.full, &headers) == Some(true) } else { tokens.is_shown(&headers) }
     };
-    Ok(until_revoked(next.run(request).await, access.tokens.subscribe(), is_allowed))
+    Ok(until_revoked(response, access.tokens.subscribe(), is_allowed))
 }
 
 fn needs_full_token(request: &Request) -> bool {

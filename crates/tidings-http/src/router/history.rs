@@ -13,6 +13,9 @@ use super::diagnostics::Diagnostics;
 use super::problem::Problem;
 use crate::metrics::output::Output;
 
+/// The most series of `tidings_member_excused`.
+const MAX_EXCUSED: usize = 100;
+
 pub(super) fn routes(state: History) -> Router {
     Router::new().route("/v1/history", get(history)).with_state(state)
 }
@@ -33,6 +36,14 @@ impl Diagnostics for History {
     fn metrics(&self, out: &mut Output<'_>) -> fmt::Result {
         let losses = self.losses();
         let rows = losses.iter().map(|(name, alerts)| ([("service", &**name)], u64::from(*alerts)));
-        out.gauges("service_lost", "1 if a service has vanished with its last members, 0 once they are forgotten", rows)
+        out.gauges(
+            "service_lost",
+            "1 if a service has vanished with its last members, 0 once they are forgotten",
+            rows,
+        )?;
+
+        let excused = self.excused();
+        let rows = excused.iter().take(MAX_EXCUSED).map(|name| ([("member", &**name)], 1));
+        out.gauges("member_excused", "1 for each member that is away, and was drained or has been forgotten", rows)
     }
 }

@@ -10,8 +10,7 @@ use axum::routing::{MethodRouter, any_service, get, post, put};
 use axum::{Json, Router};
 use serde_json::json;
 use tidings_driver::internal::may_have_outdated_key;
-use tidings_services::internal::problems;
-use tidings_tokio::{ForgetError, SeedState};
+use tidings_tokio::SeedState;
 
 use super::api::{ClusterApi, ReloadRequest};
 use super::choice::Choice;
@@ -19,7 +18,7 @@ use super::path::OwnPath;
 use super::problem::{MAX_BODY_BYTES, Problem};
 use super::value::ValueJson;
 use super::view::View;
-use super::{exchanges, join, json, keys, messages, owners, scrape, shared, stats, stream, targets, views};
+use super::{exchanges, forget, join, json, keys, messages, owners, scrape, shared, stats, stream, targets, views};
 
 /// Builds the routes for `/v1/*`, `/healthz`, `/readyz` and `/metrics`.
 ///
@@ -37,7 +36,7 @@ pub(super) fn routes(api: ClusterApi) -> Router {
         .route("/v1/nodes/{name}/keys", get(node_keys))
         .route("/v1/nodes/{name}/keys/", get(node_key))
         .route("/v1/nodes/{name}/keys/{*key}", get(node_key))
-        .route("/v1/nodes/{name}/forget", post(forget))
+        .route("/v1/nodes/{name}/forget", post(forget::forget))
         .route("/v1/keys", get(keys::all))
         .route("/v1/keys/", own_key.clone())
         .route("/v1/keys/{*key}", own_key)
@@ -100,21 +99,6 @@ async fn node_key(State(api): State<ClusterApi>, OwnPath([name, key]): OwnPath<2
                 Problem::new(StatusCode::NOT_FOUND, "unknown-key", format!("member {name:?} has no key {key:?}"));
             Err(problem.hint("GET /v1/nodes/{name}/keys lists its keys"))
         }
-    }
-}
-
-/// Forgets a node that is not live. Also releases a name that is still bound to a certificate after its node is gone.
-async fn forget(State(api): State<ClusterApi>, OwnPath([name]): OwnPath<1>) -> Result<Response, Problem> {
-    match problems::forget(&api.cluster, api.catalogue.as_ref(), api.history.as_ref(), &name) {
-        Ok(()) => {
-            // The caller's next request must not find the member held.
-            api.catch_up().await;
-            Ok(Json(json!({})).into_response())
-        }
-        Err(error @ ForgetError::Live { .. }) => {
-            Err(Problem::new(StatusCode::CONFLICT, "still-live", error.to_string()))
-        }
-        Err(_) => Err(Problem::unknown_node(&name)),
     }
 }
 

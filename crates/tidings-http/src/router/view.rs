@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use tidings_services::internal::health::{Report, reported};
 use tidings_services::internal::keys::{self, drain_reason};
-use tidings_services::internal::problems::{COMMON_KINDS, Problems, Sources, why_in_state};
+use tidings_services::internal::problems::{COMMON_KINDS, Problem, Problems, Severity, Sources, why_in_state};
 use tidings_services::internal::{Warning, now_ms};
 use tidings_tokio::{Liveness, Member, Seed, Snapshot};
 
@@ -16,6 +16,8 @@ use crate::metrics::output::Output;
 
 /// Maximum number of failing checks that are named for one member.
 const MOST_CHECKS: usize = 3;
+/// The most series of `tidings_service_problems`. Members choose the names of services.
+const MAX_SERVICE_SERIES: usize = 100;
 
 /// One node's view of the cluster, with its seeds, warnings and notices.
 pub(crate) struct View {
@@ -61,6 +63,7 @@ impl View {
     pub(crate) fn problems(&self, api: &ClusterApi) -> Problems {
         Problems::of(Sources {
             snapshot: &self.snapshot,
+            cluster: Some(&api.cluster),
             seeds: &self.seeds,
             is_current: self.is_synced && !api.is_leaving(),
             catalogue: api.catalogue.as_ref(),
@@ -75,11 +78,38 @@ impl View {
 pub(super) fn problem_metrics(api: &ClusterApi, out: &mut Output<'_>) -> fmt::Result {
     let problems = View::of(api).problems(api).present;
     let mut counts = BTreeMap::from(COMMON_KINDS.map(|kind| (kind, 0)));
+    if api.history.is_some() {
+        // This series tells the alerts that the list can see trouble that recurs.
+        counts.insert(("crash-loop", Severity::Warning), 0);
+    }
     for problem in &problems {
         *counts.entry((&problem.code, problem.severity)).or_default() += 1;
     }
 
     let rows =
         counts.into_iter().map(|((code, severity), count)| ([("code", code), ("severity", severity.name())], count));
-    out.gauges("problems", "Entries in the list of 'tidings status'; one may cover several members or instances", rows)
+    out.gauges(
+        "problems",
+        "Entries in the list of 'tidings status'; one may cover several members or instances",
+        rows,
+    )?;
+
+    if api.catalogue.is_some() {
+        service_problem_metrics(&problems, out)?;
+    }
+    Ok(())
+}
+
+/// Counts the entries about each service. `problems` has the worst first.
+fn service_problem_metrics(problems: &[Problem], out: &mut Output<'_>) -> fmt::Result {
+    let mut counts = BTreeMap::<_, u64>::new();
+    for problem in problems.iter().filter(|problem| problem.counts()) {
+        let Some(service) = &problem.service else { continue };
+        let labels = [("service", &**service), ("code", &*problem.code), ("severity", problem.severity.name())];
+        if counts.len() < MAX_SERVICE_SERIES || counts.contains_key(&labels) {
+            *counts.entry(labels).or_default() += 1;
+        }
+    }
+    let help = format!("The {MAX_SERVICE_SERIES} worst kinds of entries about services, without notes");
+    out.gauges("service_problems", &help, counts)
 }

@@ -15,7 +15,10 @@ use tidings_driver::{Member, Outcome};
 pub const MAX_NAMED: usize = 3;
 
 /// The codes of the notices about its own host that an agent passes on.
-pub const LOCAL_TROUBLES: [&str; 3] = ["data-dir-failing", "data-dir-slow", "reload-failed"];
+pub const LOCAL_TROUBLES: [&str; 4] = ["data-dir-failing", "data-dir-slow", "reload-failed", OUT_OF_DESCRIPTORS];
+
+/// The code of the notice that an agent cannot open a file or a socket.
+pub const OUT_OF_DESCRIPTORS: &str = "no-descriptors";
 
 /// The maximum length of a version, a run or a host.
 const MAX_TOKEN_BYTES: usize = 64;
@@ -73,7 +76,7 @@ pub struct Peer {
     pub id: String,
     /// How dials to it fail.
     pub failure: Option<Outcome>,
-    /// Whether its packets arrive nevertheless.
+    /// Whether its packets arrive nevertheless. For a host, whether other handshakes with it succeed.
     pub is_heard: bool,
 }
 

@@ -61,8 +61,8 @@ pub fn slow_links<R>(cluster: &Cluster<R>, now: Instant) -> Option<Warning> {
         ),
         since: None,
         members: None,
-        advice: "set preset to wan on all members; if they have it, raise detection.probe_timeout and \
-                 detection.suspicion_time",
+        advice: "check whether a link is full; if not, set preset to wan on all members, or if they have it, raise \
+                 detection.probe_timeout and detection.suspicion_time",
     })
 }
 

@@ -2,7 +2,8 @@
 
 mod links;
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tidings_driver::core::AGENT_KEY;
@@ -49,6 +50,7 @@ pub fn reported(snapshot: &Snapshot, now: u64) -> Vec<Warning> {
 
     let kinds = [
         wrong_keys(snapshot, &reporters, now),
+        failing_handshakes(snapshot, &reporters, now),
         links::unreachable(&reporters, now),
         links::without_udp(&reporters, now),
         local_troubles(snapshot, &reporters, now),
@@ -72,15 +74,49 @@ fn shortened(mut warnings: Vec<Warning>) -> Vec<Warning> {
     warnings
 }
 
-/// Returns a warning for each host whose key is refused.
-fn wrong_keys(snapshot: &Snapshot, reporters: &[Reporter<'_>], now: u64) -> Vec<Warning> {
+/// Returns the hosts with which handshakes fail for the key, each with the members that say so: either those whose hosts
+/// `also_answer`, or the others.
+fn refused_hosts<'a>(reporters: &'a [Reporter<'a>], also_answer: bool, now: u64) -> BTreeMap<&'a str, Affected<'a>> {
     let mut hosts: BTreeMap<&str, Affected<'_>> = BTreeMap::new();
     for Reporter { member, report } in reporters {
         let Some(peers) = &report.wrong_key else { continue };
-        for peer in &peers.named {
+        for peer in peers.named.iter().filter(|peer| peer.is_heard == also_answer) {
             hosts.entry(&peer.id).or_default().add(member, elapsed(peers.since, now));
         }
     }
+    hosts
+}
+
+/// Returns a warning for each host with which only some handshakes fail. A damaged packet looks like a wrong key to both
+/// ends, so the host with the most witnesses comes first, and covers its own complaints about them.
+fn failing_handshakes(snapshot: &Snapshot, reporters: &[Reporter<'_>], now: u64) -> Vec<Warning> {
+    const ADVICE: &str = "look for damaged packets, or for a second process there with another key";
+
+    let mut hosts = Vec::from_iter(refused_hosts(reporters, true, now));
+    hosts.sort_by_key(|(_, witnesses)| Reverse(witnesses.members.len()));
+
+    let mut covered = BTreeSet::new();
+    let mut warnings = Vec::new();
+    for (host, mut witnesses) in hosts {
+        witnesses.members.retain(|member| !covered.contains(member.address().host()));
+        if witnesses.members.is_empty() {
+            continue;
+        }
+        covered.insert(host);
+
+        let owners = Vec::from_iter(snapshot.live().filter(|member| member.address().host() == host));
+        let culprit = if owners.is_empty() { host.to_owned() } else { format!("{} at {host}", names(&owners, false)) };
+        let witness_names = names(&witnesses.members, false);
+        let text = format!("some handshakes of {witness_names} with {culprit} fail, although others succeed");
+        let warning = Warning::new("handshakes-failing", text, witnesses.longest, ADVICE);
+        warnings.push(warning.about(owners.into_iter().map(Member::name)));
+    }
+    warnings
+}
+
+/// Returns a warning for each host whose key is refused.
+fn wrong_keys(snapshot: &Snapshot, reporters: &[Reporter<'_>], now: u64) -> Vec<Warning> {
+    let hosts = refused_hosts(reporters, false, now);
 
     let mut ended: BTreeMap<&str, Vec<&Member>> = BTreeMap::new();
     for member in snapshot.members.iter().filter(|member| !member.is_live()) {
@@ -187,6 +223,11 @@ const LOCAL_WORDINGS: [Wording; LOCAL_TROUBLES.len()] = [
         code: "member-reload-failed",
         what: "the last reload failed",
         advice: "'tidings status' on that host shows the cause",
+    },
+    Wording {
+        code: "member-no-descriptors",
+        what: "the agent has no file descriptors left",
+        advice: "raise its limit on open files (ulimit -n, or LimitNOFILE), or find what uses them up",
     },
 ];
 

@@ -9,16 +9,17 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use futures_lite::future::yield_now;
-use tidings_driver::internal::pooled;
+use tidings_driver::internal::{dismiss, pooled};
 use tidings_driver::{
     AnyCluster, Event, EventKind, Evidence, Lagged, Liveness, Member, NodeId, Outcome, Runtime, Seed, Subscription,
 };
 
 use super::cause::Cause;
 use super::record::{Record, Sighting};
+use super::requests::Requests;
 use super::row::{Millis, SECOND, millis};
 use super::survey::Survey;
-use super::{lock, wall_clock};
+use super::{lock, successors, wall_clock};
 use crate::catalogue::Catalogue;
 use crate::health::report::Report;
 use crate::keys::{MODE_KEY, Role, SERVICE_PREFIX, classify, is_drained, only_drained_are_missing};
@@ -59,6 +60,7 @@ pub(super) async fn observe<R: Runtime>(
         clocks: (R::now(), wall_clock::<R>()),
         suspects: BTreeMap::new(),
         to_forget,
+        requests: Requests::default(),
         is_isolated: false,
         needs_look: true,
         has_key_changed: false,
@@ -94,8 +96,9 @@ struct Observer<R: Runtime> {
     clocks: (Instant, Millis),
     /// How and when each suspect went away, in case it is replaced before the verdict.
     suspects: BTreeMap<String, (Cause, Millis)>,
-    /// The runs of the members that were forgotten before this node's start, and that it has not listed since.
+    /// The runs of the members that the record has forgotten, and that the node may list or fetch.
     to_forget: BTreeMap<String, u64>,
+    requests: Requests,
     is_isolated: bool,
     needs_look: bool,
     has_key_changed: bool,
@@ -191,7 +194,11 @@ impl<R: Runtime> Observer<R> {
                 return;
             }
         };
-        self.suspects.remove(node.name());
+        if let Some((_, from)) = self.suspects.remove(node.name())
+            && matches!(kind, EventKind::NodeRecovered { .. })
+        {
+            lock(&self.record).note_dropout(node.name(), from, now);
+        }
         self.needs_look = true;
 
         let seen = match self.member(node) {
@@ -217,8 +224,11 @@ impl<R: Runtime> Observer<R> {
     async fn tick(&mut self) {
         let now = self.now();
         lock(&self.record).note_watching(now);
-        self.forget_again();
-        let is_isolated = self.cluster.reachable_ratio() < 0.5 && !only_drained_are_missing(&self.cluster.snapshot());
+        self.drop_forgotten(now);
+        let is_isolated = self.cluster.reachable_ratio() < 0.5 && {
+            let snapshot = self.cluster.snapshot();
+            !only_drained_are_missing(&lock(&self.record).without_excused(&snapshot))
+        };
         match (std::mem::replace(&mut self.is_isolated, is_isolated), is_isolated) {
             (false, true) => lock(&self.record).note_isolation(now),
             (true, false) => lock(&self.record).end_own_absence(now),
@@ -246,15 +256,19 @@ impl<R: Runtime> Observer<R> {
         self.awaits_report = lock(&self.record).read_reports(report_of, now);
     }
 
-    /// Drops the members that an operator had made this node forget before it restarted, and that it has fetched since.
+    /// Drops the forgotten members that the node lists: it has fetched them since its restart, or another agent has asked.
     /// It drops each only once, since a member that returns may be listed as dead at first.
-    fn forget_again(&mut self) {
+    fn drop_forgotten(&mut self, now: Millis) {
         self.to_forget.retain(|name, forgotten_run| {
             let Some(member) = self.cluster.member(name) else { return true };
-            if run(&member) == *forgotten_run && lock(&self.record).forgotten().any(|(forgotten, _)| forgotten == name)
-            {
-                // This fails if the member has returned.
-                let _ = self.cluster.forget(&member.id);
+            let mut record = lock(&self.record);
+            note_if_outlived(&mut record, &member, now);
+            let is_forgotten = run(&member) == *forgotten_run && record.is_forgotten(name);
+            drop(record);
+
+            if is_forgotten {
+                dismiss(&self.cluster, &member.id);
+                self.needs_look = true;
             }
             false
         });
@@ -289,7 +303,16 @@ impl<R: Runtime> Observer<R> {
 
         let now = self.now();
         let members = Vec::from_iter(snapshot.members.iter().map(|member| sighting(member, now)));
-        self.needs_look |= lock(&self.record).look(&members, survey, now);
+        let mut record = lock(&self.record);
+        snapshot.members.iter().for_each(|member| note_if_outlived(&mut record, member, now));
+        let followed = self.requests.review(&self.cluster, self.catalogue.as_ref(), &snapshot, &mut record, now);
+        self.needs_look |= record.look(&members, survey, now) || self.requests.is_waiting() || !followed.is_empty();
+        successors::review(&snapshot, &mut record, now);
+        self.to_forget.extend(followed);
+        self.to_forget.retain(|name, _| record.is_forgotten(name));
+        drop(record);
+        self.drop_forgotten(now);
+
         let is_known =
             |seed: &Seed| seed.answered.is_some() || snapshot.members.iter().any(|it| *it.address() == seed.address);
         let seeds = self.cluster.seeds().iter().map(|seed| (seed.address.to_string(), is_known(seed))).collect();
@@ -319,6 +342,18 @@ fn sighting(member: &Member, now: Millis) -> Sighting {
         has_keys: member.state.max_version() > 0,
         zone: member.get(ZONE_KEY).map(|zone| format!("{zone:.MAX_ZONE_CHARS$}").into()),
         is_drained: is_drained(member),
+    }
+}
+
+/// Returns when a member was last alive, according to all nodes. aiocluster nodes do not pass that on.
+pub(super) fn last_sign_of_life(member: &Member, now: Millis) -> Option<Millis> {
+    member.run.and(member.silent_for).map(|silence| now.saturating_sub(millis(silence)))
+}
+
+/// Makes the death of a forgotten member count if it has run since. One that has left may still talk after its goodbye.
+fn note_if_outlived(record: &mut Record, member: &Member, now: Millis) {
+    if let Some(at) = last_sign_of_life(member, now).filter(|_| member.liveness == Liveness::Dead) {
+        record.note_sign_of_life(member.name(), at);
     }
 }
 

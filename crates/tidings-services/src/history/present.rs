@@ -123,21 +123,18 @@ impl History {
         Some(ongoing)
     }
 
-    /// Leaves out the excused members that the node has just fetched again, and that look like any dead one: the forgotten
-    /// until the observer drops them, and the drained until their keys arrive.
+    /// See [`Record::without_excused`].
     pub(crate) fn without_excused<'a>(&self, snapshot: &'a Snapshot) -> Cow<'a, Snapshot> {
-        let record = self.record();
-        let keyless = snapshot.members.iter().filter(|member| !member.is_live() && member.state.max_version() == 0);
-        let ends = keyless.filter_map(|member| record.member_rows.open((member.name(), None)));
-        let drained = ends.filter(|(_, end)| end.why.as_deref() == Some(WAS_DRAINED));
+        self.record().without_excused(snapshot)
+    }
 
-        let mut rest = Cow::Borrowed(snapshot);
-        for (name, excused_run) in record.forgotten().chain(drained.map(|(_, end)| (&*end.member, end.run))) {
-            if snapshot.member(name).is_some_and(|member| !member.is_live() && run(member) == excused_run) {
-                rest.to_mut().members.retain(|member| member.name() != name);
-            }
-        }
-        rest
+    /// Returns the members whose present absence was announced by a drain, or accepted by an operator. The latest come first.
+    pub fn excused(&self) -> Vec<String> {
+        let (record, now) = (self.record(), self.now_ms());
+        let absences = record.member_rows.iter().rev().map(|(_, row)| row).filter(|row| row.is_open());
+        let excused =
+            absences.filter(|row| row.why.as_deref() == Some(WAS_DRAINED) || record.is_forgotten(&row.member));
+        excused.filter(|row| !row.has_expired(now)).map(|row| row.member.to_string()).collect()
     }
 
     /// Returns just the names in [`Ongoing::outages`], which is cheap enough to do each second.
@@ -147,6 +144,29 @@ impl History {
             return None;
         }
         Some(outages(&record, self.now_ms()).into_keys().collect())
+    }
+}
+
+impl Record {
+    /// Leaves out the excused members that the node lists like any dead one: the forgotten and the replaced, and the drained
+    /// that it has fetched again, until their keys arrive.
+    pub(super) fn without_excused<'a>(&self, snapshot: &'a Snapshot) -> Cow<'a, Snapshot> {
+        let keyless = snapshot.members.iter().filter(|member| !member.is_live() && member.state.max_version() == 0);
+        let ends = keyless.filter_map(|member| self.member_rows.open((member.name(), None)));
+        let drained = ends.filter(|(_, end)| end.why.as_deref() == Some(WAS_DRAINED));
+
+        let mut excused = BTreeSet::new();
+        for (name, excused_run) in self.unexpected().chain(drained.map(|(_, end)| (&*end.member, end.run))) {
+            if snapshot.member(name).is_some_and(|member| !member.is_live() && run(member) == excused_run) {
+                excused.insert(name);
+            }
+        }
+
+        let mut rest = Cow::Borrowed(snapshot);
+        if !excused.is_empty() {
+            rest.to_mut().members.retain(|member| !excused.contains(member.name()));
+        }
+        rest
     }
 }
 

@@ -1,6 +1,6 @@
 //! Turns what a node sees of its members into rows.
 
-mod forgotten;
+pub(super) mod forgotten;
 mod instances;
 mod lapses;
 pub(super) mod losses;
@@ -27,6 +27,7 @@ use super::series;
 use super::survey::Survey;
 use super::tally::{is_crash_loop, text};
 use crate::health::report::{Incident, Report};
+use crate::keys::forgotten::Request;
 
 /// How long members get to arrive and to write their keys, before their lack means anything.
 const SETTLING_TIME: Millis = 10 * SECOND;
@@ -44,6 +45,8 @@ pub struct Record {
     members: BTreeMap<String, Known>,
     losses: BTreeMap<String, Loss>,
     forgotten: BTreeMap<String, Forgotten>,
+    /// The requests that this process has last written to its key.
+    pub(super) published: Vec<Request>,
     /// The addresses of this node's seeds at which it has ever known a member.
     pub(super) known_seeds: BTreeSet<String>,
     /// By service.
@@ -85,6 +88,12 @@ struct Known {
     /// Its first keys were missing at the last look.
     #[serde(skip)]
     lacks_keys: bool,
+    /// What its last keys said. Those of a process that is replaced at once are gone before its end is known.
+    #[serde(skip)]
+    is_drained: bool,
+    /// When the same process last came back after a silence, the earliest first.
+    #[serde(skip)]
+    dropouts: Vec<Millis>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
@@ -214,10 +223,13 @@ impl Record {
 
         self.changed.extend(self.losses.keys().cloned().map(Key::Loss));
         self.changed.extend(self.members.keys().cloned().map(Key::Member));
+        self.changed.extend(self.forgotten.keys().cloned().map(Key::Forgotten));
         let mut times = vec![&mut self.blind_from];
+        times.extend(self.forgotten.values_mut().map(|forgotten| &mut forgotten.at));
         times.extend(&mut self.watching_since);
         for known in self.members.values_mut() {
             times.extend(&mut known.confirmed_at);
+            times.extend(&mut known.dropouts);
             times.extend(known.instances.iter_mut().filter_map(|instance| instance.new_since.as_mut()));
         }
         times.extend(self.losses.values_mut().map(|loss| &mut loss.at));
@@ -344,6 +356,16 @@ impl Record {
         self.members.contains_key(name)
     }
 
+    /// Returns when a live member's process joined, if this node was watching then.
+    pub(super) fn arrival(&self, name: &str) -> Option<Millis> {
+        self.members.get(name)?.confirmed_at.filter(|at| has_settled(self.watching_since, *at))
+    }
+
+    /// Returns whether a member is neither drained nor forgotten.
+    pub(super) fn is_meant_to_run(&self, name: &str) -> bool {
+        !self.is_forgotten(name) && !self.members.get(name).is_some_and(|known| known.is_drained)
+    }
+
     /// Returns the rows of each crash loop whose last restart is recent, the latest first.
     pub(super) fn crash_loops(&self, now: Millis) -> impl Iterator<Item = Vec<&Row>> {
         let is_crash = |cause: Cause| cause.family() == Cause::CrashLoop;
@@ -351,8 +373,9 @@ impl Record {
 
         let mut seen = BTreeSet::new();
         let recent = self.member_rows.iter().rev().filter(move |(_, row)| is_recent(row) && seen.insert(&row.member));
-        recent.filter_map(move |(_, row)| {
-            let mut rows = Vec::from_iter(self.member_rows.about((&row.member, None)).map(|(_, row)| row));
+        recent.filter(|(_, row)| self.is_meant_to_run(&row.member)).filter_map(move |(_, row)| {
+            let rows = self.member_rows.about((&row.member, None)).map(|(_, row)| row);
+            let mut rows = Vec::from_iter(rows.filter(|row| !(row.is_excused && is_crash(row.cause))));
             rows.reverse();
             let is_loop = |rows: &&[&Row]| is_crash_loop(rows, 1) && is_recent(series::last(rows));
             series::split(&rows, is_crash).into_iter().rfind(is_loop).map(<[_]>::to_vec)

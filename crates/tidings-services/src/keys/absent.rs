@@ -106,11 +106,11 @@ pub(crate) fn encode_absences<'a>(absences: impl Iterator<Item = AbsentInstance<
     entries.join(" ")
 }
 
-fn escape(text: &str) -> String {
+pub(super) fn escape(text: &str) -> String {
     text.replace('%', "%25").replace(' ', "%20")
 }
 
-fn unescape(text: &str) -> String {
+pub(super) fn unescape(text: &str) -> String {
     text.replace("%20", " ").replace("%25", "%")
 }
 

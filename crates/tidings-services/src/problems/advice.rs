@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 const PROGRAM: &str = "tidings";
+const FORGET: &str = "forget --everywhere";
 /// Advice has at most this many commands. The list shows the next ones once these have been run.
 const MAX_COMMANDS: usize = 10;
 
@@ -26,11 +27,13 @@ enum Place<'a> {
     AfterStop(&'a str),
     /// At this member's own agent.
     On(&'a str),
+    /// Likewise, once its settings lack a check.
+    AfterRemovingCheck(&'a str),
 }
 
 impl<'a> Remedy<'a> {
     pub(super) fn forget(member: &str) -> Remedy<'a> {
-        Remedy { place: Place::Here, verb: "forget", arguments: vec![member.to_owned()] }
+        Remedy { place: Place::Here, verb: FORGET, arguments: vec![member.to_owned()] }
     }
 
     pub(super) fn stop_and_forget(member: &'a str) -> Remedy<'a> {
@@ -43,6 +46,10 @@ impl<'a> Remedy<'a> {
 
     pub(super) fn drain(member: &'a str, service: &str, id: &str) -> Remedy<'a> {
         Remedy { place: Place::On(member), verb: "drain", arguments: vec![service.to_owned(), id.to_owned()] }
+    }
+
+    pub(super) fn remove_check(member: &'a str) -> Remedy<'a> {
+        Remedy { place: Place::AfterRemovingCheck(member), verb: "reload --settings", arguments: Vec::new() }
     }
 
     fn command(&self) -> String {
@@ -89,6 +96,11 @@ pub fn with_flags(advice: &str, asked: &str, api: Option<&str>, token_file: Opti
     lines.join("\n")
 }
 
+/// Adapts advice to a node without a history, which cannot ask others to forget a member.
+pub(super) fn for_one_node(advice: &str) -> String {
+    advice.replace(&format!("\n{PROGRAM} {FORGET} "), &format!("\n{PROGRAM} forget "))
+}
+
 /// Returns the advice to `repair` a problem, and the commands that end it otherwise, under a `condition`.
 pub(super) fn advice<'a>(repair: &str, condition: &str, remedies: impl IntoIterator<Item = Remedy<'a>>) -> String {
     // No shell can pass a NUL. Some cut the argument there, which would name something else.
@@ -103,6 +115,9 @@ pub(super) fn advice<'a>(repair: &str, condition: &str, remedies: impl IntoItera
             place if last_place == Some(place) => Ok(()),
             Place::Here => write!(text, "{lead} run:"),
             Place::AfterStop(member) => write!(text, "{lead} stop {}, then run here:", quoted(member)),
+            Place::AfterRemovingCheck(member) => {
+                write!(text, "{lead} remove its check from the settings, then run on {}:", quoted(member))
+            }
             Place::On(member) => write!(text, "{lead} run on {}:", quoted(member)),
         };
         let _ = write!(text, "\n{}", remedy.command());
@@ -147,11 +162,11 @@ mod tests {
     #[test]
     fn hostile_name_stays_one_word_on_one_line() {
         for (name, command) in [
-            ("web-1.example", "tidings forget web-1.example"),
-            ("--api=evil", "tidings forget -- '--api=evil'"),
-            ("grün; $(reboot)", "tidings forget 'grün; $(reboot)'"),
-            ("it's", r#"tidings forget 'it'"'"'s'"#),
-            ("a\n'\\\u{202e}", r"tidings forget $'a\012\047\134\342\200\256'"),
+            ("web-1.example", "tidings forget --everywhere web-1.example"),
+            ("--api=evil", "tidings forget --everywhere -- '--api=evil'"),
+            ("grün; $(reboot)", "tidings forget --everywhere 'grün; $(reboot)'"),
+            ("it's", r#"tidings forget --everywhere 'it'"'"'s'"#),
+            ("a\n'\\\u{202e}", r"tidings forget --everywhere $'a\012\047\134\342\200\256'"),
         ] {
             assert_eq!(advice("mend", "Or", [Remedy::forget(name)]), format!("mend. Or, run:\n{command}"));
         }
@@ -167,8 +182,8 @@ mod tests {
 
         let flagged = with_flags(&text, "a", Some("http://a:1"), Some("my token"));
         let commands = [
-            "tidings forget --api=http://a:1 --token-file='my token' -- -x",
-            "tidings forget --api=http://a:1 --token-file='my token' p",
+            "tidings forget --api=http://a:1 --token-file='my token' --everywhere -- -x",
+            "tidings forget --api=http://a:1 --token-file='my token' --everywhere p",
             "tidings delete --api=http://a:1 --token-file='my token' k",
             "tidings delete --token-file='my token' k",
         ];
@@ -178,7 +193,7 @@ mod tests {
     #[test]
     fn commands_are_sorted_by_host_and_bounded() {
         let remedies = [Remedy::delete("b\nc", "k".into()), Remedy::forget("x"), Remedy::drain("a", "s", "i")];
-        let expected = "mend. Or, run:\ntidings forget x\nand run on a:\ntidings drain s i\n\
+        let expected = "mend. Or, run:\ntidings forget --everywhere x\nand run on a:\ntidings drain s i\n\
                         and run on $'b\\012c':\ntidings delete k";
         assert_eq!(advice("mend", "Or", remedies), expected);
 

@@ -66,8 +66,8 @@ pub(super) fn problems(
         problems.push(warning("member-suspect", are(&suspect, "suspect"), &suspect, advice));
     }
     if !unreached.is_empty() {
-        let advice = "check the advertised address, and that the firewalls pass both TCP and UDP";
-        problems.push(warning("member-unreached", are(&unreached, "live, but dials fail"), &unreached, advice));
+        // The advice follows from the evidence.
+        problems.push(warning("member-unreached", are(&unreached, "live, but dials fail"), &unreached, ""));
     }
     if !starved.is_empty() {
         let advice = "check whether a CPU limit throttles the process, and what else runs on its host";

@@ -76,6 +76,7 @@ impl<'a> Evidence<'a> {
                 problems.push(outage);
                 continue;
             }
+            problems.extend(wholly_drained(service, instances));
 
             for alike in faulty.chunk_by(|one, other| one.fault == other.fault) {
                 let per_problem = if alike.len() > MAX_APART { alike.len() } else { 1 };
@@ -187,9 +188,15 @@ impl<'a> Evidence<'a> {
         }
 
         let ended = members.iter().filter(|member| self.live(member).is_none()).map(|member| Remedy::forget(member));
-        let remedies = faulty.iter().filter_map(|instance| self.remedy(service, instance)).chain(ended);
+        let remedies = faulty.iter().filter_map(|instance| match self.remedy(service, instance)? {
+            // A drain would leave the service listed for ever.
+            _ if instance.fault == Fault::Failing && self.live(instance.member).is_some() => {
+                Some(Remedy::remove_check(instance.member))
+            }
+            remedy => Some(remedy),
+        });
         let repair = "restore an instance, or its agent; 'tidings services' has the state of each";
-        let advice = advice(repair, "If the service is retired", remedies);
+        let advice = advice(repair, "If the service is retired", remedies.chain(ended));
 
         Some(Problem {
             service: Some(service.to_owned()),
@@ -256,6 +263,22 @@ impl<'a> Evidence<'a> {
     fn live(&self, name: &str) -> Option<&'a Member> {
         self.snapshot.member(name).filter(|member| member.is_live())
     }
+}
+
+/// Returns the note about a service that has no serving instance because somebody has drained them all.
+fn wholly_drained(service: &str, instances: &[InstanceHealth]) -> Option<Problem> {
+    let counted = Vec::from_iter(instances.iter().filter(|instance| instance.state.is_counted()));
+    if counted.is_empty() || counted.iter().any(|instance| instance.state != State::Drained) {
+        return None;
+    }
+
+    let text = format!("{service} is drained everywhere, so it gets no requests");
+    let advice = "undrain an instance when it is ready; if the service is retired, remove its checks and keys";
+    Some(Problem {
+        service: Some(service.to_owned()),
+        members: distinct(counted.iter().map(|instance| &*instance.member)),
+        ..Problem::new("service-drained", Severity::Note, text, advice)
+    })
 }
 
 /// Returns the key with an instance's address, as its member spells it. An instance may have only an entry in a list.

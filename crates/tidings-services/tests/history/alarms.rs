@@ -1,14 +1,15 @@
 //! A problem's advice ends it, and what was announced is no problem. Each case has a control that must stay loud.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::json;
 use tidings_driver::core::Lifetime;
-use tidings_services::internal::problems::{Severity, Verdict};
+use tidings_services::internal::problems::{Problems, Severity, Verdict};
 
 use crate::cases::reads;
 use crate::problems::{lists, stays_empty};
-use crate::site::{OBSERVER, Site, panic_with};
+use crate::site::{IDS, OBSERVER, Site, panic_with};
 
 const DOWN: &str = "mail has no serving instance";
 
@@ -66,7 +67,7 @@ fn outage_ends_at_once_when_the_last_member_is_forgotten() {
         }
 
         let outage = lists(&site, &[DOWN]).present.remove(0);
-        assert!(outage.advice.ends_with("\ntidings forget b"), "{outage:?}");
+        assert!(outage.advice.ends_with("\ntidings forget --everywhere b"), "{outage:?}");
         site.follow(&outage);
         lists(&site, &[]);
         site.run(15.0);
@@ -312,4 +313,98 @@ fn flapping_service_has_a_line_between_its_outages() {
         matches!(&earlier[..], [line] if line.starts_with("mail had no serving instance 5 times, for 5")),
         "{earlier:?}"
     );
+}
+
+#[test]
+fn retired_service_loses_its_checks_and_a_drained_one_is_a_note() {
+    let mut site = Site::with_hosts(1, &["a"]);
+    IDS.iter().for_each(|id| site.probe("a", id, Some("connection refused")));
+    site.run(3.0);
+    let outage = lists(&site, &["orders has no serving instance"]).present.remove(0);
+    let advice = "remove its check from the settings, then run on a:\ntidings reload --settings";
+    assert!(outage.advice.ends_with(advice), "{outage:?}");
+
+    site.store("a", "agent.drain.orders/*", Some("repair"));
+    site.run(3.0);
+    let Problems { verdict, present, .. } = site.problems();
+    let codes = Vec::from_iter(present.iter().map(|problem| &*problem.code));
+    assert_eq!((verdict, codes), (Verdict::Ok, vec!["service-drained"]));
+
+    site.store("a", "agent.drain.orders/*", None);
+    site.run(65.0);
+    lists(&site, &["orders has no serving instance"]);
+    site.follow(&outage);
+    site.run(3.0);
+    lists(&site, &[]);
+}
+
+#[test]
+fn lapse_stays_one_lapse_through_restarts_of_its_former_host() {
+    let mut site = Site::small(1);
+    for service in ["moved", "short"] {
+        site.start_worker("a", &format!("{service}/w1"));
+        site.start_worker("b", &format!("{service}/w2"));
+    }
+    site.run(20.0);
+    site.stop_worker("a", "moved/w1");
+    site.stop_worker("a", "short/w1");
+    site.run(15.0);
+    site.start_worker("b", "moved/w3");
+    site.run(20.0);
+
+    let marks = site.marks("a");
+    site.restart_with_marks("a", 2.0, &marks);
+    site.run(20.0);
+    let all = ["moved/w1 at a has lapsed", "short/w1 at a has lapsed"];
+    lists(&site, &all);
+    site.skip(3_600);
+    site.run(70.0);
+    lists(&site, &all[1..]);
+
+    site.restart_with_marks("a", 2.0, &marks);
+    site.run(20.0);
+    lists(&site, &all[1..]);
+    let history = site.ask(json!({"service": "moved", "exact": true})).to_string();
+    assert_eq!(history.matches(r#""instance":"w1""#).count(), 1, "{history}");
+}
+
+#[test]
+fn dead_member_is_no_problem_once_a_newer_one_serves_its_address() {
+    let mut site = Site::small(1);
+    let mut start = |name, key, address| {
+        site.start_publisher(name, key, address);
+        site.run(0.1);
+    };
+    start("same-1", "service.web", "web:80");
+    start("other-1", "service.web", "web:81");
+    start("local-1", "service.local", "127.0.0.1:80");
+    start("plain-1", "role", "worker");
+    start("sibling-1", "service.web", "web:82");
+    start("sibling-2", "service.web", "web:82");
+    site.run(20.0);
+    for name in ["same-1", "other-1", "local-1", "plain-1", "sibling-1"] {
+        site.sim.crash(name);
+    }
+    site.run(15.0);
+    let dead = |site: &Site| {
+        let problems = site.problems().present.into_iter().filter(|problem| problem.code == "member-dead");
+        Vec::from_iter(BTreeSet::from_iter(problems.flat_map(|problem| problem.members)))
+    };
+    assert_eq!(dead(&site).len(), 5);
+
+    site.start_publisher("same-2", "service.web", "web:80");
+    site.start_publisher("other-2", "service.web", "web:83");
+    site.start_publisher("local-2", "service.local", "127.0.0.1:80");
+    site.start_publisher("plain-2", "role", "worker");
+    site.run(5.0);
+    assert_eq!(dead(&site), ["local-1", "other-1", "plain-1", "sibling-1"]);
+    assert!(site.ask(json!({"member": "same-1", "trouble": true}))["incidents"][0].is_object());
+
+    // The successor's own end does not bring it back.
+    site.sim.crash("same-2");
+    site.run(15.0);
+    assert_eq!(dead(&site), ["local-1", "other-1", "plain-1", "same-2", "sibling-1"]);
+    restart_observer(&mut site);
+    site.run(20.0);
+    assert_eq!(dead(&site), ["local-1", "other-1", "plain-1", "same-2", "sibling-1"]);
 }

@@ -36,6 +36,9 @@ enum Episode {
     Kill,
     StopUnannounced,
     KillObserver,
+    Flap,
+    MoveAndRestartFormerHost,
+    CrashAndRename,
     FollowAdvice,
 }
 
@@ -43,7 +46,18 @@ use Episode::*;
 
 const ANNOUNCED: &[Episode] =
     &[StartWorker, DeleteWorker, Offer, Retire, Drain, SwitchOffDrained, ScaleIn, Start, RestartObserver];
-const TROUBLE: &[Episode] = &[FailCheck, CrashWorker, MoveWorker, Kill, StopUnannounced, KillObserver, FollowAdvice];
+const TROUBLE: &[Episode] = &[
+    FailCheck,
+    CrashWorker,
+    MoveWorker,
+    Kill,
+    StopUnannounced,
+    KillObserver,
+    Flap,
+    MoveAndRestartFormerHost,
+    CrashAndRename,
+    FollowAdvice,
+];
 
 struct Day {
     site: Site,
@@ -54,6 +68,8 @@ struct Day {
     /// The hosts that offer `batch`.
     offers: BTreeSet<&'static str>,
     drained: BTreeSet<&'static str>,
+    /// How often the server of `web` has started, each time under a new name.
+    servers: usize,
     log: Vec<String>,
 }
 
@@ -83,6 +99,15 @@ impl Day {
                     return self.must_name(at);
                 }
             }
+            (MoveAndRestartFormerHost, Some((worker, at))) if self.running().contains(&host) => {
+                self.end_worker(&worker, false);
+                self.site.run(15.0);
+                self.start_worker(host);
+                self.site.run(5.0);
+                let marks = self.site.marks(at);
+                self.site.restart_with_marks(at, 2.0, &marks);
+            }
+            (CrashAndRename, _) => return self.crash_and_rename(),
             (Start, _) if !self.running().contains(&host) => self.site.sim.restart(host),
             _ if !self.running().contains(&host) => {}
             (StartWorker, _) => self.start_worker(host),
@@ -103,6 +128,13 @@ impl Day {
                 self.site.store(host, "service.batch", None);
                 self.site.stop(host);
             }
+            (Flap, _) => {
+                (0..7).for_each(|_| self.site.flap(host));
+                let is_loud = self.counting().iter().any(|it| it.code == "member-flapping" && it.members == [host]);
+                if is_loud == self.drained.contains(host) {
+                    return Err(format!("{host} has flapped, and the list has {:?}", self.counting()));
+                }
+            }
             (FailCheck, _) => self.site.probe(host, IDS[self.random.usize(..IDS.len())], Some("HTTP 500")),
             (StopUnannounced, _) => {
                 self.end_workers(host, false);
@@ -118,6 +150,24 @@ impl Day {
             _ => {}
         }
         Ok(())
+    }
+
+    fn start_server(&mut self) {
+        self.servers += 1;
+        self.site.start_publisher(&format!("web-{}", self.servers), "service.web", "web:80");
+    }
+
+    /// Kills the server, which is loud until its successor serves, and needs no command.
+    fn crash_and_rename(&mut self) -> Result<(), String> {
+        let name = format!("web-{}", self.servers);
+        self.site.sim.crash(&name);
+        self.must_name(&name)?;
+        self.start_server();
+        self.site.run(5.0);
+        match self.counting().iter().find(|it| it.members.contains(&name) && it.code != "crash-loop") {
+            Some(problem) => Err(format!("a successor has not ended {problem:?}")),
+            None => Ok(()),
+        }
     }
 
     fn start_worker(&mut self, host: &'static str) {
@@ -203,6 +253,7 @@ impl Day {
         for episode in [StartWorker, StartWorker, StartWorker, Offer, Offer] {
             self.play(episode)?;
         }
+        self.start_server();
         self.stays_quiet(20)?;
 
         let night = self.random.usize(EPISODES / 2..EPISODES);
@@ -237,12 +288,18 @@ impl Day {
         }
         self.site.run(75.0);
         self.follow_advice()?;
+        // No command ends a loop, or the failed dials of a flapping link. They are over within ten minutes.
+        let ends_by_itself = ["crash-loop", "member-flapping", "member-unreached"];
+        if self.counting().iter().any(|problem| ends_by_itself.contains(&&*problem.code)) {
+            self.site.skip(600);
+            self.site.run(20.0);
+        }
         self.stays_quiet(20)?;
 
         self.restart_observer(Site::stop);
         self.stays_quiet(75)?;
         let problems = self.site.problems();
-        if problems.present.is_empty() && problems.verdict == Verdict::Ok {
+        if problems.present.iter().all(|problem| problem.code == "service-drained") && problems.verdict == Verdict::Ok {
             Ok(())
         } else {
             Err(format!("{problems:?}"))
@@ -261,6 +318,7 @@ fn repairs_and_advice_empty_the_list_for_good() {
             next_worker: 0,
             offers: BTreeSet::new(),
             drained: BTreeSet::new(),
+            servers: 0,
             log: Vec::new(),
         };
         // The site panics if a command is refused. The log explains that too.

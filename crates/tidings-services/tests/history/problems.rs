@@ -260,6 +260,7 @@ fn advice_the_past_and_a_hiccup_do_not_count() {
             let notices = vec![Warning::new(code, String::new(), seconds.map(Duration::from_secs), "")];
             let sources = Sources {
                 snapshot: &snapshot,
+                cluster: None,
                 seeds: &[],
                 is_current,
                 catalogue: None,

@@ -10,7 +10,8 @@ use tidings_driver::EventKind;
 use tidings_driver::core::Lifetime;
 use tidings_driver::internal::{notices, publish_agent_report};
 use tidings_services::internal::history::{History, Record};
-use tidings_services::internal::problems::{Problem, Problems, Sources, forget, is_command};
+use tidings_services::internal::keys::{Absence, absences};
+use tidings_services::internal::problems::{Problem, Problems, Sources, forget, forget_everywhere, is_command};
 use tidings_services::internal::registry::{Input, Registrations, Registry};
 use tidings_services::internal::{Catalogue, Warning};
 use tidings_services::{Offer, Services};
@@ -37,6 +38,10 @@ struct Shared {
     failures: BTreeMap<(String, String), String>,
     /// What each host's agent publishes when it starts, in this order.
     stored: BTreeMap<String, Vec<(String, String)>>,
+    /// The instances whose leases have expired when a host's agent next starts.
+    expired: BTreeMap<&'static str, Vec<String>>,
+    /// The checks that an operator has removed from the settings, by host and id.
+    removed: BTreeSet<(String, String)>,
     file: BTreeMap<String, String>,
     /// The members whose end the observer's node has reported, each with that time.
     reported: Vec<(String, u64)>,
@@ -48,6 +53,11 @@ struct Handle(Arc<Mutex<Shared>>);
 impl Handle {
     fn lock(&self) -> MutexGuard<'_, Shared> {
         self.0.lock().expect("no panic")
+    }
+
+    /// Returns the ids of the checks in a host's settings.
+    fn checks(&self, host: &str) -> Vec<&'static str> {
+        IDS.into_iter().filter(|id| !self.lock().removed.contains(&(host.to_owned(), (*id).to_owned()))).collect()
     }
 
     fn store(&self, history: &History) {
@@ -63,6 +73,7 @@ pub(crate) struct Site {
     shared: Handle,
     /// With the seed and the observer.
     hosts: Vec<&'static str>,
+    publishers: Vec<String>,
     cut_off: Vec<&'static str>,
     /// The host and the key of each lease that is being renewed.
     leases: BTreeSet<(&'static str, String)>,
@@ -96,7 +107,15 @@ impl Site {
         sim.host(OBSERVER, move || observe(handle.clone(), path.clone(), window));
 
         let hosts = [hosts, &[SEED, OBSERVER]].concat();
-        let mut site = Site { shared, hosts, cut_off: Vec::new(), leases: BTreeSet::new(), _folder: folder, sim };
+        let mut site = Site {
+            shared,
+            hosts,
+            publishers: Vec::new(),
+            cut_off: Vec::new(),
+            leases: BTreeSet::new(),
+            _folder: folder,
+            sim,
+        };
         site.run(30.0);
         site
     }
@@ -120,6 +139,7 @@ impl Site {
             self.write(host, key, Some("worker:80"), Lifetime::For(time + LEASE));
         }
         let mut running = self.hosts.clone();
+        running.extend(self.publishers.iter().map(String::as_str));
         running.retain(|host| self.sim.is_running(host));
 
         running.iter().for_each(|host| self.sim.pause(host));
@@ -155,11 +175,45 @@ impl Site {
     }
 
     /// Starts a program that only publishes a key.
-    pub(crate) fn start_publisher(&mut self, name: &'static str, key: &'static str, value: &'static str) {
-        self.sim.host(name, move || async move {
-            let _node = start(name, |builder| builder.key_value(key, value)).await;
-            std::future::pending::<()>().await;
+    pub(crate) fn start_publisher(&mut self, name: &str, key: &'static str, value: &'static str) {
+        let own_name = name.to_owned();
+        self.publishers.push(name.to_owned());
+        self.sim.host(name, move || {
+            let name = own_name.clone();
+            async move {
+                let _node = start(&name, |builder| builder.key_value(key, value)).await;
+                std::future::pending::<()>().await;
+            }
         });
+    }
+
+    /// Restarts a host's agent cleanly. It comes back with the marks of these `lapsed` instances, as from a data directory.
+    pub(crate) fn restart_with_marks(&mut self, host: &'static str, down_for: f64, lapsed: &[String]) {
+        let (own, others) = std::mem::take(&mut self.leases).into_iter().partition(|(at, _)| *at == host);
+        self.leases = others;
+        self.stop(host);
+        self.run(down_for);
+
+        self.shared.lock().expired.insert(host, lapsed.to_vec());
+        self.sim.restart(host);
+        self.sim.run_for(Duration::from_millis(10));
+        self.leases.extend::<BTreeSet<_>>(own);
+        self.run(0.1);
+    }
+
+    /// Returns the instances that a running host has marked as lapsed.
+    pub(crate) fn marks(&self, host: &str) -> Vec<String> {
+        let own = self.shared.lock().nodes[host].member(host).expect("itself");
+        let lapsed = absences(&own).into_iter().filter(|(_, absence)| *absence == Absence::Lapsed);
+        lapsed.map(|((service, id), _)| format!("{service}/{id}")).collect()
+    }
+
+    /// Takes a host's link down for 6 s and up for 8 s.
+    pub(crate) fn flap(&mut self, host: &'static str) {
+        self.cut(host, true);
+        self.run(6.0);
+        self.cut(host, false);
+        self.run(8.0);
     }
 
     /// Starts a program whose offer panics before anybody has seen it serve, and which leaves 3 s later.
@@ -196,6 +250,7 @@ impl Site {
         Problems::of(Sources {
             is_current: node.is_synced(),
             snapshot: &node.snapshot(),
+            cluster: Some(&node.to_any()),
             seeds: &node.seeds(),
             catalogue: Some(&catalogue),
             history: Some(&history),
@@ -209,7 +264,11 @@ impl Site {
         let mut host = "";
         for line in problem.advice.lines() {
             match Vec::from_iter(line.split(' '))[..] {
-                ["tidings", "forget", name] => self.forget(name),
+                ["tidings", "forget", "--everywhere", name] => {
+                    let node = self.observer().to_any();
+                    forget_everywhere(&node, Some(&self.catalogue()), &self.history(), name).expect(line);
+                }
+                ["tidings", "reload", "--settings"] => self.remove_failing_checks(host),
                 ["tidings", "delete", key] => {
                     assert!(self.agent(host).delete(key).expect("it runs").is_some(), "{line}")
                 }
@@ -262,9 +321,19 @@ impl Site {
 
     /// Removes a checked instance that was added to [`IDS`], with its drain.
     pub(crate) fn remove_check(&self, host: &str, id: &str) {
-        self.set_checks(host, &IDS);
+        self.set_checks(host, &self.shared.checks(host));
         for prefix in ["agent.instance", "agent.failing.agent.instance", "agent.drain"] {
             self.write(host, &format!("{prefix}.orders/{id}"), None, Lifetime::Forever);
+        }
+    }
+
+    fn remove_failing_checks(&self, host: &str) {
+        for id in IDS {
+            let instance = (host.to_owned(), id.to_owned());
+            if self.shared.lock().failures.remove(&instance).is_some() {
+                self.shared.lock().removed.insert(instance);
+                self.remove_check(host, id);
+            }
         }
     }
 
@@ -277,7 +346,14 @@ impl Site {
         self.cut_off.extend(is_cut.then_some(name));
         self.sim.heal();
         for &name in &self.cut_off {
-            self.sim.partition([name], HOSTS.into_iter().chain([SEED, OBSERVER]).filter(|other| *other != name));
+            self.sim.partition(
+                [name],
+                self.hosts
+                    .iter()
+                    .copied()
+                    .chain(self.publishers.iter().map(String::as_str))
+                    .filter(|other| *other != name),
+            );
         }
     }
 
@@ -297,6 +373,9 @@ impl Site {
 
     /// Gives the check of an instance a result: `None` if it passes, or else its reason.
     pub(crate) fn probe(&self, host: &str, id: &str, failure: Option<&str>) {
+        if IDS.contains(&id) && !self.shared.checks(host).contains(&id) {
+            return;
+        }
         self.set_failure(host, id, failure);
         probe(&self.agent(host), host, id, failure);
     }
@@ -379,8 +458,15 @@ async fn serve(name: &'static str, shared: Handle) {
     for (key, value) in stored {
         agent.set(&key, &value, Lifetime::Forever).expect("the agent runs");
     }
-    agent.handle(&[Input::Checks(&IDS.map(|id| format!("agent.instance.orders/{id}")))]).expect("the agent runs");
-    for id in IDS {
+    let expired = shared.lock().expired.remove(name).unwrap_or_default();
+    for instance in expired {
+        let lease = Lifetime::For(Duration::from_nanos(1));
+        agent.set(&format!("agent.instance.{instance}"), "worker:80", lease).expect("the agent runs");
+    }
+    let ids = shared.checks(name);
+    let keys = Vec::from_iter(ids.iter().map(|id| format!("agent.instance.orders/{id}")));
+    agent.handle(&[Input::Checks(&keys)]).expect("the agent runs");
+    for id in ids {
         let failure = shared.lock().failures.get(&(name.to_owned(), id.to_owned())).cloned();
         probe(&agent, name, id, failure.as_deref());
     }

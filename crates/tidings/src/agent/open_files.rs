@@ -1,8 +1,16 @@
-//! Adapts the number of connections to the limit on open files.
+//! Adapts the number of connections to the limit on open files, and notices when they run out.
 
+use std::fmt;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use tidings_http::internal::{Diagnostics, MetricsOutput};
+use tidings_services::internal::Warning;
+use tidings_services::internal::health::OUT_OF_DESCRIPTORS;
 use tracing::warn;
 
 use super::server::WAITING_ROOM;
+use super::writer::lock;
 use super::{Settings, dns};
 
 /// File descriptors reserved for the log, the runtime, certificates and DNS lookups.
@@ -49,6 +57,50 @@ fn raised_limit() -> Option<usize> {
 #[cfg(not(unix))]
 fn raised_limit() -> Option<usize> {
     None
+}
+
+/// For how long a lack of descriptors is shown. Each one that is closed ends the lack for a moment.
+const LINGER: Duration = Duration::from_secs(15);
+
+/// Tries to open a descriptor whenever it is asked for its notices, as the agent's report does each second.
+#[derive(Default)]
+pub(super) struct Descriptors {
+    /// When the lack was first and last seen.
+    lack: Mutex<Option<(Instant, Instant)>>,
+}
+
+impl Diagnostics for Descriptors {
+    fn notices(&self) -> Vec<Warning> {
+        const TEXT: &str = "this agent has no file descriptors left, so its connections and writes fail";
+        const ADVICE: &str = "raise its limit on open files (ulimit -n, or LimitNOFILE), or find what uses them up";
+
+        let (mut lack, now) = (lock(&self.lack), Instant::now());
+        lack.take_if(|(_, last)| now > *last + LINGER);
+        if lacks_descriptors() {
+            if lack.is_none() {
+                warn!("{TEXT}; {ADVICE}");
+            }
+            *lack = Some((lack.map_or(now, |(first, _)| first), now));
+        }
+        Vec::from_iter(lack.map(|(first, _)| Warning::new(OUT_OF_DESCRIPTORS, TEXT.to_owned(), now - first, ADVICE)))
+    }
+
+    fn metrics(&self, _: &mut MetricsOutput<'_>) -> fmt::Result {
+        Ok(())
+    }
+}
+
+#[cfg(unix)]
+fn lacks_descriptors() -> bool {
+    use rustix::io::Errno;
+
+    let error = std::fs::File::open("/dev/null").err();
+    error.is_some_and(|error| matches!(Errno::from_io_error(&error), Some(Errno::MFILE | Errno::NFILE)))
+}
+
+#[cfg(not(unix))]
+fn lacks_descriptors() -> bool {
+    false
 }
 
 #[cfg(test)]

@@ -210,11 +210,15 @@ pub(crate) enum AgentCommand {
     },
     /// Make the agent forget a dead member, and release its name for another certificate.
     ///
-    /// Each agent forgets for itself, so run this for every agent. A live member is not forgotten; stop it first.
+    /// Without --everywhere, only the agent that you ask forgets it. A live member is not forgotten; stop it first.
     Forget {
         /// The name of a member that is dead or has left.
         #[arg(value_name = "MEMBER")]
         node: String,
+        /// Also end the member's alarms and holds at all other agents, even those that are down now. They do not release
+        /// its name.
+        #[arg(long)]
+        everywhere: bool,
         #[command(flatten)]
         api: ApiArgs,
     },

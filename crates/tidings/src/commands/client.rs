@@ -1,6 +1,7 @@
 //! Sends requests to an agent.
 
 use std::future::Future;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::body::Bytes;
@@ -27,6 +28,8 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'
 pub(crate) struct Client {
     api: ApiAddress,
     token: Token,
+    /// Whether the agent has said that the token can only read.
+    is_read_only: AtomicBool,
     timeout: Duration,
     /// How much longer than `timeout` the agent may take to begin its answer.
     extra_wait: Duration,
@@ -35,7 +38,13 @@ pub(crate) struct Client {
 impl Client {
     pub(crate) fn new(args: &ApiArgs) -> Result<Client, CommandError> {
         let token = Token::load(args.token_file.as_deref())?;
-        Ok(Client { api: args.api.clone(), token, timeout: args.timeout, extra_wait: Duration::ZERO })
+        Ok(Client {
+            api: args.api.clone(),
+            token,
+            is_read_only: AtomicBool::new(false),
+            timeout: args.timeout,
+            extra_wait: Duration::ZERO,
+        })
     }
 
     /// Allows for the time that the agent itself waits for other members.
@@ -60,9 +69,17 @@ impl Client {
             complain(&"the answer is stale: the agent has not fetched the cluster's shared keys yet");
         }
 
+        let is_read_only = response.headers().get("tidings-token").is_some_and(|kind| kind == "read-only");
+        self.is_read_only.store(is_read_only, Ordering::Relaxed);
+
         let text = self.text(response).await?;
         let parsed = serde_json::from_str(&text).map_err(|error| self.not_an_agent(error))?;
         Ok((text, parsed))
+    }
+
+    /// Returns whether the last answer said that the token can only read.
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.is_read_only.load(Ordering::Relaxed)
     }
 
     /// Opens the event stream at `path`, resuming after `last_id`.

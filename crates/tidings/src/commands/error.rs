@@ -32,6 +32,8 @@ pub(crate) enum CommandError {
     OldAgent,
     /// The agent has reloaded only its credentials, although it was asked for its settings.
     SettingsIgnored,
+    /// The agent has forgotten a member, but does not know the parameter `everywhere`.
+    ForgotAlone,
     /// The agent does not know the parameter `hold_s`.
     CannotHold,
     /// The agent does not have `/v1/services`.
@@ -73,6 +75,7 @@ impl CommandError {
             CommandError::Refused(_)
             | CommandError::OldAgent
             | CommandError::SettingsIgnored
+            | CommandError::ForgotAlone
             | CommandError::NoServices
             | CommandError::CannotDrain
             | CommandError::NotServing { .. }
@@ -146,6 +149,9 @@ impl fmt::Display for CommandError {
             CommandError::HungUp => f.write_str("stopped by SIGHUP"),
             CommandError::OldAgent => f.write_str("the agent is too old to say whether it is synced; upgrade it"),
             CommandError::SettingsIgnored => f.write_str("the running agent is too old to reload its settings; restart it"),
+            CommandError::ForgotAlone => f.write_str(
+                "the agent is too old for --everywhere, and has forgotten the member only for itself; ask a newer agent",
+            ),
             CommandError::CannotHold => f.write_str("the agent is too old for --hold; upgrade it, or leave the flag out"),
             CommandError::NoServices => f.write_str("the agent is too old to list services; upgrade it"),
             CommandError::CannotDrain => f.write_str(

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::http::Method;
-use serde::de::IgnoredAny;
 use serde_json::Value as Json;
 use tidings_http::internal::Condition;
 
@@ -94,11 +93,16 @@ pub(crate) fn members_path(show: &[String], having: &[Condition]) -> String {
     format!("/v1/members?{}", query.join("&"))
 }
 
-pub(crate) async fn forget(node: &str, api: &ApiArgs) -> Result<(), CommandError> {
-    let path = format!("/v1/nodes/{}/forget", segment(node));
-    let (document, IgnoredAny) = Client::new(api)?.call(Method::POST, &path, Bytes::new()).await?;
+pub(crate) async fn forget(node: &str, everywhere: bool, api: &ApiArgs) -> Result<(), CommandError> {
+    let (query, place) = if everywhere { ("?everywhere=true", " everywhere") } else { ("", "") };
+    let path = format!("/v1/nodes/{}/forget{query}", segment(node));
+    let (document, answer): (_, serde_json::Value) = Client::new(api)?.call(Method::POST, &path, Bytes::new()).await?;
+    if everywhere && answer["everywhere"] != true {
+        return Err(CommandError::ForgotAlone);
+    }
+
     let mut output = Output::new();
-    if api.json { output.document(&document) } else { output.line(&format!("forgot {}", visible(node))) }
+    if api.json { output.document(&document) } else { output.line(&format!("forgot {}{place}", visible(node))) }
 }
 
 /// Returns the heading line: the cluster id, the agent's name and the number of members in each state.

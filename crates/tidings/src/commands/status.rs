@@ -31,7 +31,8 @@ struct Answer {
 }
 
 pub(super) async fn status(api: &ApiArgs) -> Result<ExitCode, CommandError> {
-    let (answer, problems) = match ask(&Client::new(api)?).await {
+    let client = Client::new(api)?;
+    let (answer, problems) = match ask(&client).await {
         Ok(answered) => answered,
         Err(error) => {
             complain(&format_args!("cannot tell: {error}"));
@@ -43,7 +44,7 @@ pub(super) async fn status(api: &ApiArgs) -> Result<ExitCode, CommandError> {
     let printed = if api.json {
         output.document(&answer.problems.to_string())
     } else {
-        print(api, &answer, &problems, &mut output)
+        print(api, client.is_read_only(), &answer, &problems, &mut output)
     };
     // A reader such as `head` must not turn problems into success.
     if let Err(error) = printed
@@ -70,7 +71,13 @@ async fn ask(client: &Client) -> Result<(Answer, Problems), CommandError> {
     Ok((answer, problems))
 }
 
-fn print(api: &ApiArgs, answer: &Answer, problems: &Problems, output: &mut Output) -> Result<(), CommandError> {
+fn print(
+    api: &ApiArgs,
+    is_read_only: bool,
+    answer: &Answer,
+    problems: &Problems,
+    output: &mut Output,
+) -> Result<(), CommandError> {
     let count = problems.present.iter().filter(|problem| problem.counts()).count();
     let verdict = match problems.verdict {
         Verdict::Ok => "nothing is wrong".to_owned(),
@@ -83,11 +90,14 @@ fn print(api: &ApiArgs, answer: &Answer, problems: &Problems, output: &mut Outpu
     output.lines(&hanging("", &visible(&heading), columns))?;
 
     let address = (DEFAULT_API.parse().as_ref() != Ok(&api.api)).then(|| api.api.to_string());
-    let token_file = api.token_file.as_ref().map(|path| path.to_string_lossy());
+    let token_file = api.token_file.as_ref().filter(|_| !is_read_only).map(|path| path.to_string_lossy());
     for problem in &problems.present {
         let label = format!("{:10}", problem.severity.name());
         output.lines(&hanging(&label, &sentence(problem, problems.now_ms), columns))?;
-        let text = with_flags(&problem.advice, &answer.self_name, address.as_deref(), token_file.as_deref());
+        let mut text = with_flags(&problem.advice, &answer.self_name, address.as_deref(), token_file.as_deref());
+        if is_read_only && text.lines().any(is_command) {
+            text.push_str("\nwith the full token, in --token-file or TIDINGS_HTTP_TOKEN_FILE; yours can only read");
+        }
         output.lines(&advice(&text, columns))?;
     }
     output.lines(&earlier(problems, columns))

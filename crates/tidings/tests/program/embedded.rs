@@ -227,7 +227,14 @@ fn a_services_registry_has_the_metrics_of_an_agent() {
     for (accept, text) in [("application/openmetrics-text", scraped), ("text/plain", metrics.to_string())] {
         let response = http_client().get(format!("http://{http}/metrics")).header("accept", accept).call();
         let mut expected = families(&response.unwrap().body_mut().read_to_string().unwrap());
-        let optional = ["log_lines_lost", "checks_impaired", "reload_failed", "tidings_service", "tidings_problems"];
+        let optional = [
+            "log_lines_lost",
+            "checks_impaired",
+            "reload_failed",
+            "tidings_service",
+            "tidings_problems",
+            "member_excused",
+        ];
         expected.retain(|family| !optional.iter().any(|name| family.contains(name)));
         assert!(expected.len() > 40, "{expected:?}");
         assert_eq!(families(&text), expected, "{accept}");

@@ -61,7 +61,14 @@ fn operations_files_reference_only_existing_metrics_and_labels() {
     let (three, _) = start("three", &["--seed", field(&ready, "address"), "--set", "service.mail=three:25"]);
     eventually("the service that gets lost", || metrics_of(&ready).find("\"mail\""));
     three.signal(rustix::process::Signal::TERM);
-    let is_complete = |text: &String| ["_member_phi{", "_instances{", "_lost{"].iter().all(|name| text.contains(name));
+    let failing = ["--set=agent.failing.service.orders=down", "--seed", field(&ready, "address")];
+    let (_four, _) = start("four", &failing);
+    let (drained, _) = start("drained", &["--seed", field(&ready, "address"), "--set", "mode=maintenance"]);
+    let is_drained = || run(&["members", "--json", "--api", field(&ready, "http")]).1.find(r#""drained":true"#);
+    eventually("the drained host", is_drained);
+    drained.signal(rustix::process::Signal::TERM);
+    let series = ["_member_phi{", "_instances{", "_lost{", "_excused{", r#"_problems{service="orders""#];
+    let is_complete = |text: &String| series.iter().all(|name| text.contains(name));
     let served = eventually("series for the member and its service", || Some(metrics_of(&ready)).filter(is_complete));
 
     let samples: BTreeSet<&str> = served.lines().filter(|line| !line.starts_with('#')).collect();
@@ -87,6 +94,13 @@ fn operations_files_reference_only_existing_metrics_and_labels() {
             for (label, operator, value) in labels.iter().filter(|(name, ..)| name != "job" && name != "instance") {
                 let pattern = operator.ends_with('~') && value.contains(['.', '*', '+']);
                 for value in value.split('|').filter(|_| !pattern) {
+                    // A service has a series only while it has that problem, and the codes are those of all problems.
+                    let of_name = match &*name {
+                        "tidings_service_problems" => {
+                            samples.iter().filter(|it| it.starts_with("tidings_problems{")).collect()
+                        }
+                        _ => of_name.clone(),
+                    };
                     let wanted = format!("{label}=\"{value}\"");
                     assert!(
                         of_name.iter().any(|line| line.contains(&wanted)),

@@ -78,6 +78,25 @@ pub(super) fn colours(stage: &Stage) -> Result<()> {
         tab.until("the history is red only where the headline is", &format!("{entry}?.dataset.mood === {mood:?}"))?;
     }
 
+    // A drained host may be switched off, unlike any other.
+    let [drained, killed] = ["drained", "killed"].map(|name| stage.start(&Launch::joining(name, &agents[0])?));
+    let (drained, killed) = (drained?, killed?);
+    drained.api.set("mode", "maintenance")?;
+    drained.api.set("service.orders", "127.0.0.1:8081")?;
+    tab.shows("#count-drained", "1")?;
+    tab.shows("#count-live", "4")?;
+    drop(drained);
+    tab.shows("#count-live", "3")?;
+    let dead = "document.getElementById('count-dead')";
+    tab.holds("nobody counts as dead", &format!("{dead}.textContent === '0' && {dead}.dataset.mood === ''"))?;
+
+    drop(killed);
+    tab.shows("#troubles-list", "tidings forget --everywhere killed")?;
+    tab.holds("one counts as dead", &format!("{dead}.textContent === '1' && {dead}.dataset.mood === 'alarm'"))?;
+    let style = "getComputedStyle(document.querySelector('#troubles .advice code'))";
+    let is_plain =
+        format!("{style}.fontFamily.includes('monospace') && {style}.color === getComputedStyle(document.body).color");
+    tab.holds("a command stands out", &is_plain)?;
     tab.has_nothing_wrong()
 }
 

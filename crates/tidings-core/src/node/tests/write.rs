@@ -121,6 +121,19 @@ fn agent_report_yields_first_and_displaces_nothing() {
 }
 
 #[test]
+fn requests_to_forget_yield_to_all_other_keys() {
+    let mut config = config("a");
+    config.limits.max_keys_per_node = 2;
+    let mut node = node_with(config);
+    node.set(secs(1), "a", "1", Lifetime::Forever).unwrap();
+    node.set(secs(1), "agent.forgotten", "1", Lifetime::Forever).unwrap();
+
+    node.publish_agent_report(secs(1), "report").unwrap();
+    node.set(secs(1), "agent.forgotten", "1", Lifetime::Forever).unwrap_err();
+    assert_eq!(keys(&node), ["a", "tidings.agent"]);
+}
+
+#[test]
 fn agent_report_yields_to_the_authorities() {
     let mut config = config("a");
     config.limits.max_keys_per_node = 2;

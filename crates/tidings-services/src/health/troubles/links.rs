@@ -31,7 +31,7 @@ struct Star<'a> {
 
 /// Returns the warnings about live members that do not answer some others.
 pub(super) fn unreachable(reporters: &[Reporter<'_>], now: u64) -> Vec<Warning> {
-    const ADVICE: &str = "check the firewalls and routes between them, and the addresses that they advertise";
+    const ADVICE: &str = "'tidings status' has the likely causes, such as a firewall, packet loss or a full link";
 
     let links = links(reporters, |report| report.unreachable.as_ref());
     let mut warnings = Vec::new();

@@ -71,6 +71,8 @@ struct Circumstances<'a> {
     confirmed_at: Option<Millis>,
     /// If the changes may have happened at any time since this node stopped watching, that time.
     unseen_from: Option<Millis>,
+    /// When the member's latest absence began.
+    away_from: Option<Millis>,
     now: Millis,
 }
 
@@ -85,6 +87,8 @@ impl Record {
             if !known.is_compared && (!is_watching || !known.instances.is_empty()) {
                 circumstances.unseen_from = Some(self.blind_from);
             }
+
+            circumstances.away_from = self.member_rows.about((name, None)).next().map(|(_, row)| row.from);
 
             let before = known.instances.clone();
             if known.is_live() {
@@ -134,7 +138,8 @@ impl Record {
 
 impl Known {
     fn circumstances<'a>(&self, member: &'a str, now: Millis) -> Circumstances<'a> {
-        Circumstances { member, zone: self.zone.clone(), confirmed_at: self.confirmed_at, unseen_from: None, now }
+        let (zone, confirmed_at) = (self.zone.clone(), self.confirmed_at);
+        Circumstances { member, zone, confirmed_at, unseen_from: None, away_from: None, now }
     }
 
     /// Returns where an instance is in `instances`, which are sorted, or else where it belongs.
@@ -185,6 +190,10 @@ impl Known {
             known.start_failure = None;
         } else if cause == Some(Cause::Starting) && why.is_some() {
             known.start_failure.clone_from(why);
+        }
+
+        if cause == Some(Cause::Lapsed) && !instance.has_ended && (found.is_err() || known.cause == cause) {
+            known.resume_lapse(found.is_err(), circumstances, rows);
         }
 
         let has_changed = std::mem::replace(&mut known.cause, cause) != cause || circumstances.unseen_from.is_some();
@@ -277,6 +286,20 @@ impl KnownInstance {
         *self.service == *service && *self.id == *id
     }
 
+    /// Reopens the lapse that ended only because its member was away, since that is back with the same mark. The record
+    /// may have dropped the member meanwhile, so that the instance `is_new` to it.
+    fn resume_lapse(&self, is_new: bool, circumstances: &Circumstances<'_>, rows: &mut Rows) {
+        let Some((id, last)) = rows.about((circumstances.member, Some((&self.service, &self.id)))).next() else {
+            return;
+        };
+        let Some(until) = last.until.filter(|_| last.cause == Cause::Lapsed && last.repeats == 0) else { return };
+        let ended_while_away =
+            circumstances.away_from.is_some_and(|from| from <= until) && Some(until) <= circumstances.confirmed_at;
+        if !is_new || ended_while_away {
+            rows.update(id, |row| (row.until, row.is_end_missed) = (None, false));
+        }
+    }
+
     /// Turns the last start of an instance that is being removed into a failure, if its check never passed.
     fn record_failed_start(&mut self, circumstances: &Circumstances<'_>, rows: &mut Rows) {
         let Some(reason) = self.start_failure.take() else { return };
@@ -303,7 +326,7 @@ impl Change<'_> {
     fn record(&self, circumstances: &Circumstances<'_>, rows: &mut Rows) {
         use Cause::{Drained, Failing, Starting, Withdrawn};
 
-        let Circumstances { member, zone, confirmed_at, unseen_from, now } = circumstances;
+        let Circumstances { member, zone, confirmed_at, unseen_from, now, .. } = circumstances;
         let mut from = *now;
         if let Some((id, open)) = rows.open((member, Some((self.service, self.id)))) {
             let is_same_drain = unseen_from.is_none() || open.why.as_deref() == self.why;

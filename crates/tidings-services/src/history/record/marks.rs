@@ -38,6 +38,11 @@ impl Record {
             self.instance_rows.update(id, |row| row.end(now));
         }
 
+        // The keys of a forgotten member may arrive after the request.
+        for id in self.orphaned_marks(|row| !row.is_excused && self.is_forgotten(&row.member)) {
+            self.instance_rows.update(id, |row| row.is_excused = true);
+        }
+
         let marks = self.orphaned_marks(|_| true);
         if marks.is_empty() {
             return;

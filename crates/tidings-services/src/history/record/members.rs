@@ -2,7 +2,12 @@
 
 use super::{Key, Phase, Record, Sighting, has_settled, log_return};
 use crate::history::cause::Cause;
-use crate::history::row::{Millis, Row, WAS_DRAINED};
+use crate::history::row::{Millis, Row, SECOND, WAS_DRAINED};
+
+/// A shorter silence is no dropout: a few lost packets explain it.
+const MIN_DROPOUT: Millis = 3 * SECOND;
+/// The most dropouts that are kept for one member.
+const MAX_DROPOUTS: usize = 64;
 
 impl Record {
     /// Takes note of a member's state. Repeating it changes nothing.
@@ -17,6 +22,9 @@ impl Record {
             known.zone.clone_from(&member.zone);
             self.changed.insert(Key::Member(member.name.clone()));
         }
+        if let Some(known) = self.members.get_mut(&member.name).filter(|_| member.has_keys) {
+            known.is_drained = member.is_drained;
+        }
         if let Some((cause, from)) = member.end
             && member.name != self.own_name
         {
@@ -27,6 +35,24 @@ impl Record {
             }
         }
         self.bound_changes();
+    }
+
+    /// Notes that a process answers again after a silence that began at `from`, with or without a verdict.
+    pub(in crate::history) fn note_dropout(&mut self, name: &str, from: Millis, now: Millis) {
+        let Some(known) = self.members.get_mut(name).filter(|known| !known.is_drained) else { return };
+        // The silence that others report may reach back before a return that this node saw.
+        let from = known.dropouts.last().map_or(from, |last| from.max(*last));
+        if now.saturating_sub(from) >= MIN_DROPOUT {
+            if known.dropouts.len() >= MAX_DROPOUTS {
+                known.dropouts.remove(0);
+            }
+            known.dropouts.push(now);
+        }
+    }
+
+    /// Returns the ends of each member's latest dropouts, the earliest first.
+    pub(in crate::history) fn dropouts(&self) -> impl Iterator<Item = (&str, &[Millis])> {
+        self.members.iter().map(|(name, known)| (&**name, &*known.dropouts))
     }
 
     fn see_live(&mut self, member: &Sighting, now: Millis) {
@@ -70,6 +96,9 @@ impl Record {
         });
         if let Some(row) = self.member_rows.get(id) {
             log_return(row);
+            if row.cause == Cause::Unreachable && is_watching {
+                self.note_dropout(&member.name, row.from, now);
+            }
         }
     }
 
@@ -85,14 +114,16 @@ impl Record {
     }
 
     fn begin_absence(&mut self, member: &Sighting, cause: Cause, from: Millis, is_noticed_late: bool, now: Millis) {
+        let is_forgotten = self.is_end_forgotten(&member.name, member.run);
         let Some(known) = self.members.get_mut(&member.name) else { return };
         if member.run != 0 {
             known.run = member.run;
         }
+        let is_drained = member.is_drained || (known.is_drained && !is_noticed_late);
 
         // An unlisted member may have left cleanly while this node was down. If another member kept running, that one
         // has seen how it ended, so this node raises no alarm.
-        let is_excused = member.is_drained || (cause == Cause::Missing && self.has_witness);
+        let is_excused = is_drained || is_forgotten || (cause == Cause::Missing && self.has_witness);
         let cause = if is_noticed_late && cause == Cause::Silent { Cause::Missing } else { cause };
         // The silence that others report may reach back before a return that this node saw.
         let previous = self.member_rows.about((&member.name, None)).next();
@@ -100,7 +131,7 @@ impl Record {
             previous.map(|(_, row)| row.changed_at()).filter(|end| *end <= now).map_or(from, |end| end.max(from));
 
         let mut row = Row { is_noticed_late, is_excused, ..known.row(&member.name, cause, from) };
-        if member.is_drained {
+        if is_drained {
             (row.services, row.why) = (Box::default(), Some(WAS_DRAINED.into()));
         } else if cause == Cause::Silent {
             row.why = member.dial_failure.map(|outcome| format!("last dial: {outcome}").into());

@@ -10,7 +10,7 @@ use tracing::{info, warn};
 
 use crate::agent::writer::lock;
 
-/// A commit that takes longer is slow. The alert `TidingsDataDirSlow` has the same limit.
+/// A commit that takes longer is slow.
 const SLOW: Duration = Duration::from_secs(2);
 /// How often a disk in trouble is tried while there is nothing to store.
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);

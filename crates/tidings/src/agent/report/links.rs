@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tidings_services::internal::health::{MAX_NAMED, Peer, Peers, Report};
+use tidings_services::internal::keys::is_loopback;
 use tidings_tokio::core::Instant;
 use tidings_tokio::core::internal::INITIAL_TCP_ONLY_TIME;
-use tidings_tokio::{Cluster, ClusterStats, Direction, ExchangeOutcome, Member, NodeId, RecentExchange, Snapshot};
+use tidings_tokio::{
+    Address, Cluster, ClusterStats, Direction, ExchangeOutcome, Member, NodeId, RecentExchange, Snapshot,
+};
 
 use super::Now;
 use super::witnesses::{PeersOf, Witnesses};
@@ -33,6 +36,9 @@ const NO_UDP: Timing =
 
 const WRONG_KEY: Timing = Timing { lasting: LASTING, memory: Duration::from_secs(60) };
 
+/// Where other handshakes succeed, the failures are frequent or over.
+const MEMORY_IF_HEARD: Duration = Duration::from_secs(20);
+
 /// The most peers that are followed for one kind of trouble.
 const MAX_CASES: usize = 64;
 
@@ -55,7 +61,8 @@ impl Links {
     /// Looks at the latest exchanges, if they may show something.
     pub(super) fn tick(&mut self, now: Now, cluster: &Cluster, stats: &ClusterStats) {
         self.failures = stats.core.exchanges_failed + stats.core.datagrams_unanswered;
-        if stats.driver.key_refused == self.keys_refused && self.unreachable.0.is_empty() {
+        if stats.driver.key_refused == self.keys_refused && self.unreachable.0.is_empty() && self.wrong_key.0.is_empty()
+        {
             return;
         }
         self.keys_refused = stats.driver.key_refused;
@@ -69,10 +76,22 @@ impl Links {
     }
 
     fn note_exchange(&mut self, now: Now, exchange: RecentExchange) {
-        if exchange.outcome == ExchangeOutcome::KeyRefused {
-            self.wrong_key.see(now, exchange.address.host(), now.instant);
-        } else if exchange.direction == Direction::Accepted && !self.unreachable.0.is_empty() {
+        self.note_outcome(now, &exchange.address, exchange.outcome);
+        if exchange.direction == Direction::Accepted && !self.unreachable.0.is_empty() {
             self.callers.extend(exchange.peer);
+        }
+    }
+
+    /// Follows the hosts whose key is refused. If one also answers, its packets may be damaged instead.
+    fn note_outcome(&mut self, now: Now, address: &Address, outcome: ExchangeOutcome) {
+        match (outcome, self.wrong_key.0.get_mut(address.host())) {
+            (ExchangeOutcome::KeyRefused, _) => _ = self.wrong_key.see(now, address.host(), now.instant),
+            // No packet is damaged on loopback, where many processes share the address.
+            (ExchangeOutcome::Completed, Some(case)) if !is_loopback(address) => {
+                // An answer in the first seconds may come from a process that has since been replaced.
+                case.peer.is_heard |= now.since(case.began.instant) >= LASTING / 5;
+            }
+            _ => {}
         }
     }
 
@@ -103,6 +122,7 @@ impl Links {
         self.unreachable.expire(now, UNREACHABLE);
         self.no_udp.expire(now, NO_UDP);
         self.wrong_key.expire(now, WRONG_KEY);
+        self.wrong_key.0.retain(|_, case| !case.peer.is_heard || now.since(case.seen_at) <= MEMORY_IF_HEARD);
     }
 
     fn note_unreachable(&mut self, now: Now, member: &Member, run: &str, has_called: bool) {
@@ -179,8 +199,9 @@ impl Cases {
 
 #[cfg(test)]
 mod tests {
+    use tidings_tokio::ExchangeOutcome::{Completed, KeyRefused};
     use tidings_tokio::core::Node;
-    use tidings_tokio::{Address, Config, DialFailure, Outcome};
+    use tidings_tokio::{Config, DialFailure, Outcome};
 
     use super::*;
 
@@ -258,6 +279,23 @@ mod tests {
         };
         assert_eq!(reported(8..40), Vec::from_iter(50..100));
         assert_eq!(reported(12..40), Vec::from_iter(10..100));
+    }
+
+    #[test]
+    fn refused_key_of_a_host_that_also_answers_is_marked_and_ends_sooner() {
+        let reported = |host: &str, answers: bool| {
+            let (mut links, address) = (Links::default(), Address::new(host, 7000));
+            for second in 0..=20 {
+                let outcome = if answers && second % 2 == 1 { Completed } else { KeyRefused };
+                links.note_outcome(now(second), &address, outcome);
+            }
+            let is_heard = report(&links).wrong_key.unwrap().named[0].is_heard;
+            links.scan(now(45), &lone_snapshot(), false);
+            (is_heard, report(&links).wrong_key.is_some())
+        };
+        assert_eq!(reported("10.0.0.2", true), (true, false));
+        assert_eq!(reported("10.0.0.2", false), (false, true));
+        assert_eq!(reported("127.0.0.1", true), (false, true));
     }
 
     #[test]

@@ -86,6 +86,31 @@ fn name_theft_is_refused_and_reported_until_holder_is_forgotten() {
 }
 
 #[test]
+fn request_to_forget_ends_alarms_and_holds_but_releases_no_name() {
+    let authority = Authority::new("agents");
+    let names = ["node1.example", "node2.example", "gone.example", "evil.example"];
+    let files = names.map(|name| Files::new(&authority.certify(&[name, "127.0.0.1"]), &[&authority]));
+    let paths = files.each_ref().map(paths);
+    let one = Agent::start("one", &flags(&paths[0], names[0]));
+    let two = Agent::joining("two", &one, &flags(&paths[1], names[1]));
+    let gone = Agent::joining("gone", &two, &[&flags(&paths[2], names[2])[..], &["--set=service.mail=a:25"]].concat());
+    for agent in [&one, &two] {
+        eventually("the service", || agent.run(&["services"]).out.find("1 of 1"));
+    }
+    drop(gone);
+    one.waits_for("gone", "dead");
+    eventually("the hold", || (two.metric("tidings_members_held") == 1.0).then_some(()));
+
+    one.run(&["forget", "--everywhere", "gone"]).done();
+    eventually("the end of the alarms", || (two.run(&["status"]).code == Some(0)).then_some(()));
+    eventually("the end of the hold", || (two.metric("tidings_members_held") == 0.0).then_some(()));
+
+    let _evil = Agent::joining("gone", &two, &flags(&paths[3], names[3]));
+    eventually("the refusal", || (two.metric("tidings_names_refused_total") > 0.0).then_some(()));
+    two.waits_for("gone", "dead");
+}
+
+#[test]
 fn agent_can_require_node_names_to_match_certificates() {
     let authority = Authority::new("agents");
     let files = ["node1.example", "node2.example", "node3.example"]

@@ -55,7 +55,8 @@ fn printed_commands_reach_the_agent_that_was_asked() {
     let token = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&token, "0123456789abcdef0123456789abcdef").unwrap();
     // An agent that is alone reports no version.
-    let one = Agent::start("one", &["--set", "agent.failing.service.orders=down", "--set", "service.version=1.4.2"]);
+    let orders = ["--set=service.orders=10.0.0.5:80", "--set=agent.failing.agent.instance.orders/w2=down"];
+    let one = Agent::start("one", &[&orders[..], &["--set", "service.version=1.4.2"]].concat());
     says(&one, 6, "2 problems");
 
     let token_file = format!("--token-file={}", token.path().display());
@@ -66,6 +67,91 @@ fn printed_commands_reach_the_agent_that_was_asked() {
     let typed = shell(&one, &format!("set -e; export TIDINGS_API=unusable\n{}", commands.join("\n")));
     assert_eq!(typed.code, Some(0), "{typed:?}");
     says(&one, 0, "nothing is wrong");
+}
+
+#[test]
+fn printed_commands_leave_out_a_token_that_can_only_read() {
+    let folder = tempfile::tempdir().unwrap();
+    let [full, read] = ["full", "read"].map(|name| {
+        let path = folder.path().join(name).display().to_string();
+        std::fs::write(&path, name.repeat(8)).unwrap();
+        path
+    });
+    let flags = ["--http-token-file", &full, "--http-read-token-file", &read, "--set", "service.version=1.4.2"];
+    let one = Agent::start("one", &flags);
+    let status = |token: &str| {
+        let printed = || shell(&one, &format!("tidings status --token-file {token}")).out;
+        eventually("a command", || Some(printed()).filter(|text| text.contains("tidings delete")))
+    };
+    assert!(status(&full).contains(&format!(" --token-file={full} service.version")));
+
+    let text = status(&read);
+    let command = text.lines().find(|line| line.contains("tidings delete")).unwrap();
+    assert!(!command.contains(&read) && text.contains("TIDINGS_HTTP_TOKEN_FILE"), "{text}");
+    shell(&one, &format!("TIDINGS_HTTP_TOKEN_FILE={full} {command}")).done();
+}
+
+#[test]
+fn retiring_a_service_as_advised_removes_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let (config, closed) = (folder.path().join("agent.toml"), own_address());
+    std::fs::write(&config, format!("checks = {}", check_of(&closed))).unwrap();
+    let server = TcpListener::bind(&closed).unwrap();
+    let one = Agent::start("one", &["--config", config.to_str().unwrap()]);
+    eventually("an instance that serves", || one.run(&["services"]).out.find("1 of 1"));
+    drop(server);
+
+    says(&one, 6, "remove its check from the settings, then run on one:\n               tidings reload");
+    let series = r#"tidings_service_problems{service="orders",code="service-down",severity="critical"}"#;
+    assert_eq!(one.metric(series), 1.0);
+    std::fs::write(&config, "").unwrap();
+    let status = shell(&one, "tidings status").out;
+    shell(&one, status.lines().find(|line| line.contains("tidings reload")).unwrap()).done();
+    says(&one, 0, "nothing is wrong");
+    assert!(!one.get("/metrics").as_str().unwrap().contains(r#"service="orders""#));
+}
+
+#[test]
+fn one_command_ends_the_alarms_of_all_agents() {
+    let one = Agent::start("one", &[]);
+    let two = Agent::joining("two", &one, &[]);
+    let gone = Agent::joining("gone", &one, &["--set", "service.mail=10.0.0.5:25"]);
+    for agent in [&one, &two] {
+        eventually("the service", || agent.run(&["services"]).out.find("1 of 1"));
+    }
+    one.run(&["forget", "--everywhere", "gone"]).failed(1, &["stop it first"]);
+    one.call("POST", "/v1/nodes/gone/forget?everywhere=1", b"").is_problem(400, "bad-query", "everywhere");
+    drop(gone);
+    for agent in [&one, &two] {
+        eventually("the death", || problem(agent, "member-dead"));
+    }
+
+    assert_eq!(one.call("POST", "/v1/nodes/gone/forget?everywhere=true", b"").json["everywhere"], true);
+    says(&two, 0, "nothing is wrong");
+    assert_eq!(two.metric(r#"tidings_member_excused{member="gone"}"#), 1.0);
+    eventually("the end of the hold", || (two.metric("tidings_members_held") == 0.0).then_some(()));
+}
+
+#[cfg(all(target_os = "linux", feature = "data-dir"))]
+#[test]
+fn agent_without_descriptors_is_not_told_to_repair_its_disk() {
+    use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
+
+    let directory = tempfile::tempdir().unwrap();
+    let one = Agent::start("one", &[]);
+    let two = Agent::joining("two", &one, &["--data-dir", directory.path().to_str().unwrap()]);
+    one.waits_for_member("two", |two| two["software"].is_string());
+    let mut connection = two.send("GET /healthz HTTP/1.1\r\nhost: localhost\r\n\r\n");
+    crate::support::agent::head(&mut connection);
+
+    let none = Rlimit { current: Some(3), ..getrlimit(Resource::Nofile) };
+    prlimit(Some(Pid::from_child(two.process.child())), Resource::Nofile, none).unwrap();
+    let write = "PUT /v1/keys/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1\r\n\r\nv";
+    std::io::Write::write_all(connection.get_mut(), write.as_bytes()).unwrap();
+
+    eventually("the report", || problem(&one, "member-no-descriptors"));
+    let disk = eventually("the failed write", || problem(&one, "member-data-dir-failing"));
+    assert!(disk["advice"].as_str().unwrap().contains("limit on open files"), "{disk}");
 }
 
 #[test]

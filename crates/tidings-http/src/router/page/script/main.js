@@ -145,7 +145,7 @@ function showHead({ cluster_id, self }, problems) {
   byId("nav-problems").dataset.severity = problems[0]?.severity ?? "";
   tell(byId("nav-problems"), count(problems.length));
   byId("nav-problems").setAttribute("aria-label", plural(problems.length, "problem"));
-  const dead = page.present.members.filter(({ state }) => state === "dead").length;
+  const dead = page.present.members.filter((member) => member.state === "dead" && !isSwitchedOff(member)).length;
   document.title = `${dead ? `(${count(dead)} dead) ` : problems.length ? "(!) " : ""}${route.title} · ${brief(cluster_id, 40)} · tidings`;
   for (const option of byId("node").options) {
     const state = page.foremost.get(option.value)?.state;
@@ -154,7 +154,7 @@ function showHead({ cluster_id, self }, problems) {
 }
 
 function counts(list) {
-  const inState = (state) => list.filter((member) => member.state === state).length;
+  const inState = (state) => list.filter((member) => member.state === state && !isSwitchedOff(member)).length;
   const suspect = inState("suspect");
   const drained = list.filter((member) => member.drained).length;
   return `${inState("live")} live, ${suspect ? `${suspect} suspect, ` : ""}${inState("dead")} dead, ${inState("left")} left${drained ? `, ${drained} drained` : ""}`;

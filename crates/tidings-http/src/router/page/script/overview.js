@@ -10,11 +10,11 @@ const MAX_LINKED = 20;
 function showOverview(present, shortened, viewsDiffer) {
   const { members, services, problems, seen } = present;
   const sum = (state) => services.reduce((total, service) => total + service[state], 0);
-  const inState = (state) => members.filter((member) => member.state === state).length;
+  const inState = (state) => members.filter((member) => member.state === state && !isSwitchedOff(member)).length;
   const totals = { live: members.filter(isUp).length, dead: inState("dead"), left: inState("left"), failing: sum("failing"), drained: sum("drained") };
   for (const [name, total] of Object.entries(totals)) tell(byId(`count-${name}`), count(total));
   tell(byId("count-serving"), `${count(sum("serving"))} of ${count(sum("total"))}`);
-  byId("count-dead").dataset.mood = totals.dead ? "alarm" : "";
+  byId("count-dead").dataset.mood = problems.some(({ code }) => code === "member-dead") ? "alarm" : "";
   byId("count-failing").dataset.mood = totals.failing ? "worry" : "";
   byId("main").toggleAttribute("data-services", services.length > 0);
 

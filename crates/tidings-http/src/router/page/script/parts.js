@@ -63,10 +63,13 @@ function linksTo(kind, names, most = 3, total = names.length) {
 /** Spells an instance as the commands do: `orders/w1 at web-1`, or `orders at web-1` for the id `default`. */
 const instanceSaid = (service, id, member) => [linkTo("service", service), id === "default" ? "" : `/${brief(id, 63)}`, " at ", linkTo("member", member)];
 
+/** Splits advice into its text and its commands, each of which has a line of its own. */
+const adviceParts = (advice) => advice.split(/^(tidings .*)$/m).map((part, at) => (at % 2 ? make("code", "", part) : part)).filter(Boolean);
+
 /** Shows sentences in a list. Each is `{mark, said, since, more, advice}`; `since` is in seconds, and follows `said`. */
 function showEntries(list, entries) {
   const build = ({ mark, said, more = "", advice = "" }) => make("li", "", markOf(mark),
-    make("span", "", make("span", "said", ...said), make("span", "since"), make("span", "quiet cause", more), make("span", "quiet advice", advice)));
+    make("span", "", make("span", "said", ...said), make("span", "since"), make("span", "quiet cause", more), make("span", "quiet advice", ...adviceParts(advice))));
   showEach(list, entries, build, {
     identify: ({ mark, said, more, advice }) => [mark, more, advice, said.map((part) => part.textContent ?? part)],
     tick: (item, { since = null }) => tell(item.querySelector(".since"), since === null ? "" : ` (for ${age(since)})`),

@@ -248,7 +248,7 @@ class Picture {
     const { x, y } = place;
     const { ink, card, gone, alarm } = this.colours;
     context.beginPath();
-    if (member.state === "dead") {
+    if (member.state === "dead" && !isSwitchedOff(member)) {
       context.fillStyle = alarm;
       context.fillRect(x - r * 0.9, y - r * 0.9, r * 1.8, r * 1.8);
       context.strokeStyle = card;
@@ -270,7 +270,7 @@ class Picture {
       context.closePath();
       context.fill();
       context.stroke();
-    } else if (member.state === "live" && member.drained) {
+    } else if (["live", "dead"].includes(member.state) && member.drained) {
       context.fillStyle = card;
       context.strokeStyle = gone;
       context.lineWidth = 1.5;

@@ -3,10 +3,12 @@
 const INSTANCE_MARKS = { serving: "live", failing: "live warm", lapsed: "live warm", held: "suspect", invalid: "warning" };
 
 const isUp = ({ state }) => state === "live" || state === "suspect";
+/** A drained host may be switched off, so its death is no trouble. */
+const isSwitchedOff = ({ state, drained }) => state === "dead" && drained;
 const instanceMark = (state) => INSTANCE_MARKS[state] ?? state;
 
 /** Returns a member's sort rank, most severe first. */
-const gravity = ({ state, isImpaired }) => (isImpaired ? 2 : { dead: 0, suspect: 1, left: 4 }[state] ?? 3);
+const gravity = (member) => (member.isImpaired ? 2 : isSwitchedOff(member) ? 4 : { dead: 0, suspect: 1, left: 4 }[member.state] ?? 3);
 
 /** Orders members by severity, then dead and suspect ones by most recent change, then by name. */
 function byTrouble(a, b) {
@@ -14,7 +16,7 @@ function byTrouble(a, b) {
   return order || (gravity(a) < 2 ? Math.round(a.since - b.since) : 0) || collator.compare(a.name, b.name);
 }
 
-const memberMark = ({ state, drained, isImpaired }) => (isImpaired ? "live warm" : state === "live" && drained ? "drained" : state);
+const memberMark = ({ state, drained, isImpaired }) => (isImpaired ? "live warm" : ["live", "dead"].includes(state) && drained ? "drained" : state);
 
 class Present {
   #absences = new Map();

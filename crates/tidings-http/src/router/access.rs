@@ -107,7 +107,7 @@ pub(super) async fn guard(access: &Access, name: &str, request: Request, next: N
 
     let is_read_token = !has_token && shown(&tokens.read_only, request.headers()) == Some(true);
     let headers = request.headers().clone();
-    let needs_full = needs_full_token(&request);
+    let needs_full = changes_something(&request);
     let mut response = next.run(request).await;
     if is_read_token {
         // `tidings status` must not print commands with this token.
@@ -123,7 +123,7 @@ pub(super) async fn guard(access: &Access, name: &str, request: Request, next: N
     Ok(until_revoked(response, access.tokens.subscribe(), is_allowed))
 }
 
-fn needs_full_token(request: &Request) -> bool {
+fn changes_something(request: &Request) -> bool {
     !request.method().is_safe() || request.uri().path() == MESSAGES
 }
 
@@ -171,7 +171,7 @@ fn authorized(name: &str, tokens: &AcceptedTokens, request: &Request) -> Result<
     let path = request.uri().path();
     let (full, read_only) = (shown(&tokens.full, request.headers()), shown(&tokens.read_only, request.headers()));
 
-    if full != Some(true) && read_only == Some(true) && needs_full_token(request) {
+    if full != Some(true) && read_only == Some(true) && changes_something(request) {
         let detail = "this token can only read; changes and messages need the other token";
         return Err(Problem::new(StatusCode::FORBIDDEN, "read-only", detail));
     }
@@ -261,22 +261,28 @@ fn named_host(request: &Request) -> Result<(), Problem> {
     Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, "foreign-host", detail))
 }
 
-/// Rejects a write whose `Origin` header names another site, to prevent cross-site request forgery.
+/// Rejects a request from a page of another site if it changes or takes something, to prevent cross-site request forgery.
+///
+/// A browser sends no `Origin` when it loads an image or a script. Only `Sec-Fetch-Site` reveals such a request.
 fn own_origin(request: &Request) -> Result<(), Problem> {
-    let Some(origin) = request.headers().get(header::ORIGIN).filter(|_| !request.method().is_safe()) else {
+    if !changes_something(request) {
         return Ok(());
-    };
-    let authority = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
-    match (authority, host(request)) {
-        (Some(("http" | "https", authority)), Some(host)) if authority.eq_ignore_ascii_case(host) => Ok(()),
-        _ => Err(Problem::new(
-            StatusCode::FORBIDDEN,
-            "foreign-origin",
-            format!(
-                "pages from {origin:?} can change nothing here; use this agent's own web UI, or a program. Behind a proxy, give the API a token"
-            ),
-        )),
     }
+
+    let is_own = |origin: &HeaderValue| {
+        let authority = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
+        matches!((authority, host(request)), (Some(("http" | "https", it)), Some(host)) if it.eq_ignore_ascii_case(host))
+    };
+    let pages = match (request.headers().get(header::ORIGIN), request.headers().get("sec-fetch-site")) {
+        (Some(origin), _) if !is_own(origin) => format!("pages from {origin:?}"),
+        // `none` means that the user has entered the address.
+        (_, Some(site)) if site != "same-origin" && site != "none" => format!("pages with Sec-Fetch-Site {site:?}"),
+        _ => return Ok(()),
+    };
+    let detail = format!(
+        "{pages} can change nothing here; use this agent's own web UI, or a program. Behind a proxy, give the API a token"
+    );
+    Err(Problem::new(StatusCode::FORBIDDEN, "foreign-origin", detail))
 }
 
 /// Returns whether a `Host` header (`host` or `host:port`) is `localhost` or a loopback address.

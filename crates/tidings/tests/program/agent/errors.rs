@@ -78,6 +78,21 @@ fn cross_site_browser_requests_are_refused() {
     assert_eq!(answer.json["k"]["value"], "w", "the agent's own origin may write");
 }
 
+/// A browser loads an image without `Origin`.
+#[test]
+fn page_of_another_site_takes_no_messages() {
+    let agent = Agent::start("one", &[]);
+    for header in [("sec-fetch-site", "cross-site"), ("sec-fetch-site", "same-site"), ("origin", "http://evil.example")]
+    {
+        agent.call_with("GET", "/v1/messages", b"", &[header]).is_problem(403, "foreign-origin", header.1);
+        agent.call_with("PUT", "/v1/keys/k", b"v", &[header]).is_problem(403, "foreign-origin", header.1);
+        assert_eq!(agent.call_with("GET", "/v1/members", b"", &[header]).status, 200, "a link to the agent works");
+    }
+    for site in ["same-origin", "none"] {
+        assert_eq!(agent.call_with("PUT", "/v1/keys/k", b"v", &[("sec-fetch-site", site)]).status, 200);
+    }
+}
+
 #[test]
 fn malformed_http_request_is_refused_harmlessly() {
     let agent = Agent::start("one", &[]);

@@ -5,6 +5,7 @@ use alloc::collections::{BTreeSet, VecDeque};
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::fmt;
 use core::net::IpAddr;
 use core::time::Duration;
 
@@ -48,7 +49,7 @@ const MAX_STALL: Duration = Duration::from_millis(1_500);
 /// A node takes in the time and packets, and puts out packets and events.
 ///
 #[doc = include_str!("node/contract.md")]
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub struct Node {
     knowledge: Knowledge,
@@ -652,6 +653,17 @@ impl Node {
         }
         let was_polled = position.is_none();
         (was_polled && !self.datagrams.carry(exchange)) || self.is_reusable(exchange)
+    }
+}
+
+/// Omits the state, which has the secret behind address tokens, and the seeds of hashes and random numbers.
+impl fmt::Debug for Node {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Node")
+            .field("id", self.id())
+            .field("run", &self.run())
+            .field("members", &self.knowledge.members.len())
+            .finish_non_exhaustive()
     }
 }
 

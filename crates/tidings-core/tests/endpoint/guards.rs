@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use tidings_core::Channels::StreamsAndDatagrams;
 use tidings_core::internal::Input;
-use tidings_core::{Address, Batch, Keys, Lifetime, TestNetwork};
+use tidings_core::{Address, Batch, Config, Instant, Keys, Lifetime, Node, TestNetwork};
 
-use crate::common::{SECOND, add, address, formed, keys, live, network, warnings};
+use crate::common::{SECOND, add, address, formed, keys, live, network, node_id, warnings};
 
 #[test]
 fn writes_fail_once_the_node_leaves() {
@@ -82,6 +82,17 @@ fn node_whose_seed_name_leads_only_to_itself_warns_and_begins_a_cluster() {
 fn node_whose_seed_name_has_another_address_stays_unsynced() {
     let targets = [[Some(0); 19].as_slice(), &[None]].concat();
     assert!(!with_seed_name(&targets)[0].node().is_synced());
+}
+
+/// The secret behind address tokens derives from the seed, as do the seeds of the node's hashes.
+#[test]
+fn debug_text_of_a_node_shows_nothing_of_its_seed_but_the_run() {
+    let text = |seed| {
+        let node = Node::new(Config::new(node_id(0)), Instant::ZERO, [seed; 32]).unwrap();
+        format!("{node:?}").replace(&format!("{:?}", node.run()), "")
+    };
+    assert_eq!(text(1), text(2));
+    assert!(text(1).contains("n0"));
 }
 
 #[test]

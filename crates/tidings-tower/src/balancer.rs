@@ -125,7 +125,8 @@ impl<S: Clone + Send + 'static> Balancer<S> {
     /// Makes the balancer understand gRPC. Use it with every tonic client.
     ///
     /// - A request's `grpc-timeout`, which tonic's `Request::set_timeout` sets, replaces the balancer's timeout. The server
-    ///   gets what is left of it. When it passes, the call ends with `DeadlineExceeded`, and is not sent afterwards.
+    ///   gets what is left of it. When it passes, the call ends with `DeadlineExceeded`. A request that the connection has
+    ///   already taken may still arrive, for example one that hyper has held back at the server's `max_concurrent_streams`.
     /// - A connection that is lost before the head of the response gives `Unavailable`, and the message names the instance.
     /// - A reset of the call's stream gives the code that gRPC prescribes, and the connection stays. A server's reset, as
     ///   after a panic in its handler, is a failure.

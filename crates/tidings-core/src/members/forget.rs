@@ -11,7 +11,7 @@ use crate::status::snapshot::Liveness;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ForgetError {
-    /// The node is live, or is this node itself. It would come back at once, so stop it first.
+    /// The node is live, or is this node itself. It would come back at once, so stop or evict it first.
     Live {
         /// The node.
         node: NodeId,
@@ -26,7 +26,10 @@ pub enum ForgetError {
 impl fmt::Display for ForgetError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ForgetError::Live { node } => write!(f, "{node} is live and would come back at once; stop it first"),
+            ForgetError::Live { node } => write!(
+                f,
+                "{node} is live and would come back at once; stop it first, or evict it by replacing the cluster's key or CA"
+            ),
             ForgetError::Unknown { node } => write!(f, "{node} is unknown or already forgotten"),
         }
     }

@@ -210,7 +210,7 @@ pub(crate) enum AgentCommand {
     },
     /// Make the agent forget a dead member, and release its name for another certificate.
     ///
-    /// Without --everywhere, only the agent that you ask forgets it. A live member is not forgotten; stop it first.
+    /// Without --everywhere, only the agent that you ask forgets it. A live member is not forgotten; stop or evict it first.
     Forget {
         /// The name of a member that is dead or has left.
         #[arg(value_name = "MEMBER")]

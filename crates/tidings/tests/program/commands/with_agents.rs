@@ -338,6 +338,7 @@ fn forget_accepts_stopped_nodes_and_refuses_live_ones() {
     let refused = stays.run(&["forget", "goes"]);
     assert_eq!((refused.code, refused.out.as_str()), (Some(1), ""));
     assert!(refused.err.contains("409 still-live") && refused.err.contains("stop it first"), "{}", refused.err);
+    assert!(refused.err.contains("evict it"), "{}", refused.err);
     goes.run(&["leave"]).done();
     stays.waits_until_listed("goes", "left");
     assert_eq!(stays.run(&["forget", "goes"]).done(), "forgot goes\n");

@@ -60,6 +60,8 @@ pub(super) struct Key {
     pub(super) connections: Zeroizing<[u8; 32]>,
     /// Encrypts datagrams.
     datagrams: Zeroizing<[u8; 32]>,
+    /// Derives the nonces of datagrams.
+    nonces: Zeroizing<[u8; 32]>,
     /// A public identifier that reveals nothing about the key.
     id: String,
 }
@@ -69,9 +71,11 @@ impl Key {
         let mut id = [0; 32];
         derive(secret, "tidings key id", &mut id);
         let id = id[..4].iter().map(|byte| format!("{byte:02x}")).collect();
-        let mut key = Box::new(Key { connections: Zeroizing::default(), datagrams: Zeroizing::default(), id });
+        let blank = Zeroizing::default;
+        let mut key = Box::new(Key { connections: blank(), datagrams: blank(), nonces: blank(), id });
         derive(secret, "tidings connections", &mut key.connections);
         derive(secret, "tidings datagrams", &mut key.datagrams);
+        derive(secret, "tidings nonces", &mut key.nonces);
         key
     }
 }

@@ -98,6 +98,24 @@ fn only_key_holders_seal_and_open_datagrams() {
     assert_eq!(ours.open("c", &mut [datagram, vec![0]].concat()), None);
 }
 
+/// Two copies of a machine's snapshot may draw the same random bytes.
+#[test]
+fn equal_random_states_give_different_datagrams_different_nonces() {
+    let nonce = |key, cluster_id, payload: &[u8]| {
+        let mut datagram = Vec::new();
+        let Ok(()) = keys(key).seal(cluster_id, payload, &mut random(1), &mut datagram);
+        datagram[..24].to_vec()
+    };
+    let first = nonce("1", "c", b"news");
+    assert_eq!(first, nonce("1", "c", b"news"), "the random states are equal");
+
+    for other in
+        [nonce("1", "c", b"newt"), nonce("1", "d", b"news"), nonce("1", "cn", b"ews"), nonce("2", "c", b"news")]
+    {
+        assert_ne!(first, other);
+    }
+}
+
 #[test]
 fn only_neighbouring_steps_of_a_rotation_reach_each_other() {
     for steps in [&["- 1", "1 -", "1"][..], &["1", "1 2", "2 1", "2"]] {

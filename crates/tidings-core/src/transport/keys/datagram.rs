@@ -1,13 +1,15 @@
-//! Encrypted datagrams: a random nonce, the payload under XChaCha20-Poly1305, and its tag.
+//! Encrypted datagrams: a nonce, the payload under XChaCha20-Poly1305, and its tag.
 //!
-//! Datagrams have no handshake, so all use the same key and lack forward secrecy. Each nonce is drawn at random when
-//! its datagram is sent, so that a machine restored from a snapshot does not reuse one. At 24 bytes, random nonces do
-//! not collide.
+//! Datagrams have no handshake, so all use the same key and lack forward secrecy. Two copies of a machine's snapshot may
+//! draw the same random bytes, so the nonce also depends on the datagram's content. It repeats only if the whole datagram
+//! does.
 //!
 //! Protocol: `sealed-datagram`.
 
 use alloc::vec::Vec;
 
+use blake2::Blake2sMac256;
+use blake2::digest::Mac;
 use chacha20poly1305::aead::AeadInOut;
 use chacha20poly1305::{KeyInit, XChaCha20Poly1305};
 use rand_core::TryCryptoRng;
@@ -21,8 +23,8 @@ impl Keys {
     /// The number of bytes that [`Keys::seal`] adds to a datagram.
     pub const DATAGRAM_OVERHEAD: usize = NONCE_LEN + TAG_LEN;
 
-    /// Replaces the contents of `datagram` with `payload`, encrypted for the cluster `cluster_id` under a nonce from
-    /// `random`. If the first entry is `plaintext`, the payload is copied unchanged.
+    /// Replaces the contents of `datagram` with `payload`, encrypted for the cluster `cluster_id` under a nonce that
+    /// is derived from both and from `random`. If the first entry is `plaintext`, the payload is copied unchanged.
     ///
     /// # Errors
     /// Returns the error of `random`. `datagram` is empty then.
@@ -41,9 +43,9 @@ impl Keys {
             datagram.extend_from_slice(payload);
             return Ok(());
         };
-        let mut nonce = [0; NONCE_LEN];
-        random.try_fill_bytes(&mut nonce)?;
-        key.encrypt(cluster_id, nonce, payload, datagram);
+        let mut drawn = [0; NONCE_LEN];
+        random.try_fill_bytes(&mut drawn)?;
+        key.encrypt(cluster_id, key.nonce(drawn, cluster_id, payload), payload, datagram);
         Ok(())
     }
 
@@ -58,6 +60,18 @@ impl Keys {
 }
 
 impl Key {
+    /// Protocol: `derived-nonce`.
+    fn nonce(&self, drawn: [u8; NONCE_LEN], cluster_id: &str, payload: &[u8]) -> [u8; NONCE_LEN] {
+        let hash = Blake2sMac256::new((&*self.nonces).into())
+            .chain_update(drawn)
+            .chain_update((cluster_id.len() as u64).to_le_bytes())
+            .chain_update(cluster_id)
+            .chain_update(payload)
+            .finalize()
+            .into_bytes();
+        core::array::from_fn(|index| hash[index])
+    }
+
     fn encrypt(&self, cluster_id: &str, nonce: [u8; NONCE_LEN], payload: &[u8], datagram: &mut Vec<u8>) {
         datagram.reserve(payload.len() + Keys::DATAGRAM_OVERHEAD);
         datagram.extend_from_slice(&nonce);

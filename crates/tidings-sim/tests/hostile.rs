@@ -1,6 +1,8 @@
 //! Members and strangers that lie.
 
+mod false_deaths;
 mod invented_members;
+mod liar;
 mod lying_members;
 mod lying_strangers;
 mod rivals;

@@ -22,6 +22,8 @@ use crate::wire::tidings::{Extras, Versions};
 
 const NODES: usize = 5;
 const LONGEST_TRANSIT: Duration = Duration::from_millis(400);
+/// The least time between two findings.
+const MIN_PAUSE: Duration = Duration::from_millis(100);
 
 struct Party {
     id: NodeId,
@@ -53,6 +55,8 @@ struct World {
     random: Random,
     /// When news was last passed on.
     news_at: Instant,
+    /// When X was last found to live.
+    seen_at: Instant,
 }
 
 /// Returns a proved node's first report about itself.
@@ -93,7 +97,7 @@ impl World {
             }
             tidings.follow(knowledge, at);
         }
-        World { parties, now, letters: Vec::new(), random: random(seed), news_at: now }
+        World { parties, now, letters: Vec::new(), random: random(seed), news_at: now, seen_at: now }
     }
 
     fn transit(&mut self) -> Duration {
@@ -106,7 +110,13 @@ impl World {
         let hash = hash_of("default-cluster", &id("x", 1));
         let finder = self.random.index(NODES);
         let what = self.random.index(6);
-        let failed_at = LastSeen::at(self.now - self.transit());
+        let failed_at = self.now - self.transit();
+        // A failure is dated back, but not to just before a sign of life: ages could not order the two.
+        let is_tie = failed_at <= self.seen_at && self.seen_at <= failed_at + MIN_PAUSE;
+        let failed_at = LastSeen::at(if is_tie { self.now } else { failed_at });
+        if what <= 1 {
+            self.seen_at = self.now;
+        }
         let silent_since = LastSeen::at(failed_at.instant() - self.transit() * 5);
         let Party { id: own, knowledge, tidings } = &mut self.parties[finder];
         let known = knowledge.members.get(&id("x", 1)).expect("it is known").account();
@@ -271,7 +281,7 @@ fn member_views_converge_and_rumours_stop() {
         for _ in 0..12 {
             world.find_out(&mut incarnation);
             // Ages cannot order findings within `SLACK` of each other. Only probes would, and X is never probed here.
-            let pause = (world.transit() * 3).max(Duration::from_millis(100));
+            let pause = (world.transit() * 3).max(MIN_PAUSE);
             world.pass(pause);
         }
         // A lone accusation gets up to 16 s, from when a node hears of it.

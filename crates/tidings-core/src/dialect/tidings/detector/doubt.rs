@@ -53,17 +53,13 @@ pub(super) enum OwnProbe {
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) enum Basis {
     FailedProbe,
-    /// No probe could refute the accusation: `dial_allowed` excludes the member, or another run has replaced it.
+    /// No probe could refute the accusation: `dial_allowed` excludes the member.
     CannotProbe,
     /// This node has been unable to send a probe for 20 s.
     Deadline,
-    /// This node or the member is busy, so the longest suspicion replaces the probe.
-    LongSilence,
-    /// This node or the member is busy, the member's port is said to refuse connections, and another port has just
-    /// refused this node. When many processes are killed, a busy node cannot afford to probe them all.
+    /// This node is busy, the member is said to refuse connections or to be replaced, and another port has just refused
+    /// this node. When many processes are killed, a busy node cannot afford to probe them all.
     OtherRefusal,
-    /// The watcher and the witnesses of an early verdict were refused.
-    Witnesses,
     /// This node has stalled for half a grace period.
     Stalled,
     /// The member was listed as dead before the accusation arrived.

@@ -4,8 +4,8 @@
 //! A firewall or a proxy can do the same for a live member. But that member still calls its *watcher* in each round:
 //! the next member in hash order, which keeps a connection to it. So only the watcher may start an early verdict, and
 //! only once for each connection that ends. The watcher accuses the member when several nodes are refused, and declares
-//! it dead if no call arrives. Other nodes follow that verdict: *witnesses* if their own dial was refused, *bystanders*
-//! after the time to refute.
+//! it dead if no call arrives. Other nodes follow that verdict if their own dial is refused too. *Witnesses* dial at
+//! once, and *bystanders* only after the time to refute, so that a false accusation costs a live member few dials.
 //!
 //! All of this only brings forward the [verdict](super::verdict) that silence alone would bring.
 
@@ -139,11 +139,16 @@ impl Prober<'_> {
         evidence.is_some_and(|evidence| evidence.port_refuses)
     }
 
-    /// Handles a member's refusal of a dial that started at `sent`. It counts only after a hangup. If the watcher's
-    /// verdict was due by `sent`, it brings that verdict; otherwise it opens a case.
+    /// Handles a member's refusal of a dial that started at `sent`. If a bystander's or the watcher's verdict was due by
+    /// then, it brings that verdict. Otherwise it counts only after a hangup, and opens a case.
     ///
     /// Protocol: `silence-decides`.
     pub(super) fn refused(&mut self, member: NodeHash, sent: Instant) {
+        if let Some(Role::Bystander { heard_at }) = self.role(member)
+            && sent >= heard_at + time_to_refute(&self.knowledge.config)
+        {
+            self.follow_early_verdict(member);
+        }
         if self.hangup(member).is_none() {
             return;
         }
@@ -323,7 +328,7 @@ impl Prober<'_> {
     }
 
     /// Acts on the early verdicts that are due. The watcher dials once more, and leaves the verdict to that refusal. A
-    /// witness judges only if it was refused since it heard the report; a bystander needs no refusal.
+    /// witness judges only if it was refused since it heard the report; a bystander dials now, unless it was.
     ///
     /// Protocol: `early-verdict`.
     pub(crate) fn judge_refusing(&mut self) {
@@ -337,6 +342,10 @@ impl Prober<'_> {
                 }
                 Some(Role::Witness { heard_at }) if refused_at < Some(heard_at) => {}
                 Some(Role::Bystander { .. }) if !self.detection.doubts.may_spread(member) => {}
+                Some(Role::Bystander { heard_at }) if refused_at < Some(heard_at) => {
+                    let dial = Dial::to(&id, Purpose::Probe(member));
+                    self.want_for_case(Dial { expects_refusal: true, connects_at_once: true, ..dial }, true);
+                }
                 Some(_) => self.judge_early(member),
                 None => {}
             }

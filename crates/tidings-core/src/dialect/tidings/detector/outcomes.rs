@@ -74,6 +74,7 @@ impl Prober<'_> {
     pub(crate) fn answered(&mut self, pending: Option<Pending>, from: Sender<'_>, carrier: Carrier) {
         let by = from.hash;
         self.note_answer(by);
+        self.renew_deadline(by);
         self.detection.one_way.answered(by);
         self.detection.reach.hear_peer();
 

@@ -16,8 +16,8 @@ pub(super) struct Pace {
     pub(super) is_slow: bool,
     /// The pace is slow, and silence proves little. A dial fails after 3 s, and the verdict needs 16 s of silence.
     pub(super) is_patient: bool,
-    /// Answers are probably late, not lost. A failure does not count as packet loss, and the 16 s replace this node's own
-    /// probe.
+    /// Answers are probably late, not lost. A failure does not count as packet loss, and this node's own probe of a suspect
+    /// waits until the 16 s are nearly over.
     pub(super) expects_lateness: bool,
     /// The member may be short of processor time. This node avoids connecting to it, and its refutations cast no doubt
     /// on the accusations of other members.

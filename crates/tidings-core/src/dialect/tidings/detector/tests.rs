@@ -302,16 +302,32 @@ fn suspect_must_show_that_it_hears_unless_the_accusation_is_dubious() {
 }
 
 #[test]
-fn long_silence_replaces_the_probe_of_a_busy_member() {
+fn busy_member_is_probed_only_just_before_its_verdict() {
     let mut judge = Judge::among(6);
     judge.set_busy(9_000, true);
     judge.accuse(12_500, 10_000, 12_000, By::Peer);
-    assert_eq!(judge.verdict_in(12_500..60_000), Some(26_000));
-    assert_eq!(judge.knowledge.pacer.waiting(), 0);
+    assert_eq!((judge.verdict_in(12_500..23_000), judge.knowledge.pacer.waiting()), (None, 0));
+    assert_eq!((judge.verdict_in(23_000..23_050), judge.knowledge.pacer.waiting()), (None, 1));
+
+    assert_eq!(judge.verdict_in(23_050..28_000), None, "silence does not replace the probe");
+    judge.fail(Purpose::Probe, 27_500, None);
+    assert_eq!(judge.verdict_in(28_000..30_000), Some(28_000));
 }
 
 #[test]
-fn probe_is_needed_again_when_the_long_silence_is_not() {
+fn renewed_accusations_do_not_put_off_the_probe_of_a_busy_member() {
+    let mut judge = Judge::among(6);
+    judge.set_busy(9_000, true);
+    for now in (10_000..24_000).step_by(1_000) {
+        assert_eq!(judge.knowledge.pacer.waiting(), 0);
+        judge.accuse(now, now, now, By::Peer);
+        assert_eq!(judge.verdict_in(now..now + 1_000), None);
+    }
+    assert_eq!(judge.knowledge.pacer.waiting(), 1);
+}
+
+#[test]
+fn probe_does_not_wait_for_a_member_that_has_recovered_or_refuses() {
     for (by, stays_busy) in [(By::Peer, false), (By::RefusedPeer, true)] {
         let mut judge = Judge::among(6);
         judge.set_busy(9_000, true);
@@ -324,6 +340,17 @@ fn probe_is_needed_again_when_the_long_silence_is_not() {
         judge.fail(Purpose::Probe, 19_500, None);
         assert_eq!(judge.verdict_in(20_000..30_000), Some(20_000));
     }
+}
+
+#[test]
+fn answer_restarts_the_wait_for_a_failed_probe() {
+    let mut judge = Judge::among(6);
+    judge.accuse(12_500, 10_000, 12_000, By::Peer);
+    assert_eq!(judge.verdict_in(12_500..30_000), None);
+
+    let member = judge.x;
+    judge.prober(30_000).renew_deadline(member);
+    assert_eq!(judge.verdict_in(30_000..60_000), Some(50_000));
 }
 
 #[test]

@@ -11,7 +11,7 @@ use crate::wire::tidings::NodeHash;
 
 use super::case::MAX_CASES_WITH_EXTRA_PROBES;
 use super::damping::MAX_MULTIPLIER;
-use super::doubt::{Basis, Input, OwnProbe, Role, Suspicion};
+use super::doubt::{Basis, Input, OwnProbe, Suspicion};
 use super::doubts::Timer;
 use super::{Detection, Prober};
 
@@ -85,20 +85,20 @@ impl Detection {
     }
 
     /// Returns why a verdict needs no probe of this node's at the moment. A waiver ends with its reason.
+    ///
+    /// Each reason lies with this node. What peers say of the member is never enough, because one of them may lie.
     pub(super) fn waiver(&self, knowledge: &Knowledge, now: Instant, suspect: Suspect<'_>) -> Option<Basis> {
         let Suspect { member, id, peer, suspicion } = suspect;
         let OwnProbe::Pending { deadline, withheld_since } = suspicion.own_probe else { return None };
 
-        if !knowledge.config.allows_dial(id.gossip_advertise_addr()) || peer.account().is_replaced() {
+        if !knowledge.config.allows_dial(id.gossip_advertise_addr()) {
             Some(Basis::CannotProbe)
         } else if deadline <= now {
             Some(Basis::Deadline)
-        } else if withheld_since.is_some() || !self.pace(knowledge, now, Some(member)).expects_lateness {
-            None
-        } else if slow_since(peer).is_some() {
-            Some(Basis::LongSilence)
         } else {
-            (now < self.believes_refusals_until).then_some(Basis::OtherRefusal)
+            let is_starved = self.pace(knowledge, now, Some(member)).is_cpu_starved;
+            let is_likely_killed = slow_since(peer).is_none() && now < self.believes_refusals_until;
+            (is_starved && is_likely_killed && withheld_since.is_none()).then_some(Basis::OtherRefusal)
         }
     }
 }
@@ -129,7 +129,6 @@ impl Prober<'_> {
         match (suspect.suspicion.own_probe, suspect.suspicion.role) {
             (OwnProbe::Failed { .. }, _) => Some(Basis::FailedProbe),
             (_, Some(_)) if self.is_refused_by(member) => Some(Basis::FailedProbe),
-            (_, Some(Role::Bystander { .. })) => Some(Basis::Witnesses),
             _ => self.detection.waiver(self.knowledge, self.at.now, suspect),
         }
     }
@@ -179,7 +178,7 @@ impl Prober<'_> {
 
 /// Returns the start of a suspect's silence, or `None` if slowness does not explain it: the suspect's port refuses
 /// connections, or another run has taken its name elsewhere.
-fn slow_since(peer: &Peer) -> Option<LastSeen> {
+pub(super) fn slow_since(peer: &Peer) -> Option<LastSeen> {
     let has_replacement = peer.account().is_replaced() && peer.challenger().is_some();
     if has_replacement || peer.evidence().is_some_and(|evidence| evidence.port_refuses) {
         return None;

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::basics::time::Instant;
-use crate::config::Config;
+use crate::config::{Config, DetectionConfig};
 use crate::dialect::tidings::membership::{HashAndId, is_wanted};
 use crate::dialect::tidings::{news::Change, view::View};
 use crate::knowledge::Knowledge;
@@ -17,9 +17,11 @@ use crate::pacer::Carrier;
 use crate::suspicion::Account;
 use crate::wire::tidings::NodeHash;
 
+use super::damping::MAX_MULTIPLIER;
 use super::doubt::{Basis, Input, OwnProbe, Suspicion};
 use super::doubts::Timer;
-use super::verdict::{REVIEW_INTERVAL, Suspect, time_to_refute};
+use super::verdict::{REVIEW_INTERVAL, Suspect, slow_since, time_to_refute};
+use super::waits::PATIENT_TIMEOUT_FACTOR;
 use super::{Detection, Prober};
 
 /// The longest wait for a probe to fail, in multiples of `suspicion_time`. A node may be unable to send any.
@@ -193,13 +195,38 @@ impl Prober<'_> {
 
             match waiver {
                 _ if is_moot => self.set_own_probe(hash, OwnProbe::Skipped),
-                None => self.send_verification(hash),
+                None => match self.patient_probe_at(suspect).filter(|at| now < *at) {
+                    Some(at) => self.detection.doubts.set(Timer::Verify, hash, at.min(now + REVIEW_INTERVAL)),
+                    None => self.send_verification(hash),
+                },
                 Some(Basis::Deadline) => {}
                 Some(_) => {
                     self.set_own_probe(hash, OwnProbe::Pending { deadline, withheld_since: None });
                     self.detection.doubts.set(Timer::Verify, hash, now + REVIEW_INTERVAL);
                 }
             }
+        }
+    }
+
+    /// Returns when to probe a suspect whose answers are probably late: so that the probe fails just when the verdict is
+    /// due. A busy member has usually refuted the accusation by then, and a probe from every node would overwhelm it.
+    fn patient_probe_at(&self, Suspect { member, peer, suspicion, .. }: Suspect<'_>) -> Option<Instant> {
+        let OwnProbe::Pending { deadline, withheld_since: None } = suspicion.own_probe else { return None };
+        let since = slow_since(peer).filter(|_| self.pace(Some(member)).expects_lateness)?;
+
+        // New accusations shorten the silence, but must not put the probe off until its deadline.
+        let DetectionConfig { suspicion_time, probe_timeout, .. } = self.knowledge.config.detection;
+        let due = since.plus(suspicion_time * MAX_MULTIPLIER).instant().min(deadline - suspicion_time);
+        Some(due - probe_timeout * PATIENT_TIMEOUT_FACTOR)
+    }
+
+    /// Restarts the wait for a failed probe, because the member has answered. An accuser that keeps renewing its claim
+    /// could otherwise outlast any number of answers.
+    pub(super) fn renew_deadline(&mut self, hash: NodeHash) {
+        let own_probe = self.detection.doubts.suspicion(hash).map(|suspicion| suspicion.own_probe);
+        if let Some(OwnProbe::Pending { withheld_since, .. }) = own_probe {
+            let renewed = OwnProbe::pending(self.at.now, withheld_since, &self.knowledge.config);
+            self.detection.doubts.apply(hash, Input::Probe(renewed));
         }
     }
 

@@ -18,7 +18,7 @@ const MIN_FALLBACK_DELAY: Duration = Duration::from_millis(100);
 const SLOW_TIMEOUT_FACTOR: u32 = 2;
 
 /// The same at a patient node.
-const PATIENT_TIMEOUT_FACTOR: u32 = 6;
+pub(super) const PATIENT_TIMEOUT_FACTOR: u32 = 6;
 
 /// The most round trips that an exchange on a new connection takes, with TLS.
 const ROUND_TRIPS_TO_CONNECT: u32 = 4;

@@ -4,7 +4,7 @@ mod connection;
 mod io;
 #[cfg_attr(not(feature = "key"), path = "endpoint/disabled.rs")]
 mod key;
-mod limits;
+pub(crate) mod limits;
 mod map;
 mod polling;
 pub(crate) mod test_network;
@@ -26,7 +26,8 @@ use crate::basics::time::Instant;
 use crate::exchange::{Outcome, Rejected, Transmit, Via};
 use crate::node::Node;
 use crate::pacer::{Bucket, Handshake};
-use crate::transport::datagrams::Datagram;
+use crate::transport::datagrams::{DATAGRAM_INTERVAL, Datagram};
+use crate::transport::lease::Lease;
 use crate::transport::link::Link;
 use crate::wire::DecodeError;
 use connection::{Connection, Context, Stage};
@@ -35,8 +36,6 @@ use limits::LimitWarnings;
 use map::EndpointMap;
 use polling::{Polling, Starvation};
 
-/// An endpoint reads one datagram in this time on average, so that a flood takes only part of the processor time.
-const DATAGRAM_INTERVAL: Duration = Duration::from_micros(100);
 /// The datagrams of this much time may arrive at once, as after a stall.
 const DATAGRAM_BURST: Duration = Duration::from_millis(100);
 
@@ -314,9 +313,9 @@ impl Endpoint {
     /// ```
     #[must_use]
     pub fn poll_timeout(&self) -> Instant {
-        let lingering = self.connections.values().filter_map(Connection::deadline);
+        let of_connections = self.connections.values().filter_map(Connection::deadline);
         let of_map = self.map.as_ref().map(|map| map.poll_timeout());
-        let deadline = lingering.chain(self.node.next_due()).chain(of_map).min();
+        let deadline = of_connections.chain(self.node.next_due()).chain(of_map).min();
         self.node.caller_clock().timer_for(deadline.unwrap_or(Instant::FAR_FUTURE))
     }
 
@@ -456,7 +455,7 @@ impl Endpoint {
 /// Starts the link, with the keys of this moment. A dial that fails thus costs no cryptography.
 fn begin(connection: &mut Connection, cx: &Context<'_>, encryption: &mut Encryption) {
     encryption.protect(cx.node.config(), &mut connection.link);
-    connection.closes_when_idle = false;
+    connection.lease = Lease::default();
     connection.stage = Stage::Open;
 }
 

@@ -168,12 +168,15 @@ pub use wire::claim::DialectClaim;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::basics::{compact, pasted};
+    pub use crate::endpoint::limits::LimitWarnings;
     pub use crate::endpoint::test_network::{Flight, Input};
     pub use crate::node::seeds::founding::{outvoting_seeds, seeks_cluster};
     pub use crate::node::seeds::own_seeds::is_alone_at;
     pub use crate::state::{ABSENT_KEY, FORGOTTEN_KEY, protect_key};
     pub use crate::status::placement::Candidates;
+    pub use crate::transport::datagrams::DATAGRAM_INTERVAL;
     pub use crate::transport::datagrams::unheard::INITIAL_TCP_ONLY_TIME;
+    pub use crate::transport::lease::{Credentials, LINGER, Lease};
 
     /// The parts from which a driver runs the shared map.
     pub mod shared_map {

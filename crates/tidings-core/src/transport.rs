@@ -3,5 +3,6 @@
 pub(crate) mod datagrams;
 #[cfg(feature = "key")]
 pub(crate) mod keys;
+pub(crate) mod lease;
 pub(crate) mod link;
 pub(crate) mod pool;

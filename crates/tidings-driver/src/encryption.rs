@@ -2,7 +2,6 @@
 
 #[cfg_attr(not(feature = "key"), path = "encryption/key/disabled.rs")]
 pub(crate) mod key;
-pub(crate) mod lease;
 #[cfg_attr(not(feature = "tls-no-provider"), path = "encryption/tls/disabled.rs")]
 pub(crate) mod tls;
 

@@ -10,9 +10,9 @@ mod steps;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use futures_lite::{AsyncReadExt, AsyncWriteExt, future};
+use tidings_core::internal::LINGER;
 use tidings_core::{Address, Outcome};
 use tracing::{Instrument, debug_span, warn};
 
@@ -27,9 +27,6 @@ use crate::runtime::Runtime;
 use crate::runtime::deadline::by;
 use crate::stats::history::Direction;
 
-/// The time that a closing connection stays open for the peer to read a refusal and close its side.
-const LINGER: Duration = Duration::from_secs(1);
-
 /// Opens an exchange for the node, in its own task.
 pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, control }: Dial) {
     let open = OpenExchange::new(shared, transmit.exchange, control, Direction::Dialled, transmit.to.clone());
@@ -38,7 +35,7 @@ pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, control }:
 
     let task = async move {
         let _counted = counted;
-        let (end, leftover) = unless_aborted(&open, run_dialled::<R>(&open, &transmit)).await;
+        let (end, leftover) = unless_aborted::<R>(&open, run_dialled::<R>(&open, &transmit)).await;
 
         if matches!(&end, End::Failed(failure) if failure.concerns_peer()) {
             open.shared.names.distrust(&transmit.to);
@@ -71,7 +68,7 @@ pub(crate) fn accept<R: Runtime>(shared: &Arc<Shared>, stream: NetworkStream, pe
     let counted = shared.lifecycle.connections.add();
     let task = async move {
         let _counted = counted;
-        let (end, leftover) = unless_aborted(&open, run_accepted::<R>(&open, stream)).await;
+        let (end, leftover) = unless_aborted::<R>(&open, run_accepted::<R>(&open, stream)).await;
         run_connection::<R>(open, end, leftover).await;
     };
     R::spawn(task.instrument(span));
@@ -117,7 +114,7 @@ async fn run_connection<R: Runtime>(mut open: OpenExchange, mut end: End, mut le
             IdleEvent::Outbound(transmit) => {
                 open = next();
                 open.is_connected.store(true, Ordering::Relaxed);
-                (end, leftover) = unless_aborted(&open, send_request(&open, *secured, &transmit)).await;
+                (end, leftover) = unless_aborted::<R>(&open, send_request(&open, *secured, &transmit)).await;
                 // The core repeats an unanswered request on a new connection, and only that attempt counts for the
                 // peer's health.
                 if matches!(end, End::Failed(_)) && open.traffic.received.get() == 0 {
@@ -127,7 +124,7 @@ async fn run_connection<R: Runtime>(mut open: OpenExchange, mut end: End, mut le
             IdleEvent::Inbound(packet, traffic) => {
                 open = next();
                 open.traffic = traffic;
-                (end, leftover) = unless_aborted(&open, run_exchange(&open, *secured, Some(packet))).await;
+                (end, leftover) = unless_aborted::<R>(&open, run_exchange(&open, *secured, Some(packet))).await;
             }
             IdleEvent::Close(outcome) => {
                 shared.close(exchange, outcome);
@@ -141,8 +138,8 @@ async fn run_connection<R: Runtime>(mut open: OpenExchange, mut end: End, mut le
     future::or(shared.lifecycle.cancelled.wait(), linger::<R>(last)).await;
 }
 
-/// Runs `exchange` until it ends, the core aborts it, or the node cancels all exchanges.
-async fn unless_aborted(
+/// Runs `exchange` until it ends, the core aborts it, its lease ends, or the node cancels all exchanges.
+async fn unless_aborted<R: Runtime>(
     open: &OpenExchange,
     exchange: impl Future<Output = Result<Finished, Failed>>,
 ) -> (End, Leftover) {
@@ -151,13 +148,17 @@ async fn unless_aborted(
         (End::Cancelled, Leftover::Nothing)
     };
     let aborted = async { (End::Failed(open.aborted(open.control.wait().await)), Leftover::Nothing) };
+    let withdrawn = async {
+        open.control.wait_out_lease::<R>(&open.shared.clock, false).await;
+        (End::Failed(Failure::Withdrawn), Leftover::Nothing)
+    };
     let ended = async {
         match exchange.await {
             Ok(Finished { rejected, leftover }) => (rejected.map_or(End::Completed, End::Rejected), leftover),
             Err(Failed { failure, leftover }) => (End::Failed(failure), leftover),
         }
     };
-    future::or(cancelled, future::or(aborted, ended)).await
+    future::or(future::or(cancelled, aborted), future::or(withdrawn, ended)).await
 }
 
 /// Closes the sending side, and waits up to [`LINGER`] for the peer to close too. Dropping a connection with unread

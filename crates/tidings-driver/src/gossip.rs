@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_lite::future::{or, yield_now, zip};
+use tidings_core::Output;
+use tidings_core::internal::LimitWarnings;
 use tracing::{debug, error, info};
 
 use crate::exchange;
@@ -16,7 +18,6 @@ use crate::gossip::datagrams::Carrier;
 use crate::network::erased::AnyListener;
 use crate::node::alarm::Alarm;
 use crate::node::busy::BusyLog;
-use crate::node::limits::LimitLog;
 use crate::node::report::ShutdownReport;
 use crate::node::{LoopWork, Shared};
 use crate::runtime::Runtime;
@@ -125,7 +126,7 @@ async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     let mut carrier = Carrier::new::<R>(shared, port);
     let mut busy_log = BusyLog::default();
     let mut congestion = Alarm::default();
-    let mut limit_log = LimitLog::default();
+    let mut limits = LimitWarnings::default();
     let mut next_look = R::now();
     let mut held_iterations = 0;
     let mut has_slept = false;
@@ -148,7 +149,7 @@ async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
         busy_log.note(now, is_busy, deadline);
         if now >= next_look {
             next_look = now + LOOK_INTERVAL;
-            limit_log.check(now, shared);
+            log_limits(shared, &mut limits);
             shared.check_verdicts();
         }
         shared.hook_watch.check(now);
@@ -177,6 +178,18 @@ async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
         let received = or(async { Some(carrier.receive::<R>().await) }, other).await;
         if let Some((length, from)) = received {
             carrier.deliver(length, from);
+        }
+    }
+}
+
+/// Logs one line for each limit that has begun to keep members or key-values out.
+fn log_limits(shared: &Shared, limits: &mut LimitWarnings) {
+    let mut warnings = shared.read(|node, now| limits.check(node, now));
+    warnings.retain(|warning| !shared.read(|node, _| limits.repeats(node, warning)));
+    for warning in warnings {
+        if let Output::Warning { reason, .. } = warning {
+            // Users' log filters name this target.
+            tracing::warn!(target: "tidings_driver::node::limits", "{reason}");
         }
     }
 }

@@ -8,7 +8,6 @@ pub(crate) mod control;
 pub(crate) mod first_keys;
 pub(crate) mod hook_watch;
 pub(crate) mod lifecycle;
-pub(crate) mod limits;
 pub(crate) mod live;
 pub(crate) mod liveness;
 pub(crate) mod log_limiter;
@@ -37,7 +36,6 @@ use tidings_core::{
 use tracing::{Span, info, warn};
 
 use crate::encryption::Protection;
-use crate::encryption::lease::Leases;
 use crate::names::Names;
 use crate::network::erased::AnyNetwork;
 use crate::network::source::Source;
@@ -85,7 +83,6 @@ pub(crate) struct Shared {
     pub(crate) max_frame: usize,
     pub(crate) timeouts: Timeouts,
     pub(crate) protection: Protection,
-    pub(crate) leases: Leases,
     pub(crate) predicate: Option<LivenessPredicate>,
     pub(crate) span: Span,
     pub(crate) clock: Clock,
@@ -189,7 +186,6 @@ impl Shared {
             seed_port: settings.seed_port,
             timeouts: settings.timeouts,
             protection: settings.protection,
-            leases: Leases::default(),
             predicate: settings.predicate,
             span,
             clock,
@@ -299,6 +295,16 @@ impl Shared {
             core.close(now, exchange, outcome);
             peer
         })
+    }
+
+    /// Shortens the leases of all connections. Call it once new handshakes use the new keys or certificates.
+    #[cfg(any(feature = "key", feature = "tls-no-provider"))]
+    pub(crate) fn shorten_leases(&self, credentials: tidings_core::internal::Credentials) {
+        let core = self.lock();
+        let now = self.clock.now();
+        for control in core.controls.values() {
+            control.shorten_lease(now, credentials, core.node.config());
+        }
     }
 
     fn with_core<T>(&self, act: impl FnOnce(&mut Core, tidings_core::Instant) -> T) -> T {

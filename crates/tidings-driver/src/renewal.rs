@@ -43,8 +43,8 @@ pub(crate) fn start<R: Runtime>(shared: &Arc<Shared>) {
 pub(crate) fn reload(shared: &Shared, cause: ReloadCause) -> Result<Vec<String>, TlsError> {
     let tls = shared.protection.tls().ok_or(TlsError::NotConfigured)?;
     let _alone = tls.reloading.lock().unwrap_or_else(PoisonError::into_inner);
-    let cut_off = tls.reload(cause, &shared.read(|node, _| authorities_of_peers(node)))?;
-    shared.leases.revoke();
+    let (cut_off, credentials) = tls.reload(cause, &shared.read(|node, _| authorities_of_peers(node)))?;
+    shared.shorten_leases(credentials);
     publish(shared, tls);
     shared.notices.set(shared.clock.system_now(), NOT_LOADED, None);
     shared.notices.set(shared.clock.system_now(), EXPIRY, tls.expiry_warning());

@@ -1,6 +1,7 @@
 //! The driver on the simulated runtime, checked through its public methods.
 
 mod accepting;
+mod credentials;
 mod delays;
 mod deploys;
 mod groups;

@@ -13,6 +13,7 @@ pub mod addresses;
 pub mod certificates;
 pub mod datagrams;
 pub mod events;
+pub mod eviction;
 pub mod forming;
 pub mod history;
 pub mod hooks;

@@ -145,6 +145,11 @@ macro_rules! scenarios {
                 keys_in_memory_change_and_shut_a_member_out
                 a_bad_key_file_is_refused_with_a_reason
                 [];
+            eviction:
+                an_open_transfer_ends_with_its_key_or_authority
+                [
+                    an_open_transfer_ends_with_its_certificate
+                ];
             datagrams:
                 datagrams_carry_gossip
                 a_node_without_datagrams_is_a_full_member

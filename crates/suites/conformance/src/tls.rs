@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidings_driver::rustls::client::WebPkiServerVerifier;
-use tidings_driver::rustls::crypto::ring;
+use tidings_driver::rustls::crypto::{CryptoProvider, ring};
 use tidings_driver::rustls::pki_types::pem::PemObject;
 use tidings_driver::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tidings_driver::rustls::server::WebPkiClientVerifier;
@@ -32,25 +32,37 @@ pub(crate) async fn started<R: Runtime>(name: &str, authority: &Authority) -> (C
 /// Builds TLS settings from rustls client and server configurations. Both present a certificate, and the server leaves
 /// it to the node to require the client's.
 pub(crate) fn configs(identity: &Identity, trusted: &Authority) -> Tls {
-    let chain = || vec![CertificateDer::from_pem_slice(identity.certificate.as_bytes()).expect("a certificate")];
-    let key = || PrivateKeyDer::from_pem_slice(identity.key.as_bytes()).expect("a key");
+    let (chain, key) = decoded(identity);
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots(trusted), provider());
+    let verifier = verifier.allow_unauthenticated().build();
+    let server = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+    let server = server.expect("versions").with_client_cert_verifier(verifier.expect("a verifier"));
+    let server = server.with_single_cert(chain, key).expect("a certificate and its key");
+    Tls::from_configs(Arc::new(server), Arc::new(client_config(identity, trusted)))
+}
+
+pub(crate) fn client_config(identity: &Identity, trusted: &Authority) -> ClientConfig {
+    let (chain, key) = decoded(identity);
+    let verifier = WebPkiServerVerifier::builder_with_provider(roots(trusted), provider()).build().expect("a verifier");
+    let client = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+    let client = client.expect("versions").with_webpki_verifier(verifier).with_client_auth_cert(chain, key);
+    client.expect("a certificate and its key")
+}
+
+fn decoded(identity: &Identity) -> (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>) {
+    let certificate = CertificateDer::from_pem_slice(identity.certificate.as_bytes()).expect("a certificate");
+    (vec![certificate], PrivateKeyDer::from_pem_slice(identity.key.as_bytes()).expect("a key"))
+}
+
+fn roots(trusted: &Authority) -> Arc<RootCertStore> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(trusted.pem().as_bytes()).expect("a certificate")).expect("an authority");
-    let roots = Arc::new(roots);
-    #[allow(deprecated, reason = "rustls 0.23.48 prefers a provider that needs a C compiler")]
-    let provider = Arc::new(ring::default_provider());
+    Arc::new(roots)
+}
 
-    let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
-    let verifier = verifier.allow_unauthenticated().build();
-    let server = ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions();
-    let server = server.expect("versions").with_client_cert_verifier(verifier.expect("a verifier"));
-    let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider.clone()).build().expect("a verifier");
-    let client = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let client = client.expect("versions").with_webpki_verifier(verifier).with_client_auth_cert(chain(), key());
-    Tls::from_configs(
-        Arc::new(server.with_single_cert(chain(), key()).expect("a certificate and its key")),
-        Arc::new(client.expect("a certificate and its key")),
-    )
+#[allow(deprecated, reason = "rustls 0.23.48 prefers a provider that needs a C compiler")]
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
 }
 
 pub(crate) async fn all_see_all<R: Runtime>(nodes: &[&Cluster<R>]) {

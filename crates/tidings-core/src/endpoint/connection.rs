@@ -1,7 +1,6 @@
 //! Carries the packets of one connection between its link and the node.
 
 use alloc::collections::VecDeque;
-use core::time::Duration;
 
 use bytes::Bytes;
 
@@ -12,12 +11,10 @@ use crate::basics::time::Instant;
 use crate::exchange::{Deadline, Outcome, Rejected, Via};
 use crate::node::Node;
 use crate::node::seeds::own_seeds::is_alone_at;
+use crate::transport::lease::{LINGER, Lease};
 use crate::transport::link::{Link, LinkError, LinkPhase};
 use crate::wire::frame::FrameError;
 
-/// How long a finished connection waits for the peer to close its side. Closing with unread data would reset the
-/// connection, and the peer might lose the last packet.
-const LINGER: Duration = Duration::from_secs(1);
 /// How many packets of the greatest length may wait while a write is in progress. An honest peer sends at most the last
 /// packet of one exchange and the first of the next; the third allows for framing and encryption.
 const MAX_UNREAD_PACKETS: usize = 3;
@@ -60,8 +57,8 @@ pub(super) struct Connection {
     pub(super) is_writing: bool,
     /// The peer has closed its side.
     pub(super) is_at_end: bool,
-    /// The keys have changed since the handshake began, so no further exchange may begin.
-    pub(super) closes_when_idle: bool,
+    /// In the node's time.
+    pub(super) lease: Lease,
     has_warned: bool,
 }
 
@@ -76,7 +73,7 @@ impl Connection {
             opening: None,
             is_writing: false,
             is_at_end: false,
-            closes_when_idle: false,
+            lease: Lease::default(),
             has_warned: false,
         }
     }
@@ -88,7 +85,7 @@ impl Connection {
     pub(super) fn deadline(&self) -> Option<Instant> {
         match self.stage {
             Stage::Lingering { until, .. } => Some(until),
-            _ => None,
+            _ => self.lease.end(false),
         }
     }
 
@@ -137,6 +134,15 @@ impl Connection {
 
     /// Takes one step, and returns whether another may be possible.
     pub(super) fn step(&mut self, cx: &mut Context<'_>) -> bool {
+        let now = cx.node.caller_clock().node_time(cx.now);
+        let is_idle = self.stage == Stage::Open
+            && self.link.phase() == LinkPhase::Idle
+            && !self.is_writing
+            && !self.link.has_output();
+        if self.stage != Stage::Closed && self.lease.has_ended(now, is_idle) {
+            self.close(cx, Outcome::Cancelled);
+        }
+
         // No packet is read while a reply is unwritten, so a peer that does not read cannot make replies pile up.
         if self.is_writing || self.stage == Stage::Closed {
             return false;
@@ -156,9 +162,7 @@ impl Connection {
                 Err(error) => self.fail(cx, error),
             },
             Stage::Finishing(outcome) => self.finish(cx, outcome),
-            Stage::Lingering { until, .. } if self.is_at_end || cx.node.caller_clock().node_time(cx.now) >= until => {
-                self.close(cx, Outcome::Done)
-            }
+            Stage::Lingering { until, .. } if self.is_at_end || now >= until => self.close(cx, Outcome::Done),
             _ => return false,
         }
         true
@@ -170,9 +174,7 @@ impl Connection {
             self.link.handshake()?;
             return Ok(self.link.phase() != LinkPhase::Handshake);
         }
-        if self.link.phase() == LinkPhase::Idle && self.closes_when_idle {
-            self.close(cx, Outcome::Cancelled);
-        } else if let Some(packet) = self.link.poll_packet()? {
+        if let Some(packet) = self.link.poll_packet()? {
             self.link.shrink();
             self.answer(cx, &packet)?;
         } else if let Some(packet) = self.opening.take() {

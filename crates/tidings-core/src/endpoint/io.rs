@@ -69,6 +69,9 @@ pub enum Channels {
     ///
     /// The endpoint sends no datagrams and ignores those that arrive: a datagram has no identity, so it would admit
     /// strangers.
+    ///
+    /// The endpoint cannot know when a certificate expires or a CA is removed. Close the connections that rely on it with
+    /// [`Endpoint::handle_failed`](crate::Endpoint::handle_failed) and [`Outcome::Cancelled`], or their peers keep access.
     SecuredStreams,
 }
 

@@ -16,11 +16,14 @@ use crate::node::Node;
 use crate::pacer::Handshake;
 use crate::state::Lifetime;
 use crate::transport::keys::{Keys, RotationError};
+use crate::transport::lease::Credentials;
 use crate::transport::link::Link;
 
 impl Endpoint {
-    /// Switches to `keys`, and publishes their ids. Open exchanges finish with the old keys, and kept connections are
-    /// replaced. [`Keys`] describes the steps of a rotation.
+    /// Switches to `keys`, and publishes their ids. [`Keys`] describes the steps of a rotation.
+    ///
+    /// Kept connections are replaced, and open exchanges go on with the old keys. If a key or `plaintext` is removed, they
+    /// are cut after `exchange_timeouts.total`, or after 20 s if that is sooner. A transfer resumes on a new connection.
     ///
     /// # Errors
     /// Returns an error if a live member and this node could not reach each other with the new keys; try again when that
@@ -33,8 +36,7 @@ impl Endpoint {
         self.force_set_keys(now, keys)
     }
 
-    /// Like [`Endpoint::set_keys`], even if that evicts the members that [`Node::members_cut_off_by`] names. Open
-    /// exchanges still finish with the old keys; each existing connection closes once it is idle.
+    /// Like [`Endpoint::set_keys`], even if that evicts the members that [`Node::members_cut_off_by`] names.
     ///
     /// # Errors
     /// Returns an error if the ids cannot be published. The current keys stay in use.
@@ -45,10 +47,11 @@ impl Endpoint {
         self.node.own_mut().pinned = if published.is_ok() { Some(Keys::PUBLISHED_AS.into()) } else { pinned };
         published.map_err(RotationError::Publish)?;
 
+        let credentials = Credentials::of_keys(self.encryption.keys.as_ref(), &keys);
         self.encryption.keys = Some(keys);
         self.declare_channels(now);
         for (id, connection) in &mut self.connections {
-            connection.closes_when_idle = true;
+            connection.lease.shorten(self.node.last_input(), credentials, self.node.config());
             self.ready.insert(*id);
         }
         self.settle(now);

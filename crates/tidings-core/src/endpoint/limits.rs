@@ -1,4 +1,4 @@
-//! Warns once of each limit that keeps something out of the node.
+//! Warns once of each limit that keeps something out of the node, for the endpoint and the driver.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -19,7 +19,7 @@ use crate::wire::frame::FrameError;
 const QUIET_TIME: Duration = Duration::from_secs(600);
 
 /// What a warning about a limit reports.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Reached {
     KeyValues(Limit),
     Packet,
@@ -41,8 +41,9 @@ impl Reached {
     }
 }
 
-#[derive(Default)]
-pub(super) struct LimitWarnings {
+/// Remembers which limits have been reported.
+#[derive(Debug, Default)]
+pub struct LimitWarnings {
     last_reached: LiteMap<Reached, Instant>,
     /// The node's counters at the last check.
     rounds: u64,
@@ -52,7 +53,7 @@ pub(super) struct LimitWarnings {
 
 impl LimitWarnings {
     /// Once per round, returns a warning for each limit that keeps members or key-values out.
-    pub(super) fn check(&mut self, node: &Node, now: Instant) -> Vec<Output> {
+    pub fn check(&mut self, node: &Node, now: Instant) -> Vec<Output> {
         let stats = node.stats();
         if stats.rounds == self.rounds {
             return Vec::new();
@@ -81,7 +82,7 @@ impl LimitWarnings {
     }
 
     /// Notes an output, and returns whether it warns of a limit that has been reported already.
-    pub(super) fn repeats(&mut self, node: &Node, output: &Output) -> bool {
+    pub fn repeats(&mut self, node: &Node, output: &Output) -> bool {
         let Output::Warning { reason, .. } = output else { return false };
         let Some(reached) = Reached::of(reason) else { return false };
         let quiet_time = QUIET_TIME.max(2 * node.config().gossip_interval);

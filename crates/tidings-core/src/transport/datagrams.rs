@@ -85,6 +85,9 @@ pub struct Carried {
     pub received: u64,
 }
 
+/// A node reads one datagram in this time on average, so that a flood takes only part of the processor time.
+pub const DATAGRAM_INTERVAL: Duration = Duration::from_micros(100);
+
 /// The maximum number of ended exchanges waiting to be drained. Beyond it, the oldest are dropped.
 const MAX_ENDED: usize = 256;
 

@@ -20,6 +20,8 @@ use zeroize::Zeroizing;
 
 pub use error::{KeysError, RotationError};
 
+use super::lease::Credentials;
+
 /// The maximum number of keys. It bounds the work for an incoming connection, on which every key may be tried.
 const MAX_KEYS: usize = 8;
 
@@ -188,6 +190,17 @@ impl Keys {
         let mut ours = self.0.iter().map(Entry::id);
         ours.clone().next().is_some_and(|used| theirs.any(|accepted| accepted == used))
             && ours.any(|accepted| accepted == used_by_them)
+    }
+}
+
+impl Credentials {
+    /// Returns what a change of keys means for the open connections. A node without `old` keys accepts plaintext.
+    #[must_use]
+    pub fn of_keys(old: Option<&Keys>, new: &Keys) -> Credentials {
+        let is_kept = |key: &Key| new.accepted().any(|other| other.connections == key.connections);
+        let keeps_keys = old.is_none_or(|old| old.accepted().all(is_kept));
+        let drops_plaintext = old.is_none_or(Keys::accepts_plaintext) && !new.accepts_plaintext();
+        if keeps_keys && !drops_plaintext { Credentials::Renewed } else { Credentials::Withdrawn }
     }
 }
 

@@ -225,6 +225,10 @@ impl Link {
         Some(mem::take(&mut self.outgoing).into())
     }
 
+    pub(crate) fn has_output(&self) -> bool {
+        !self.outgoing.is_empty()
+    }
+
     /// Returns what it means if the stream ends or breaks now.
     #[must_use]
     pub fn end_of_stream(&self) -> LinkError {

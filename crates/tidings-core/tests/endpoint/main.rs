@@ -4,6 +4,7 @@
 mod clocks;
 mod cluster;
 mod common;
+mod eviction;
 mod guards;
 mod keys;
 mod link;

@@ -13,6 +13,9 @@ impl<R> Cluster<R> {
     /// Reads the key file again, to change the encryption key without a restart. New connections use the new keys. The
     /// call blocks while it reads the file.
     ///
+    /// If a key or `plaintext` is removed, the exchanges that are open are cut after `exchange_timeouts.total`, or after
+    /// 20 s if that is sooner. A transfer resumes on a new connection.
+    ///
     /// See [`Builder::key_file`](crate::Builder::key_file) for the steps of a key rotation.
     ///
     /// # Errors
@@ -80,10 +83,10 @@ fn change_keys(shared: &Shared, keys: Option<ClusterKeys>, check: Check) -> Resu
     shared
         .with_node(|node, now| node.set(now, Keys::PUBLISHED_AS, &published, Lifetime::Forever))
         .map_err(KeyError::Publish)?;
-    keyring.replace(keys);
+    let credentials = keyring.replace(keys);
 
     let handshake = shared.protection.handshake();
     shared.with_node(|node, now| node.set_handshake(now, handshake));
-    shared.leases.revoke();
+    shared.shorten_leases(credentials);
     Ok(members)
 }

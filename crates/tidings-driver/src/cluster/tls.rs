@@ -10,7 +10,9 @@ impl<R> Cluster<R> {
     /// the new files, and open ones end after their current exchange. The call blocks while it reads the files. With
     /// [`Tls::watch`](crate::Tls::watch), the node does this by itself.
     ///
-    /// To replace a CA, first make every node trust both, then renew the certificates, then remove the old CA.
+    /// To replace a CA, first make every node trust both, then renew the certificates, then remove the old CA. When a
+    /// CA is removed, the exchanges that are open are cut after `exchange_timeouts.total`, or after 20 s if that is
+    /// sooner. A transfer resumes on a new connection.
     ///
     /// # Errors
     ///

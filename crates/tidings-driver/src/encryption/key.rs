@@ -7,6 +7,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError, RwLock};
 
+use tidings_core::internal::Credentials;
 use tidings_core::rand_core::{TryCryptoRng, TryRng, utils};
 use tidings_core::{Keys, Link};
 
@@ -79,9 +80,11 @@ impl Keyring {
         }
     }
 
-    /// Uses `keys` for all further connections and datagrams.
-    pub(crate) fn replace(&self, keys: Keys) {
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = keys;
+    /// Uses `keys` for all further connections and datagrams. Returns what that means for the open connections.
+    pub(crate) fn replace(&self, keys: Keys) -> Credentials {
+        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        let old = std::mem::replace(&mut *current, keys);
+        Credentials::of_keys(Some(&old), &current)
     }
 
     /// Makes a new link use the current keys.

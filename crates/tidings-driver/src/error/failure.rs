@@ -32,6 +32,8 @@ pub(crate) enum Failure {
     TimedOut { deadline: Deadline, after: Duration },
     /// The node no longer needs the connection.
     Superseded,
+    /// The exchange has outlasted the key or certificate with which its connection was opened.
+    Withdrawn,
     /// The dialler closed the connection before this CPU-starved node began the handshake.
     Abandoned,
     /// This process was paused, so its packet is out of date.
@@ -87,7 +89,7 @@ impl Failure {
             }
             Failure::OnlyItself | Failure::NotAllowed => ExchangeOutcome::Skipped,
             Failure::TimedOut { .. } => ExchangeOutcome::TimedOut,
-            Failure::Superseded | Failure::Abandoned => ExchangeOutcome::Cancelled,
+            Failure::Superseded | Failure::Withdrawn | Failure::Abandoned => ExchangeOutcome::Cancelled,
             // This includes a handshake that ended without an alert, as it does with a peer that has no TLS.
             Failure::Tls(_) | Failure::Identity(_) => ExchangeOutcome::TlsRefused,
             Failure::Broken(error) if error.kind() == io::ErrorKind::TimedOut => ExchangeOutcome::TimedOut,
@@ -107,7 +109,7 @@ impl Failure {
             Failure::Unreached(error) => Outcome::from_io_error(error),
             Failure::OnlyItself | Failure::NotAllowed => Outcome::Skipped,
             Failure::LookupTimedOut | Failure::ConnectTimedOut | Failure::TimedOut { .. } => Outcome::TimedOut,
-            Failure::Superseded | Failure::Abandoned => Outcome::Cancelled,
+            Failure::Superseded | Failure::Withdrawn | Failure::Abandoned => Outcome::Cancelled,
             // A node at its connection limit also closes without an alert, as does a proxy whose node is down.
             Failure::Tls(refusal) if refusal.is_silent() => Outcome::Failed,
             Failure::Tls(_) | Failure::Identity(_) => Outcome::TlsRefused,
@@ -146,6 +148,7 @@ impl fmt::Display for Failure {
             Failure::LookupTimedOut => f.write_str("timed out while resolving the host name"),
             Failure::ConnectTimedOut => f.write_str("timed out while connecting"),
             Failure::Superseded => f.write_str("this node no longer needs the connection"),
+            Failure::Withdrawn => f.write_str("a key or CA was removed, or the peer's certificate has expired"),
             Failure::Abandoned => f.write_str("the peer gave up before the handshake"),
             Failure::Stale => f.write_str("this process was paused, and its packet is out of date"),
             Failure::TimedOut { deadline, after } => {

@@ -1,10 +1,9 @@
-//! Connections that stay open between exchanges: their lifetime, and the wait for the next exchange.
+//! Connections that stay open between exchanges, and the wait for the next exchange.
 
 use bytes::Bytes;
 use futures_lite::future::or;
 use tidings_core::{Outcome, PeerIdentity, Transmit};
 
-use crate::encryption::lease::Lease;
 use crate::node::Shared;
 use crate::node::control::Control;
 use crate::runtime::Runtime;
@@ -14,7 +13,6 @@ use crate::transport::connection::{Connection, Traffic};
 pub(crate) struct Secured {
     pub(crate) connection: Connection,
     pub(crate) identity: PeerIdentity,
-    pub(crate) lease: Lease,
 }
 
 /// The event that ends the wait on an idle connection.
@@ -33,9 +31,9 @@ pub(crate) async fn next_idle_event<R: Runtime>(
     secured: &mut Secured,
     control: &Control,
 ) -> IdleEvent {
-    let Secured { connection, lease, .. } = secured;
+    let connection = &mut secured.connection;
     let given_up = async {
-        or(lease.end::<R>(), async {
+        or(control.wait_out_lease::<R>(&shared.clock, true), async {
             control.wait().await;
         })
         .await;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use tidings_core::{Abort, Address, Deadline, ExchangeId, Member, Outcome, Rejected};
-use tracing::{debug, warn};
+use tracing::{debug, info, warn};
 
 use crate::error::failure::{Failure, describe_failure};
 use crate::node::Shared;
@@ -139,6 +139,7 @@ impl OpenExchange {
             End::Failed(reason) if reason.concerns_key() && self.should_log(&reason) => {
                 warn!(%peer, %reason, "key refused")
             }
+            End::Failed(reason @ Failure::Withdrawn) => info!(%peer, %reason, "connection cut"),
             End::Failed(reason @ (Failure::Superseded | Failure::Abandoned)) => {
                 debug!(%peer, %reason, "exchange cancelled");
             }
@@ -180,7 +181,7 @@ impl OpenExchange {
         {
             let name = member.name();
             let address = &self.address;
-            tracing::info!(
+            info!(
                 parent: &self.shared.span,
                 "{name} answers at {address} over TCP only: it uses no UDP, or datagrams are dropped or reach another node"
             );
@@ -221,7 +222,7 @@ impl OpenExchange {
         let dialled = match end {
             End::Completed => DialResult::Answered,
             End::Rejected(Rejected::OwnPacket) | End::Failed(Failure::OnlyItself) => DialResult::ThisNode,
-            End::Failed(Failure::Superseded) => return,
+            End::Failed(Failure::Superseded | Failure::Withdrawn) => return,
             _ => DialResult::Failed { outcome: self.outcome, reason: &self.reason },
         };
         let seed = &self.address;

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use tidings_core::internal::Credentials;
 use tidings_core::wire::frame::FrameError;
 use tidings_core::{Handshake, Link, LinkError, LinkPhase, Node, Outcome, Rejected, Transmit, Via};
 use tracing::{debug, warn};
@@ -14,7 +15,6 @@ use super::open::OpenExchange;
 use crate::error::failure::Failure;
 use crate::network::NetworkStream;
 use crate::network::stream::{Established, Stream};
-use crate::node::Shared;
 use crate::runtime::Runtime;
 use crate::stats::history::Direction;
 use crate::transport::connection::Connection;
@@ -61,8 +61,7 @@ pub(super) async fn run_dialled<R: Runtime>(open: &OpenExchange, transmit: &Tran
         shared.with_node(|node, now| node.handle_established(now, transmit.exchange));
     }
 
-    let secured =
-        secure::<R>(shared, shared.protection.connect(stream, transmit), Link::dialled(shared.max_frame)).await;
+    let secured = secure(open, shared.protection.connect(stream, transmit), Link::dialled(shared.max_frame)).await;
     if secured.as_ref().err().is_none_or(|failed| failed.failure.reason() == Outcome::KeyRefused) {
         shared.note_verdict(&transmit.to, address, secured.is_ok());
     }
@@ -109,18 +108,19 @@ pub(super) async fn run_accepted<R: Runtime>(
         stream.0.stream = Box::new(ahead);
     }
 
-    let secured = secure::<R>(shared, shared.protection.accept(stream), Link::accepted(shared.max_frame)).await?;
+    let secured = secure(open, shared.protection.accept(stream), Link::accepted(shared.max_frame)).await?;
     run_exchange(open, secured, None).await
 }
 
 /// Runs `handshake`, then that of `link`. If TLS or the encryption key refuses the peer, its stream is left over,
 /// so that it can read the refusal.
-async fn secure<R: Runtime>(
-    shared: &Shared,
+async fn secure(
+    open: &OpenExchange,
     handshake: impl Future<Output = Result<Established, (Failure, Option<Stream>)>>,
     mut link: Link,
 ) -> Result<Secured, Failed> {
-    let lease = shared.leases.grant();
+    let shared = &*open.shared;
+    let began = shared.clock.now();
     let Established { stream, identity, valid_for } = match handshake.await {
         Ok(established) => established,
         Err((failure @ Failure::Tls(_), Some(stream))) => {
@@ -129,10 +129,14 @@ async fn secure<R: Runtime>(
         Err((failure, _)) => return Err(failure.into()),
     };
 
+    if let Some(left) = valid_for {
+        shared.read(|node, _| open.control.shorten_lease(began + left, Credentials::Withdrawn, node.config()));
+    }
+
     shared.protection.protect(&mut link).map_err(Failure::Broken)?;
     let mut connection = Connection::new(stream, link);
     match connection.handshake().await {
-        Ok(()) => Ok(Secured { connection, identity, lease: lease.within::<R>(valid_for) }),
+        Ok(()) => Ok(Secured { connection, identity }),
         Err(failure @ Failure::Link(LinkError::KeyUnknown)) => {
             Err(Failed { failure, leftover: Leftover::Closing(connection.into_stream()) })
         }
@@ -166,6 +170,10 @@ pub(super) async fn run_exchange(
             // The core may have aborted the exchange since this task last looked, and would then reject a valid packet.
             if let Some(abort) = open.control.abort() {
                 return Err(open.aborted(abort));
+            }
+            // A peer that always has its next packet ready never lets this task wait.
+            if open.control.lease().has_ended(now, false) {
+                return Err(Failure::Withdrawn);
             }
             let reply = node.handle_packet(now, via, &packet, &secured.identity);
             Ok((reply, node.keeping(exchange)))

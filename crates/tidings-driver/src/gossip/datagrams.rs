@@ -7,6 +7,7 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use futures_lite::future::yield_now;
+use tidings_core::internal::DATAGRAM_INTERVAL;
 use tidings_core::{Datagram, Recipient};
 use tracing::{debug, warn};
 
@@ -19,10 +20,9 @@ const LOG_TARGET: &str = "tidings_driver::transport::datagrams";
 
 /// The size of the receive buffer, which fits any UDP datagram, whatever size the peers have configured.
 const RECEIVE_BUFFER_BYTES: usize = 1 << 16;
-/// The maximum number of datagrams received per [`SLICE`]. Further ones wait in the system's buffer or are lost, so
-/// that a flood takes only part of the processor time.
+/// The maximum number of datagrams received per [`SLICE`]. Further ones wait in the system's buffer or are lost.
 const MAX_DATAGRAMS_PER_SLICE: u32 = 100;
-const SLICE: Duration = Duration::from_millis(10);
+const SLICE: Duration = DATAGRAM_INTERVAL.saturating_mul(MAX_DATAGRAMS_PER_SLICE);
 /// The task yields after this many waiting datagrams. On a multi-threaded runtime, a yield wakes another thread, which
 /// would cost more than handling a few answers that arrive together.
 const MAX_BURST: u32 = 4;

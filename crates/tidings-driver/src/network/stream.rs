@@ -23,7 +23,7 @@ impl NetworkStream {
 
     /// Declares the names in the peer's certificate, which you have verified. The peer may then speak only as a node
     /// whose `tls_name` is among them. If the certificate expires, `valid_for` is the time that it has left; no exchange
-    /// begins on the stream afterwards.
+    /// begins on the stream afterwards, and an open one is cut within 20 s.
     ///
     /// With the feature `tls`, `with_certificates` reads both from the certificate.
     #[must_use]
@@ -69,6 +69,6 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> ReadWrite for S {}
 pub(crate) struct Established {
     pub(crate) stream: Stream,
     pub(crate) identity: PeerIdentity,
-    /// The time until the first of the peer's certificates expires, if it has any.
+    /// The time from the start of the handshake until the first of the peer's certificates expires, if it has any.
     pub(crate) valid_for: Option<Duration>,
 }

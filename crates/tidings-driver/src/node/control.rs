@@ -4,8 +4,12 @@ use std::future;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use event_listener::Event;
-use tidings_core::{Abort, NodeId, Outcome, Transmit};
+use futures_lite::future::or;
+use tidings_core::internal::{Credentials, Lease};
+use tidings_core::{Abort, Config, Instant, NodeId, Outcome, Transmit};
 
+use crate::runtime::Runtime;
+use crate::runtime::clock::Clock;
 use crate::runtime::signal::Signal;
 
 /// The id of the peer that answered, or the failure and its reason.
@@ -21,6 +25,8 @@ pub(crate) struct Control {
     /// The next exchange on a kept connection.
     transmit: Mutex<Option<Transmit>>,
     handed_over: Event,
+    lease: Mutex<Lease>,
+    shortened: Event,
 }
 
 impl Control {
@@ -57,6 +63,28 @@ impl Control {
                 return transmit;
             }
             listener.await;
+        }
+    }
+
+    pub(crate) fn lease(&self) -> Lease {
+        *self.lease.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// See [`Lease::shorten`].
+    pub(crate) fn shorten_lease(&self, at: Instant, credentials: Credentials, config: &Config) {
+        self.lease.lock().unwrap_or_else(PoisonError::into_inner).shorten(at, credentials, config);
+        self.shortened.notify(usize::MAX);
+    }
+
+    /// Waits until the connection's lease has ended.
+    pub(crate) async fn wait_out_lease<R: Runtime>(&self, clock: &Clock, is_idle: bool) {
+        loop {
+            let shortened = self.shortened.listen();
+            match self.lease().end(is_idle) {
+                None => shortened.await,
+                Some(end) if clock.now() < end => or(shortened, R::sleep_until(clock.system(end))).await,
+                Some(_) => return,
+            }
         }
     }
 

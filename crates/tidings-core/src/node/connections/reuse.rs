@@ -32,7 +32,7 @@ impl Node {
     ///   [`Node::handle_closed`] as soon as the connection ends.
     /// - If a [`Transmit`] has its id, do not connect. Call [`Node::handle_connected`], and send the packet on it.
     /// - You may close it, with [`Outcome::Cancelled`]. Do so when the keys or certificates of its handshake are replaced
-    ///   or expire.
+    ///   or expire. If they admit the peer no longer, close its other connections too: a transfer can last for ever.
     ///
     /// The node dials up to 16 such connections. Those that it accepts take up to a quarter of the slots for accepted
     /// exchanges.

@@ -60,6 +60,8 @@ pub(super) struct OwnCertificate {
     /// Why a peer that trusts the same CAs as this node would reject the certificate, if it would.
     pub(super) doubt: Option<String>,
     pub(super) trust: Trust,
+    /// The CAs that the node trusts. Their ids in `trust` are too short to decide who is admitted.
+    pub(super) authorities: Arc<RootCertStore>,
 }
 
 impl PemFiles {
@@ -106,6 +108,7 @@ impl PemFiles {
             // Check a certificate that is not valid yet as of its start: it will become valid, or this clock is wrong.
             doubt: self.doubt(fault_of(&chain, &roots, !server_auth_only, &provider, now.max(begin)))?,
             trust: Trust::new(&issuers_of(&chain, &roots, &provider, now.max(begin)), &roots.roots),
+            authorities: Arc::clone(&roots),
         };
 
         let configs = configs(chain, key, roots, server_auth_only, provider, peer_authorities);

@@ -7,6 +7,7 @@ use futures_io::{AsyncRead, AsyncWrite};
 use futures_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 use rustls::pki_types::ServerName;
 use rustls::{CommonState, HandshakeKind, ProtocolVersion};
+use tidings_core::internal::Credentials;
 use tidings_core::{Address, Link, LinkError, PeerIdentity};
 use tracing::warn;
 use x509_cert::der::Error;
@@ -119,8 +120,13 @@ impl Endpoint {
     }
 
     /// Reads the files again, for new connections. After an error, the old settings stay in use: a new certificate must not
-    /// take a node out of its cluster. Returns the names of the `peers` that a forced reload cuts off.
-    pub(crate) fn reload(&self, cause: ReloadCause, peers: &[(String, Trust)]) -> Result<Vec<String>, TlsError> {
+    /// take a node out of its cluster. Returns the names of the `peers` that a forced reload cuts off, and what
+    /// the reload means for the open connections.
+    pub(crate) fn reload(
+        &self,
+        cause: ReloadCause,
+        peers: &[(String, Trust)],
+    ) -> Result<(Vec<String>, Credentials), TlsError> {
         let Source::Files(files) = &self.tls.source else { return Err(TlsError::NotReloadable) };
         let new =
             checked(files.load(self.tls.server_auth_only, now(), &self.peer_authorities)?, self.tls_name.as_deref())?;
@@ -134,8 +140,9 @@ impl Endpoint {
         }
 
         self.compare(old, own, files, cause)?;
+        let keeps_authorities = old.authorities.roots.iter().all(|it| own.authorities.roots.contains(it));
         *current = new;
-        Ok(members)
+        Ok((members, if keeps_authorities { Credentials::Renewed } else { Credentials::Withdrawn }))
     }
 
     pub(crate) fn is_watched(&self) -> bool {
@@ -209,9 +216,10 @@ impl Endpoint {
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
         let name = self.expected_name(to, tls_name).map_err(|refusal| (Failure::Tls(refusal), None))?;
-        let connector = TlsConnector::from(self.configs(now()).to_dial(to));
+        let began = now();
+        let connector = TlsConnector::from(self.configs(began).to_dial(to));
         match connector.connect(name, Coalescing::new(stream)).into_fallible().await {
-            Ok(stream) => self.proved(TlsStream::Client(stream)),
+            Ok(stream) => self.proved(TlsStream::Client(stream), began),
             Err((error, stream)) => {
                 // A dialled peer should speak TLS, so even a close without an alert counts as a refusal.
                 let refusal = Refusal::within(&error).unwrap_or(Refusal::Ended(error));
@@ -226,7 +234,8 @@ impl Endpoint {
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
-        let acceptor = TlsAcceptor::from(self.configs(now()).server);
+        let began = now();
+        let acceptor = TlsAcceptor::from(self.configs(began).server);
         match acceptor.accept(Coalescing::new(stream)).into_fallible().await {
             Ok(mut stream) => {
                 let (connection, session) = stream.get_mut();
@@ -234,7 +243,7 @@ impl Endpoint {
                 if session.protocol_version() == Some(ProtocolVersion::TLSv1_3) {
                     connection.wait_for_more();
                 }
-                self.proved(TlsStream::Server(stream))
+                self.proved(TlsStream::Server(stream), began)
             }
             Err((error, stream)) => {
                 Err((as_http(stream.start()).unwrap_or_else(|| error.into()), Some(Box::new(stream))))
@@ -268,19 +277,19 @@ impl Endpoint {
         ServerName::try_from(name.to_owned()).map_err(|_| Refusal::BadName(name.to_owned()))
     }
 
-    fn proved<S>(&self, stream: TlsStream<S>) -> Result<Established, (Failure, Option<Stream>)>
+    fn proved<S>(&self, stream: TlsStream<S>, began: SystemTime) -> Result<Established, (Failure, Option<Stream>)>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
-        match self.identity(stream.get_ref().1) {
+        match self.identity(stream.get_ref().1, began) {
             Ok((identity, valid_for)) => Ok(Established { stream: Box::new(stream), identity, valid_for }),
             Err(refusal) => Err((Failure::Tls(refusal), Some(Box::new(stream)))),
         }
     }
 
-    /// Returns the peer's identity and the remaining validity of its certificates. A resumed session reports the
-    /// certificates of its original handshake.
-    fn identity(&self, session: &CommonState) -> Result<(PeerIdentity, Option<Duration>), Refusal> {
+    /// Returns the peer's identity, and the validity that its certificates had left when the handshake `began`: the peer
+    /// may have drawn that out beyond their end. A resumed session reports the certificates of its original handshake.
+    fn identity(&self, session: &CommonState, began: SystemTime) -> Result<(PeerIdentity, Option<Duration>), Refusal> {
         let certificates = session.peer_certificates().unwrap_or_default();
         let unreadable = |error: Error| Refusal::UnreadableCertificate(error.to_string());
         let validities = certificates.iter().map(validity_of).collect::<Result<Vec<_>, _>>().map_err(unreadable)?;
@@ -289,7 +298,7 @@ impl Endpoint {
             self.resumed_handshakes.increment();
         } else {
             self.full_handshakes.increment();
-            self.limit_sessions(&validities);
+            self.limit_sessions(&validities, began);
         }
 
         let Some(certificate) = certificates.first() else {
@@ -306,16 +315,15 @@ impl Endpoint {
         } else {
             PeerIdentity::RequiredCertificate(names)
         };
-        Ok((identity, time_left(&validities, now())))
+        Ok((identity, time_left(&validities, began)))
     }
 
     /// Narrows the period in which sessions may be resumed to fit certificates with these validities.
-    fn limit_sessions(&self, validities: &[[SystemTime; 2]]) {
+    fn limit_sessions(&self, validities: &[[SystemTime; 2]], began: SystemTime) {
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
-        let now = now();
         if let Some(window) = &mut current.sessions {
             for validity in validities {
-                *window = window.within(*validity, now);
+                *window = window.within(*validity, began);
             }
         }
     }

@@ -151,3 +151,31 @@ fn foreign_protocol_is_distinguished_from_a_wrong_key() {
         }
     }
 }
+
+/// Whoever has the key can answer the recorded greeting, but not with the acceptor's ephemeral key. Only a copy of the
+/// acceptor that draws the same random bytes can.
+#[test]
+fn recorded_connection_is_neither_read_nor_accepted_again_with_the_key() {
+    let acceptor = |seed| {
+        let mut link = Link::accepted(LIMIT);
+        let Ok(()) = link.use_keys(&keys("1"), "c", &mut random(seed));
+        link
+    };
+    let (mut dialler, mut first) = (Link::dialled(LIMIT), acceptor(2));
+    let Ok(()) = dialler.use_keys(&keys("1"), "c", &mut random(1));
+    let greeting = dialler.poll_write().unwrap();
+    first.receive(&greeting);
+    first.handshake().unwrap();
+    assert_eq!(carry(&mut first, &mut dialler, &[LIMIT]), Ok(None));
+    dialler.open(b"secret").unwrap();
+    let record = dialler.poll_write().unwrap();
+
+    let replayed_to = |mut link: Link| {
+        link.receive(&greeting);
+        link.handshake().expect("the greeting shows that the key is accepted");
+        link.receive(&record);
+        link.poll_packet()
+    };
+    assert_eq!(replayed_to(acceptor(3)), Err(LinkError::Corrupt));
+    assert_eq!(replayed_to(acceptor(2)), Ok(Some(Bytes::from_static(b"secret"))));
+}

@@ -20,6 +20,7 @@ mod metrics;
 mod one_host;
 mod page;
 mod probes;
+mod reach;
 mod reload;
 mod renewal;
 mod replication;

@@ -149,3 +149,26 @@ fn view_comparison_skips_apis_outside_the_dial_allowlist() {
     listener.set_nonblocking(true).unwrap();
     assert!(listener.accept().is_err(), "the excluded API was dialled");
 }
+
+#[test]
+fn announced_api_is_a_port_and_never_another_host() {
+    let one = Agent::start("one", &[]);
+    let two = Agent::joining("two", &one, &[]);
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+
+    for value in [format!("localhost:{port}"), format!("http://localhost:{port}"), format!("{port}@localhost")] {
+        two.set("agent.http", &value);
+        eventually("the value", || {
+            (one.call("GET", "/v1/nodes/two/keys/agent.http", b"").json["value"] == value).then_some(())
+        });
+        assert_eq!(one.get("/v1/views")["announced"], 0, "{value}");
+    }
+    listener.set_nonblocking(true).unwrap();
+    assert!(listener.accept().is_err());
+
+    drop(listener);
+    let port = api(|stream| json_answer(stream, &json!({}))).port();
+    two.set("agent.http", &port.to_string());
+    views(&one, "a call of the member's own host", |views| views["asked"][0]["api"] == format!("127.0.0.1:{port}"));
+}

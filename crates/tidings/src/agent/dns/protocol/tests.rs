@@ -19,6 +19,8 @@ struct World {
     services: BTreeMap<&'static str, Instances>,
     members: BTreeMap<&'static str, Address>,
     hosts: BTreeMap<&'static str, Arc<[IpAddr]>>,
+    /// The host names that the server has asked for.
+    resolved: BTreeSet<String>,
     is_unsynced: bool,
     rng: u64,
 }
@@ -41,6 +43,7 @@ impl Directory for World {
     }
 
     fn host(&mut self, name: &str) -> Option<Arc<[IpAddr]>> {
+        self.resolved.insert(name.to_owned());
         self.hosts.get(name).cloned()
     }
 }
@@ -241,6 +244,22 @@ fn host_names_are_replaced_by_their_addresses() {
     assert_eq!(world.ask("db.node", AAAA), found("fd00::3"));
     assert_eq!(world.ask("gone.node", A), empty(NoError));
     assert_eq!(world.ask("silent.node", A), empty(ServFail));
+}
+
+#[test]
+fn query_makes_the_agent_resolve_only_published_names() {
+    let mut world = World::with("orders", ["db.example:81"]);
+    for name in
+        ["evil.example", "evil.example.node", "evil.example.service", "evil.example.addr", "evil.orders.service"]
+    {
+        for wanted in [A, AAAA, SRV, ANY] {
+            world.ask(name, wanted);
+        }
+    }
+    assert_eq!(world.resolved, BTreeSet::new());
+
+    world.ask("orders.service", A);
+    assert_eq!(world.resolved, ["db.example".to_owned()].into());
 }
 
 /// nginx asks for both types, and fails every request if one of them fails.

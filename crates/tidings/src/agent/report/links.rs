@@ -37,7 +37,7 @@ const NO_UDP: Timing =
 const WRONG_KEY: Timing = Timing { lasting: LASTING, memory: Duration::from_secs(60) };
 
 /// Where other handshakes succeed, the failures are frequent or over.
-const MEMORY_IF_HEARD: Duration = Duration::from_secs(20);
+const MEMORY_IF_ANSWERED: Duration = Duration::from_secs(20);
 
 /// The most peers that are followed for one kind of trouble.
 const MAX_CASES: usize = 64;
@@ -85,11 +85,16 @@ impl Links {
     /// Follows the hosts whose key is refused. If one also answers, its packets may be damaged instead.
     fn note_outcome(&mut self, now: Now, address: &Address, outcome: ExchangeOutcome) {
         match (outcome, self.wrong_key.0.get_mut(address.host())) {
-            (ExchangeOutcome::KeyRefused, _) => _ = self.wrong_key.see(now, address.host(), now.instant),
+            (ExchangeOutcome::KeyRefused, _) => {
+                // An answer that no refusal follows only shows a repair.
+                if let Some(case) = self.wrong_key.see(now, address.host(), now.instant) {
+                    case.peer.is_heard = case.has_answered;
+                }
+            }
             // No packet is damaged on loopback, where many processes share the address.
             (ExchangeOutcome::Completed, Some(case)) if !is_loopback(address) => {
                 // An answer in the first seconds may come from a process that has since been replaced.
-                case.peer.is_heard |= now.since(case.began.instant) >= LASTING / 5;
+                case.has_answered |= now.since(case.began.instant) >= LASTING / 5;
             }
             _ => {}
         }
@@ -122,7 +127,7 @@ impl Links {
         self.unreachable.expire(now, UNREACHABLE);
         self.no_udp.expire(now, NO_UDP);
         self.wrong_key.expire(now, WRONG_KEY);
-        self.wrong_key.0.retain(|_, case| !case.peer.is_heard || now.since(case.seen_at) <= MEMORY_IF_HEARD);
+        self.wrong_key.0.retain(|_, case| !case.has_answered || now.since(case.seen_at) <= MEMORY_IF_ANSWERED);
     }
 
     fn note_unreachable(&mut self, now: Now, member: &Member, run: &str, has_called: bool) {
@@ -158,6 +163,8 @@ struct Case {
     peer: Peer,
     began: Now,
     seen_at: Instant,
+    /// A host whose key is refused has also completed an exchange.
+    has_answered: bool,
 }
 
 impl Case {
@@ -171,7 +178,7 @@ impl Cases {
     fn see(&mut self, now: Now, id: &str, seen_at: Instant) -> Option<&mut Case> {
         if self.0.len() < MAX_CASES && !self.0.contains_key(id) {
             let peer = Peer { id: id.to_owned(), ..Peer::default() };
-            self.0.insert(id.to_owned(), Case { peer, began: now, seen_at });
+            self.0.insert(id.to_owned(), Case { peer, began: now, seen_at, has_answered: false });
         }
 
         let case = self.0.get_mut(id)?;
@@ -283,19 +290,20 @@ mod tests {
 
     #[test]
     fn refused_key_of_a_host_that_also_answers_is_marked_and_ends_sooner() {
-        let reported = |host: &str, answers: bool| {
+        let reported = |host: &str, answers: fn(u64) -> bool| {
             let (mut links, address) = (Links::default(), Address::new(host, 7000));
             for second in 0..=20 {
-                let outcome = if answers && second % 2 == 1 { Completed } else { KeyRefused };
+                let outcome = if answers(second) { Completed } else { KeyRefused };
                 links.note_outcome(now(second), &address, outcome);
             }
             let is_heard = report(&links).wrong_key.unwrap().named[0].is_heard;
             links.scan(now(45), &lone_snapshot(), false);
             (is_heard, report(&links).wrong_key.is_some())
         };
-        assert_eq!(reported("10.0.0.2", true), (true, false));
-        assert_eq!(reported("10.0.0.2", false), (false, true));
-        assert_eq!(reported("127.0.0.1", true), (false, true));
+        assert_eq!(reported("10.0.0.2", |second| second % 2 == 1), (true, false));
+        assert_eq!(reported("10.0.0.2", |_| false), (false, true));
+        assert_eq!(reported("10.0.0.2", |second| second > 15), (false, false), "its key was corrected");
+        assert_eq!(reported("127.0.0.1", |second| second % 2 == 1), (false, true));
     }
 
     #[test]

@@ -240,6 +240,7 @@ fn request_of_an_agent_that_is_cut_off_covers_no_later_death() {
     fleet.run(60);
     assert!(fleet.agent("b").node.member("a").is_some_and(|a| a.is_live()));
     fleet.has(&AGENTS[1..], &ALARMS);
+    assert!(!fleet.agent("b").history.losses().contains(&("mail".to_owned(), false)), "the loss counts as accepted");
 }
 
 #[test]

@@ -34,7 +34,7 @@ pub(crate) enum Command {
     Search(SearchArgs),
     /// Check the documented guarantees with random programs, deploys and faults, on the real driver.
     Users(UsersArgs),
-    /// Check that pauses, restarts and deploys leave no trace, against clusters to which nothing happened.
+    /// Check that pauses, deploys and changes of the network leave no trace, against clusters to which nothing happened.
     Ordinary(OrdinaryArgs),
     /// Run clusters for a long time, and show their size and traffic day by day.
     Life(LifeArgs),

@@ -40,7 +40,7 @@ pub(crate) fn run(args: &OrdinaryArgs) -> ExitCode {
     let mut farewells = Farewells::default();
     pool.run(
         first..=first.saturating_add(count - 1),
-        |seed| (seed, ordinary::run(seed, trace())),
+        |seed| (seed, ordinary::run(seed, trace)),
         |(seed, outcome)| {
             farewells += outcome.farewells;
             if let Some(violation) = outcome.violations.first() {

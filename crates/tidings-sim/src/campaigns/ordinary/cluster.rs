@@ -9,6 +9,7 @@ use tidings_core::{
     CertificateNames, Config, EventKind, Handshake, Instant, Lifetime, Node, NodeId, PeerIdentity, invariants,
 };
 
+use super::changes::{Changes, Conditions};
 use super::day::{Day, FORMED, SEEDS, SHORT_VALUE, Step};
 use crate::random::Random;
 use crate::run::MAX_DATAGRAM_BYTES;
@@ -17,6 +18,9 @@ use crate::world::{World, address};
 
 /// The first members start within this time.
 const BOOT_TIME: Duration = Duration::from_secs(2);
+
+/// Within this time, a control has declared its vanished hosts dead.
+const MOURNING: Duration = Duration::from_secs(30);
 
 /// The key that every member has, and writes.
 const KEY: &str = "load";
@@ -49,12 +53,7 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Returns the cluster right after the last event of `day`.
     pub(super) fn after_events(day: &Day, trace: Option<Box<dyn Write + Send>>) -> Cluster {
-        let mut cluster = Cluster::new(day, 0);
-        if let Some(sink) = trace {
-            cluster.world.write_trace_to(sink);
-        }
-        cluster.form((0..day.first_members).collect());
-
+        let mut cluster = Cluster::formed(day, trace);
         for (at, step) in &day.steps {
             cluster.run_until(*at);
             cluster.take(step, day.value_len);
@@ -70,6 +69,51 @@ impl Cluster {
         let mut cluster = Cluster::new(day, number);
         cluster.form(day.last_members.iter().copied().collect());
         cluster
+    }
+
+    /// Returns the first members of `day` right after the last of `changes`.
+    pub(super) fn after_changes(day: &Day, changes: &Changes, trace: Option<Box<dyn Write + Send>>) -> Cluster {
+        let mut cluster = Cluster::formed(day, trace);
+        for (at, conditions) in &changes.steps {
+            cluster.run_until(*at);
+            cluster.set_links(day, &changes.zone, conditions);
+            for member in 0..day.first_members {
+                if conditions.frozen.contains(&member) {
+                    cluster.world.pause(member);
+                } else {
+                    cluster.world.resume(member);
+                }
+            }
+        }
+        cluster
+    }
+
+    /// Returns a quiet cluster whose network has always been as `changes` leave it. The hosts of the frozen members have
+    /// vanished. Each `number` above 0 gives another.
+    pub(super) fn control_of_changes(day: &Day, changes: &Changes, number: u64) -> Cluster {
+        let (mut cluster, conditions) = (Cluster::new(day, number), changes.last());
+        cluster.set_links(day, &changes.zone, &conditions);
+        cluster.form((0..day.first_members).collect());
+        if !conditions.frozen.is_empty() {
+            conditions.frozen.iter().for_each(|member| cluster.world.power_off(*member));
+            cluster.pass(MOURNING);
+        }
+        cluster
+    }
+
+    fn formed(day: &Day, trace: Option<Box<dyn Write + Send>>) -> Cluster {
+        let mut cluster = Cluster::new(day, 0);
+        if let Some(sink) = trace {
+            cluster.world.write_trace_to(sink);
+        }
+        cluster.form((0..day.first_members).collect());
+        cluster
+    }
+
+    fn set_links(&mut self, day: &Day, zone: &[usize], conditions: &Conditions) {
+        let network = self.world.network();
+        network.configure(conditions.link(day.link));
+        network.uplink = Some(conditions.uplink(zone.to_vec()));
     }
 
     fn new(day: &Day, number: u64) -> Cluster {

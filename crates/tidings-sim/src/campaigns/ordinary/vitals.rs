@@ -46,6 +46,12 @@ impl fmt::Display for Vitals {
     }
 }
 
+/// Measures the gossip of a cluster, and then makes the host of `member` vanish.
+pub(super) fn all(cluster: &mut Cluster, member: usize) -> Vitals {
+    let (write_delay, idle_bytes) = gossip(cluster);
+    Vitals { detection: detection(cluster, member), write_delay, idle_bytes }
+}
+
 /// Makes the host of `member` vanish, and returns [`Vitals::detection`].
 pub(super) fn detection(cluster: &mut Cluster, member: usize) -> Duration {
     let host = cluster.host(member).expect("the day ends with this member");

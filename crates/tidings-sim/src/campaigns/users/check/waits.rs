@@ -93,7 +93,8 @@ impl History {
         }
 
         // Any process that it has met may be the peer: "every member that the peer listed as live or suspect"; "If a
-        // starting node reaches only unsynced nodes for two gossip rounds, it assumes that the cluster is new."
+        // starting node reaches only unsynced nodes for two gossip rounds, and its key is not refused as above, it assumes
+        // that the cluster is new."
         let mut met = newcomer.ever_held.keys().filter(|met| **met != me).map(|met| &self.processes[*met]);
         met.all(|met| {
             was_synced(met) && met.listed.get(&owner).is_some_and(|it| it.member.is_live() && it.since <= start)

@@ -257,7 +257,7 @@ impl Pacer {
 
     /// Returns whether congestion limits the allowance, while this node has processor time to spare.
     fn limits_only_gossip(&self, now: Instant) -> bool {
-        self.allowance.is_throttled() && !self.is_busy(now)
+        self.allowance.is_cut_for_congestion() && !self.is_busy(now)
     }
 
     /// Counts a probe against `detection.probe_budget`.

@@ -195,6 +195,63 @@ fn replayed_datagram_is_ignored_and_unanswered() {
     }
 }
 
+/// Returns a question of node 1 that node 0 has not got, although it has got later ones.
+fn overtaken_question(net: &mut Net) -> Datagram {
+    net.rules.arrives = |from, _| from != 1;
+    net.run_for(Duration::from_secs(1));
+    let is_question = |datagram: &Datagram| datagram.to == Recipient::Node(socket(0).into());
+    let (.., question) =
+        net.rules.datagrams.iter().find(|(from, _, it)| *from == 1 && is_question(it)).expect("a call");
+    let question = question.clone();
+
+    net.rules.arrives = |_, _| true;
+    net.run_for(Duration::from_secs(1));
+    question
+}
+
+fn is_answered(net: &mut Net, question: &Datagram) -> bool {
+    net.nodes[0].handle_datagram(net.now, socket(1), &question.payload);
+    net.nodes[0].poll_datagram().is_some()
+}
+
+#[test]
+fn overtaken_question_is_answered_once_and_only_while_it_is_fresh() {
+    let mut net = Net::new(2, |_| true);
+    let question = overtaken_question(&mut net);
+    assert!(is_answered(&mut net, &question));
+    net.run_for(Duration::from_secs(1));
+    assert!(!is_answered(&mut net, &question));
+
+    let mut net = Net::new(2, |_| true);
+    let question = overtaken_question(&mut net);
+    net.run_for(Duration::from_secs(10));
+    assert!(!is_answered(&mut net, &question));
+}
+
+#[test]
+fn replay_is_unanswered_after_more_questions_than_a_node_remembers() {
+    let mut net = Net::new(8, |_| true);
+    let write = |net: &mut Net| {
+        for node in &mut net.nodes {
+            node.set_replication_interval(net.now, Duration::from_millis(10)).expect("a valid interval");
+            node.set(net.now, "time", &format!("{:?}", net.now), Lifetime::Forever).expect("a valid key");
+        }
+        net.run_for(Duration::from_millis(10));
+    };
+    (0..200).for_each(|_| write(&mut net));
+    let asks = |(from, _, it): &&(usize, _, Datagram)| *from == 1 && it.to == Recipient::Node(socket(0).into());
+    let (.., question) =
+        net.rules.datagrams.iter().filter(asks).rfind(|(.., it)| it.payload[0] == 7).expect("an offer");
+    let question = question.clone();
+
+    let (began, before) = (net.now, net.nodes[0].stats().exchanges_accepted);
+    while net.nodes[0].stats().exchanges_accepted < before + 135 {
+        write(&mut net);
+    }
+    assert!(net.now < began + Duration::from_millis(4_500), "its age alone would give it away: {:?}", net.now);
+    assert!(!is_answered(&mut net, &question));
+}
+
 #[test]
 fn datagram_replayed_to_another_member_proves_no_liveness() {
     let mut net = Net::new(8, |_| true);

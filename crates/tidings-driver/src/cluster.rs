@@ -272,6 +272,15 @@ impl<R> Cluster<R> {
         self.shared().read(|node, now| node.busy_since(now).map(|since| now.saturating_duration_since(since)))
     }
 
+    /// Returns how long this node has been throttled, or `None` if it is not.
+    ///
+    /// A node is throttled while one of its links seems full. It then gossips less, so writes may spread slowly; see
+    /// [`Node::throttled_since`](tidings_core::Node::throttled_since).
+    #[must_use]
+    pub fn throttled_for(&self) -> Option<Duration> {
+        self.shared().read(|node, now| node.throttled_since(now).map(|since| now.saturating_duration_since(since)))
+    }
+
     /// Returns how long this node has been congested, or `None` if it is not.
     ///
     /// A node is congested while gossip seems to overfill one of its links. It then gossips less, and waits longer before

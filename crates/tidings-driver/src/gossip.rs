@@ -16,8 +16,8 @@ use tracing::{debug, error, info};
 use crate::exchange;
 use crate::gossip::datagrams::Carrier;
 use crate::network::erased::AnyListener;
-use crate::node::alarm::Alarm;
 use crate::node::busy::BusyLog;
+use crate::node::congestion::CongestionLog;
 use crate::node::report::ShutdownReport;
 use crate::node::{LoopWork, Shared};
 use crate::runtime::Runtime;
@@ -125,7 +125,7 @@ async fn flush_recording<R: Runtime>(shared: &Shared) {
 async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     let mut carrier = Carrier::new::<R>(shared, port);
     let mut busy_log = BusyLog::default();
-    let mut congestion = Alarm::default();
+    let mut congestion_log = CongestionLog::default();
     let mut limits = LimitWarnings::default();
     let mut next_look = R::now();
     let mut held_iterations = 0;
@@ -134,7 +134,7 @@ async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
         // Register the listener before polling the core, so that no wake-up is missed.
         let woken = shared.wake.listen();
         let holds_overdue = held_iterations == 0 || (!has_slept && held_iterations < MAX_HELD_ITERATIONS);
-        let LoopWork { dials, datagrams, deadline, has_held_timers, is_busy, is_congested } =
+        let LoopWork { dials, datagrams, deadline, has_held_timers, is_busy, is_congested, throttled_for } =
             shared.poll_work(holds_overdue);
         held_iterations = if has_held_timers { held_iterations + 1 } else { 0 };
 
@@ -153,14 +153,7 @@ async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
             shared.check_verdicts();
         }
         shared.hook_watch.check(now);
-        match congestion.change(now, is_congested) {
-            Some(true) => tracing::warn!(
-                target: LOG_TARGET,
-                "this node is congested: a link to other members seems full, so it gossips less, and learns of deaths later"
-            ),
-            Some(false) => tracing::info!(target: LOG_TARGET, "this node is no longer congested"),
-            None => {}
-        }
+        congestion_log.note(now, throttled_for, is_congested);
 
         has_slept = false;
         let due = async {

@@ -18,5 +18,6 @@ pub use crate::builder::advertise::Advertise;
 pub use crate::builder::map::withhold_shared_map;
 pub use crate::cluster::internal::{dismiss, may_have_outdated_key, notices, publish_agent_report, tcp_failure};
 pub use crate::map::{has_refused_saved, oldest_deletion_age, restore_map};
+pub use crate::node::congestion::LASTING_THROTTLE;
 pub use crate::notices::{Notice, Topic};
 pub use crate::text::{QUOTES, holds_secret, is_blank, is_secret_path, plain, read_text, shown_path};

@@ -4,6 +4,7 @@ pub(crate) mod alarm;
 pub(crate) mod background;
 pub(crate) mod bus;
 pub(crate) mod busy;
+pub(crate) mod congestion;
 pub(crate) mod control;
 pub(crate) mod first_keys;
 pub(crate) mod hook_watch;
@@ -170,6 +171,7 @@ pub(crate) struct LoopWork {
     pub(crate) has_held_timers: bool,
     pub(crate) is_busy: bool,
     pub(crate) is_congested: bool,
+    pub(crate) throttled_for: Option<Duration>,
 }
 
 impl Shared {
@@ -358,6 +360,7 @@ impl Shared {
             has_held_timers,
             is_busy: core.node.busy_since(now).is_some(),
             is_congested: core.node.congested_since(now).is_some(),
+            throttled_for: core.node.throttled_since(now).map(|since| now.saturating_duration_since(since)),
         };
 
         drop(core);

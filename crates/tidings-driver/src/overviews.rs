@@ -74,7 +74,7 @@ No feature is on by default.
 | renew certificates (feature `tls`) | [`reload_tls`](#method.reload_tls), [`force_reload_tls`](#method.force_reload_tls) |
 | check security | [`encryption`](#method.encryption), [`is_encrypted`](#method.is_encrypted), [`is_open`](#method.is_open), [`certificate_expiry`](#method.certificate_expiry) |
 | describe this node | [`name`](#method.name), [`id`](#method.id), [`run`](#method.run), [`local_addr`](#method.local_addr), [`config`](#method.config), [`dialect`](#method.dialect), [`uses_datagrams`](#method.uses_datagrams), [`now`](#method.now), [`is_running`](#method.is_running) |
-| diagnose a problem | [`stats`](#method.stats), [`seeds`](#method.seeds), [`recent_exchanges`](#method.recent_exchanges), [`reachable_ratio`](#method.reachable_ratio), [`conflicts`](#method.conflicts), [`held_members`](#method.held_members), [`busy_for`](#method.busy_for), [`congested_for`](#method.congested_for), [`phi`](#method.phi) |
+| diagnose a problem | [`stats`](#method.stats), [`seeds`](#method.seeds), [`recent_exchanges`](#method.recent_exchanges), [`reachable_ratio`](#method.reachable_ratio), [`conflicts`](#method.conflicts), [`held_members`](#method.held_members), [`busy_for`](#method.busy_for), [`throttled_for`](#method.throttled_for), [`congested_for`](#method.congested_for), [`phi`](#method.phi) |
 | attach your own state to the node | [`extension`](#method.extension) |
 | store a handle without the runtime's type | [`to_any`](#method.to_any) |
 | stop without telling anyone | [`shutdown`](#method.shutdown) |

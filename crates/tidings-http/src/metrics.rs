@@ -159,6 +159,7 @@ struct Scrape {
     busy_members: u64,
     /// Seconds for which this node has been CPU-starved.
     busy_s: f64,
+    throttled_s: f64,
     congested_s: f64,
     name_conflicts: u64,
     is_drained: bool,
@@ -203,6 +204,7 @@ impl Scrape {
             held: cluster.held_members().len() as u64,
             busy_members: snapshot.members.iter().filter(|member| member.busy_for.is_some()).count() as u64,
             busy_s: cluster.busy_for().unwrap_or_default().as_secs_f64(),
+            throttled_s: cluster.throttled_for().unwrap_or_default().as_secs_f64(),
             congested_s: cluster.congested_for().unwrap_or_default().as_secs_f64(),
             name_conflicts: cluster.conflicts().len() as u64,
             is_drained: snapshot.get(&snapshot.self_id).is_some_and(keys::is_drained),
@@ -340,9 +342,15 @@ impl Scrape {
         let help = "How long this node has been CPU-starved, or 0";
         out.gauge_f64("busy_seconds", help, self.busy_s)?;
         out.gauge("members_busy", "Members that are CPU-starved, including this one", self.busy_members)?;
+        out.gauge_f64("throttled_seconds", "How long this node has been throttled, or 0", self.throttled_s)?;
         out.gauge_f64("congested_seconds", "How long this node has been congested, or 0", self.congested_s)?;
         out.counter("timers_late", "Timers that ran at least 50 ms late", core.timers_late)?;
         out.counter("dials_shed", "Dials that were dropped after waiting for seconds", core.dials_shed)?;
+        out.counter(
+            "dials_dropped",
+            "Connections that were not opened because a link seemed full",
+            core.dials_dropped,
+        )?;
         out.counter("pauses", "Pauses of this process", core.pauses)
     }
 

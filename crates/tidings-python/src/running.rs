@@ -207,6 +207,10 @@ impl Running {
         self.with(py, Cluster::busy_for)
     }
 
+    fn throttled_for(&self, py: Python<'_>) -> PyResult<Option<Duration>> {
+        self.with(py, Cluster::throttled_for)
+    }
+
     fn congested_for(&self, py: Python<'_>) -> PyResult<Option<Duration>> {
         self.with(py, Cluster::congested_for)
     }

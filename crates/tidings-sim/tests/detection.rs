@@ -3,6 +3,7 @@
 mod containment;
 mod dialect;
 mod isolation;
+mod lasting;
 mod load;
 mod one_way;
 mod presets;

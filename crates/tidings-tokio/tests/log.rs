@@ -267,6 +267,44 @@ fn wrong_peer_is_logged_again_after_a_correct_answer() {
     assert_eq!(lines.iter().filter(is_warning).count(), 2, "{lines:#?}");
 }
 
+/// New nodes take a long and very lossy link for a full one, until their 180th round.
+#[test]
+fn throttling_is_logged_once_it_has_lasted_a_minute() {
+    let (log, _guard) = collect_from(tracing::Level::INFO);
+    let mut sim = Sim::new(1);
+    sim.set_latency(Duration::from_millis(200)..=Duration::from_millis(210));
+    // The longest time for which each node has been throttled.
+    let longest = Arc::new(Mutex::new([Duration::ZERO; 4]));
+    for (index, name) in ["a", "b", "c", "d"].into_iter().enumerate() {
+        let longest = Arc::clone(&longest);
+        sim.host(name, move || {
+            let longest = Arc::clone(&longest);
+            async move {
+                let node = runtime::Cluster::builder(name).listen(format!("{name}:7000")).seed("a:7000");
+                let node = node.start().await.unwrap();
+                loop {
+                    let throttled_for = node.throttled_for().unwrap_or_default();
+                    longest.lock().map(|mut all| all[index] = all[index].max(throttled_for)).unwrap();
+                    Simulated::sleep(Duration::from_millis(100)).await;
+                }
+            }
+        });
+    }
+    let count = |text| log.lines().iter().filter(|line| line.contains("INFO") && line.contains(text)).count();
+    let throttled_for = |seconds| longest.lock().unwrap().iter().filter(|time| time.as_secs() >= seconds).count();
+
+    sim.run_for(Duration::from_secs(5));
+    sim.set_loss(0.3);
+    sim.run_for(Duration::from_secs(55));
+    assert!(throttled_for(10) > 0 && count("throttled") == 0);
+
+    sim.run_for(Duration::from_secs(120));
+    sim.set_loss(0.0);
+    sim.run_for(Duration::from_secs(150));
+    assert!(throttled_for(61) > 0, "{longest:?}");
+    assert_eq!([count("has been throttled for a minute"), count("is no longer throttled")], [throttled_for(60); 2]);
+}
+
 /// Runs in virtual time, because on a loaded machine a real node stays busy.
 #[test]
 fn cpu_starvation_and_recovery_are_each_logged_once() {

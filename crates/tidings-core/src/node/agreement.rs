@@ -19,6 +19,7 @@ use crate::knowledge::agreement::ClaimEffect;
 use crate::pacer::Dial;
 use crate::status::event::EventKind;
 use crate::status::snapshot::Liveness;
+use crate::suspicion::DigestCoverage;
 use crate::wire::claim::DialectClaim;
 use crate::wire::tidings::{Kind, Message, Versions};
 
@@ -92,6 +93,8 @@ impl Node {
             Dialect::Tidings => {
                 members.go_by_verdicts(&mut env);
                 members.set_change_tracking(true);
+                // Only digests update it, and this dialect has none.
+                self.knowledge.coverage = DigestCoverage::default();
                 self.tidings = Some(Box::new(Tidings::resume(&self.knowledge, at)));
             }
         }

@@ -29,6 +29,7 @@ mod dials;
 mod read;
 mod rejected;
 mod suspicion;
+mod window;
 mod write;
 
 const PEER: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 9));
@@ -542,6 +543,17 @@ fn forced_dialect_ignores_cluster_dialect_changes() {
     assert_eq!(["open", "old", "new"].map(&mut changes), [1, 0, 0]);
     let dialects = ["open", "old", "new"].map(|name| net.node(name).dialect());
     assert_eq!(dialects, [Dialect::Aiocluster, Dialect::Aiocluster, Dialect::Tidings]);
+}
+
+#[test]
+fn partial_digests_stretch_no_wait_in_the_tidings_dialect() {
+    let mut net = Net::new(&["a", "b"], |config| config.dialect = Some(Dialect::Tidings));
+    net.run(10);
+    let at = Moment { now: net.now, active: net.now };
+    let node = net.node("a");
+    (0..50).for_each(|_| node.knowledge.coverage.digest_heard(1, 3));
+    node.change_dialect(at);
+    assert_eq!(node.knowledge.coverage, crate::suspicion::DigestCoverage::default());
 }
 
 #[test]

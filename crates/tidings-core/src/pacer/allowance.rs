@@ -127,12 +127,12 @@ impl Allowance {
     }
 
     /// Drops the allowance to its minimum, because of congestion.
-    pub(crate) fn throttle(&mut self, now: Instant) {
+    pub(crate) fn cut_for_congestion(&mut self, now: Instant) {
         self.limit = Some(Limit { per_period: MIN_ALLOWANCE, lowered_at: now, cause: Cause::Congestion });
     }
 
     /// Returns whether congestion limits the allowance.
-    pub(super) fn is_throttled(&self) -> bool {
+    pub(super) fn is_cut_for_congestion(&self) -> bool {
         self.limit.is_some_and(|limit| limit.cause == Cause::Congestion)
     }
 

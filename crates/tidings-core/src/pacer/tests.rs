@@ -165,7 +165,7 @@ fn dial_queue_is_bounded() {
 fn released_under_congestion(late: Duration) -> Vec<Purpose> {
     let (now, config) = (at(0), config("a"));
     let mut pacer = Pacer::default();
-    pacer.allowance.throttle(now);
+    pacer.allowance.cut_for_congestion(now);
     pacer.ran_late(now, late, &config);
     pacer.charge(now, Priority::Data, Carrier::Connection, &config);
 
@@ -189,7 +189,7 @@ fn congestion_exempts_nothing_at_a_busy_node() {
 fn probes_under_congestion_need_no_allowance_and_keep_their_priority() {
     let (now, config) = (at(0), config("a"));
     let mut pacer = Pacer::default();
-    pacer.allowance.throttle(now);
+    pacer.allowance.cut_for_congestion(now);
     pacer.charge(now, Priority::Data, Carrier::Connection, &config);
 
     (0..100).for_each(|port| pacer.want(now, Dial::new(Address::new("b", port), Purpose::Probe(NodeHash(1)))));

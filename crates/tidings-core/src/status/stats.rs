@@ -90,6 +90,9 @@ pub struct Stats {
     /// Dials that were dropped after waiting for seconds: because this node was CPU-starved, because of
     /// `detection.probe_budget`, or because the member had not answered an earlier connection.
     pub dials_shed: u64,
+    /// Connections that this node did not open because a link seemed full, and too many dials were unanswered. See
+    /// [`Node::throttled_since`](crate::Node::throttled_since).
+    pub dials_dropped: u64,
     /// Connections that this node asked its caller to open.
     pub connections_opened: u64,
     /// Exchanges that this node opened on a connection that it had kept.

@@ -2,6 +2,7 @@
 
 mod parts;
 mod proof;
+mod questions;
 pub(crate) mod unheard;
 
 use alloc::collections::VecDeque;
@@ -20,7 +21,8 @@ use crate::pacer::Carrier;
 use crate::wire::datagram::{Addressee, Body, HEADER, TOKEN, encode};
 use crate::wire::tidings::{CLOCK_LEN, NodeHash, Origin, with_clock};
 use parts::Parts;
-use proof::Proofs;
+use proof::{MAX_ERROR, Proofs};
+use questions::Questions;
 pub(crate) use unheard::Miss;
 use unheard::Unheard;
 
@@ -163,6 +165,7 @@ pub(crate) struct Datagrams {
     redialled: LiteMap<ExchangeId, Open>,
     unheard: Unheard,
     proofs: Proofs,
+    questions: Questions,
     pub(crate) parts: Parts,
     random: Random,
     #[cfg_attr(feature = "record", serde(skip))]
@@ -181,6 +184,7 @@ impl Datagrams {
             redialled: LiteMap::new(),
             unheard: Unheard::default(),
             proofs: Proofs::new(&mut random),
+            questions: Questions::default(),
             parts: Parts::default(),
             random,
             ended: VecDeque::new(),
@@ -402,6 +406,16 @@ impl Datagrams {
         Some(now.saturating_duration_since(issued_at))
     }
 
+    /// Returns whether this node remembers that it has accepted this question.
+    pub(crate) fn has_accepted(&self, question: Origin) -> bool {
+        self.questions.contains(question)
+    }
+
+    /// Returns whether this node would remember a question of this [`age`](Datagrams::age), had it accepted it.
+    pub(crate) fn would_remember(&self, now: Instant, age: Duration) -> bool {
+        self.questions.are_complete_since(now - age - MAX_ERROR)
+    }
+
     /// Sends the sender a token, which it must return to prove its address.
     pub(crate) fn challenge(&mut self, now: Instant, from: SocketAddr, number: u32) {
         let token = self.proofs.token(now, from.ip());
@@ -410,7 +424,8 @@ impl Datagrams {
     }
 
     /// Records an exchange that a peer has opened.
-    pub(crate) fn accept(&mut self, now: Instant, exchange: ExchangeId, from: SocketAddr, number: u32) {
+    pub(crate) fn accept(&mut self, now: Instant, exchange: ExchangeId, from: SocketAddr, number: u32, origin: Origin) {
+        self.questions.note(now, origin);
         self.accepted.insert((number, from.ip()), exchange);
         let side = Side::Accepted { from, held: None };
         self.open.insert(exchange, Open { number, began: now, sent: 0, received: 0, side });

@@ -35,7 +35,7 @@ pub(crate) fn notices(api: &ClusterApi) -> Vec<Warning> {
     held(&api.cluster)
         .into_iter()
         .chain(busy(&api.cluster))
-        .chain(congested(&api.cluster))
+        .chain(congested(&api.cluster).or_else(|| throttled(&api.cluster)))
         .chain(kept_out(&api.cluster))
         .chain(own_keys(&api.cluster))
         .chain(missing_values(api))
@@ -180,6 +180,17 @@ fn congested(cluster: &AnyCluster) -> Option<Warning> {
         members: None,
         advice: "check the links between your sites for drops; give gossip more bandwidth, write less, or set preset to \
                  wan on all members",
+    })
+}
+
+fn throttled(cluster: &AnyCluster) -> Option<Warning> {
+    Some(Warning {
+        code: "throttled",
+        text: "this node is throttled: it gossips less to spare a link, so writes may spread slowly".to_string(),
+        since: Some(seconds(cluster.throttled_for().filter(|time| *time >= internal::LASTING_THROTTLE)?)),
+        members: None,
+        advice: "this ends by itself about two minutes after the last false suspicion; if it does not, check the links \
+                 between your sites for queues and drops",
     })
 }
 

@@ -343,6 +343,10 @@ class Handle(ABC):
         """Returns how long this node has been CPU-starved, or `None` if it is not."""
         return self._running.busy_for()
 
+    def throttled_for(self) -> timedelta | None:
+        """Returns how long this node has been gossiping less to spare a link, or `None` if it is not."""
+        return self._running.throttled_for()
+
     def congested_for(self) -> timedelta | None:
         """Returns how long a link to other members has seemed full, or `None` if none does."""
         return self._running.congested_for()

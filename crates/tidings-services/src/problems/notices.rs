@@ -47,7 +47,7 @@ impl Circumstances<'_> {
             // Each restart of an agent may begin a hold. A dead member has an entry of its own.
             "members-held" => (Severity::Note, or_forget(notice.advice, &mut named)),
             "instances-restored" => (Severity::Warning, or_forget(notice.advice, &mut named)),
-            "settings-differ" | "open-to-all" | "shared-default-id" | "shared-sole-seed" => {
+            "settings-differ" | "open-to-all" | "shared-default-id" | "shared-sole-seed" | "throttled" => {
                 (Severity::Note, notice.advice.to_owned())
             }
             _ => (Severity::Warning, notice.advice.to_owned()),

@@ -247,6 +247,7 @@ fn advice_the_past_and_a_hiccup_do_not_count() {
     let snapshot = Node::new(config, Instant::ZERO, [7; 32]).unwrap().snapshot(Instant::ZERO);
     let cases = [
         ("open-to-all", None, false),
+        ("throttled", Some(3_600), false),
         ("was-paused", None, false),
         ("crash-loop", None, false),
         ("crash-loop", Some(30), true),

@@ -84,6 +84,15 @@ fn writes_start_no_storm_on_a_thin_link() {
     }
 }
 
+/// A node that took the queue for the usual state of its link would let the storm return.
+#[test]
+#[ignore = "takes a quarter of a minute"]
+fn writes_start_no_storm_on_a_link_that_stays_thin() {
+    for report in run("thin-long", &scenario("thin-long"), 101..106) {
+        assert!(report.false_positives == 0 && report.key_propagation_s.p99 < 3.0);
+    }
+}
+
 #[test]
 fn past_trouble_hardly_slows_detection() {
     for name in ["thin-cut", "stalls", "late-datagrams"] {

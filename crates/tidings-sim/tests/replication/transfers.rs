@@ -30,6 +30,22 @@ fn distant_joiner_fetches_1500_kb_in_few_round_trips() {
     }
 }
 
+/// No piece is quicker than the round trip, so pieces that had shrunk would never grow again.
+#[test]
+fn pieces_grow_again_on_a_long_path() {
+    let mut world = settled(1, 2, LinkConfig::default());
+    world.network().configure(with_latency("150ms"));
+    world.run_until(world.now() + 300 * SECOND);
+
+    world.network().set_longest_packet(1, Some(1_100));
+    fill(&mut world, 0, 2_000, 250);
+    world.run_until(world.now() + 40 * SECOND);
+    assert!(!has_all(&world));
+    world.network().set_longest_packet(1, None);
+    let took = time_of(&mut world, has_all);
+    assert!(took <= 15 * SECOND, "{took:?}");
+}
+
 #[test]
 fn transfer_on_a_slow_link_lets_other_exchanges_through() {
     for seed in 0..3 {

@@ -124,12 +124,12 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "throttle",
-        switches: &[("dialect/tidings/detector/congestion.rs", "|| self.answers.show_queue()", "&& !OFF")],
+        switches: &[("dialect/tidings/detector/congestion.rs", "|| self.has_harm(now)", "&& !OFF")],
         scenarios: &[THIN_LINK, THIN_WRITES],
     },
     Rule {
         name: "wariness",
-        switches: &[("dialect/tidings/detector/congestion.rs", "            if self.is_congested(now)", "&& !OFF")],
+        switches: &[("dialect/tidings/detector/congestion.rs", "|| self.answers.show_queue()", "&& !OFF")],
         scenarios: &[THIN_LINK, THIN_WRITES],
     },
     Rule {

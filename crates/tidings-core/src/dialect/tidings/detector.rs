@@ -100,6 +100,8 @@ pub(crate) struct Detection {
     in_datagrams: round_trips::RoundTrips,
     over_connections: round_trips::RoundTrips,
     over_reused: round_trips::RoundTrips,
+    /// Whether a reused connection has brought an answer since the last datagram did.
+    has_reused_last: bool,
     /// The count of unanswered round and news exchanges. Each answer halves it.
     pub(super) unanswered: u8,
     undelivered: VecDeque<relay::Undelivered>,

@@ -134,7 +134,11 @@ impl Node {
 
         let tidings = self.tidings.as_ref()?;
         let last = tidings.membership.last_counter(&self.knowledge, origin.sender, origin.run);
-        if last.is_some_and(|last| origin.counter <= last) || self.datagrams.accepted(number, from.ip()).is_some() {
+        let is_overtaken = last.is_some_and(|last| origin.counter <= last);
+        // Behind a queue, the answers to overtaken questions cause more false deaths than they prevent.
+        let is_ignored =
+            is_overtaken && (self.datagrams.has_accepted(origin) || tidings.detection.congestion.is_wary(at.now));
+        if is_ignored || self.datagrams.accepted(number, from.ip()).is_some() {
             return None;
         }
 
@@ -148,13 +152,17 @@ impl Node {
         };
         // A question that seems too old may come from a process whose clock has fallen behind. Its sender can tell.
         let waited = self.longest_wait(at);
-        let Some(age) = age.filter(|age| *age <= origin.void_after + waited) else {
+        let age = age.filter(|age| *age <= origin.void_after + waited);
+        if is_overtaken && !age.is_some_and(|age| self.datagrams.would_remember(at.now, age)) {
+            return None;
+        }
+        let Some(age) = age else {
             self.datagrams.challenge(at.now, from, number);
             return None;
         };
 
         let exchange = self.accept_after(at, from.ip().to_canonical(), waited.max(age.saturating_sub(TRANSIT)))?;
-        self.datagrams.accept(at.now, exchange, from, number);
+        self.datagrams.accept(at.now, exchange, from, number, origin);
         Some(Via::Accepted(exchange))
     }
 
@@ -188,7 +196,7 @@ impl Node {
     pub(in crate::node) fn note_unanswered_datagram(&mut self, at: Moment, exchange: ExchangeId) {
         let Some(Repeated { to, reader, has_strayed }) = self.datagrams.leave_to(exchange) else { return };
         let is_reader = self.exchanges.peer(exchange).is_some_and(|id| self.knowledge.hash_of(id) == reader);
-        // The peer ignores a probe that is overtaken by the next one, so silence after a probe shows nothing.
+        // The peer may ignore a probe that is overtaken by the next one, so silence after a probe shows nothing.
         let is_probe = self.exchanges.purpose(exchange).is_some_and(|(purpose, _)| purpose.is_probe());
         if is_reader && (has_strayed || !is_probe) {
             self.miss_datagram(at, to, has_strayed);

@@ -51,14 +51,25 @@ impl Node {
         self.knowledge.pacer.busy_since(self.time_of_read(now)).map(|since| self.caller_clock.caller_time(since))
     }
 
+    /// Since when this node has been throttled, or `None` if it is not. Only in [`Dialect::Tidings`](crate::Dialect).
+    ///
+    /// A node is throttled while its own exchanges suggest that a link is full. It then opens fewer exchanges, may pass
+    /// writes on more slowly, and needs a few seconds longer to detect a failure. It may also be
+    /// [congested](Node::congested_since).
+    #[must_use]
+    pub fn throttled_since(&self, now: Instant) -> Option<Instant> {
+        let since = self.tidings.as_ref()?.detection.congestion.throttled_since(self.time_of_read(now))?;
+        Some(self.caller_clock.caller_time(since))
+    }
+
     /// Since when this node has been congested, or `None` if it is not. Only in [`Dialect::Tidings`](crate::Dialect).
     ///
-    /// A node is congested while gossip seems to overfill one of its links: its own exchanges queue or hang, and
-    /// a suspicion has just proved false. It then probes less, may pass writes on more slowly, and waits at least four times
+    /// A node is congested while gossip seems to overfill one of its links: it is
+    /// [throttled](Node::throttled_since), and a suspicion has just proved false. It then waits at least four times
     /// `detection.suspicion_time` before it declares a silent member dead.
     #[must_use]
     pub fn congested_since(&self, now: Instant) -> Option<Instant> {
-        let since = self.tidings.as_ref()?.detection.congestion.since(self.time_of_read(now))?;
+        let since = self.tidings.as_ref()?.detection.congestion.congested_since(self.time_of_read(now))?;
         Some(self.caller_clock.caller_time(since))
     }
 
@@ -102,7 +113,11 @@ impl Node {
             });
             let Some(dial) = released else { return };
             let is_covered = !is_datagram(&dial) && !may_repeat && self.count_waiting_as_probe(at, &dial);
-            if is_covered || self.exceeds_window(at.now, &dial) {
+            if is_covered {
+                continue;
+            }
+            if self.exceeds_window(at.now, &dial) {
+                self.knowledge.stats.dials_dropped += 1;
                 continue;
             }
             let purpose = dial.purpose;
@@ -260,19 +275,22 @@ impl Node {
         self.transmits.push_back((self.exchanges.last_id(), transmit));
     }
 
-    /// Returns whether a question whose datagram has no answer yet may be repeated over a connection: the pacer and the
+    /// Decides whether a question whose datagram has no answer yet is repeated over a connection: the pacer and the
     /// window must allow it, and no other connection may stand in for it. One connection tells a refusal from silence for all
     /// probes of a member, except under heavy packet loss.
     ///
     /// Protocol: `probe-fallback`.
-    pub(super) fn may_fall_back(&self, now: Instant, exchange: ExchangeId) -> bool {
+    pub(super) fn may_fall_back(&mut self, now: Instant, exchange: ExchangeId) -> bool {
         let Some(this) = self.exchanges.unanswered().find(|other| other.id == exchange) else { return false };
         // Each failed probe is evidence. If UDP is blocked, one lost segment would otherwise fail all probes of a case.
         let needs_own_try = self.may_repeat(now) && self.probes_member_in_doubt(this.purpose);
-        self.knowledge.pacer.admits(now, this.priority)
-            && (this.priority == Priority::Vital || !self.is_window_full(now))
+        let is_wanted = self.knowledge.pacer.admits(now, this.priority)
             && !self.is_fallback_futile(now, &this)
-            && (needs_own_try || !self.exchanges.unanswered().any(|other| self.stands_in_for(&other, &this)))
+            && (needs_own_try || !self.exchanges.unanswered().any(|other| self.stands_in_for(&other, &this)));
+
+        let is_dropped = is_wanted && this.priority != Priority::Vital && self.is_window_full(now);
+        self.knowledge.stats.dials_dropped += u64::from(is_dropped);
+        is_wanted && !is_dropped
     }
 
     /// Returns whether connections to two members hang, and nothing suggests that TCP does better than UDP. The kernel

@@ -9,6 +9,7 @@ use crate::exchange::{Priority, Purpose, Unanswered};
 use crate::members::Peer;
 use crate::node::Node;
 use crate::pacer::{Dial, Handshake};
+use crate::status::snapshot::Liveness;
 
 /// The window is full when this many members have yet to answer.
 const WINDOW: u32 = 16;
@@ -68,9 +69,12 @@ impl Node {
         let waited = now.saturating_duration_since(exchange.carried_since);
         let is_far =
             |peer: &Peer| peer.round_trip().is_some() && waited < peer.base_round_trip() * HANDSHAKE_ROUND_TRIPS;
+        // The kernel of a frozen process accepts connections too, long after the verdict. Unknown addresses count, because
+        // the storm of a mass restart goes to them.
+        let is_explained = |peer: &Peer| peer.liveness() != Liveness::Live || is_far(peer);
         exchange.is_established
             && waited >= HANDSHAKE_TIME
-            && !self.peer_at(exchange.to).is_some_and(|(_, peer)| is_far(peer))
+            && !self.peer_at(exchange.to).is_some_and(|(_, peer)| is_explained(peer))
     }
 
     /// Returns whether `dial` is dropped for lack of room in the window. Its caller repeats it if it still needs it.

@@ -62,7 +62,7 @@ fn timeout_counts_against_a_member_only_after_congestion() {
     detection.congestion.note_refutation(now, crate::wire::tidings::NodeHash(1), &detection.busy);
     assert_eq!((time_out(&mut net), net.node("a").congested_since(now)), (None, Some(now)));
 
-    // A node that is only throttled shows nothing of that.
+    // At a node that is only throttled, it counts.
     net.run(20);
     let now = net.now;
     net.node("a").tidings.as_mut().unwrap().detection.congestion.note_hanging_handshakes(now);

@@ -19,7 +19,7 @@ const ISSUE_TIME_MASK: u64 = 0xffff;
 const MAX_DRIFT: Duration = Duration::from_millis(250);
 
 /// The most that is taken off an age as an error of the reading.
-const MAX_ERROR: Duration = Duration::from_secs(5);
+pub(super) const MAX_ERROR: Duration = Duration::from_secs(5);
 
 /// Nothing is taken off the age of a question that took this much longer than the quickest.
 const MAX_DELAY: Duration = Duration::from_secs(10);

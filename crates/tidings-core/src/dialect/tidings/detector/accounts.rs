@@ -49,7 +49,7 @@ impl Detection {
         let has_failed =
             by.is_some_and(|by| *by.id == knowledge.config.node_id || case.map_or(0, Case::unanswered) > 1);
         if case.is_some_and(|case| account.seen > LastSeen::at(case.start)) {
-            self.note_loss(peer);
+            self.note_loss(now, peer);
             self.doubts.apply(member, Input::CaseDropped);
         }
 
@@ -142,7 +142,7 @@ impl Detection {
         let account = peer.account();
         self.congestion.note_refutation(now, member, &self.busy);
         if !refuted.is_unverified() {
-            self.note_loss(peer);
+            self.note_loss(now, peer);
         }
         if refuted.is_discounted {
             self.links.exchange_failed();
@@ -162,9 +162,9 @@ impl Detection {
     }
 
     /// Records that a live member has left an exchange unanswered. One that has never answered may be behind a firewall.
-    fn note_loss(&mut self, peer: &Peer) {
+    fn note_loss(&mut self, now: Instant, peer: &Peer) {
         if peer.round_trip().is_some() {
-            self.congestion.note_loss();
+            self.congestion.note_loss(now);
         }
     }
 

@@ -2,14 +2,13 @@
 //!
 //! Loss makes nodes probe harder, which is right unless the probes cause the loss. So there are two questions:
 //!
-//! - **Should this node send less?** Its own dials tell: their answers wait in a [`queue`], handshakes hang, so many
-//!   dials hang that its *window* is full, or so many fail that it cannot get the member table. The node is then
-//!   *throttled*. A mistake costs little, so little evidence suffices.
-//! - **Should it wait longer for a verdict?** Only while accusations also prove false. The node is then *congested*,
-//!   which is the state that users see.
+//! - **Should this node send less?** Its own dials tell: their answers wait in a [`queue`] that does harm, handshakes hang,
+//!   so many dials hang that its *window* is full, or so many fail that it cannot get the member table. The node is then
+//!   *throttled*.
+//! - **Should it wait longer for a verdict?** Only while accusations also prove false. The node is then *congested*.
 //!
-//! On a link that has been full, a single write can start the next storm. So a node that has seen the queue stays *wary*:
-//! one slow answer throttles it again.
+//! A queue alone may be jitter, a longer route or another program's traffic, and sending less would not shorten it. So it
+//! only makes a node *wary*.
 
 mod queue;
 
@@ -23,7 +22,7 @@ use super::busy::Busy;
 pub(super) use queue::Answer;
 use queue::{Answers, SLOW};
 
-/// How long a slow answer throttles a wary node.
+/// How long a slow answer throttles a wary node, if the queue does harm.
 const THROTTLE_AFTER_SLOW_ANSWER: Duration = Duration::from_secs(10);
 
 /// How long a full window or hanging handshakes throttle a node.
@@ -35,14 +34,25 @@ const THROTTLE_WHILE_CROWDED_OUT: Duration = Duration::from_secs(10);
 /// For this long after a refutation, a throttled node is congested.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// For how long a node stays wary after it has seen a queue. Jitter sometimes produces that much evidence.
-const BRIEF_MEMORY: Duration = Duration::from_secs(20);
+/// For how long a node stays wary after it has seen a queue.
+const WARINESS: Duration = Duration::from_secs(20);
 
-/// For how long a node stays wary after it has seen a queue while it was congested.
-const MEMORY: Duration = Duration::from_secs(900);
+/// For this long after a queue has appeared, a loss shows that it does harm. Later it does not, because a throttled node
+/// loses more exchanges, and would stay throttled.
+const QUEUE_ONSET: Duration = Duration::from_secs(60);
 
-/// So many slow answers with hardly a loss are jitter, and the node is no longer wary.
-const MAX_SLOW_WITHOUT_LOSS: u8 = 32;
+/// A queue that shows again within this time is the same one. Lasting jitter may show one only now and then.
+const QUEUE_MEMORY: Duration = Duration::from_secs(300);
+
+/// For how long one loss shows that.
+const HARM_OF_LOSS: Duration = Duration::from_secs(10);
+
+/// For this long after a loss, a wary node gives its exchanges more time.
+const CAUTION_AFTER_LOSS: Duration = Duration::from_secs(60);
+
+/// For this long after the refutations of two members, a queue counts as harmful: on a link that has been full, a single
+/// write can start the next storm. One member alone may merely have stalled, so its refutation counts only for `PATIENCE`.
+const HARM_OF_STORM: Duration = Duration::from_secs(120);
 
 /// The window begins to apply if it is full this soon after a refutation. Dials hang when a rack has vanished too, but
 /// then nobody refutes.
@@ -60,20 +70,42 @@ pub(crate) struct Congestion {
     refutations: [Option<(Instant, NodeHash)>; 2],
     /// When the first refutation came after `PATIENCE` without any.
     refutations_since: Instant,
-    /// The number of slow answers while this node was wary. A loss halves the count instead of resetting it, because
-    /// jitter also causes losses: peers ignore a question that a later one has overtaken.
-    slow_without_loss: u8,
-    wary_until: Instant,
+    /// When a live member last left an exchange unanswered.
+    lost_at: Option<Instant>,
+    /// Lasts until `QUEUE_MEMORY` after the answers have last shown a queue.
+    queue: Spell,
+    throttled: Spell,
     window_until: Instant,
-    throttled_until: Instant,
-    /// When this node last became congested.
-    congested_since: Instant,
+}
+
+/// A time without a gap in which a state holds.
+#[derive(Clone, Copy, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+struct Spell {
+    since: Instant,
+    until: Instant,
+}
+
+impl Spell {
+    /// Returns when the spell began, if it lasts.
+    fn since(self, now: Instant) -> Option<Instant> {
+        (now < self.until).then_some(self.since)
+    }
+
+    /// Makes the state hold for at least `time` from now.
+    fn extend(&mut self, now: Instant, time: Duration) {
+        *self = Spell { since: self.since(now).unwrap_or(now), until: self.until.max(now + time) };
+    }
 }
 
 impl Congestion {
     /// Returns whether this node sends less.
     pub(crate) fn is_throttled(&self, now: Instant) -> bool {
-        now < self.throttled_until
+        self.throttled_since(now).is_some()
+    }
+
+    pub(crate) fn throttled_since(&self, now: Instant) -> Option<Instant> {
+        self.throttled.since(now)
     }
 
     /// Returns whether this node sends less, and also waits longer.
@@ -88,14 +120,22 @@ impl Congestion {
         self.has_refutation_within(PATIENCE, now)
     }
 
-    /// Returns since when this node has been congested, if it is.
-    pub(crate) fn since(&self, now: Instant) -> Option<Instant> {
-        self.is_congested(now).then_some(self.congested_since)
+    pub(crate) fn congested_since(&self, now: Instant) -> Option<Instant> {
+        self.is_congested(now).then(|| self.throttled.since.max(self.refutations_since))
     }
 
-    /// Returns whether one slow answer throttles this node.
-    pub(super) fn is_wary(&self, now: Instant) -> bool {
-        now < self.wary_until
+    /// Returns whether this node has lately seen a queue.
+    pub(crate) fn is_wary(&self, now: Instant) -> bool {
+        now < self.wary_until()
+    }
+
+    fn wary_until(&self) -> Instant {
+        self.queue.until - (QUEUE_MEMORY - WARINESS)
+    }
+
+    /// Returns whether a queue may have made an exchange fail lately.
+    pub(super) fn has_recent_loss(&self, now: Instant) -> bool {
+        self.has_loss_within(CAUTION_AFTER_LOSS, now)
     }
 
     /// Returns from which period the unanswered dials count against the window, or `None` if there is no window.
@@ -116,26 +156,25 @@ impl Congestion {
         if self.has_refutation_within(WINDOW_ONSET, now) {
             self.window_until = now + WINDOW_PERIOD;
         }
-        self.throttle(now, THROTTLE_AFTER_HANGING);
+        self.throttled.extend(now, THROTTLE_AFTER_HANGING);
     }
 
     /// Records that hosts have accepted connections, and their handshakes hang. A host that has vanished accepts none, so
     /// this needs no refutation.
     pub(crate) fn note_hanging_handshakes(&mut self, now: Instant) {
         self.window_until = now + WINDOW_PERIOD;
-        self.throttle(now, THROTTLE_AFTER_HANGING);
+        self.throttled.extend(now, THROTTLE_AFTER_HANGING);
     }
 
     /// Records that loss keeps the member table from this node.
     pub(super) fn note_crowding_out(&mut self, now: Instant) {
-        self.throttle(now, THROTTLE_WHILE_CROWDED_OUT);
+        self.throttled.extend(now, THROTTLE_WHILE_CROWDED_OUT);
     }
 
     /// Records that an accusation of `member` has proved false. That of a busy member does not count, because the link
     /// did not cause its silence.
     pub(crate) fn note_refutation(&mut self, now: Instant, member: NodeHash, busy: &Busy) {
         if !busy.is_spared(now, member) {
-            self.prepare_for_congestion(now);
             if !self.has_recent_refutation(now) {
                 self.refutations_since = now;
             }
@@ -151,48 +190,42 @@ impl Congestion {
     }
 
     /// Records that a member is alive, although it did not answer an exchange.
-    pub(super) fn note_loss(&mut self) {
-        self.slow_without_loss /= 2;
+    pub(super) fn note_loss(&mut self, now: Instant) {
+        self.lost_at = Some(now);
     }
 
-    /// Records an answer. Returns whether it has waited in a queue, so that the pacer must slow down.
+    /// Records an answer. Returns whether it has waited in a queue that does harm, so that the pacer must slow down.
     ///
-    /// Protocol: `throttle`, `wariness`.
+    /// Protocol: `wariness`, `throttle`.
     pub(super) fn note_answer(&mut self, now: Instant, answer: Answer) -> bool {
         let refuted_at = self.refutations[0].map(|(at, _)| at).unwrap_or_default();
-        self.answers.count(now, answer, refuted_at.max(self.throttled_until));
+        self.answers.count(now, answer, refuted_at.max(self.throttled.until).max(self.wary_until()));
         if !answer.is_slow() {
             return false;
         }
 
-        if answer.hides_queue || self.answers.show_queue() {
-            if self.is_congested(now) {
-                self.wary_until = now + MEMORY;
-            } else if answer.is_datagram {
-                // On a connection, the retransmissions after a loss look like a queue.
-                self.wary_until = self.wary_until.max(now + BRIEF_MEMORY);
-            }
-        }
-        if !self.is_wary(now) {
-            return false;
+        // On a connection, the retransmissions after a loss look like a queue.
+        let is_telling = answer.is_datagram || self.is_congested(now);
+        if is_telling && (answer.hides_queue || self.answers.show_queue()) {
+            self.queue.extend(now, QUEUE_MEMORY);
         }
 
-        self.throttle(now, THROTTLE_AFTER_SLOW_ANSWER);
-        self.slow_without_loss = self.slow_without_loss.saturating_add(1);
-        if self.slow_without_loss >= MAX_SLOW_WITHOUT_LOSS {
-            self.wary_until = now;
+        let must_slow_down = self.is_wary(now) && (answer.hides_queue || self.has_harm(now));
+        if must_slow_down {
+            self.throttled.extend(now, THROTTLE_AFTER_SLOW_ANSWER);
         }
-        true
+        must_slow_down
     }
 
-    fn throttle(&mut self, now: Instant, time: Duration) {
-        self.prepare_for_congestion(now);
-        self.throttled_until = self.throttled_until.max(now + time);
+    /// Returns whether the queue that makes this node wary seems to have cost exchanges, or caused false accusations.
+    fn has_harm(&self, now: Instant) -> bool {
+        let follows_storm = self.refutations[1].is_some_and(|(at, _)| now < at + HARM_OF_STORM);
+        let begins_with_loss = now < self.queue.since + QUEUE_ONSET && self.has_loss_within(HARM_OF_LOSS, now);
+        self.has_recent_refutation(now) || follows_storm || begins_with_loss
     }
 
-    /// Notes the time before a change that may make this node congested.
-    fn prepare_for_congestion(&mut self, now: Instant) {
-        self.congested_since = self.since(now).unwrap_or(now);
+    fn has_loss_within(&self, time: Duration, now: Instant) -> bool {
+        self.lost_at.is_some_and(|at| now < at + time)
     }
 
     fn has_refutation_within(&self, time: Duration, now: Instant) -> bool {

@@ -18,11 +18,11 @@ const DECAY: f64 = 0.99;
 /// The failure ratio above which this node may miss the news of a refutation.
 const LOSSY: f64 = 0.08;
 
-/// The failure ratio above which a connection that hangs has more likely lost a packet than its peer.
-const HEAVY_LOSS: f64 = 0.2;
+/// The share of failures above which a connection that hangs has more likely lost a packet than its peer.
+const HEAVY_LOSS: f64 = 0.15;
 
-/// The failure ratio above which ordinary probing leaves as many dials unanswered as a full link does.
-const SEVERE_LOSS: f64 = 0.4;
+/// The share of failures above which ordinary probing leaves as many dials unanswered as a full link does.
+const SEVERE_LOSS: f64 = 0.35;
 
 /// The state of this node's links, which decides how much a failed probe proves.
 #[derive(Clone, Debug)]
@@ -57,10 +57,14 @@ impl Links {
         self.failed = (self.failed - f64::from(failures)).max(0.0);
     }
 
-    /// Returns the share of this node's own regular exchanges that fail, plus a margin for its uncertainty.
+    /// Returns the share of this node's own regular exchanges that fail.
+    fn share(&self) -> f64 {
+        self.failed / (self.succeeded + self.failed)
+    }
+
+    /// Returns that share, plus a margin for its uncertainty. The margin keeps a node from overrating a failed probe.
     pub(super) fn failure_ratio(&self) -> f64 {
-        let all = self.succeeded + self.failed;
-        let share = self.failed / all;
+        let (share, all) = (self.share(), self.succeeded + self.failed);
         let ratio = share + libm::sqrt(share * (1.0 - share) / all) + 0.01;
         // Unlike `clamp`, this replaces NaN.
         if ratio > 0.03 { ratio.min(0.98) } else { 0.03 }
@@ -73,12 +77,12 @@ impl Links {
 
     /// Returns whether many of this node's exchanges with members that are not busy fail.
     pub(crate) fn loses_much(&self) -> bool {
-        self.failure_ratio() > HEAVY_LOSS
+        self.share() > HEAVY_LOSS
     }
 
-    /// Returns whether about half of those exchanges fail, or more.
-    pub(super) fn loses_half(&self) -> bool {
-        self.failure_ratio() > SEVERE_LOSS
+    /// Returns whether over a third of those exchanges fail.
+    pub(super) fn loses_severely(&self) -> bool {
+        self.share() > SEVERE_LOSS
     }
 
     /// Returns the evidence that one failure is worth.

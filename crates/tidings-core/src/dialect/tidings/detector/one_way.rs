@@ -64,7 +64,7 @@ struct Caller {
     /// Whether the member is reachable again. Other nodes may not know that yet, and still rely on this node to miss
     /// it.
     has_reopened: bool,
-    /// How often the member was missed but turned out to be alive.
+    /// How often the member was missed but turned out to be alive, since it last called regularly.
     excuses: u32,
 }
 
@@ -92,6 +92,9 @@ impl Caller {
         let off = gap.abs_diff(self.mean);
         self.mean = (self.mean * (SMOOTHING_DIVISOR - 1) + gap) / SMOOTHING_DIVISOR;
         self.deviation = (self.deviation * (SMOOTHING_DIVISOR - 1) + off) / SMOOTHING_DIVISOR;
+        if self.is_regular(interval) {
+            self.excuses = 0;
+        }
     }
 
     /// Returns whether the member calls in every round, not just now and then.
@@ -272,6 +275,17 @@ mod tests {
             last = second;
         }
         (1..60).find(|silence| !links.missing(secs(last + silence), SECOND).is_empty())
+    }
+
+    #[test]
+    fn regular_calls_end_the_longer_wait_after_excuses() {
+        let mut links = OneWay::default();
+        links.expect(secs(0), &[OTHER]);
+        (1..=10).for_each(|second| links.excuse(secs(second), OTHER));
+        (11..50).for_each(|second| links.called(secs(second), OTHER, SECOND));
+
+        links.excuse(secs(60), OTHER);
+        assert_eq!([68, 69].map(|second| links.missing(secs(second), SECOND).len()), [0, 1]);
     }
 
     #[test]

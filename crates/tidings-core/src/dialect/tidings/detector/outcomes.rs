@@ -51,7 +51,8 @@ impl Prober<'_> {
     ///
     /// Protocol: `crowded-out`.
     pub(crate) fn hear_member_count(&mut self, listed: usize) {
-        if self.knowledge.rounds < ROUNDS_TO_JOIN || !self.detection.links.loses_much() {
+        if !(ROUNDS_TO_JOIN..ROUNDS_AS_NEWCOMER).contains(&self.knowledge.rounds) || !self.detection.links.loses_much()
+        {
             return;
         }
 
@@ -89,6 +90,9 @@ impl Prober<'_> {
             };
             let round_trip = self.at.now.saturating_duration_since(carried_since);
             round_trips.took(round_trip);
+            if carrier != Carrier::Connection {
+                self.detection.has_reused_last = carrier == Carrier::Reused;
+            }
             self.note_round_trip(by, carrier, round_trip);
         }
 
@@ -135,7 +139,7 @@ impl Prober<'_> {
         let hides_queue = is_datagram && self.hides_queue(peer, round_trip);
         let answer = congestion::Answer { round_trip, base: peer.base_round_trip(), is_datagram, hides_queue };
         if self.detection.congestion.note_answer(self.at.now, answer) {
-            self.knowledge.pacer.allowance.throttle(self.at.now);
+            self.knowledge.pacer.allowance.cut_for_congestion(self.at.now);
         }
     }
 
@@ -150,7 +154,7 @@ impl Prober<'_> {
         let links = &self.detection.links;
         let is_storm = links.loses_much() && self.detection.congestion.has_recent_refutation(self.at.now);
         self.knowledge.rounds < ROUNDS_AS_NEWCOMER
-            && ((is_storm && shortest > NEARBY) || (links.loses_half() && shortest > FARTHEST))
+            && ((is_storm && shortest > NEARBY) || (links.loses_severely() && shortest > FARTHEST))
     }
 
     /// Handles an exchange that this node opened and that got no answer. `outcome` is `None` if the exchange is still

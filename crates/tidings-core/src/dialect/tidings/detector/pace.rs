@@ -51,6 +51,6 @@ impl Detection {
     ///
     /// Protocol: `dial-window`.
     pub(crate) fn window(&self, now: Instant) -> Option<RangeInclusive<Instant>> {
-        self.congestion.window(now).filter(|_| self.congestion.is_throttled(now) || !self.links.loses_half())
+        self.congestion.window(now).filter(|_| self.congestion.is_throttled(now) || !self.links.loses_severely())
     }
 }

@@ -52,9 +52,7 @@ impl Prober<'_> {
         } else if is_counted {
             // The member was seen after `sent`, so the exchange was merely lost. At a slow pace, most losses are
             // noticed here, because a later call is answered before the lost one times out.
-            if self.detection.congestion.is_throttled(self.at.now) {
-                self.detection.congestion.note_loss();
-            }
+            self.detection.congestion.note_loss(self.at.now);
             self.detection.links.exchange_failed();
         }
     }

@@ -377,7 +377,10 @@ fn timeout_of_connections_forgets_the_late_handshakes_of_a_cut() {
     let timeout_after_a_minute = |round_trip_ms| {
         let Judge { knowledge, mut tidings, .. } = Judge::among(6);
         let detection = &mut tidings.detection;
+        // Datagrams were slow when they were last used.
+        (0..50).for_each(|_| detection.in_datagrams.took(Duration::from_secs(2)));
         (0..50).for_each(|_| detection.over_reused.took(Duration::from_millis(round_trip_ms)));
+        detection.has_reused_last = true;
         (0..50).for_each(|_| detection.over_connections.took(Duration::from_secs(3)));
 
         (0..60).for_each(|_| detection.fade_timeouts(&knowledge));
@@ -435,6 +438,7 @@ fn heavy_loss_throttles_only_a_node_that_lacks_members() {
     assert!(!is_throttled(6, |_| ()), "a lossy link needs more probes");
     assert!(!is_throttled(9, |judge| judge.tidings.detection.links.discount(10)), "the news is under way");
     assert!(!is_throttled(9, |judge| judge.knowledge.rounds = 9), "it has only just started");
+    assert!(!is_throttled(9, |judge| judge.knowledge.rounds = 180), "sending less has not helped");
     assert!(!is_throttled(9, |judge| judge.knowledge.config.limits.max_nodes = 5), "it has no room for more");
 }
 
@@ -487,6 +491,58 @@ fn node_expects_the_calls_of_a_predecessor_that_has_missed_a_dial() {
     assert_eq!(expected(&judge), [judge.x]);
     judge.knowledge.members.answered(&judge.id, Duration::from_millis(1));
     assert_eq!(expected(&judge), []);
+}
+
+#[test]
+fn one_failure_is_no_heavy_loss_and_the_thresholds_are_plain_shares() {
+    let mut fresh = links::Links::default();
+    fresh.exchange_failed();
+    assert!(!fresh.loses_much());
+
+    let at_percent = |percent: u32| {
+        let mut links = links::Links::default();
+        for turn in 0..2_000 {
+            if turn * percent % 100 < percent { links.exchange_failed() } else { links.exchange_succeeded() }
+        }
+        (links.loses_much(), links.loses_severely())
+    };
+    assert_eq!([14, 16, 34, 36].map(at_percent), [(false, false), (true, false), (true, false), (true, true)]);
+}
+
+#[test]
+fn queue_delays_the_retry_and_only_with_a_loss_also_the_failure() {
+    let mut judge = Judge::among(6);
+    judge.knowledge.members.answered(&judge.id, Duration::from_millis(1));
+    (0..50).for_each(|_| judge.tidings.detection.in_datagrams.took(Duration::from_millis(300)));
+    let waits = |judge: &Judge| {
+        let (dial, peer) = (Dial::to(&judge.id, Purpose::Round(judge.x)), judge.knowledge.members.get(&judge.id));
+        let peer = peer.map(|peer| (judge.x, peer));
+        let waits = judge.tidings.detection.waits(&judge.knowledge, at(111_000), &dial, peer, Carrier::Datagrams);
+        (waits.until_fallback.unwrap().as_millis(), waits.until_late.as_millis())
+    };
+    assert_eq!(waits(&judge), (100, 500));
+
+    for second in 0..110 {
+        let round_trip = Duration::from_millis(if second < 100 { 1 } else { 300 });
+        let answer = congestion::Answer { round_trip, base: Duration::ZERO, is_datagram: true, hides_queue: false };
+        judge.tidings.detection.congestion.note_answer(at(second * 1_000), answer);
+    }
+    assert_eq!(waits(&judge), (300, 500));
+    judge.tidings.detection.congestion.note_loss(at(110_000));
+    assert_eq!(waits(&judge), (300, 800));
+}
+
+#[test]
+fn unreachable_member_is_tried_within_eight_rounds_for_each_member() {
+    let mut judge = Judge::among(6);
+    judge.tidings.detection.one_way.mark_unreachable(judge.x);
+    let mut dialled = Vec::new();
+    for round in 0..8 * judge.knowledge.members.live_len() as u64 {
+        judge.knowledge.rounds = round;
+        judge.prober(10_000).try_unreachable_in_turn();
+        dialled.extend(judge.knowledge.pacer.release(at(10_000), |_| false).map(|dial| dial.purpose));
+    }
+    assert_eq!(dialled, [Purpose::Round(judge.x)]);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use crate::members::Peer;
 use crate::pacer::{Carrier, Dial};
 use crate::wire::tidings::NodeHash;
 
-use super::{Detection, case::Case, round_trips::RoundTrips};
+use super::{Detection, case::Case};
 
 /// The minimum wait for the answer to a datagram before the question is repeated over a connection.
 const MIN_FALLBACK_DELAY: Duration = Duration::from_millis(100);
@@ -46,18 +46,16 @@ impl Detection {
         round_trips.timeout(knowledge.config.detection.probe_timeout)
     }
 
-    /// Lowers the timeout for new connections towards what the round trips of datagrams and reused connections suggest.
-    /// A quiet node opens few connections, so the slow handshakes after a cut would otherwise delay its verdicts for
-    /// minutes. Called once per round.
+    /// Lowers the timeout for new connections towards what the round trips of datagrams or reused connections suggest,
+    /// whichever answered last. A quiet node opens few connections, so the slow handshakes after a cut would otherwise
+    /// delay its verdicts for minutes. Called once per round.
     ///
     /// Protocol: `adaptive-timeout`.
     pub(crate) fn fade_timeouts(&mut self, knowledge: &Knowledge) {
-        let usual = [self.in_datagrams, self.over_reused].into_iter().filter(RoundTrips::is_measured);
-        if let Some(usual) = usual.map(|round_trips| round_trips.timeout(Duration::ZERO)).max()
-            && !self.links.loses_much()
-        {
-            let floor = (usual * ROUND_TRIPS_TO_CONNECT).max(knowledge.config.detection.probe_timeout);
-            self.over_connections.fade(floor);
+        let usual = if self.has_reused_last { self.over_reused } else { self.in_datagrams };
+        if usual.is_measured() && !self.links.loses_much() {
+            let floor = usual.timeout(Duration::ZERO) * ROUND_TRIPS_TO_CONNECT;
+            self.over_connections.fade(floor.max(knowledge.config.detection.probe_timeout));
         }
     }
 
@@ -105,13 +103,19 @@ impl Detection {
 
         // Cap the member's last round trip: a pause may have inflated it long ago, and would still delay the fallback.
         let round_trip = peer.and_then(|(_, peer)| Some(peer.round_trip()?.min(timeout.max(peer.base_round_trip()))));
-        let may_queue = self.congestion.is_throttled(now) || self.congestion.is_wary(now);
-        let until_fallback = match round_trip {
-            Some(round_trip) if !pace.spares_member && !may_queue => MIN_FALLBACK_DELAY.max(round_trip * 5 / 4),
-            _ => self.in_datagrams.timeout(MIN_FALLBACK_DELAY),
+        let for_any_member = self.in_datagrams.timeout(MIN_FALLBACK_DELAY);
+        let for_member = match round_trip {
+            Some(round_trip) if !pace.spares_member => MIN_FALLBACK_DELAY.max(round_trip * 5 / 4),
+            _ => for_any_member,
         };
+
+        // Behind a queue, the last round trip says little about the next, and a needless connection lengthens the queue.
+        // But a later failure would delay every verdict, which only a queue that costs exchanges is worth.
+        let may_queue = self.congestion.is_throttled(now) || self.congestion.is_wary(now);
+        let until_fallback = if may_queue { for_any_member } else { for_member };
+        let for_datagram = if self.congestion.has_recent_loss(now) { until_fallback } else { for_member };
         // A connection takes twice as many round trips as the datagram before it.
-        waits(Some(until_fallback), timeout.max(until_fallback * 8 / 3))
+        waits(Some(until_fallback), timeout.max(for_datagram * 8 / 3))
     }
 
     /// Returns whether a member is accused, or soon will be. Only a connection shows whether just its UDP is blocked.

@@ -27,6 +27,9 @@ const ASK_ROUNDS_PER_MEMBER: usize = 2;
 /// node. Chance hardly ever causes a gap that long.
 const MAX_MISSED_CALLS: u32 = 20;
 
+/// The rounds between two members' turns to be tried if they are unreachable.
+const ROUNDS_PER_TURN: u64 = 8;
+
 impl Prober<'_> {
     /// Checks a member that this node may not or cannot dial, in case the node that it calls has not reported its end.
     /// That node may have restarted, or may not have expected the calls yet.
@@ -151,6 +154,24 @@ impl Prober<'_> {
             return;
         }
         let Some((hash, id)) = self.membership.table.successors(self.membership.own, 1).next() else { return };
+        if self.detection.one_way.is_unreachable(hash) {
+            self.want(Dial::to(id, Purpose::Round(hash)).with(Priority::Repair));
+        }
+    }
+
+    /// Gives each live member a turn, in which it is dialled if it is unreachable. Only an answer ends that state, and
+    /// random draws may pass the member over for any time.
+    pub(crate) fn try_unreachable_in_turn(&mut self) {
+        // The offset keeps nodes that started together from dialling a member all at once.
+        let rounds = self.knowledge.rounds.saturating_add(self.membership.own.0 >> 40);
+        if !rounds.is_multiple_of(ROUNDS_PER_TURN) {
+            return;
+        }
+        let (members, turn) = (&self.knowledge.members, usize::try_from(rounds / ROUNDS_PER_TURN).unwrap_or_default());
+        let Some((id, _)) = turn.checked_rem(members.live_len()).and_then(|index| members.nth_live(index)) else {
+            return;
+        };
+        let hash = self.knowledge.hash_of(id);
         if self.detection.one_way.is_unreachable(hash) {
             self.want(Dial::to(id, Purpose::Round(hash)).with(Priority::Repair));
         }

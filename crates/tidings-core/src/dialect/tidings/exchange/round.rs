@@ -73,6 +73,7 @@ impl Tidings {
         self.prober(knowledge, at).try_dead();
         self.prober(knowledge, at).sample_reach();
         self.prober(knowledge, at).try_next_unreachable();
+        self.prober(knowledge, at).try_unreachable_in_turn();
 
         let is_alone =
             !has_peers && !self.detection.one_way.unreachable().any(|hash| self.membership.table.is_live(hash));

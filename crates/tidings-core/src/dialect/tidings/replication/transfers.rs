@@ -36,7 +36,7 @@ const MAX_GUESSED: usize = 256;
 /// The largest first piece of a transfer, whose path may be slower than the last.
 const FIRST_PIECE: usize = 16 << 10;
 
-/// Pieces double while they take less time than this, and halve if they take four times as long.
+/// Pieces double while they take less time than this beyond a round trip, and halve if they take four times as long.
 const TARGET_PIECE_TIME: Duration = Duration::from_millis(250);
 
 /// The wait after a transfer that brought nothing. It doubles each time, up to a round.
@@ -391,7 +391,10 @@ impl Replicator<'_> {
             return false;
         }
 
-        let took = now.saturating_duration_since(pull.asked_at);
+        // A smaller piece would not shorten the round trip, and on a long path no piece could ever grow.
+        let peer = self.view.membership.peer(self.knowledge, server).filter(|peer| peer.round_trip().is_some());
+        let round_trip = peer.map_or(Duration::ZERO, |peer| peer.base_round_trip());
+        let took = now.saturating_duration_since(pull.asked_at).saturating_sub(round_trip);
         let piece = &mut self.replication.transfers.piece;
         if took < TARGET_PIECE_TIME {
             *piece = (*piece).max(pull.size.saturating_mul(2)).min(self.knowledge.config.max_payload_size);

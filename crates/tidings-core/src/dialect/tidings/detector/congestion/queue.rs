@@ -65,7 +65,7 @@ struct Tally {
 }
 
 impl Answers {
-    /// Counts an answer. Since `calm_since`, this node has neither heard a refutation nor been throttled.
+    /// Counts an answer. Since `calm_since`, this node has heard no refutation, and been neither wary nor throttled.
     pub(super) fn count(&mut self, now: Instant, answer: Answer, calm_since: Instant) {
         let [(earlier_start, earlier), (start, latest)] = self.recent;
         if now >= start + PERIOD {

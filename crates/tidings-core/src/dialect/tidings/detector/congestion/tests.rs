@@ -31,9 +31,10 @@ fn calm() -> Congestion {
 }
 
 #[test]
-fn queue_throttles_a_node_without_any_refutation() {
+fn queue_and_loss_throttle_a_node_without_any_refutation() {
     let after_queue = |slow| {
         let mut congestion = calm();
+        congestion.note_loss(secs(100));
         answer(&mut congestion, 100..105, 1, slow);
         assert!(!congestion.is_congested(secs(105)));
         [114, 115].map(|second| congestion.is_throttled(secs(second)))
@@ -67,11 +68,11 @@ fn throttled_node_is_congested_only_while_accusations_prove_false() {
     let mut seconds = alloc::vec::Vec::new();
     for second in 100..160 {
         answer(&mut congestion, second..second + 1, 4, after(LATE));
-        congestion.note_loss();
+        congestion.note_loss(secs(second));
         if [120, 125, 150].contains(&second) {
             refute(&mut congestion, second);
         }
-        seconds.extend(congestion.since(secs(second)).map(|since| (second, since)));
+        seconds.extend(congestion.congested_since(secs(second)).map(|since| (second, since)));
     }
 
     let spells = (120..140).map(|second| (second, secs(120))).chain((150..160).map(|second| (second, secs(150))));
@@ -87,6 +88,7 @@ fn refutation_stops_counting_once_its_member_turns_out_to_have_been_paused() {
         congestion.note_refutation(secs(105), NodeHash(member), &busy);
         congestion.is_congested(secs(105))
     };
+    congestion.note_loss(secs(100));
     answer(&mut congestion, 100..105, 1, after(LATE));
     refute(&mut congestion, 104);
     refute(&mut congestion, 105);
@@ -96,35 +98,51 @@ fn refutation_stops_counting_once_its_member_turns_out_to_have_been_paused() {
 }
 
 #[test]
-fn node_stays_wary_for_long_only_if_it_was_congested() {
-    let reacts_at = |second, has_refutation: bool| {
+fn lasting_queue_throttles_only_with_harm_and_never_for_long() {
+    let last_throttled = |has_loss: bool, refutations: Range<u64>| {
         let mut congestion = calm();
-        if has_refutation {
-            refute(&mut congestion, 100);
-        }
-        answer(&mut congestion, 100..105, 1, after(LATE));
-        answer(&mut congestion, 105..second, 10_000, after(LATE));
-        congestion.note_answer(secs(second), after(LATE))
+        let throttled = (100..4_000).filter(|second| {
+            if has_loss {
+                congestion.note_loss(secs(*second));
+            }
+            if refutations.contains(second) {
+                refute(&mut congestion, *second);
+            }
+            answer(&mut congestion, *second..second + 1, 2, after(LATE));
+            congestion.is_throttled(secs(*second))
+        });
+        throttled.max()
     };
-    assert_eq!([120, 130].map(|second| reacts_at(second, false)), [true, false]);
-    assert_eq!([1_000, 1_010].map(|second| reacts_at(second, true)), [true, false]);
+    assert_eq!(last_throttled(false, 0..0), None);
+    assert_eq!(last_throttled(true, 0..0), Some(172), "a minute from the onset, and 10 s for the last answer");
+    assert_eq!(last_throttled(true, 1_000..1_001), Some(1_024), "one member has stalled");
+    assert_eq!(last_throttled(true, 1_000..1_002), Some(1_129), "a storm");
 }
 
 #[test]
-fn slow_answers_without_loss_end_the_wariness() {
-    let is_wary = |has_loss: bool| {
+fn queue_that_shows_now_and_then_has_only_one_onset() {
+    let is_throttled_after = |pause: u64| {
         let mut congestion = calm();
-        refute(&mut congestion, 100);
-        answer(&mut congestion, 100..105, 1, after(LATE));
-        for second in 200..240 {
-            answer(&mut congestion, second..second + 1, 2, after(LATE));
-            if has_loss {
-                congestion.note_loss();
-            }
-        }
-        congestion.is_wary(secs(300))
+        answer(&mut congestion, 100..110, 1, after(LATE));
+        let again = 110 + pause;
+        answer(&mut congestion, 110..again, 10_000, after(LATE));
+        congestion.note_loss(secs(again));
+        answer(&mut congestion, again..again + 5, 1, after(LATE));
+        assert!(congestion.is_wary(secs(again + 5)));
+        congestion.is_throttled(secs(again + 5))
     };
-    assert_eq!([true, false].map(is_wary), [true, false]);
+    assert_eq!([100, 290, 300].map(is_throttled_after), [false, false, true]);
+}
+
+#[test]
+fn throttle_dates_from_its_first_cause_without_a_gap() {
+    let mut congestion = Congestion::default();
+    let since = [100, 104, 109].map(|second| {
+        congestion.note_hanging_handshakes(secs(second));
+        congestion.throttled_since(secs(second))
+    });
+    assert_eq!(since, [100, 100, 109].map(|second| Some(secs(second))));
+    assert_eq!(congestion.throttled_since(secs(114)), None);
 }
 
 #[test]

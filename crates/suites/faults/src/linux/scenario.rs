@@ -2,6 +2,7 @@
 
 mod addresses;
 mod arrival;
+mod backup;
 mod balancer;
 mod certificates;
 mod checks;
@@ -375,6 +376,12 @@ pub(crate) const ALL: &[Scenario] = &[
         about: "the same on a link that queues packets for 500 ms",
         setup: || timed(30),
         play: thin_link::short_cut::<500>,
+    },
+    Scenario {
+        name: "backup",
+        about: "a transfer fills the link between two sites: agents are as quick as new ones that never knew it empty",
+        setup: || timed(10),
+        play: backup::leaves_no_trace,
     },
     Scenario {
         name: "starved",

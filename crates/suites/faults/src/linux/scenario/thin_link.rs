@@ -82,6 +82,7 @@ fn shows_congestion(cluster: &Cluster<'_>) -> Result<bool> {
         let host = cluster.host(name)?;
         if cluster.log_has(name, "this node is congested")?
             && agent::metric(host, "tidings_congested_seconds")? > 0.0
+            && agent::metric(host, "tidings_throttled_seconds")? > 0.0
             && agent::notices(host)?.iter().any(|(code, _)| code == "congested")
         {
             return Ok(true);

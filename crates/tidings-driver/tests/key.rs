@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use tempfile::TempDir;
 use tidings_conformance::key::{KeyFile, NEW, OLD, STEPS};
 use tidings_core::{Batch, Lifetime, SetError};
 use tidings_driver::WriteError;
@@ -110,16 +111,22 @@ enum Seeds {
     Addresses,
     HostNames,
     OneName,
+    /// Each host lists the addresses of all seeds but itself.
+    OtherAddresses,
+    OtherHostNames,
 }
 
-const ALL_WAYS: [Seeds; 3] = [Seeds::Addresses, Seeds::HostNames, Seeds::OneName];
+const ALL_WAYS: [Seeds; 5] =
+    [Seeds::Addresses, Seeds::HostNames, Seeds::OneName, Seeds::OtherAddresses, Seeds::OtherHostNames];
 
-/// Hosts that all have the same seeds. Those whose names begin with `stale` have another key.
+/// Hosts that all have the same seeds. Those whose names begin with `stale` have another key, and those whose
+/// names end with `disk` remember their members.
 struct Fleet {
     sim: Sim,
     pods: Pods,
     stale_file: KeyFile,
     _current_file: KeyFile,
+    _folder: TempDir,
 }
 
 impl Fleet {
@@ -128,21 +135,37 @@ impl Fleet {
         let (mut sim, pods) = (Sim::new(seed), Pods::default());
         let (current_file, stale_file) = (KeyFile::new(&[NEW]), KeyFile::new(&[OLD]));
         let list = Rc::new(RefCell::new(Vec::<String>::new()));
+        let folder = tempfile::tempdir().expect("a folder");
+        let omits_itself = matches!(way, Seeds::OtherAddresses | Seeds::OtherHostNames);
         for name in first.iter().chain(later) {
+            let omitted = seeds.iter().position(|seed| omits_itself && seed == name);
+            let members = name.ends_with("disk").then(|| folder.path().join(name));
             let path = if name.starts_with("stale") { stale_file.path() } else { current_file.path() }.to_owned();
             let list = Rc::clone(&list);
-            pods.start(&mut sim, name, move |builder| builder.seeds(list.borrow().clone()).key_file(&path));
+            pods.start(&mut sim, name, move |builder| {
+                let mut list = list.borrow().clone();
+                if let Some(position) = omitted.filter(|position| *position < list.len()) {
+                    list.remove(position);
+                }
+                let builder = builder.seeds(list).key_file(&path);
+                match &members {
+                    Some(file) => builder.remember_members(file),
+                    None => builder,
+                }
+            });
             sim.crash(name);
         }
 
         sim.set_name("all", seeds.iter().copied());
         *list.borrow_mut() = match way {
-            Seeds::Addresses => seeds.iter().map(|name| format!("{}:7000", sim.change_address(name))).collect(),
-            Seeds::HostNames => seeds.iter().map(|name| format!("{name}:7000")).collect(),
+            Seeds::Addresses | Seeds::OtherAddresses => {
+                seeds.iter().map(|name| format!("{}:7000", sim.change_address(name))).collect()
+            }
+            Seeds::HostNames | Seeds::OtherHostNames => seeds.iter().map(|name| format!("{name}:7000")).collect(),
             Seeds::OneName => vec!["all:7000".to_owned()],
         };
         first.iter().for_each(|name| sim.restart(name));
-        Fleet { sim, pods, stale_file, _current_file: current_file }
+        Fleet { sim, pods, stale_file, _current_file: current_file, _folder: folder }
     }
 
     #[track_caller]
@@ -158,8 +181,8 @@ impl Fleet {
 #[test]
 fn stale_minority_waits_until_it_gets_the_current_key() {
     let (healthy, stale) = (["a", "b", "c"], ["stale-1", "stale-2"]);
-    for (seed, way) in (1..=6).zip(ALL_WAYS.into_iter().cycle()) {
-        let seeds = if seed <= 3 { &["a", "stale-1"][..] } else { &["a", "b", "c", "stale-1", "stale-2"] };
+    for (seed, way) in (1..=10).zip(ALL_WAYS.into_iter().cycle()) {
+        let seeds = if seed <= 5 { &["a", "stale-1"][..] } else { &["a", "b", "c", "stale-1", "stale-2"] };
         let mut fleet = Fleet::new(seed, way, seeds, &healthy, &stale);
         fleet.sync(&healthy, 10 * SECOND);
         stale.iter().for_each(|name| fleet.sim.restart(name));
@@ -186,9 +209,46 @@ fn stale_minority_waits_until_it_gets_the_current_key() {
 }
 
 #[test]
+fn stale_host_is_no_seed_just_because_another_remembers_it() {
+    let (all, stale) = (["a", "b", "stale-1-disk", "stale-2-disk"], ["stale-1-disk", "stale-2-disk"]);
+    let mut fleet = Fleet::new(1, Seeds::HostNames, &["a"], &[], &all);
+    fleet.stale_file.write(&[NEW]);
+    all.iter().for_each(|name| fleet.sim.restart(name));
+    fleet.sim.run_for(30 * SECOND);
+
+    stale.iter().for_each(|name| fleet.sim.crash(name));
+    fleet.stale_file.write(&[OLD]);
+    stale.iter().for_each(|name| fleet.sim.restart(name));
+    fleet.sim.run_for(10 * SECOND);
+    assert!(stale.iter().all(|name| fleet.is_outvoted(name)));
+
+    // Whichever of them was dialled would now break a tie if it counted itself.
+    for (name, other) in stale.iter().zip(stale.iter().rev()) {
+        fleet.pods.node(name).set_seeds(["a:7000".to_owned(), format!("{other}:7000")]).expect("valid seeds");
+    }
+    fleet.sim.run_for(10 * SECOND);
+    assert!(stale.iter().all(|name| fleet.is_outvoted(name) && !fleet.pods.is_synced(name)));
+}
+
+#[test]
+fn stale_host_is_no_seed_just_because_another_has_lost_it() {
+    let stale = ["stale-1", "stale-2"];
+    for seed in 1..=8 {
+        let mut fleet = Fleet::new(seed, Seeds::HostNames, &["a", "stale-1"], &["a", "stale-1", "stale-2"], &[]);
+        fleet.sim.run_for(5 * SECOND);
+        fleet.sim.partition(["stale-1"], ["stale-2"]);
+        fleet.sim.run_for(20 * SECOND);
+        fleet.sim.heal();
+        fleet.sim.run_for(10 * SECOND);
+        assert!(stale.iter().all(|name| fleet.is_outvoted(name)), "seed {seed}");
+    }
+}
+
+#[test]
 fn one_wrong_key_among_three_new_seeds_delays_nobody() {
     let seeds = ["a", "b", "stale"];
-    for (seed, way) in (1..=12).zip(ALL_WAYS.into_iter().cycle()) {
+    let (same_list, other_seeds) = ALL_WAYS.split_at(3);
+    for (seed, &way) in (1..=12).zip(same_list.iter().cycle()).chain((1..=8).zip(other_seeds.iter().cycle())) {
         let without = Fleet::new(seed, way, &seeds, &seeds[..2], &seeds[2..]).sync(&["a", "b"], 5 * SECOND);
         let mut fleet = Fleet::new(seed, way, &seeds, &seeds, &[]);
         let with = fleet.sync(&["a", "b"], 5 * SECOND);
@@ -199,12 +259,12 @@ fn one_wrong_key_among_three_new_seeds_delays_nobody() {
 
 #[test]
 fn foreign_seed_holds_up_a_cold_start_only_while_it_is_there() {
-    for (seed, way) in (1..=6).zip(ALL_WAYS.into_iter().cycle()) {
+    for (seed, way) in (1..=10).zip(ALL_WAYS.into_iter().cycle()) {
         let mut fleet = Fleet::new(seed, way, &["a", "stale"], &["a", "b", "stale"], &[]);
         fleet.sim.run_for(MINUTE);
         assert!(fleet.is_outvoted("a") && fleet.is_outvoted("b"), "{way:?}");
 
-        if seed <= 3 {
+        if seed <= 5 {
             fleet.sim.crash("stale");
             fleet.sync(&["a", "b"], 35 * SECOND);
         } else {

@@ -239,6 +239,7 @@ impl Node {
         }
 
         let state = ExchangeState::of(&stage, id).ok_or_else(|| unexpected(message.kind))?;
+        self.verdicts.is_sought |= is_first && message.known == 1 && self.knowledge.members.len() == 0;
         let proof = self.admit(dialled, id, is_certified)?;
         if let Some(to) = dialled {
             self.backoff.answered_again(to);

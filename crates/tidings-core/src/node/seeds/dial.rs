@@ -40,6 +40,8 @@ impl Node {
     /// Returns an error if no exchange was opened.
     pub fn dial(&mut self, now: Instant, address: &Address) -> Result<ExchangeId, DialError> {
         self.input(now, |node, at| {
+            node.verdicts.dials_beyond_seeds |= !node.seeds.contains(address);
+
             // Other exchanges may run in datagrams, move to another connection, or leave theirs open.
             let has_own_connection = |purpose| matches!(purpose, Purpose::Try | Purpose::Farewell { .. });
             if let Some((exchange, _)) = node.exchanges.dialling(address).find(|(_, it)| has_own_connection(*it)) {

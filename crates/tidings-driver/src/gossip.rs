@@ -151,6 +151,7 @@ async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
             next_look = now + LOOK_INTERVAL;
             log_limits(shared, &mut limits);
             shared.check_verdicts();
+            shared.expire_leases(R::wall_clock());
         }
         shared.hook_watch.check(now);
         congestion_log.note(now, throttled_for, is_congested);

@@ -30,6 +30,7 @@ use std::time::{Duration, Instant};
 use event_listener::Event;
 use futures_lite::future::or;
 use litemap::LiteMap;
+use tidings_core::internal::Credentials;
 use tidings_core::{
     Address, ConfigError, Datagram, DialError, EventRoom, ExchangeId, MessageError, MessageId, Node, NodeId, NodeState,
     Outcome, Response, Transmit,
@@ -301,11 +302,21 @@ impl Shared {
 
     /// Shortens the leases of all connections. Call it once new handshakes use the new keys or certificates.
     #[cfg(any(feature = "key", feature = "tls-no-provider"))]
-    pub(crate) fn shorten_leases(&self, credentials: tidings_core::internal::Credentials) {
+    pub(crate) fn shorten_leases(&self, credentials: Credentials) {
         let core = self.lock();
         let now = self.clock.now();
         for control in core.controls.values() {
             control.shorten_lease(now, credentials, core.node.config());
+        }
+    }
+
+    /// Shortens the leases of the connections whose peer's certificate has expired by the wall clock.
+    pub(crate) fn expire_leases(&self, wall_clock: std::time::SystemTime) {
+        let core = self.lock();
+        for control in core.controls.values() {
+            if control.certificate_end.get().is_some_and(|end| *end <= wall_clock) {
+                control.shorten_lease(self.clock.now(), Credentials::Withdrawn, core.node.config());
+            }
         }
     }
 

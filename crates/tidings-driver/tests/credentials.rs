@@ -1,9 +1,11 @@
 //! Keys and certificates change during a slow transfer. It completes, unless its other end is evicted.
 
 use std::rc::Rc;
+use std::time::UNIX_EPOCH;
 
 use tidings_conformance::certificates::{Authority, Files};
 use tidings_conformance::key::{KeyFile, NEW, OLD};
+use tidings_driver::ExchangeOutcome;
 use tidings_sim::LinkConfig;
 use tidings_sim::runtime::{Builder, Cluster, Sim};
 
@@ -124,5 +126,20 @@ fn slow_transfer_ends_when_its_reader_or_its_servers_are_evicted() {
         sim.run_for(MINUTE);
         assert!(values < VALUES && values_at(&nodes[2]) == values, "with TLS: {has_tls}, {staying:?} stay");
         assert!(nodes[staying.clone()].iter().all(|node| node.live_nodes().len() == staying.len()));
+    }
+}
+
+/// The certificates expire in 4096. Handshakes check them by the system's clock, so the transfer resumes after its cut.
+#[test]
+fn slow_transfer_is_cut_when_the_clock_is_set_beyond_the_end_of_a_certificate() {
+    for (year, has_expired) in [(4000, false), (4200, true)] {
+        let (mut sim, secrets) = (Sim::new(1), Secrets::for_all(true));
+        let nodes = begin_transfer(&mut sim, &secrets);
+        sim.run_for(10 * SECOND);
+        sim.set_wall_clock("reader", UNIX_EPOCH + (year - 1970) * (365 * 24 * 60 * MINUTE));
+        sim.run_for(30 * SECOND);
+
+        let mut transfers = nodes[2].recent_exchanges().into_iter().filter(|it| it.bytes_received > 5 * BANDWIDTH);
+        assert_eq!(transfers.any(|it| it.outcome == ExchangeOutcome::Cancelled), has_expired, "in {year}");
     }
 }

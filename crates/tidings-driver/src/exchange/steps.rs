@@ -61,7 +61,7 @@ pub(super) async fn run_dialled<R: Runtime>(open: &OpenExchange, transmit: &Tran
         shared.with_node(|node, now| node.handle_established(now, transmit.exchange));
     }
 
-    let secured = secure(open, shared.protection.connect(stream, transmit), Link::dialled(shared.max_frame)).await;
+    let secured = secure::<R>(open, shared.protection.connect(stream, transmit), Link::dialled(shared.max_frame)).await;
     if secured.as_ref().err().is_none_or(|failed| failed.failure.reason() == Outcome::KeyRefused) {
         shared.note_verdict(&transmit.to, address, secured.is_ok());
     }
@@ -108,19 +108,19 @@ pub(super) async fn run_accepted<R: Runtime>(
         stream.0.stream = Box::new(ahead);
     }
 
-    let secured = secure(open, shared.protection.accept(stream), Link::accepted(shared.max_frame)).await?;
+    let secured = secure::<R>(open, shared.protection.accept(stream), Link::accepted(shared.max_frame)).await?;
     run_exchange(open, secured, None).await
 }
 
 /// Runs `handshake`, then that of `link`. If TLS or the encryption key refuses the peer, its stream is left over,
 /// so that it can read the refusal.
-async fn secure(
+async fn secure<R: Runtime>(
     open: &OpenExchange,
     handshake: impl Future<Output = Result<Established, (Failure, Option<Stream>)>>,
     mut link: Link,
 ) -> Result<Secured, Failed> {
     let shared = &*open.shared;
-    let began = shared.clock.now();
+    let (began, began_by_wall_clock) = (shared.clock.now(), R::wall_clock());
     let Established { stream, identity, valid_for } = match handshake.await {
         Ok(established) => established,
         Err((failure @ Failure::Tls(_), Some(stream))) => {
@@ -131,6 +131,9 @@ async fn secure(
 
     if let Some(left) = valid_for {
         shared.read(|node, _| open.control.shorten_lease(began + left, Credentials::Withdrawn, node.config()));
+        if let Some(end) = began_by_wall_clock.checked_add(left) {
+            open.control.certificate_end.get_or_init(|| end);
+        }
     }
 
     shared.protection.protect(&mut link).map_err(Failure::Broken)?;

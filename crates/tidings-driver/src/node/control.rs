@@ -2,6 +2,7 @@
 
 use std::future;
 use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::SystemTime;
 
 use event_listener::Event;
 use futures_lite::future::or;
@@ -27,6 +28,8 @@ pub(crate) struct Control {
     handed_over: Event,
     lease: Mutex<Lease>,
     shortened: Event,
+    /// When the peer's certificate expires, by the wall clock. That may be set forward, unlike the clock of `lease`.
+    pub(crate) certificate_end: OnceLock<SystemTime>,
 }
 
 impl Control {

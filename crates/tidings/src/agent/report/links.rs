@@ -88,13 +88,16 @@ impl Links {
             (ExchangeOutcome::KeyRefused, _) => {
                 // An answer that no refusal follows only shows a repair.
                 if let Some(case) = self.wrong_key.see(now, address.host(), now.instant) {
-                    case.peer.is_heard = case.has_answered;
+                    // Answers end when the host is evicted, while its refusals go on.
+                    case.answered_at.take_if(|at| now.since(*at) > MEMORY_IF_ANSWERED);
+                    case.peer.is_heard = case.answered_at.is_some();
                 }
             }
             // No packet is damaged on loopback, where many processes share the address.
             (ExchangeOutcome::Completed, Some(case)) if !is_loopback(address) => {
                 // An answer in the first seconds may come from a process that has since been replaced.
-                case.has_answered |= now.since(case.began.instant) >= LASTING / 5;
+                let counts = now.since(case.began.instant) >= LASTING / 5;
+                case.answered_at = counts.then_some(now.instant);
             }
             _ => {}
         }
@@ -127,7 +130,7 @@ impl Links {
         self.unreachable.expire(now, UNREACHABLE);
         self.no_udp.expire(now, NO_UDP);
         self.wrong_key.expire(now, WRONG_KEY);
-        self.wrong_key.0.retain(|_, case| !case.has_answered || now.since(case.seen_at) <= MEMORY_IF_ANSWERED);
+        self.wrong_key.0.retain(|_, case| case.answered_at.is_none() || now.since(case.seen_at) <= MEMORY_IF_ANSWERED);
     }
 
     fn note_unreachable(&mut self, now: Now, member: &Member, run: &str, has_called: bool) {
@@ -163,8 +166,8 @@ struct Case {
     peer: Peer,
     began: Now,
     seen_at: Instant,
-    /// A host whose key is refused has also completed an exchange.
-    has_answered: bool,
+    /// When a host whose key is refused last completed an exchange.
+    answered_at: Option<Instant>,
 }
 
 impl Case {
@@ -178,7 +181,7 @@ impl Cases {
     fn see(&mut self, now: Now, id: &str, seen_at: Instant) -> Option<&mut Case> {
         if self.0.len() < MAX_CASES && !self.0.contains_key(id) {
             let peer = Peer { id: id.to_owned(), ..Peer::default() };
-            self.0.insert(id.to_owned(), Case { peer, began: now, seen_at, has_answered: false });
+            self.0.insert(id.to_owned(), Case { peer, began: now, seen_at, answered_at: None });
         }
 
         let case = self.0.get_mut(id)?;
@@ -286,6 +289,17 @@ mod tests {
         };
         assert_eq!(reported(8..40), Vec::from_iter(50..100));
         assert_eq!(reported(12..40), Vec::from_iter(10..100));
+    }
+
+    /// Before the last step of an eviction, the member refuses this agent's key, but its own calls still succeed.
+    #[test]
+    fn evicted_host_stops_counting_as_one_that_answers() {
+        let (mut links, address) = (Links::default(), Address::new("10.0.0.2", 7000));
+        for second in 0..=60 {
+            let outcome = if second < 20 && second % 2 == 1 { Completed } else { KeyRefused };
+            links.note_outcome(now(second), &address, outcome);
+        }
+        assert!(!report(&links).wrong_key.unwrap().named[0].is_heard);
     }
 
     #[test]

@@ -26,7 +26,12 @@ struct Threshold {
     within: Millis,
 }
 
-const FAILURES: Threshold = Threshold { times: 3, within: REPEAT_WINDOW };
+/// Failures that are too far apart for a series still make a loop if enough of them fall within this time.
+pub(super) const SLOW_LOOP: Millis = 30 * MINUTE;
+
+const CRASHES: Threshold = Threshold { times: 3, within: SLOW_LOOP };
+const DROPOUTS: [Threshold; 2] =
+    [Threshold { times: 3, within: REPEAT_WINDOW }, Threshold { times: 4, within: SLOW_LOOP }];
 /// No deploy restarts an agent this often, even with a rollback.
 const CLEAN_RESTARTS: Threshold = Threshold { times: 5, within: 5 * MINUTE };
 
@@ -84,7 +89,7 @@ fn renamed_crash_loops(record: &Record, now: Millis) -> impl Iterator<Item = War
     by_instance.into_iter().filter_map(move |(instance, mut deaths)| {
         deaths.sort_unstable();
         deaths.dedup_by(|later, kept| later.0 - kept.0 < ONE_CRASH);
-        let Loop { times, lasted } = FAILURES.find(&Vec::from_iter(deaths.iter().map(|(at, _)| *at)), now)?;
+        let Loop { times, lasted } = CRASHES.find(&Vec::from_iter(deaths.iter().map(|(at, _)| *at)), now)?;
         let text = format!("{instance:.300} is in a crash loop: {times} restarts without a goodbye, under new names");
         Some(Warning::new("crash-loop", text, lasted, CRASH_ADVICE).about(deaths.last().map(|(_, name)| *name)))
     })
@@ -117,7 +122,7 @@ fn flapping(record: &Record, now: Millis) -> Option<Warning> {
     let mut names = BTreeSet::new();
     let mut worst = Loop { times: 0, lasted: Duration::ZERO };
     for (name, dropouts) in record.dropouts().filter(|(name, _)| record.is_meant_to_run(name)) {
-        if let Some(found) = FAILURES.find(dropouts, now) {
+        if let Some(found) = DROPOUTS.iter().find_map(|threshold| threshold.find(dropouts, now)) {
             names.insert(name);
             worst = Loop { times: worst.times.max(found.times), lasted: worst.lasted.max(found.lasted) };
         }

@@ -21,6 +21,7 @@ use self::losses::Loss;
 use self::outages::LastServed;
 use self::stored::Key;
 use super::cause::Cause;
+use super::loops::SLOW_LOOP;
 use super::row::{MINUTE, Millis, Row, SECOND, in_words};
 use super::rows::{REPEAT_WINDOW, Rows};
 use super::series;
@@ -378,7 +379,12 @@ impl Record {
             let mut rows = Vec::from_iter(rows.filter(|row| !(row.is_excused && is_crash(row.cause))));
             rows.reverse();
             let is_loop = |rows: &&[&Row]| is_crash_loop(rows, 1) && is_recent(series::last(rows));
-            series::split(&rows, is_crash).into_iter().rfind(is_loop).map(<[_]>::to_vec)
+            if let Some(series) = series::split(&rows, is_crash).into_iter().rfind(is_loop) {
+                return Some(series.to_vec());
+            }
+
+            rows.retain(|other| is_crash(other.cause) && other.from.abs_diff(row.from) <= SLOW_LOOP);
+            is_crash_loop(&rows, 1).then_some(rows)
         })
     }
 }

@@ -28,6 +28,28 @@ fn flapping_link_is_a_warning_between_its_outages_too() {
 }
 
 #[test]
+fn failures_that_are_minutes_apart_are_a_warning() {
+    let mut site = Site::small(1);
+    let expected: [&[&str]; 4] = [&[], &[], &["crash-loop b"], &["crash-loop b", "member-flapping a"]];
+    for (round, expected) in expected.into_iter().enumerate() {
+        site.run(if round == 0 { 0.0 } else { 330.0 });
+        site.sim.crash("b");
+        site.sim.restart("b");
+        site.run(15.0);
+        site.cut("a", true);
+        site.run(8.0);
+        site.cut("a", false);
+        site.run(20.0);
+
+        let mut listed = counting(&site);
+        listed.sort();
+        assert_eq!(listed, expected, "round {round}");
+    }
+    site.run(760.0);
+    assert_eq!(counting(&site), [""; 0]);
+}
+
+#[test]
 fn drained_host_may_flap() {
     let mut site = Site::small(1);
     site.store("a", "mode", Some("maintenance"));

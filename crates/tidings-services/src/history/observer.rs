@@ -346,13 +346,20 @@ fn sighting(member: &Member, now: Millis) -> Sighting {
 }
 
 /// Returns when a member was last alive, according to all nodes. aiocluster nodes do not pass that on.
-pub(super) fn last_sign_of_life(member: &Member, now: Millis) -> Option<Millis> {
-    member.run.and(member.silent_for).map(|silence| now.saturating_sub(millis(silence)))
+pub(super) fn last_sign_of_life(record: &Record, member: &Member, now: Millis) -> Option<Millis> {
+    let ago = |time: Duration| now.saturating_sub(millis(time));
+    let reported = ago(member.run.and(member.silent_for)?);
+
+    // Nobody reports on a member while it is well, so it may have lived until the silence that led to its verdict. But a
+    // node that was away itself may have noticed that silence late.
+    let is_witness = member.liveness == Liveness::Dead && record.has_watched_since(reported);
+    let verdict = member.evidence.as_ref().filter(|_| is_witness);
+    Some(verdict.map_or(reported, |it| reported.max(ago(it.silent_for.saturating_add(member.unchanged_for)))))
 }
 
 /// Makes the death of a forgotten member count if it has run since. One that has left may still talk after its goodbye.
 fn note_if_outlived(record: &mut Record, member: &Member, now: Millis) {
-    if let Some(at) = last_sign_of_life(member, now).filter(|_| member.liveness == Liveness::Dead) {
+    if let Some(at) = last_sign_of_life(record, member, now).filter(|_| member.liveness == Liveness::Dead) {
         record.note_sign_of_life(member.name(), at);
     }
 }

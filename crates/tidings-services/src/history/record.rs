@@ -362,6 +362,12 @@ impl Record {
         self.members.get(name)?.confirmed_at.filter(|at| has_settled(self.watching_since, *at))
     }
 
+    /// Returns whether this node has not been down, paused or cut off since `at`.
+    pub(super) fn has_watched_since(&self, at: Millis) -> bool {
+        let mut own = self.member_rows.about((&self.own_name, None)).map(|(_, row)| row);
+        own.find(|row| row.cause != Cause::ClockStep).is_none_or(|row| row.until.is_some_and(|until| until <= at))
+    }
+
     /// Returns whether a member is neither drained nor forgotten.
     pub(super) fn is_meant_to_run(&self, name: &str) -> bool {
         !self.is_forgotten(name) && !self.members.get(name).is_some_and(|known| known.is_drained)

@@ -65,7 +65,7 @@ impl Requests {
             for request in requests_of(publisher, snapshot, now) {
                 published.insert(request.name.clone());
                 let member = snapshot.member(&request.name);
-                let listed = member.map(|member| (run(member), last_sign_of_life(member, now)));
+                let listed = member.map(|member| (run(member), last_sign_of_life(record, member, now)));
                 if followed.len() >= MAX_PER_LOOK
                     || member.is_some_and(Member::is_live)
                     || !record.is_to_follow(&request, listed)

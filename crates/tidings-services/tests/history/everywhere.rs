@@ -244,6 +244,47 @@ fn request_of_an_agent_that_is_cut_off_covers_no_later_death() {
 }
 
 #[test]
+fn request_covers_no_death_that_follows_within_seconds() {
+    for seed in 0..8 {
+        let mut fleet = Fleet::new(seed);
+        fleet.sim.partition(["a"], [GONE, "b", "c", "d"]);
+        fleet.run(30);
+        fleet.forget("a", GONE).expect("it seems dead");
+        fleet.run(5);
+        fleet.sim.crash(GONE);
+        fleet.run(15);
+        fleet.sim.heal();
+        fleet.run(40);
+        assert!(fleet.agent("b").node.member("a").is_some_and(|a| a.is_live()));
+        fleet.has(&AGENTS[1..], &ALARMS);
+    }
+}
+
+#[test]
+fn request_reaches_an_agent_that_was_away_during_the_death() {
+    for (seed, is_paused) in (0..8).flat_map(|seed| [(seed, true), (seed, false)]) {
+        let mut fleet = Fleet::new(seed);
+        if is_paused {
+            fleet.sim.pause("d");
+        } else {
+            fleet.sim.partition(["d"], [GONE, "a", "b", "c"]);
+        }
+        fleet.run(5);
+        fleet.sim.crash(GONE);
+        fleet.run(30);
+        fleet.forget("a", GONE).expect("it is dead");
+        fleet.run(30);
+        if is_paused {
+            fleet.sim.resume("d");
+        } else {
+            fleet.sim.heal();
+        }
+        fleet.run(30);
+        fleet.has(&AGENTS, &[]);
+    }
+}
+
+#[test]
 fn request_needs_no_common_clock() {
     let mut fleet = Fleet::new(0);
     let now = Simulated::wall_clock();

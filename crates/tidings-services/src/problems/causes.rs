@@ -18,7 +18,7 @@ enum Symptom {
     HandshakesFail,
     SlowAnswers,
     Dropouts,
-    /// The problem has good advice of its own, unless its host lacks descriptors.
+    /// The problem has good advice of its own, unless its host lacks descriptors, or a name does not resolve.
     Other,
 }
 
@@ -101,7 +101,7 @@ fn likely_causes(symptom: Symptom, seen: &Observed) -> Vec<Cause> {
     // Each cause with whether the evidence allows it, and how well it fits. Of equals, the earlier one comes first.
     let mut causes = vec![
         (Cause::Descriptors, is_local && is(&[DialsFail, Dropouts, Other]), Fit::Shown),
-        (Cause::Names, is_dial && fails(Outcome::Unresolved), Fit::Shown),
+        (Cause::Names, is(&[DialsFail, Other]) && fails(Outcome::Unresolved), Fit::Shown),
         (Cause::Damage, is_handshake && also_answers, Fit::Likely),
         (Cause::Certificates, is_dial && fails(Outcome::TlsRefused), Fit::Likely),
         (Cause::Key, is_handshake, Fit::Likely),
@@ -130,7 +130,7 @@ impl Cause {
                 "a lack of file descriptors or ports",
                 "raise the agent's limit on open files (ulimit -n, or LimitNOFILE), or find what uses them up",
             ),
-            Cause::Names => ("a host name that does not resolve", "check DNS and the advertised name"),
+            Cause::Names => ("a host name that does not resolve", "check DNS, and the name in advertise or seeds"),
             Cause::Certificates => ("a refused certificate", "read the logs of both agents"),
             Cause::Damage => ("damaged packets", "look at the error counters of the interfaces and switches"),
             Cause::Key => ("a process with another key", "compare the key_file and cluster_id of the agents there"),
@@ -232,6 +232,12 @@ impl Witness<'_> {
                 let links = peers.filter(|peer| is_subject || runs.contains(&peer.id));
                 seen.failures.extend(links.filter_map(|peer| peer.failure));
             }
+        }
+        if problem.code == "seeds-silent" {
+            let is_alone = self.snapshot.live().count() <= 1;
+            let seeds = self.cluster.into_iter().flat_map(AnyCluster::seeds);
+            let silent = seeds.filter(|seed| is_alone || seed.answered.is_none());
+            seen.failures.extend(silent.filter_map(|seed| Some(seed.failure?.outcome)));
         }
         if symptom == Symptom::DialsFail {
             for member in members {

@@ -10,4 +10,5 @@ mod long_days;
 mod loops;
 mod problems;
 mod random;
+mod seeds;
 mod site;

@@ -25,7 +25,8 @@ const FUTURE_DELETION: Topic = Topic {
 };
 const FUTURE_WRITE: Topic = Topic {
     code: "shared-future-write",
-    advice: "correct the clock of its writer or of this host, and then write the key again",
+    advice: "correct the clock of its writer or of this host, and then write the key again; if its stamps are \
+             positions, add 2^42 to them",
 };
 const SILENT_PARTICIPANT: Topic = Topic {
     code: "shared-silent-participant",

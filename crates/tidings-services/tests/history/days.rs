@@ -17,6 +17,8 @@ use crate::site::{Site, panic_with};
 
 /// The seconds for which a failure may still show after its repair.
 const AFTERMATH: u64 = 3;
+/// This many clean restarts within a few minutes are a warning.
+const RESTART_LOOP: usize = 5;
 
 fn perform(step: &Step, site: &mut Site, offers: &mut BTreeMap<String, Offer>) {
     let name = &step.subject;
@@ -73,10 +75,16 @@ impl Failure {
     }
 }
 
-fn check_list(site: &Site, failures: &[Failure], second: u64) -> Result<(), String> {
+fn check_list(site: &Site, Plan { steps, failures, .. }: &Plan, second: u64) -> Result<(), String> {
     let Problems { verdict, mut present, .. } = Problems::of_node(&site.catalogue(), &site.history());
     assert_ne!(verdict, Verdict::Unknown);
     present.retain(Problem::counts);
+
+    // Chance may draw so many restarts of one agent that they are a loop.
+    let restarts = steps.iter().filter(|step| matches!(step.action, Action::Restart) && step.subject == CHECKED_HOST);
+    if restarts.filter(|step| step.at <= second).count() >= RESTART_LOOP {
+        present.retain(|problem| problem.code != "restart-loop" || problem.members != [CHECKED_HOST]);
+    }
 
     for failure in failures.iter().filter(|failure| failure.is_due(second)) {
         if !present.iter().any(|problem| failure.is_listed_as(problem)) {
@@ -118,7 +126,7 @@ fn play(seed: u64, plan: &Plan) -> Result<(), String> {
         while site.now() < began + second * 1_000 {
             site.run(0.5);
         }
-        check_list(&site, &plan.failures, second)?;
+        check_list(&site, plan, second)?;
         for step in plan.steps.iter().filter(|step| step.at == second) {
             perform(step, &mut site, &mut offers);
         }

@@ -37,12 +37,12 @@ const PATIENCE: Duration = Duration::from_secs(15);
 /// For how long a node stays wary after it has seen a queue.
 const WARINESS: Duration = Duration::from_secs(20);
 
+/// A queue that shows again within this time is the same one. Lasting jitter may show one only now and then.
+const QUEUE_MEMORY: Duration = Duration::from_secs(300);
+
 /// For this long after a queue has appeared, a loss shows that it does harm. Later it does not, because a throttled node
 /// loses more exchanges, and would stay throttled.
 const QUEUE_ONSET: Duration = Duration::from_secs(60);
-
-/// A queue that shows again within this time is the same one. Lasting jitter may show one only now and then.
-const QUEUE_MEMORY: Duration = Duration::from_secs(300);
 
 /// For how long one loss shows that.
 const HARM_OF_LOSS: Duration = Duration::from_secs(10);

@@ -213,6 +213,8 @@ mod tests {
             let (mut expected, mut told) = (fields(debug), keys(json));
             // This one is private to the core, where it only triggers a warning.
             expected.retain(|field| *field != "long_names");
+            // Clients get no field that they have not asked for. The metrics have this one.
+            expected.retain(|field| *field != "dials_dropped");
             expected.sort_unstable();
             told.sort_unstable();
             assert!(expected.len() > 5);

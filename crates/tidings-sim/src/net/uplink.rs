@@ -78,6 +78,7 @@ impl Bottleneck {
     }
 
     /// Adds traffic that keeps the queues between a third of `backlog` and all of it, as a long TCP transfer does.
+    #[cfg(any(feature = "cli", test))]
     pub(crate) fn with_other_traffic(self, backlog: Duration) -> Bottleneck {
         Bottleneck { backlog, ..self }
     }

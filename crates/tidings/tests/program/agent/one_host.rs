@@ -70,7 +70,7 @@ fn host_with_many_failures_hides_no_other_from_lists_and_metrics() {
         let _faulty = Agent::joining("faulty", &observer, &["--config", &settings]);
         let keys = ["--set", "agent.failing.service.orders=refused", "--set", "service.zebra=127.0.0.1:80"];
         let _shop = Agent::joining("shop", &observer, &keys);
-        eventually("all services", || (observer.metric("tidings_services") as usize == count + 2).then_some(()));
+        eventually("all services", || (observer.metric("tidings_services") == (count + 2) as f64).then_some(()));
 
         let status = waits_for_status(&observer, "orders has no serving instance");
         assert_eq!(status.matches(" has no serving instance").count(), listed + 1, "{status}");

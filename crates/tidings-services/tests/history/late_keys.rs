@@ -136,16 +136,25 @@ fn member_that_restarts_without_its_service_goes_after_3_s_however_much_it_write
     }
 }
 
-#[test]
-fn member_that_dies_before_its_keys_arrive_takes_its_service_with_it() {
-    let mut site = before_restart(1, &[("service.mail", "a:25")]);
+/// Returns the site once the history calls the key of `mail` late, or `None` if that key overtakes the long values first.
+fn with_late_key(seed: u64) -> Option<Site> {
+    let mut site = before_restart(seed, &[("service.mail", "a:25")]);
     restart_behind_thin_link(&mut site);
     // On a full link, the member may be suspected, or seen late. The history waits 10 s from its last return.
     let began = site.now();
     while !site.ask(json!({"service": "mail"})).to_string().contains("keys-late") {
+        if site.observer().member("a").is_some_and(|a| a.is_live() && a.get("service.mail").is_some()) {
+            return None;
+        }
         assert!(site.now() < began + 60_000, "{}", site.ask(json!({})));
         site.run(1.0);
     }
+    Some(site)
+}
+
+#[test]
+fn member_that_dies_before_its_keys_arrive_takes_its_service_with_it() {
+    let mut site = (1..10).find_map(with_late_key).expect("the key is late in about every second run");
     reads(&site, json!({"service": "mail", "since_s": 0}), &["keys late*"]);
     lists(&site, &[]);
 

@@ -195,8 +195,10 @@ fn replayed_datagram_is_ignored_and_unanswered() {
     }
 }
 
-/// Returns a question of node 1 that node 0 has not got, although it has got later ones.
-fn overtaken_question(net: &mut Net) -> Datagram {
+/// Returns a question of node 1 that node 0 has not got, although it has got later ones. With `has_tcp`, node 0 has
+/// answered it over a connection.
+fn overtaken_question(net: &mut Net, has_tcp: bool) -> Datagram {
+    net.rules.without_tcp = (!has_tcp).then_some((1, Outcome::TimedOut));
     net.rules.arrives = |from, _| from != 1;
     net.run_for(Duration::from_secs(1));
     let is_question = |datagram: &Datagram| datagram.to == Recipient::Node(socket(0).into());
@@ -217,15 +219,22 @@ fn is_answered(net: &mut Net, question: &Datagram) -> bool {
 #[test]
 fn overtaken_question_is_answered_once_and_only_while_it_is_fresh() {
     let mut net = Net::new(2, |_| true);
-    let question = overtaken_question(&mut net);
+    let question = overtaken_question(&mut net, false);
     assert!(is_answered(&mut net, &question));
     net.run_for(Duration::from_secs(1));
     assert!(!is_answered(&mut net, &question));
 
     let mut net = Net::new(2, |_| true);
-    let question = overtaken_question(&mut net);
+    let question = overtaken_question(&mut net, false);
     net.run_for(Duration::from_secs(10));
     assert!(!is_answered(&mut net, &question));
+}
+
+#[test]
+fn question_that_a_connection_has_repeated_is_not_answered_again() {
+    let mut net = Net::new(2, |_| true);
+    let question = overtaken_question(&mut net, true);
+    assert!(net.rules.connections > 0 && !is_answered(&mut net, &question));
 }
 
 #[test]

@@ -202,6 +202,9 @@ impl Node {
         if !is_expected {
             return Err(unexpected(message.kind));
         }
+        if opens {
+            self.datagrams.note_opening(at.now, message.sender, message.counter);
+        }
 
         if let Some(id) = self.sender_of_message(&stage, &message).map_err(Rejected::Malformed)? {
             return self.take_tidings_from(at, incoming, stage, &id, &message, &versions);

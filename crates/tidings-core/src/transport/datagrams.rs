@@ -386,8 +386,7 @@ impl Datagrams {
     // ---- exchanges that peers open ----
 
     /// Returns how long ago, at most, a question was sent. Returns `None` unless its source is proved: by `token` if
-    /// there is one, and otherwise by an earlier token. A valid `token` is remembered with the sender's clock, to date
-    /// its later questions.
+    /// there is one, and otherwise by an earlier token.
     ///
     /// Protocol: `token-clock`.
     pub(crate) fn age(
@@ -398,12 +397,23 @@ impl Datagrams {
         token: Option<u64>,
     ) -> Option<Duration> {
         let Some(token) = token else { return self.proofs.age(now, from, origin.run, origin.clock_ms?) };
-        let issued_at = self.proofs.issued_at(now, from.ip(), token)?;
-        if let Some(clock_ms) = origin.clock_ms {
+        Some(now.saturating_duration_since(self.proofs.issued_at(now, from.ip(), token)?))
+    }
+
+    /// Counts `from` as proved and reads the sender's clock to date its later questions, if `token` is valid. The
+    /// question must be no replay.
+    pub(crate) fn prove_address(&mut self, now: Instant, from: SocketAddr, origin: Origin, token: u64) {
+        if let Some((issued_at, clock_ms)) = self.proofs.issued_at(now, from.ip(), token).zip(origin.clock_ms) {
             self.proofs.note(from, origin.run, clock_ms, issued_at);
             self.proofs.age(now, from, origin.run, clock_ms);
         }
-        Some(now.saturating_duration_since(issued_at))
+    }
+
+    /// Records an opening message, however it came. One on a connection may repeat a question that is still under way.
+    pub(crate) fn note_opening(&mut self, now: Instant, sender: NodeHash, counter: u64) {
+        if self.is_used() {
+            self.questions.note(now, sender, counter);
+        }
     }
 
     /// Returns whether this node remembers that it has accepted this question.
@@ -424,8 +434,7 @@ impl Datagrams {
     }
 
     /// Records an exchange that a peer has opened.
-    pub(crate) fn accept(&mut self, now: Instant, exchange: ExchangeId, from: SocketAddr, number: u32, origin: Origin) {
-        self.questions.note(now, origin);
+    pub(crate) fn accept(&mut self, now: Instant, exchange: ExchangeId, from: SocketAddr, number: u32) {
         self.accepted.insert((number, from.ip()), exchange);
         let side = Side::Accepted { from, held: None };
         self.open.insert(exchange, Open { number, began: now, sent: 0, received: 0, side });

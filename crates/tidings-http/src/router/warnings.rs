@@ -189,8 +189,8 @@ fn throttled(cluster: &AnyCluster) -> Option<Warning> {
         text: "this node is throttled: it gossips less to spare a link, so writes may spread slowly".to_string(),
         since: Some(seconds(cluster.throttled_for().filter(|time| *time >= internal::LASTING_THROTTLE)?)),
         members: None,
-        advice: "this ends by itself about two minutes after the last false suspicion; if it does not, check the links \
-                 between your sites for queues and drops",
+        advice: "this usually ends within three minutes; if it does not, check the links between your sites for queues \
+                 and loss",
     })
 }
 

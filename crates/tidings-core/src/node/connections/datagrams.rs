@@ -156,13 +156,16 @@ impl Node {
         if is_overtaken && !age.is_some_and(|age| self.datagrams.would_remember(at.now, age)) {
             return None;
         }
+        if let Addressee::Token(token) = to {
+            self.datagrams.prove_address(at.now, from, origin, token);
+        }
         let Some(age) = age else {
             self.datagrams.challenge(at.now, from, number);
             return None;
         };
 
         let exchange = self.accept_after(at, from.ip().to_canonical(), waited.max(age.saturating_sub(TRANSIT)))?;
-        self.datagrams.accept(at.now, exchange, from, number, origin);
+        self.datagrams.accept(at.now, exchange, from, number);
         Some(Via::Accepted(exchange))
     }
 

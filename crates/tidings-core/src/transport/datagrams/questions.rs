@@ -11,7 +11,7 @@ use crate::wire::tidings::{NodeHash, Origin};
 /// The number of questions remembered. A node that gets more within seconds takes an overtaken one for a replay.
 const MAX_QUESTIONS: usize = 128;
 
-/// The latest questions that this node has accepted.
+/// The latest questions that this node has accepted, in datagrams or on connections.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Questions {
@@ -22,11 +22,11 @@ pub(super) struct Questions {
 }
 
 impl Questions {
-    pub(super) fn note(&mut self, now: Instant, question: Origin) {
+    pub(super) fn note(&mut self, now: Instant, sender: NodeHash, counter: u64) {
         if self.latest.len() >= MAX_QUESTIONS {
             self.forgotten_at = self.latest.pop_front().map(|(at, ..)| at);
         }
-        self.latest.push_back((now, question.sender, question.counter));
+        self.latest.push_back((now, sender, counter));
     }
 
     pub(super) fn contains(&self, question: Origin) -> bool {

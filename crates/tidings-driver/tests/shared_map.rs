@@ -359,8 +359,8 @@ fn later_write_wins_although_another_key_was_deleted_in_the_future() {
 fn write_of_a_clock_that_is_ahead_is_a_warning_until_a_correct_clock_repeats_it() {
     const CODE: &str = "shared-future-write";
     let mut fleet = Fleet::new(1, 2);
-    let like_a_time =
-        (Simulated::wall_clock() + TWO_DAYS).duration_since(std::time::UNIX_EPOCH).unwrap().as_millis() as u64;
+    let since_epoch = (Simulated::wall_clock() + TWO_DAYS).duration_since(std::time::UNIX_EPOCH).unwrap();
+    let like_a_time = u64::try_from(since_epoch.as_millis()).unwrap();
     for position in [7, like_a_time, like_a_time + (1 << 42), 1_800_000_000_000_000] {
         fleet.map("node-0").set_stamped("position", "1", position).unwrap();
         fleet.sim.run_for(AGREEMENT);

@@ -176,7 +176,7 @@ fn report_explains_only_the_absence_that_it_covers() {
 }
 
 #[test]
-fn three_crashes_in_ten_minutes_are_a_loop_and_deploys_are_not() {
+fn three_crashes_in_half_an_hour_are_a_loop_and_deploys_are_not() {
     for (end, pause, times) in
         [(Refused, 6, json!([4])), (Restarted, 360, json!([1, 1, 1, 1])), (Stopped, 6, json!([1, 1, 1, 1]))]
     {
@@ -185,7 +185,7 @@ fn three_crashes_in_ten_minutes_are_a_loop_and_deploys_are_not() {
             world.end("a", end);
             world.live("a", run);
             world.wait(pause * SECOND);
-            assert_eq!(world.record.crash_loops(world.now).count(), usize::from(end == Refused && run >= 4));
+            assert_eq!(world.record.crash_loops(world.now).count(), usize::from(end != Stopped && run >= 4));
         }
         assert_eq!(world.each("a", "times"), times);
         assert_eq!(world.record.crash_loops(world.now + 10 * MINUTE).count(), 0);

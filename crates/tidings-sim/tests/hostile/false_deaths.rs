@@ -150,6 +150,7 @@ fn starved_nodes_do_not_believe_an_accusation_either() {
 
 #[test]
 #[ignore = "takes ten minutes"]
+#[allow(clippy::print_stdout, reason = "it shows the progress")]
 fn no_combination_of_lies_kills_anybody() {
     let mut fatal = Vec::new();
     for seed in 0..200 {

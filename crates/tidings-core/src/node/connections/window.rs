@@ -69,9 +69,11 @@ impl Node {
         let waited = now.saturating_duration_since(exchange.carried_since);
         let is_far =
             |peer: &Peer| peer.round_trip().is_some() && waited < peer.base_round_trip() * HANDSHAKE_ROUND_TRIPS;
-        // The kernel of a frozen process accepts connections too, long after the verdict. Unknown addresses count, because
-        // the storm of a mass restart goes to them.
-        let is_explained = |peer: &Peer| peer.liveness() != Liveness::Live || is_far(peer);
+        // The kernel of a frozen process accepts connections too, long after the verdict. But verdicts say little while
+        // others prove false, as after a cut. Unknown addresses count, because the storm of a mass restart goes to them.
+        let trusts_verdicts =
+            self.tidings.as_ref().is_none_or(|it| !it.detection.congestion.has_recent_refutation(now));
+        let is_explained = |peer: &Peer| (trusts_verdicts && peer.liveness() != Liveness::Live) || is_far(peer);
         exchange.is_established
             && waited >= HANDSHAKE_TIME
             && !self.peer_at(exchange.to).is_some_and(|(_, peer)| is_explained(peer))

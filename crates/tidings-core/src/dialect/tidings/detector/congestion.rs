@@ -116,7 +116,7 @@ impl Congestion {
     }
 
     /// Returns whether an accusation has just proved false.
-    pub(super) fn has_recent_refutation(&self, now: Instant) -> bool {
+    pub(crate) fn has_recent_refutation(&self, now: Instant) -> bool {
         self.has_refutation_within(PATIENCE, now)
     }
 

@@ -86,7 +86,7 @@ step_simulation() {
 }
 
 # What each library with an api.txt offers, held against that file, so that no change of it goes unnoticed. The tests of
-# tidings-released hold that file against the released ones.
+# tidings-released hold that file against the released ones. `api_listing` makes rustdoc show the deprecated names.
 step_api() {
     local file crate listing packages=() rustdoc=$target/tools/rustdoc
     for file in crates/*/api.txt; do
@@ -96,7 +96,7 @@ step_api() {
     mkdir -p "$target/tools"
     printf '#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc "$@"\n' >"$rustdoc"
     chmod +x "$rustdoc"
-    RUSTDOC=$rustdoc RUSTDOCFLAGS="-Z unstable-options --output-format json --cap-lints allow" \
+    RUSTDOC=$rustdoc RUSTDOCFLAGS="-Z unstable-options --output-format json --cap-lints allow --cfg api_listing" \
         run cargo doc --locked --no-deps --all-features --lib "${packages[@]}"
     for file in crates/*/api.txt; do
         crate=$(basename "$(dirname "$file")")

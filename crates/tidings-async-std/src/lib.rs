@@ -59,6 +59,7 @@ use async_std::task;
 use tidings_driver::{DatagramSocket, Runtime};
 
 #[expect(deprecated, reason = "re-exports a deprecated alias")]
+#[cfg_attr(not(api_listing), doc(hidden))]
 pub use tidings_driver::LiveNodes;
 #[cfg(feature = "json")]
 pub use tidings_driver::core::JsonError;

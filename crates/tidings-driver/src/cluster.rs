@@ -446,6 +446,7 @@ impl<R> Cluster<R> {
 
     /// Watches the set of live nodes.
     #[deprecated(note = "renamed to `watch_live_nodes`")]
+    #[cfg_attr(not(api_listing), doc(hidden))]
     pub fn live_nodes_watch(&self) -> Watch<Vec<NodeId>> {
         self.watch_live_nodes()
     }

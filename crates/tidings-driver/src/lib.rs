@@ -69,6 +69,7 @@ pub use error::tls::TlsError;
 pub use error::wait::WaitError;
 pub use events::death::Death;
 #[expect(deprecated, reason = "re-exports a deprecated alias")]
+#[cfg_attr(not(api_listing), doc(hidden))]
 pub use events::watch::LiveNodes;
 pub use events::watch::Watch;
 pub use group::{Group, MemberIter, MemberList};

@@ -17,6 +17,16 @@ macro_rules! __overview {
 | **[`Builder`]** | a node's addresses, seeds and encryption; see `Cluster::builder` |
 | [`Group`], [`Member`] | the live members that satisfy a condition, with their keys |
 | [`Changes`], [`Subscription`] | streams of member changes, or of all events |
+
+Most programs need none of the following types, because `Builder` has methods for the usual settings. To change the
+timing, start with its presets `local`, `lan` and `wan`.
+
+| type | you need it to |
+|---|---|
+| [`Config`] | change a limit, or another protocol setting that has no method: pass a closure to `Builder::config` |
+| [`DetectionConfig`] | tune failure detection beyond the presets: pass it to `Builder::detection` |
+| [`FailureDetectorConfig`] | tune the detector that takes over while an aiocluster node is live. Its `dead_node_grace_period` applies in every cluster |
+| [`Settings`] | read the timing that a member reports, in `Member::settings`. It configures nothing |
 "
     };
     (features) => {

@@ -279,6 +279,7 @@ impl EventKind {
 
     /// The variant's name, such as `node-joined`.
     #[deprecated(note = "use `code`, the word that the agent uses too")]
+    #[cfg_attr(not(api_listing), doc(hidden))]
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {

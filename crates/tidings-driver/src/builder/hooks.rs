@@ -55,6 +55,7 @@ impl<R: Runtime> Builder<R> {
 
     /// Calls `hook` when a node dies.
     #[deprecated(note = "use `on_died`, whose argument holds the cause, and the id as its field `node`")]
+    #[cfg_attr(not(api_listing), doc(hidden))]
     pub fn on_death(self, mut hook: impl FnMut(&NodeId) + Send + 'static) -> Self {
         self.on_died(move |death| hook(&death.node))
     }

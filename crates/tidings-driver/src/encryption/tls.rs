@@ -126,6 +126,7 @@ impl Tls {
 
     /// Requires a certificate only from the side that is dialled.
     #[deprecated(note = "renamed to `server_auth_only`")]
+    #[cfg_attr(not(api_listing), doc(hidden))]
     pub fn server_only(self) -> Tls {
         self.server_auth_only()
     }

@@ -24,9 +24,11 @@ pub struct LeaveReport {
     pub shutdown: ShutdownReport,
     /// The same as `notified`.
     #[deprecated(note = "renamed to `notified`")]
+    #[cfg_attr(not(api_listing), doc(hidden))]
     pub told: usize,
     /// The same as `timed_out`.
     #[deprecated(note = "renamed to `timed_out`")]
+    #[cfg_attr(not(api_listing), doc(hidden))]
     pub gave_up: bool,
 }
 

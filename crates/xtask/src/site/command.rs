@@ -18,7 +18,8 @@ const RUSTDOCS_OWN: [&str; 3] = ["help.html", "settings.html", "src"];
 /// Checks the documentation.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Check the pages' links and anchors, and that a test or a step covers each command and each block of Rust.
+    /// Check the pages' links and anchors, that a test or a step covers each command and each block of Rust, and that
+    /// all deprecated names are listed.
     Check,
     /// Check every link in the API reference that 'cargo doc' has written.
     Reference {
@@ -42,7 +43,8 @@ pub fn run(command: Command) -> Result<()> {
     let book = Book::read(root)?;
     match command {
         Command::Check => {
-            fail_on(&[book.dead_links(), check::commands(&book, root)?, check::rust(&book, root)?].concat())?;
+            let (commands, rust) = (check::commands(&book, root)?, check::rust(&book, root)?);
+            fail_on(&[book.dead_links(), commands, rust, check::deprecated(root)?].concat())?;
             writeln!(std::io::stdout(), "checked {} pages in {}", book.pages().count(), root.display())?;
         }
         Command::Reference { at } => fail_on(&reference::dead_links(&at, &RUSTDOCS_OWN)?)?,

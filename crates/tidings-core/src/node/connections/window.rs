@@ -92,8 +92,9 @@ impl Node {
         match dial.purpose {
             _ if dial.priority == Priority::Vital => false,
             Purpose::Deliver(_) | Purpose::Transfer(_) => false,
-            // Any number of seeds may be stopped, and must not keep this node from the one that answers.
-            Purpose::Try => tidings.membership.has_joined(),
+            // Any number of seeds may be stopped, and must not keep this node from the one that answers. Nor must the
+            // dials to replaced members keep it from their successors.
+            Purpose::Try => tidings.membership.has_joined() && dial.priority != Priority::Members,
             _ if dial.suits_datagrams() && self.datagrams.may_reach(now, &dial.to) => false,
             Purpose::Probe(member) => !tidings.detection.doubts.awaits_first_evidence(member),
             purpose => !(purpose.may_share_connection() && purpose.dialled().is_some_and(is_regular)),

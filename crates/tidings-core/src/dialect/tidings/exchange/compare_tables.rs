@@ -241,12 +241,12 @@ impl Tidings {
         self.dial_one_unlisted(knowledge, at, unknown);
     }
 
-    /// If this node is busy, dials the likely successor of one member that a peer does not know. One answer replaces
-    /// the member. A verdict on it would take many probes, and dials for repair would hardly get their turn.
+    /// If this node is busy or throttled, dials the likely successor of one member that a peer does not know. One answer
+    /// replaces the member. A verdict on it would take many probes, and dials for repair would hardly get their turn.
     ///
     /// Protocol: `missed-restart`.
     fn dial_one_successor(&self, knowledge: &mut Knowledge, at: Moment, unknown: impl Iterator<Item = NodeHash>) {
-        if !knowledge.pacer.is_busy(at.now) {
+        if !knowledge.pacer.is_busy(at.now) && !self.detection.congestion.is_throttled(at.now) {
             return;
         }
 

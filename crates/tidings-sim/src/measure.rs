@@ -61,6 +61,10 @@ pub struct Measure {
     indexes: BTreeMap<NodeId, usize>,
     /// The peers that each node considers live.
     live: Vec<BTreeSet<NodeId>>,
+    /// When one of those sets last changed.
+    changed_at: Instant,
+    /// The end of the last partition or pause, unless a process has started or ended since.
+    repaired_at: Option<Instant>,
     detections: Vec<Duration>,
     false_positives: FalsePositives,
     /// The nodes that a fault affects while they run.
@@ -131,17 +135,23 @@ impl Measure {
         self.disturbed.extend(nodes);
     }
 
+    /// Records the end of a partition or a pause.
+    pub(crate) fn repaired(&mut self, now: Instant) {
+        self.repaired_at = Some(now);
+    }
+
     /// Records that the node `index` starts as `id`.
     pub fn begin(&mut self, index: usize, id: &NodeId) {
         self.observe(index);
         self.indexes.insert(id.clone(), index);
         self.ended.remove(id);
+        self.repaired_at = None;
     }
 
     /// Records that the node `index` has changed its id from `old` to `new`.
     pub(crate) fn moved(&mut self, now: Instant, index: usize, old: &NodeId, new: &NodeId) {
         self.indexes.insert(new.clone(), index);
-        self.ended.insert(old.clone(), now);
+        self.end(now, old);
     }
 
     /// Resets the view of the node `index`, which has just started.
@@ -170,10 +180,22 @@ impl Measure {
     /// Records that the process of `id` has ended.
     pub fn end(&mut self, now: Instant, id: &NodeId) {
         self.ended.insert(id.clone(), now);
+        self.repaired_at = None;
     }
 
     /// Records an event of the node `observer`. Returns `true` if the event declares a running node dead.
     pub(crate) fn event(&mut self, now: Instant, observer: usize, kind: &EventKind) -> bool {
+        if matches!(
+            kind,
+            EventKind::NodeJoined { .. }
+                | EventKind::NodeDied { .. }
+                | EventKind::NodeLeft { .. }
+                | EventKind::NodeRestarted { .. }
+                | EventKind::NodeMoved { .. }
+        ) {
+            self.changed_at = now;
+        }
+
         match kind {
             EventKind::NodeJoined { node } => self.joined(observer, node),
             EventKind::NodeLeft { node } | EventKind::NodeRestarted { old: node, .. } => self.left(observer, node),
@@ -298,6 +320,11 @@ impl Measure {
             let is_complete = sizes.get(&cluster_of(*index)) == Some(&(live.len() + 1));
             is_complete && live.iter().all(|id| !self.ended.contains_key(id))
         })
+    }
+
+    /// Returns the time from the last repair to the last change of any node's list of live members.
+    pub(crate) fn last_change_after_repair(&self) -> Option<Duration> {
+        Some(self.changed_at.saturating_duration_since(self.repaired_at?))
     }
 
     /// Takes a sample. `running` contains the running nodes, and `bytes` is the total that they have sent since the

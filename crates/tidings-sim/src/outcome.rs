@@ -28,6 +28,10 @@ pub struct Report {
     /// The number of rounds between the end of all faults and the agreement of all nodes. `null` if healing was not
     /// requested or the nodes never agreed.
     pub rounds_to_heal: Option<f64>,
+    /// The time from the end of the last partition or pause until every running node lists exactly the running nodes as
+    /// live, for good. `null` if a list is still wrong at the end, if there was no such repair, or if a process started
+    /// or ended after it.
+    pub right_after_repair_s: Option<f64>,
     /// The time between the end of a process and each other node's report of its death.
     pub detection_s: Percentiles,
     /// How often a running node declared a running node dead.

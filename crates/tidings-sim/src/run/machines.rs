@@ -60,6 +60,10 @@ impl Simulation<'_> {
     }
 
     pub(super) fn act(&mut self, action: Action) -> Result<(), Violation> {
+        if matches!(action, Action::Separate(_, 0) | Action::Resume(_)) {
+            self.measure.repaired(self.world.now());
+        }
+
         match action {
             Action::Crash(index) => self.crash(index, World::crash),
             Action::PowerOff(index) => self.crash(index, World::power_off),

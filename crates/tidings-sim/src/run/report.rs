@@ -20,6 +20,9 @@ impl Simulation<'_> {
         let (revived, flaps) = self.measure.revived_and_flaps();
         let (suspected_among_healthy, most_suspects) = self.measure.suspicions();
         let rounds = |at: Instant| at.saturating_duration_since(Instant::ZERO).as_secs_f64() / interval;
+        let running: Vec<usize> = self.world.running().collect();
+        let is_right = self.measure.is_membership_right(&running, |index| self.scenario.cluster_of(index));
+        let right_after_repair = self.measure.last_change_after_repair().filter(|_| is_right);
         Report {
             name: self.scenario.name.clone(),
             seed: self.scenario.seed,
@@ -28,6 +31,7 @@ impl Simulation<'_> {
             virtual_s,
             rounds_to_converge: self.converged_at.map(rounds),
             rounds_to_heal,
+            right_after_repair_s: right_after_repair.map(|time| time.as_secs_f64()),
             detection_s: self.measure.detection(),
             false_positives: false_positives.all,
             false_positives_about_healthy: false_positives.about_healthy,

@@ -489,6 +489,9 @@ fn print(report: &Report) {
     if report.rounds_to_heal.is_some() {
         say!("  healed after     {}", rounds(report.rounds_to_heal));
     }
+    if let Some(time) = report.right_after_repair_s {
+        say!("  lists right      {time:.2} s after the last repair");
+    }
     let detection = &report.detection_s;
     if detection.count > 0 {
         let (median, p99, max, count) = (detection.median, detection.p99, detection.max, detection.count);

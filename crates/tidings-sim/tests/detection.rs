@@ -9,6 +9,7 @@ mod one_way;
 mod presets;
 mod recovery;
 mod refusals;
+mod returns;
 mod settings;
 mod storms;
 

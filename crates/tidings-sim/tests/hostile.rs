@@ -1,6 +1,7 @@
 //! Members and strangers that lie.
 
 mod false_deaths;
+mod false_lives;
 mod invented_members;
 mod liar;
 mod lying_members;

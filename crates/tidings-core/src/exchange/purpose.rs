@@ -43,13 +43,15 @@ pub(crate) enum Purpose {
     PullBroadcasts(NodeHash),
     /// Checks that this challenger runs at its holder's address, and asks it for its short key-values.
     Restart(NodeHash),
+    /// Fetches a member's table `from` this hash on, to take back the verdicts from a cut.
+    Retrial { referee: NodeHash, from: NodeHash },
 }
 
 /// The order in which waiting dials are opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) enum Priority {
-    /// Proves that this node lives, or says that it leaves. The allowance does not apply.
+    /// Proves that this node lives, says that it leaves, or saves hundreds of probes. The allowance does not apply.
     Vital,
     /// This node's own probes, and the one comparison of tables that it needs while it is throttled.
     Probe,
@@ -71,7 +73,7 @@ impl Purpose {
     /// Returns the priority of a dial for this purpose, unless its caller knows better.
     pub(crate) fn priority(self) -> Priority {
         match self {
-            Purpose::Farewell { .. } => Priority::Vital,
+            Purpose::Farewell { .. } | Purpose::Retrial { .. } => Priority::Vital,
             Purpose::Probe(_) | Purpose::Ask { .. } => Priority::Probe,
             Purpose::PullBroadcasts(_) | Purpose::Restart(_) => Priority::Members,
             Purpose::Round(_) | Purpose::News(_) | Purpose::Deliver(_) => Priority::Data,
@@ -92,6 +94,7 @@ impl Purpose {
                 | Purpose::ListEnded(_)
                 | Purpose::PullBroadcasts(_)
                 | Purpose::Restart(_)
+                | Purpose::Retrial { .. }
         )
     }
 
@@ -117,6 +120,7 @@ impl Purpose {
             | Purpose::CompareEnded { with: hash, .. }
             | Purpose::ListEnded(hash)
             | Purpose::PullBroadcasts(hash)
+            | Purpose::Retrial { referee: hash, .. }
             | Purpose::Keep(hash) => Some(hash),
             Purpose::Relay { target, .. } => Some(target),
             Purpose::Ask { helper, .. } => Some(helper),
@@ -150,7 +154,12 @@ impl Purpose {
     pub(crate) fn is_worth_waiting(self) -> bool {
         matches!(
             self,
-            Purpose::Round(_) | Purpose::Try | Purpose::Farewell { .. } | Purpose::Deliver(_) | Purpose::Transfer(_)
+            Purpose::Round(_)
+                | Purpose::Try
+                | Purpose::Farewell { .. }
+                | Purpose::Deliver(_)
+                | Purpose::Transfer(_)
+                | Purpose::Retrial { .. }
         )
     }
 

@@ -59,6 +59,13 @@ impl Members {
         self.refresh(env, position);
     }
 
+    /// Drops the accusation of a member, and any verdict, without a sign of life.
+    pub(crate) fn acquit(&mut self, env: &mut Env<'_>, id: &NodeId) {
+        let Some(position) = self.peers.position(id) else { return };
+        self.change(position, |id, peer| peer.conclude(env, id, Finding::Cleared));
+        self.refresh(env, position);
+    }
+
     /// Switches failure detection to heartbeats. Live members first get time to send one.
     pub(crate) fn go_by_heartbeats(&mut self, env: &mut Env<'_>) {
         for position in 0..self.peers.len() {

@@ -166,7 +166,7 @@ impl Node {
         let mut tidings = Tidings::new(&self.knowledge);
         let mut answer = tidings.who_are_you(&mut self.knowledge, Kind::Answer);
         answer.who = asks;
-        let answer = tidings.packet(&mut self.knowledge, at, answer, &Versions::NONE);
+        let answer = tidings.packet(&mut self.knowledge, at, answer, &Versions::NONE, false);
         Ok(if asks {
             self.exchanges.wait_for(via, Stage::unintroduced(at.now), Some(answer))
         } else {

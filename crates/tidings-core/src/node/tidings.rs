@@ -398,7 +398,9 @@ impl Node {
             && let Some(tidings) = &self.tidings
         {
             answer.more |= is_kept;
-            Some(tidings.packet(&mut self.knowledge, at, answer, &step.versions))
+            // A watcher only asks to keep the connection.
+            let answers_probe = message.kind == Kind::Probe && !message.more;
+            Some(tidings.packet(&mut self.knowledge, at, answer, &step.versions, answers_probe))
         } else {
             None
         };
@@ -415,7 +417,7 @@ impl Node {
         let at = self.last_moment();
         let tidings = self.tidings.as_mut()?;
         let message = tidings.who_are_you(&mut self.knowledge, kind);
-        Some(tidings.packet(&mut self.knowledge, at, message, &Versions::NONE))
+        Some(tidings.packet(&mut self.knowledge, at, message, &Versions::NONE, false))
     }
 
     /// Returns the sender's id, or `None` if its hash is unknown and the message does not contain the full id. Returns

@@ -193,6 +193,10 @@ pub struct TidingsPacketPb {
     /// The wrapping sum of the ids of the broadcasts that the sender holds. Absent if it holds none.
     #[prost(fixed64, optional, tag = "117")]
     pub broadcast_sum: ::core::option::Option<u64>,
+    /// Only in the answer to a PROBE: the sender would know of recent deaths, because it has the member table and was
+    /// neither paused nor cut off lately. A node that was cut off may then prefer the sender's table to its own verdicts.
+    #[prost(bool, tag = "118")]
+    pub informed: bool,
     /// Negotiates reuse of the connection. A value of 1 offers reuse in a connection's first packet, and accepts it in the
     /// answer. In each later packet that opens an exchange, the value is 1 plus the milliseconds, rounded down, since the
     /// sender read the peer's last packet.

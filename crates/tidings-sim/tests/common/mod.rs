@@ -1,5 +1,7 @@
 //! Helpers that build small clusters, and inspect the nodes' views of each other.
 
+pub(crate) mod returns;
+
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;

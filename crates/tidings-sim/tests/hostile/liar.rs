@@ -12,6 +12,8 @@ use tidings_core::wire::tidings::{
 use tidings_core::{Address, Bytes, KeyValueUpdate, MAX_VERSION, Node, NodeId, Run, ValueStatus};
 use tidings_sim::Random;
 
+use crate::common::returns::informed;
+
 /// What the liar says of each of its victims. By default, nothing.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Claims {
@@ -44,6 +46,8 @@ pub(super) struct Claims {
     pub(super) has_broadcast: bool,
     /// The liar's packets are void after a millisecond, so that readers take their ages at face value.
     pub(super) is_fresh: bool,
+    /// The liar says that it would know of recent deaths.
+    pub(super) is_informed: bool,
 }
 
 /// A run that does not exist.
@@ -87,6 +91,7 @@ impl Claims {
             is_recommended: random.chance(0.15),
             has_broadcast: random.chance(0.15),
             is_fresh: random.chance(0.5),
+            is_informed: random.chance(0.5),
         }
     }
 
@@ -103,6 +108,9 @@ impl Claims {
             // Each has said just now that it has been starved for 9 s.
             let reports = hashes.chunks(8).flat_map(|hash| [hash, &[0, 0, 9, 0, 0, 0]].concat());
             packet.extend(field(113, &reports.collect::<Vec<_>>()));
+        }
+        if self.is_informed {
+            packet.extend(informed(true));
         }
         if self.is_recommended {
             packet.extend(field(116, &[&hashes[..8], &[0; 4]].concat()));

@@ -28,6 +28,7 @@
 //! | What if a member has restarted? | [`restarts`] |
 //! | What if a node is busy, or a link is full? | [`pace`], from [`busy`] and [`congestion`] |
 //! | Is the fault this node's own? | [`links`] for packet loss, [`reach`] and [`sampling`] for a cut |
+//! | What becomes of the verdicts from a cut? | [`retrial`] |
 //! | What about members that cannot be dialled? | [`one_way`] and [`watch`] |
 //!
 //! What nodes tell each other about a member is its [`Account`](crate::suspicion::Account).
@@ -58,6 +59,7 @@ mod probing;
 mod reach;
 mod relay;
 mod restarts;
+mod retrial;
 mod round_trips;
 mod sampling;
 mod stalls;
@@ -87,6 +89,7 @@ pub(crate) struct Detection {
     pub(crate) doubts: doubts::Doubts,
     pub(crate) links: links::Links,
     pub(crate) reach: reach::Reach,
+    retrial: Option<retrial::Retrial>,
     pub(crate) busy: busy::Busy,
     pub(crate) stalls: stalls::Stalls,
     pub(crate) congestion: congestion::Congestion,

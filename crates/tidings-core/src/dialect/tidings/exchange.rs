@@ -58,8 +58,15 @@ impl Tidings {
     }
 
     /// Encodes a message, shortened if it exceeds `max_payload_size`, and counts its bytes as sent. A message that
-    /// introduces this node also carries the cluster id.
-    pub(crate) fn packet(&self, knowledge: &mut Knowledge, at: Moment, message: Message, versions: &Versions) -> Bytes {
+    /// introduces this node also carries the cluster id. The answer to a probe says whether this node is informed.
+    pub(crate) fn packet(
+        &self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        message: Message,
+        versions: &Versions,
+        answers_probe: bool,
+    ) -> Bytes {
         let introduces_self = message.own.is_some();
         let cluster_id = if introduces_self { knowledge.config.cluster_id.as_str().into() } else { Arc::default() };
         // The member's watcher needs its gossip interval, and is the reader of the answer that keeps a connection.
@@ -70,6 +77,7 @@ impl Tidings {
         let mut packet = Packet { cluster_id, message: Message { settings, ..message } };
 
         let mut extras = self.view().extras(knowledge, at, &packet.message, self.unsynced(knowledge, at));
+        extras.is_informed = answers_probe && self.view().is_informed(knowledge);
         let mut bytes = encode_with(&packet, versions, &extras, USUAL_MESSAGE - ENVELOPE);
         // Each list is sized on its own, so a large value may leave no room for the others.
         while bytes.len() > knowledge.config.max_payload_size
@@ -119,10 +127,10 @@ impl Tidings {
             _ => {}
         }
 
-        if purpose.reconciles() && !is_brief {
+        message.cursor = self.membership.table_request(purpose);
+        if message.cursor.is_some() || (purpose.reconciles() && !is_brief) {
             message.known = u32::try_from(self.membership.table.live()).unwrap_or(u32::MAX);
         }
-        message.cursor = self.membership.table_request(purpose);
         let versions = self.open_versions(knowledge, at, purpose, &mut message);
 
         if let Purpose::Deliver(to) = purpose {
@@ -140,7 +148,7 @@ impl Tidings {
             self.add_news(knowledge, at, reader, &mut message);
         }
 
-        self.packet(knowledge, at, message, &versions)
+        self.packet(knowledge, at, message, &versions, false)
     }
 
     /// Adds news to `message`, and charges it to this round's budget.
@@ -321,8 +329,12 @@ impl Tidings {
             Some(Purpose::Fetch(_)) => Asked::ShortKeys,
             _ => Asked::Nothing,
         };
+        let may_referee = self.detection.may_referee(from);
         self.take(knowledge, at, from, message, asked);
         self.membership.note_agreement(knowledge, at, from, message);
+        if may_referee {
+            self.prober(knowledge, at).ask_referee(from);
+        }
 
         if let Some(Purpose::Transfer(server)) = purpose {
             return self.pull_on(knowledge, at, from, server, message);
@@ -362,9 +374,12 @@ impl Tidings {
             _ => {}
         }
 
-        if let Some(first) = table_request
-            && let Some(next) = self.hear_table_piece(knowledge, at, from, first, message.next)
-        {
+        let next = table_request.and_then(|first| match purpose {
+            Some(Purpose::Retrial { referee, .. }) if referee != from.hash => None,
+            Some(Purpose::Retrial { .. }) => self.prober(knowledge, at).hear_referee(first, message),
+            _ => self.hear_table_piece(knowledge, at, from, first, message.next),
+        });
+        if let Some(next) = next {
             return Step::new(Message { cursor: Some(next), ..more }, true);
         }
         if follow_up == FollowUp::Entries {

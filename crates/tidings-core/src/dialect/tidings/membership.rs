@@ -124,8 +124,12 @@ impl Membership {
 
     /// Returns the hash from which an exchange for `purpose` asks for the peer's table, if it does.
     pub(crate) fn table_request(&self, purpose: Purpose) -> Option<NodeHash> {
-        // Only a comparison shows whether the peer lacks a leaving node's last writes.
-        if purpose.reconciles() && !matches!(purpose, Purpose::Farewell { .. }) { self.cursor } else { None }
+        match purpose {
+            Purpose::Retrial { from, .. } => Some(from),
+            // Only a comparison shows whether the peer lacks a leaving node's last writes.
+            Purpose::Farewell { .. } => None,
+            _ => self.cursor.filter(|_| purpose.reconciles()),
+        }
     }
 
     /// Returns whether this node asks for a table in short pieces: long ones may not arrive, or may exceed its limit.

@@ -243,7 +243,7 @@ impl World {
         let Step { message: reply, versions, reads_on, .. } =
             tidings.replicate(knowledge, at, from_sender, &message, step);
         let Some(reply) = reply.filter(|_| letter.is_reply_read) else { return };
-        let packet = tidings.packet(knowledge, at, reply, &versions);
+        let packet = tidings.packet(knowledge, at, reply, &versions, false);
         let arrives_at = at.now + self.transit();
         self.letters.push(Letter {
             arrives_at,

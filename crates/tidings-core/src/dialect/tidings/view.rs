@@ -187,7 +187,8 @@ impl View<'_> {
             busy_members.extend(self.detection.busy.spared(at.now, starting_hash(message), MAX_BUSY_MEMBERS));
         }
         let broadcast_sum = knowledge.messages.broadcasts.sum(at.now);
-        OutgoingExtras { refusing: self.refusing(knowledge, message), busy_for, busy_members, unsynced, broadcast_sum }
+        let refusing = self.refusing(knowledge, message);
+        OutgoingExtras { refusing, busy_for, busy_members, unsynced, broadcast_sum, is_informed: false }
     }
 
     /// Returns the members to flag as refusing in a message: accused or probed members whose ports refuse connections,

@@ -35,7 +35,7 @@ pub(in crate::members) enum Finding {
     Accused(Evidence),
     /// The member did not refute an accusation in time, or has not been heard of for too long.
     Condemned,
-    /// No accusation stands: the member has refuted it, or heartbeats decide from now on.
+    /// No accusation stands: the member has refuted it or was acquitted, or heartbeats decide from now on.
     Cleared,
     /// The member shows signs of life, and has no verdict against it.
     Alive,

@@ -33,6 +33,8 @@ pub(crate) struct Extras<'a> {
     pub(crate) unsynced: Option<Unsynced>,
     /// The sum of the ids of the sender's broadcasts, if it holds any.
     pub(crate) broadcast_sum: Option<u64>,
+    /// Whether the sender says that it would know of recent deaths.
+    pub(crate) is_informed: bool,
 }
 
 /// Says that the sender is not synced, so that its table is no goal for a newcomer.
@@ -80,6 +82,7 @@ impl<'a> Extras<'a> {
                     found.unsynced = Some(Unsynced { lead: SyncedMember::decode(lead) })
                 }
                 (tag::BROADCAST_SUM, Value::Fixed64(sum)) => found.broadcast_sum = Some(sum),
+                (tag::INFORMED, Value::Varint(flag)) => found.is_informed = flag != 0,
                 _ => {}
             }
             Ok(())
@@ -99,6 +102,7 @@ impl<'a> Extras<'a> {
             packet.raw(&lead);
         }
         packet.fixed64(tag::BROADCAST_SUM, extras.broadcast_sum);
+        packet.uint(tag::INFORMED, extras.is_informed);
         let fitting = room.saturating_sub(packet.len() + BUSY_HEAD) / BUSY_LEN;
         packet.packed(
             tag::BUSY_MEMBERS,
@@ -115,6 +119,7 @@ pub(crate) struct OutgoingExtras {
     pub(crate) busy_members: Vec<BusyMember>,
     pub(crate) unsynced: Option<Unsynced>,
     pub(crate) broadcast_sum: Option<u64>,
+    pub(crate) is_informed: bool,
 }
 
 impl SyncedMember {
@@ -170,6 +175,15 @@ mod tests {
             let mut packet = Vec::new();
             Extras::put(&mut packet, &OutgoingExtras { unsynced, ..OutgoingExtras::default() }, 0);
             assert_eq!(Extras::of(&packet).unsynced, unsynced);
+        }
+    }
+
+    #[test]
+    fn only_a_packet_that_says_so_is_informed() {
+        for (is_informed, len) in [(false, 0), (true, 3)] {
+            let mut packet = Vec::new();
+            Extras::put(&mut packet, &OutgoingExtras { is_informed, ..OutgoingExtras::default() }, 0);
+            assert_eq!((Extras::of(&packet).is_informed, packet.len()), (is_informed, len));
         }
     }
 

@@ -10,6 +10,7 @@ pub(super) const VERSIONS: u32 = 114;
 pub(super) const CLOCK_MS: u32 = 115;
 pub(super) const UNSYNCED: u32 = 116;
 pub(super) const BROADCAST_SUM: u32 = 117;
+pub(super) const INFORMED: u32 = 118;
 pub(super) const KEEP: u32 = 120;
 
 pub(super) mod versions {

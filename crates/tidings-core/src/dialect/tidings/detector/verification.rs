@@ -128,7 +128,8 @@ impl Detection {
         }
 
         let unaccused = knowledge.members.live_len().saturating_sub(self.doubts.suspects_len());
-        let doubted: Vec<NodeHash> = if self.reach.is_failing() || accused > unaccused {
+        let was_cut_off = self.reach.is_failing() || accused > unaccused;
+        let doubted: Vec<NodeHash> = if was_cut_off {
             alike().map(|(member, _)| member).collect()
         } else if !was_dead && pace.spares_member {
             // A busy member really did answer late, so its refutation casts no doubt on other accusations.
@@ -138,8 +139,11 @@ impl Detection {
         };
 
         self.reach.distrusts_until = until;
-        for member in doubted {
-            self.withhold(config, now, member);
+        for member in &doubted {
+            self.withhold(config, now, *member);
+        }
+        if was_cut_off {
+            self.begin_retrial(now, &doubted);
         }
     }
 }

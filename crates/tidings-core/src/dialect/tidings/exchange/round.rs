@@ -50,6 +50,7 @@ impl Tidings {
         self.replication.begin_round(knowledge, at.now);
         self.detection.one_way.begin_round();
         self.detection.busy.expire(at.now);
+        self.detection.expire_retrial(at.now);
         self.detection.fade_timeouts(knowledge);
         self.broadcast_repair.expire(at.now);
         self.prober(knowledge, at).expire_roles();

@@ -36,11 +36,15 @@ pub(crate) struct FleetArgs {
     /// How long a rack is cut off at the end. It has one node in 25, and at least two.
     #[arg(long, value_name = "TIME", default_value = "20s", value_parser = humantime::parse_duration)]
     cut: Duration,
+
+    /// How many times the rack is cut off.
+    #[arg(long, value_name = "NUMBER", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..))]
+    cuts: u8,
 }
 
 /// Runs every fleet and prints one table. A failed fleet does not stop the others.
 pub(crate) fn run(args: &FleetArgs) -> Result<()> {
-    let FleetArgs { nodes, pause, length, cut, .. } = *args;
+    let FleetArgs { nodes, pause, length, cut, cuts, .. } = *args;
     let most = nodes / 2;
     let replacements = args.replacements.unwrap_or(USUAL_REPLACEMENTS.min(most));
     ensure!(
@@ -55,7 +59,7 @@ pub(crate) fn run(args: &FleetArgs) -> Result<()> {
     let mut failures = Vec::new();
     for &system in &args.systems {
         eprintln!("running {nodes} nodes of {system}");
-        let plan = Plan { system, nodes: nodes.into(), pause, length, replacements: replacements.into(), cut };
+        let plan = Plan { system, nodes: nodes.into(), pause, length, replacements: replacements.into(), cut, cuts };
         match plan.run() {
             Ok(figures) => {
                 warn_if_used_up(system, &figures);

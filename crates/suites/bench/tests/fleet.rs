@@ -18,7 +18,8 @@ fn complaint(command: &mut Command) -> String {
 #[test]
 #[ignore = "needs root and serf"]
 fn every_system_goes_through_all_phases() {
-    let output = fleet(&["--nodes", "6", "--pause", "1s", "--for", "2s", "--cut", "2s"]).output().unwrap();
+    let output =
+        fleet(&["--nodes", "6", "--pause", "1s", "--for", "2s", "--cut", "2s", "--cuts", "2"]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     let table = String::from_utf8(output.stdout).unwrap();
     assert!(table.starts_with("| system | tidings | kinship | serf |"), "{table}");
@@ -26,6 +27,8 @@ fn every_system_goes_through_all_phases() {
     assert!(table.contains(" % | - | - |"), "only tidings shows its key-values: {table}");
     assert!(table.contains("| left, but reported as dead | 0 |"), "{table}");
     assert!(table.contains("| ended, but still listed at the end | 0 | 0 | 0 |"), "{table}");
+    let cuts = table.lines().find(|line| line.starts_with("| all lists are right")).unwrap();
+    assert_eq!(cuts.matches(" s").count(), 6, "two times for each system: {table}");
     let deploy = table.lines().find_map(|line| line.strip_prefix("| deploy, bytes/s a node |")).unwrap();
     assert!(deploy.split_terminator('|').all(|bytes| bytes.trim().parse::<u32>().unwrap() > 0), "{table}");
 }

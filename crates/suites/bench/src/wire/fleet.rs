@@ -49,6 +49,8 @@ pub struct Plan {
     pub replacements: usize,
     /// How long the rack is cut off.
     pub cut: Duration,
+    /// How many times it is; at least once.
+    pub cuts: u8,
 }
 
 impl Contender {

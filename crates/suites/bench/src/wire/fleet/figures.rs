@@ -21,7 +21,7 @@ pub struct Figures {
     pub(super) kill: Loss,
     pub(super) tenth: Loss,
     pub(super) refill: Cost,
-    pub(super) cut: Cut,
+    pub(super) cuts: Vec<Cut>,
     pub(super) mistakes: Mistakes,
 }
 
@@ -138,7 +138,7 @@ impl Figures {
             ("kill", self.kill.cost.load),
             ("tenth", self.tenth.cost.load),
             ("refill", self.refill.load),
-            ("cut", self.cut.cost.load),
+            ("cut", self.cuts.iter().map(|cut| cut.cost.load).fold(0.0, f64::max)),
         ]
     }
 }
@@ -164,7 +164,9 @@ pub fn table(fleets: &[Figures]) -> String {
         row(fleets, "its key-values are there when it joins", |of| of.joins.share_with_keys()),
         row(fleets, "a kill is known, median / last", |of| of.kill.is_known.median_and(100)),
         row(fleets, "the loss of a tenth is known, median / last", |of| of.tenth.is_known.median_and(100)),
-        row(fleets, "all lists are right, after a rack's cut", |of| of.cut.right_after.longest()),
+        row(fleets, "all lists are right, after a rack's cut", |of| {
+            of.cuts.iter().map(|cut| cut.right_after.longest()).collect::<Vec<_>>().join(", ")
+        }),
         row(fleets, "running, but reported as ended", |of| of.mistakes.false_deaths),
         row(fleets, "members hit by that", |of| of.mistakes.members_hit),
         row(fleets, "left, but reported as dead", |of| of.mistakes.leaves_as_deaths),

@@ -19,7 +19,7 @@ pub(super) enum Ending {
 struct Life {
     started: SystemTime,
     ended: Option<(SystemTime, Ending)>,
-    /// When the member was cut off from the others.
+    /// When the member was first cut off from the others.
     cut_off: Option<SystemTime>,
     /// What this member reported about each other one, oldest first.
     sightings: BTreeMap<usize, Vec<Sighting>>,
@@ -44,7 +44,7 @@ impl History {
     }
 
     pub(super) fn cut_off(&mut self, member: usize, at: SystemTime) {
-        self.0[member].cut_off = Some(at);
+        self.0[member].cut_off.get_or_insert(at);
     }
 
     pub(super) fn record(&mut self, observer: usize, sighting: Sighting) {

@@ -66,13 +66,13 @@ pub(in crate::wire) fn run(plan: Plan) -> Result<Figures> {
     let rack = Rack::new()?;
     let refill = fleet.refill(&rack)?;
     thread::sleep(plan.pause);
-    let cut = fleet.cut_off(&rack)?;
+    let cuts = (0..plan.cuts).map(|_| fleet.cut_off(&rack)).collect::<Result<_>>()?;
 
     for line in [fleet.history.describe_ghosts(), fleet.history.describe_false_deaths()].concat() {
         eprintln!("{line}");
     }
     let mistakes = fleet.history.mistakes();
-    Ok(Figures { plan, forming, formed_after, quiet, deploy, joins, kill, tenth, refill, cut, mistakes })
+    Ok(Figures { plan, forming, formed_after, quiet, deploy, joins, kill, tenth, refill, cuts, mistakes })
 }
 
 impl Fleet {

@@ -101,6 +101,18 @@ fn no_table_is_believed_if_the_sample_upholds_the_verdicts() {
     assert_eq!(revivals_by_stale_tables(70..NODES, 20..70, true), 0);
 }
 
+/// Such a rack has too few verdicts to notice that it is cut off, so it does not doubt them.
+#[test]
+fn rack_that_was_starved_during_the_cut_probes_the_members_that_its_peers_list() {
+    let setup = toml::from_str::<Setup>(include_str!("../../scenarios/starved-rack.toml")).expect("a scenario");
+    let times = [1, 2, 3, 4, 5, 6].map(|seed| {
+        let mut setup = setup.clone();
+        setup.scenario.seed = seed;
+        setup.run().expect("a valid scenario").right_after_repair_s.expect("right lists")
+    });
+    assert!(times.iter().sum::<f64>() / 6.0 < 1.2, "{times:?}");
+}
+
 #[test]
 #[ignore = "takes half a minute"]
 fn rack_of_a_large_cluster_returns_soon_even_on_shared_cores() {

@@ -80,7 +80,7 @@ impl Detection {
     }
 
     /// Returns whether a member is dead here, and this node is about to probe it again.
-    fn doubts_verdict(&self, member: NodeHash) -> bool {
+    pub(super) fn doubts_verdict(&self, member: NodeHash) -> bool {
         self.doubts.verdict_at(member).is_some() && self.doubts.suspicion(member).is_some_and(|it| it.is_withheld())
     }
 

@@ -10,10 +10,11 @@ use core::time::Duration;
 use crate::basics::time::Instant;
 use crate::config::{Config, DetectionConfig};
 use crate::dialect::tidings::membership::{HashAndId, is_wanted};
-use crate::dialect::tidings::{news::Change, view::View};
+use crate::dialect::tidings::{MemberRef, news::Change, view::View};
+use crate::exchange::{Priority, Purpose};
 use crate::knowledge::Knowledge;
 use crate::members::Peer;
-use crate::pacer::Carrier;
+use crate::pacer::{Carrier, Dial};
 use crate::suspicion::Account;
 use crate::wire::tidings::NodeHash;
 
@@ -209,6 +210,19 @@ impl Prober<'_> {
                     self.detection.doubts.set(Timer::Verify, hash, now + REVIEW_INTERVAL);
                 }
             }
+        }
+    }
+
+    /// Probes a dead member that a peer lists as live, while other accusations prove false.
+    ///
+    /// A CPU-starved node finds out too slowly that it is cut off, so it returns with verdicts that it does not doubt. The
+    /// peer's sign of life is too old to refute them, and the peer may not meet the member again for many seconds.
+    ///
+    /// Protocol: `verify-again`.
+    pub(crate) fn verify_disputed(&mut self, MemberRef { hash, id }: MemberRef<'_>) {
+        if self.at.now < self.detection.reach.distrusts_until && !self.detection.doubts_verdict(hash) {
+            let dial = Dial::to(id, Purpose::Probe(hash)).with(Priority::Relay);
+            self.knowledge.pacer.want_urgently(self.at.now, dial, &self.knowledge.config);
         }
     }
 

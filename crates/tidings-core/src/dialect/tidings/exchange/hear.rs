@@ -322,6 +322,9 @@ impl Tidings {
             Accuser { id: from.id, strength: None, is_lone: false, port_refuses: from.extras.refusing.contains(hash) };
         let accuser = if reported.accusation == known.accusation { None } else { Some(by) };
         self.prober(knowledge, at).hear_account(MemberRef { hash, id }, reported, Some(from), accuser);
+        if is_outdated && matches!(entry.status, Status::Live { .. }) {
+            self.prober(knowledge, at).verify_disputed(MemberRef { hash, id });
+        }
         if by.port_refuses && incarnation >= known.incarnation {
             self.prober(knowledge, at).hear_of_refusal(MemberRef { hash, id }, entry.status);
         }

@@ -71,7 +71,6 @@ async fn show(
     web: Option<&Web>,
     stop: &mut Stop,
 ) -> Result<Summary, DemoError> {
-    let mut events = nodes.subscribe();
     let mut script = Script::new(args.nodes.into(), args.run_for);
     let mut tally = Tally::new(args.nodes.into());
     let mut output = Output::open(args.plain, heading(args, nodes, web))?;
@@ -84,7 +83,7 @@ async fn show(
             () = stop.asked() => true,
         };
         let view = nodes.view(start.elapsed());
-        for note in noticed(&mut events, view.elapsed) {
+        for note in noticed(nodes.events(), view.elapsed) {
             output.note(note)?;
         }
         for note in Note::of_list(view.elapsed, &servers, &view.servers) {

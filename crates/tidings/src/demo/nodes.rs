@@ -27,6 +27,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct Nodes {
     gossip_interval: Duration,
     watcher: Cluster,
+    events: Subscription,
     servers: Group,
     slots: Vec<Slot>,
     /// The names that node 0 has seen live. Only these members are shown as dead, the others as new.
@@ -51,6 +52,8 @@ impl Nodes {
     pub(crate) async fn start(count: usize, gossip_interval: Duration) -> Result<Nodes, StartError> {
         let any_port = Address::new("127.0.0.1", 0);
         let watcher = start_node(0, 0, &any_port, None, gossip_interval).await?;
+        // Before the others start: on a busy machine, they join before the demo shows anything.
+        let events = watcher.subscribe();
         let mut slots = vec![Slot::new(0, watcher.clone())];
         for index in 1..count {
             let seed = slots[index - 1].address.clone();
@@ -61,7 +64,7 @@ impl Nodes {
         }
 
         let servers = watcher.group(|member| member.get(ROLE_KEY) == Some("web"));
-        Ok(Nodes { gossip_interval, watcher, servers, slots, been_live: BTreeSet::new() })
+        Ok(Nodes { gossip_interval, watcher, events, servers, slots, been_live: BTreeSet::new() })
     }
 
     /// Returns the seed address through which an external node can join.
@@ -69,9 +72,9 @@ impl Nodes {
         self.watcher.id().gossip_advertise_addr().clone()
     }
 
-    /// Subscribes to node 0's events.
-    pub(crate) fn subscribe(&self) -> Subscription {
-        self.watcher.subscribe()
+    /// Returns node 0's events since its start.
+    pub(crate) fn events(&mut self) -> &mut Subscription {
+        &mut self.events
     }
 
     /// Publishes `number` on the node at `index`. Does nothing if that node is down.

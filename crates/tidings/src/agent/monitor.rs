@@ -230,7 +230,7 @@ impl Monitor {
         let entry = entries.get_mut(key).filter(|entry| entry.task.id() == tokio::task::id())?;
 
         entry.health.record(&entry.prepared.check, report.outcome, now);
-        entry.log.note(key, entry.health.status(), self.registrations.get().map(Arc::as_ref), now);
+        entry.log.note(key, entry.health.status(), entry.round, self.registrations.get().map(Arc::as_ref), now);
 
         // An unchanged result causes no gossip, and one that was over a limit gets another try.
         let unpublished = self.registrations.get().and_then(|keys| entry.publish(keys).err());

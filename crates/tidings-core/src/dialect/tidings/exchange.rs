@@ -36,7 +36,7 @@ use super::Tidings;
 use super::membership::Sender;
 use super::membership::sizes::{BRIEF_MESSAGE, ENVELOPE, USUAL_MESSAGE};
 use super::membership::table::Scope;
-use super::news::{Missed, NewsRecipient, Origin, rumours};
+use super::news::{NewsRecipient, Origin, rumours};
 use super::view::View;
 
 /// One in this many messages carries this node's settings, as does every message that introduces it.
@@ -144,7 +144,7 @@ impl Tidings {
         } else if purpose.carries_news() {
             message.more = self.has_more(purpose);
             let max_bytes = room_for_news(&message).saturating_sub(versions.lists.as_ref().map_or(0, Lists::body_len));
-            let reader = NewsRecipient { has_sent: None, may_have_missed: Missed::None, max_bytes, listed_since };
+            let reader = NewsRecipient { has_sent: None, max_bytes, listed_since };
             self.add_news(knowledge, at, reader, &mut message);
         }
 
@@ -158,21 +158,6 @@ impl Tidings {
         self.replication.budget.charge_unrequested(packed.bytes);
         for owner in packed.keys_to_offer {
             self.replication.changes.note(knowledge, at.now, owner, 0);
-        }
-    }
-
-    /// Returns which retired rumours go into the answer to the opening `message`.
-    ///
-    /// Protocol: `kept-news`.
-    fn missed_by(&self, knowledge: &Knowledge, at: Moment, from: Sender<'_>, message: &Message) -> Missed<'static> {
-        if self.membership.agrees(knowledge, at, from, message) {
-            Missed::None
-        } else if self.detection.links.loses_much() || from.extras.busy_for.is_some() || knowledge.pacer.is_busy(at.now)
-        {
-            // Comparisons are rare, or seldom complete.
-            Missed::All
-        } else {
-            Missed::Numbers
         }
     }
 
@@ -281,13 +266,7 @@ impl Tidings {
         if answer.next.is_none() {
             // While many nodes join through this one, it leaves spreading news to the other members.
             let max_bytes = if self.replication.budget.is_crowded() { 0 } else { room_for_news(message) };
-            let may_have_missed = self.missed_by(knowledge, at, from, message);
-            self.add_news(
-                knowledge,
-                at,
-                NewsRecipient { may_have_missed, ..NewsRecipient::of(knowledge, from, message, max_bytes) },
-                &mut answer,
-            );
+            self.add_news(knowledge, at, NewsRecipient::of(knowledge, from, message, max_bytes), &mut answer);
         }
 
         // An opening message may be a second old. If the sender is unreachable, only a reply shows that it is alive
@@ -428,15 +407,12 @@ impl Tidings {
         mut more: Message,
     ) -> Step {
         let differing = self.membership.table.differing(from.scope(), &message.sums);
-        self.show_differing(knowledge, at, from.hash, differing.clone(), &mut more);
-        if from.scope() == Scope::All && !differing.contains(&self.membership.own.bucket()) {
+        let holds_own_writes = from.scope() == Scope::All && !differing.contains(&self.membership.own.bucket());
+        self.show_differing(knowledge, at, from.hash, differing, &mut more);
+        if holds_own_writes {
             knowledge.confirm_own(at, from.id, Complete(knowledge.own.state().max_version()));
         }
-        let reader = NewsRecipient {
-            may_have_missed: Missed::Buckets(&differing),
-            ..NewsRecipient::of(knowledge, from, message, USUAL_MESSAGE)
-        };
-        self.add_news(knowledge, at, reader, &mut more);
+        self.add_news(knowledge, at, NewsRecipient::of(knowledge, from, message, USUAL_MESSAGE), &mut more);
         // If the tables have converged since the opening message, the peer has nothing to reply.
         let reads_on = !more.ranges.is_empty();
         Step::new(more, reads_on)
@@ -545,7 +521,7 @@ impl Tidings {
             let max_transmits = rumours::retransmit_limit(self.membership.table.live());
             // An early verdict has to reach the nodes that wait for it, however many know it already.
             let is_urgent = self.detection.doubts.has_early_verdict();
-            self.news.rumours.count_as_known(at.now, max_transmits, |hash| !is_urgent && view.is_dead(knowledge, hash));
+            self.news.rumours.count_as_known(max_transmits, |hash| !is_urgent && view.is_dead(knowledge, hash));
         }
     }
 }

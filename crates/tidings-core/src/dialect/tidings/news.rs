@@ -61,22 +61,10 @@ pub(super) struct NewsRecipient<'a> {
     /// What the reader has just sent, which is not repeated. `None` if the message opens an exchange: its time in
     /// transit is unknown, so it carries no news that depends on an age.
     pub(super) has_sent: Option<&'a Message>,
-    pub(super) may_have_missed: Missed<'a>,
     /// The size limit of the message.
     pub(super) max_bytes: usize,
     /// Since when this node has surely listed the reading process, if it does.
     pub(super) listed_since: Option<Instant>,
-}
-
-/// The recently retired rumours that a reader may have missed.
-#[derive(Clone, Copy)]
-pub(super) enum Missed<'a> {
-    None,
-    /// Those of the nodes in these buckets of the fingerprint.
-    Buckets(&'a [usize]),
-    /// Those of incarnations and versions. Joins and farewells are long, and a deploy has dozens that the reader knows.
-    Numbers,
-    All,
 }
 
 /// The result of adding news to a message.
@@ -96,16 +84,7 @@ impl<'a> NewsRecipient<'a> {
         max_bytes: usize,
     ) -> NewsRecipient<'a> {
         let listed_since = knowledge.members.get(from.id).and_then(Peer::listed_since);
-        NewsRecipient { has_sent: Some(message), may_have_missed: Missed::None, max_bytes, listed_since }
-    }
-
-    fn may_have_missed(&self, hash: NodeHash, rumour: Rumour) -> bool {
-        match self.may_have_missed {
-            Missed::None => false,
-            Missed::Buckets(buckets) => buckets.contains(&hash.bucket()),
-            Missed::Numbers => rumour.is_entry && !rumour.is_in_full,
-            Missed::All => true,
-        }
+        NewsRecipient { has_sent: Some(message), max_bytes, listed_since }
     }
 }
 
@@ -133,9 +112,9 @@ impl NewsQueue {
         self.waiting.take().map(|(_, priority)| priority)
     }
 
-    /// Adds news to `message`: first the queued rumours, least told first; then recent rumours that the reader may have
-    /// missed; then the suspects without a verdict. Key-values of newcomers take the room that is left, except
-    /// in a surge. Broadcasts have room of their own. Everything that is added counts as told once more.
+    /// Adds news to `message`: first the queued rumours, least told first, and then the suspects without a verdict.
+    /// Key-values of newcomers take the room that is left, except in a surge. Broadcasts have room of their own.
+    /// Everything that is added counts as told once more.
     pub(super) fn fill(
         &mut self,
         view: View<'_>,
@@ -152,8 +131,7 @@ impl NewsQueue {
         let is_surge = self.is_surge(at.now);
         let carries_keys = self.rumours.are_few(is_surge);
         let mut sent_rumours = Vec::new();
-        let missed = self.rumours.recent(at.now).filter(|(hash, rumour)| reader.may_have_missed(*hash, *rumour));
-        for (hash, rumour) in self.rumours.iter().take(MAX_RUMOURS_SCANNED).chain(missed) {
+        for (hash, rumour) in self.rumours.iter().take(MAX_RUMOURS_SCANNED) {
             if packer.room < MIN_ENTRY_LEN {
                 break;
             }
@@ -161,8 +139,7 @@ impl NewsQueue {
             if rumour.is_join() && reader.max_bytes <= BRIEF_MESSAGE {
                 continue;
             }
-            // A recent rumour may be in the queue again, and so come up twice.
-            if sent_rumours.iter().all(|(sent, _)| *sent != hash) && packer.add_rumour(knowledge, hash, rumour) {
+            if packer.add_rumour(knowledge, hash, rumour) {
                 sent_rumours.push((hash, rumour));
             }
             // Joins would otherwise fill every message, and all key-values would need offers.
@@ -190,7 +167,7 @@ impl NewsQueue {
         let max_transmits = rumours::retransmit_limit(view.membership.table.live());
         for (hash, rumour) in sent_rumours {
             let limit = if is_surge && rumour.is_join() { surge::TRANSMITS } else { max_transmits };
-            self.rumours.count(at.now, hash, 1, limit);
+            self.rumours.count(hash, 1, limit);
         }
 
         if reader.max_bytes >= USUAL_MESSAGE

@@ -2,19 +2,15 @@
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
-use core::time::Duration;
 
-use crate::basics::time::Instant;
 use crate::wire::tidings::NodeHash;
 
 /// The most rumours in the queue. When it is full, the most told one is dropped; fingerprint comparison still finds
 /// that change.
 const MAX_RUMOURS: usize = 2_048;
 
-/// How many fully spread rumours are kept, and for how long. A peer whose fingerprint differs has probably missed some
-/// of them.
-const MAX_RECENT: usize = 64;
-const RECENT_TTL: Duration = Duration::from_secs(60);
+/// The most retired rumours that wait for the next wave.
+const MAX_EARLY: usize = 64;
 
 /// With more queued rumours than this, messages have no room for the key-values of all newcomers. In a surge,
 /// rumours wait about twice as long.
@@ -66,8 +62,8 @@ pub(in super::super) struct Rumours {
     order: BTreeSet<(u32, NodeHash)>,
     /// The number of queued rumours with `is_aged`.
     aged: usize,
-    /// The fully spread rumours and when each was retired, latest first.
-    recent: VecDeque<(Instant, NodeHash, Rumour)>,
+    /// The rumours that have retired before this node passed them on, latest first.
+    early: VecDeque<(NodeHash, Rumour)>,
 }
 
 impl Rumours {
@@ -122,60 +118,46 @@ impl Rumours {
         self.order.iter().filter_map(|(_, hash)| Some((*hash, *self.of.get(hash)?)))
     }
 
-    /// Returns the recently retired rumours, latest first.
-    pub(super) fn recent(&self, now: Instant) -> impl Iterator<Item = (NodeHash, Rumour)> {
-        let recent = self.recent.iter().take_while(move |(at, ..)| *at + RECENT_TTL > now);
-        recent.map(|(_, hash, rumour)| (*hash, *rumour))
-    }
-
-    /// Counts `times` more transmissions of a rumour. At `max_transmits`, the rumour leaves the queue, and is kept as
-    /// recent unless it depends on an age.
+    /// Counts `times` more transmissions of a rumour. At `max_transmits`, the rumour *retires*: it leaves the queue.
     ///
     /// Protocol: `news-repeats`.
-    pub(in super::super) fn count(&mut self, now: Instant, hash: NodeHash, times: u32, max_transmits: u32) {
+    pub(in super::super) fn count(&mut self, hash: NodeHash, times: u32, max_transmits: u32) {
         let Some(mut rumour) = self.take(hash) else { return };
         rumour.transmits = rumour.transmits.saturating_add(times);
         if rumour.transmits < max_transmits {
             self.put(hash, rumour);
-        } else if !rumour.is_aged {
-            self.recent.retain(|(_, other, _)| *other != hash);
-            self.recent.truncate(MAX_RECENT - 1);
-            self.recent.push_front((now, hash, rumour));
+        } else if !rumour.is_aged && !rumour.is_passed_on {
+            self.early.retain(|(other, _)| *other != hash);
+            self.early.truncate(MAX_EARLY - 1);
+            self.early.push_front((hash, rumour));
         }
     }
 
     /// Records that this node now passes its news on. Rumours that retired before that return for one more message,
     /// because the next member may lack them, whatever others know.
     pub(super) fn pass_on(&mut self) {
-        let early = self.recent.iter().filter(|(_, hash, rumour)| !rumour.is_passed_on && !self.of.contains_key(hash));
-        let room = MAX_RUMOURS.saturating_sub(self.of.len());
-        let returning: Vec<_> = early.take(room).copied().collect();
-        for (_, hash, rumour) in returning {
-            self.put(hash, rumour);
+        while let Some((hash, rumour)) = self.early.pop_front() {
+            if self.of.len() < MAX_RUMOURS && !self.of.contains_key(&hash) {
+                self.put(hash, rumour);
+            }
         }
-        let recent = self.recent.iter_mut().map(|(.., rumour)| rumour);
-        for rumour in self.of.values_mut().chain(recent) {
+        for rumour in self.of.values_mut() {
             rumour.is_passed_on = true;
         }
     }
 
     /// Counts all rumours as told a few more times, because a peer has the same fingerprint. A fingerprint has no ages,
     /// so among aged rumours it confirms only deaths.
-    pub(in super::super) fn count_as_known(
-        &mut self,
-        now: Instant,
-        max_transmits: u32,
-        is_dead: impl Fn(NodeHash) -> bool,
-    ) {
+    pub(in super::super) fn count_as_known(&mut self, max_transmits: u32, is_dead: impl Fn(NodeHash) -> bool) {
         const TRANSMITS_PER_AGREEMENT: u32 = 3;
         let known = self.of.iter().filter(|(hash, rumour)| !rumour.is_aged || is_dead(**hash));
         for hash in known.map(|(hash, _)| *hash).collect::<Vec<_>>() {
-            self.count(now, hash, TRANSMITS_PER_AGREEMENT, max_transmits);
+            self.count(hash, TRANSMITS_PER_AGREEMENT, max_transmits);
         }
     }
 
     pub(in super::super) fn remove(&mut self, hash: NodeHash) {
-        self.recent.retain(|(_, other, _)| *other != hash);
+        self.early.retain(|(other, _)| *other != hash);
         self.take(hash);
     }
 
@@ -230,18 +212,16 @@ pub(in super::super) fn retransmit_limit(nodes: usize) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::secs;
-    use alloc::vec;
 
     #[test]
     fn least_sent_rumour_goes_first_and_retires_at_limit() {
         let mut rumours = Rumours::default();
         (0..3).for_each(|number| rumours.add(NodeHash(number), Topic::Numbers));
-        rumours.count(secs(1), NodeHash(0), 1, 3);
+        rumours.count(NodeHash(0), 1, 3);
         let order = |rumours: &Rumours| rumours.iter().map(|(hash, _)| hash.0).collect::<Vec<_>>();
         assert_eq!(order(&rumours), [1, 2, 0]);
-        rumours.count(secs(1), NodeHash(0), 1, 3);
-        rumours.count(secs(1), NodeHash(0), 1, 3);
+        rumours.count(NodeHash(0), 1, 3);
+        rumours.count(NodeHash(0), 1, 3);
         assert_eq!(order(&rumours), [1, 2]);
     }
 
@@ -249,7 +229,7 @@ mod tests {
     fn updated_rumour_resets_its_count_and_merges_topics() {
         let mut rumours = Rumours::default();
         rumours.add_farewell(NodeHash(1), 5);
-        rumours.count(secs(1), NodeHash(1), 1, 9);
+        rumours.count(NodeHash(1), 1, 9);
         rumours.add(NodeHash(1), Topic::Member);
         rumours.add_farewell(NodeHash(1), 8);
         let (_, rumour) = rumours.iter().next().unwrap();
@@ -263,12 +243,12 @@ mod tests {
         rumours.add(NodeHash(2), Topic::Silence);
         rumours.add(NodeHash(3), Topic::Silence);
         let is_dead = |hash| hash == NodeHash(3);
-        (0..2).for_each(|_| rumours.count_as_known(secs(1), 7, is_dead));
+        (0..2).for_each(|_| rumours.count_as_known(7, is_dead));
         assert_eq!(rumours.iter().count(), 3);
-        rumours.count_as_known(secs(1), 7, is_dead);
+        rumours.count_as_known(7, is_dead);
         assert_eq!(rumours.iter().map(|(hash, _)| hash.0).collect::<Vec<_>>(), [2], "a suspicion is in no fingerprint");
         assert_eq!(rumours.aged(), 1);
-        rumours.count(secs(1), NodeHash(2), 1, 1);
+        rumours.count(NodeHash(2), 1, 1);
         assert_eq!(rumours.aged(), 0);
     }
 
@@ -278,30 +258,13 @@ mod tests {
         rumours.add_farewell(NodeHash(1), 5);
         rumours.pass_on();
         rumours.add_farewell(NodeHash(2), 5);
-        rumours.count_as_known(secs(1), 3, |_| false);
+        rumours.count_as_known(3, |_| false);
         assert_eq!(rumours.iter().count(), 0);
         rumours.pass_on();
         assert_eq!(rumours.iter().map(|(hash, _)| hash.0).collect::<Vec<_>>(), [2]);
-        rumours.count(secs(1), NodeHash(2), 1, 3);
+        rumours.count(NodeHash(2), 1, 3);
         rumours.pass_on();
         assert_eq!(rumours.iter().count(), 0);
-    }
-
-    #[test]
-    fn retired_rumours_are_kept_for_one_minute() {
-        let mut rumours = Rumours::default();
-        rumours.add_farewell(NodeHash(1), 5);
-        rumours.add(NodeHash(2), Topic::Silence);
-        (1..=2).for_each(|number| rumours.count(secs(9), NodeHash(number), 1, 1));
-        rumours.add_farewell(NodeHash(1), 6);
-        rumours.count(secs(10), NodeHash(1), 1, 1);
-        let recent =
-            |now| rumours.recent(secs(now)).map(|(hash, rumour)| (hash.0, rumour.farewell_from)).collect::<Vec<_>>();
-        assert_eq!(
-            (recent(69), recent(70)),
-            (vec![(1, Some(6))], vec![]),
-            "once for each node; an age would be too old"
-        );
     }
 
     #[test]

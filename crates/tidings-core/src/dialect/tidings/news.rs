@@ -4,7 +4,7 @@ mod change;
 pub(super) mod rumours;
 pub(super) mod surge;
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::basics::compact;
@@ -124,7 +124,9 @@ impl NewsQueue {
         message: &mut Message,
     ) -> PackedNews {
         let room = reader.max_bytes.saturating_sub(ENVELOPE + knowledge.config.cluster_id.len() + taken(message));
-        let heard = reader.has_sent.map(|sent| RecipientKnows::of(view, knowledge, sent));
+        let heard = reader
+            .has_sent
+            .map(|sent| compact::collect(sent.rumours.iter().map(|entry| (subject_of(knowledge, entry), entry))));
         let mut packer =
             Packer { view, at, message, heard, room, keys_len: 0, named: Vec::new(), newcomers: Vec::new() };
 
@@ -192,42 +194,13 @@ fn taken(message: &Message) -> usize {
     entries_len + 4 * message.sums.len() + 8 * message.wants.len() + ranges_len + keys_len
 }
 
-/// What a reader's last message shows that it knows.
-struct RecipientKnows<'a> {
-    entries: BTreeMap<NodeHash, &'a Entry>,
-    farewells: BTreeSet<NodeHash>,
-    has_same_fingerprint: bool,
-}
-
-impl<'a> RecipientKnows<'a> {
-    fn of(view: View<'_>, knowledge: &Knowledge, message: &'a Message) -> RecipientKnows<'a> {
-        let farewells = message.delta.node_deltas.iter().filter(|delta| delta.has_farewell());
-        RecipientKnows {
-            entries: compact::collect(message.rumours.iter().map(|entry| (subject_of(knowledge, entry), entry))),
-            farewells: compact::collect(farewells.map(|delta| knowledge.hash_of(&delta.node_id))),
-            has_same_fingerprint: message.fingerprint == view.membership.table.fingerprint(),
-        }
-    }
-
-    /// Returns whether the rumour is only of a join or a farewell, and the reader has shown that it knows of that.
-    ///
-    /// Protocol: `skip-known-news`.
-    fn knows(&self, hash: NodeHash, rumour: Rumour) -> bool {
-        if rumour.is_entry {
-            rumour.is_join() && self.has_same_fingerprint
-        } else {
-            self.has_same_fingerprint || self.farewells.contains(&hash)
-        }
-    }
-}
-
 /// Fills one message with news, within one budget.
 struct Packer<'a> {
     view: View<'a>,
     at: Moment,
     message: &'a mut Message,
-    /// See [`NewsRecipient::has_sent`].
-    heard: Option<RecipientKnows<'a>>,
+    /// The entries in [`NewsRecipient::has_sent`].
+    heard: Option<BTreeMap<NodeHash, &'a Entry>>,
     /// The bytes that are left.
     room: usize,
     /// The bytes of the key-values added so far.
@@ -243,14 +216,6 @@ impl Packer<'_> {
     ///
     /// Protocol: `no-opening-accusation`.
     fn add_rumour(&mut self, knowledge: &mut Knowledge, hash: NodeHash, rumour: Rumour) -> bool {
-        // A report of a leave changes no fingerprint, so an equal one does not show that the reader has it.
-        let is_only_reported = |peer: &Peer| !peer.is_leaving() && peer.leave_report(&knowledge.config).is_some();
-        if self.heard.as_ref().is_some_and(|heard| heard.knows(hash, rumour))
-            && !self.view.membership.peer(knowledge, hash).is_some_and(is_only_reported)
-        {
-            return true;
-        }
-
         let mut is_sent = false;
         if rumour.is_entry && (self.heard.is_some() || !rumour.is_aged) {
             let entry = self.new_entry(knowledge, hash, rumour.is_in_full);
@@ -327,7 +292,7 @@ impl Packer<'_> {
     }
 
     fn reader_has_sent(&self, hash: NodeHash, entry: &Entry) -> bool {
-        let theirs = self.heard.as_ref().and_then(|heard| heard.entries.get(&hash));
+        let theirs = self.heard.as_ref().and_then(|heard| heard.get(&hash));
         theirs.is_some_and(|theirs| says_the_same(theirs, entry))
     }
 

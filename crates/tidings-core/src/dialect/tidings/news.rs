@@ -131,7 +131,6 @@ impl NewsQueue {
             Packer { view, at, message, heard, room, keys_len: 0, named: Vec::new(), newcomers: Vec::new() };
 
         let is_surge = self.is_surge(at.now);
-        let carries_keys = self.rumours.are_few(is_surge);
         let mut sent_rumours = Vec::new();
         for (hash, rumour) in self.rumours.iter().take(MAX_RUMOURS_SCANNED) {
             if packer.room < MIN_ENTRY_LEN {
@@ -145,7 +144,7 @@ impl NewsQueue {
                 sent_rumours.push((hash, rumour));
             }
             // Joins would otherwise fill every message, and all key-values would need offers.
-            if is_surge && carries_keys && packer.newcomers.last() == Some(&hash) {
+            if is_surge && packer.newcomers.last() == Some(&hash) {
                 if packer.add_keys(knowledge, hash) {
                     packer.newcomers.pop();
                 }
@@ -159,8 +158,7 @@ impl NewsQueue {
 
         let mut keys_to_offer = Vec::new();
         for hash in core::mem::take(&mut packer.newcomers) {
-            let is_carried = carries_keys && packer.add_keys(knowledge, hash);
-            if !is_carried && self.rumours.stop_carrying_keys(hash) {
+            if !packer.add_keys(knowledge, hash) && self.rumours.stop_carrying_keys(hash) {
                 keys_to_offer.push(hash);
             }
         }

@@ -329,10 +329,9 @@ impl Tidings {
             self.replication.changes.note(knowledge, at.now, owner, from.min(version));
         } else if knowledge.catch_up.is_synced() {
             // What a joining node fetches is news to nobody else. A synced one passes an owner's first key-values on.
-            let is_surge = self.news.is_surge(at.now);
-            let go_with_join = self.news.rumours.carry_keys(owner, is_surge);
+            let go_with_join = self.news.rumours.carry_keys(owner);
             // In a surge, comparisons often overtake the news, which then brings them to the other members.
-            let have_overtaken = is_surge && asked == Asked::All;
+            let have_overtaken = self.news.is_surge(at.now) && asked == Asked::All;
             if !go_with_join && !have_overtaken {
                 self.replication.changes.note(knowledge, at.now, owner, 0);
             }

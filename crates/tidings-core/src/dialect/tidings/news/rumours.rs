@@ -12,10 +12,6 @@ const MAX_RUMOURS: usize = 2_048;
 /// The most retired rumours that wait for the next wave.
 const MAX_EARLY: usize = 64;
 
-/// With more queued rumours than this, messages have no room for the key-values of all newcomers. In a surge,
-/// rumours wait about twice as long.
-const MAX_RUMOURS_WITH_KEYS: usize = 8;
-
 /// What is new in a node's entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Topic {
@@ -171,21 +167,13 @@ impl Rumours {
         self.of.values().any(|rumour| rumour.is_in_full)
     }
 
-    /// Returns whether there is so little news that joins carry their members' short key-values.
-    ///
-    /// Protocol: `members-before-keys`.
-    pub(super) fn are_few(&self, is_surge: bool) -> bool {
-        self.of.len() <= if is_surge { 2 * MAX_RUMOURS_WITH_KEYS } else { MAX_RUMOURS_WITH_KEYS }
-    }
-
     /// Leaves a member's first key-values to the news of its join, if that has yet to be passed on. Returns whether it
     /// did.
     ///
     /// Protocol: `keys-with-join`.
-    pub(in super::super) fn carry_keys(&mut self, hash: NodeHash, is_surge: bool) -> bool {
-        let are_few = self.are_few(is_surge);
+    pub(in super::super) fn carry_keys(&mut self, hash: NodeHash) -> bool {
         let Some(rumour) = self.of.get_mut(&hash) else { return false };
-        rumour.carries_keys = are_few && rumour.is_join() && !rumour.is_passed_on;
+        rumour.carries_keys = rumour.is_join() && !rumour.is_passed_on;
         rumour.carries_keys
     }
 

@@ -466,12 +466,8 @@ impl Tidings {
         let last_counter = self.membership.last_counter(knowledge, from.hash, message.run);
         let is_overtaken = message.kind == Kind::Open && last_counter.is_some_and(|last| message.counter <= last);
 
-        let was_alone = self.membership.table.live() == 1;
         self.hear_sender(knowledge, at, from, message);
         self.follow(knowledge, at);
-        if was_alone && from.is_dialler && message.cursor.is_none() {
-            self.join_through(knowledge, at, from);
-        }
         self.hear_fingerprint(knowledge, at, from, message);
 
         let asked = if message.next.is_some() { Asked::All } else { asked };

@@ -291,17 +291,6 @@ impl Tidings {
         }
     }
 
-    /// Fetches the table from a member that has found this node alone, as peers find a seed that has restarted. A node
-    /// offers no writes until it has the table, and its next round may be seconds away.
-    ///
-    /// Protocol: `join-through-caller`.
-    pub(super) fn join_through(&self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>) {
-        let may_dial = knowledge.members.get(from.id).is_some_and(|peer| is_wanted(&knowledge.config, from.id, peer));
-        if may_dial && !self.membership.has_joined() {
-            knowledge.pacer.want(at.now, Dial::to(from.id, Purpose::Round(from.hash)));
-        }
-    }
-
     /// Adds a table piece for a joining node to `message`. If this round's budget is used up, refers the node
     /// to other members instead.
     ///

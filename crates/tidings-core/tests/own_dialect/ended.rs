@@ -76,14 +76,6 @@ fn dead(id: &NodeId) -> Entry {
 }
 
 #[test]
-fn member_that_left_causes_no_question() {
-    let mut world = World::new(in_ring_order(3));
-    world.peers[0].farewell = Some(world.peers[0].farewell());
-    assert_eq!(questions_within(&mut world, 2 * MINUTE), 0);
-    assert_eq!(world.node.left_nodes().len(), 1);
-}
-
-#[test]
 fn death_causes_one_question_to_each_member_of_a_small_cluster() {
     let mut world = World::new(in_ring_order(5));
     kill_last(&mut world);

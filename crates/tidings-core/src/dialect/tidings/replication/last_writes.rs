@@ -1,8 +1,7 @@
 //! Compares the copies of ended members, which the fingerprint no longer covers.
 //!
-//! A copy that may lack its owner's last writes gets a number, and a new one whenever it changes. This node shows each
-//! number once to each live member. Whichever of the two is behind then pulls the rest in a transfer. A copy that ends
-//! with its owner's farewell lacks nothing, so members that leave cost no bytes.
+//! Each copy gets a number, and a new one whenever it changes. This node shows each number once to each live member.
+//! Whichever of the two is behind then pulls the rest in a transfer.
 //!
 //! Protocol: `last-writes`.
 
@@ -19,7 +18,6 @@ use crate::exchange::Purpose;
 use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::pacer::Dial;
-use crate::state::LEFT_KEY;
 use crate::wire::tidings::{Ended, Entry, Message, Named, NodeHash, Status, Versions};
 
 use super::SeenIn;
@@ -68,10 +66,8 @@ pub(in super::super) struct RoundRobin {
 }
 
 impl LastWrites {
-    /// Numbers the copy of an ended member once it has left the fingerprint, and again when it changes. A copy that is
-    /// complete up to its farewell gets no number, unless the farewell came late. A member that returns loses its number.
-    ///
-    /// Protocol: `final-copy`.
+    /// Numbers the copy of an ended member once it has left the fingerprint, and again when it changes. A member that
+    /// returns loses its number.
     pub(in super::super) fn follow(&mut self, hash: NodeHash, peer: &Peer, is_in_fingerprint: bool) {
         if !peer.has_ended() {
             // A member that returns after so long was cut off, along with whatever its side has heard.
@@ -89,17 +85,10 @@ impl LastWrites {
         }
 
         // What this node gets late, others may lack too.
-        let is_late = before.is_some() && !peer.is_fetched();
-        if is_late {
+        if before.is_some() && !peer.is_fetched() {
             self.hurry();
         }
-
-        let is_final = peer.state.get_versioned(LEFT_KEY).is_some_and(|farewell| farewell.version <= version);
-        if is_final && !is_late {
-            self.remove(hash);
-        } else {
-            self.renumber(hash, version);
-        }
+        self.renumber(hash, version);
     }
 
     /// Drops all that is recorded of a member.

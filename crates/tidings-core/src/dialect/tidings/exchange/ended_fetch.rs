@@ -108,8 +108,6 @@ impl Tidings {
     }
 
     /// Returns a page of ended members from `cursor` on, within this round's budget for tables.
-    ///
-    /// Protocol: `page-with-suspect`.
     pub(in super::super) fn serve_page(
         &mut self,
         knowledge: &mut Knowledge,
@@ -128,7 +126,7 @@ impl Tidings {
         let mut len = 0;
         for (examined, (hash, id)) in self.membership.table.rows_from(cursor).enumerate() {
             if examined == MAX_SCANNED || hash > last || page.entries.len() == Ended::MAX_ITEMS {
-                page.cursor.get_or_insert(hash);
+                page.cursor = Some(hash);
                 break;
             }
             knowledge.stats.work.visit(1);
@@ -138,10 +136,6 @@ impl Tidings {
                 continue;
             }
 
-            // The newcomer may have its table from a member that had the verdict already, so it has to ask again after the verdict.
-            if peer.shown() == Liveness::Suspect {
-                page.cursor.get_or_insert(hash);
-            }
             if peer.gone_for(at.now) > within {
                 continue;
             }
@@ -149,7 +143,7 @@ impl Tidings {
             let Some(entry) = self.ended_entry(knowledge, at, hash) else { continue };
             let entry = Entry { node: Named::Id(id.clone()), ..entry };
             if len + entry_len(&entry) > room {
-                page.cursor.get_or_insert(hash);
+                page.cursor = Some(hash);
                 break;
             }
             len += entry_len(&entry);

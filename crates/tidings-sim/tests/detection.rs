@@ -5,6 +5,7 @@ mod dialect;
 mod isolation;
 mod lasting;
 mod load;
+mod mass_failures;
 mod one_way;
 mod presets;
 mod recovery;

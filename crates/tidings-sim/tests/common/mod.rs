@@ -211,8 +211,9 @@ pub(crate) fn run_formed(rest: &str) -> Report {
 
 /// Returns the setup that [`run_formed`] runs.
 pub(crate) fn formed(rest: &str) -> Setup {
-    let common = "formed = true\nprotocol.dialect = 'tidings'\nlink.latency = '200us..2ms'\nworkload.keys = 0";
-    toml::from_str(&format!("{common}\nhosts.key = true\n{rest}")).expect("a scenario")
+    let common = "formed = true\nprotocol.dialect = 'tidings'\nlink.latency = '200us..2ms'";
+    let keys = if rest.contains("workload.keys") { "" } else { "workload.keys = 0" };
+    toml::from_str(&format!("{common}\n{keys}\nhosts.key = true\n{rest}")).expect("a scenario")
 }
 
 /// Starts nodes with a key on realistic hosts. The first one is the seed.
@@ -230,4 +231,13 @@ pub(crate) fn realistic_cluster_in(mut world: World, nodes: usize) -> World {
         world.add(config).expect("a valid config");
     }
     world
+}
+
+/// Returns the mean of a figure over some seeds of the scenario that [`run_formed`] would run, without its checks.
+pub(crate) fn mean_of(seeds: Range<u64>, rest: &str, figure: impl Fn(Report) -> f64) -> f64 {
+    let count = seeds.end - seeds.start;
+    let run = |seed| formed(&format!("seed = {seed}\nchecks = 'off'\n{rest}")).run().expect("a valid scenario");
+    let mean = seeds.map(run).map(figure).sum::<f64>() / count as f64;
+    println!("a mean of {mean}");
+    mean
 }

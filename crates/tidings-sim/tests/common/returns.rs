@@ -13,7 +13,11 @@ pub(crate) const RACK: [usize; 4] = [1, 2, 3, 4];
 pub(crate) const CUT: Duration = Duration::from_secs(30);
 
 pub(crate) fn settled() -> World {
-    let mut world = realistic_cluster_in(World::new(1, with_latency("200us..2ms")), NODES);
+    settled_from(1)
+}
+
+pub(crate) fn settled_from(seed: u64) -> World {
+    let mut world = realistic_cluster_in(World::new(seed, with_latency("200us..2ms")), NODES);
     world.run_until(secs(25));
     world
 }

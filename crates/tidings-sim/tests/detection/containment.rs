@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tidings_sim::{LinkConfig, Setup, World};
 
+use crate::common::returns::informed;
 use crate::common::{live, realistic_cluster, run_formed, secs};
 
 #[test]
@@ -16,7 +17,8 @@ fn returning_rack_causes_few_suspicions_and_catches_up_soon() {
     assert!(report.rounds_to_heal.is_some_and(|rounds| rounds <= 5.0), "{:?}", report.rounds_to_heal);
 }
 
-/// Busy members can verify few of their verdicts. Without `tell-accusers`, over 5 % of these verdicts still stand.
+/// Busy members can verify few of their verdicts, and older versions cannot serve in a retrial. Without
+/// `tell-accusers`, over 5 % of these verdicts still stand.
 #[test]
 #[ignore = "takes a quarter of a minute"]
 fn busy_rack_shares_the_results_of_its_probes() {
@@ -27,6 +29,7 @@ fn busy_rack_shares_the_results_of_its_probes() {
     let (mut verdicts, mut standing) = (0, 0);
     for seed in 0..3 {
         let mut world = realistic_cluster(seed, NODES);
+        (0..NODES).for_each(|index| world.add_to_packets(index, informed(false)));
         world.run_until(secs(20));
         world.network().separate(&rack, 1);
         world.run_until(secs(40));
@@ -40,6 +43,15 @@ fn busy_rack_shares_the_results_of_its_probes() {
         standing += missing(&world);
     }
     assert!(standing < verdicts / 50, "{standing} of {verdicts} verdicts still stand");
+}
+
+/// Without `reach-sample`, they would have to check hundreds of members one by one.
+#[test]
+fn few_that_are_cut_off_from_400_report_isolation_within_12_s() {
+    let report = run_formed(
+        "nodes = 400\nfor = '34s'\nchecks = 'off'\nfault = [{ kind = 'partition', at = '22s', who = '4', for = '12s' }]",
+    );
+    assert_eq!(report.isolated, 4);
 }
 
 #[test]

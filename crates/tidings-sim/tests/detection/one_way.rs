@@ -193,3 +193,24 @@ fn a_node_that_can_dial_nobody_tries_in_every_round() {
         assert!(opened(&world) > before, "in second {second}");
     }
 }
+
+const MOSTLY_HIDDEN: &str = "nodes = 12\nfor = '60s'\nhosts.reuse_connections = true
+    fault = [{ kind = 'undialable', at = '25s', who = [4, 5, 6, 7, 8, 9, 10, 11] },
+             { kind = 'crash', power = true, at = '45s', who = [2] }]";
+
+/// Without `name-suspects`, the last of them needs 6 s.
+#[test]
+fn undiallable_members_learn_of_a_death_as_soon_as_others() {
+    let slowest = mean_of(0..12, MOSTLY_HIDDEN, |report| {
+        assert_eq!(report.detection_s.count, 11);
+        report.detection_s.max
+    });
+    assert!(slowest < 5.3, "{slowest}");
+}
+
+/// Without `ask-for-reply`, their cases last longer, and the peak is 2.3 kB a second.
+#[test]
+fn members_that_become_undiallable_cause_few_probes() {
+    let peak = mean_of(0..12, MOSTLY_HIDDEN, |report| report.peak_bytes_per_node_per_s);
+    assert!(peak < 2_000.0, "{peak}");
+}

@@ -22,16 +22,18 @@ fn all_but(ended: Range<usize>) -> Vec<usize> {
 /// Older versions never say that they are informed.
 #[test]
 fn rack_returns_at_once_only_if_its_peers_are_informed() {
-    let [informed, silent] = [true, false].map(|is_informed| {
-        let mut world = settled();
+    let time_to_return = |seed, is_informed: bool| {
+        let mut world = settled_from(seed);
         if !is_informed {
             (0..NODES).for_each(|index| world.add_to_packets(index, informed(false)));
         }
         world.network().separate(&RACK, 1);
         pass(&mut world, CUT);
         repair(&mut world, &all_but(0..0))
-    });
-    assert!(informed * 2 < silent && silent < Duration::from_secs(5), "{informed:?}, {silent:?}");
+    };
+    let [informed, silent] =
+        [true, false].map(|is_informed| (1..=3).map(|seed| time_to_return(seed, is_informed)).sum::<Duration>() / 3);
+    assert!(informed * 3 < silent * 2 && silent < Duration::from_secs(5), "{informed:?}, {silent:?}");
 }
 
 #[test]

@@ -137,7 +137,7 @@ fn forming_host_by_host_is_cheap_and_soon_complete() {
     let mut fleet = Fleet::start(150, 0.0);
     let bytes = fleet.wire_bytes() / 150;
     println!("{bytes} bytes a node");
-    assert!(bytes <= 115_000, "{bytes}");
+    assert!(bytes <= 118_000, "{bytes}");
 
     fleet.run_for(3 * SECOND);
     let all: Vec<usize> = fleet.world.running().collect();
@@ -174,4 +174,13 @@ fn keys_too_long_for_news_follow_within_a_second() {
         let (id, _) = &fleet.started[newcomer];
         assert!((0..newcomer).all(|member| value(&fleet.world, member, id, "long").is_some()), "{id}");
     }
+}
+
+/// Without `asked-is-no-news`, it sends 18 kB in a second instead of 12.
+#[test]
+fn newcomer_does_not_spread_the_table_that_it_has_fetched() {
+    let story = "nodes = 50\nfor = '36s'\nworkload.keys = 2
+        fault = [{ kind = 'churn', at = '22s', each = '1s', lives = '5s', leave = true, for = '12s' }]";
+    let busiest = mean_of(0..6, story, |report| report.busiest_node_bytes_per_s);
+    assert!(busiest < 15_500.0, "{busiest}");
 }

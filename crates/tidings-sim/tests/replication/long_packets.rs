@@ -103,3 +103,20 @@ fn members_writes_spread_when_its_long_packets_are_dropped() {
         time_until(&mut world, Duration::from_secs(90), |world| wrong_values(world, &[0, 1, 2, 3, 4, 5]).is_none());
     assert!(took.is_some(), "key-values are still missing");
 }
+
+/// Without `stuck-farewell`, the node waits until it happens to call the member.
+#[test]
+fn member_whose_farewell_is_stuck_behind_a_long_value_is_not_listed_for_long() {
+    let mut world = cluster_of(40);
+    world.run_until(secs(30));
+    world.network().set_longest_packet(4, Some(LONGEST));
+    let times = [10, 11, 12, 13, 14, 15].map(|leaver| {
+        set(&mut world, leaver, "long", &"v".repeat(5_000));
+        pass(&mut world, Duration::from_secs(1));
+        world.leave(leaver);
+        pass(&mut world, Duration::from_secs(1));
+        world.power_off(leaver);
+        time_until(&mut world, Duration::from_secs(120), |world| !live(world, 4).contains(&id(leaver, 1)))
+    });
+    assert!(times.iter().all(|took| took.is_some_and(|took| took < Duration::from_secs(10))), "{times:?}");
+}

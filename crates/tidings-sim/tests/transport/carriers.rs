@@ -106,3 +106,27 @@ fn heavy_loss_without_udp_causes_no_accusations() {
     let suspicions = events.iter().filter(|(_, event)| matches!(event.kind, EventKind::NodeSuspected { .. }));
     assert_eq!(suspicions.count(), 0);
 }
+
+/// Without the exception in `seed-over-tcp`, each node would connect once a minute.
+#[test]
+fn quiet_nodes_dial_their_seeds_without_connections() {
+    let per_s = mean_of(0..2, "nodes = 5\nseeds = 3\nfor = '600s'", |report| {
+        report.hosts.expect("realistic hosts").whole.expect("a period").connections_per_s
+    });
+    assert!(per_s < 0.012, "{per_s}");
+}
+
+/// Without `probe-fallback`, each probe would open a connection of its own: 37 for each host, instead of 20.
+#[test]
+fn vanished_host_draws_few_connections() {
+    let mut opened = 0;
+    for seed in 0..10 {
+        let mut world = realistic_cluster(seed, 5);
+        world.run_until(secs(30));
+        world.power_off(4);
+        let before = total(&world, |stats| stats.connections_opened);
+        world.run_until(secs(35));
+        opened += total(&world, |stats| stats.connections_opened) - before;
+    }
+    assert!(opened < 280, "{opened}");
+}

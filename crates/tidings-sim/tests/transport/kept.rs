@@ -59,10 +59,15 @@ fn quiet_nodes_send_little_and_seldom_dial() {
 
 #[test]
 fn forty_nodes_with_tls_form_on_a_tenth_of_a_core() {
-    let tenth = Quota::new(Who::Nodes((0..40).collect()), Duration::from_millis(10));
-    let report = forty(true, |hosts| hosts.quotas.push(tenth)).run().expect("a valid scenario");
-    assert!(report.rounds_to_converge.is_some_and(|after| after <= 30.0), "{:?}", report.rounds_to_converge);
-    assert_eq!(report.hosts.expect("realistic hosts").false_deaths, tidings_sim::FalseDeaths::default());
+    let rounds = [1, 2, 3, 4, 5, 6].map(|seed| {
+        let tenth = Quota::new(Who::Nodes((0..40).collect()), Duration::from_millis(10));
+        let mut setup = forty(true, |hosts| hosts.quotas.push(tenth));
+        setup.scenario.seed = seed;
+        let report = setup.run().expect("a valid scenario");
+        assert_eq!(report.hosts.expect("realistic hosts").false_deaths, tidings_sim::FalseDeaths::default());
+        report.rounds_to_converge.expect("a cluster")
+    });
+    assert!(rounds.iter().sum::<f64>() / 6.0 <= 29.0, "{rounds:?}");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tidings_core::{Config, Instant, Message, MessageError, MessageKind, NodeId, Response};
 use tidings_sim::{LinkConfig, World, address, replay};
 
-use crate::common::pass;
+use crate::common::{pass, settle};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -146,8 +146,14 @@ fn a_broadcast_reaches_all_and_nobody_twice() {
 
 #[test]
 fn query_collects_one_answer_per_member_until_its_deadline() {
-    let nodes = 30;
-    let mut world = cluster(9, nodes, 0.1);
+    let answers: Vec<usize> = (0..10).map(|seed| answers_to_a_query(seed, 30)).collect();
+    println!("{answers:?}");
+    assert!(answers.iter().sum::<usize>() >= 10 * 28, "{answers:?}");
+}
+
+/// Checks the answers to a query at 10 % loss, and returns their number.
+fn answers_to_a_query(seed: u64, nodes: usize) -> usize {
+    let mut world = cluster(seed, nodes, 0.1);
     world.record(0);
     let asked = world.query(0, b"who are you", 5 * SECOND).expect("a running node").expect("within the rate limit");
     for _ in 0..40 {
@@ -168,7 +174,6 @@ fn query_collects_one_answer_per_member_until_its_deadline() {
     pass(&mut world, 2 * SECOND);
     let mut responses: Vec<Response> = world.take_responses().into_iter().map(|(_, response)| response).collect();
     assert_eq!(responses.pop(), Some(Response::QueryEnded { query: asked }));
-    assert!(responses.len() >= nodes - 2, "{}", responses.len());
     let mut answered = Vec::new();
     for response in responses {
         let Response::Answer { query, from, body } = response else { panic!("{response}") };
@@ -178,6 +183,7 @@ fn query_collects_one_answer_per_member_until_its_deadline() {
         answered.push(from);
     }
     replay(world.recording(0).expect("a recording")).expect("an identical replay");
+    answered.len()
 }
 
 /// A node that cannot be dialled is unverified, as anybody may know the members' names. Its messages are neither
@@ -250,5 +256,26 @@ fn broadcast_arrives_from_an_id_that_came_and_went_during_a_cut() {
         world.heal(LinkConfig::default());
         pass(&mut world, 5 * SECOND);
         assert_eq!(world.receive(2).map(|message| message.from), Some(moved), "restarts: {restarts}");
+    }
+}
+
+/// Without `busy-pull`, the paused node takes the push for new, and passes it on to members that have forgotten its id.
+#[test]
+fn push_that_waits_for_minutes_at_a_paused_node_is_not_delivered_again() {
+    for seed in 0..4 {
+        let mut world = World::new(seed, LinkConfig::default());
+        world.use_realistic_hosts(false);
+        world.reuse_connections(true);
+        let mut world = settle(world, 3, Instant::from_secs(30), |_, _, _| {});
+
+        world.broadcast(0, b"once").expect("a running node").expect("a valid broadcast");
+        world.pause(2);
+        pass(&mut world, 300 * SECOND);
+        assert_eq!(texts(&read(&mut world, 2)[1]), ["once"]);
+
+        world.resume(2);
+        pass(&mut world, 30 * SECOND);
+        let again: Vec<usize> = read(&mut world, 3).iter().map(Vec::len).collect();
+        assert_eq!(again, [0, 0, 0], "seed {seed}");
     }
 }

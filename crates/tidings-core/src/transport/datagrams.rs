@@ -21,7 +21,7 @@ use crate::pacer::Carrier;
 use crate::wire::datagram::{Addressee, Body, HEADER, TOKEN, encode};
 use crate::wire::tidings::{CLOCK_LEN, NodeHash, Origin, with_clock};
 use parts::Parts;
-use proof::{MAX_ERROR, Proofs};
+use proof::Proofs;
 use questions::Questions;
 pub(crate) use unheard::Miss;
 use unheard::Unheard;
@@ -389,13 +389,7 @@ impl Datagrams {
     /// there is one, and otherwise by an earlier token.
     ///
     /// Protocol: `token-clock`.
-    pub(crate) fn age(
-        &mut self,
-        now: Instant,
-        from: SocketAddr,
-        origin: Origin,
-        token: Option<u64>,
-    ) -> Option<Duration> {
+    pub(crate) fn age(&self, now: Instant, from: SocketAddr, origin: Origin, token: Option<u64>) -> Option<Duration> {
         let Some(token) = token else { return self.proofs.age(now, from, origin.run, origin.clock_ms?) };
         Some(now.saturating_duration_since(self.proofs.issued_at(now, from.ip(), token)?))
     }
@@ -405,7 +399,6 @@ impl Datagrams {
     pub(crate) fn prove_address(&mut self, now: Instant, from: SocketAddr, origin: Origin, token: u64) {
         if let Some((issued_at, clock_ms)) = self.proofs.issued_at(now, from.ip(), token).zip(origin.clock_ms) {
             self.proofs.note(from, origin.run, clock_ms, issued_at);
-            self.proofs.age(now, from, origin.run, clock_ms);
         }
     }
 
@@ -423,7 +416,7 @@ impl Datagrams {
 
     /// Returns whether this node would remember a question of this [`age`](Datagrams::age), had it accepted it.
     pub(crate) fn would_remember(&self, now: Instant, age: Duration) -> bool {
-        self.questions.are_complete_since(now - age - MAX_ERROR)
+        self.questions.are_complete_since(now - age)
     }
 
     /// Sends the sender a token, which it must return to prove its address.

@@ -18,12 +18,6 @@ const ISSUE_TIME_MASK: u64 = 0xffff;
 /// How far a sender's clock may gain on this node's before the two are compared again. It is added to every age.
 const MAX_DRIFT: Duration = Duration::from_millis(250);
 
-/// The most that is taken off an age as an error of the reading.
-pub(super) const MAX_ERROR: Duration = Duration::from_secs(5);
-
-/// Nothing is taken off the age of a question that took this much longer than the quickest.
-const MAX_DELAY: Duration = Duration::from_secs(10);
-
 /// The maximum number of proved addresses remembered. Beyond it, all must be proved again.
 const MAX_ADDRESSES: usize = 1 << 14;
 
@@ -42,9 +36,6 @@ struct Reading {
     run: Run,
     clock_ms: u32,
     at: Instant,
-    /// The least age that any question has had by this reading. The token may have waited for a starved process, so
-    /// that much is an error of the reading, and not time in transit.
-    least_age: Duration,
 }
 
 impl Proofs {
@@ -75,27 +66,19 @@ impl Proofs {
         if self.proved.len() >= MAX_ADDRESSES {
             self.proved.clear();
         }
-        self.proved.insert(from, Reading { run, clock_ms, at, least_age: MAX_ERROR });
+        self.proved.insert(from, Reading { run, clock_ms, at });
     }
 
-    /// Returns the age of a question that the process `run` at `from` sent when its clock showed `clock_ms`: how much
-    /// longer it took than the quickest one, or all its time if that delay exceeds `MAX_DELAY`, plus `MAX_DRIFT`. Notes
-    /// a new quickest one. Returns `None` if the process has not returned a token from there, or its clock has since
-    /// run ahead or gone back.
-    ///
-    /// Protocol: `fastest-question`.
-    pub(super) fn age(&mut self, now: Instant, from: SocketAddr, run: Run, clock_ms: u32) -> Option<Duration> {
-        let reading = self.proved.get_mut(&from).filter(|reading| reading.run == run)?;
+    /// Returns the greatest possible age of a question that the process `run` at `from` sent when its clock showed
+    /// `clock_ms`. Returns `None` if the process has not returned a token from there, or its clock has since run ahead or
+    /// gone back.
+    pub(super) fn age(&self, now: Instant, from: SocketAddr, run: Run, clock_ms: u32) -> Option<Duration> {
+        let reading = self.proved.get(&from).filter(|reading| reading.run == run)?;
         let written = reading.at + Duration::from_millis(clock_ms.wrapping_sub(reading.clock_ms).into());
         if written > now + MAX_DRIFT {
             return None;
         }
-        let age = now.saturating_duration_since(written);
-        reading.least_age = reading.least_age.min(age);
-        // If this process is the starved one, even the quickest question was late. So one that is late in any case gets no
-        // benefit of the doubt.
-        let delay = age - reading.least_age;
-        Some(if delay > MAX_DELAY { age } else { delay } + MAX_DRIFT)
+        Some(now.saturating_duration_since(written) + MAX_DRIFT)
     }
 }
 
@@ -114,24 +97,6 @@ mod tests {
         assert_eq!(proofs.issued_at(secs(101), there, token), None, "it was sent elsewhere");
         assert_eq!(proofs.issued_at(secs(101), here, token + 1), None, "its time is altered");
         assert_eq!(proofs.issued_at(secs(101), here, token ^ (1 << 40)), None, "it is another");
-    }
-
-    #[test]
-    fn token_delayed_by_starvation_does_not_age_later_requests() {
-        let mut proofs = Proofs::new(&mut random(1));
-        let (from, run) = ("10.0.0.1:7000".parse().unwrap(), Run::new(1).unwrap());
-        proofs.note(from, run, 3_000, secs(0));
-        assert_eq!(proofs.age(secs(3), from, run, 3_000), Some(MAX_DRIFT));
-        assert_eq!(proofs.age(secs(20), from, run, 10_000), Some(Duration::from_secs(10) + MAX_DRIFT));
-    }
-
-    #[test]
-    fn very_late_question_keeps_its_whole_age() {
-        let mut proofs = Proofs::new(&mut random(1));
-        let from = "10.0.0.1:7000".parse().unwrap();
-        let run = Run::new(1).unwrap();
-        proofs.note(from, run, 30_000, secs(30));
-        assert_eq!(proofs.age(secs(90), from, run, 30_000), Some(Duration::from_secs(60) + MAX_DRIFT));
     }
 
     #[test]

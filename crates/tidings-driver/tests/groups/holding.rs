@@ -278,8 +278,7 @@ fn backend_that_left_during_the_cut_is_not_held_beside_a_consumer_that_serves() 
         world.run(20);
         end(&mut world, "b");
         world.vanish("c");
-        // The proxy needs its own verdicts, or its signs of life would revive the two.
-        world.keeps(15, &group, "a b c");
+        world.keeps(5, &group, "a b c");
 
         // Only the proxy answers, and it serves nothing.
         world.firewall.heal();

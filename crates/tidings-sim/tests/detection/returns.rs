@@ -33,7 +33,7 @@ fn rack_returns_at_once_only_if_its_peers_are_informed() {
     };
     let [informed, silent] =
         [true, false].map(|is_informed| (1..=3).map(|seed| time_to_return(seed, is_informed)).sum::<Duration>() / 3);
-    assert!(informed * 3 < silent * 2 && silent < Duration::from_secs(5), "{informed:?}, {silent:?}");
+    assert!(informed * 2 < silent && silent < Duration::from_secs(5), "{informed:?}, {silent:?}");
 }
 
 #[test]

@@ -73,8 +73,7 @@ impl StatusLog {
 
 #[cfg(test)]
 mod tests {
-    use tidings_services::internal::keys::Scope;
-    use tidings_services::internal::registry::{Input, Registry};
+    use tidings_services::internal::registry::{Input, Registry, Scope};
     use tidings_tokio::{Cluster, Lifetime};
 
     use super::*;

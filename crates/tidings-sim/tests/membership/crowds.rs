@@ -82,6 +82,7 @@ fn seed_accepts_simultaneous_dials_from_all_nodes() {
 }
 
 /// In about one run in ten, the seed is briefly suspected: half of the few probes that it accepts are lost.
+/// Without `closed-probes`, it is suspected in every run.
 #[test]
 #[ignore = "takes half a minute"]
 fn overloaded_seed_is_rarely_suspected_and_never_dead() {

@@ -180,6 +180,10 @@ impl Case {
         self.unanswered() >= MIN_INSTANTS
     }
 
+    pub(super) fn has_failure_at(&self, sent: Instant) -> bool {
+        self.instants & instant_of(sent) != 0
+    }
+
     /// Returns whether to ask the member's successors now: the nodes that it calls even if it cannot be dialled. Most
     /// cases close before then.
     pub(super) fn is_time_for_watchers(&self) -> bool {

@@ -160,7 +160,7 @@ impl Prober<'_> {
     /// Handles an exchange that this node opened and that got no answer. `outcome` is `None` if the exchange is still
     /// open but has timed out.
     ///
-    /// Protocol: `local-failure`.
+    /// Protocol: `local-failure`, `closed-probes`.
     pub(crate) fn failed(&mut self, pending: Pending, outcome: Option<Outcome>) {
         let Pending { purpose, sent, .. } = pending;
         if let Purpose::Deliver(to) = purpose {
@@ -204,7 +204,15 @@ impl Prober<'_> {
             Purpose::News(hash) | Purpose::Ask { helper: hash, .. } if self.misses_many() => {
                 self.open_case(hash, sent, false);
             }
-            Purpose::Probe(hash) => self.count_failure(hash, sent, None),
+            Purpose::Probe(hash) => {
+                // A node at its connection limit closes all probes of a moment, so together they count as one failure.
+                // They do count, because a proxy does the same when the node behind it has crashed.
+                let is_repeat = self.detection.doubts.case(hash).is_some_and(|case| case.has_failure_at(sent));
+                if is_repeat && outcome == Some(Outcome::Failed) {
+                    return self.accuse_if_complete(hash);
+                }
+                self.count_failure(hash, sent, None);
+            }
             Purpose::Keep(hash) => self.confirm_hangup(hash),
             Purpose::Relay { target, asked_by } => self.report(target, asked_by, false, sent),
             Purpose::Report { to, target, is_alive, at: then } => {

@@ -137,6 +137,19 @@ fn evidence_needs_failures_on_several_paths_and_instants_after_the_start() {
 }
 
 #[test]
+fn probes_aborted_together_count_as_one_failure() {
+    let mut judge = Judge::among(6);
+    judge.fail(Purpose::Round, 10_000, None);
+    let mut failures = |sent, outcome| {
+        (0..3).for_each(|_| judge.fail(Purpose::Probe, sent, outcome));
+        (judge.doubts().case(judge.x).unwrap().strength().0 / judge.tidings.detection.links.worth()).round()
+    };
+    assert_eq!(failures(10_000, Some(Outcome::Failed)), 1.0, "the exchange that opened the case failed then too");
+    assert_eq!(failures(10_250, Some(Outcome::Failed)), 2.0);
+    assert_eq!(failures(10_250, None), 5.0);
+}
+
+#[test]
 fn probe_spacing_adapts_to_loss_and_pace_until_the_case_is_given_up() {
     let turns = |worth, is_slow| {
         let mut case = Case::new(at(0), worth, true, false);

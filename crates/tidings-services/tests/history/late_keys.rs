@@ -53,8 +53,8 @@ fn stays_listed_meanwhile(site: &mut Site) -> f64 {
 
 #[test]
 fn instance_is_held_until_its_key_arrives() {
-    let mut has_seen_late_keys = false;
-    for seed in crate::random::seeds(0..2) {
+    // The key is late in about one seed of three.
+    let has_seen_late_keys = crate::random::seeds(0..20).any(|seed| {
         let mut site = before_restart(seed, &[("service.mail", "a:25")]);
         restart_behind_thin_link(&mut site);
         let lacked_for = stays_listed_meanwhile(&mut site);
@@ -69,8 +69,8 @@ fn instance_is_held_until_its_key_arrives() {
         // A short key may overtake the long ones. The history allows it 10 s.
         let was_late = history.contains("had late keys");
         assert!(if was_late { lacked_for > 9.0 } else { lacked_for < 11.0 }, "after {lacked_for} s: {history}");
-        has_seen_late_keys |= was_late;
-    }
+        was_late
+    });
     assert!(has_seen_late_keys);
 }
 

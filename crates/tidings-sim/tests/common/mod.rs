@@ -237,7 +237,5 @@ pub(crate) fn realistic_cluster_in(mut world: World, nodes: usize) -> World {
 pub(crate) fn mean_of(seeds: Range<u64>, rest: &str, figure: impl Fn(Report) -> f64) -> f64 {
     let count = seeds.end - seeds.start;
     let run = |seed| formed(&format!("seed = {seed}\nchecks = 'off'\n{rest}")).run().expect("a valid scenario");
-    let mean = seeds.map(run).map(figure).sum::<f64>() / count as f64;
-    println!("a mean of {mean}");
-    mean
+    seeds.map(run).map(figure).sum::<f64>() / count as f64
 }

@@ -147,7 +147,6 @@ fn a_broadcast_reaches_all_and_nobody_twice() {
 #[test]
 fn query_collects_one_answer_per_member_until_its_deadline() {
     let answers: Vec<usize> = (0..10).map(|seed| answers_to_a_query(seed, 30)).collect();
-    println!("{answers:?}");
     assert!(answers.iter().sum::<usize>() >= 10 * 28, "{answers:?}");
 }
 

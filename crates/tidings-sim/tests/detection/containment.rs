@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings_sim::{LinkConfig, Setup, World};
 
 use crate::common::returns::informed;
-use crate::common::{live, realistic_cluster, run_formed, secs};
+use crate::common::{formed, live, realistic_cluster, run_formed, secs};
 
 #[test]
 fn returning_rack_causes_few_suspicions_and_catches_up_soon() {
@@ -52,6 +52,24 @@ fn few_that_are_cut_off_from_400_report_isolation_within_12_s() {
         "nodes = 400\nfor = '34s'\nchecks = 'off'\nfault = [{ kind = 'partition', at = '22s', who = '4', for = '12s' }]",
     );
     assert_eq!(report.isolated, 4);
+}
+
+/// The dials to the rack keep the majority's windows full, and a node that withholds an accusation must still probe.
+/// Otherwise it waits 20 s for that probe, after the 16 s that congestion may cost.
+#[test]
+fn vanished_hosts_are_found_within_20_s_beside_a_deaf_rack_with_tls() {
+    let (majority, rack): (Vec<usize>, Vec<usize>) = (0..80).partition(|index| *index < 60);
+    let mut setup = formed(&format!(
+        "nodes = 80\nseeds = 3\nfor = '57s'\ntls = true\nworkload.keys = 1\nhosts.reuse_connections = true\nfault = [\n\
+         {{ kind = 'cut', at = '25s', who = {majority:?}, to = {rack:?}, for = '40s' }},\n\
+         {{ kind = 'crash', power = true, at = '26s', who = [11, 32, 47] }},\n\
+         {{ kind = 'restart', at = '28s', who = [5, 19, 40], stagger = '1s', down = '1s' }}]"
+    ));
+    setup.hosts.as_mut().expect("realistic hosts").key = false;
+    setup.scenario.seed = 2;
+    let report = setup.run().expect("a valid scenario");
+    assert_eq!(report.violations, [""; 0]);
+    assert!(report.detection_s.max < 20.0, "{:?}", report.detection_s);
 }
 
 #[test]

@@ -96,7 +96,7 @@ impl Node {
             // dials to replaced members keep it from their successors.
             Purpose::Try => tidings.membership.has_joined() && dial.priority != Priority::Members,
             _ if dial.suits_datagrams() && self.datagrams.may_reach(now, &dial.to) => false,
-            Purpose::Probe(member) => !tidings.detection.doubts.awaits_first_evidence(member),
+            Purpose::Probe(member) => !tidings.detection.doubts.is_undecided(member),
             purpose => !(purpose.may_share_connection() && purpose.dialled().is_some_and(is_regular)),
         }
     }

@@ -128,13 +128,9 @@ impl Doubts {
         if let Doubt::Dead { at, .. } = self.records.get(&member)? { Some(*at) } else { None }
     }
 
-    /// Returns whether this node has a case against a member, or suspects it and has no reason to doubt the accusation.
-    pub(crate) fn awaits_first_evidence(&self, member: NodeHash) -> bool {
-        match self.records.get(&member) {
-            Some(Doubt::Probing(_)) => true,
-            Some(Doubt::Accused(suspicion)) => !suspicion.is_withheld(),
-            Some(Doubt::Dead { .. }) | None => false,
-        }
+    /// Returns whether there is a case or an accusation against a member, and no verdict yet.
+    pub(crate) fn is_undecided(&self, member: NodeHash) -> bool {
+        matches!(self.records.get(&member), Some(Doubt::Probing(_) | Doubt::Accused(_)))
     }
 
     pub(crate) fn is_lone(&self, member: NodeHash) -> bool {

@@ -357,6 +357,13 @@ impl Record {
         self.members.contains_key(name)
     }
 
+    /// Returns whether a member ran at `at`, and has been away or restarted since.
+    pub(super) fn has_left_since(&self, name: &str, at: Millis) -> bool {
+        let rows = self.member_rows.about((name, None)).map(|(_, row)| row);
+        let first = rows.take_while(|row| row.changed_at() >= at).last();
+        first.is_some_and(|row| row.from > at && !matches!(row.cause, Cause::Joined | Cause::OwnStart))
+    }
+
     /// Returns when a live member's process joined, if this node was watching then.
     pub(super) fn arrival(&self, name: &str) -> Option<Millis> {
         self.members.get(name)?.confirmed_at.filter(|at| has_settled(self.watching_since, *at))

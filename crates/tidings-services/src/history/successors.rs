@@ -30,11 +30,13 @@ pub(super) fn review(snapshot: &Snapshot, record: &mut Record, now: Millis) {
 
     for (member, instances) in dead {
         let ended = now.saturating_sub(member.silent_for.map_or(0, millis));
-        // A sibling that shared the address all along is no successor.
+        // A sibling that shared the address all along is no successor, even after a restart.
         let is_newer = |other: &&Member| {
             // Unless the user has chosen it, a generation is the time of the start in nanoseconds.
             let started = record.arrival(other.name()).unwrap_or(other.id.generation_id() / 1_000_000);
-            other.id.generation_id() > member.id.generation_id() && started >= ended
+            other.id.generation_id() > member.id.generation_id()
+                && started >= ended
+                && !record.has_left_since(other.name(), ended)
         };
         let is_served = |instance: &String| servers.get(instance).is_some_and(|all| all.iter().any(is_newer));
 

@@ -400,6 +400,12 @@ fn dead_member_is_no_problem_once_a_newer_one_serves_its_address() {
     assert_eq!(dead(&site), ["local-1", "other-1", "plain-1", "sibling-1"]);
     assert!(site.ask(json!({"member": "same-1", "trouble": true}))["incidents"][0].is_object());
 
+    // A sibling does not become a successor by a restart.
+    site.sim.crash("sibling-2");
+    site.sim.restart("sibling-2");
+    site.run(15.0);
+    assert_eq!(dead(&site), ["local-1", "other-1", "plain-1", "sibling-1"]);
+
     // The successor's own end does not bring it back.
     site.sim.crash("same-2");
     site.run(15.0);

@@ -89,7 +89,10 @@ impl Detection {
             // A connection costs several times as much as a datagram, so few dials try one.
             let until_late = timeout.max(slow_timeout);
             let is_worth_it = match dial.purpose {
-                Purpose::Probe(member) if is_throttled => self.is_near_verdict(member),
+                // A sender's messages are refused until it has answered its probe, which has the priority of a relay.
+                Purpose::Probe(member) if is_throttled && dial.priority != Priority::Relay => {
+                    self.is_near_verdict(member)
+                }
                 Purpose::Probe(_) => true,
                 _ => dial.priority == Priority::Vital && !pace.spares_member && !is_throttled,
             };

@@ -358,7 +358,7 @@ impl Record {
     }
 
     /// Returns whether a member ran at `at`, and has been away or restarted since.
-    pub(super) fn has_left_since(&self, name: &str, at: Millis) -> bool {
+    pub(super) fn went_away_after(&self, name: &str, at: Millis) -> bool {
         let rows = self.member_rows.about((name, None)).map(|(_, row)| row);
         let first = rows.take_while(|row| row.changed_at() >= at).last();
         first.is_some_and(|row| row.from > at && !matches!(row.cause, Cause::Joined | Cause::OwnStart))

@@ -36,7 +36,7 @@ pub(super) fn review(snapshot: &Snapshot, record: &mut Record, now: Millis) {
             let started = record.arrival(other.name()).unwrap_or(other.id.generation_id() / 1_000_000);
             other.id.generation_id() > member.id.generation_id()
                 && started >= ended
-                && !record.has_left_since(other.name(), ended)
+                && !record.went_away_after(other.name(), ended)
         };
         let is_served = |instance: &String| servers.get(instance).is_some_and(|all| all.iter().any(is_newer));
 

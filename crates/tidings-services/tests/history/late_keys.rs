@@ -54,7 +54,7 @@ fn stays_listed_meanwhile(site: &mut Site) -> f64 {
 #[test]
 fn instance_is_held_until_its_key_arrives() {
     // The key is late in about one seed of three.
-    let has_seen_late_keys = crate::random::seeds(0..20).any(|seed| {
+    let mut runs = crate::random::seeds(0..20).map(|seed| {
         let mut site = before_restart(seed, &[("service.mail", "a:25")]);
         restart_behind_thin_link(&mut site);
         let lacked_for = stays_listed_meanwhile(&mut site);
@@ -71,7 +71,12 @@ fn instance_is_held_until_its_key_arrives() {
         assert!(if was_late { lacked_for > 9.0 } else { lacked_for < 11.0 }, "after {lacked_for} s: {history}");
         was_late
     });
-    assert!(has_seen_late_keys);
+    assert!(runs.any(|was_late| was_late));
+
+    // Seeds that were asked for all run.
+    if std::env::var_os("HISTORY_SEEDS").is_some() {
+        runs.for_each(drop);
+    }
 }
 
 #[test]

@@ -7,18 +7,19 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use tidings_services::internal::health::slow_links;
-use tidings_sim::runtime::{Cluster, Runtime, Sim, Simulated};
+use tidings_sim::runtime::{Builder, Cluster, Runtime, Sim, Simulated};
 
 const SECOND: Duration = Duration::from_secs(1);
+const ONE_WAY: Duration = Duration::from_millis(400);
 
-fn start(sim: &mut Sim, number: usize) -> Cluster {
+fn start(sim: &mut Sim, number: usize, preset: fn(Builder) -> Builder) -> Cluster {
     let node = Rc::new(OnceCell::new());
     let slot = Rc::clone(&node);
     sim.host(&format!("n{number}"), move || {
         let slot = Rc::clone(&slot);
         async move {
             let builder = Cluster::builder(format!("n{number}")).listen(format!("n{number}:7000")).seed("n0");
-            let started = builder.start().await.expect("the node starts");
+            let started = preset(builder).start().await.expect("the node starts");
             slot.get_or_init(|| started);
             pending::<()>().await;
         }
@@ -29,7 +30,7 @@ fn start(sim: &mut Sim, number: usize) -> Cluster {
 
 fn cluster(size: usize) -> (Sim, Vec<Cluster>) {
     let mut sim = Sim::new(1);
-    let nodes = (0..size).map(|number| start(&mut sim, number)).collect();
+    let nodes = (0..size).map(|number| start(&mut sim, number, Builder::lan)).collect();
     sim.run_for(20 * SECOND);
     (sim, nodes)
 }
@@ -70,8 +71,32 @@ fn stalls_are_not_reported_as_slow_links() {
 fn slow_links_are_reported_without_a_break() {
     for size in [2, 6] {
         let (mut sim, nodes) = cluster(size);
-        sim.set_latency(SECOND * 2 / 5..=SECOND * 2 / 5);
+        sim.set_latency(ONE_WAY..=ONE_WAY);
         sim.run_for(60 * SECOND);
         assert_eq!(warnings(&mut sim, &nodes, 60).len(), 60 * size);
+    }
+}
+
+/// All questions that a node asks before it has a member's token take two round trips.
+#[test]
+fn new_nodes_report_only_links_that_are_too_slow_for_their_preset() {
+    let is_reported = |seed, preset| {
+        let mut sim = Sim::new(seed);
+        sim.set_latency(ONE_WAY..=ONE_WAY + SECOND / 200);
+        let nodes = [0, 1].map(|number| start(&mut sim, number, preset));
+        sim.block_on(600 * SECOND, async move {
+            let mut is_reported = false;
+            for turn in 0..200 {
+                Simulated::sleep(SECOND / 10).await;
+                nodes[0].set("turn", turn.to_string()).expect("the node runs");
+                is_reported |= nodes.iter().any(|node| slow_links(node, Simulated::now()).is_some());
+            }
+            is_reported
+        })
+    };
+
+    for seed in 0..4 {
+        assert!(!is_reported(seed, |builder| builder.wan().gossip_interval(SECOND)), "seed {seed}");
+        assert!(is_reported(seed, Builder::lan), "seed {seed}");
     }
 }

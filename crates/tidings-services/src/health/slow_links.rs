@@ -6,8 +6,8 @@ use tidings_driver::{Cluster, Direction, ExchangeOutcome, Member, RecentExchange
 
 use crate::warning::Warning;
 
-/// How many exchanges with a member are compared. A single answer may be late, and the first exchanges take several
-/// round trips.
+/// How many successive exchanges with a member are compared. A single answer may be late, and the first exchanges take
+/// several round trips.
 const SAMPLES: usize = 5;
 /// A node counts as busy for 5 s after a stall. So if neither side is busy, no stall has delayed an answer this recent.
 const RECENT: Duration = Duration::from_secs(4);
@@ -32,13 +32,10 @@ pub fn slow_links<R>(cluster: &Cluster<R>, now: Instant) -> Option<Warning> {
     for member in cluster.snapshot().live().filter(|member| member.busy_for.is_none()) {
         let Some(round_trip) = member.contact.round_trip else { continue };
         let mut latest = exchanges.iter().rev().filter(|exchange| is_answered_by(exchange, member));
-        let durations: Vec<_> = latest.clone().take(SAMPLES).map(|exchange| exchange.duration).collect();
-        if durations.len() < SAMPLES {
-            continue;
-        }
+        let Some(shortest) = shortest_duration(latest.clone()) else { continue };
 
         measured += 1;
-        let shortest = durations.into_iter().fold(round_trip, Ord::min);
+        let shortest = shortest.min(round_trip);
         if shortest > limit {
             slow.push(shortest);
             is_still_slow |= latest.next().is_some_and(|exchange| now < exchange.ended + RECENT);
@@ -64,6 +61,23 @@ pub fn slow_links<R>(cluster: &Cluster<R>, now: Instant) -> Option<Warning> {
         advice: "check whether a link is full; if not, set preset to wan on all members, or if they have it, raise \
                  detection.probe_timeout and detection.suspicion_time",
     })
+}
+
+/// Returns the shortest duration among the `latest` exchanges, back to the last of the [`SAMPLES`]. Exchanges that overlap
+/// are one sample, because they share their delays: all wait for the first token, for example.
+fn shortest_duration<'a>(latest: impl Iterator<Item = &'a RecentExchange>) -> Option<Duration> {
+    let mut samples: Vec<&RecentExchange> = Vec::new();
+    let mut shortest = Duration::MAX;
+    for exchange in latest {
+        shortest = shortest.min(exchange.duration);
+        if samples.last().is_none_or(|next| exchange.ended + next.duration <= next.ended) {
+            samples.push(exchange);
+        }
+        if samples.len() == SAMPLES {
+            return Some(shortest);
+        }
+    }
+    None
 }
 
 fn is_answered_by(exchange: &RecentExchange, member: &Member) -> bool {

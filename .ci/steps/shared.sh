@@ -65,8 +65,9 @@ lint_workspace() {
 }
 
 simulate() {
-    run cargo test --locked --profile simulation -p tidings-core -p tidings-sim -p tidings-driver-tests --no-fail-fast \
-        --test model --test work --test memory --test allocation --test clusters --test simulated -- "$@"
+    run cargo test --locked --profile simulation -p tidings-core -p tidings-sim -p tidings-driver-tests -p tidings-services \
+        --features tidings-services/history --no-fail-fast \
+        --test model --test work --test memory --test allocation --test clusters --test simulated --test history -- "$@"
 }
 
 # The crates that are published. The Python package is none of them.

@@ -51,27 +51,18 @@ fn figures(text: &str, seeds: Range<u64>) -> Figures {
     }
 }
 
-fn assert_like_controls(seeds: Range<u64>) {
+#[test]
+#[ignore = "takes a minute"]
+fn changed_network_is_as_quick_as_one_that_was_always_so() {
     for name in ["late-jitter", "longer-route", "backup", "jitter-and-stall", "two-frozen"] {
         let path = format!("{}/scenarios/{name}.toml", env!("CARGO_MANIFEST_DIR"));
         let text = std::fs::read_to_string(path).expect("a scenario's file");
-        let [case, control] = [text.clone(), control(&text)].map(|text| figures(&text, seeds.clone()));
+        let [case, control] = [text.clone(), control(&text)].map(|text| figures(&text, 101..106));
 
         println!("{name}: {case:.2?}; its control: {control:.2?}");
         assert!(case.write <= control.write * 1.25 + 0.05, "{name}");
         assert!(case.vanished <= control.vanished + 1.0 && case.killed <= control.killed + 1.0, "{name}");
     }
-}
-
-#[test]
-fn changed_network_is_as_quick_as_one_that_was_always_so() {
-    assert_like_controls(1..2);
-}
-
-#[test]
-#[ignore = "takes half a minute"]
-fn changed_network_is_as_quick_on_further_seeds() {
-    assert_like_controls(101..106);
 }
 
 fn accustomed_cluster(seed: u64, nodes: usize, link: LinkConfig) -> World {

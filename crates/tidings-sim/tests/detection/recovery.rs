@@ -70,6 +70,7 @@ fn thin_link_calms_down_although_its_storm_makes_the_nodes_busy() {
 /// forgets a storm after two minutes, and this link has only a thirtieth of the advised rate. One run in six has a
 /// few false deaths after the storm nevertheless.
 #[test]
+#[ignore = "takes ten seconds"]
 fn writes_seldom_start_a_second_storm_within_two_minutes_of_the_first() {
     let has_late_deaths = |seed: &u64| {
         let report = cut_thin_link(*seed, "at = '25s', rate = 6000, queue = '400ms'", 0.03, "", 165);

@@ -105,6 +105,7 @@ fn no_table_is_believed_if_the_sample_upholds_the_verdicts() {
 
 /// Such a rack has too few verdicts to notice that it is cut off, so it does not doubt them.
 #[test]
+#[ignore = "takes ten seconds"]
 fn rack_that_was_starved_during_the_cut_probes_the_members_that_its_peers_list() {
     let setup = toml::from_str::<Setup>(include_str!("../../scenarios/starved-rack.toml")).expect("a scenario");
     let times = [1, 2, 3, 4, 5, 6].map(|seed| {

@@ -533,6 +533,20 @@ fn queue_delays_the_retry_and_only_with_a_loss_also_the_failure() {
 }
 
 #[test]
+fn member_that_was_paused_before_its_only_answer_gets_little_more_time_than_a_distant_one() {
+    let waits = |round_trip| {
+        let mut judge = Judge::among(6);
+        judge.knowledge.members.answered(&judge.id, Duration::from_millis(round_trip));
+        (0..50).for_each(|_| judge.tidings.detection.in_datagrams.took(Duration::from_millis(1)));
+        let (dial, peer) = (Dial::to(&judge.id, Purpose::Probe(judge.x)), judge.knowledge.members.get(&judge.id));
+        let peer = peer.map(|peer| (judge.x, peer));
+        let waits = judge.tidings.detection.waits(&judge.knowledge, at(60_000), &dial, peer, Carrier::Datagrams);
+        (waits.until_fallback.unwrap().as_millis(), waits.until_late.as_millis())
+    };
+    assert_eq!([1, 800, 2_750].map(waits), [(100, 500), (1_000, 2_666), (1_250, 3_333)]);
+}
+
+#[test]
 fn unreachable_member_is_tried_within_eight_rounds_for_each_member() {
     let mut judge = Judge::among(6);
     judge.tidings.detection.one_way.mark_unreachable(judge.x);

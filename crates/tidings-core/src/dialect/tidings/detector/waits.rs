@@ -105,7 +105,9 @@ impl Detection {
         }
 
         // Cap the member's last round trip: a pause may have inflated it long ago, and would still delay the fallback.
-        let round_trip = peer.and_then(|(_, peer)| Some(peer.round_trip()?.min(timeout.max(peer.base_round_trip()))));
+        // If that was the member's only answer, its shortest round trip is inflated too.
+        let cap = |peer: &Peer| timeout.max(peer.base_round_trip().min(slow_timeout));
+        let round_trip = peer.and_then(|(_, peer)| Some(peer.round_trip()?.min(cap(peer))));
         let for_any_member = self.in_datagrams.timeout(MIN_FALLBACK_DELAY);
         let for_member = match round_trip {
             Some(round_trip) if !pace.spares_member => MIN_FALLBACK_DELAY.max(round_trip * 5 / 4),

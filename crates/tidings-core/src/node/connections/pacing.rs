@@ -118,6 +118,9 @@ impl Node {
             }
             if self.exceeds_window(at.now, &dial) {
                 self.knowledge.stats.dials_dropped += 1;
+                if let (Purpose::Probe(member), Some(tidings)) = (dial.purpose, &mut self.tidings) {
+                    tidings.detection.reach.probe_dropped(member);
+                }
                 continue;
             }
             let purpose = dial.purpose;

@@ -121,6 +121,14 @@ impl Reach {
         self.probed.insert(member);
     }
 
+    /// Records that a full window has dropped a probe. It passes only those of members in doubt, so the outstanding results
+    /// are no random sample, and must not show a minority.
+    pub(crate) fn probe_dropped(&mut self, member: NodeHash) {
+        if !self.is_minority() && self.probed.contains(&member) {
+            self.probed.clear();
+        }
+    }
+
     pub(super) fn forget(&mut self, member: NodeHash) {
         self.probed.remove(&member);
         self.failed.remove(&member);
@@ -178,6 +186,19 @@ mod tests {
         assert_eq!(estimate(&mut sample, 1, 3), 30);
         assert_eq!(estimate(&mut sample, 100, 0), 30);
         assert_eq!(estimate(&mut sample, 4, 12), 120);
+    }
+
+    #[test]
+    fn probes_that_pass_a_full_window_show_no_minority() {
+        let mut sample = Reach::default();
+        for _ in 0..10 {
+            assert!(sample.begin_round(true, false));
+            (0..12).for_each(|member| sample.probed(NodeHash(member)));
+            sample.probe_dropped(NodeHash(11));
+            (0..4).for_each(|member| sample.record(NodeHash(member), false));
+        }
+        assert_eq!(sample.reached(120), 120);
+        assert_eq!(estimate(&mut sample, 5, 3), 30, "the window has room again");
     }
 
     #[test]

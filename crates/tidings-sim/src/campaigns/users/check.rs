@@ -129,6 +129,10 @@ impl History {
         if owner != me {
             self.trace(format_args!("{} holds version {version} of {}", self.processes[me], self.processes[owner]));
         }
+        // "show only values that the owner wrote"; "[forgets its oldest deletions]"
+        if self.settings.is_short_of_room() {
+            self.processes[owner].writes.add_renumbered(&member.state);
+        }
         self.check_values(me, owner, &mut listed);
         self.check_batches(me, owner, &member.state);
         let ever_held = self.processes[me].ever_held.entry(owner).or_default();

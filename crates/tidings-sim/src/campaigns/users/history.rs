@@ -177,7 +177,8 @@ impl History {
         let length = value.map(str::len);
         self.trace(format_args!("{writer} writes version {version}: {key:?}, {length:?} bytes, {lifetime}"));
 
-        let write = Write { key: key.to_owned(), value: value.map(Into::into), version, at: elapsed(), lifetime };
+        let at = elapsed();
+        let write = Write { key: key.to_owned(), value: value.map(Into::into), version, at, set_at: at, lifetime };
         self.processes[me].writes.add(write);
     }
 

@@ -4,18 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::{Lifetime, NodeState};
+use tidings_core::{Lifetime, NodeState, ValueStatus};
 
 use crate::runtime::elapsed;
 
 /// An accepted change of one key.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Write {
     pub(super) key: String,
     /// `None` for a deletion.
     pub(super) value: Option<Arc<str>>,
     pub(super) version: u64,
+    /// When the write got this version.
     pub(super) at: Duration,
+    /// When its lifetime began. That is earlier than `at` if the node has [renumbered](Writes::add_renumbered) it.
+    pub(super) set_at: Duration,
     pub(super) lifetime: Lifetime,
 }
 
@@ -23,8 +26,8 @@ impl Write {
     pub(super) fn has_expired(&self, grace: Duration) -> bool {
         match self.lifetime {
             Lifetime::Forever => false,
-            Lifetime::For(lifetime) => elapsed() >= self.at + lifetime,
-            Lifetime::GracePeriod => elapsed() >= self.at + grace,
+            Lifetime::For(lifetime) => elapsed() >= self.set_at + lifetime,
+            Lifetime::GracePeriod => elapsed() >= self.set_at + grace,
         }
     }
 
@@ -46,8 +49,24 @@ impl Writes {
         if write.lifetime != Lifetime::Forever {
             self.with_lifetimes.insert(write.key.clone());
         }
-        self.latest.insert(write.key.clone(), write.version);
+        let latest = self.latest.entry(write.key.clone()).or_default();
+        *latest = write.version.max(*latest);
         self.by_version.insert(write.version, write);
+    }
+
+    /// Adds the versions in `state` that the node itself has given to values in their grace period, when it collected
+    /// tombstones early. Each must repeat the value of the key's preceding write.
+    pub(super) fn add_renumbered(&mut self, state: &NodeState) {
+        for (key, held) in state.iter().filter(|(_, held)| held.status == ValueStatus::DeleteAfterTtl) {
+            let mut writes = self.by_version.range(..=held.version).rev().map(|(_, write)| write);
+            if self.get(held.version).is_none()
+                && let Some(write) = writes.find(|write| write.key == key)
+                && write.lifetime == Lifetime::GracePeriod
+                && write.value.as_ref() == Some(&held.value)
+            {
+                self.add(Write { version: held.version, at: elapsed(), ..write.clone() });
+            }
+        }
     }
 
     /// The keys that have ever had a lifetime.

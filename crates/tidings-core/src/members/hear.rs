@@ -63,7 +63,7 @@ impl Members {
             self.correct(env, position, report.versions.max);
         }
         if report.provenance.is_trusted() {
-            self.follow_gc(env, position, report.versions.last_gc);
+            self.follow_gc(env, position, report.versions.last_gc, report.versions.max);
         }
 
         let Some((_, peer)) = self.peers.at(position) else { return };
@@ -124,11 +124,13 @@ impl Members {
     }
 
     /// Drops the tombstones of the peer at `position` up to `last_gc_version`, as their owner has done, if the replica
-    /// is complete that far. Returns whether the replica advanced.
+    /// is complete that far. `as_of` is the sender's `max_version` of that peer. Returns whether the replica advanced.
     #[inline]
-    pub(crate) fn follow_gc(&mut self, env: &mut Env<'_>, position: usize, last_gc_version: u64) -> bool {
+    pub(crate) fn follow_gc(&mut self, env: &mut Env<'_>, position: usize, last_gc_version: u64, as_of: u64) -> bool {
         let Some((_, peer)) = self.peers.at(position) else { return false };
-        if !(peer.last_gc_version + 1..=peer.complete_version).contains(&last_gc_version) {
+        if !(peer.last_gc_version + 1..=peer.complete_version).contains(&last_gc_version)
+            || peer.state.awaits_renewal(last_gc_version, as_of)
+        {
             return false;
         }
         let now = env.now;

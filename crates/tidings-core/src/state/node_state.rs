@@ -301,6 +301,14 @@ impl NodeState {
                 self.drop_superseded(now, self.doubted_to, changes);
                 has_made_room = true;
             }
+            // Nor must tombstones whose room the owner has already used.
+            if claim.complete_to.is_some()
+                && claim.last_gc > self.last_gc_version
+                && self.excess(update, limits).is_some()
+            {
+                self.follow_gc(now, claim.last_gc, changes);
+                has_made_room = true;
+            }
             if let Some(excess) = self.excess(update, limits) {
                 applied.excess.get_or_insert(excess);
                 applied.over_limit += 1;
@@ -323,7 +331,9 @@ impl NodeState {
                 self.prefix_as_of = if is_first { claim.as_of } else { self.prefix_as_of.min(claim.as_of) };
             }
             self.advance(complete_to, key_values);
-            self.follow_gc(now, claim.last_gc, changes);
+            if !self.awaits_renewal(claim.last_gc, claim.as_of) {
+                self.follow_gc(now, claim.last_gc, changes);
+            }
             self.settle_superseded(now, claim, changes);
         }
         if applied.reset || has_made_room {
@@ -401,6 +411,16 @@ impl NodeState {
         for entry in gone {
             self.remove_with_change(now, &entry.key, changes);
         }
+    }
+
+    /// Returns whether this copy must reach the sender's version `as_of` before it follows the sender to `last_gc`. An
+    /// owner that collects early gives [new versions](NodeState::renew_fading) to the values in their grace period. A copy
+    /// that lacks those would drop the values before their time.
+    ///
+    /// Protocol: `tombstones-yield`.
+    pub(crate) fn awaits_renewal(&self, last_gc: u64, as_of: u64) -> bool {
+        self.max_version < as_of
+            && between(&self.ending, self.last_gc_version, last_gc).any(|entry| entry.value.is_readable())
     }
 
     /// Raises `last_gc_version` to `last_gc`, and drops the tombstones and the values with a grace period up to there.

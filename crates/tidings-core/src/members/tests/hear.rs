@@ -102,6 +102,18 @@ fn one_call_cannot_keep_dead_unnumbered_member_live() {
 }
 
 #[test]
+fn news_of_a_collection_drops_a_fading_value_only_if_the_copy_is_not_behind() {
+    for (max_version, expected) in [(2, None), (3, Some("1"))] {
+        let (mut world, a) = (World::new(), id("a", 1));
+        world.hear(&entry(&a, 1));
+        world.tell_state(&a, crate::testing::fading("lease", "1", 1));
+        world.tell_state(&a, deleted("job", 2));
+        world.hear(&NodeDigest { last_gc_version: 2, max_version, ..entry(&a, 2) });
+        assert_eq!(world.members.get(&a).unwrap().state.get("lease"), expected, "the sender has {max_version}");
+    }
+}
+
+#[test]
 fn only_trusted_senders_set_gc_and_released_versions() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.hear(&entry(&a, 1));

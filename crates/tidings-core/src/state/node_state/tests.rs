@@ -183,6 +183,26 @@ fn tombstone_collection_keeps_older_live_keys() {
 }
 
 #[test]
+fn fading_value_outlasts_a_collection_until_the_copy_has_caught_up() {
+    let mut replica = Replica::with(&[fading("a", "1", 1), fading("b", "2", 2), deleted("c", 3)], 3);
+    replica.apply(Claim { as_of: 5, ..collected(3, 4, 3) }, &[set("d", "4", 4)]);
+    assert_eq!((replica.told(), replica.versions()), (vec!["d=4".to_string()], (0, 4)));
+
+    replica.apply(collected(4, 5, 3), &[fading("a", "1", 5)]);
+    assert_eq!((replica.reads().as_str(), replica.versions()), ("a=1@5 d=4@4", (3, 5)));
+    assert_eq!(replica.told(), ["-b"], "its owner has not renewed it");
+}
+
+#[test]
+fn collected_tombstones_make_room_for_the_rest_of_their_delta() {
+    let mut replica = Replica::with(&[fading("a", "1", 1), deleted("b", 2)], 2);
+    replica.limits.max_keys_per_node = 2;
+    let applied = replica.apply(collected(2, 4, 2), &[fading("a", "1", 3), set("c", "4", 4)]);
+    assert_eq!((applied.over_limit, replica.versions()), (0, (2, 4)));
+    assert_eq!(replica.told(), ["c=4"]);
+}
+
+#[test]
 fn complete_reset_keeps_only_the_listed_keys() {
     let mut replica = Replica::with(&[set("a", "1", 1), set("b", "2", 2), deleted("c", 3)], 3);
     let applied = replica.apply(collected(0, 12, 10), &[set("b", "2", 2), set("d", "4", 12)]);

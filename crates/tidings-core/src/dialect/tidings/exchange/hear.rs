@@ -254,7 +254,7 @@ impl Tidings {
             members.correct(&mut env, position, entry.max_version);
         }
         // This needs no proof, because `last_gc_version` is accepted from relays too.
-        if members.follow_gc(&mut env, position, entry.last_gc_version) {
+        if members.follow_gc(&mut env, position, entry.last_gc_version, entry.max_version) {
             self.news.note(at, hash, Change::Renumbered(origin));
         }
 

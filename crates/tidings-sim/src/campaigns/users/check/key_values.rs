@@ -74,8 +74,12 @@ impl History {
         let owner = &self.processes[owner];
         for (key, shown) in old.iter().filter(|(key, _)| new.get(key).is_none() && !SharedMap::is_internal_key(key)) {
             // "an overwritten key can also vanish briefly"; "only if the node is at a [storage limit]"
+            let is_overwritten =
+                owner.writes.latest(key).is_none_or(|write| write.value.as_ref() != Some(&shown.value));
             let needs_room = shown.version <= new.last_gc_version() && self.settings.is_short_of_room();
-            if !needs_room && !owner.writes.has_ended_since(key, shown.version, self.settings.tombstone_grace) {
+            if !(is_overwritten && needs_room)
+                && !owner.writes.has_ended_since(key, shown.version, self.settings.tombstone_grace)
+            {
                 self.violate(Guarantee::KeyValues, me, format_args!("drops {key:?}, which {owner} has not deleted"));
             }
         }

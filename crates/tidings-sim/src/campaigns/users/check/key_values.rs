@@ -77,9 +77,8 @@ impl History {
             let is_overwritten =
                 owner.writes.latest(key).is_none_or(|write| write.value.as_ref() != Some(&shown.value));
             let needs_room = shown.version <= new.last_gc_version() && self.settings.is_short_of_room();
-            if !(is_overwritten && needs_room)
-                && !owner.writes.has_ended_since(key, shown.version, self.settings.tombstone_grace)
-            {
+            let may_vanish = is_overwritten && needs_room;
+            if !may_vanish && !owner.writes.has_ended_since(key, shown.version, self.settings.tombstone_grace) {
                 self.violate(Guarantee::KeyValues, me, format_args!("drops {key:?}, which {owner} has not deleted"));
             }
         }

@@ -11,7 +11,7 @@ compared_simulation=(run --nodes 5 --loss 0.1 --writes 2 --crash 1 --crash-at 30
 # Runs tests, a simulation and an agent on the system $1. The native programs are in the folder $2.
 run_elsewhere() (
     local system=$1 native=$2 programs=$target/elsewhere/$1/debug
-    local options=(--locked --target "$system") runner=(env) suffix=""
+    local options=(--locked --ignore-rust-version --target "$system") runner=(env) suffix=""
     local built=(-p tidings -p tidings-sim --no-default-features --features "data-dir,key,cli") tests=test_core
     local variable=${system//-/_}
 
@@ -65,7 +65,7 @@ need_other_systems() {
 # conda-forge has the standard library only for 64-bit Arm. The others are built from its source.
 need_rust_source() {
     local folder
-    folder=$(from_conda rust-elsewhere --no-deps \
+    folder=$(from_conda "rust-src-$rust_for_systems" --no-deps \
         {rust,rust-src,rust-std-x86_64-unknown-linux-gnu,rust-std-aarch64-unknown-linux-gnu}="$rust_for_systems") ||
         fail "this step needs micromamba, which gets a Rust with the source of its standard library"
     PATH=$folder:$PATH

@@ -145,9 +145,11 @@ need_qemu_system_arm() {
 }
 
 need_node() {
-    if ! command -v node >/dev/null; then
-        can_install || fail "the wasm step needs Node.js; install it"
-        install --no-install-recommends nodejs
+    if ! node --eval 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)' 2>/dev/null; then
+        local folder
+        folder=$(from_conda nodejs 'nodejs>=26') ||
+            fail "the wasm step needs Node.js 26 or later; install it, or micromamba, which gets it"
+        PATH=$folder:$PATH
     fi
 }
 
@@ -181,8 +183,6 @@ need_cargo_about() {
 }
 
 need_cargo_fuzz() {
-    cargo +nightly --version >/dev/null 2>&1 ||
-        fail "fuzzing needs a nightly toolchain; 'rustup toolchain install nightly' gets it"
     if ! cargo fuzz --version >/dev/null 2>&1; then
         run cargo install --debug --locked cargo-fuzz || fail "cargo-fuzz cannot be installed; is the registry within reach?"
     fi

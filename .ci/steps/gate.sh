@@ -110,7 +110,6 @@ step_api() {
     done
 }
 
-# Of the oldest Rust that we promise this sees only that nothing of std is younger; the step oldest has the rest.
 step_lints() {
     lint_workspace
     PYO3_NO_PYTHON=1 CARGO_TARGET_DIR=$target lint --manifest-path "$python"

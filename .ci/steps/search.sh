@@ -25,7 +25,7 @@ step_swarm() {
 step_fuzz-readme() {
     need_cargo_fuzz
     local line crates seeds=(fuzz/corpus/packet_decode/{rumours,synack})
-    read -ra line < <(grep '^    cargo +nightly fuzz run ' README.md) || fail "the README has no fuzz command"
+    read -ra line < <(grep '^    cargo fuzz run ' README.md) || fail "the README has no fuzz command"
     crates=$(cargo tree --locked --manifest-path fuzz/Cargo.toml --prefix none | cut -d ' ' -f 1,2 | sort -u | wc -l)
     ((crates <= 80)) || fail "the README's fuzz command builds $crates crates; put the new ones behind the feature full"
     rm -f "${seeds[@]}"
@@ -38,15 +38,15 @@ step_fuzz() {
     need_cargo_fuzz
     program tidings-fuzz-bodies unpack
     local targets target found
-    targets=$(cargo +nightly fuzz list)
+    targets=$(cargo fuzz list)
     [[ -n $targets ]] || fail "fuzz/ has no targets"
     for target in $targets; do
         found=$(mktemp -d)
         local corpora=("$found" "fuzz/corpus/$target")
         [[ $target != packet_decode ]] || corpora+=(proto/vectors)
-        # No crate here has unsafe code, and a sanitizer makes the build much longer. The timeout for one input is generous
+        # No crate here has unsafe code, and a sanitizer needs a nightly toolchain. The timeout for one input is generous
         # because this step runs at the lowest priority.
-        run cargo +nightly fuzz run --features full --sanitizer none --codegen-units 16 "$target" "${corpora[@]}" -- \
+        run cargo fuzz run --features full --sanitizer none --codegen-units 16 "$target" "${corpora[@]}" -- \
             -max_total_time="${FUZZ_SECONDS:-4}" -timeout=300 -verbosity=0 -seed="${FUZZ_SEED:-1}" -print_final_stats=1 2>&1 |
             grep -v '# Uses: ' ||
             fail "the input that broke $target is in fuzz/artifacts/$target"

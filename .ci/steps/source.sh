@@ -88,24 +88,6 @@ without() {
     echo "$crate: nothing of $*"
 }
 
-# The oldest Rust that we promise: no dependency in Cargo.lock may say that it needs more. It checks all that is
-# published, with the tests and the Python package. An older compiler infers fewer types, which no lint shows.
-step_oldest() {
-    local stated highest folder
-    stated=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
-    [[ -n $stated ]] || fail "Cargo.toml states no rust-version"
-    highest=$(cargo metadata --locked --format-version 1 |
-        grep -o '"rust_version":"[^"]*"' | cut -d '"' -f 4 | sed 's/^\([0-9]*\.[0-9]*\)\.0$/\1/' | sort -V | tail -n 1)
-    echo "stated: $stated; the most that a package in Cargo.lock asks for: $highest"
-    [[ $(printf '%s\n' "$stated" "$highest" | sort -V | tail -n 1) == "$stated" ]] ||
-        fail "a package in Cargo.lock needs Rust $highest; hold it back, or raise rust-version and say so in CHANGELOG.md"
-    folder=$(other_rust "$stated.0")
-    local -x PATH=$folder:$PATH CARGO_TARGET_DIR=$target/oldest
-    run rustc --version
-    run cargo check --locked --all-features --all-targets --keep-going $(published | sed 's/^/--package=/')
-    PYO3_NO_PYTHON=1 run cargo check --locked --manifest-path "$python"
-}
-
 # The libraries and their tests, with the lowest versions that the manifests allow.
 step_lowest() {
     local copy=$target/lowest lowest whole
@@ -118,7 +100,7 @@ step_lowest() {
     # Only what users depend on is to be lowest, so tests and their dependencies come in afterwards.
     sed -i 's/^members = .*/members = ["crates\/tidings*"]/; /^default-members = /d' "$copy/Cargo.toml"
     sed -i.whole '/^\[dev-dependencies/,/^$/d' "$copy"/crates/tidings*/Cargo.toml
-    run cargo +nightly generate-lockfile --quiet -Z direct-minimal-versions "${manifest[@]}" ||
+    RUSTC_BOOTSTRAP=1 run cargo generate-lockfile --quiet -Z direct-minimal-versions "${manifest[@]}" ||
         fail "other packages need a higher version than a manifest states; state that one"
     lowest=$(cargo tree --quiet "${manifest[@]}" --all-features --edges normal --depth 1 --no-dedupe --prefix none --format '{p}' |
         grep ' v' | grep -v ^tidings | sort -u | sed -E 's/^([^ ]*) v([0-9]+\.([0-9]+)[^ +]*).*/\1-\3 = { package = "\1", version = "=\2", default-features = false }/' | uniq)

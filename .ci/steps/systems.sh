@@ -10,7 +10,7 @@ step_systems() {
     local -x LIBSQLITE3_SYS_USE_PKG_CONFIG=1 SQLITE3_LIB_DIR=$target
     for system in "${systems[@]}"; do
         PATH=$folder:$PATH CARGO_TARGET_DIR=$target/systems run cargo check --locked --all-features --all-targets --keep-going \
-            $(published | sed 's/^/--package=/') \
+            --ignore-rust-version $(published | sed 's/^/--package=/') \
             --target "$system" --config "target.$system.$links.rustc-link-lib=[]" --config "target.$system.rustflags=['-Dwarnings']"
     done
 }
@@ -32,7 +32,7 @@ step_elsewhere() (
 
 # The core for a Cortex-M4F, which has no std: it compiles with and without its features.
 step_no-std() (
-    local options=(--target thumbv7em-none-eabihf "-Zbuild-std=core,alloc") rustlib
+    local options=(--ignore-rust-version --target thumbv7em-none-eabihf "-Zbuild-std=core,alloc") rustlib
     need_rust_source
     export RUSTC_BOOTSTRAP=1 CARGO_TARGET_DIR=$target/no-std
     run cargo check --locked "${options[@]}" -p tidings-core --no-default-features
@@ -52,7 +52,7 @@ step_device() {
 }
 
 build_sensor() (
-    local options=(--locked --release "-Zbuild-std=core,alloc") rustlib
+    local options=(--locked --ignore-rust-version --release "-Zbuild-std=core,alloc") rustlib
     need_rust_source
     export RUSTC_BOOTSTRAP=1 CARGO_TARGET_DIR=$target/no-std
     # Only there does cargo read the example's .cargo/config.toml.
@@ -63,7 +63,8 @@ build_sensor() (
 
 # A seeded cluster of endpoints on wasm32-unknown-unknown, under Node.js. Every packet must be the same as natively.
 step_wasm() (
-    local system=wasm32-unknown-unknown options=(--manifest-path "$wasm_probe/Cargo.toml") seeds=(1 2 3) folder native in_wasm
+    local system=wasm32-unknown-unknown options=(--ignore-rust-version --manifest-path "$wasm_probe/Cargo.toml")
+    local seeds=(1 2 3) folder native in_wasm
     need_node
     folder=$(other_rust "$rust_for_systems" "$system")
     export PATH=$folder:$PATH CARGO_TARGET_DIR=$target/wasm

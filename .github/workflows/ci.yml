@@ -10,7 +10,7 @@ permissions:
 
 env:
   # Pinned, because each new Rust brings warnings, which the checks deny.
-  RUSTUP_TOOLCHAIN: "1.95.0"
+  RUSTUP_TOOLCHAIN: "1.100.1"
 
 jobs:
   format:

@@ -15,7 +15,7 @@ permissions:
 
 env:
   # Pinned, because each new Rust brings warnings, which the checks deny.
-  RUSTUP_TOOLCHAIN: "1.95.0"
+  RUSTUP_TOOLCHAIN: "1.100.1"
 
 jobs:
   list:
@@ -53,7 +53,6 @@ jobs:
       - run: chown -R root .
       - run: apt-get update && apt-get install -y iproute2 jq nftables procps python3-venv
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update --component clippy,rustfmt
-      - run: rustup toolchain install nightly --profile minimal --no-self-update
       - id: python
         uses: mamba-org/setup-micromamba@v2
         with:

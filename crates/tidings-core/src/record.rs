@@ -27,7 +27,7 @@
 //! time, or the outputs that followed. Inputs are recorded before the node handles them, so if the node panics, the
 //! cause is the last record in the file.
 //!
-//! The payloads are this crate's own types, encoded with [postcard](https://postcard.jamesmunns.com). A checkpoint
+//! The payloads are this crate's own types, encoded with [postcard](https://postcard.rs). A checkpoint
 //! contains all fields of the node, so none can be forgotten. As a consequence, other versions of this crate may be
 //! unable to read it, and return an error that names the commit which replays the recording. [`Steps`] still reads its
 //! inputs and outputs.
@@ -66,7 +66,7 @@ use crate::shared_map::host::MapHost;
 use crate::state::{Batch, Lifetime, SetError};
 use crate::status::event::Event;
 use crate::transport::datagrams::{Carried, Datagram};
-use file::Writer;
+use file::{Unwritable, Writer};
 use output::Mark;
 
 pub use error::ReadError;
@@ -475,7 +475,7 @@ impl MapHost for Recorder {
 impl Log {
     /// Appends a record, unless the buffer is full or the recording already has a gap. A record that is lost begins a
     /// gap, and nothing is recorded after it.
-    fn record(&mut self, write: impl FnOnce(&mut Writer, &mut Vec<u8>) -> Result<(), postcard::Error>) {
+    fn record(&mut self, write: impl FnOnce(&mut Writer, &mut Vec<u8>) -> Result<(), Unwritable>) {
         self.has_gap |= self.buffer.len() >= self.max_buffered;
         if !self.has_gap {
             self.has_gap = write(&mut self.writer, &mut self.buffer).is_err();

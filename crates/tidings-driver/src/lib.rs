@@ -69,7 +69,8 @@ pub use error::tls::TlsError;
 pub use error::wait::WaitError;
 pub use events::death::Death;
 #[expect(deprecated, reason = "re-exports a deprecated alias")]
-#[cfg_attr(not(api_listing), doc(hidden))]
+// Hidden only in this crate's own pages. Otherwise the runtime crates' `api.txt` would lack their re-exports.
+#[cfg_attr(all(doc, not(api_listing)), doc(hidden))]
 pub use events::watch::LiveNodes;
 pub use events::watch::Watch;
 pub use group::{Group, MemberIter, MemberList};

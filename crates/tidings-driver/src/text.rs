@@ -58,7 +58,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, [u8]>> {
 
 /// Converts UTF-16 to UTF-8. Allocates once, so that no stray copy of a secret remains in memory.
 fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Vec<u8>> {
-    let chars = char::decode_utf16(bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])));
+    let chars = char::decode_utf16(bytes.as_chunks().0.iter().copied().map(unit));
     if !bytes.len().is_multiple_of(2) || chars.clone().any(|c| c.is_err()) {
         return Err(Error::new(
             ErrorKind::InvalidData,

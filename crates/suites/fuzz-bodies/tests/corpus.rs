@@ -23,7 +23,7 @@ fn every_target_holds_for_its_corpus() {
     }
     assert!(
         bytes < MOST_BYTES,
-        "the corpus has {bytes} bytes; minimise it with `cargo +nightly fuzz cmin --features full`"
+        "the corpus has {bytes} bytes; minimise it with `cargo fuzz cmin --sanitizer none --features full`"
     );
 }
 

@@ -29,7 +29,34 @@ fn lines(listing: &str, crate_name: &str) -> BTreeSet<String> {
         }
         short
     };
-    listing.lines().map(shorten).collect()
+    listing.lines().map(|line| shorten(&as_users_write_std(line))).collect()
+}
+
+/// Rewrites the standard library's paths as `std::MODULE::NAME`. rustdoc names the place where an item is defined, which
+/// changes between versions of Rust.
+fn as_users_write_std(line: &str) -> String {
+    let ends_path = |c: char| !c.is_alphanumeric() && !"_:".contains(c);
+    let rewrite = |piece: &str| {
+        let (path, end) = piece.split_at(piece.find(ends_path).unwrap_or(piece.len()));
+        match path.split("::").collect::<Vec<_>>()[..] {
+            // An alias since Rust 1.100.
+            ["core", "convert", "Infallible"] => format!("never{end}"),
+            ["std" | "core" | "alloc", module, .., name] => format!("std::{module}::{name}{end}"),
+            _ => piece.to_owned(),
+        }
+    };
+    line.split_inclusive(ends_path).map(rewrite).collect()
+}
+
+#[test]
+fn item_may_move_within_the_standard_library() {
+    let released = "pub fn a::f(std::io::IoSlice<'_>) -> std::io::error::Result<core::convert::Infallible>\n";
+    let now = "pub fn a::f(core::io::io_slice::IoSlice<'_>) -> core::io::error::Result<never>\n";
+
+    assert_eq!(differences("a", released, now, ""), [""; 0]);
+    for (this, other) in [("io::error", "fmt"), ("IoSlice", "IoSliceMut"), ("never", "()"), ("core::", "b_core::")] {
+        assert_eq!(differences("a", released, &now.replace(this, other), "").len(), 1, "{other}");
+    }
 }
 
 /// Lists the lines of `released` that are missing from `now` and not excused by `gone`, and the needless lines of
@@ -52,7 +79,7 @@ fn differences(crate_name: &str, released: &str, now: &str, gone: &str) -> Vec<S
 fn after_moves(crate_name: &str, released: &str, driver: &str, core: &str) -> String {
     let exported: BTreeSet<&str> =
         driver.lines().filter_map(|line| line.strip_prefix("pub use tidings_driver::")).collect();
-    let core: BTreeSet<&str> = core.lines().collect();
+    let core: BTreeSet<String> = core.lines().map(as_users_write_std).collect();
 
     let rewrite = |line: String| {
         let mut parts = line.split("tidings_driver::");
@@ -62,7 +89,7 @@ fn after_moves(crate_name: &str, released: &str, driver: &str, core: &str) -> St
             let has_moved = exported.contains(name) && !line.starts_with("pub use ");
             moved.extend([if has_moved { "tidings_core::" } else { "tidings_driver::" }, part]);
         }
-        (moved == line || !core.contains(&*moved)).then(|| moved + "\n")
+        (moved == line || !core.contains(&moved)).then(|| moved + "\n")
     };
     lines(released, crate_name).into_iter().filter_map(rewrite).collect()
 }

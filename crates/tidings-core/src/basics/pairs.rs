@@ -42,14 +42,14 @@ mod tests {
 
     #[test]
     fn sorted_vector_has_the_bytes_of_a_tree() {
-        let bytes = postcard::to_allocvec(&BTreeMap::from([(1_u8, 7_u8), (2, 5)])).unwrap();
+        let bytes = postcard::to_vec(&BTreeMap::from([(1_u8, 7_u8), (2, 5)])).unwrap();
         let table: Table = postcard::from_bytes(&bytes).unwrap();
-        assert_eq!(postcard::to_allocvec(&table).unwrap(), bytes);
+        assert_eq!(postcard::to_vec(&table).unwrap(), bytes);
     }
 
     #[test]
     fn false_length_and_unsorted_keys_are_errors() {
-        assert!(postcard::from_bytes::<Table>(&postcard::to_allocvec(&usize::MAX).unwrap()).is_err());
+        assert!(postcard::from_bytes::<Table>(&postcard::to_vec(&usize::MAX).unwrap()).is_err());
         assert!(postcard::from_bytes::<Table>(&[2, 9, 0, 8, 0]).is_err());
     }
 }

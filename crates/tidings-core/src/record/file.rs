@@ -68,6 +68,10 @@ pub(super) fn encode_checkpoint(node: &Node) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
+/// A payload cannot be encoded, or is too long for one record.
+#[derive(Debug)]
+pub(super) struct Unwritable;
+
 /// Appends records, and numbers them.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Writer {
@@ -79,16 +83,11 @@ impl Writer {
         Writer { records: 1 }
     }
 
-    pub(super) fn input(
-        &mut self,
-        buffer: &mut Vec<u8>,
-        at: Instant,
-        input: &Input<'_>,
-    ) -> Result<(), postcard::Error> {
+    pub(super) fn input(&mut self, buffer: &mut Vec<u8>, at: Instant, input: &Input<'_>) -> Result<(), Unwritable> {
         self.append(buffer, &RecordRef::Input { at, input })
     }
 
-    pub(super) fn output(&mut self, buffer: &mut Vec<u8>, output: &Output) -> Result<(), postcard::Error> {
+    pub(super) fn output(&mut self, buffer: &mut Vec<u8>, output: &Output) -> Result<(), Unwritable> {
         self.append(
             buffer,
             &match &*output.datagrams {
@@ -99,41 +98,20 @@ impl Writer {
     }
 
     /// Appends `payload` with its header. After an error, `buffer` is unchanged.
-    pub(super) fn append(&mut self, buffer: &mut Vec<u8>, payload: &impl Serialize) -> Result<(), postcard::Error> {
+    pub(super) fn append(&mut self, buffer: &mut Vec<u8>, payload: &impl Serialize) -> Result<(), Unwritable> {
         let start = buffer.len();
         buffer.extend_from_slice(&[0; HEADER_LEN]);
-        postcard::serialize_with_flavor(payload, Append(buffer)).inspect_err(|_| buffer.truncate(start))?;
+        let encoded = postcard::to_extend(payload, buffer);
         let payload = &buffer[start + HEADER_LEN..];
-        let Ok(len) = u32::try_from(payload.len()) else {
+        let (Ok(()), Ok(len)) = (encoded, u32::try_from(payload.len())) else {
             buffer.truncate(start);
-            return Err(postcard::Error::SerializeBufferFull);
+            return Err(Unwritable);
         };
         let sum = xxh3_64_with_seed(payload, self.records);
         buffer[start..start + 4].copy_from_slice(&len.to_le_bytes());
         buffer[start + 4..start + 8].copy_from_slice(&(!len).to_le_bytes());
         buffer[start + 8..start + HEADER_LEN].copy_from_slice(&sum.to_le_bytes());
         self.records += 1;
-        Ok(())
-    }
-}
-
-/// A postcard flavor that appends to an existing buffer.
-struct Append<'a>(&'a mut Vec<u8>);
-
-impl postcard::ser_flavors::Flavor for Append<'_> {
-    type Output = ();
-
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0.push(byte);
-        Ok(())
-    }
-
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.0.extend_from_slice(bytes);
-        Ok(())
-    }
-
-    fn finalize(self) -> postcard::Result<()> {
         Ok(())
     }
 }

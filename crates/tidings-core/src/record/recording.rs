@@ -67,10 +67,7 @@ impl<'a> Recording<'a> {
         if steps.format != FORMAT {
             return Err(ReadError::UnsupportedFormat { format: steps.format });
         }
-        let node = match postcard::take_from_bytes::<Node>(steps.checkpoint) {
-            Ok((node, [])) => node,
-            _ => return Err(ReadError::IncompatibleCheckpoint),
-        };
+        let node = postcard::from_bytes_exact(steps.checkpoint).map_err(|_| ReadError::IncompatibleCheckpoint)?;
         restore::check(&node).map_err(|what| ReadError::InvalidCheckpoint { what })?;
         Ok(Recording { node, steps })
     }
@@ -173,10 +170,8 @@ impl<'a> Steps<'a> {
             }
             return Ok(None);
         };
-        let record = match postcard::take_from_bytes(payload) {
-            Ok((record, [])) => record,
-            _ => return Err(self.damaged("the checksum is right, the record is not")),
-        };
+        let record = postcard::from_bytes_exact(payload)
+            .map_err(|_| self.damaged("the checksum is right, the record is not"))?;
         self.at = frames.at;
         self.records = frames.records;
         Ok(Some(record))

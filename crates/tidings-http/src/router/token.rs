@@ -3,7 +3,7 @@
 use std::fmt;
 
 use axum::http::{HeaderMap, HeaderValue, header};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use subtle::ConstantTimeEq;
 use tidings_tokio::internal::plain;
@@ -128,7 +128,8 @@ mod tests {
     fn token_proof_is_agent_specific_and_hides_the_token() {
         let token = Token::new(SECRET).unwrap();
         let proof = token.proof_for("one");
-        assert!(proof.len() == PROOF.len() + 65 && !proof.contains(SECRET), "{proof}");
+        // Released agents check it. `printf 'whom it sees: one' | openssl dgst -sha256 -hmac 0123456789abcdef` prints it.
+        assert_eq!(proof, "Tidings-Proof 2274ee97de2deb4981fc188df6bcdaaef7d9939c4257fef0368cddbc0d0b95b5");
         let headers = HeaderMap::from_iter([(header::AUTHORIZATION, HeaderValue::try_from(proof).unwrap())]);
         assert!(token.is_proved("one", &headers) && !token.is_proved("two", &headers));
         assert!(!Token::new("another-secret-word").unwrap().is_proved("one", &headers));

@@ -61,11 +61,7 @@ impl Trace {
 
     pub(crate) fn note(&mut self, now: Instant, node: usize, note: Note<'_>) {
         let (kind, a, b) = note.numbers(&mut self.text);
-        let mut bytes = [0; 40];
-        for (place, number) in bytes.chunks_exact_mut(8).zip([now.as_nanos(), node as u64, kind, a, b]) {
-            place.copy_from_slice(&number.to_le_bytes());
-        }
-        self.hash.update(&bytes);
+        self.hash.update([now.as_nanos(), node as u64, kind, a, b].map(u64::to_le_bytes).as_flattened());
         // Hash views but do not print them: they would drown out the steps.
         if let Some(sink) = self.sink.as_mut().filter(|_| !matches!(note, Note::Shows { .. })) {
             // A trace that cannot be written must not change the run.

@@ -89,7 +89,6 @@ async fn keep_connected<R: Runtime, S: Send>(service: String, mut slot: Slot<S>,
 
 /// Calls the user's `connect`. Its panic must not end the task, because nothing would start it again.
 async fn attempt<R: Runtime, S: Send>(connect: &Connect<S>, instance: &Instance) -> Result<S, String> {
-    // Rust 1.88 cannot prove the task `Send` if the panic's payload passes through `timeout`.
     let attempt = async {
         AssertUnwindSafe(async { connect(instance.clone()).await }).catch_unwind().await.unwrap_or_else(|panic| {
             let text = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref().copied());

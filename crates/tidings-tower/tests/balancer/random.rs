@@ -147,7 +147,7 @@ impl Service<Request<Order>> for Connection {
 async fn call_steadily(kind: Kind, record: Arc<Mutex<Record>>) {
     let node = join("client").await;
     let mut call = kind.caller(Balancer::new(&node, Services::new(&node).find("orders").unwrap(), TIMEOUT, connect));
-    for number in 0.. {
+    for number in 0..u64::MAX {
         record.lock().unwrap().next = number + 1;
         record.lock().unwrap().open.insert(number);
 

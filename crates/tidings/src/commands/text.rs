@@ -75,7 +75,7 @@ pub(crate) fn cut(text: &str, columns: usize) -> String {
 
 /// Truncates an address like [`cut`], but keeps the port.
 pub(crate) fn cut_address(text: &str, columns: usize) -> String {
-    let port = text.rfind(':').map_or(text.len(), |at| at);
+    let port = text.rfind(':').unwrap_or(text.len());
     let (host, port) = text.split_at(port);
     match columns.checked_sub(width(port)) {
         Some(room @ 2..) => cut(host, room) + port,

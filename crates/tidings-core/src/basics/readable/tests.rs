@@ -94,7 +94,7 @@ fn events_round_trip_and_serialize_under_their_names() {
     ];
     for (sequence, kind) in (1..).zip(kinds) {
         let is_about_a_node = to_value(&kind).unwrap().to_string().contains("generation_id");
-        assert_eq!(kind.node(), Some(&node).filter(|_| is_about_a_node), "{kind}");
+        assert_eq!(kind.node(), is_about_a_node.then_some(&node), "{kind}");
         let event = Event { sequence, kind };
         let text = to_value(&event).unwrap();
         let names: Vec<&String> = text["kind"].as_object().unwrap().keys().collect();
@@ -110,7 +110,7 @@ fn events_round_trip_and_serialize_under_their_names() {
 #[test]
 fn binary_formats_serialize_values_as_plain_tuples() {
     fn bytes(value: &impl serde::Serialize) -> Vec<u8> {
-        postcard::to_allocvec(value).unwrap()
+        postcard::to_vec(value).unwrap()
     }
     let address = Address::new("h", 300);
     assert_eq!(bytes(&address), bytes(&("h", 300_u16)));

@@ -109,8 +109,8 @@ fn ranges() -> impl Strategy<Value = Vec<Range>> {
     (vec(hash(), 0..8), vec(vec(entry(), 0..5), 4)).prop_map(|(mut ends, entries)| {
         ends.sort_unstable();
         ends.dedup();
-        let ranges = ends.chunks_exact(2).zip(entries);
-        ranges.map(|(ends, entries)| Range { from: ends[0], to: ends[1], entries }).collect()
+        let ranges = ends.as_chunks().0.iter().zip(entries);
+        ranges.map(|(&[from, to], entries)| Range { from, to, entries }).collect()
     })
 }
 

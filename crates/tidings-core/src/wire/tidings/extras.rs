@@ -137,7 +137,7 @@ impl SyncedMember {
 
 impl Refusing<'_> {
     pub(crate) fn contains(self, node: NodeHash) -> bool {
-        self.0.chunks_exact(8).take(MAX_REFUSING).any(|hash| hash == node.0.to_le_bytes())
+        self.0.as_chunks().0.iter().take(MAX_REFUSING).any(|hash| *hash == node.0.to_le_bytes())
     }
 }
 

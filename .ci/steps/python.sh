@@ -85,8 +85,8 @@ wheel_in_new_environment() {
 # that users build: other steps have compiled most of it.
 debug_wheel() {
     local arguments="--locked --profile=dev --compression-level=9"
-    # Unoptimised generics leave many identical functions. LLD can fold them, and is the default on x86-64 since Rust 1.90.
-    if [[ $(uname -m) == x86_64 ]] && (($(rustc --version | cut -d . -f 2) >= 90)); then
+    # Unoptimised generics leave many identical functions. LLD can fold them, and is the default on x86-64.
+    if [[ $(uname -m) == x86_64 ]]; then
         arguments+=" -- -Clink-arg=-Wl,--icf=all"
     fi
     CARGO_TARGET_DIR=$target MATURIN_PEP517_ARGS=$arguments \

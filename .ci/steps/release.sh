@@ -23,7 +23,7 @@ step_sdist() {
     rm -rf "$environment" "$target/sdist"
     run "$interpreter" -m venv "$environment"
     local -x PATH=$environment/bin:$PATH PIP_DISABLE_PIP_VERSION_CHECK=1
-    run pip install --quiet --constraint crates/tidings-python/tests/requirements.txt maturin==1.17.1 pytest trustme
+    run pip install --quiet --constraint crates/tidings-python/tests/requirements.txt maturin==1.17.3 pytest trustme
     run maturin sdist --manifest-path "$python" --out "$target/sdist"
     CARGO_TARGET_DIR=$target MATURIN_PEP517_ARGS=--profile=dev run pip install --quiet --no-cache-dir "$target"/sdist/*.tar.gz
     run pytest --quiet crates/tidings-python/tests/test_blocking.py
@@ -40,7 +40,7 @@ step_wheel() {
     run "$interpreter" -m venv "$environment"
     local -x PATH=$environment/bin:$PATH PIP_DISABLE_PIP_VERSION_CHECK=1 CARGO_TARGET_DIR=$target
     # Zig links against an older glibc than this machine has.
-    run pip install --quiet auditwheel==6.8.2 maturin==1.17.1 ziglang==0.17.1
+    run pip install --quiet auditwheel==6.8.2 maturin==1.17.3 ziglang==0.17.1
     run maturin build --locked --release --zig --compatibility "$policy" --manifest-path "$python" --out "$target/wheels"
     wheel=$(echo "$target"/wheels/tidings-*.whl)
     run auditwheel show "$wheel" | tee "$environment/audit"

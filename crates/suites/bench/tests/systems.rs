@@ -118,8 +118,11 @@ fn benchmark_results_for_tidings_match_the_simulator() {
         let theirs = tidings_sim::run(&scenario.speaking(kind.dialect().unwrap())).unwrap();
         let [mut theirs, mut ours] = [serde_json::to_value(theirs).unwrap(), serde_json::to_value(ours).unwrap()];
         assert_eq!(ours.as_object_mut().unwrap().remove("system"), Some(name.into()));
-        // Only the simulator reports these fields: the other systems have no notion of suspects or isolation.
-        for field in ["busiest_node_bytes_per_s", "suspected_among_healthy", "most_suspects", "isolated"] {
+        // Only the simulator reports these fields: the other systems have no notion of suspects or isolation, and
+        // the benchmark does not compare their views with the truth.
+        for field in
+            ["busiest_node_bytes_per_s", "suspected_among_healthy", "most_suspects", "isolated", "right_after_repair_s"]
+        {
             assert!(theirs.as_object_mut().unwrap().remove(field).is_some(), "{field}");
         }
         let fields = |json: &serde_json::Value| json.as_object().unwrap().keys().cloned().collect::<Vec<_>>();

@@ -65,7 +65,7 @@ need_other_systems() {
 # conda-forge has the standard library only for 64-bit Arm. The others are built from its source.
 need_rust_source() {
     local folder
-    folder=$(from_conda "rust-src-$rust_for_systems" --no-deps \
+    folder=$(from_conda rust-elsewhere --no-deps \
         {rust,rust-src,rust-std-x86_64-unknown-linux-gnu,rust-std-aarch64-unknown-linux-gnu}="$rust_for_systems") ||
         fail "this step needs micromamba, which gets a Rust with the source of its standard library"
     PATH=$folder:$PATH

@@ -73,6 +73,14 @@ impl Session {
 
     /// Clicks the middle of the first element that this selector names, if nothing covers it.
     pub fn click(&self, selector: &str) -> Result<()> {
+        // The page may replace a changed row after the driver has found it. The driver then clicks nothing.
+        match self.find_and_click(selector) {
+            Err(error) if error.to_string().contains("stale element reference") => self.find_and_click(selector),
+            result => result,
+        }
+    }
+
+    fn find_and_click(&self, selector: &str) -> Result<()> {
         let found = self.post("element", &json!({"using": "css selector", "value": selector}))?;
         let element = found[ELEMENT].as_str().context("the driver returned no element")?;
         self.post(&format!("element/{element}/click"), &json!({})).map(drop)

@@ -1,36 +1,25 @@
-//! Checks that recordings in released formats stay readable. `recordings/FORMAT` has samples written by a released
-//! commit.
+//! Checks that stored recordings stay readable. `recordings/FORMAT` has samples of each format.
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use tidings_core::record::{self, End, FORMAT, Steps};
-use tidings_harness::Release;
 
-/// The format that a release writes.
-fn format_of(release: Release) -> u32 {
-    let source = fs::read_to_string(release.source().unwrap().join("crates/tidings-core/src/record/file.rs")).unwrap();
-    let (_, rest) = source.split_once("pub const FORMAT: u32 = ").unwrap();
-    rest.split_once(';').unwrap().0.parse().unwrap()
-}
-
-/// The samples of each release, with their format.
+/// The samples, with their format. Every format from 2 on has some.
 fn samples() -> Vec<(u32, PathBuf)> {
     let mut samples = Vec::new();
-    for release in Release::all() {
-        let format = format_of(release);
+    for format in 2..=FORMAT {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/recordings/{format}"));
         let files = fs::read_dir(&folder);
-        let files =
-            files.unwrap_or_else(|_| panic!("put recordings that {release} has made into {}", folder.display()));
+        let files = files.unwrap_or_else(|_| panic!("put recordings of format {format} into {}", folder.display()));
         samples.extend(files.map(|file| (format, file.unwrap().path())));
     }
     samples
 }
 
 #[test]
-fn released_recordings_decode_and_name_their_replay_commit() {
+fn stored_recordings_decode_and_name_their_replay_commit() {
     for (format, path) in samples() {
         let (bytes, path) = (fs::read(&path).unwrap(), path.display());
         let mut steps = Steps::new(&bytes).unwrap_or_else(|error| panic!("{path}: {error}"));

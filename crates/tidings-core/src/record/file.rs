@@ -18,7 +18,7 @@ use crate::node::Node;
 pub const FORMAT: u32 = 12;
 
 /// The commit that first wrote each released format. That commit can replay such recordings.
-pub(super) const FIRST_WRITTEN_BY: [(u32, &str); 10] = [
+pub(super) const FIRST_WRITTEN_BY: [(u32, &str); 11] = [
     (2, "3cc0002"),
     (3, "63bdc72"),
     (4, "853b2dc"),
@@ -29,6 +29,7 @@ pub(super) const FIRST_WRITTEN_BY: [(u32, &str); 10] = [
     (9, "e4683b3"),
     (10, "65c559d"),
     (11, "276d219"),
+    (12, "ed416ff"),
 ];
 
 pub(super) const MAGIC: [u8; 8] = *b"TIDINGS\n";

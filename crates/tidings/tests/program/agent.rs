@@ -26,6 +26,7 @@ mod renewal;
 mod replication;
 mod restoring;
 mod rotation;
+mod samples;
 mod secrets;
 mod service;
 mod services;

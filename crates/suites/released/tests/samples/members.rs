@@ -1,5 +1,6 @@
 //! `members/1` has the files of `remember_members` as bcde5e7 wrote them, while `peer.example` still resolved.
-//! f7c3bb0 wrote `members/1-dead` after five of its six peers had been killed.
+//! f7c3bb0 wrote `members/1-dead` after five of its six peers had been killed, and ed416ff wrote
+//! `members/1-hosts-dead` after both.
 
 use std::fs;
 
@@ -7,18 +8,21 @@ use tempfile::TempDir;
 use tidings_driver::Runtime;
 use tidings_sim::runtime::{Cluster, Sim, Simulated};
 
-use crate::{LIMIT, sample};
+use crate::{LIMIT, samples};
 
-fn copy(from: &str, files: &[&str]) -> TempDir {
+/// Copies the files of a sample, except the one that ends in `without`.
+fn copy(sample: &str, without: Option<&str>) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
-    for name in files {
-        fs::write(folder.path().join(name), sample(&format!("members/{from}/{name}"))).unwrap();
+    for file in fs::read_dir(samples().join("members").join(sample)).unwrap().map(Result::unwrap) {
+        if without.is_none_or(|without| file.path().extension() != Some(without.as_ref())) {
+            fs::copy(file.path(), folder.path().join(file.file_name())).unwrap();
+        }
     }
     folder
 }
 
-fn rejoins_with(files: &[&str]) -> bool {
-    let folder = copy("1", files);
+fn rejoins_with(sample: &str, without: Option<&str>) -> bool {
+    let folder = copy(sample, without);
     let mut sim = Sim::new(1);
     sim.host("peer", || async {
         let peer = Cluster::builder("peer").listen("peer:7000").advertise("peer.example:7000");
@@ -31,12 +35,14 @@ fn rejoins_with(files: &[&str]) -> bool {
 
 #[test]
 fn released_hosts_file_leads_to_the_cluster_while_dns_fails() {
-    assert!(rejoins_with(&["members", "members.seeds", "members.hosts"]));
-    assert!(!rejoins_with(&["members", "members.seeds"]));
+    for sample in ["1", "1-hosts-dead"] {
+        assert!(rejoins_with(sample, None), "{sample}");
+        assert!(!rejoins_with(sample, Some("hosts")), "{sample}");
+    }
 }
 
-fn expects_more_members_with(files: &[&str]) -> bool {
-    let folder = copy("1-dead", files);
+fn expects_more_members_with(sample: &str, without: Option<&str>) -> bool {
+    let folder = copy(sample, without);
     let mut sim = Sim::new(1);
     sim.host("peer", || async {
         Cluster::builder("peer").listen("peer:7000").start().await.unwrap().wait_until_stopped().await;
@@ -54,6 +60,8 @@ fn expects_more_members_with(files: &[&str]) -> bool {
 
 #[test]
 fn released_file_of_the_dead_keeps_a_node_from_waiting_for_them() {
-    assert!(!expects_more_members_with(&["members", "members.seeds", "members.dead"]));
-    assert!(expects_more_members_with(&["members", "members.seeds"]));
+    for sample in ["1-dead", "1-hosts-dead"] {
+        assert!(!expects_more_members_with(sample, None), "{sample}");
+        assert!(expects_more_members_with(sample, Some("dead")), "{sample}");
+    }
 }

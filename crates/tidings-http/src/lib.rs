@@ -10,16 +10,12 @@
 #![recursion_limit = "256"]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-mod exposition;
 mod metrics;
 #[cfg(feature = "router")]
 mod router;
 
 /// The version of prometheus-client whose registry [`Metrics::register`] accepts.
 pub use prometheus_client;
-/// The version of prometheus-client whose registry [`Metrics::register_0_26`] accepts.
-#[cfg(feature = "prometheus-client-0_26")]
-pub use prometheus_client_0_26;
 
 pub use self::metrics::Metrics;
 #[cfg(feature = "router")]

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
-use prometheus_client::encoding::text::encode;
+use prometheus_client::encoding::prometheus_text;
 use prometheus_client::registry::Registry;
 use tidings_driver::core::PacketCounts;
 use tidings_driver::{Cluster, ClusterStats, Dialect, Encryption, Liveness, Member, OutcomeCounts, Runtime};
@@ -19,7 +19,6 @@ use tidings_services::internal::keys;
 
 use self::key_counts::{KeyCounter, KeyCounts};
 use self::output::{Output, Registered};
-use crate::exposition::prometheus_text;
 
 /// Phi is exported for at most this many members, those with the highest values, to bound the number of series.
 const MEMBERS_WITH_PHI: usize = 20;
@@ -91,32 +90,22 @@ impl Metrics {
     }
 
     /// Adds the metrics to `registry`, with the prefix `tidings`. The alerts and the dashboard expect no other prefix.
-    ///
-    /// This takes a registry of prometheus-client 0.25. For 0.26, turn on the feature `prometheus-client-0_26`, and call
-    /// `register_0_26`.
     pub fn register(&self, registry: &mut Registry) {
         registry.sub_registry_with_prefix("tidings").register_collector(Box::new(Registered(self.clone())));
     }
 
-    /// Like [`register`](Metrics::register), for a registry of prometheus-client 0.26.
-    #[cfg(feature = "prometheus-client-0_26")]
-    pub fn register_0_26(&self, registry: &mut prometheus_client_0_26::registry::Registry) {
-        registry.sub_registry_with_prefix("tidings").register_collector(Box::new(Registered(self.clone())));
-    }
-
-    /// Encodes the metrics in the OpenMetrics format.
-    pub(crate) fn open_metrics(&self) -> Result<String, fmt::Error> {
-        let (mut registry, mut text) = (Registry::default(), String::new());
+    /// Returns a registry that has only these metrics.
+    pub(crate) fn registry(&self) -> Registry {
+        let mut registry = Registry::default();
         self.register(&mut registry);
-        encode(&mut text, &registry)?;
-        Ok(text)
+        registry
     }
 }
 
 /// Writes the current metrics in Prometheus' text format (0.0.4). Append it to the output of another metrics library.
 impl fmt::Display for Metrics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&prometheus_text(&self.open_metrics()?))
+        prometheus_text::encode(f, &self.registry())
     }
 }
 
@@ -127,10 +116,10 @@ impl fmt::Debug for Metrics {
 }
 
 impl Metrics {
-    fn collect(&self, mut out: Output<'_>) -> fmt::Result {
+    fn collect(&self, out: &mut Output<'_>) -> fmt::Result {
         let Metrics { scrape, api, extra } = self;
         let scrape = scrape();
-        scrape.encode(&mut out)?;
+        scrape.encode(out)?;
         let requests = api.requests.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let requests = requests.iter().map(|(request, count)| {
             ([("route", &*request.route), ("method", &*request.method), ("status", &*request.status)], *count)
@@ -139,7 +128,7 @@ impl Metrics {
         out.gauge("event_streams", "Open event streams", api.streams.load(Ordering::Relaxed))?;
         let lost = scrape.stats.events.lost + api.events_missed.load(Ordering::Relaxed);
         out.counter("events_lost", "Events that readers missed, summed over all readers", lost)?;
-        extra.iter().try_for_each(|collect| collect(&mut out))
+        extra.iter().try_for_each(|collect| collect(out))
     }
 }
 

@@ -158,11 +158,11 @@ async fn members(State(world): State<Arc<World>>) -> Json<Value> {
         "code": "settings-differ", "text": "the members' settings differ: gossip_interval 250ms to 1s", "since": null,
         "advice": "give all agents the same settings",
     });
-    let seed = json!({"address": "seeds.internal.example:7000", "state": "reachable", "answered": 3.5, "reason": null});
+    let seed = json!({"address": "seeds.internal.example:7000", "state": "reachable", "answered": 3.5});
     // A cluster of three has no warning, so that the healthy page can be checked too.
     let warnings = if members.len() > 3 { vec![warning] } else { Vec::new() };
     Json(json!({
-        "cluster_id": "production-eu", "self": world.names[0], "sequence": 0, "members": members, "warnings": warnings, "notices": [],
+        "cluster_id": "production-eu", "self": world.names[0], "sequence": 0, "members": members, "warnings": warnings,
         "seeds": [seed], "problems": problems(&world, &warnings),
     }))
 }

@@ -23,8 +23,6 @@ pub struct SharedStats {
     pub entries_refused: u64,
     /// Malformed messages to the map.
     pub messages_rejected: u64,
-    /// Always 0: the map's messages pass a full inbox without displacing any.
-    pub messages_dropped: u64,
     /// The bytes of the messages that the map has sent.
     pub bytes_sent: u64,
     /// The bytes of the messages that the map has received.

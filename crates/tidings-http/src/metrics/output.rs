@@ -1,40 +1,21 @@
-//! Hands metrics to each supported version of prometheus-client.
+//! Hands metrics to prometheus-client.
 
 use std::fmt;
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Unit;
 
 use super::Metrics;
 
 type Label<'a> = (&'a str, &'a str);
 
-/// A metric with all its series.
-struct Family<'a> {
-    name: &'a str,
-    help: &'a str,
-    kind: Kind,
-    series: Vec<(Vec<Label<'a>>, Value)>,
-}
-
-enum Kind {
-    Counter,
-    Gauge,
-    /// A gauge that declares its unit.
-    Seconds,
-    Info,
-}
-
-enum Value {
-    Whole(u64),
-    Decimal(f64),
-}
-
 /// Receives the metrics of one scrape.
-pub struct Output<'a>(&'a mut dyn FnMut(Family<'_>) -> fmt::Result);
-
-impl fmt::Debug for Output<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Output").finish_non_exhaustive()
-    }
-}
+#[derive(Debug)]
+pub struct Output<'a>(DescriptorEncoder<'a>);
 
 #[allow(clippy::missing_errors_doc, reason = "each call returns the error of the encoder")]
 impl Output<'_> {
@@ -44,7 +25,7 @@ impl Output<'_> {
     }
 
     pub(super) fn counter_f64(&mut self, name: &str, help: &str, value: f64) -> fmt::Result {
-        self.family(name, help, Kind::Counter, [([], value)], Value::Decimal)
+        self.family(name, help, MetricType::Counter, [([], value)], ConstCounter::new)
     }
 
     /// Writes a counter with labels.
@@ -54,7 +35,7 @@ impl Output<'_> {
         help: &str,
         rows: impl IntoIterator<Item = ([Label<'a>; N], u64)>,
     ) -> fmt::Result {
-        self.family(name, help, Kind::Counter, rows, Value::Whole)
+        self.family(name, help, MetricType::Counter, rows, ConstCounter::new)
     }
 
     /// Writes a gauge.
@@ -74,7 +55,9 @@ impl Output<'_> {
         help: &str,
         rows: impl IntoIterator<Item = ([Label<'a>; N], u64)>,
     ) -> fmt::Result {
-        self.family(name, help, Kind::Gauge, rows, Value::Whole)
+        self.family(name, help, MetricType::Gauge, rows, |count| {
+            ConstGauge::new(i64::try_from(count).unwrap_or(i64::MAX))
+        })
     }
 
     pub(super) fn gauges_f64<'a, const N: usize>(
@@ -83,27 +66,33 @@ impl Output<'_> {
         help: &str,
         rows: impl IntoIterator<Item = ([Label<'a>; N], f64)>,
     ) -> fmt::Result {
-        self.family(name, help, Kind::Gauge, rows, Value::Decimal)
+        self.family(name, help, MetricType::Gauge, rows, ConstGauge::new)
     }
 
     pub(super) fn seconds(&mut self, name: &str, help: &str, seconds: f64) -> fmt::Result {
-        self.family(name, help, Kind::Seconds, [([], seconds)], Value::Decimal)
+        self.0.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Gauge)?.encode_gauge(&seconds)
     }
 
     pub(super) fn info<const N: usize>(&mut self, name: &str, help: &str, labels: [Label<'_>; N]) -> fmt::Result {
-        self.family(name, help, Kind::Info, [(labels, 1)], Value::Whole)
+        self.0.encode_descriptor(name, help, None, MetricType::Info)?.encode_info(&labels)
     }
 
-    fn family<'a, T, const N: usize>(
+    fn family<'a, T, M: EncodeMetric, const N: usize>(
         &mut self,
         name: &str,
         help: &str,
-        kind: Kind,
+        kind: MetricType,
         rows: impl IntoIterator<Item = ([Label<'a>; N], T)>,
-        value: fn(T) -> Value,
+        metric: fn(T) -> M,
     ) -> fmt::Result {
-        let series = rows.into_iter().map(|(labels, number)| (labels.to_vec(), value(number))).collect();
-        (self.0)(Family { name, help, kind, series })
+        let mut family = self.0.encode_descriptor(name, help, None, kind)?;
+        for (labels, value) in rows {
+            if labels.is_empty() {
+                return metric(value).encode(family);
+            }
+            metric(value).encode(family.encode_family(&labels)?)?;
+        }
+        Ok(())
     }
 }
 
@@ -111,52 +100,8 @@ impl Output<'_> {
 #[derive(Debug)]
 pub(super) struct Registered(pub(super) Metrics);
 
-/// Implements the `Collector` of one version. The versions have the same calls, but share no types.
-macro_rules! impl_collector {
-    ($client:ident) => {
-        const _: () = {
-            use $client::collector::Collector;
-            use $client::encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder};
-            use $client::metrics::MetricType;
-            use $client::metrics::counter::ConstCounter;
-            use $client::registry::Unit;
-
-            impl Collector for Registered {
-                fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-                    self.0.collect(Output(&mut |family| encode_family(&mut encoder, &family)))
-                }
-            }
-
-            fn encode_family(encoder: &mut DescriptorEncoder<'_>, family: &Family<'_>) -> fmt::Result {
-                let (kind, unit) = match family.kind {
-                    Kind::Counter => (MetricType::Counter, None),
-                    Kind::Gauge => (MetricType::Gauge, None),
-                    Kind::Seconds => (MetricType::Gauge, Some(&Unit::Seconds)),
-                    Kind::Info => (MetricType::Info, None),
-                };
-                let mut metric = encoder.encode_descriptor(family.name, family.help, unit, kind)?;
-                for (labels, value) in &family.series {
-                    match &family.kind {
-                        Kind::Info => metric.encode_info(labels)?,
-                        kind if labels.is_empty() => return encode_value(metric, kind, value),
-                        kind => encode_value(metric.encode_family(labels)?, kind, value)?,
-                    }
-                }
-                Ok(())
-            }
-
-            fn encode_value(mut metric: MetricEncoder<'_>, kind: &Kind, value: &Value) -> fmt::Result {
-                match (kind, value) {
-                    (Kind::Counter, Value::Whole(count)) => ConstCounter::new(*count).encode(metric),
-                    (Kind::Counter, Value::Decimal(value)) => ConstCounter::new(*value).encode(metric),
-                    (_, Value::Whole(count)) => metric.encode_gauge(&i64::try_from(*count).unwrap_or(i64::MAX)),
-                    (_, Value::Decimal(value)) => metric.encode_gauge(value),
-                }
-            }
-        };
-    };
+impl Collector for Registered {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        self.0.collect(&mut Output(encoder))
+    }
 }
-
-impl_collector!(prometheus_client);
-#[cfg(feature = "prometheus-client-0_26")]
-impl_collector!(prometheus_client_0_26);

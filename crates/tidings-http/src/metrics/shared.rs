@@ -30,8 +30,6 @@ pub(super) fn encode(map: &SharedMap, out: &mut Output<'_>) -> fmt::Result {
     let help = "Entries of other participants that were refused at the hard cap";
     out.counter("shared_entries_refused", help, stats.entries_refused)?;
     out.counter("shared_messages_rejected", "Malformed messages about shared keys", stats.messages_rejected)?;
-    let help = "Always 0, since the messages about shared keys displace no others";
-    out.counter("shared_inbox_dropped", help, stats.messages_dropped)?;
 
     let bytes = [([("direction", "sent")], stats.bytes_sent), ([("direction", "received")], stats.bytes_received)];
     out.counters("shared_message_bytes", "Bytes in the messages about shared keys", bytes)

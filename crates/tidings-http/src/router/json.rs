@@ -29,10 +29,8 @@ pub(crate) struct MembersJson<'a, K> {
     /// The keys that the `common` parameter selected, the most common first.
     #[serde(skip_serializing_if = "Option::is_none")]
     common_keys: Option<Vec<&'a str>>,
-    /// Problems with this node's view of the whole cluster.
+    /// Problems with this node's view of the whole cluster, and with its host, its network or its settings.
     warnings: &'a [Warning],
-    /// Problems with the host, the network or the settings.
-    notices: &'a [Warning],
     /// All that is wrong now, if the `problems` parameter asks for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) problems: Option<Problems>,
@@ -48,8 +46,6 @@ struct SeedJson<'a> {
     /// Seconds since another node last answered at this address. Null if none ever has.
     answered: Option<f64>,
     failure: Option<FailureJson<'a>>,
-    /// A deprecated alias of `failure.reason`.
-    reason: Option<&'a str>,
 }
 
 #[derive(Serialize)]
@@ -189,7 +185,6 @@ fn describe<'a, K>(
         synced: view.is_synced,
         common_keys: None,
         warnings: &view.warnings,
-        notices: &view.notices,
         problems: None,
         seeds: view.seeds.iter().map(|seed| SeedJson::of(seed, view.at)).collect(),
         members: members.map(member).collect(),
@@ -213,6 +208,6 @@ impl SeedJson<'_> {
         };
         let answered = seed.answered.map(|at| seconds(now.saturating_duration_since(at)));
         let failure = seed.failure.map(|failure| FailureJson::of(failure, reason.unwrap_or_default().into()));
-        SeedJson { address: seed.address.to_string(), state, answered, failure, reason }
+        SeedJson { address: seed.address.to_string(), state, answered, failure }
     }
 }

@@ -83,8 +83,7 @@ impl Api {
     }
 
     /// Returns the routes, to nest in or merge with a service's router: the web UI at `/`, everything under `/v1`,
-    /// `/healthz`, `/readyz` and `/metrics`. The service handles all other paths. Its own handlers also take precedence
-    /// over the routes for messages and `/v1/prometheus`. Later versions add routes only through new options.
+    /// `/healthz`, `/readyz` and `/metrics`. The service handles all other paths.
     ///
     /// With `nest_service("/cluster", ..)`, the web UI is at both `/cluster` and `/cluster/`. axum's `nest` passes on
     /// only the first.

@@ -7,7 +7,6 @@ mod guide;
 
 use std::sync::LazyLock;
 
-use axum::extract::RawQuery;
 use axum::http::{HeaderName, StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
@@ -69,11 +68,7 @@ pub struct PageNode {
 
 /// Returns the routes of the page: `/`, `/guide`, and `/page.json`, which lists `nodes`.
 pub fn router(nodes: Vec<PageNode>) -> Router {
-    let list = async move |RawQuery(query): RawQuery| {
-        let is_asked = query.is_some_and(|query| query.split('&').any(|pair| pair == "history=true"));
-        let nodes = nodes.into_iter().map(|node| PageNode { history: node.history && is_asked, ..node });
-        Json(json!({"nodes": Vec::from_iter(nodes)}))
-    };
+    let list = async move || Json(json!({"nodes": nodes}));
     // When nested at `/cluster`, the page is not served at `/cluster/`, so the guide links to `index.html`.
     let router =
         Router::new().route("/", get(document)).route("/index.html", get(document)).route("/guide", get(guide::guide));

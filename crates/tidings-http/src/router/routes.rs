@@ -6,7 +6,7 @@ use axum::extract::rejection::QueryRejection;
 use axum::extract::{DefaultBodyLimit, Query, RawQuery, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, any_service, get, post, put};
+use axum::routing::{get, post, put};
 use axum::{Json, Router};
 use serde_json::json;
 use tidings_driver::internal::may_have_outdated_key;
@@ -21,14 +21,8 @@ use super::view::View;
 use super::{exchanges, forget, join, json, keys, messages, owners, scrape, shared, stats, stream, targets, views};
 
 /// Builds the routes for `/v1/*`, `/healthz`, `/readyz` and `/metrics`.
-///
-/// A further route needs an option of `ApiBuilder`, because a service that merges these may have that path itself.
 pub(super) fn routes(api: ClusterApi) -> Router {
     let own_key = put(keys::set).get(keys::get).delete(keys::delete);
-    // Services that are older than a route may have their own at its path. Axum panics at two handlers for one method,
-    // but prefers a handler to one for any method.
-    let overridable =
-        |route: MethodRouter<ClusterApi>| any_service(route.fallback(wrong_method).with_state::<()>(api.clone()));
 
     Router::new()
         .route("/v1/members", get(members))
@@ -42,12 +36,12 @@ pub(super) fn routes(api: ClusterApi) -> Router {
         .route("/v1/keys/{*key}", own_key)
         .route("/v1/owners/", get(owners::owners))
         .route("/v1/owners/{*key}", get(owners::owners))
-        .route("/v1/prometheus/{*key}", overridable(get(targets::targets)))
-        .route("/v1/broadcast", overridable(post(messages::broadcast)))
-        .route("/v1/nodes/{name}/send", overridable(post(messages::send)))
-        .route("/v1/query", overridable(post(messages::query)))
-        .route("/v1/messages", overridable(get(messages::listen)))
-        .route("/v1/messages/{id}/answer", overridable(post(messages::answer)))
+        .route("/v1/prometheus/{*key}", get(targets::targets))
+        .route("/v1/broadcast", post(messages::broadcast))
+        .route("/v1/nodes/{name}/send", post(messages::send))
+        .route("/v1/query", post(messages::query))
+        .route("/v1/messages", get(messages::listen))
+        .route("/v1/messages/{id}/answer", post(messages::answer))
         .route("/v1/events", get(stream::events))
         .route("/v1/exchanges", get(exchanges::exchanges))
         .route("/v1/stats", get(stats::stats))

@@ -7,11 +7,11 @@ use axum::extract::{MatchedPath, Request, State};
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use prometheus_client::encoding;
 use tracing::debug;
 
 use super::api::ClusterApi;
 use super::problem::Problem;
-use crate::exposition::prometheus_text;
 use crate::metrics::RequestLabels;
 
 const OPEN_METRICS: &str = "application/openmetrics-text";
@@ -31,14 +31,15 @@ pub(super) async fn count(State(api): State<ClusterApi>, request: Request, next:
 
 pub(super) async fn metrics(State(api): State<ClusterApi>, headers: HeaderMap) -> Result<Response, Problem> {
     let format = Format::asked_for(&headers);
-    let open_metrics = api.metrics.open_metrics().map_err(|fmt::Error| {
+    let (registry, mut text) = (api.metrics.registry(), String::new());
+    let written = match format {
+        Format::OpenMetrics => encoding::text::encode(&mut text, &registry),
+        Format::Prometheus => encoding::prometheus_text::encode(&mut text, &registry),
+    };
+    written.map_err(|fmt::Error| {
         let detail = "the metrics cannot be written as text; this is a defect, please report it";
         Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "defect", detail)
     })?;
-    let text = match format {
-        Format::OpenMetrics => open_metrics,
-        Format::Prometheus => prometheus_text(&open_metrics),
-    };
     Ok(([(header::CONTENT_TYPE, format.content_type()), (header::VARY, "accept")], text).into_response())
 }
 
@@ -72,7 +73,7 @@ impl Format {
     fn content_type(self) -> &'static str {
         match self {
             Format::OpenMetrics => "application/openmetrics-text; version=1.0.0; charset=utf-8",
-            Format::Prometheus => "text/plain; version=0.0.4; charset=utf-8",
+            Format::Prometheus => encoding::prometheus_text::CONTENT_TYPE,
         }
     }
 }

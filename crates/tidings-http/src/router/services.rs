@@ -5,13 +5,12 @@ mod drain;
 
 use std::collections::BTreeMap;
 
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, State as Extract};
+use axum::extract::State as Extract;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use tidings_services::internal::keys::{Absence, absences};
 use tidings_services::internal::{Catalogue, InstanceHealth, Lookup, ServiceHealth, State, survey};
 
@@ -48,27 +47,18 @@ struct InstanceJson<'a> {
     state: &'static str,
     address: Option<&'a str>,
     why: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    id: Option<&'a str>,
+    id: &'a str,
 }
 
-#[derive(Clone, Copy, Deserialize)]
-struct Parameters {
-    #[serde(default)]
-    ids: bool,
-}
-
-impl Parameters {
-    fn describe(self, instances: &[InstanceHealth]) -> Vec<InstanceJson<'_>> {
-        let described = instances.iter().map(|it| InstanceJson {
-            member: &it.member,
-            state: it.state.name(),
-            address: it.address.as_deref(),
-            why: it.why.as_deref(),
-            id: self.ids.then_some(&it.id),
-        });
-        described.collect()
-    }
+fn describe(instances: &[InstanceHealth]) -> Vec<InstanceJson<'_>> {
+    let described = instances.iter().map(|it| InstanceJson {
+        member: &it.member,
+        state: it.state.name(),
+        address: it.address.as_deref(),
+        why: it.why.as_deref(),
+        id: &it.id,
+    });
+    described.collect()
 }
 
 impl<'a> ServiceJson<'a> {
@@ -77,14 +67,14 @@ impl<'a> ServiceJson<'a> {
         ServiceJson { name: &service.name, total: service.total(), counts, not_serving: None, instances: None }
     }
 
-    fn brief(service: &'a ServiceHealth, parameters: Parameters) -> ServiceJson<'a> {
+    fn brief(service: &'a ServiceHealth) -> ServiceJson<'a> {
         let count = service.instances.partition_point(|instance| instance.state < State::Serving);
-        let not_serving = Some(parameters.describe(&service.instances[..count.min(MAX_NOT_SERVING)]));
+        let not_serving = Some(describe(&service.instances[..count.min(MAX_NOT_SERVING)]));
         ServiceJson { not_serving, ..ServiceJson::counts(service) }
     }
 
-    fn full(service: &'a ServiceHealth, parameters: Parameters) -> ServiceJson<'a> {
-        ServiceJson { instances: Some(parameters.describe(&service.instances)), ..ServiceJson::counts(service) }
+    fn full(service: &'a ServiceHealth) -> ServiceJson<'a> {
+        ServiceJson { instances: Some(describe(&service.instances)), ..ServiceJson::counts(service) }
     }
 }
 
@@ -98,23 +88,17 @@ pub(super) fn routes(api: &ClusterApi) -> Router {
         .merge(drain::routes(api, catalogue))
 }
 
-async fn all(
-    Extract((api, catalogue)): Extract<(ClusterApi, Catalogue)>,
-    parameters: Result<Query<Parameters>, QueryRejection>,
-) -> Result<Response, Problem> {
-    let Query(parameters) = parameters?;
+async fn all(Extract((api, catalogue)): Extract<(ClusterApi, Catalogue)>) -> Response {
     let synced = is_current(&api, &catalogue).await;
     let services = survey(&catalogue, None);
-    let services = services.iter().map(|service| ServiceJson::brief(service, parameters)).collect();
-    Ok(Json(ServicesJson { synced, services }).into_response())
+    let services = services.iter().map(ServiceJson::brief).collect();
+    Json(ServicesJson { synced, services }).into_response()
 }
 
 async fn one(
     Extract((api, catalogue)): Extract<(ClusterApi, Catalogue)>,
     OwnPath([name]): OwnPath<1>,
-    parameters: Result<Query<Parameters>, QueryRejection>,
 ) -> Result<Response, Problem> {
-    let Query(parameters) = parameters?;
     let has_answer = catalogue.service(&name) != Lookup::NoAnswer;
     if !api.cluster.is_synced() && !has_answer {
         return Err(Problem::not_synced());
@@ -136,7 +120,7 @@ async fn one(
         let problem = Problem::new(StatusCode::NOT_FOUND, "unknown-service", detail);
         return Err(problem.hint("GET /v1/services lists all services"));
     };
-    Ok(Json(ServiceJson::full(&service, parameters)).into_response())
+    Ok(Json(ServiceJson::full(&service)).into_response())
 }
 
 /// Returns a service without instances, if a check of one has no result yet, as just after an undrain.

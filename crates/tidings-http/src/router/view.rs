@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Instant;
 
-use tidings_services::internal::health::{Report, reported};
+use tidings_services::internal::health::Report;
 use tidings_services::internal::keys::{self, drain_reason};
 use tidings_services::internal::problems::{COMMON_KINDS, Problem, Problems, Severity, Sources, why_in_state};
 use tidings_services::internal::{Warning, now_ms};
 use tidings_tokio::{Liveness, Member, Seed, Snapshot};
 
 use super::api::ClusterApi;
-use super::warnings::{notices, warnings};
+use super::warnings::warnings;
 use crate::metrics::output::Output;
 
 /// Maximum number of failing checks that are named for one member.
@@ -19,7 +19,7 @@ const MOST_CHECKS: usize = 3;
 /// The most series of `tidings_service_problems`. Members choose the names of services.
 const MAX_SERVICE_SERIES: usize = 100;
 
-/// One node's view of the cluster, with its seeds, warnings and notices.
+/// One node's view of the cluster, with its seeds and warnings.
 pub(crate) struct View {
     pub(crate) snapshot: Snapshot,
     pub(crate) is_synced: bool,
@@ -27,7 +27,6 @@ pub(crate) struct View {
     pub(crate) at: Instant,
     pub(crate) seeds: Vec<Seed>,
     pub(crate) warnings: Vec<Warning>,
-    pub(crate) notices: Vec<Warning>,
 }
 
 impl View {
@@ -36,8 +35,7 @@ impl View {
         let is_synced = api.cluster.is_synced();
         let (snapshot, seeds) = (api.cluster.snapshot(), api.cluster.seeds());
         let warnings = warnings(api, &snapshot, &seeds);
-        let notices = [notices(api), reported(&snapshot, now_ms() / 1_000)].concat();
-        View { snapshot, is_synced, at: (api.runtime.now)(), seeds, warnings, notices }
+        View { snapshot, is_synced, at: (api.runtime.now)(), seeds, warnings }
     }
 
     /// Returns the version of tidings that a member runs. Of the other members, only agents tell theirs.
@@ -68,7 +66,7 @@ impl View {
             is_current: self.is_synced && !api.is_leaving(),
             catalogue: api.catalogue.as_ref(),
             history: api.history.as_ref(),
-            notices: self.warnings.iter().chain(&self.notices).cloned().collect(),
+            notices: self.warnings.clone(),
             now_ms: now_ms(),
         })
     }

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use tidings_driver::core::ENTRY_OVERHEAD;
 use tidings_driver::{AnyCluster, Cluster, internal};
-use tidings_services::internal::health::{names, slow_links};
-use tidings_services::internal::{Warning, seconds};
+use tidings_services::internal::health::{names, reported, slow_links};
+use tidings_services::internal::{Warning, now_ms, seconds};
 use tidings_tokio::{Direction, Liveness, Member, NodeId, Seed, SeedState, Settings, Snapshot};
 
 use super::api::ClusterApi;
@@ -16,24 +16,19 @@ use super::shared;
 /// Consecutive failed dials after which a seed is reported. Fewer are normal while a cluster starts up.
 const SILENT_AFTER: u32 = 3;
 
-/// Returns the problems with this node's view of the cluster, most severe first.
+/// Returns the problems with this node's view of the cluster, most severe first, and then those with its host, its
+/// network and its settings.
 pub(crate) fn warnings(api: &ClusterApi, snapshot: &Snapshot, seeds: &[Seed]) -> Vec<Warning> {
-    let mut found = conflicts(api);
-    found.extend(isolated(api));
     let is_alone = snapshot
         .members
         .iter()
         .all(|member| member.id == snapshot.self_id || !matches!(member.liveness, Liveness::Live | Liveness::Suspect));
-    found.extend(silent_seeds(seeds, is_alone, (api.runtime.now)()));
-    found.extend(differing_settings(snapshot));
-    found
-}
-
-/// Returns the problems with the host, the network or the settings. They are separate from the warnings because clients
-/// of the first release expect a fixed set of warning codes.
-pub(crate) fn notices(api: &ClusterApi) -> Vec<Warning> {
-    held(&api.cluster)
+    conflicts(api)
         .into_iter()
+        .chain(isolated(api))
+        .chain(silent_seeds(seeds, is_alone, (api.runtime.now)()))
+        .chain(differing_settings(snapshot))
+        .chain(held(&api.cluster))
         .chain(busy(&api.cluster))
         .chain(congested(&api.cluster).or_else(|| throttled(&api.cluster)))
         .chain(kept_out(&api.cluster))
@@ -44,6 +39,7 @@ pub(crate) fn notices(api: &ClusterApi) -> Vec<Warning> {
         .chain(api.diagnostics.iter().flat_map(|part| part.notices()))
         .chain(slow_links(&api.cluster, (api.runtime.now)()))
         .chain(open_to_all(&api.cluster))
+        .chain(reported(snapshot, now_ms() / 1_000))
         .collect()
 }
 

@@ -9,22 +9,19 @@ use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
-use self::groups::{Entry, Group};
+use self::groups::Group;
 use self::incident::{Context, Incident};
 use self::replaced::Replaced;
 use super::cause::Cause;
 use super::record::Record;
 use super::row::{Millis, Row, SECOND};
-use super::rows::subject;
-use super::series::{self, Series, last};
 use crate::keys::ALL_IDS;
 
 const DEFAULT_LIMIT: usize = 100;
 /// A page ends early once it has this many absences.
 const MAX_PER_PAGE: usize = 500;
 /// An incident lists this many absences, unless the lost members are asked for.
-const MAX_PER_INCIDENT: usize = 100;
-const MAX_PER_EXACT_INCIDENT: usize = 1_000;
+const MAX_PER_INCIDENT: usize = 1_000;
 
 /// The parameters of `GET /v1/history`.
 #[derive(Default, Deserialize)]
@@ -35,7 +32,6 @@ pub struct Question {
     since_s: Option<u64>,
     lost: bool,
     trouble: bool,
-    exact: bool,
     before_ms: Option<Millis>,
     limit: Option<usize>,
 }
@@ -64,8 +60,7 @@ struct LostService {
 struct Match<'a> {
     at: Millis,
     group: &'a Group<'a>,
-    /// In an exact answer, each is a single row.
-    wanted: Vec<Series<'a>>,
+    wanted: Vec<&'a Row>,
 }
 
 impl Question {
@@ -88,15 +83,15 @@ impl Question {
     fn page(&self, record: &Record, now: Millis) -> (Vec<Incident>, Option<Millis>) {
         let rows = record.member_rows.by_subject().chain(record.instance_rows.by_subject());
         let rows = Vec::from_iter(rows.filter(|row| self.shows(row, now)));
-        let entries = self.entries(&rows);
-        let groups = if self.exact { groups::exact(&entries) } else { groups::plain(&entries) };
+        let entries = groups::entries(&rows);
+        let groups = groups::of(&entries);
 
         let replaced = Replaced::find(record);
         let mut matches =
             Vec::from_iter(groups.iter().filter_map(|group| self.matching(group, record, &replaced, now)));
         matches.retain(|it| self.before_ms.is_none_or(|end| it.at < end));
         // An effect is listed after its cause, even if both began at once.
-        matches.sort_by_key(|it| Reverse((it.at, it.wanted[0][0].cause)));
+        matches.sort_by_key(|it| Reverse((it.at, it.wanted[0].cause)));
 
         // Otherwise, newer problems would hide an older one. The size of the tables bounds this page.
         let is_paged = !self.is_about_present() || self.limit.is_some();
@@ -110,41 +105,23 @@ impl Question {
                 return (incidents, Some(end));
             }
 
-            let most = if self.exact { MAX_PER_EXACT_INCIDENT } else { MAX_PER_INCIDENT };
-            let count = if self.lost { wanted.len() } else { wanted.len().min(most) };
+            let count = if self.lost { wanted.len() } else { wanted.len().min(MAX_PER_INCIDENT) };
             listed += count;
-            incidents.push(match self.exact {
-                true => Incident::exact(group, &wanted, count, &context),
-                false => Incident::plain(group, &wanted[..count], &context),
-            });
+            incidents.push(Incident::new(group, &wanted, count, &context));
         }
         (incidents, None)
     }
 
     fn is_about_present(&self) -> bool {
-        self.exact && self.since_s == Some(0)
+        self.since_s == Some(0)
     }
 
     fn shows(&self, row: &Row, now: Millis) -> bool {
-        // Earlier versions took the drain of a whole service for an instance.
+        // A stored history may have a row for the drain of a whole service, which is no instance.
         let is_bookkeeping = row.instance.as_deref() == Some(ALL_IDS);
         // The web UI asks for the present each second.
         let is_past = self.is_about_present() && !row.is_open();
-        !is_past && !row.has_expired(now) && !is_bookkeeping && (self.exact || row.cause != Cause::Unserved)
-    }
-
-    /// Turns rows that are in order of subject into entries in order of time.
-    fn entries<'a>(&self, rows: &'a [&'a Row]) -> Vec<Entry<'a>> {
-        let mut entries = Vec::new();
-        for (subject, rows) in rows.chunk_by(|one, other| subject(one) == subject(other)).enumerate() {
-            let parts = series::split(rows, |cause| !self.exact || !cause.is_routine());
-            let nexts = parts.iter().skip(1).map(|part| Some(part[0])).chain([None]);
-            entries.extend(parts.iter().zip(nexts).map(|(rows, next)| Entry::new(rows, subject, next)));
-        }
-        entries.sort_by_key(|entry| {
-            (entry.from(), &entry.rows[0].member, &entry.rows[0].instance, subject(entry.rows[0]))
-        });
-        entries
+        !is_past && !row.has_expired(now) && !is_bookkeeping
     }
 
     fn matching<'a>(
@@ -159,17 +136,14 @@ impl Question {
             let is_given_up = row.is_excused || (row.cause == Cause::Stopped && !record.is_named_in_loss(row));
             replaced.is_ongoing(row) && (!is_given_up || record.is_listed(&row.member))
         };
-        let is_wanted = |rows: &Series<'_>| {
-            let row = last(rows);
-            let end = if self.exact && lasts(row) { now } else { row.changed_at() };
+        let is_wanted = |row: &&Row| {
+            let end = if lasts(row) { now } else { row.changed_at() };
             self.admits(row) && self.since_s.is_none_or(|since| now.saturating_sub(end) <= since.saturating_mul(SECOND))
         };
 
-        let parts = group.iter().flat_map(|entry| entry.rows.chunks(if self.exact { 1 } else { entry.rows.len() }));
-        let mut wanted = Vec::from_iter(parts.filter(is_wanted));
-        wanted.sort_by_key(|rows| rows[0].from);
-        let at = wanted.first().map(|first| if self.exact { first[0].from } else { group[0].from() })?;
-        Some(Match { at, group, wanted })
+        let mut wanted = Vec::from_iter(group.iter().flat_map(|entry| entry.rows).copied().filter(is_wanted));
+        wanted.sort_by_key(|row| row.from);
+        Some(Match { at: wanted.first()?.from, group, wanted })
     }
 
     fn admits(&self, row: &Row) -> bool {

@@ -39,7 +39,7 @@ pub(super) struct Row {
     /// How many earlier absences were merged into this one, to make room. `from` is then that of the first.
     #[serde(skip_serializing_if = "is_default")]
     pub(super) repeats: u32,
-    /// What is left of the merged absences. Earlier versions merged each series, and kept only its span.
+    /// What is left of the merged absences. A stored row may lack it, and then has only its span.
     #[serde(skip_serializing_if = "is_default")]
     pub(super) tally: Option<Box<Tally>>,
     /// Some of the merged absences were too far apart to be a series.

@@ -111,10 +111,18 @@ impl World {
         json!(serde_json::from_value::<Question>(question).unwrap().answer(&self.record, self.now))
     }
 
-    /// Returns a field of each absence of a member, the latest first.
+    /// Returns a field of the first absence in each incident of a member, the latest first.
     fn each(&self, member: &str, field: &str) -> Value {
         let answer = self.ask(json!({"member": member}));
         answer["incidents"].as_array().unwrap().iter().map(|incident| incident["absences"][0][field].clone()).collect()
+    }
+
+    /// Returns how often a member was away in each of its incidents, the latest first.
+    fn times(&self, member: &str) -> Vec<u64> {
+        let answer = self.ask(json!({"member": member}));
+        let times =
+            |it: &Value| it["absences"].as_array().unwrap().iter().map(|it| it["times"].as_u64().unwrap()).sum();
+        answer["incidents"].as_array().unwrap().iter().map(times).collect()
     }
 
     /// Returns the metric of `orders`, and the number of lost members.
@@ -177,9 +185,7 @@ fn report_explains_only_the_absence_that_it_covers() {
 
 #[test]
 fn three_crashes_in_half_an_hour_are_a_loop_and_deploys_are_not() {
-    for (end, pause, times) in
-        [(Refused, 6, json!([4])), (Restarted, 360, json!([1, 1, 1, 1])), (Stopped, 6, json!([1, 1, 1, 1]))]
-    {
+    for (end, pause, times) in [(Refused, 6, &[4][..]), (Restarted, 360, &[1, 1, 1, 1]), (Stopped, 6, &[1, 1, 1, 1])] {
         let mut world = World::new(&["a"], &[]);
         for run in 2..6 {
             world.end("a", end);
@@ -187,7 +193,7 @@ fn three_crashes_in_half_an_hour_are_a_loop_and_deploys_are_not() {
             world.wait(pause * SECOND);
             assert_eq!(world.record.crash_loops(world.now).count(), usize::from(end != Stopped && run >= 4));
         }
-        assert_eq!(world.each("a", "times"), times);
+        assert_eq!(world.times("a"), times);
         assert_eq!(world.record.crash_loops(world.now + 10 * MINUTE).count(), 0);
     }
 }
@@ -255,7 +261,7 @@ fn flapping_check_is_one_row() {
     world.orders.clear();
     world.look();
     assert_eq!(world.each("a", "cause"), json!(["withdrawn", "drained", "failing"]));
-    assert_eq!(world.each("a", "times"), json!([1, 1, 50]));
+    assert_eq!(world.times("a"), [1, 1, 50]);
 }
 
 #[test]
@@ -272,8 +278,8 @@ fn flapping_member_keeps_its_count_time_and_causes_and_pushes_nobody_out() {
     world.restart(|_| ());
 
     assert_eq!(world.record.member_rows.about(("a", None)).count(), MAX_PER_SUBJECT);
-    assert_eq!((world.each("a", "times"), world.each("b", "cause")), (json!([TIMES]), json!(["port-refused"])));
-    let series = &world.ask(json!({"member": "a", "exact": true}))["incidents"][0];
+    assert_eq!((world.times("a"), world.each("b", "cause")), (vec![TIMES], json!(["port-refused"])));
+    let series = &world.ask(json!({"member": "a"}))["incidents"][0];
     assert_eq!(series["length_ms"], TIMES * 2 * SECOND);
     let causes = "100× restarted as after a power loss, 900× restarted as after a kill";
     assert_eq!(series["text"], format!("crash loop, 1000 times: {causes}"));
@@ -292,7 +298,7 @@ fn many_flapping_members_push_no_lone_incident_out() {
         }
     }
     assert!(world.record.member_rows.iter().count() < MAX_ROWS);
-    assert_eq!((world.each("a", "times"), world.each("flapping-0", "times")[1].take()), (json!([1]), json!(119)));
+    assert_eq!((world.times("a"), world.times("flapping-0")[1]), (vec![1], 119));
 }
 
 #[test]
@@ -362,7 +368,7 @@ fn full_history_stays_small() {
 
         let stored: usize = world.file.iter().map(|(key, value)| key.len() + value.len()).sum();
         assert!(stored < 4_000_000, "{stored} bytes");
-        for question in [json!({}), json!({"exact": true}), json!({"exact": true, "since_s": 0})] {
+        for question in [json!({}), json!({"since_s": 0})] {
             let began = std::time::Instant::now();
             let answer = serde_json::from_value::<Question>(question.clone()).unwrap().answer(&world.record, world.now);
             let bytes = serde_json::to_string(&answer).unwrap().len();
@@ -376,14 +382,14 @@ fn full_history_stays_small() {
 }
 
 #[test]
-fn series_that_an_earlier_version_stored_shows_only_its_span() {
+fn stored_series_without_a_tally_shows_only_its_span() {
     let mut world = World::new(&["a"], &[]);
     let (from, until) = (world.now - 100 * SECOND, world.now - 19 * SECOND);
     let row = json!({"member": "a", "cause": "crash-loop", "from": from, "until": until, "repeats": 3});
     world.record.restore("member/0000000100", &row.to_string()).unwrap();
 
-    assert_eq!((world.each("a", "times"), world.each("a", "length_ms")), (json!([4]), json!([81 * SECOND])));
-    let series = &world.ask(json!({"member": "a", "exact": true}))["incidents"][0];
+    assert_eq!((world.times("a"), world.each("a", "length_ms")), (vec![4], json!([null])));
+    let series = &world.ask(json!({"member": "a"}))["incidents"][0];
     assert!(
         series["length_ms"].is_null() && series["text"].to_string().contains("only their span of 1m 21s"),
         "{series}"
@@ -593,7 +599,7 @@ fn absence_of_an_instance_ends_if_its_member_is_no_longer_known() {
     world.record.expect_nobody();
     world.restart(|members| members.retain(|name, _| name == "own"));
 
-    assert_eq!(world.ask(json!({"exact": true, "since_s": 0}))["incidents"], json!([]));
+    assert_eq!(world.ask(json!({"since_s": 0}))["incidents"], json!([]));
     assert_eq!(world.each("a", "length_ms"), json!([MINUTE]));
     assert!(world.each("a", "text").to_string().contains("missed the rest"));
 }
@@ -610,15 +616,13 @@ fn merged_kills_are_a_crash_loop_only_if_they_were_close_together() {
     (0..TIMES).for_each(|run| kill(&mut world, run + 2, 60 * MINUTE));
     world.restart(|_| ());
 
-    for exact in [false, true] {
-        let answer = world.ask(json!({"member": "a", "exact": exact, "limit": 500})).to_string();
-        assert!(answer.contains("restarted, 201 times"), "{answer}");
-        assert!(!answer.contains("crash loop") && !answer.contains("crash-loop"), "{answer}");
-    }
+    let answer = world.ask(json!({"member": "a", "limit": 500})).to_string();
+    assert!(answer.contains("restarted, 201 times"), "{answer}");
+    assert!(!answer.contains("crash loop") && !answer.contains("crash-loop"), "{answer}");
 
     (0..TIMES).for_each(|run| kill(&mut world, TIMES + run + 2, MINUTE));
     assert_eq!(world.each("a", "cause")[0], "crash-loop");
-    assert!(world.each("a", "times")[0].as_u64().unwrap() >= TIMES);
+    assert!(world.times("a")[0] >= TIMES);
 }
 
 #[test]
@@ -630,7 +634,7 @@ fn present_is_one_page() {
         world.end(&name, Refused);
     }
     world.now += MINUTE;
-    let answer = world.ask(json!({"exact": true, "since_s": 0}));
+    let answer = world.ask(json!({"since_s": 0}));
     assert_eq!((answer["incidents"].as_array().unwrap().len(), &answer["next_before_ms"]), (600, &Value::Null));
 }
 

@@ -9,7 +9,7 @@ use fastrand::Rng;
 use tidings_driver::core::Node;
 use tidings_driver::{Address, Batch, Config, Member, NodeId, SetError};
 
-use self::reference::{Name, Reference, released_reader};
+use self::reference::{Name, Reference};
 use super::draft::MAX_LAPSES;
 use super::drains::MAX_WAITING_DRAINS;
 use super::*;
@@ -241,7 +241,6 @@ impl Trial {
         assert_eq!(member.get(MODE_KEY), reference.mode());
 
         let serving = host.serving();
-        assert_eq!(serving, released_reader(&member));
         for service in SERVICES {
             let of_service = |all: &BTreeSet<(String, String)>| {
                 BTreeSet::from_iter(all.iter().filter(|it| it.0 == service).cloned())

@@ -364,7 +364,7 @@ fn lapse_stays_one_lapse_through_restarts_of_its_former_host() {
     site.restart_with_marks("a", 2.0, &marks);
     site.run(20.0);
     lists(&site, &all[1..]);
-    let history = site.ask(json!({"service": "moved", "exact": true})).to_string();
+    let history = site.ask(json!({"service": "moved"})).to_string();
     assert_eq!(history.matches(r#""instance":"w1""#).count(), 1, "{history}");
 }
 

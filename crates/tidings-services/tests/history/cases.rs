@@ -7,9 +7,8 @@ use tidings_driver::core::Lifetime;
 
 use crate::site::{HOSTS, IDS, OBSERVER, Site};
 
-/// Returns the exact incidents that match, the earliest first, without those of the cluster's first seconds.
-fn incidents(site: &Site, mut question: Value) -> Vec<Value> {
-    question["exact"] = true.into();
+/// Returns the incidents that match, the earliest first, without those of the cluster's first seconds.
+fn incidents(site: &Site, question: Value) -> Vec<Value> {
     let first = site.now() - u64::try_from(site.sim.elapsed().as_millis()).expect("a short time") + 25_000;
     let all = site.ask(question)["incidents"].as_array().cloned().unwrap_or_default();
     all.into_iter().rev().filter(|incident| incident["at_ms"].as_u64() > Some(first)).collect()
@@ -115,9 +114,6 @@ fn series_has_the_time_really_away_and_each_cause() {
     }
     let series = reads(&site, json!({}), &["! failing, 4 times: its check failed (1× timed out, 3× HTTP 503)"]);
     assert_eq!((seconds(&series[0]["length_ms"]), &series[0]["total"]), (17, &json!(4)));
-
-    let released = &site.ask(json!({"member": "a"}))["incidents"][0]["absences"][0];
-    assert_eq!((seconds(&released["length_ms"]), &released["times"]), (81, &json!(4)));
 }
 
 #[test]

@@ -101,7 +101,7 @@ fn check_list(site: &Site, Plan { steps, failures, .. }: &Plan, second: u64) -> 
 }
 
 fn check_history(site: &Site, failures: &[Failure], began: u64) -> Result<(), String> {
-    let answer = site.ask(json!({"exact": true, "trouble": true, "limit": 1_000}));
+    let answer = site.ask(json!({"trouble": true, "limit": 1_000}));
     let mut absences = Vec::new();
     for incident in answer["incidents"].as_array().expect("a list") {
         absences.extend(incident["absences"].as_array().expect("a list"));

@@ -62,7 +62,7 @@ fn instance_is_held_until_its_key_arrives() {
             site.run(0.1);
             assert!(is_listed(&site));
         }
-        let history = site.ask(json!({"exact": true})).to_string();
+        let history = site.ask(json!({})).to_string();
         assert!(!history.contains("withdrawn"), "{history}");
         reads(&site, json!({"service": "mail", "since_s": 0}), &[]);
 

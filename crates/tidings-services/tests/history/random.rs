@@ -184,7 +184,7 @@ fn judge(seed: u64) -> (Vec<String>, usize) {
     let mut site = Site::new(seed);
     let began = site.now();
     let episodes = play(&mut site, seed);
-    let answer = site.ask(json!({"exact": true, "limit": 1_000}));
+    let answer = site.ask(json!({"limit": 1_000}));
     assert!(answer["next_before_ms"].is_null());
     let absences =
         answer["incidents"].as_array().into_iter().flatten().flat_map(|it| it["absences"].as_array()).flatten();

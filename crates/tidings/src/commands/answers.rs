@@ -18,9 +18,6 @@ pub(crate) struct Members<K> {
     /// `None` for older agents.
     pub(crate) synced: Option<bool>,
     pub(crate) warnings: Vec<Warning>,
-    /// Empty for older agents, which do not send this field.
-    #[serde(default)]
-    pub(crate) notices: Vec<Warning>,
     /// `None` unless the request asks for them.
     pub(crate) problems: Option<Problems>,
     pub(crate) members: Vec<Member<K>>,

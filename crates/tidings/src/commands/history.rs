@@ -32,7 +32,7 @@ pub(crate) struct HistoryArgs {
     ///
     /// A date or a timestamp is in UTC, as the table is, unless the timestamp ends in an offset such as +01:00.
     ///
-    /// With --json and without --exact, show only what began or ended in it. The agent keeps 30 days.
+    /// The agent keeps 30 days.
     #[arg(long, value_name = "TIME", value_parser = Since::parse)]
     since: Option<Since>,
     /// List each absence, also those of a deploy, a group or a series.
@@ -130,8 +130,7 @@ async fn all_pages(client: &Client, args: &HistoryArgs) -> Result<Json, CommandE
     let since = since.map(|since| since.as_secs_f64().ceil().to_string());
     let parameters = [("member", &args.member), ("service", &args.service), ("since_s", &since)];
     let pairs = parameters.iter().filter_map(|(name, value)| Some(format!("&{name}={}", segment(value.as_deref()?))));
-    let exact = args.exact || !args.api.json;
-    let path = format!("/v1/history?limit=500&exact={exact}&lost={}{}", args.lost, String::from_iter(pairs));
+    let path = format!("/v1/history?limit=500&exact=true&lost={}{}", args.lost, String::from_iter(pairs));
 
     let mut incidents = Vec::new();
     let mut before = u64::MAX;

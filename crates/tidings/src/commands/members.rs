@@ -48,7 +48,7 @@ pub(crate) async fn members(args: &MembersArgs) -> Result<(), CommandError> {
     if let Some(problems) = &members.problems {
         output.lines(&status::in_brief(problems, columns))?;
     } else {
-        for warning in members.warnings.iter().chain(&members.notices) {
+        for warning in &members.warnings {
             output.lines(&told(warning, columns))?;
         }
     }

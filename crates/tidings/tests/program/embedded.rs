@@ -268,33 +268,6 @@ fn routes_ignore_the_parameters_of_their_mount() {
 }
 
 #[test]
-fn both_versions_of_prometheus_client_get_the_same_series() {
-    use tidings_http::prometheus_client_0_26 as newer;
-
-    fn without_values(text: &str) -> Vec<&str> {
-        text.lines().map(|line| line.trim_end_matches(|c: char| c.is_ascii_digit() || ".e-".contains(c))).collect()
-    }
-
-    let service = Service::start(|api| api);
-    service.call("GET", "/cluster/healthz");
-    let mut registry = Registry::default();
-    service.api.metrics().register(&mut registry);
-    let mut expected = String::new();
-    encode(&mut expected, &registry).unwrap();
-
-    let mut registry = newer::registry::Registry::default();
-    service.api.metrics().register_0_26(&mut registry);
-    let mut text = String::new();
-    newer::encoding::text::encode(&mut text, &registry).unwrap();
-    assert_eq!(without_values(&text), without_values(&expected));
-
-    let mut plain = String::new();
-    newer::encoding::prometheus_text::encode(&mut plain, &registry).unwrap();
-    let request = r#"tidings_http_requests_total{route="/cluster/healthz",method="GET",status="200"} 1"#;
-    assert!(text.contains(request) && plain.contains(request), "{plain}");
-}
-
-#[test]
 fn mounted_router_takes_messages_only_if_asked() {
     let plain = Service::start(ApiBuilder::writable);
     assert_eq!(plain.command(&["send", "shop", "mine"]).0, Some(0));

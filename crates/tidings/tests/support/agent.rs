@@ -125,7 +125,7 @@ impl Agent {
     /// Returns the text of the notice with this code, if the agent has one.
     pub(crate) fn notice(&self, code: &str) -> Option<String> {
         let members = self.get("/v1/members");
-        let notice = members["notices"].as_array().unwrap().iter().find(|notice| notice["code"] == code)?;
+        let notice = members["warnings"].as_array().unwrap().iter().find(|notice| notice["code"] == code)?;
         Some(notice["text"].as_str().unwrap().to_owned())
     }
 

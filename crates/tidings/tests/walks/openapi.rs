@@ -2,16 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::support::agent::specification::{RELEASED, TODAY, check, document};
-
-#[test]
-fn released_events_keep_their_schemas() {
-    let (released, today) = (RELEASED.events(), TODAY.events());
-    assert!(released.len() > 14, "{released:?}");
-    for (kind, schema) in released {
-        assert_eq!(today.get(kind), Some(&schema), "{kind}");
-    }
-}
+use crate::support::agent::specification::{STRICT, check, document};
 
 #[test]
 fn published_document_lets_clients_accept_later_fields() {
@@ -20,15 +11,15 @@ fn published_document_lets_clients_accept_later_fields() {
 
 #[test]
 fn openapi_document_is_valid() {
-    for name in TODAY.json["components"]["schemas"].as_object().unwrap().keys() {
-        TODAY.compile(json!({"$ref": format!("#/components/schemas/{name}")}));
+    for name in STRICT.json["components"]["schemas"].as_object().unwrap().keys() {
+        STRICT.compile(json!({"$ref": format!("#/components/schemas/{name}")}));
     }
-    let paths = TODAY.json["paths"].as_object().unwrap();
+    let paths = STRICT.json["paths"].as_object().unwrap();
     let mut ids = Vec::new();
     for operation in paths.values().flat_map(|path| path.as_object().unwrap().values()) {
         ids.push(operation["operationId"].as_str().unwrap());
         for response in operation["responses"].as_object().unwrap().values() {
-            assert!(TODAY.resolved(response)["content"].is_object(), "{response}");
+            assert!(STRICT.resolved(response)["content"].is_object(), "{response}");
         }
     }
     let readme = include_str!("../../README.md");

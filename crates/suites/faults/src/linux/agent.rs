@@ -111,7 +111,7 @@ pub(crate) fn metric(host: &Host, sample: &str) -> Result<f64> {
 pub(crate) fn notices(host: &Host) -> Result<Vec<(String, String)>> {
     #[derive(serde::Deserialize)]
     struct Members {
-        notices: Vec<Notice>,
+        warnings: Vec<Notice>,
     }
     #[derive(serde::Deserialize)]
     struct Notice {
@@ -119,7 +119,7 @@ pub(crate) fn notices(host: &Host) -> Result<Vec<(String, String)>> {
         text: String,
     }
     let members: Members = serde_json::from_str(&with_api(host, |api| api.call("GET", "/v1/members", ""))?)?;
-    Ok(members.notices.into_iter().map(|notice| (notice.code, notice.text)).collect())
+    Ok(members.warnings.into_iter().map(|notice| (notice.code, notice.text)).collect())
 }
 
 /// Returns why the host's agent is not ready, or `None` if it is ready.

@@ -39,20 +39,15 @@ struct Target {
     id: Option<String>,
     #[serde(default)]
     force: bool,
-    #[serde(default)]
-    explain: bool,
+    /// The CLI sends this, and it has no effect.
+    #[serde(rename = "explain")]
+    _explain: Option<bool>,
 }
 
 #[derive(Serialize)]
 struct DrainsJson {
     member: String,
     drains: Vec<DrainJson>,
-    #[serde(flatten)]
-    explanation: Option<Explanation>,
-}
-
-#[derive(Serialize)]
-struct Explanation {
     /// Whether the request has begun or ended a drain.
     changed: bool,
     warnings: Vec<String>,
@@ -98,7 +93,7 @@ async fn drain(
 
     let changed = !drains.registrations.drains().contains_key(&scope);
     drains.write_all(drains.registrations.drain_steps(&scope, reason)).await?;
-    Ok(drains.in_force(target.explain.then(|| Explanation { changed, warnings: drains.warnings(&scope) })))
+    Ok(drains.in_force(changed, drains.warnings(&scope)))
 }
 
 async fn undrain(
@@ -115,7 +110,7 @@ async fn undrain(
     if let Some(step) = &step {
         drains.write(step).await?;
     }
-    Ok(drains.in_force(target.explain.then(|| Explanation { changed: step.is_some(), warnings: Vec::new() })))
+    Ok(drains.in_force(step.is_some(), Vec::new()))
 }
 
 impl Target {
@@ -206,12 +201,12 @@ impl Drains {
         warnings
     }
 
-    fn in_force(&self, explanation: Option<Explanation>) -> Json<DrainsJson> {
+    fn in_force(&self, changed: bool, warnings: Vec<String>) -> Json<DrainsJson> {
         let drains = self.registrations.drains().into_iter().map(|(scope, reason)| DrainJson {
             service: scope.service().map(str::to_owned),
             id: scope.id().map(str::to_owned),
             reason,
         });
-        Json(DrainsJson { member: self.api.cluster.name().to_owned(), drains: drains.collect(), explanation })
+        Json(DrainsJson { member: self.api.cluster.name().to_owned(), drains: drains.collect(), changed, warnings })
     }
 }

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use super::deploy;
 use crate::history::cause::Cause;
 use crate::history::row::{MINUTE, Millis, Row, SECOND};
-use crate::history::series::Series;
+use crate::history::rows::subject;
+use crate::history::series::{self, Series};
 use crate::history::tally::common_cause;
 
 /// An absence joins an incident if it began this soon after the previous one, and within [`MAX_SPAN`] of the first.
@@ -29,7 +30,7 @@ pub(super) struct Entry<'a> {
 pub(super) type Group<'a> = Vec<&'a Entry<'a>>;
 
 impl<'a> Entry<'a> {
-    pub(super) fn new(rows: Series<'a>, subject: usize, next: Option<&'a Row>) -> Entry<'a> {
+    fn new(rows: Series<'a>, subject: usize, next: Option<&'a Row>) -> Entry<'a> {
         Entry { rows, cause: common_cause(rows), subject, next }
     }
 
@@ -43,35 +44,37 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// Groups the entries that began together. They are in order of time.
-pub(super) fn plain<'a>(entries: &'a [Entry<'a>]) -> Vec<Group<'a>> {
-    together(entries.iter(), |_| None)
+/// Turns rows that are in order of subject into entries in order of time.
+pub(super) fn entries<'a>(rows: &'a [&'a Row]) -> Vec<Entry<'a>> {
+    let mut entries = Vec::new();
+    for (subject, rows) in rows.chunk_by(|one, other| subject(one) == subject(other)).enumerate() {
+        let parts = series::split(rows, |cause| !cause.is_routine());
+        let nexts = parts.iter().skip(1).map(|part| Some(part[0])).chain([None]);
+        entries.extend(parts.iter().zip(nexts).map(|(rows, next)| Entry::new(rows, subject, next)));
+    }
+    entries.sort_by_key(|entry| (entry.from(), &entry.rows[0].member, &entry.rows[0].instance, subject(entry.rows[0])));
+    entries
 }
 
-/// Also groups the entries of each deploy, and the failures within a service.
-pub(super) fn exact<'a>(entries: &'a [Entry<'a>]) -> Vec<Group<'a>> {
+/// Groups the entries that began together, those of each deploy, and the failures within a service.
+pub(super) fn of<'a>(entries: &'a [Entry<'a>]) -> Vec<Group<'a>> {
     let is_merged = |entry: &&Entry<'_>| entry.cause.is_routine() && entry.rows[0].repeats > 0;
     let (merged, rest): (Vec<_>, Vec<_>) = entries.iter().partition(is_merged);
     let (steps, rest): (Vec<_>, Vec<_>) =
         rest.into_iter().partition(|it| it.cause.is_routine() && it.cause != Cause::OwnStart);
 
-    let service =
-        |entry: &Entry<'a>| matches!(entry.cause, Cause::Failing | Cause::Lapsed).then(|| entry.rows[0].service());
-    let mut groups = together(rest.into_iter(), service);
+    let mut groups = together(rest);
     groups.extend(deploy::groups(&steps));
     groups.extend(merged.into_iter().map(|entry| vec![entry]));
     groups
 }
 
-/// Groups entries of one kind. Those for which `service` returns a name stay within that service.
-fn together<'a>(
-    entries: impl Iterator<Item = &'a Entry<'a>>,
-    service: impl Fn(&Entry<'a>) -> Option<&'a str>,
-) -> Vec<Group<'a>> {
+/// Groups entries of one kind. Failures and lapses stay within their service.
+fn together<'a>(entries: Vec<&'a Entry<'a>>) -> Vec<Group<'a>> {
     let mut groups = Vec::<Group<'a>>::new();
     let mut latest = BTreeMap::new();
     for entry in entries {
-        let service = service(entry);
+        let service = matches!(entry.cause, Cause::Failing | Cause::Lapsed).then(|| entry.rows[0].service());
         let (gap, span) =
             if service.is_some() { (MAX_GAP_IN_A_SERVICE, MAX_SPAN_IN_A_SERVICE) } else { (MAX_GAP, MAX_SPAN) };
         let belongs = |group: &&mut Group<'a>| {

@@ -10,7 +10,7 @@ use super::replaced::Replaced;
 use crate::history::cause::Cause;
 use crate::history::row::{MINUTE, Millis, Row, SECOND, in_words};
 use crate::history::rows::subject;
-use crate::history::series::{Series, last, span, times};
+use crate::history::series::last;
 use crate::history::tally::{Tally, common_cause, text};
 use crate::keys::DEFAULT_ID;
 
@@ -28,18 +28,11 @@ pub(super) struct Incident {
     zone: Option<Box<str>>,
     routine: bool,
     total: usize,
-    #[serde(flatten)]
-    extent: Option<Extent>,
-    absences: Vec<Absence>,
-}
-
-/// The fields of an exact answer.
-#[derive(Serialize)]
-struct Extent {
     /// The time for which at least one of its subjects was away.
     length_ms: Option<Millis>,
     until_ms: Option<Millis>,
     ongoing: bool,
+    absences: Vec<Absence>,
 }
 
 #[derive(Serialize)]
@@ -115,34 +108,10 @@ fn have_really_ended(deaths: &[&Row], isolation: &Row, now: Millis) -> bool {
 }
 
 impl Incident {
-    /// Describes a whole `group`, and lists what is `wanted` of it. The length of a series is its span.
-    pub(super) fn plain(group: &Group<'_>, wanted: &[Series<'_>], context: &Context<'_>) -> Incident {
-        let (first, total) = (group[0], group.len());
-        let zone = shared_zone(group.iter().map(|entry| last(entry.rows)));
-
-        let mut causes = BTreeMap::<&str, usize>::new();
-        for entry in group {
-            *causes.entry(entry.cause.words().1).or_default() += 1;
-        }
-        let causes = Vec::from_iter(causes.iter().map(|(name, count)| format!("{count} {name}"))).join(", ");
-        let what = match first.rows[0].instance {
-            _ if subjects(group) < total => "absences",
-            Some(_) => "instances",
-            None => "members",
-        };
-        let place = zone.as_ref().map(|zone| format!(", all in zone {zone}")).unwrap_or_default();
-        let text =
-            if total == 1 { text(first.rows, 1) } else { format!("{total} {what} {}{place}: {causes}", manner(group)) };
-
-        let absences = wanted.iter().map(|rows| Absence::new(rows, Some(span(rows, context.now)), context)).collect();
-        Incident { at_ms: first.from(), text, zone, routine: first.cause.is_routine(), total, extent: None, absences }
-    }
-
-    /// Describes the single rows that are `wanted` of a `group`, and lists the latest `count`.
-    pub(super) fn exact(group: &Group<'_>, wanted: &[Series<'_>], count: usize, context: &Context<'_>) -> Incident {
-        let rows = Vec::from_iter(wanted.iter().map(|rows| rows[0]));
+    /// Describes some `rows` of a `group`, and lists the latest `count`.
+    pub(super) fn new(group: &Group<'_>, rows: &[&Row], count: usize, context: &Context<'_>) -> Incident {
         let mut by_subject = BTreeMap::<_, Vec<&Row>>::new();
-        for row in &rows {
+        for row in rows {
             by_subject.entry(subject(row)).or_default().push(row);
         }
         let routine = group[0].cause.is_routine();
@@ -155,7 +124,7 @@ impl Incident {
             _ => None,
         };
         let length_ms = match longest {
-            Some(longest) if by_subject.len() > 1 => Some(longest.max(time_any_away(&rows, context.now))),
+            Some(longest) if by_subject.len() > 1 => Some(longest.max(time_any_away(rows, context.now))),
             _ => longest,
         };
 
@@ -166,24 +135,25 @@ impl Incident {
         } else if rows[0].cause == Cause::Stopped && context.replaced.covers(rows[0]) {
             "replaced: it shut down cleanly, and a new member took over".to_owned()
         } else if routine {
-            text(&rows, 1) + &context.own_trouble(rows[0]).unwrap_or_default()
+            text(rows, 1) + &context.own_trouble(rows[0]).unwrap_or_default()
         } else {
             let latest = Vec::from_iter(by_subject.values().map(|rows| last(rows)));
             let each = longest.filter(|longest| length_ms > Some(longest.saturating_add(MAX_GAP)));
-            trouble_text(group, &rows, &latest, each, context)
+            trouble_text(group, rows, &latest, each, context)
         };
 
         let ongoing = rows.iter().any(|row| context.replaced.is_ongoing(row));
         let until_ms = if ongoing { None } else { rows.iter().map(|row| row.changed_at()).max() };
-        let absence = |rows: &Series<'_>| Absence::new(rows, time_away(rows, context.now), context);
         Incident {
             at_ms: rows[0].from,
             text,
             zone: shared_zone(rows.iter().copied()),
             routine,
             total: rows.len(),
-            extent: Some(Extent { length_ms, until_ms, ongoing }),
-            absences: wanted[wanted.len() - count..].iter().map(absence).collect(),
+            length_ms,
+            until_ms,
+            ongoing,
+            absences: rows[rows.len() - count..].iter().map(|row| Absence::new(row, context)).collect(),
         }
     }
 }
@@ -232,17 +202,17 @@ fn trouble_text(
 }
 
 impl Absence {
-    fn new(rows: Series<'_>, length: Option<Millis>, context: &Context<'_>) -> Absence {
-        let (first, row, times) = (rows[0], last(rows), times(rows));
-        let own_trouble = context.own_trouble(first);
+    fn new(row: &Row, context: &Context<'_>) -> Absence {
+        let rows = &[row];
+        let own_trouble = context.own_trouble(row);
         Absence {
             member: row.member.clone(),
             instance: row.instance.clone(),
             services: row.services.clone(),
-            at_ms: first.from,
-            length_ms: if has_length(row) || times > 1 { length } else { None },
+            at_ms: row.from,
+            length_ms: time_away(rows, context.now),
             ongoing: row.is_ongoing(),
-            times,
+            times: row.times().into(),
             cause: common_cause(rows).words().0,
             own_trouble: own_trouble.is_some(),
             text: text(rows, 1) + &own_trouble.unwrap_or_default(),

@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use tidings_driver::Member;
-
 use crate::keys::Absence;
 use crate::registry::Scope;
 
@@ -291,24 +289,4 @@ impl Reference {
             instance.is_missed &= !self.drains.contains_key(&Scope::Host);
         }
     }
-}
-
-/// Returns the addresses that commit 8c1e2551 sends requests to, by service, for names in lower case and valid values.
-pub(super) fn released_reader(member: &Member) -> BTreeSet<(String, String)> {
-    let mut serving = BTreeSet::new();
-    for (key, plain) in member.state.iter_prefix("service.").filter(|_| member.get("mode") != Some("maintenance")) {
-        let name = &key["service.".len()..];
-        let Some(list) = member.get(&format!("agent.service.{name}")) else {
-            serving.insert((name.to_owned(), plain.value.to_string()));
-            continue;
-        };
-        for entry in list.split(' ') {
-            match entry.split(['=', ',']).collect::<Vec<_>>()[1..] {
-                ["serving", address] => _ = serving.insert((name.to_owned(), address.to_owned())),
-                ["drained", ..] | ["left" | "failing"] => {}
-                _ => panic!("it would take {entry:?} for invalid"),
-            }
-        }
-    }
-    serving
 }

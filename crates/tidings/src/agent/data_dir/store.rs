@@ -17,7 +17,6 @@ pub(super) const MEMBERS: &str = "members";
 /// An empty file, which the agent locks. A lock on the keys would keep backups out.
 const LOCK: &str = "lock";
 
-/// Only earlier versions use the index, and they fail without it.
 const TABLES: &str = "
 CREATE TABLE owner (name TEXT NOT NULL, cluster_id TEXT NOT NULL) STRICT;
 CREATE TABLE keys (
@@ -28,7 +27,6 @@ CREATE TABLE keys (
     expires_ms INTEGER,
     checksum INTEGER NOT NULL
 ) STRICT;
-CREATE INDEX expiring ON keys (expires_ms) WHERE expires_ms IS NOT NULL AND setting IS NULL;
 ";
 const COLUMNS: &str = "key, value, setting, written_ms, expires_ms, checksum";
 

@@ -235,7 +235,7 @@ mod stored {
             &one,
             "blue drained deploy, green drained kernel, red drained kernel, gone left still drained: retired",
         );
-        let stock = one.get("/v1/services/stock?ids=true")["instances"].take();
+        let stock = one.get("/v1/services/stock")["instances"].take();
         let fields = |instance: &Value| ["id", "state", "address"].map(|field| instance[field].clone());
         assert_eq!(
             [fields(&stock[0]), fields(&stock[1])],
@@ -245,10 +245,7 @@ mod stored {
         assert_eq!(one.run(&["undrain"]).code, Some(0));
         waits_for(&one, "blue drained deploy, red drained, green serving, gone left still drained: retired");
         assert_eq!([published(&one, PLAIN), published(&one, "service.web")], ["10.0.0.1:82", "10.0.0.1:80"]);
-        assert_eq!(
-            fields(&one.get("/v1/services/mail?ids=true")["instances"][0]),
-            ["default", "drained", "10.0.0.1:25"]
-        );
+        assert_eq!(fields(&one.get("/v1/services/mail")["instances"][0]), ["default", "drained", "10.0.0.1:25"]);
         assert_eq!(published(&one, "agent.drain.mail/*"), "full spool");
     }
 

@@ -218,7 +218,7 @@ fn failing_check_is_recorded_with_its_reason() {
     assert_eq!(one.notice("check-failing"), None);
 
     let service = std::net::TcpListener::bind(&address).unwrap();
-    eventually("the start", || (one.get("/v1/history?exact=true&since_s=0")["incidents"] == json!([])).then_some(()));
+    eventually("the start", || (one.get("/v1/history?since_s=0")["incidents"] == json!([])).then_some(()));
     drop(service);
     assert!(absence(&one, "one", "failing")["text"].as_str().unwrap().contains("refused"));
     assert!(one.notice("check-failing").is_some());

@@ -17,7 +17,7 @@ pub(super) const PLAIN: &str = "service.orders";
 
 /// Returns the id and state of each instance of `orders`, with any reason.
 pub(super) fn states(agent: &Agent) -> String {
-    let answer = agent.call("GET", "/v1/services/orders?ids=true", b"").json;
+    let answer = agent.call("GET", "/v1/services/orders", b"").json;
     let describe = |it: &Value| {
         Vec::from_iter(["id", "state", "why"].into_iter().filter_map(|field| it[field].as_str())).join(" ")
     };

@@ -240,7 +240,7 @@ fn unauthenticated_cluster_causes_one_warning() {
         let flags = ["--listen", listen, "--advertise", "127.0.0.1:0"];
         let mut open = Agent::start("open", &[&flags[..], key.as_ref().map_or(&[], |key| key)].concat());
         let members = open.get("/v1/members");
-        let codes: Vec<_> = members["notices"].as_array().unwrap().iter().map(|notice| &notice["code"]).collect();
+        let codes: Vec<_> = members["warnings"].as_array().unwrap().iter().map(|notice| &notice["code"]).collect();
         assert_eq!(codes.contains(&&"open-to-all".into()), is_warned, "{members}");
         open.process.signal(Signal::TERM);
         open.process.wait();

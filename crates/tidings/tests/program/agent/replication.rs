@@ -44,7 +44,7 @@ fn exceeded_state_limit_is_shown_and_logged_once() {
     let owners = ["one", "two"].map(|name| Agent::joining(name, &small, &["--set", &value]));
     let notice = || {
         let members = small.get("/v1/members");
-        members["notices"].as_array()?.iter().find(|notice| notice["code"] == "key-values-over-limit").cloned()
+        members["warnings"].as_array()?.iter().find(|notice| notice["code"] == "key-values-over-limit").cloned()
     };
     // The log is up to a second behind.
     eventually("a lasting notice about both members", || {

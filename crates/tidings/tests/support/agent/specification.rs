@@ -6,17 +6,10 @@ use std::sync::{Arc, LazyLock, Mutex};
 use boon::{Compiler, SchemaIndex, Schemas};
 use serde_json::{Value, json};
 
-/// The current OpenAPI document, tightened so that an undocumented field fails. `tidings-released` then checks that
-/// released answers gain fields only on request.
-pub(crate) static TODAY: LazyLock<Document> = LazyLock::new(|| {
+/// The OpenAPI document, tightened so that an undocumented field fails.
+pub(crate) static STRICT: LazyLock<Document> = LazyLock::new(|| {
     let mut document = document().clone();
     forbid_more(&mut document);
-    Document::of(document)
-});
-/// The first release's OpenAPI document, relaxed to allow fields that were added since.
-pub(crate) static RELEASED: LazyLock<Document> = LazyLock::new(|| {
-    let mut document = serde_json::from_str(include_str!("../../released/openapi.json")).unwrap();
-    allow_more(&mut document);
     Document::of(document)
 });
 
@@ -39,44 +32,23 @@ fn forbid_more(schema: &mut Value) {
     }
 }
 
-fn allow_more(schema: &mut Value) {
-    match schema {
-        Value::Object(fields) => {
-            fields.retain(|name, value| name != "additionalProperties" || *value != false);
-            fields.values_mut().for_each(allow_more);
-        }
-        Value::Array(items) => items.iter_mut().for_each(allow_more),
-        _ => {}
-    }
-}
-
-/// Asserts that the current document allows this response, and the released one too if it covers the response.
+/// Asserts that the document allows this response.
 pub(crate) fn check(method: &str, path: &str, status: u16, content_type: &str, body: &Value) {
     let path = path.split('?').next().unwrap_or_default();
-    let schema = TODAY.schema(method, path, status, content_type);
+    let schema = STRICT.schema(method, path, status, content_type);
     let schema =
         schema.unwrap_or_else(|| panic!("{method} {path}: {status} with {content_type} is not documented: {body}"));
-    TODAY.matches(schema, body);
-    if let Some(schema) = RELEASED.schema(method, path, status, content_type) {
-        RELEASED.matches(schema, body);
-    }
+    STRICT.matches(schema, body);
 }
 
-/// Asserts that `value` matches the current schema `name`.
+/// Asserts that `value` matches the schema `name`.
 pub(crate) fn is_a(name: &str, value: &Value) {
-    TODAY.matches(&json!({"$ref": format!("#/components/schemas/{name}")}), value);
+    STRICT.matches(&json!({"$ref": format!("#/components/schemas/{name}")}), value);
 }
 
-/// Asserts that an event's data matches the current document, and the released one if it has that `kind`.
+/// Asserts that an event's data matches the document.
 pub(crate) fn is_event(kind: &str, data: &Value) {
-    let schema = |document: &Document| {
-        let name = document.events().get(kind)?.clone();
-        Some(json!({"$ref": format!("#/components/schemas/{name}")}))
-    };
-    TODAY.matches(&schema(&TODAY).unwrap_or_else(|| panic!("the event {kind} is not documented")), data);
-    if let Some(schema) = schema(&RELEASED) {
-        RELEASED.matches(&schema, data);
-    }
+    is_a(STRICT.events().get(kind).unwrap_or_else(|| panic!("the event {kind} is not documented")), data);
 }
 
 /// A compiled schema: the schemas that it refers to, and its own index among them.

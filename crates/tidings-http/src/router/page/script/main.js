@@ -271,7 +271,7 @@ async function start() {
   byId("guide").href = address(byId("guide").getAttribute("href"));
   for (let tries = 0; !page.nodes.length; tries += 1) {
     try {
-      page.nodes = (await request("page.json?history=true")).nodes;
+      page.nodes = (await request("page.json")).nodes;
     } catch (error) {
       byId("alarm").hidden = false;
       tell(byId("alarm"), `The agent does not list its nodes (${error.message}). Retrying.`);

@@ -83,8 +83,8 @@ class Session {
   async #look() {
     const others = this.witnesses.slice(1).filter(({ name }) => !this.#absent.has(name)).map((node) => this.#exchanges(node).catch(() => []));
     const [services, ongoing, members, stats, exchanges, ...more] = await Promise.all([
-      this.node.services ? this.request("/v1/services?ids=true") : null,
-      this.node.history ? this.request("/v1/history?exact=true&since_s=0") : null,
+      this.node.services ? this.request("/v1/services") : null,
+      this.node.history ? this.request("/v1/history?since_s=0") : null,
       this.request(`/v1/members?problems=true${this.query()}`), this.request("/v1/stats"), this.#exchanges(this.node), ...others,
     ]);
     this.pace = members.members.length > MANY_MEMBERS ? 2 * PACE_MS : PACE_MS;

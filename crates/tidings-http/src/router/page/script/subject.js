@@ -78,7 +78,7 @@ class Subject {
     const services = this.present.services.filter((service) => wanted.has(service.name));
 
     this.#isReading = true;
-    const read = (service) => session.request(`/v1/services/${segment(service.name)}?ids=true`).catch((error) => ({ error }));
+    const read = (service) => session.request(`/v1/services/${segment(service.name)}`).catch((error) => ({ error }));
     const answers = await Promise.all(services.slice(0, MAX_SERVICES_OF_A_MEMBER).map(read));
     this.#isReading = false;
     if (session.ended || view !== this.route.view || name !== this.route.name) return;

@@ -60,7 +60,7 @@ class Timeline {
     const askedAt = (this.#askedAt = performance.now());
     const { view, parameters } = this.route;
     const filters = view === "overview" ? [["trouble", "true"]] : [...parameters].filter(([name]) => HISTORY_FILTERS.includes(name));
-    const query = new URLSearchParams([["exact", "true"], ["limit", INCIDENTS_PER_PAGE[view]], ...filters, ...(this.#before ? [["before_ms", this.#before]] : [])]);
+    const query = new URLSearchParams([["limit", INCIDENTS_PER_PAGE[view]], ...filters, ...(this.#before ? [["before_ms", this.#before]] : [])]);
 
     const answer = await this.session.request(`/v1/history?${query}`).catch((error) => ({ error }));
     if (askedAt !== this.#askedAt) return;

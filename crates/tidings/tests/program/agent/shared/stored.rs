@@ -106,7 +106,7 @@ fn full_disk_stops_neither_the_start_nor_a_write_but_the_writer_is_told() {
     agent.call("PUT", "/v1/shared/new", b"y").is_problem(507, "not-durable", "the write stands");
     assert_eq!(agent.shared(), json!({"stored": "x", "new": "y"}));
     assert_eq!(agent.get("/v1/keys/service")["value"], "up");
-    assert!(agent.get("/v1/members")["notices"].to_string().contains("cannot store the shared keys"));
+    assert!(agent.get("/v1/members")["warnings"].to_string().contains("cannot store the shared keys"));
     drop(agent);
 
     let empty = Directory::new();

@@ -17,14 +17,10 @@ step_interop-all() {
     optimised tidings-interop run
 }
 
-# With the programs of all releases, built from the repository's history. It also checks the recordings.
-step_interface-all() {
-    program tidings-released interface --program "$target/debug/tidings" --simulator "$target/debug/tidings-sim"
-}
-
 # Agents of the released versions and of this one in one cluster.
 step_upgrade-all() {
     optimised tidings-released upgrade --program "$target/simulation/tidings"
+    optimised tidings-released commands --program "$target/simulation/tidings"
     optimised tidings-released broadcasts --program "$target/simulation/tidings"
     optimised tidings-released shared-keys --program "$target/simulation/tidings"
     run cargo build --locked "${workspace[@]}" --examples

@@ -27,8 +27,8 @@ step_format() {
     run rustfmt --check --edition 2024 "$sensor/src/main.rs" "$wasm_probe/src/main.rs"
 }
 
-# The README's command, and then the suites' own tests, which include the comparison with the released APIs. One command
-# for both runs nothing twice.
+# The README's command, and then the suites' own tests, which open the stored samples. One command for both runs
+# nothing twice.
 step_tests() {
     run cargo test --locked --no-run
     build
@@ -50,11 +50,6 @@ step_matrix() {
         run "${tests[@]}" --test program -- --test-threads 1 --ignored --skip hundred_kills --skip agent::renewal \
             --skip agent::one_host
     )
-}
-
-# The commands, flags, settings, routes and metrics of the released programs, as they were recorded.
-step_interface() {
-    program tidings-released interface --recorded --program "$target/debug/tidings" --simulator "$target/debug/tidings-sim"
 }
 
 # With the real aiocluster; the command makes its own Python environment.
@@ -85,8 +80,7 @@ step_simulation() {
     run "$target/simulation/tidings-sim" ordinary --from 10 --seeds 7 --jobs 2
 }
 
-# What each library with an api.txt offers, held against that file, so that no change of it goes unnoticed. The tests of
-# tidings-released hold that file against the released ones. `api_listing` makes rustdoc show the deprecated names.
+# What each library with an api.txt offers, held against that file, so that reviewers see each change of it.
 step_api() {
     local file crate listing packages=() rustdoc=$target/tools/rustdoc
     for file in crates/*/api.txt; do
@@ -96,7 +90,7 @@ step_api() {
     mkdir -p "$target/tools"
     printf '#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc "$@"\n' >"$rustdoc"
     chmod +x "$rustdoc"
-    RUSTDOC=$rustdoc RUSTDOCFLAGS="-Z unstable-options --output-format json --cap-lints allow --cfg api_listing" \
+    RUSTDOC=$rustdoc RUSTDOCFLAGS="-Z unstable-options --output-format json --cap-lints allow" \
         run cargo doc --locked --no-deps --all-features --lib "${packages[@]}"
     for file in crates/*/api.txt; do
         crate=$(basename "$(dirname "$file")")

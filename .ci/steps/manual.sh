@@ -93,7 +93,7 @@ step_library() {
     local environment=$target/library wheel released
     need_dns_clients
     need_network_tools
-    released=$(xtask released program | tail -n 1)
+    released=$(xtask released | tail -n 1)
     wheel=$(wheel_in_new_environment "$environment")
     run "$environment/bin/pip" install --quiet "$wheel"
     program tidings-operations library --program "$target/debug/tidings" --python "$environment/bin/python" \

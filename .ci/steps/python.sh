@@ -2,7 +2,7 @@
 
 # The Python package as its users build and install it, beside the real aiocluster.
 step_python() {
-    local interpreter older requirements=crates/tidings-python/tests/requirements.txt environment=$target/python wheel sources
+    local interpreter older requirements=crates/tidings-python/tests/requirements.txt environment=$target/python wheel
     older=$(python_since 11) && interpreter=$(python_since 13) ||
         fail "aiocluster needs Python 3.13 or later; install it, or name one with TIDINGS_PYTHON"
     rm -rf "$environment"
@@ -22,13 +22,10 @@ step_python() {
     ) >"$environment/older.log" 2>&1 &
     local older_tests=$!
 
-    sources=$(xtask released source)
-    mapfile -t sources <<<"$sources"
-    run python crates/suites/released/python_api.py "${sources[@]}"
     (
         cd crates/tidings-python
-        run ruff format --check --config pyproject.toml . ../suites/{released,operations}
-        run ruff check --config pyproject.toml . ../suites/{released,operations}
+        run ruff format --check --config pyproject.toml . ../suites/operations
+        run ruff check --config pyproject.toml . ../suites/operations
         run mypy tests examples ../suites/operations/src/*/*.py
         run mypy --package tidings
         run python -m mypy.stubtest tidings._native

@@ -100,8 +100,7 @@ fn mio_example_joins_an_encrypted_cluster() {
 #[test]
 #[ignore = "builds a release; the step `upgrade-all` runs it"]
 fn mio_example_shares_keys_with_a_tokio_node_and_a_released_agent() {
-    let release = Release::all().find(|release| release.to_string() == "bcde5e7").unwrap();
-    let program = release.program("tidings").unwrap();
+    let program = Release::all().next().unwrap().program().unwrap();
     let keys = KeyFile::new(&[OLD]);
     let flags = ["--cluster-id", "default-cluster", "--shared", "--key-file", keys.path().to_str().unwrap()];
     let released = Agent::start_by("released", &flags, |args| {

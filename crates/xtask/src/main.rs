@@ -16,9 +16,8 @@ enum Tool {
     /// Write the core's protobuf types from the schemas in proto
     #[cfg(feature = "codegen")]
     Codegen,
-    /// Unpack or build the released versions
-    #[command(subcommand)]
-    Released(xtask::released::Command),
+    /// Build the agents of the released versions, and print their paths
+    Released,
     /// Check the documentation's links, commands and code
     #[command(subcommand)]
     Site(xtask::site::Command),
@@ -31,7 +30,7 @@ fn main() -> ExitCode {
         Tool::Api { json } => xtask::api::run(&json),
         #[cfg(feature = "codegen")]
         Tool::Codegen => xtask::codegen::run(),
-        Tool::Released(command) => xtask::released::run(&command),
+        Tool::Released => xtask::released::run(),
         Tool::Site(command) => xtask::site::run(command),
     };
     match outcome {

@@ -9,6 +9,9 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
+/// The name of the binary, and of its package.
+const NAME: &str = "tidings";
+
 /// The location of a `tidings` binary.
 #[derive(Clone, Debug)]
 pub struct Program {
@@ -26,36 +29,27 @@ impl Program {
     /// Builds the workspace's `tidings` with the same profile as the caller. Fails if cargo is missing or the build
     /// fails.
     pub fn build() -> Result<Program> {
-        Program::build_named("tidings")
-    }
-
-    /// Builds the workspace's program `name`, as [`Program::build`] does.
-    pub fn build_named(name: &str) -> Result<Program> {
-        writeln!(std::io::stdout(), "building {name}")?;
+        writeln!(std::io::stdout(), "building {NAME}")?;
         let profile = if cfg!(debug_assertions) { "dev" } else { "release" };
-        let messages =
-            run_cargo(Path::new(env!("CARGO_MANIFEST_DIR")), &[name], &["--profile".as_ref(), profile.as_ref()])?;
-        Program::named_in(&messages, name)
+        let messages = run_cargo(Path::new(env!("CARGO_MANIFEST_DIR")), &["--profile".as_ref(), profile.as_ref()])?;
+        Program::named_in(&messages)
     }
 
-    /// Builds the programs `names` of the workspace in `folder`. Fails if cargo reused a workspace crate from an
-    /// earlier build.
-    pub(crate) fn rebuild_in(folder: &Path, names: &[&str], target: &Path) -> Result<Vec<Program>> {
-        let messages = run_cargo(folder, names, &["--locked".as_ref(), "--target-dir".as_ref(), target.as_os_str()])?;
+    /// Builds the `tidings` of the workspace in `folder`. Fails if cargo reused a workspace crate from an earlier build.
+    pub(crate) fn rebuild_in(folder: &Path, target: &Path) -> Result<Program> {
+        let messages = run_cargo(folder, &["--locked".as_ref(), "--target-dir".as_ref(), target.as_os_str()])?;
         let is_own = |message: &Value| message["package_id"].as_str().is_some_and(|id| id.starts_with("path+"));
         ensure!(
             !parse(&messages).any(|message| is_own(&message) && message["fresh"] == true),
             "another build has used {} meanwhile; try again",
             target.display()
         );
-        names.iter().map(|name| Program::named_in(&messages, name)).collect()
+        Program::named_in(&messages)
     }
 
-    fn named_in(messages: &str, name: &str) -> Result<Program> {
-        let path = executable(messages, name);
-        Ok(Program {
-            path: path.with_context(|| format!("cargo built {name} but did not report its path; use --program"))?,
-        })
+    fn named_in(messages: &str) -> Result<Program> {
+        let path = executable(messages, NAME);
+        Ok(Program { path: path.context("cargo built tidings but did not report its path; use --program")? })
     }
 
     /// Returns the file's path.
@@ -64,12 +58,11 @@ impl Program {
     }
 }
 
-/// Builds the programs `names`, each from the package of the same name, and returns cargo's JSON messages.
-fn run_cargo(folder: &Path, names: &[&str], more: &[&OsStr]) -> Result<String> {
+/// Builds the program of the workspace in `folder`, and returns cargo's JSON messages.
+fn run_cargo(folder: &Path, more: &[&OsStr]) -> Result<String> {
     let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
-        .arg("build")
-        .args(names.iter().flat_map(|name| ["--package", name, "--bin", name]))
+        .args(["build", "--package", NAME, "--bin", NAME])
         .args(["--quiet", "--message-format", "json-render-diagnostics", "--manifest-path"])
         .arg(folder.join("Cargo.toml"))
         .args(more)

@@ -10,72 +10,39 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::program::Program;
 
-/// The programs of a release.
-const PROGRAMS: [&str; 2] = ["tidings", "tidings-sim"];
-
-/// A commit that counts as released, so every later commit must stay compatible with it. Displays as its short id.
+/// A released commit, from which a cluster can be upgraded node by node. Displays as its short id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Release {
     commit: &'static str,
-    is_covered: bool,
 }
 
 impl Release {
     /// Returns the releases listed in `crates/suites/released/commits.txt`, oldest first.
     pub fn all() -> impl Iterator<Item = Release> {
         let lines = include_str!("../../released/commits.txt").lines().map(str::trim);
-        lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(|line| {
-            match line.strip_suffix(" covered") {
-                Some(commit) => Release { commit, is_covered: true },
-                None => Release { commit: line, is_covered: false },
-            }
-        })
+        lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(|commit| Release { commit })
     }
 
-    /// Returns whether a comparison with the next release's interface checks all of this one's too.
-    #[must_use]
-    pub fn is_covered(self) -> bool {
-        self.is_covered
-    }
-
-    /// Unpacks the release's source into the build folder and returns its path. Fails if the clone lacks the commit.
-    pub fn source(self) -> Result<PathBuf> {
-        let source = self.folder().join("source");
-        if !source.exists() {
-            let new = self.unpack()?;
-            // The rename is atomic. If another thread or process won the race, it unpacked the same files.
-            if fs::rename(&new, &source).is_err() {
-                fs::remove_dir_all(&new)?;
-            }
-        }
-        source.canonicalize().with_context(|| format!("cannot find {}", source.display()))
-    }
-
-    /// Returns the release's unoptimised `tidings` or `tidings-sim`. The first call builds both, which takes minutes,
-    /// and caches them in the build folder.
-    pub fn program(self, name: &str) -> Result<Program> {
-        ensure!(PROGRAMS.contains(&name), "a release has no program {name}, only {}", PROGRAMS.join(" and "));
-        let kept = self.folder().join(name);
+    /// Returns the release's unoptimised `tidings`. The first call builds it, which takes minutes, and caches it in the
+    /// build folder. Fails if the clone lacks the commit.
+    pub fn program(self) -> Result<Program> {
+        let kept = self.folder().join("tidings");
         if !kept.exists() {
-            self.build().with_context(|| format!("cannot build commit {self}"))?;
+            self.build(&kept).with_context(|| format!("cannot build commit {self}"))?;
         }
         Program::at(kept)
     }
 
-    /// Builds the release's programs. All releases share one target folder, so dependencies compile once. Cargo
+    /// Builds the release's program as `kept`. All releases share one target folder, so dependencies compile once. Cargo
     /// distinguishes their crates only by modification time, so the source is unpacked afresh.
-    fn build(self) -> Result<()> {
-        writeln!(std::io::stderr(), "building the programs of {self}")?;
+    fn build(self, kept: &Path) -> Result<()> {
+        writeln!(std::io::stderr(), "building the agent of {self}")?;
         let source = self.unpack()?;
-        let built = Program::rebuild_in(&source, &PROGRAMS, &build_folder().join("released/target"));
+        let built = Program::rebuild_in(&source, &build_folder().join("released/target"));
         fs::remove_dir_all(source)?;
-        for (name, program) in PROGRAMS.iter().zip(built?) {
-            // Copy, then rename, so that the program appears atomically.
-            let new = self.folder().join(format!("{name}-{}", process::id()));
-            let kept = fs::copy(program.path(), &new).and_then(|_| fs::rename(&new, self.folder().join(name)));
-            kept.context("cannot cache the built program")?;
-        }
-        Ok(())
+        // Copy, then rename, so that the program appears atomically.
+        let new = kept.with_extension(process::id().to_string());
+        fs::copy(built?.path(), &new).and_then(|_| fs::rename(&new, kept)).context("cannot cache the built program")
     }
 
     /// Unpacks the release's source into a new folder.

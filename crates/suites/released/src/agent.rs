@@ -11,7 +11,7 @@ use tidings_harness::{Agent, Program};
 /// How long an agent may take to answer or to leave. It is generous; a passing run never waits it out.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 /// Counters that stay at 0 as long as all agents understand each other.
-const TROUBLE: [&str; 8] = [
+const TROUBLE: [&str; 9] = [
     "/events/died",
     "/events/conflicts",
     "/events/names_refused",
@@ -20,6 +20,7 @@ const TROUBLE: [&str; 8] = [
     "/core/rejected/other_cluster",
     "/core/versions_refused",
     "/core/entries_skipped",
+    "/driver/datagrams_refused",
 ];
 
 /// The key-values of a member.
@@ -63,21 +64,22 @@ pub(crate) fn live_members(agent: &Agent) -> Result<BTreeMap<String, Keys>> {
 pub(crate) fn check(agent: &Agent) -> Result<()> {
     let stats = agent.api.get("/v1/stats")?;
     for counter in TROUBLE {
-        let count = stats.pointer(counter).and_then(Value::as_u64).with_context(|| format!("no {counter}"))?;
+        let count = count(&stats, counter)?;
         ensure!(count == 0, "{counter} is {count}; its log ends with\n  {}", agent.last_lines());
     }
-    // Versions without datagrams lack this counter.
-    let refused = stats["driver"]["datagrams_refused"].as_u64().unwrap_or(0);
-    ensure!(refused == 0, "the agent has refused {refused} datagrams; its log ends with\n  {}", agent.last_lines());
     Ok(())
 }
 
-/// Returns the agent's datagram counters, or `None` if its version has no datagrams.
-pub(crate) fn datagrams(agent: &Agent) -> Result<Option<Datagrams>> {
+/// Returns the agent's datagram counters.
+pub(crate) fn datagrams(agent: &Agent) -> Result<Datagrams> {
     let stats = agent.api.get("/v1/stats")?;
-    let count = |counter: &str| stats.pointer(counter)?.as_u64();
-    let Some(sent) = count("/driver/datagrams_sent") else { return Ok(None) };
-    let exchanges = count("/core/exchanges_opened").context("no exchanges_opened")?;
-    let unanswered = count("/core/datagrams_unanswered").context("no datagrams_unanswered")?;
-    Ok(Some(Datagrams { exchanges, sent, unanswered }))
+    Ok(Datagrams {
+        exchanges: count(&stats, "/core/exchanges_opened")?,
+        sent: count(&stats, "/driver/datagrams_sent")?,
+        unanswered: count(&stats, "/core/datagrams_unanswered")?,
+    })
+}
+
+fn count(stats: &Value, counter: &str) -> Result<u64> {
+    stats.pointer(counter).and_then(Value::as_u64).with_context(|| format!("no {counter}"))
 }

@@ -11,8 +11,6 @@ use tidings_harness::{Agent, Program, Release, Wait, free_port};
 use crate::agent::{self, PATIENCE};
 
 const WAIT: Wait = Wait { timeout: PATIENCE, interval: Duration::from_millis(5) };
-/// The first release whose agent has messages.
-const FIRST_RELEASE: &str = "4f8477e";
 const RESTARTS: usize = 3;
 /// The transports, each with the time between a kill and the next start. A datagram to the killed process is repeated over
 /// TCP, where the next process may get it. Guarantee 16 allows that for 1 s.
@@ -21,8 +19,8 @@ const DOWNTIMES: [(&str, Duration); 2] = [("tcp", Duration::ZERO), ("udp", Durat
 /// Restarts an agent of each release, and one of this version, beside an agent of this version.
 pub(crate) fn run(chosen: &[Release], new: &Program) -> Vec<(String, Result<String>)> {
     let mut outcomes = vec![("a restarting agent of this version".to_owned(), check(new, new))];
-    for release in crate::since(FIRST_RELEASE, chosen) {
-        let outcome = release.program("tidings").and_then(|old| check(new, &old));
+    for release in chosen {
+        let outcome = release.program().and_then(|old| check(new, &old));
         outcomes.push((format!("a restarting agent of {release}"), outcome));
     }
     outcomes

@@ -3,7 +3,7 @@
 
 mod agent;
 mod broadcasts;
-mod interface;
+mod commands;
 mod shared_keys;
 mod upgrade;
 
@@ -31,26 +31,17 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Look for commands, flags, settings, routes and metrics that a release had and this version lacks
-    Interface {
-        /// Check this `tidings-sim` binary instead of building one
-        #[arg(long, value_name = "PATH")]
-        simulator: Option<PathBuf>,
-        /// Compare with the recorded interfaces, and build no release
-        #[arg(long)]
-        recorded: bool,
-    },
-    /// Write down the interface of each release that commits.txt does not mark as covered
-    Record,
     /// Replace agents of each release one by one, and go back, in several clusters side by side; and change a cluster's key
     Upgrade {
         /// Run only this cluster; may be repeated [default: all]
         #[arg(long = "cluster", value_name = "NAME", value_parser = PossibleValuesParser::new(upgrade::CLUSTERS.map(|it| it.0)))]
         clusters: Vec<String>,
     },
+    /// Run this version's commands against an agent of each release, and each release's against an agent of this version
+    Commands,
     /// Restart agents right after a broadcast, and check that they do not get it again
     Broadcasts,
-    /// Start each release on a data directory with shared keys, beside a participant, and come back to this version
+    /// Pass a data directory to each release and back, and share keys between the versions
     SharedKeys,
     /// Measure the lag of key-values at 100 writes a second while nearly all, half and a few agents are of a release
     Freshness,
@@ -58,11 +49,6 @@ enum Command {
 
 fn release(commit: &str) -> Result<Release, &'static str> {
     Release::all().find(|release| release.to_string() == commit).ok_or("commits.txt has no such commit")
-}
-
-/// Returns those of the `chosen` releases that are not older than `first`.
-fn since(first: &str, chosen: &[Release]) -> impl Iterator<Item = Release> {
-    Release::all().skip_while(move |release| release.to_string() != first).filter(|release| chosen.contains(release))
 }
 
 fn main() -> ExitCode {
@@ -83,25 +69,12 @@ fn run(Arguments { program, release, command }: Arguments) -> Result<ExitCode> {
     };
 
     let outcomes = match command {
-        Command::Interface { simulator, recorded } => {
-            let simulator = simulator.map_or_else(|| Program::build_named("tidings-sim"), Program::at)?;
-            let check = if recorded { interface::check_recorded } else { interface::check };
-            releases
-                .into_iter()
-                .filter(|it| !(recorded && it.is_covered()))
-                .map(|it| (format!("the interface of {it}"), check(it, &agent, &simulator)))
-                .collect()
-        }
-        Command::Record => {
-            let needed = releases.into_iter().filter(|it| !it.is_covered());
-            needed.map(|it| (format!("the interface of {it}"), interface::record(it))).collect()
-        }
         Command::Upgrade { clusters } => upgrade::run(&clusters, &releases, &agent)?,
+        Command::Commands => commands::run(&releases, &agent),
         Command::Broadcasts => broadcasts::run(&releases, &agent),
         Command::SharedKeys => shared_keys::run(&releases, &agent),
         Command::Freshness => upgrade::freshness(&releases, &agent),
     };
-    anyhow::ensure!(!outcomes.is_empty(), "this check does not apply to that release; choose a later one");
 
     let mut code = ExitCode::SUCCESS;
     for (name, outcome) in outcomes {

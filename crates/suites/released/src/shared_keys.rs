@@ -10,30 +10,20 @@ use tidings_harness::{Agent, Program, Release, Wait};
 use crate::agent::{self, PATIENCE};
 
 const WAIT: Wait = Wait { timeout: PATIENCE, interval: Duration::from_millis(50) };
-/// The first release whose agent has a data directory.
-const FIRST_RELEASE: &str = "4f8477e";
-/// The first release with shared keys.
-const FIRST_PARTICIPANT: &str = "bcde5e7";
 const LARGE_MAP_KEYS: usize = 1_000;
 
 pub(crate) fn run(chosen: &[Release], new: &Program) -> Vec<(String, Result<String>)> {
-    let releases = crate::since(FIRST_RELEASE, chosen);
-    let check = |release: Release| check(new, &release.program("tidings")?);
-    let directories =
-        releases.map(|release| (format!("a data directory with shared keys in {release}"), check(release)));
-
-    let participants = crate::since(FIRST_PARTICIPANT, chosen);
-    let roll = |release: Release| roll(new, &release.program("tidings")?);
-    let upgrades = participants.map(|release| (format!("shared keys in an upgrade from {release}"), roll(release)));
-    let mut results: Vec<_> = directories.chain(upgrades).collect();
-
-    for release in crate::since(FIRST_PARTICIPANT, chosen) {
-        let from_old = release.program("tidings").and_then(|old| share_large_map(&old, new));
-        results.push((format!("a large shared map from {release}"), from_old));
-        let to_old = release.program("tidings").and_then(|old| share_large_map(new, &old));
-        results.push((format!("a large shared map to {release}"), to_old));
+    let mut outcomes = Vec::new();
+    for release in chosen {
+        let mut with_old = |name: &str, check: &dyn Fn(&Program) -> Result<String>| {
+            outcomes.push((format!("{name} {release}"), release.program().and_then(|old| check(&old))));
+        };
+        with_old("a data directory with shared keys in", &|old| check(new, old));
+        with_old("shared keys in an upgrade from", &|old| roll(new, old));
+        with_old("a large shared map from", &|old| share_large_map(old, new));
+        with_old("a large shared map to", &|old| share_large_map(new, old));
     }
-    results
+    outcomes
 }
 
 /// Lets a newcomer fetch a keeper's map of several pages, and then overwrite every key.

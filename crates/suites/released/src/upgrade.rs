@@ -5,8 +5,8 @@ mod story;
 
 use std::thread;
 
-use anyhow::{Result, anyhow, ensure};
-use tidings_harness::{Program, Release, new_key};
+use anyhow::{Result, anyhow};
+use tidings_harness::{Program, Release};
 
 use self::cluster::{Encryption, Variant};
 
@@ -27,7 +27,7 @@ pub(crate) const CLUSTERS: [(&str, Variant); 6] = [
 pub(crate) fn freshness(releases: &[Release], new: &Program) -> Vec<(String, Result<String>)> {
     let from = |release: Release| {
         let (name, (_, variant)) = (format!("freshness from {release}"), CLUSTERS[0]);
-        let writes = release.program("tidings").and_then(|old| story::freshness(&name, variant, &old, new));
+        let writes = release.program().and_then(|old| story::freshness(&name, variant, &old, new));
         (name, writes.map(|writes| format!("none of {writes} writes was lost")))
     };
     releases.iter().copied().map(from).collect()
@@ -46,15 +46,9 @@ pub(crate) fn run(chosen: &[String], releases: &[Release], new: &Program) -> Res
             planned.push((name.to_owned(), variant, None));
             continue;
         }
-        let before = planned.len();
         for release in releases {
-            let old = release.program("tidings")?;
-            // The first release does not support cluster keys.
-            if variant.encryption != Encryption::Key || new_key(&old).is_ok() {
-                planned.push((format!("{name} from {release}"), variant, Some(old)));
-            }
+            planned.push((format!("{name} from {release}"), variant, Some(release.program()?)));
         }
-        ensure!(planned.len() > before, "no release can run in the cluster {name}");
     }
     let play = |(name, variant, old): &(String, Variant, Option<Program>)| {
         let writes = match old {

@@ -18,8 +18,7 @@ const RUSTDOCS_OWN: [&str; 3] = ["help.html", "settings.html", "src"];
 /// Checks the documentation.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Check the pages' links and anchors, that a test or a step covers each command and each block of Rust, and that
-    /// all deprecated names are listed.
+    /// Check the pages' links and anchors, and that a test or a step covers each command and each block of Rust.
     Check,
     /// Check every link in the API reference that 'cargo doc' has written.
     Reference {
@@ -44,7 +43,7 @@ pub fn run(command: Command) -> Result<()> {
     match command {
         Command::Check => {
             let (commands, rust) = (check::commands(&book, root)?, check::rust(&book, root)?);
-            fail_on(&[book.dead_links(), commands, rust, check::deprecated(root)?].concat())?;
+            fail_on(&[book.dead_links(), commands, rust].concat())?;
             writeln!(std::io::stdout(), "checked {} pages in {}", book.pages().count(), root.display())?;
         }
         Command::Reference { at } => fail_on(&reference::dead_links(&at, &RUSTDOCS_OWN)?)?,

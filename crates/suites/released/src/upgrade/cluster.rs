@@ -200,8 +200,7 @@ impl Cluster {
     /// Lets the two running agents gossip for a while, and describes the problem if one's datagrams go unanswered.
     /// Nodes then fall back to connections, so agreement alone would not reveal it.
     ///
-    /// Returns `None` if all is well, or if the released agent (the first one) or the cluster's settings have no
-    /// datagrams.
+    /// Returns `None` if all is well, or if the cluster's settings have no datagrams.
     pub(crate) fn unanswered_datagrams(&self) -> Result<Option<String>> {
         if self.variant.dialect != "tidings" || self.variant.encryption == Encryption::Tls {
             return Ok(None);
@@ -210,14 +209,11 @@ impl Cluster {
         let members: Vec<MutexGuard<'_, Member>> = self.places.iter().map(Place::member).collect();
         let named = self.places.iter().zip(&members);
         let agents: Vec<_> = named.filter_map(|(place, member)| Some((&place.name, member.agent.as_ref()?))).collect();
-        if agent::datagrams(agents.first().context("no agent runs")?.1)?.is_none() {
-            return Ok(None);
-        }
         let end = Instant::now() + NEWS;
         for (name, agent) in agents {
             let timeout = end.saturating_duration_since(Instant::now());
             let counts = Wait { timeout, interval: Duration::from_millis(200) }.poll(|| {
-                let counts = agent::datagrams(agent)?.with_context(|| format!("{name} counts no datagrams"))?;
+                let counts = agent::datagrams(agent)?;
                 if counts.exchanges >= EXCHANGES {
                     return Ok(Attempt::Done(counts));
                 }

@@ -41,14 +41,14 @@ fn released_hosts_file_leads_to_the_cluster_while_dns_fails() {
     }
 }
 
-fn expects_more_members_with(sample: &str, without: Option<&str>) -> bool {
+fn expects_more_members_with(sample: &str, seed: &str, without: Option<&str>) -> bool {
     let folder = copy(sample, without);
     let mut sim = Sim::new(1);
     sim.host("peer", || async {
         Cluster::builder("peer").listen("peer:7000").start().await.unwrap().wait_until_stopped().await;
     });
 
-    let node = Cluster::builder("one").listen("test:7000").seed("10.0.0.2:7000");
+    let node = Cluster::builder("one").listen("test:7000").seed(seed);
     let node = node.remember_members(folder.path().join("members"));
     sim.block_on(2 * LIMIT, async {
         let node = node.start().await.unwrap();
@@ -60,8 +60,8 @@ fn expects_more_members_with(sample: &str, without: Option<&str>) -> bool {
 
 #[test]
 fn released_file_of_the_dead_keeps_a_node_from_waiting_for_them() {
-    for sample in ["1-dead", "1-hosts-dead"] {
-        assert!(!expects_more_members_with(sample, None), "{sample}");
-        assert!(expects_more_members_with(sample, Some("dead")), "{sample}");
+    for (sample, seed) in [("1-dead", "10.0.0.2:7000"), ("1-hosts-dead", "peer.example:7000")] {
+        assert!(!expects_more_members_with(sample, seed, None), "{sample}");
+        assert!(expects_more_members_with(sample, seed, Some("dead")), "{sample}");
     }
 }

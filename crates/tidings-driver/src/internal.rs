@@ -20,4 +20,5 @@ pub use crate::cluster::internal::{dismiss, may_have_outdated_key, notices, publ
 pub use crate::map::{has_refused_saved, oldest_deletion_age, restore_map};
 pub use crate::node::congestion::LASTING_THROTTLE;
 pub use crate::notices::{Notice, Topic};
+pub use crate::shell::{command_line, shell_word};
 pub use crate::text::{QUOTES, holds_secret, is_blank, is_secret_path, plain, read_text, shown_path};

@@ -44,6 +44,7 @@ mod remembered;
 #[cfg(feature = "tls-no-provider")]
 mod renewal;
 mod runtime;
+mod shell;
 mod stats;
 mod text;
 mod transport;

@@ -9,6 +9,7 @@ use rustls::pki_types::pem;
 use tidings_core::CertificateNames;
 use x509_cert::der::DateTime;
 
+use crate::shell::shell_word;
 use crate::text::{WAIT_OR_FORCE, shown_path, some_names};
 
 /// Why [`Builder::start`](crate::Builder::start) or [`Cluster::reload_tls`](crate::Cluster::reload_tls) rejected the
@@ -158,9 +159,10 @@ impl fmt::Display for TlsError {
             ),
             TlsError::EncryptedKey { path } => write!(
                 f,
-                "tls: the private key in {0} needs a password; write it without one, with 'openssl pkey -in {0} -out \
-                 node.key', and protect the file by its permissions",
-                path.display()
+                "tls: the private key in {} needs a password, so protect the file by its permissions instead. To write \
+                 it without one, run:\nopenssl pkey -in {} -out node.key",
+                path.display(),
+                shell_word(&path.to_string_lossy())
             ),
             TlsError::CertificateNotFirst { path, number } => write!(
                 f,

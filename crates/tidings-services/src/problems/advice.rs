@@ -1,10 +1,11 @@
 //! Advice with commands that work as printed.
 //!
-//! Each command has a line of its own, so that nothing else gets copied with it. Any member chooses its own name and keys,
-//! so those are quoted for the shell.
+//! Each command has a line of its own, so that nothing else gets copied with it.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
+
+use tidings_driver::internal::{command_line, shell_word};
 
 const PROGRAM: &str = "tidings";
 const FORGET: &str = "forget --everywhere";
@@ -52,15 +53,9 @@ impl<'a> Remedy<'a> {
         Remedy { place: Place::AfterRemovingCheck(member), verb: "reload --settings", arguments: Vec::new() }
     }
 
-    fn command(&self) -> String {
-        let mut command = format!("{PROGRAM} {}", self.verb);
-        if self.arguments.iter().any(|argument| argument.starts_with('-')) {
-            command += " --";
-        }
-        for argument in &self.arguments {
-            command = format!("{command} {}", quoted(argument));
-        }
-        command
+    fn command(&self) -> Option<String> {
+        let arguments = Vec::from_iter(self.arguments.iter().map(String::as_str));
+        command_line(&format!("{PROGRAM} {}", self.verb), &[], &arguments)
     }
 }
 
@@ -74,24 +69,21 @@ pub fn is_command(line: &str) -> bool {
 /// Other members have other addresses, but usually the same token.
 #[must_use]
 pub fn with_flags(advice: &str, asked: &str, api: Option<&str>, token_file: Option<&str>) -> String {
-    let flag =
-        |name: &str, value: Option<&str>| value.map(|it| format!(" --{name}={}", quoted(it))).unwrap_or_default();
-    let (api, token_file) = (flag("api", api), flag("token-file", token_file));
-    let places_here = [", run:", ", then run here:", &format!(" run on {}:", quoted(asked))];
+    let places_here = [", run:", ", then run here:", &format!(" run on {}:", shell_word(asked))];
 
     let mut is_here = false;
     let mut lines = Vec::new();
     for line in advice.lines() {
-        match Vec::from_iter(line.splitn(3, ' '))[..] {
-            [PROGRAM, verb, arguments] => {
-                let api = if is_here { api.as_str() } else { "" };
-                lines.push(format!("{PROGRAM} {verb}{api}{token_file} {arguments}"));
-            }
-            _ => {
-                is_here = places_here.iter().any(|place| line.ends_with(place));
-                lines.push(line.to_owned());
-            }
+        if !is_command(line) {
+            is_here = places_here.iter().any(|place| line.ends_with(place));
+            lines.push(line.to_owned());
+            continue;
         }
+
+        let (start, rest) = line.split_at(line.match_indices(' ').nth(1).map_or(line.len(), |(at, _)| at));
+        let flags = [("api", api.filter(|_| is_here)), ("token-file", token_file)];
+        let flags = Vec::from_iter(flags.into_iter().filter_map(|(name, value)| Some((name, value?))));
+        lines.extend(command_line(start, &flags, &[]).map(|start| start + rest));
     }
     lines.join("\n")
 }
@@ -103,56 +95,29 @@ pub(super) fn for_one_node(advice: &str) -> String {
 
 /// Returns the advice to `repair` a problem, and the commands that end it otherwise, under a `condition`.
 pub(super) fn advice<'a>(repair: &str, condition: &str, remedies: impl IntoIterator<Item = Remedy<'a>>) -> String {
-    // No shell can pass a NUL. Some cut the argument there, which would name something else.
-    let remedies = remedies.into_iter().filter(|remedy| !remedy.arguments.iter().any(|it| it.contains('\0')));
     let remedies = BTreeSet::from_iter(remedies);
+    let remedies = Vec::from_iter(remedies.iter().filter_map(|remedy| Some((remedy.place, remedy.command()?))));
 
     let mut text = repair.to_owned();
     let mut last_place = None;
-    for remedy in remedies.iter().take(MAX_COMMANDS) {
+    for (place, command) in remedies.iter().take(MAX_COMMANDS) {
         let lead = if last_place.is_none() { format!(". {condition},") } else { "\nand".to_owned() };
-        let _ = match remedy.place {
-            place if last_place == Some(place) => Ok(()),
+        let _ = match place {
+            _ if last_place == Some(place) => Ok(()),
             Place::Here => write!(text, "{lead} run:"),
-            Place::AfterStop(member) => write!(text, "{lead} stop {}, then run here:", quoted(member)),
+            Place::AfterStop(member) => write!(text, "{lead} stop {}, then run here:", shell_word(member)),
             Place::AfterRemovingCheck(member) => {
-                write!(text, "{lead} remove its check from the settings, then run on {}:", quoted(member))
+                write!(text, "{lead} remove its check from the settings, then run on {}:", shell_word(member))
             }
-            Place::On(member) => write!(text, "{lead} run on {}:", quoted(member)),
+            Place::On(member) => write!(text, "{lead} run on {}:", shell_word(member)),
         };
-        let _ = write!(text, "\n{}", remedy.command());
-        last_place = Some(remedy.place);
+        let _ = write!(text, "\n{command}");
+        last_place = Some(place);
     }
     if remedies.len() > MAX_COMMANDS {
         let _ = write!(text, "\nand then ask again, for {} more", remedies.len() - MAX_COMMANDS);
     }
     text
-}
-
-/// Spells a text as one word of a POSIX shell, in characters that a terminal shows as they are.
-fn quoted(text: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:@+,".contains(c);
-    let is_shown = |c: char| c.is_ascii_graphic() || (c.is_alphanumeric() && c.escape_debug().len() == 1);
-    // A page collapses several spaces, and some shells read a backslash even within single quotes.
-    let is_literal = |c: char| c != '\\' && (is_shown(c) || (c == ' ' && !text.contains("  ")));
-
-    if !text.is_empty() && text.chars().all(is_plain) {
-        return text.to_owned();
-    }
-    if text.chars().all(is_literal) {
-        return format!("'{}'", text.replace('\'', r#"'"'"'"#));
-    }
-
-    // No quote remains inside, so a shell that lacks this syntax still sees only text.
-    let mut escaped = String::new();
-    for byte in text.bytes() {
-        if is_plain(byte.into()) {
-            escaped.push(byte.into());
-        } else {
-            let _ = write!(escaped, "\\{byte:03o}");
-        }
-    }
-    format!("$'{escaped}'")
 }
 
 #[cfg(test)]
@@ -188,6 +153,10 @@ mod tests {
             "tidings delete --token-file='my token' k",
         ];
         assert_eq!(Vec::from_iter(flagged.lines().filter(|line| is_command(line))), commands);
+        assert_eq!(
+            with_flags("Or, run:\ntidings undrain", "a", Some("a:1"), None),
+            "Or, run:\ntidings undrain --api=a:1"
+        );
     }
 
     #[test]

@@ -12,10 +12,11 @@ use hyper::body::Incoming;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use tidings_http::internal::call;
+use tidings_services::internal::problems::with_flags;
 use tokio::net::TcpStream;
 
 use super::address::ApiAddress;
-use super::args::ApiArgs;
+use super::args::{ApiArgs, DEFAULT_API};
 use super::error::{CommandError, Refusal};
 use super::output::complain;
 use super::token::Token;
@@ -28,6 +29,8 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'
 pub(crate) struct Client {
     api: ApiAddress,
     token: Token,
+    /// The value of `--token-file`.
+    token_file: Option<String>,
     /// Whether the agent has said that the token can only read.
     is_read_only: AtomicBool,
     timeout: Duration,
@@ -41,6 +44,7 @@ impl Client {
         Ok(Client {
             api: args.api.clone(),
             token,
+            token_file: args.token_file.as_ref().map(|path| path.to_string_lossy().into_owned()),
             is_read_only: AtomicBool::new(false),
             timeout: args.timeout,
             extra_wait: Duration::ZERO,
@@ -80,6 +84,21 @@ impl Client {
     /// Returns whether the last answer said that the token can only read.
     pub(crate) fn is_read_only(&self) -> bool {
         self.is_read_only.load(Ordering::Relaxed)
+    }
+
+    /// Returns the value of `--api` that other commands need to reach this agent, if they need one.
+    pub(crate) fn api_flag(&self) -> Option<String> {
+        (DEFAULT_API.parse().as_ref() != Ok(&self.api)).then(|| self.api.to_string())
+    }
+
+    /// Returns the value of `--token-file`.
+    pub(crate) fn token_file(&self) -> Option<&str> {
+        self.token_file.as_deref()
+    }
+
+    /// Gives this client's address and token file to the commands in `advice`, which follow a line that ends in ", run:".
+    pub(crate) fn addressed(&self, advice: &str) -> String {
+        with_flags(advice, "", self.api_flag().as_deref(), self.token_file())
     }
 
     /// Opens the event stream at `path`, resuming after `last_id`.
@@ -153,7 +172,9 @@ impl Client {
             return self.not_an_agent(format!("it answered {status} without a problem document"));
         }
         match self.text(response).await.map(|text| serde_json::from_str::<Refusal>(&text)) {
-            Ok(Ok(refusal)) if refusal.status == status.as_u16() => CommandError::Refused(refusal),
+            Ok(Ok(refusal)) if refusal.status == status.as_u16() => {
+                CommandError::Refused(Refusal { detail: self.addressed(&refusal.detail), ..refusal })
+            }
             Ok(_) => self.not_an_agent(format!("it answered {status} with an unknown problem document")),
             Err(error) => error,
         }

@@ -6,6 +6,7 @@ use axum::body::Bytes;
 use axum::http::Method;
 use serde::Deserialize;
 use tidings_services::internal::keys::spelt;
+use tidings_tokio::internal::command_line;
 use tokio::time::{Instant, sleep};
 
 use super::args::DrainArgs;
@@ -63,8 +64,10 @@ pub(crate) async fn undrain(mut args: DrainArgs, wait: Option<Duration>) -> Resu
     let others =
         Vec::from_iter(drains.iter().filter(|it| overlap(&it.service, &args.name) && overlap(&it.id, &args.id)));
     for Drain { service, id } in &others {
-        let words: String = service.iter().chain(id).map(|word| format!(" {}", visible(word))).collect();
-        complain(&format_args!("another drain is still in force; 'tidings undrain{words}' ends it"));
+        let words = Vec::from_iter(service.iter().chain(id).map(String::as_str));
+        let advice =
+            command_line("tidings undrain", &[], &words).map(|command| format!(". To end it, run:\n{command}"));
+        complain(&client.addressed(&format!("another drain is still in force{}", advice.unwrap_or_default())));
     }
 
     if let (Some(time), Some(name), Some(id)) = (wait, &args.name, &args.id) {

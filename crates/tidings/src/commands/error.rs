@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use serde::Deserialize;
+use tidings_services::internal::problems::is_command;
 
 use super::address::ApiAddress;
 
@@ -133,7 +134,12 @@ impl fmt::Display for CommandError {
                     (_, "unknown-shared-key") => "; 'tidings shared list' lists the shared keys",
                     _ => "",
                 };
-                write!(f, "{detail}{advice} ({status} {code})")
+                let ending = format!("{advice} ({status} {code})");
+                if detail.lines().last().is_some_and(is_command) {
+                    write!(f, "{detail}\n{}", ending.trim_start_matches([';', ' ']))
+                } else {
+                    write!(f, "{detail}{ending}")
+                }
             }
             CommandError::TokenFile { origin, path, problem } => {
                 write!(f, "{origin}: {}: {problem}", tidings_tokio::internal::shown_path(path))

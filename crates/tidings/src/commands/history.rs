@@ -10,6 +10,7 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use serde::Deserialize;
 use serde_json::Value as Json;
+use tidings_tokio::internal::command_line;
 
 use self::since::Since;
 use self::table::second;
@@ -114,7 +115,8 @@ pub(super) async fn history(args: &HistoryArgs) -> Result<(), CommandError> {
 async fn hint(client: &Client, member: Option<&str>) -> Option<String> {
     let name = member?.split('/').next()?;
     instances(client, name).await.ok()?.first()?;
-    Some(format!("; {0} is a service, so try 'tidings history --service {0}'", visible(name)))
+    let command = command_line("tidings history", &[("service", name)], &[])?;
+    Some(client.addressed(&format!("; {} is a service. For its history, run:\n{command}", visible(name))))
 }
 
 /// Returns one answer with the incidents of all pages.

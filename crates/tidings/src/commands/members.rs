@@ -6,6 +6,7 @@ use axum::body::Bytes;
 use axum::http::Method;
 use serde_json::Value as Json;
 use tidings_http::internal::Condition;
+use tidings_tokio::internal::command_line;
 
 use super::answers::{Member, Members, Warning};
 use super::args::{ApiArgs, MembersArgs, Order, State};
@@ -62,7 +63,9 @@ pub(crate) async fn members(args: &MembersArgs) -> Result<(), CommandError> {
     }
 
     if chosen.is_empty() {
-        args.having.iter().filter_map(|filter| hint(filter, &members.members)).for_each(|hint| complain(&hint));
+        for hint in args.having.iter().filter_map(|filter| hint(filter, &members.members)) {
+            complain(&client.addressed(&hint));
+        }
     }
     Ok(())
 }
@@ -75,7 +78,10 @@ fn hint<K>(filter: &Condition, members: &[Member<K>]) -> Option<String> {
 
     let key = visible(&filter.key);
     if filter.value.is_none() && members.iter().any(|member| member.name == filter.key) {
-        return Some(format!("no member has the key {key}. Filters match keys, not names; try 'tidings keys {key}'"));
+        let command = command_line("tidings keys", &[], &[&filter.key])?;
+        return Some(format!(
+            "no member has the key {key}. Filters match keys, not names. For its keys, run:\n{command}"
+        ));
     }
 
     let pattern =

@@ -4,16 +4,22 @@ use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 
 use crossterm::terminal;
+use tidings_services::internal::problems::is_command;
 
 use super::error::CommandError;
 use super::table::Table;
-use super::text::visible;
+use super::text::{printable, visible};
 
 pub(crate) const NOT_SYNCED: &str = "the agent is not synced yet, so members and keys may be missing";
 
-/// Writes a line to standard error. Write failures are ignored, since the exit code still reports the error.
+/// Writes a message to standard error, with advised commands indented. Write failures are ignored, since the exit code
+/// still reports the error.
 pub(crate) fn complain(what: &dyn Display) {
-    let _ = writeln!(io::stderr(), "tidings: {what}");
+    let mut text = String::new();
+    for line in format!("tidings: {what}").lines() {
+        text.extend([if is_command(line) { "  " } else { "" }, &printable(line), "\n"]);
+    }
+    let _ = io::stderr().write_all(text.as_bytes());
 }
 
 /// Returns the width of the standard output: `COLUMNS`, or else that of the terminal.

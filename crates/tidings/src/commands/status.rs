@@ -7,11 +7,11 @@ use serde::Deserialize;
 use serde_json::Value as Json;
 use tidings_services::internal::problems::{Problem, Problems, Verdict, is_command, with_flags};
 
-use super::args::{ApiArgs, DEFAULT_API};
+use super::args::ApiArgs;
 use super::client::Client;
 use super::error::CommandError;
 use super::output::{Output, complain};
-use super::text::{hanging, lasting, visible};
+use super::text::{hanging, lasting, printable, visible};
 
 /// The exit code if something is wrong. Lower codes have other meanings in all commands.
 const PROBLEMS: u8 = 6;
@@ -44,7 +44,7 @@ pub(super) async fn status(api: &ApiArgs) -> Result<ExitCode, CommandError> {
     let printed = if api.json {
         output.document(&answer.problems.to_string())
     } else {
-        print(api, client.is_read_only(), &answer, &problems, &mut output)
+        print(&client, &answer, &problems, &mut output)
     };
     // A reader such as `head` must not turn problems into success.
     if let Err(error) = printed
@@ -71,13 +71,7 @@ async fn ask(client: &Client) -> Result<(Answer, Problems), CommandError> {
     Ok((answer, problems))
 }
 
-fn print(
-    api: &ApiArgs,
-    is_read_only: bool,
-    answer: &Answer,
-    problems: &Problems,
-    output: &mut Output,
-) -> Result<(), CommandError> {
+fn print(client: &Client, answer: &Answer, problems: &Problems, output: &mut Output) -> Result<(), CommandError> {
     let count = problems.present.iter().filter(|problem| problem.counts()).count();
     let verdict = match problems.verdict {
         Verdict::Ok => "nothing is wrong".to_owned(),
@@ -89,12 +83,13 @@ fn print(
     let heading = format!("cluster {}, as {} sees it: {verdict}", answer.cluster_id, answer.self_name);
     output.lines(&hanging("", &visible(&heading), columns))?;
 
-    let address = (DEFAULT_API.parse().as_ref() != Ok(&api.api)).then(|| api.api.to_string());
-    let token_file = api.token_file.as_ref().filter(|_| !is_read_only).map(|path| path.to_string_lossy());
+    let address = client.api_flag();
+    let is_read_only = client.is_read_only();
+    let token_file = client.token_file().filter(|_| !is_read_only);
     for problem in &problems.present {
         let label = format!("{:10}", problem.severity.name());
         output.lines(&hanging(&label, &sentence(problem, problems.now_ms), columns))?;
-        let mut text = with_flags(&problem.advice, &answer.self_name, address.as_deref(), token_file.as_deref());
+        let mut text = with_flags(&problem.advice, &answer.self_name, address.as_deref(), token_file);
         if is_read_only && text.lines().any(is_command) {
             text.push_str("\nwith the full token, in --token-file or TIDINGS_HTTP_TOKEN_FILE; yours can only read");
         }
@@ -103,12 +98,12 @@ fn print(
     output.lines(&earlier(problems, columns))
 }
 
-/// Indents advice. A command is never wrapped, and keeps the backslashes with which it quotes.
+/// Indents advice. A command is never wrapped.
 fn advice(text: &str, columns: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for line in text.lines() {
         let label = if lines.is_empty() { "          -> " } else { "             " };
-        let shown = visible(line).replace(r"\\", r"\");
+        let shown = printable(line);
         if is_command(line) {
             lines.push(format!("{label}  {shown}"));
         } else {

@@ -28,6 +28,19 @@ pub(crate) fn visible(text: &str) -> String {
     shown
 }
 
+/// Escapes what would control a terminal or hide text in it. Unlike [`visible`], it keeps backslashes and quotes, so it
+/// changes neither a command nor text that is already escaped.
+pub(super) fn printable(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for c in text.chars() {
+        match c {
+            ' '..='~' => shown.push(c),
+            _ => shown.extend(c.escape_debug()),
+        }
+    }
+    shown
+}
+
 /// Encodes `text` as one field for a script. No shell splits the result, whether at tabs or at all blanks. Empty text
 /// becomes `-`, because shells merge adjacent tabs.
 pub(crate) fn word(text: &str) -> String {

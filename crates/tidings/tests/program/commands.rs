@@ -1,5 +1,6 @@
 //! Tests of the client commands, against real agents and against fake servers.
 
+mod advice;
 mod alarms;
 mod fake;
 mod follow;

@@ -15,6 +15,7 @@ use tidings_services::internal::keys::{MAINTENANCE, MODE_KEY, check_id};
 use tidings_services::internal::registry::{Registrations, Scope, Step, last_instance, still_serving};
 use tidings_services::internal::{Catalogue, MAX_REASON_CHARS};
 use tidings_tokio::Lifetime;
+use tidings_tokio::internal::command_line;
 use tokio::sync::Mutex;
 
 use crate::router::api::ClusterApi;
@@ -131,20 +132,22 @@ impl Drains {
     fn require_known(&self, scope: &Scope) -> Result<(), Problem> {
         let Some(service) = scope.service() else { return Ok(()) };
         let ids = self.registrations.drainable_ids(service);
-        let in_advance = format!("To drain it before it registers, run: tidings set '{}' REASON", scope.key());
+        let in_advance = command_line("tidings set", &[], &[&scope.key(), "REASON"])
+            .map(|command| format!(". To drain it before it registers, run:\n{command}"))
+            .unwrap_or_default();
 
         match scope.id() {
             _ if self.registrations.drains().contains_key(scope) => Ok(()),
             _ if ids.is_empty() => {
                 let detail = format!(
-                    "this host offers no service named {service:?}; ask the agent of a host that does. {in_advance}"
+                    "this host offers no service named {service:?}; ask the agent of a host that does{in_advance}"
                 );
                 Err(Problem::new(StatusCode::NOT_FOUND, "unknown-service", detail).field("service"))
             }
             Some(id) if !ids.contains(id) => {
                 let ids = Vec::from_iter(ids).join(", ");
                 let detail =
-                    format!("{service:?} has no instance {id:?} on this host; choose among: {ids}. {in_advance}");
+                    format!("{service:?} has no instance {id:?} on this host; choose among: {ids}{in_advance}");
                 Err(Problem::new(StatusCode::NOT_FOUND, "unknown-instance", detail).field("id"))
             }
             _ => Ok(()),

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use tidings_core::Dialect;
+use tidings_driver::internal::command_line;
 use tidings_sim::{Report, Setup, swarm};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -134,7 +135,9 @@ impl Smallest {
             say!("{text}");
             return Err(error.into());
         }
-        say!("  tidings-sim run --scenario {} --trace", file.display());
+        if let Some(command) = command_line("tidings-sim run --trace", &[("scenario", &file.to_string_lossy())], &[]) {
+            say!("  {command}");
+        }
         Ok(())
     }
 }

@@ -29,7 +29,7 @@ fn every_host_shows_why_an_instance_a_service_or_a_host_is_drained() {
     drain(&one, &["ORDERS", "--reason", "index"]);
     waits_for(&two, "blue drained deploy, green drained index, default serving");
     assert_eq!([published(&two, PLAIN), published(&two, "service.mail")], [Value::Null, "h:25".into()]);
-    assert!(one.run(&["undrain", "orders"]).err.contains("'tidings undrain orders blue'"));
+    assert!(one.run(&["undrain", "orders"]).err.contains(&format!(" undrain --api={} orders blue\n", one.api())));
 
     drain(&one, &["--force", "--reason", "new\x1b[2Jkernel"]);
     waits_for(&two, "blue drained deploy, green drained new\x1b[2Jkernel, default serving");
@@ -157,7 +157,8 @@ fn lapsed_instance_can_be_drained_and_a_typo_cannot() {
     assert_eq!(one.run(&["drain", "orders", "blue"]).code, Some(0));
     one.set("agent.instance.orders/blue?ttl_s=600", "h:1");
     assert_eq!(states(&one), "blue drained, green serving");
-    one.run(&["drain", "orders", "bleu", "--force"]).failed(1, &["unknown-instance", "set 'agent.drain.orders/bleu'"]);
+    one.run(&["drain", "orders", "bleu", "--force"])
+        .failed(1, &["unknown-instance", " agent.drain.orders/bleu REASON"]);
 }
 
 #[test]

@@ -224,7 +224,7 @@ fn failing_check_is_recorded_with_its_reason() {
     assert!(one.notice("check-failing").is_some());
     eventually("the outage", || one.run(&["members"]).out.find("\n! orders has no serving instance"));
     let hint = one.run(&["history", "orders"]).err;
-    assert!(hint.contains("'tidings history --service orders'"), "{hint}");
+    assert!(hint.ends_with(" --service=orders\n"), "{hint}");
 
     let _service = std::net::TcpListener::bind(&address).unwrap();
     eventually("the recovery", || (absence(&one, "one", "failing")["ongoing"] == false).then_some(()));

@@ -11,11 +11,10 @@ compared_simulation=(run --nodes 5 --loss 0.1 --writes 2 --crash 1 --crash-at 30
 # Runs tests, a simulation and an agent on the system $1. The native programs are in the folder $2.
 run_elsewhere() (
     local system=$1 native=$2 programs=$target/elsewhere/$1/debug
-    local options=(--locked --ignore-rust-version --target "$system") runner=(env) suffix=""
+    local options=(--locked --ignore-rust-version -Zbuild-std --target "$system") runner=(env) suffix=""
     local built=(-p tidings -p tidings-sim --no-default-features --features "data-dir,key,cli") tests=test_core
     local variable=${system//-/_}
 
-    # Also where std is not built: build scripts read it, and all systems share the crates that run on the host.
     export RUSTC_BOOTSTRAP=1 CARGO_TARGET_DIR=$target/elsewhere
     "prepare_$variable"
     export "CARGO_TARGET_${variable^^}_RUNNER=${runner[*]}"
@@ -48,7 +47,7 @@ trace_of() {
     run "$@" "${compared_simulation[@]}" | grep -oP '^ *trace +\K[0-9a-f]{16}'
 }
 
-### The toolchains. Each `prepare_` may set `options`, `built`, `tests`, `runner` and `suffix` of run_elsewhere.
+### The toolchains. Each `prepare_` may set `built`, `tests`, `runner` and `suffix` of run_elsewhere.
 
 need_other_systems() {
     local program
@@ -62,11 +61,11 @@ need_other_systems() {
     need_rust_source
 }
 
-# conda-forge has the standard library only for 64-bit Arm. The others are built from its source.
+# The newest Rust that micromamba finds, with the source from which each system's standard library is built. It is a
+# private copy, because the functions below add files to it.
 need_rust_source() {
     local folder
-    folder=$(from_conda rust-elsewhere --no-deps \
-        {rust,rust-src,rust-std-x86_64-unknown-linux-gnu,rust-std-aarch64-unknown-linux-gnu}="$rust_for_systems") ||
+    folder=$(from_conda rust-source --no-deps rust rust-src rust-std-x86_64-unknown-linux-gnu) ||
         fail "this step needs micromamba, which gets a Rust with the source of its standard library"
     PATH=$folder:$PATH
     rustlib=${folder%/bin}/lib/rustlib
@@ -84,7 +83,6 @@ prepare_aarch64_unknown_linux_gnu() {
 prepare_i686_unknown_linux_gnu() {
     local libraries
     libraries=$(sysroot_of i686-linux-gnu-gcc)/lib
-    options+=(-Zbuild-std)
     export CARGO_TARGET_I686_UNKNOWN_LINUX_GNU_LINKER=i686-linux-gnu-gcc CC_i686_unknown_linux_gnu=i686-linux-gnu-gcc
     runner=("$libraries/ld-linux.so.2" --library-path "$libraries")
 
@@ -96,7 +94,6 @@ prepare_i686_unknown_linux_gnu() {
 prepare_x86_64_unknown_linux_musl() {
     local objects=$rustlib/x86_64-unknown-linux-musl/lib/self-contained unwind=$rustlib/src/rust/src/llvm-project/libunwind
     local flags=(-c -O1 -fPIC -funwind-tables -DNDEBUG -D_LIBUNWIND_IS_NATIVE_ONLY "-I$unwind/include")
-    options+=(-Zbuild-std)
     [[ ! -e $objects/libunwind.a ]] || return 0
 
     mkdir -p "$objects/unwind"
@@ -112,7 +109,6 @@ prepare_x86_64_unknown_linux_musl() {
 
 prepare_x86_64_pc_windows_gnu() {
     local objects=$rustlib/x86_64-pc-windows-gnu/lib object
-    options+=(-Zbuild-std)
     export WINEPREFIX=$target/elsewhere/$system/wine WINEDEBUG=-all WINEDLLOVERRIDES='mscoree,mshtml=' LC_ALL=C.UTF-8
     # The main thread gets 1 MB of stack, as with Microsoft's linker.
     export CARGO_TARGET_X86_64_PC_WINDOWS_GNU_RUSTFLAGS=-Clink-arg=-Wl,--stack,1048576

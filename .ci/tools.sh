@@ -188,33 +188,19 @@ need_cargo_fuzz() {
     fi
 }
 
-# Prints the folder with cargo and rustc of this version of Rust, which also has the standard libraries of these targets.
-other_rust() {
-    local version=$1 system packages=("rust=$1") options=()
-    shift
-    from_rustup "$version" "$@" && return
-    for system in "$(rustc --print host-tuple)" "$@"; do
-        packages+=("rust-std-$system=$version")
-        options+=(--target "$system")
-    done
-    run timeout 300 rustup toolchain install --no-self-update --profile minimal "$version" "${options[@]}" >&2 &&
-        from_rustup "$version" "$@" && return
+# Prints the folder with cargo and rustc of a Rust that has the standard libraries of these targets: ours if rustup can add
+# them, or else the newest that micromamba finds. That one may be older than `rust-version`, so pass --ignore-rust-version.
+rust_for() {
+    if run timeout 300 rustup target add "$@" >&2; then
+        dirname "$(rustup which rustc)"
+        return
+    fi
     # Its only other dependency is a C compiler, and the machine has one.
-    from_conda "rust-$version${1:+-$1}" --no-deps "${packages[@]}" && return
-    fail "Rust $version${1:+ for $*} is missing, and neither rustup nor micromamba could install it"
+    from_conda "rust-$1" --no-deps rust "rust-std-$(rustc --print host-tuple)" "${@/#/rust-std-}" ||
+        fail "Rust for $* is missing, and neither rustup nor micromamba could install it"
 }
 
 ### Where they come from
-
-# Prints the same as other_rust, if rustup has installed that version and those targets.
-from_rustup() {
-    local rustc system
-    rustc=$(RUSTUP_AUTO_INSTALL=0 rustup which --toolchain "$1" rustc 2>/dev/null) || return
-    for system in "${@:2}"; do
-        [[ -d ${rustc%/bin/rustc}/lib/rustlib/$system ]] || return
-    done
-    dirname "$rustc"
-}
 
 # Installs packages of conda-forge under this name, and prints the folder of their programs. Fails without micromamba.
 from_conda() {

@@ -12,10 +12,8 @@ workspace=(--workspace --exclude xtask --exclude tidings-examples --exclude tidi
 # It replays the whole fuzz corpus, which takes minutes.
 corpus_test=every_target_holds_for_its_corpus
 
-# The other systems, and the newest Rust for which conda-forge has all standard libraries that we need. It is older than
-# `rust-version`, so the steps that use it pass --ignore-rust-version.
+# The systems for which the step `systems` compiles.
 systems=(x86_64-pc-windows-msvc aarch64-apple-darwin)
-rust_for_systems=1.94.0
 
 # Builds the programs of the workspace as the tests have compiled them. With only some packages, or without the tests, cargo
 # would compile those again whose features differ.

@@ -3,7 +3,7 @@
 # What is published compiles for Windows and macOS without a warning, and so do its tests and examples.
 step_systems() {
     local folder system links
-    folder=$(other_rust "$rust_for_systems" "${systems[@]}")
+    folder=$(rust_for "${systems[@]}")
     # The build script of ring needs a C compiler for the system. Nothing is linked here, so cargo is told to leave it out.
     links=$(cargo metadata --locked --format-version 1 | grep -o '"links":"ring_core[^"]*' | cut -d '"' -f 4)
     # So does that of SQLite, unless it is told that the system has the library.
@@ -66,7 +66,7 @@ step_wasm() (
     local system=wasm32-unknown-unknown options=(--ignore-rust-version --manifest-path "$wasm_probe/Cargo.toml")
     local seeds=(1 2 3) folder native in_wasm
     need_node
-    folder=$(other_rust "$rust_for_systems" "$system")
+    folder=$(rust_for "$system")
     export PATH=$folder:$PATH CARGO_TARGET_DIR=$target/wasm
     cp Cargo.lock "$wasm_probe"
     run cargo build "${options[@]}" --target "$system"

@@ -24,7 +24,7 @@ jobs:
     outputs:
       steps: ${{ steps.list.outputs.steps }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - id: list
         shell: bash
         env:
@@ -45,7 +45,7 @@ jobs:
       image: rust:1-bookworm
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           # The released commits are read from the history.
           fetch-depth: 0
@@ -54,7 +54,7 @@ jobs:
       - run: apt-get update && apt-get install -y iproute2 jq nftables procps python3-venv
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update --component clippy,rustfmt
       - id: python
-        uses: mamba-org/setup-micromamba@v2
+        uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           environment-name: python

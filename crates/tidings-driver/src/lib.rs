@@ -27,6 +27,7 @@ mod encryption;
 mod error;
 mod events;
 mod exchange;
+mod files;
 mod gossip;
 mod group;
 #[doc(hidden)]

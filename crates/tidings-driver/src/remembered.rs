@@ -19,6 +19,7 @@ use tracing::{info, warn};
 use self::hosts::Hosts;
 use self::origin::Origin;
 use crate::exchange::join::dial_all;
+use crate::files::replace_file;
 use crate::group::task::Groups;
 use crate::node::Shared;
 use crate::node::live::live;
@@ -51,8 +52,8 @@ const CHECKS_FOR_SEEDS: u32 = 2;
 const DIALS_PER_CHECK: usize = 3;
 /// The maximum pause between dials, in checks. The pause doubles each time all remembered members have been dialled.
 const MAX_PAUSE_CHECKS: u32 = 64;
-/// The suffix of the file with [`StoredMembers::dead`]. Released versions refuse any mark in the members file itself.
-const DEAD_SUFFIX: &str = ".dead";
+/// The extension of the file with [`StoredMembers::dead`]. The format of the members file has no room for a mark.
+const DEAD_EXTENSION: &str = "dead";
 
 /// The contents of the members file, and of the files beside it.
 #[derive(Clone, PartialEq)]
@@ -70,7 +71,7 @@ impl StoredMembers {
         let from = path.clone();
         let read = move || {
             // Without this file, the node merely expects too many members.
-            let dead = file::read(&file::beside(&from, DEAD_SUFFIX)).unwrap_or_default();
+            let dead = file::read(&from.with_added_extension(DEAD_EXTENSION)).unwrap_or_default();
             Ok((file::read(&from)?, dead, Origin::read(&from), Hosts::read(&from)))
         };
         let (addresses, dead, origin, hosts) = blocking::<R, _>(read).await.unwrap_or_else(|error| {
@@ -91,7 +92,7 @@ impl StoredMembers {
         let write = move || {
             // The members come first, so that a crash never attributes the old ones to new seeds.
             if new.addresses != old.addresses {
-                file::replace(&new.path, &file::text_of(&new.addresses))?;
+                replace_file(&new.path, file::text_of(&new.addresses))?;
             }
             if let Some(origin) = &new.origin
                 && new.origin != old.origin
@@ -99,7 +100,7 @@ impl StoredMembers {
                 origin.write(&new.path)?;
             }
             if new.dead != old.dead {
-                file::replace(&file::beside(&new.path, DEAD_SUFFIX), &file::text_of(&new.dead))?;
+                replace_file(&new.path.with_added_extension(DEAD_EXTENSION), file::text_of(&new.dead))?;
             }
             if new.hosts != old.hosts {
                 new.hosts.write(&new.path)?;

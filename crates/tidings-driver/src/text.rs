@@ -1,15 +1,8 @@
-//! Helpers for text that users type or paste, and for files in the encodings that editors save. The other crates of
-//! tidings share these functions.
+//! Helpers for text that users type or paste. The other crates of tidings share these functions.
 
-use std::borrow::Cow;
-use std::fs::File;
-use std::io::{Error, ErrorKind, Read, Result};
 use std::path::Path;
 
 pub use tidings_core::internal::pasted::{QUOTES, is_blank, plain};
-
-/// Without this limit, the path of a disk image or of `/dev/zero` would fill the memory.
-const MAX_FILE_BYTES: u64 = 16 << 20;
 
 /// The end of the refusal of a step in a change of keys or CAs.
 #[cfg(any(feature = "key", feature = "tls-no-provider"))]
@@ -24,50 +17,6 @@ pub(crate) fn some_names(names: &[String]) -> String {
         0 => shown,
         more => format!("{shown} and {more} more"),
     }
-}
-
-/// Reads a text file and strips its byte order mark. A file with a UTF-16 byte order mark is converted to UTF-8.
-///
-/// # Errors
-///
-/// Returns an error if the file cannot be read, exceeds 16 MiB, or has a UTF-16 byte order mark but is not UTF-16.
-pub fn read_text(path: impl AsRef<Path>) -> Result<Vec<u8>> {
-    let file = File::open(path)?;
-    // A buffer that had to grow would leave copies of a secret in memory.
-    let expected = file.metadata().map_or(0, |metadata| metadata.len().min(MAX_FILE_BYTES));
-    let mut bytes = Vec::with_capacity(usize::try_from(expected).unwrap_or_default());
-    file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
-
-    if bytes.len() as u64 > MAX_FILE_BYTES {
-        let problem =
-            format!("it exceeds the limit of {} MiB, so check that this is the right file", MAX_FILE_BYTES >> 20);
-        return Err(Error::new(ErrorKind::FileTooLarge, problem));
-    }
-    Ok(decode(&bytes)?.into_owned())
-}
-
-/// Decodes a file's bytes as [`read_text`] does.
-pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, [u8]>> {
-    match bytes {
-        [0xEF, 0xBB, 0xBF, text @ ..] => Ok(text.into()),
-        [0xFF, 0xFE, text @ ..] => from_utf16(text, u16::from_le_bytes).map(Cow::from),
-        [0xFE, 0xFF, text @ ..] => from_utf16(text, u16::from_be_bytes).map(Cow::from),
-        _ => Ok(bytes.into()),
-    }
-}
-
-/// Converts UTF-16 to UTF-8. Allocates once, so that no stray copy of a secret remains in memory.
-fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Vec<u8>> {
-    let chars = char::decode_utf16(bytes.as_chunks().0.iter().copied().map(unit));
-    if !bytes.len().is_multiple_of(2) || chars.clone().any(|c| c.is_err()) {
-        return Err(Error::new(
-            ErrorKind::InvalidData,
-            "the file has a UTF-16 byte order mark but is not valid UTF-16; save it as UTF-8",
-        ));
-    }
-    let mut text = String::with_capacity(bytes.len() / 2 * 3);
-    text.extend(chars.flatten());
-    Ok(text.into_bytes())
 }
 
 /// Returns whether `text` appears to contain a key, even a damaged one: 32 or more hexadecimal digits, 16 or more bytes
@@ -116,8 +65,6 @@ pub fn shown_path(path: &Path) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::*;
 
     #[test]
@@ -161,29 +108,5 @@ mod tests {
         let expected = format!("keys/one (relative to the working directory {})", here.display());
         assert_eq!(shown_path(Path::new("keys/one")), expected);
         assert!(shown_path(Path::new("~/key")).ends_with("only a shell expands ~)"));
-    }
-
-    #[test]
-    fn text_decodes_identically_across_file_encodings() {
-        let path = std::env::temp_dir().join(format!("tidings-text-{}", std::process::id()));
-        let read = |bytes: &[u8]| {
-            fs::write(&path, bytes).unwrap();
-            read_text(&path)
-        };
-        let text = "naïve\r\n𝄞";
-        let utf16 = |unit: fn(u16) -> [u8; 2]| {
-            "\u{feff}".encode_utf16().chain(text.encode_utf16()).flat_map(unit).collect::<Vec<_>>()
-        };
-        for saved in
-            [text.into(), format!("\u{feff}{text}").into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)]
-        {
-            assert_eq!(read(&saved).unwrap(), text.as_bytes(), "{saved:?}");
-        }
-        // Other encodings pass unchanged, because a comment in a certificate file may use any.
-        assert_eq!(read(b"na\xefve").unwrap(), b"na\xefve");
-        for broken in [&b"\xff\xfea"[..], b"\xff\xfe\x00\xd8"] {
-            assert!(read(broken).unwrap_err().to_string().contains("save it as UTF-8"), "{broken:?}");
-        }
-        fs::remove_file(path).unwrap();
     }
 }

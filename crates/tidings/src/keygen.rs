@@ -1,7 +1,6 @@
 //! `tidings keygen`: a new key for a cluster.
 
 use std::error::Error;
-use std::fmt::Write as _;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::path::Path;
@@ -14,13 +13,10 @@ use zeroize::Zeroizing;
 pub(crate) fn keygen(path: Option<&Path>, if_missing: bool) -> Result<(), Box<dyn Error>> {
     let mut secret = Zeroizing::new([0; 32]);
     getrandom::fill(&mut *secret)?;
-    let mut line = Zeroizing::new(String::with_capacity(65));
-    for byte in &*secret {
-        write!(line, "{byte:02x}")?;
-    }
-    line.push('\n');
-    let Some(path) = path else { return Ok(io::stdout().write_all(line.as_bytes())?) };
-    let written = create(path).and_then(|mut file| file.write_all(line.as_bytes()));
+    let mut line = Zeroizing::new([b'\n'; 65]);
+    base16ct::lower::encode(&*secret, &mut *line)?;
+    let Some(path) = path else { return Ok(io::stdout().write_all(&*line)?) };
+    let written = create(path).and_then(|mut file| file.write_all(&*line));
     let is_kept = |error: &io::Error| if_missing && error.kind() == io::ErrorKind::AlreadyExists;
     if written.as_ref().is_err_and(is_kept) {
         return Ok(());

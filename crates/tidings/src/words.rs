@@ -3,13 +3,11 @@
 //! Surrounding blanks, a pair of quotes and a byte order mark are stripped. Ambiguous input is rejected with an error
 //! that names both readings.
 
-use std::io::{self, Error, ErrorKind};
-use std::path::Path;
 use std::time::Duration;
 
 use tidings_tokio::Address;
-pub(crate) use tidings_tokio::internal::plain;
 use tidings_tokio::internal::{QUOTES, holds_secret, is_blank};
+pub(crate) use tidings_tokio::internal::{plain, read_text as read};
 
 /// Splits a list at commas and blanks. An empty list yields the text itself, so that the caller rejects it.
 pub(crate) fn list(text: &str) -> Vec<&str> {
@@ -68,21 +66,6 @@ pub(crate) fn unquoted(error: &impl ToString) -> String {
     match error.rsplit_once("\" is ") {
         Some((text, rest)) if may_hold_secret(text) => format!("it is {rest}"),
         _ => error,
-    }
-}
-
-/// Reads a text file in UTF-8, or in UTF-16 with a byte order mark.
-pub(crate) fn read(path: &Path) -> io::Result<String> {
-    let wrong = |what: &str| Error::new(ErrorKind::InvalidData, format!("{what}; save the file as UTF-8"));
-    match String::from_utf8(tidings_tokio::internal::read_text(path)?) {
-        // NUL characters suggest UTF-16 without a byte order mark.
-        Ok(text) if text.contains('\0') => Err(wrong("it contains NUL characters")),
-        Ok(text) => Ok(text),
-        Err(error) => {
-            let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-            let line = valid.iter().filter(|byte| **byte == b'\n').count() + 1;
-            Err(wrong(&format!("line {line} is not UTF-8")))
-        }
     }
 }
 

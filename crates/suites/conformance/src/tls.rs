@@ -60,7 +60,7 @@ fn roots(trusted: &Authority) -> Arc<RootCertStore> {
     Arc::new(roots)
 }
 
-#[allow(deprecated, reason = "rustls 0.23.48 prefers a provider that needs a C compiler")]
+#[allow(deprecated, reason = "rustls deprecates ring because it has no post-quantum algorithms")]
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

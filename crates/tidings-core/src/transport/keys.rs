@@ -7,7 +7,6 @@ mod error;
 mod text;
 
 use alloc::boxed::Box;
-use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -72,7 +71,7 @@ impl Key {
     fn new(secret: &[u8; 32]) -> Box<Key> {
         let mut id = [0; 32];
         derive(secret, "tidings key id", &mut id);
-        let id = id[..4].iter().map(|byte| format!("{byte:02x}")).collect();
+        let id = base16ct::lower::encode_string(&id[..4]);
         let blank = Zeroizing::default;
         let mut key = Box::new(Key { connections: blank(), datagrams: blank(), nonces: blank(), id });
         derive(secret, "tidings connections", &mut key.connections);

@@ -7,7 +7,7 @@ mod configs;
 mod endpoint;
 mod network;
 mod peer_authorities;
-mod pem;
+pub(crate) mod pem;
 mod sessions;
 #[cfg(test)]
 mod tests;

@@ -19,12 +19,19 @@ use crate::text::{WAIT_OR_FORCE, shown_path, some_names};
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum TlsError {
-    /// A file cannot be read, is not PEM, or lacks the expected private key.
+    /// A file cannot be read, or lacks the expected private key.
     File {
         /// The file.
         path: PathBuf,
         /// The error from the system or the parser.
         source: pem::Error,
+    },
+    /// A file is not valid PEM.
+    InvalidPem {
+        /// The file.
+        path: PathBuf,
+        /// A description of the fault, and its remedy.
+        fault: &'static str,
     },
     /// There is no such file, and the path looks like a private key.
     KeyAsPath,
@@ -132,6 +139,7 @@ impl fmt::Display for TlsError {
                     shown_path(path)
                 )
             }
+            TlsError::InvalidPem { path, fault } => write!(f, "tls: {} {fault}", shown_path(path)),
             TlsError::KeyAsPath => f.write_str(
                 "tls: a path, which is not shown, looks like a private key; write the key into a file, and give the path of \
                  that file",
@@ -228,7 +236,8 @@ impl Error for TlsError {
         match self {
             TlsError::File { source, .. } => Some(source),
             TlsError::Authority { source, .. } | TlsError::Certificate { source, .. } => Some(source),
-            TlsError::NoCertificate { .. }
+            TlsError::InvalidPem { .. }
+            | TlsError::NoCertificate { .. }
             | TlsError::UnusableCertificate { .. }
             | TlsError::EncryptedKey { .. }
             | TlsError::CertificateNotFirst { .. }

@@ -1,10 +1,9 @@
 //! The file of remembered members: one address per line, between a header and a footer that show whether the file is
 //! complete.
 
-use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
-use std::path::{Path, PathBuf};
+use std::io::{self, Read};
+use std::path::Path;
 
 use tidings_core::Address;
 
@@ -33,7 +32,7 @@ pub(super) fn read(path: &Path) -> io::Result<Vec<Address>> {
 
 /// Renames a damaged file, and returns an error that says `what` is wrong with it and where it is now.
 fn set_aside(path: &Path, what: &str) -> io::Error {
-    let kept = beside(path, ".damaged");
+    let kept = path.with_added_extension("damaged");
     let kept = match fs::rename(path, &kept) {
         Ok(()) => format!("the file was kept as {}", kept.display()),
         Err(error) => format!("the file could not be kept as {} ({error})", kept.display()),
@@ -60,23 +59,9 @@ fn parse(bytes: &[u8]) -> Result<Vec<Address>, String> {
     lines.iter().map(|line| line.parse().map_err(|error| format!("{error}"))).collect()
 }
 
-/// Replaces the file at `path` atomically.
-pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let new = beside(path, ".new");
-    let mut file = File::create(&new)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(new, path)
-}
-
-pub(super) fn beside(path: &Path, end: &str) -> PathBuf {
-    let mut name = OsString::from(path);
-    name.push(end);
-    name.into()
-}
-
 #[cfg(test)]
 mod tests {
+    use std::path::PathBuf;
     use std::{env, process};
 
     use super::*;
@@ -110,8 +95,7 @@ end of 3
         let text = text_of(&addresses);
         let odd = [("a b", 1), ("a\nb", 2), ("", 3)].map(Address::from);
         assert_eq!(text_of(&[&odd[..2], &addresses, &odd[2..]].concat()), text, "unparsable addresses are left out");
-        replace(&path, "an older one").unwrap();
-        replace(&path, &text).unwrap();
+        fs::write(&path, &text).unwrap();
         assert_eq!(read(&path).unwrap(), addresses);
 
         for (damaged, what) in [

@@ -9,9 +9,10 @@ use std::path::Path;
 use tidings_core::Address;
 
 use super::file;
+use crate::files::replace_file;
 use crate::names::Names;
 
-const SUFFIX: &str = ".hosts";
+const EXTENSION: &str = "hosts";
 const FIRST_LINE: &str = "tidings hosts 1";
 /// A member's name usually has one address of each IP version.
 const MAX_PER_NAME: usize = 4;
@@ -42,7 +43,7 @@ impl Hosts {
 
     /// Reads the file that belongs to the file `members`. It is only a cache, so what is unreadable is left out.
     pub(super) fn read(members: &Path) -> Hosts {
-        let file = File::open(file::beside(members, SUFFIX));
+        let file = File::open(members.with_added_extension(EXTENSION));
         let text = file.and_then(|file| io::read_to_string(file.take(file::MAX_FILE_BYTES))).unwrap_or_default();
 
         let mut lines = text.lines();
@@ -56,7 +57,7 @@ impl Hosts {
         // A peer chooses its name, and must not be able to add a line for another.
         let pairs = self.0.iter().filter(|(name, _)| !name.host().contains(char::is_whitespace));
         let lines: String = pairs.map(|(name, address)| format!("{name} {address}\n")).collect();
-        file::replace(&file::beside(members, SUFFIX), &format!("{FIRST_LINE}\n{lines}"))
+        replace_file(&members.with_added_extension(EXTENSION), format!("{FIRST_LINE}\n{lines}"))
     }
 }
 

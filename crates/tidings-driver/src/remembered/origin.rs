@@ -1,13 +1,14 @@
-//! The file that says through which seeds a node met its remembered members. It is separate, because released versions
-//! refuse a members file with any further line.
+//! The file that says through which seeds a node met its remembered members. It is separate, because the format of
+//! the members file has no room for a further line.
 
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
 use super::file;
+use crate::files::replace_file;
 
-const SUFFIX: &str = ".seeds";
+const EXTENSION: &str = "seeds";
 const FIRST_LINE: &str = "tidings seeds 1";
 
 /// The run of the node that wrote a members file.
@@ -21,7 +22,7 @@ pub(super) struct Origin {
 impl Origin {
     /// Reads the origin of the file `members`. Returns `None` if that is missing or damaged.
     pub(super) fn read(members: &Path) -> Option<Origin> {
-        let file = File::open(file::beside(members, SUFFIX)).ok()?;
+        let file = File::open(members.with_added_extension(EXTENSION)).ok()?;
         let text = io::read_to_string(file.take(file::MAX_FILE_BYTES)).ok()?;
 
         let mut lines = text.lines();
@@ -36,6 +37,6 @@ impl Origin {
     pub(super) fn write(&self, members: &Path) -> io::Result<()> {
         let seeds: String = self.seeds.iter().map(|seed| format!("{seed}\n")).collect();
         let state = if self.has_left { "left" } else { "member" };
-        file::replace(&file::beside(members, SUFFIX), &format!("{FIRST_LINE}\n{seeds}{state}\n"))
+        replace_file(&members.with_added_extension(EXTENSION), format!("{FIRST_LINE}\n{seeds}{state}\n"))
     }
 }

@@ -107,7 +107,7 @@ fn nonce() -> Result<String, Problem> {
         );
         Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "no-random-bytes", detail)
     })?;
-    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(base16ct::lower::encode_string(&bytes))
 }
 
 #[cfg(test)]

@@ -67,7 +67,7 @@ impl Token {
         // HMAC accepts a key of any length, so this cannot fail.
         let code = Hmac::<Sha256>::new_from_slice(&self.0).map(|mac| {
             let code = mac.chain_update(b"whom it sees: ").chain_update(name.as_bytes()).finalize().into_bytes();
-            code.iter().map(|byte| format!("{byte:02x}")).collect::<String>()
+            base16ct::lower::encode_string(&code)
         });
         format!("{PROOF} {}", code.unwrap_or_default())
     }

@@ -2,13 +2,14 @@
 //! stops the agent.
 
 use std::fs::{self, File};
-use std::io::{self, BufReader, Read, Write};
+use std::io::{self, BufReader, Read};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
 use serde::{Deserialize, Serialize};
 use tidings_services::internal::{Catalogue, Saved, SavedServices};
+use tidings_tokio::internal::replace_file;
 use tidings_tokio::{Cluster, SeedState};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -149,10 +150,6 @@ impl ServicesFile {
             complete_at: complete_ago.and_then(|ago| written_at.checked_sub(ago)),
             services,
         };
-        let new = self.path.with_extension("new");
-        let mut file = File::create(&new)?;
-        file.write_all(&serde_json::to_vec(&contents)?)?;
-        file.sync_all()?;
-        fs::rename(new, &self.path)
+        replace_file(&self.path, serde_json::to_vec(&contents)?)
     }
 }

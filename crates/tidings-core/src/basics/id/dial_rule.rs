@@ -2,16 +2,17 @@
 
 use alloc::string::String;
 use core::fmt;
-use core::net::{IpAddr, Ipv6Addr, SocketAddr};
+use core::net::{IpAddr, SocketAddr};
 use core::ops::RangeInclusive;
 use core::str::FromStr;
+
+use ipnet::IpNet;
 
 /// A network with an optional range of ports, such as `10.0.0.0/8`, `10.0.0.0/8:7000`, `[fd00::/8]:7000-7100` or
 /// `10.0.0.7`. Without ports, it allows all of them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DialRule {
-    network: IpAddr,
-    prefix_len: u8,
+    network: IpNet,
     ports: RangeInclusive<u16>,
 }
 
@@ -20,11 +21,10 @@ impl DialRule {
     #[must_use]
     pub fn contains(&self, address: SocketAddr) -> bool {
         let ip = match address.ip().to_canonical() {
-            IpAddr::V4(ip) if self.network != self.network.to_canonical() => ip.to_ipv6_mapped().into(),
+            IpAddr::V4(ip) if self.network.addr() != self.network.addr().to_canonical() => ip.to_ipv6_mapped().into(),
             ip => ip,
         };
-        let is_same_kind = ip.is_ipv4() == self.network.is_ipv4();
-        is_same_kind && self.contains_port(address.port()) && masked(ip, self.prefix_len) == self.network
+        self.network.contains(&ip) && self.contains_port(address.port())
     }
 
     /// Whether the rule allows this port for some address.
@@ -37,43 +37,31 @@ impl DialRule {
 #[cfg(feature = "serde")]
 impl serde::Serialize for DialRule {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        crate::basics::readable::serialize(self, (self.network, self.prefix_len, &self.ports), serializer)
+        let parts = (self.network.addr(), self.network.prefix_len(), &self.ports);
+        crate::basics::readable::serialize(self, parts, serializer)
     }
 }
 
 #[cfg(feature = "serde")]
 impl<'de> serde::Deserialize<'de> for DialRule {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<DialRule, D::Error> {
-        let join = |(network, prefix_len, ports)| DialRule { network, prefix_len, ports };
+        let join = |(ip, prefix_len, ports)| {
+            // Only a damaged recording has a prefix that is too long.
+            DialRule { network: IpNet::new(ip, prefix_len).unwrap_or(IpNet::from(ip)), ports }
+        };
         crate::basics::readable::deserialize(deserializer, str::parse, join)
-    }
-}
-
-const fn bits_of(ip: IpAddr) -> u8 {
-    if ip.is_ipv4() { 32 } else { 128 }
-}
-
-/// Returns the first address of the network with this prefix length that contains `ip`.
-fn masked(ip: IpAddr, prefix_len: u8) -> IpAddr {
-    let keep = |bits: u8| u128::MAX.checked_shl(u32::from(bits.saturating_sub(prefix_len))).unwrap_or(0);
-    match ip {
-        IpAddr::V4(v4) => {
-            let kept = u128::from(v4.to_bits()) & keep(32);
-            IpAddr::V4(u32::try_from(kept).unwrap_or(0).into())
-        }
-        IpAddr::V6(v6) => IpAddr::V6(Ipv6Addr::from_bits(v6.to_bits() & keep(128))),
     }
 }
 
 impl fmt::Display for DialRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let DialRule { network, prefix_len, ports } = self;
+        let DialRule { network, ports } = self;
         if *ports == ALL_PORTS {
-            return write!(f, "{network}/{prefix_len}");
+            return write!(f, "{network}");
         }
         match network {
-            IpAddr::V4(_) => write!(f, "{network}/{prefix_len}:{}", ports.start())?,
-            IpAddr::V6(_) => write!(f, "[{network}/{prefix_len}]:{}", ports.start())?,
+            IpNet::V4(_) => write!(f, "{network}:{}", ports.start())?,
+            IpNet::V6(_) => write!(f, "[{network}]:{}", ports.start())?,
         }
         if ports.start() == ports.end() { Ok(()) } else { write!(f, "-{}", ports.end()) }
     }
@@ -114,18 +102,11 @@ impl FromStr for DialRule {
     fn from_str(text: &str) -> Result<DialRule, ParseDialRuleError> {
         let error = |instead| ParseDialRuleError { text: text.into(), instead };
         let (network, ports) = split(text).ok_or_else(|| error(None))?;
-        let (ip, prefix_len) = match network.split_once('/') {
-            Some((ip, prefix_len)) => (ip, Some(prefix_len)),
-            None => (network, None),
-        };
-        let ip = ip.parse::<IpAddr>().map_err(|_| error(None))?;
-        let prefix_len = prefix_len.map_or(Ok(bits_of(ip)), str::parse).map_err(|_| error(None))?;
-        if prefix_len > bits_of(ip) {
-            return Err(error(None));
-        }
+        let network =
+            network.parse().or_else(|_| network.parse::<IpAddr>().map(IpNet::from)).map_err(|_| error(None))?;
         let ports = ports.map_or(Some(ALL_PORTS), ports_of).ok_or_else(|| error(None))?;
-        let rule = DialRule { network: masked(ip, prefix_len), prefix_len, ports };
-        if rule.network == ip { Ok(rule) } else { Err(error(Some(rule))) }
+        let rule = DialRule { network: network.trunc(), ports };
+        if rule.network == network { Ok(rule) } else { Err(error(Some(rule))) }
     }
 }
 
@@ -177,9 +158,28 @@ mod tests {
         assert_eq!("fd00::1".parse::<DialRule>().unwrap().to_string(), "fd00::1/128");
     }
 
+    /// Recordings hold these bytes.
+    #[cfg(feature = "record")]
+    #[test]
+    fn dial_rule_is_stored_as_address_prefix_length_and_ports() {
+        let (rule, stored) = ("10.1.0.0/16:5-6".parse::<DialRule>().unwrap(), [0, 10, 1, 0, 0, 16, 5, 6]);
+        assert_eq!(postcard::to_vec(&rule).unwrap(), stored);
+        assert_eq!(postcard::from_bytes::<DialRule>(&stored).unwrap(), rule);
+    }
+
     #[test]
     fn invalid_dial_rule_error_names_input_and_remedy() {
-        for text in ["", "host", "10.0.0.0/33", "10.0.0.0/-1", "10.0.0.0/8:", "10.0.0.0/8:7-6", "[fd00::/8", "a.b:1"] {
+        for text in [
+            "",
+            "host",
+            "010.0.0.0/8",
+            "10.0.0.0/33",
+            "10.0.0.0/-1",
+            "10.0.0.0/8:",
+            "10.0.0.0/8:7-6",
+            "[fd00::/8",
+            "a.b:1",
+        ] {
             let error = text.parse::<DialRule>().unwrap_err().to_string();
             assert!(error.contains(&alloc::format!("{text:?}")) && error.contains("10.0.0.0/8:7000"), "{error}");
         }

@@ -27,7 +27,8 @@ fn entry(word: &str) -> Result<Entry, &'static str> {
     let mut buffer = Zeroizing::new([0; 66]);
     let digits = word.strip_prefix("0x").unwrap_or(word);
     let bytes = if is_hexadecimal(digits.as_bytes()) {
-        hexadecimal(digits, &mut *buffer).ok_or("does not have the 64 hexadecimal digits of a key")?
+        let decoded = base16ct::mixed::decode(digits, &mut *buffer).ok();
+        decoded.filter(|bytes| bytes.len() == 32).ok_or("does not have the 64 hexadecimal digits of a key")?
     } else {
         base64(word, &mut *buffer).ok_or(NO_KEY)?
     };
@@ -47,18 +48,6 @@ const NO_KEY: &str =
 
 fn is_hexadecimal(digits: &[u8]) -> bool {
     digits.iter().all(u8::is_ascii_hexdigit)
-}
-
-/// Decodes exactly 64 hexadecimal digits into `buffer`.
-fn hexadecimal<'a>(digits: &str, buffer: &'a mut [u8]) -> Option<&'a [u8]> {
-    if digits.len() != 64 {
-        return None;
-    }
-    let bytes = buffer.get_mut(..32)?;
-    for (index, byte) in bytes.iter_mut().enumerate() {
-        *byte = u8::from_str_radix(digits.get(2 * index..2 * index + 2)?, 16).ok()?;
-    }
-    Some(bytes)
 }
 
 /// Decodes standard or URL-safe base64, with or without padding.

@@ -1,15 +1,15 @@
 //! Reads the key file and checks its permissions.
 
-use std::borrow::Cow;
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read};
 use std::path::PathBuf;
 
 use tidings_core::{Keys, KeysError};
-use zeroize::{Zeroize, Zeroizing};
+use zeroize::Zeroizing;
 
 use crate::error::key::KeyError;
-use crate::text::{decode, is_secret_path};
+use crate::files::decode_lossy;
+use crate::text::is_secret_path;
 
 /// The maximum size of a key file, far more than eight keys with comments need.
 const MAX_FILE_BYTES: usize = 64 * 1024;
@@ -39,10 +39,16 @@ impl KeyFile {
             return Err(KeyError::TooMuch { path: path() });
         }
 
-        parse(&bytes).map_err(unreadable)?.map_err(|fault| match fault {
+        let text = Zeroizing::new(decode_lossy(&bytes).map_err(unreadable)?);
+        text.parse().map_err(|fault| match fault {
             KeysError::Invalid { line, .. } if bytes.len() == 32 && str::from_utf8(&bytes).is_err() => {
                 KeyError::Line { path: path(), line, fault: "is not text; write the key's 32 bytes in base64" }
             }
+            KeysError::Invalid { line, .. } if text.contains('\0') => KeyError::Line {
+                path: path(),
+                line,
+                fault: "is not a key, and the file has NUL characters; save it as UTF-8",
+            },
             KeysError::Invalid { line, fault } => KeyError::Line { path: path(), line, fault },
             KeysError::Empty => KeyError::NoKey { path: path() },
         })
@@ -72,16 +78,49 @@ impl KeyFile {
     }
 }
 
-/// Parses a file's content, and wipes the copies that decoding has made.
-fn parse(bytes: &[u8]) -> io::Result<Result<Keys, KeysError>> {
-    let decoded = decode(bytes)?;
-    let text = String::from_utf8_lossy(&decoded);
-    let keys = text.parse();
-    if let Cow::Owned(mut copy) = text {
-        copy.zeroize();
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::files::tests::{Saved, encodings, utf16};
+
+    const KEY: &str = "1f0e1d0c1b0a190817061504130211000f0e0d0c0b0a09080706050403020100";
+    const OTHER_KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
+
+    fn ids_in(bytes: &[u8]) -> Result<String, KeyError> {
+        let file = Saved::new(bytes);
+        KeyFile { path: file.0.clone(), allows_world_readable: true }.read().map(|keys| keys.ids())
     }
-    if let Cow::Owned(mut copy) = decoded {
-        copy.zeroize();
+
+    #[test]
+    fn key_file_means_the_same_however_it_was_saved() {
+        let clean = format!("{KEY}\n{OTHER_KEY}\n");
+        let expected = clean.parse::<Keys>().unwrap().ids();
+        for text in [
+            clean.replace('\n', "\r\n"),
+            format!("    {KEY}  \n\n\t{OTHER_KEY}"),
+            format!("# clé\n0x{}\n\u{feff}{OTHER_KEY}\n", KEY.to_uppercase()),
+        ] {
+            for bytes in encodings(&text) {
+                assert_eq!(ids_in(&bytes).unwrap(), expected, "{bytes:?}");
+            }
+        }
+        for comment in [&b"# cl\xe9, in Latin-1\n"[..], b"# \0\n"] {
+            assert_eq!(ids_in(&[comment, clean.as_bytes()].concat()).unwrap(), expected, "{comment:?}");
+        }
     }
-    Ok(keys)
+
+    #[test]
+    fn unreadable_key_file_is_refused_with_its_cause() {
+        let appended_to_utf16 = [utf16(&format!("\u{feff}{KEY}\n# next:")), format!("{OTHER_KEY}\n").into()].concat();
+        for (bytes, cause) in [
+            (utf16(KEY), "NUL characters; save it as UTF-8"),
+            (appended_to_utf16, "line 2 is not UTF-16LE"),
+            ((128..160).collect(), "is not text"),
+            (KEY[2..].into(), "does not have the 64 hexadecimal digits"),
+            (format!("{KEY}00").into(), "does not have the 64 hexadecimal digits"),
+        ] {
+            let error = ids_in(&bytes).unwrap_err().to_string();
+            assert!(error.contains(cause), "{error}");
+        }
+    }
 }

@@ -123,7 +123,7 @@ impl PemFiles {
             if fs::metadata(path).is_ok_and(|metadata| !metadata.is_file()) {
                 return None;
             }
-            crate::text::read_text(path).ok().hash(&mut hasher);
+            crate::files::read_bytes(path).ok().hash(&mut hasher);
         }
         Some(hasher.finish())
     }
@@ -209,7 +209,7 @@ fn configs(
 fn provider() -> Result<Arc<CryptoProvider>, TlsError> {
     let installed = CryptoProvider::get_default().cloned();
     #[cfg(feature = "tls")]
-    #[allow(deprecated, reason = "rustls 0.23.48 prefers a provider that needs a C compiler")]
+    #[allow(deprecated, reason = "rustls deprecates ring because it has no post-quantum algorithms")]
     let installed = installed.or_else(|| Some(Arc::new(rustls::crypto::ring::default_provider())));
     installed.ok_or(TlsError::NoProvider)
 }

@@ -4,11 +4,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use tidings_tokio::internal::shown_path;
+use tidings_tokio::TlsError;
+use tidings_tokio::internal::{certificates_in, shown_path};
 use tidings_tokio::rustls::client::Resumption;
 use tidings_tokio::rustls::crypto::ring;
-use tidings_tokio::rustls::pki_types::pem::PemObject;
-use tidings_tokio::rustls::pki_types::{CertificateDer, ServerName};
+use tidings_tokio::rustls::pki_types::ServerName;
 use tidings_tokio::rustls::{CertificateError, ClientConfig, Error, RootCertStore};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
@@ -18,7 +18,6 @@ use tokio_rustls::client::TlsStream;
 
 use crate::agent::checks::Https;
 use crate::agent::writer::lock;
-use crate::words;
 
 /// Clones share what they trust.
 #[derive(Clone)]
@@ -91,16 +90,19 @@ impl Connector {
 
 impl Trust {
     fn read(ca_file: &Path) -> Result<Trust, String> {
-        let pem = words::read(ca_file).map_err(|error| error.to_string())?;
-        let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
+        let certificates = certificates_in(ca_file).map_err(|error| match error {
+            TlsError::File { source, .. } => source.to_string(),
+            TlsError::InvalidPem { fault, .. } => format!("it {fault}"),
+            _ => "it holds no certificate".to_owned(),
+        })?;
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(certificates.map_err(|_| "it is damaged or incomplete")?);
+        roots.add_parsable_certificates(certificates);
         if roots.is_empty() {
             return Err("it holds no certificate".to_owned());
         }
 
         let roots = Arc::new(roots);
-        #[allow(deprecated, reason = "rustls prefers another provider, but the node uses ring")]
+        #[allow(deprecated, reason = "rustls deprecates ring because it has no post-quantum algorithms")]
         let mut config = ClientConfig::builder_with_provider(ring::default_provider().into())
             .with_safe_default_protocol_versions()
             .map_err(|error| error.to_string())?

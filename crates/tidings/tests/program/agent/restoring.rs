@@ -114,7 +114,7 @@ fn file_is_ignored_in_another_cluster_and_without_the_setting() {
 fn damaged_or_unwritable_file_only_warns() {
     let directory = tempdir().unwrap();
     fs::write(directory.path().join("services.json"), r#"{"cluster_id":"#).unwrap();
-    fs::create_dir(directory.path().join("services.new")).unwrap();
+    fs::create_dir(directory.path().join("services.json.new")).unwrap();
 
     let agent = proxy(directory.path(), &["--cluster-id", "damaged", "--set", "service.orders=127.0.0.1:80"]);
     waits_for(&agent, &json!([["proxy", "serving"]]));

@@ -57,16 +57,13 @@ pub(crate) async fn run(command: AgentCommand) -> ExitCode {
 }
 
 async fn carry_out(command: AgentCommand) -> Result<ExitCode, CommandError> {
-    if let Some(deprecation) = deprecation(&command) {
-        output::complain(&deprecation);
-    }
     let done = match command {
         AgentCommand::Status(api) => return status::status(&api).await,
         AgentCommand::Members(args) => members::members(&args).await,
         AgentCommand::Services { name, api } => services::services(name.as_deref(), &api).await,
         AgentCommand::Drain { target, reason, force } => drain::drain(target, reason, force).await,
         AgentCommand::Undrain { target, wait } => drain::undrain(target, wait).await,
-        AgentCommand::Keys { node, api } | AgentCommand::State { node, api } => keys::keys(node.as_deref(), &api).await,
+        AgentCommand::Keys { node, api } => keys::keys(node.as_deref(), &api).await,
         AgentCommand::Key { key, api } => keys::key(&key, &api).await,
         AgentCommand::Get { words, api } => keys::get(&words, &api).await,
         AgentCommand::Set { key, value, ttl, api } => keys::set(key, value, ttl, &api).await,
@@ -87,15 +84,6 @@ async fn carry_out(command: AgentCommand) -> Result<ExitCode, CommandError> {
         AgentCommand::Leave(api) => order(&api, "/v1/leave", "the agent is leaving the cluster and will stop").await,
     };
     done.map(|()| ExitCode::SUCCESS)
-}
-
-/// Returns a warning if the command or one of its flags is deprecated.
-fn deprecation(command: &AgentCommand) -> Option<&'static str> {
-    match command {
-        AgentCommand::State { .. } => Some("'state' is a former name, and still works; write 'keys' instead"),
-        AgentCommand::Members(args) if args.all => Some("--all has no effect, because all members are listed"),
-        _ => None,
-    }
 }
 
 /// Sends a POST request without a body to `path`, and prints `done` on success.

@@ -15,9 +15,7 @@ pub(crate) struct Members<K> {
     pub(crate) cluster_id: String,
     #[serde(rename = "self")]
     pub(crate) self_name: String,
-    /// `None` for older agents.
-    pub(crate) synced: Option<bool>,
-    pub(crate) warnings: Vec<Warning>,
+    pub(crate) synced: bool,
     /// `None` unless the request asks for them.
     pub(crate) problems: Option<Problems>,
     pub(crate) members: Vec<Member<K>>,
@@ -37,7 +35,7 @@ pub(crate) struct Member<K> {
     pub(crate) since: f64,
     /// The reason for the member's state, or a warning about a live member.
     pub(crate) why: Option<String>,
-    /// Seconds for which the member has been CPU-starved. Older agents omit this field.
+    /// Seconds for which the member has been CPU-starved.
     pub(crate) busy_for: Option<f64>,
     pub(crate) run: Option<String>,
     pub(crate) phi: Option<f64>,
@@ -47,15 +45,6 @@ pub(crate) struct Member<K> {
     /// The values of the keys that the `show` parameter requested.
     #[serde(default)]
     pub(crate) values: BTreeMap<String, String>,
-}
-
-/// A warning about the agent's view of the whole cluster.
-#[derive(Debug, Deserialize)]
-pub(crate) struct Warning {
-    pub(crate) text: String,
-    /// Seconds for which the condition has lasted.
-    pub(crate) since: Option<f64>,
-    pub(crate) advice: String,
 }
 
 /// One node's key-values.

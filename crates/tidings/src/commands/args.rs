@@ -25,9 +25,9 @@ const KINDS: [&str; 3] = ["broadcast", "direct", "query"];
 pub(crate) enum AgentCommand {
     /// Say what is wrong in the cluster now, worst first, and what to do.
     ///
-    /// The exit code is 0 if nothing is wrong, and 6 if there are problems. It is 7 if the agent cannot tell, is too old
-    /// for this command, or cannot be asked. Drains, deploys and notes do not count as problems. The list
-    /// is about the whole cluster, so this is no readiness probe.
+    /// The exit code is 0 if nothing is wrong, and 6 if there are problems. It is 7 if the agent cannot tell, or cannot
+    /// be asked. Drains, deploys and notes do not count as problems. The list is about the whole cluster, so this is
+    /// no readiness probe.
     Status(ApiArgs),
     /// List the members as the agent sees them, with problems first.
     #[command(after_help = "Examples:\n  \
@@ -72,15 +72,6 @@ pub(crate) enum AgentCommand {
     },
     /// List all key-values, or those of one member.
     Keys {
-        /// Show only this member's keys.
-        #[arg(value_name = "MEMBER")]
-        node: Option<String>,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
-    /// A former name of `keys`.
-    #[command(hide = true)]
-    State {
         /// Show only this member's keys.
         #[arg(value_name = "MEMBER")]
         node: Option<String>,
@@ -275,10 +266,6 @@ pub(crate) struct MembersArgs {
     /// Add columns for phi, number of keys, version, heartbeat and generation.
     #[arg(long)]
     pub(crate) wide: bool,
-
-    /// Deprecated and ignored: former runs are no longer listed.
-    #[arg(long, hide = true)]
-    pub(crate) all: bool,
 
     #[command(flatten)]
     pub(crate) api: ApiArgs,

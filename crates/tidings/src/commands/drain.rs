@@ -23,9 +23,7 @@ const POLL: Duration = Duration::from_millis(200);
 struct Drains {
     member: String,
     drains: Vec<Drain>,
-    /// Agents of earlier versions do not say.
-    changed: Option<bool>,
-    #[serde(default)]
+    changed: bool,
     warnings: Vec<String>,
 }
 
@@ -41,11 +39,8 @@ pub(crate) async fn drain(mut args: DrainArgs, reason: Option<String>, force: bo
     answer.warnings.iter().for_each(|warning| complain(&visible(warning)));
 
     let target = target(&args, &answer.member);
-    let line = if answer.changed == Some(false) {
-        format!("drained {target}, as it already was")
-    } else {
-        format!("drained {target}")
-    };
+    let note = if answer.changed { "" } else { ", as it already was" };
+    let line = format!("drained {target}{note}");
     report(&args, &document, &line)
 }
 
@@ -81,13 +76,12 @@ pub(crate) async fn undrain(mut args: DrainArgs, wait: Option<Duration>) -> Resu
         _ => None,
     });
     let line = match (changed, wider) {
-        (Some(false), None) => format!("nothing changed: {target} had no drain of its own"),
-        (Some(false), Some(wider)) => {
+        (false, None) => format!("nothing changed: {target} had no drain of its own"),
+        (false, Some(wider)) => {
             format!("nothing changed: {target} had no drain of its own, but {wider} is drained")
         }
-        (None, Some(wider)) => format!("{target} has no drain of its own now, but {wider} is still drained"),
-        (_, Some(wider)) => format!("ended the drain of {target}, but {wider} is still drained"),
-        (_, None) => format!("undrained {target}"),
+        (true, Some(wider)) => format!("ended the drain of {target}, but {wider} is still drained"),
+        (true, None) => format!("undrained {target}"),
     };
     report(&args, &document, &line)
 }
@@ -104,7 +98,7 @@ async fn wait_until_serving(
     let began = Instant::now();
     loop {
         let obstacle = match instances(client, name).await {
-            Ok(all) => match all.iter().find(|instance| instance.member == member && instance.id() == id) {
+            Ok(all) => match all.iter().find(|instance| instance.member == member && instance.id == id) {
                 Some(instance) if instance.state == "serving" => return Ok(()),
                 Some(instance) => visible(&instance.describe(name)).to_string(),
                 None => UNLISTED.to_owned(),
@@ -152,27 +146,9 @@ async fn request(
     body: Bytes,
 ) -> Result<(String, Drains), CommandError> {
     let pairs = [("service", args.name.as_deref()), ("id", args.id.as_deref()), ("force", force.then_some("true"))];
-    let query: Vec<_> =
-        pairs.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", segment(value?)))).collect();
-    let path = format!("/v1/drain?{}", query.join("&"));
-
-    // With `--json`, the document stays as scripts know it.
-    if !args.api.json {
-        let separator = if query.is_empty() { "" } else { "&" };
-        match client.call(method.clone(), &format!("{path}{separator}explain=true"), body.clone()).await {
-            // An earlier version refuses the parameter. Any other fault will show again.
-            Err(CommandError::Refused(refusal)) if matches!(&*refusal.code, "bad-query" | "unknown-path") => {}
-            answer => return answer.map_err(explain),
-        }
-    }
-    client.call(method, &path, body).await.map_err(explain)
-}
-
-fn explain(error: CommandError) -> CommandError {
-    match error {
-        CommandError::Refused(refusal) if refusal.code == "unknown-path" => CommandError::CannotDrain,
-        error => error,
-    }
+    let query = pairs.into_iter().filter_map(|(name, value)| Some(format!("&{name}={}", segment(value?))));
+    let path = format!("/v1/drain?explain=true{}", String::from_iter(query));
+    client.call(method, &path, body).await.map_err(|error| error.without_route(CommandError::CannotDrain))
 }
 
 fn target(args: &DrainArgs, member: &str) -> String {

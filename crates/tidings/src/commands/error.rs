@@ -29,26 +29,16 @@ pub(crate) enum CommandError {
     NotRun { program: OsString, source: io::Error },
     /// `follow` or `listen` got SIGHUP.
     HungUp,
-    /// The agent does not say whether it is synced.
-    OldAgent,
-    /// The agent has reloaded only its credentials, although it was asked for its settings.
-    SettingsIgnored,
-    /// The agent has forgotten a member, but does not know the parameter `everywhere`.
-    ForgotAlone,
-    /// The agent does not know the parameter `hold_s`.
-    CannotHold,
-    /// The agent does not have `/v1/services`.
+    /// The API has no routes for services.
     NoServices,
-    /// The agent does not have `/v1/drain`.
+    /// The API is not an agent's, and so has no route for drains.
     CannotDrain,
     /// An instance is no longer drained, but has not begun to serve.
     NotServing { waited: Duration, obstacle: String },
     /// The agent has no routes for shared keys.
     NoSharedKeys,
-    /// The agent has no route for the history.
+    /// The API has no route for the history.
     NoHistory,
-    /// The agent does not know the parameter `problems`.
-    NoStatus,
     /// `undrain --wait` was given this service, and no instance.
     NoInstance(String),
     /// Connecting to the agent failed.
@@ -74,16 +64,11 @@ impl CommandError {
     pub(crate) fn exit_code(&self) -> ExitCode {
         match self {
             CommandError::Refused(_)
-            | CommandError::OldAgent
-            | CommandError::SettingsIgnored
-            | CommandError::ForgotAlone
             | CommandError::NoServices
             | CommandError::CannotDrain
             | CommandError::NotServing { .. }
             | CommandError::NoSharedKeys
-            | CommandError::NoHistory
-            | CommandError::NoStatus
-            | CommandError::CannotHold => 1.into(),
+            | CommandError::NoHistory => 1.into(),
             CommandError::TokenFile { .. }
             | CommandError::TokenVariable
             | CommandError::NoValue(_)
@@ -98,6 +83,11 @@ impl CommandError {
             // As shells report this signal.
             CommandError::HungUp => 129.into(),
         }
+    }
+
+    /// Returns `cause` instead, if the API lacks the route.
+    pub(crate) fn without_route(self, cause: CommandError) -> CommandError {
+        if matches!(&self, CommandError::Refused(refusal) if refusal.code == "unknown-path") { cause } else { self }
     }
 
     /// Returns whether a retry of the same request may succeed.
@@ -153,24 +143,18 @@ impl fmt::Display for CommandError {
                 "cannot run {program:?}: {source}; name an executable file, or use a shell, as in -- sh -c 'COMMAND'"
             ),
             CommandError::HungUp => f.write_str("stopped by SIGHUP"),
-            CommandError::OldAgent => f.write_str("the agent is too old to say whether it is synced; upgrade it"),
-            CommandError::SettingsIgnored => f.write_str("the running agent is too old to reload its settings; restart it"),
-            CommandError::ForgotAlone => f.write_str(
-                "the agent is too old for --everywhere, and has forgotten the member only for itself; ask a newer agent",
-            ),
-            CommandError::CannotHold => f.write_str("the agent is too old for --hold; upgrade it, or leave the flag out"),
-            CommandError::NoServices => f.write_str("the agent is too old to list services; upgrade it"),
-            CommandError::CannotDrain => f.write_str(
-                "the agent is too old for this command; upgrade it, or use 'tidings set mode maintenance' and 'tidings \
-                 delete mode' for the whole host",
-            ),
+            CommandError::NoServices => {
+                f.write_str("this API lists no services; ask an agent, or build it with ApiBuilder::services")
+            }
+            CommandError::CannotDrain => f.write_str("only an agent can drain, and this API is not an agent's; name one with --api"),
             CommandError::NotServing { waited, obstacle } => write!(
                 f,
                 "the instance does not serve after {waited:?}: {obstacle}. It may still begin to; drain it to prevent that"
             ),
             CommandError::NoSharedKeys => f.write_str("the agent has no shared keys; start it with --shared"),
-            CommandError::NoHistory => f.write_str("the agent keeps no history; upgrade it, or ask another"),
-            CommandError::NoStatus => f.write_str("the agent is too old to list problems; upgrade it, or ask another"),
+            CommandError::NoHistory => {
+                f.write_str("this API has no history; ask an agent, or build it with ApiBuilder::history")
+            }
             CommandError::NoInstance(name) => write!(f, "--wait needs an instance; write {name}/ID, or {name}/default"),
             CommandError::NoValue(advice) => write!(f, "set: {advice}, or KEY VALUE"),
             CommandError::Input(error) => {

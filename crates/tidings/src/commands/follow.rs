@@ -50,16 +50,7 @@ pub(crate) async fn follow(args: &FollowArgs) -> Result<(), CommandError> {
         tokio::try_join!(follower.read_events(), follower.read_holds(), follower.poll_service())
             .map(|(never, ..)| never)
     };
-    match follower.runner.until_stopped(reading, follower.apply_changes()).await {
-        // The flags are valid, so the agent does not know the parameters.
-        Err(CommandError::Refused(refusal)) if args.hold.is_some() && refusal.code == "bad-query" => {
-            Err(CommandError::CannotHold)
-        }
-        Err(CommandError::Refused(refusal)) if args.service.is_some() && refusal.code == "bad-query" => {
-            Err(CommandError::NoServices)
-        }
-        result => result,
-    }
+    follower.runner.until_stopped(reading, follower.apply_changes()).await
 }
 
 struct Follower<'a> {
@@ -195,7 +186,7 @@ impl Follower<'_> {
             None => members_path(&self.args.show, &self.args.having),
         };
         let (_, members) = self.client.get::<Members<u64>>(&path).await?;
-        Ok(match members.synced.ok_or(CommandError::OldAgent)? {
+        Ok(match members.synced {
             false => Err("the agent is not synced yet; 'tidings members' says why"),
             true if is_leaving(&members) => Err("the agent is leaving"),
             true => Ok(self.format(&members)),
@@ -204,7 +195,7 @@ impl Follower<'_> {
 
     /// Keeps the instances that get requests. An agent that has crashed may hold some that were withdrawn just before.
     fn routable(&self, mut instances: Vec<Instance>) -> Vec<Instance> {
-        let key = |instance: &Instance| (instance.member.clone(), instance.id().to_owned());
+        let key = |instance: &Instance| (instance.member.clone(), instance.id.clone());
         let before = self.withdrawn.take();
         let is_withdrawn = |instance: &Instance| match &*instance.state {
             "drained" | "failing" => true,
@@ -263,13 +254,13 @@ fn service_query(name: &str) -> String {
 }
 
 fn format_instances(mut instances: Vec<Instance>, as_json: bool) -> String {
-    instances.sort_by(|one, other| (&one.member, one.id()).cmp(&(&other.member, other.id())));
+    instances.sort_by(|one, other| (&one.member, &one.id).cmp(&(&other.member, &other.id)));
     if as_json {
-        let object = |it: &Instance| json!({"member": it.member, "id": it.id(), "address": it.address, "held": it.state == "held"});
+        let object = |it: &Instance| json!({"member": it.member, "id": it.id, "address": it.address, "held": it.state == "held"});
         return format!("{}\n", json!({"instances": Vec::from_iter(instances.iter().map(object))}));
     }
     let line =
-        |it: &Instance| [&it.member, it.id(), it.address.as_deref().unwrap_or_default()].map(word).join("\t") + "\n";
+        |it: &Instance| [&it.member, &*it.id, it.address.as_deref().unwrap_or_default()].map(word).join("\t") + "\n";
     instances.iter().map(line).collect()
 }
 

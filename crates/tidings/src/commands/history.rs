@@ -67,10 +67,9 @@ struct Incident {
     text: String,
     routine: bool,
     total: usize,
-    /// Older agents send neither this nor the next two.
     length_ms: Option<u64>,
     until_ms: Option<u64>,
-    ongoing: Option<bool>,
+    ongoing: bool,
     absences: Vec<Absence>,
 }
 
@@ -88,10 +87,7 @@ struct Absence {
 
 pub(super) async fn history(args: &HistoryArgs) -> Result<(), CommandError> {
     let client = Client::new(&args.api)?;
-    let document = all_pages(&client, args).await.map_err(|error| match error {
-        CommandError::Refused(refusal) if refusal.code == "unknown-path" => CommandError::NoHistory,
-        error => error,
-    })?;
+    let document = all_pages(&client, args).await.map_err(|error| error.without_route(CommandError::NoHistory))?;
     let history = History::deserialize(&document).map_err(|error| client.not_an_agent(error))?;
     let mut output = Output::new();
     if args.api.json {
@@ -152,7 +148,7 @@ async fn all_pages(client: &Client, args: &HistoryArgs) -> Result<Json, CommandE
 }
 
 impl History {
-    /// Asks for the losses, and for the absences that still last. An agent without a history has none.
+    /// Asks for the losses, and for the absences that still last. An API without a history has none.
     pub(super) async fn present(client: &Client) -> History {
         client.get("/v1/history?exact=true&since_s=0").await.map(|(_, history)| history).unwrap_or_default()
     }

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::http::Method;
+use serde::de::IgnoredAny;
 use serde_json::Value as Json;
 use tidings_http::internal::Condition;
 use tidings_tokio::internal::command_line;
 
-use super::answers::{Member, Members, Warning};
+use super::answers::{Member, Members};
 use super::args::{ApiArgs, MembersArgs, Order, State};
 use super::client::{Client, segment};
 use super::error::CommandError;
@@ -16,7 +17,7 @@ use super::history::History;
 use super::output::{NOT_SYNCED, Output, complain};
 use super::status;
 use super::table::{Table, address, number, prose, text};
-use super::text::{hanging, lasting, time, visible};
+use super::text::{lasting, time, visible};
 
 /// The placeholder for an empty cell.
 const NOTHING: &str = "-";
@@ -24,18 +25,13 @@ const NOTHING: &str = "-";
 pub(crate) async fn members(args: &MembersArgs) -> Result<(), CommandError> {
     let client = Client::new(&args.api)?;
     let path = members_path(&args.show, &args.having);
+    let (document, mut members) = client.get::<Members<u64>>(&format!("{path}&problems=true")).await?;
     let mut output = Output::new();
     if args.api.json {
-        let (document, members) = client.get::<Members<u64>>(&path).await?;
         let chosen = chosen(&members.members, args);
         return output.document(&with_members(&document, &chosen).map_err(|error| client.not_an_agent(error))?);
     }
-
-    let (_, mut members) = match client.get::<Members<u64>>(&format!("{path}&problems=true")).await {
-        // An earlier version refuses the parameter, and has only its warnings and notices to show.
-        Err(CommandError::Refused(refusal)) if refusal.code == "bad-query" => client.get(&path).await?,
-        answer => answer?,
-    };
+    let problems = members.problems.take().ok_or_else(|| client.not_an_agent("its answer lists no problems"))?;
 
     // The history counts from the start of a silence, and outlasts a restart of the agent.
     let present = History::present(&client).await;
@@ -46,21 +42,13 @@ pub(crate) async fn members(args: &MembersArgs) -> Result<(), CommandError> {
 
     output.line(&summary(&members))?;
     let columns = output.columns().unwrap_or(usize::MAX);
-    if let Some(problems) = &members.problems {
-        output.lines(&status::in_brief(problems, columns))?;
-    } else {
-        for warning in &members.warnings {
-            output.lines(&told(warning, columns))?;
-        }
-    }
-    if members.synced == Some(false) {
+    output.lines(&status::in_brief(&problems, columns))?;
+    if !members.synced {
         complain(&NOT_SYNCED);
     }
     let chosen: Vec<_> = chosen(&members.members, args).into_iter().map(|at| &members.members[at]).collect();
     output.table(&member_table(&chosen, args))?;
-    if let Some(problems) = &members.problems {
-        output.lines(&status::earlier(problems, columns))?;
-    }
+    output.lines(&status::earlier(&problems, columns))?;
 
     if chosen.is_empty() {
         for hint in args.having.iter().filter_map(|filter| hint(filter, &members.members)) {
@@ -102,10 +90,7 @@ pub(crate) fn members_path(show: &[String], having: &[Condition]) -> String {
 pub(crate) async fn forget(node: &str, everywhere: bool, api: &ApiArgs) -> Result<(), CommandError> {
     let (query, place) = if everywhere { ("?everywhere=true", " everywhere") } else { ("", "") };
     let path = format!("/v1/nodes/{}/forget{query}", segment(node));
-    let (document, answer): (_, serde_json::Value) = Client::new(api)?.call(Method::POST, &path, Bytes::new()).await?;
-    if everywhere && answer["everywhere"] != true {
-        return Err(CommandError::ForgotAlone);
-    }
+    let (document, IgnoredAny) = Client::new(api)?.call(Method::POST, &path, Bytes::new()).await?;
 
     let mut output = Output::new();
     if api.json { output.document(&document) } else { output.line(&format!("forgot {}{place}", visible(node))) }
@@ -123,13 +108,6 @@ pub(crate) fn summary<K>(members: &Members<K>) -> String {
         visible(&members.self_name),
         counts.join(", ")
     )
-}
-
-/// Formats a warning as wrapped lines: `!`, the problem and its duration, then the advice.
-fn told(warning: &Warning, columns: usize) -> Vec<String> {
-    let mut lines = hanging("! ", &(visible(&warning.text) + &lasting(warning.since)), columns);
-    lines.extend(hanging("  ", &visible(&warning.advice), columns));
-    lines
 }
 
 /// Returns the indices of the members that match the filters, in display order.
@@ -273,8 +251,7 @@ mod tests {
             })
         };
         serde_json::from_value(serde_json::json!({
-            "cluster_id": "c\u{1b}[2J", "self": "a-web-server", "sequence": 5, "seeds": [],
-            "warnings": [{"code": "x", "text": "no seed answers", "since": 61.0, "advice": "look there"}],
+            "cluster_id": "c\u{1b}[2J", "self": "a-web-server", "sequence": 5, "seeds": [], "synced": true,
             "members": [
                 member("a-web-server", "live", 93784.5, None, "web"),
                 member("database-1", "dead", 610.9, Some("no connection"), "db"),
@@ -289,7 +266,6 @@ mod tests {
     fn member_table_lists_unhealthy_first_and_fits_the_terminal() {
         let members = members();
         assert_eq!(summary(&members), "cluster c\\u{1b}[2J, as a-web-server sees it: 1 live, 2 dead, 1 left");
-        assert_eq!(told(&members.warnings[0], 24), ["! no seed answers (for", "  1m 1s)", "  look there"]);
         assert_eq!(
             shown(&members, &[]),
             [

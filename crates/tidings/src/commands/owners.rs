@@ -12,7 +12,7 @@ use super::table::{Table, address, text};
 
 #[derive(Deserialize)]
 struct Owners {
-    synced: Option<bool>,
+    synced: bool,
     owners: Vec<Owner>,
     #[serde(default)]
     excluded: Vec<Excluded>,
@@ -52,7 +52,7 @@ pub(crate) async fn owners(args: &OwnersArgs) -> Result<(), CommandError> {
     for Excluded { name, reason } in excluded {
         complain(&format_args!("{name:?} owns nothing: {}", reason.replace(char::is_control, " ")));
     }
-    if synced == Some(false) {
+    if !synced {
         complain(&NOT_SYNCED);
     }
     let columns = [text("MEMBER"), text("STATE"), address("ADDRESS")];

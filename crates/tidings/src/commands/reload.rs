@@ -25,9 +25,6 @@ pub(super) async fn reload(settings: bool, force: bool, api: &ApiArgs) -> Result
     let path = format!("/v1/reload?settings={settings}&force={force}");
     let client = Client::new(api)?;
     let (text, answer): (_, Reloaded) = client.call(Method::POST, &path, Bytes::new()).await?;
-    if settings && answer.applied.is_none() {
-        return Err(CommandError::SettingsIgnored);
-    }
 
     let mut output = Output::new();
     if api.json {

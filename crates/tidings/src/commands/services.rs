@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use tidings_services::internal::keys::{DEFAULT_ID, spelt};
+use tidings_services::internal::keys::spelt;
 
 use super::answers::Members;
 use super::args::ApiArgs;
@@ -38,7 +38,7 @@ struct Service {
 #[derive(Deserialize)]
 pub(super) struct Instance {
     pub(super) member: String,
-    id: Option<String>,
+    pub(super) id: String,
     pub(super) state: String,
     pub(super) address: Option<String>,
     why: Option<String>,
@@ -61,7 +61,7 @@ pub(crate) async fn services(name: Option<&str>, api: &ApiArgs) -> Result<(), Co
 }
 
 async fn all(client: &Client, api: &ApiArgs) -> Result<(), CommandError> {
-    let (document, Services { synced, services }) = get("/v1/services", client, api).await?;
+    let (document, Services { synced, services }) = get("/v1/services", client).await?;
     let mut output = Output::new();
     if api.json {
         return output.document(&document);
@@ -69,7 +69,7 @@ async fn all(client: &Client, api: &ApiArgs) -> Result<(), CommandError> {
     if !synced {
         const REJOINING: &str =
             "the agent has restarted, and still waits for the members that it knew, so services may be missing";
-        let has_keys = client.get::<Members<u64>>("/v1/members").await.is_ok_and(|(_, it)| it.synced == Some(true));
+        let has_keys = client.get::<Members<u64>>("/v1/members").await.is_ok_and(|(_, it)| it.synced);
         complain(if has_keys { &REJOINING } else { &NOT_SYNCED });
     }
 
@@ -91,7 +91,7 @@ async fn all(client: &Client, api: &ApiArgs) -> Result<(), CommandError> {
 }
 
 async fn one(name: &str, client: &Client, api: &ApiArgs) -> Result<(), CommandError> {
-    let (document, service) = get::<Service>(&format!("/v1/services/{}", segment(name)), client, api).await?;
+    let (document, service) = get::<Service>(&format!("/v1/services/{}", segment(name)), client).await?;
     let mut output = Output::new();
     if api.json {
         return output.document(&document);
@@ -99,7 +99,7 @@ async fn one(name: &str, client: &Client, api: &ApiArgs) -> Result<(), CommandEr
 
     let mut table = Table::new([text("INSTANCE"), text("STATE"), address("ADDRESS"), prose("WHY")]);
     for instance @ Instance { state, address, why, .. } in &service.instances {
-        let name = spelt(&service.name, instance.id(), &instance.member);
+        let name = spelt(&service.name, &instance.id, &instance.member);
         table.row([&name, state, address.as_deref().unwrap_or("-"), why.as_deref().unwrap_or("-")]);
     }
     output.line(&format!("{}: {} serving", visible(&service.name), service.share()))?;
@@ -108,33 +108,21 @@ async fn one(name: &str, client: &Client, api: &ApiArgs) -> Result<(), CommandEr
 
 /// Returns the instances of a service, in any state.
 pub(super) async fn instances(client: &Client, name: &str) -> Result<Vec<Instance>, CommandError> {
-    match client.get::<Service>(&format!("/v1/services/{}?ids=true", segment(name))).await {
+    match get::<Service>(&format!("/v1/services/{}", segment(name)), client).await {
         Ok((_, service)) => Ok(service.instances),
         Err(CommandError::Refused(refusal)) if refusal.code == "unknown-service" => Ok(Vec::new()),
-        Err(error) => Err(explain(error)),
+        Err(error) => Err(error),
     }
 }
 
-/// With `--json`, the document stays as scripts know it, without ids.
-async fn get<T: DeserializeOwned>(path: &str, client: &Client, api: &ApiArgs) -> Result<(String, T), CommandError> {
-    client.get(&format!("{path}?ids={}", !api.json)).await.map_err(explain)
-}
-
-fn explain(error: CommandError) -> CommandError {
-    match error {
-        CommandError::Refused(refusal) if refusal.code == "unknown-path" => CommandError::NoServices,
-        error => error,
-    }
+async fn get<T: DeserializeOwned>(path: &str, client: &Client) -> Result<(String, T), CommandError> {
+    client.get(&format!("{path}?ids=true")).await.map_err(|error| error.without_route(CommandError::NoServices))
 }
 
 impl Instance {
-    pub(super) fn id(&self) -> &str {
-        self.id.as_deref().unwrap_or(DEFAULT_ID)
-    }
-
     pub(super) fn describe(&self, service: &str) -> String {
         let why = self.why.as_ref().map(|why| format!(" ({why})")).unwrap_or_default();
-        format!("{} {}{why}", spelt(service, self.id(), &self.member), self.state)
+        format!("{} {}{why}", spelt(service, &self.id, &self.member), self.state)
     }
 }
 

@@ -37,10 +37,7 @@ pub(crate) async fn run(command: SharedCommand) -> Result<(), CommandError> {
         SharedCommand::List { prefix, read } => list(&prefix.unwrap_or_default(), &read).await,
         SharedCommand::Watch { prefix, api } => watch::watch(&prefix.unwrap_or_default(), &api).await,
     };
-    result.map_err(|error| match error {
-        CommandError::Refused(refusal) if refusal.code == "unknown-path" => CommandError::NoSharedKeys,
-        error => error,
-    })
+    result.map_err(|error| error.without_route(CommandError::NoSharedKeys))
 }
 
 async fn get(key: &str, ReadArgs { stale, api }: &ReadArgs) -> Result<(), CommandError> {

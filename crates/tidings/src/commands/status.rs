@@ -62,11 +62,7 @@ pub(super) async fn status(api: &ApiArgs) -> Result<ExitCode, CommandError> {
 
 async fn ask(client: &Client) -> Result<(Answer, Problems), CommandError> {
     // The filter only keeps the answer small. The problems are always those of all members.
-    let answer: Answer = match client.get("/v1/members?problems=true&state=suspect").await {
-        Ok((_, answer)) => answer,
-        Err(CommandError::Refused(refusal)) if refusal.code == "bad-query" => return Err(CommandError::NoStatus),
-        Err(error) => return Err(error),
-    };
+    let (_, answer) = client.get::<Answer>("/v1/members?problems=true&state=suspect").await?;
     let problems = Problems::deserialize(&answer.problems).map_err(|error| client.not_an_agent(error))?;
     Ok((answer, problems))
 }

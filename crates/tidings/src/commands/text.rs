@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use textwrap::{Options, WordSplitter};
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 /// Marks the end of truncated text.
@@ -98,25 +99,15 @@ pub(crate) fn cut_address(text: &str, columns: usize) -> String {
 
 /// Wraps `text` at spaces to a width of `columns`. A longer word gets a line of its own.
 pub(crate) fn wrapped(text: &str, columns: usize) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
-    for word in text.split(' ') {
-        match lines.last_mut() {
-            Some(line) if width(line) + 1 + width(word) <= columns => line.extend([" ", word]),
-            _ => lines.push(word.to_string()),
-        }
-    }
-    lines
+    hanging("", text, columns)
 }
 
 /// Wraps `text` after an ASCII `label`, and indents the further lines to match.
 pub(super) fn hanging(label: &str, text: &str, columns: usize) -> Vec<String> {
     let indent = " ".repeat(label.len());
-    let mut lines = Vec::new();
-    for line in wrapped(text, columns.saturating_sub(label.len())) {
-        let start = if lines.is_empty() { label } else { &indent };
-        lines.push(format!("{start}{line}"));
-    }
-    lines
+    // A name, an address or a flag that is split cannot be copied.
+    let options = Options::new(columns).break_words(false).word_splitter(WordSplitter::NoHyphenation);
+    textwrap::wrap(text, options.initial_indent(label).subsequent_indent(&indent)).into_iter().map(Into::into).collect()
 }
 
 /// Formats a duration as the suffix ` (for 5s)`, or returns an empty string if it is unknown.
@@ -183,5 +174,6 @@ mod tests {
         assert_eq!(wrapped("one two three four", 9), ["one two", "three", "four"]);
         assert_eq!(wrapped("a-very-long-word x", 5), ["a-very-long-word", "x"]);
         assert_eq!(wrapped("", 5), [""]);
+        assert_eq!(hanging("! ", "名前 名前 x", 9), ["! 名前", "  名前 x"]);
     }
 }

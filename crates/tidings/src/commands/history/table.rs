@@ -49,9 +49,8 @@ impl Incident {
             return vec![first.row(began)];
         }
 
-        let mut rows = vec![[began, length(self.length_ms, self.ongoing == Some(true)), self.summary(first)]];
-        // The summary of an older agent does not stand by itself.
-        if lists_each || self.ongoing.is_none() {
+        let mut rows = vec![[began, length(self.length_ms, self.ongoing), self.summary(first)]];
+        if lists_each {
             let offset = |absence: &Absence| time((absence.at_ms.saturating_sub(self.at_ms) / 1_000) as f64);
             rows.extend(self.absences.iter().map(|absence| absence.row(format!("    +{}", offset(absence)))));
             if self.total > self.absences.len() {
@@ -70,7 +69,7 @@ impl Incident {
 
         let members = names(self.absences.iter().map(|absence| &absence.member));
         match (subjects, &first.instance) {
-            (1, _) if self.ongoing.is_some() => format!("{} {text}{}", first.subject(), self.offered("it")),
+            (1, _) => format!("{} {text}{}", first.subject(), self.offered("it")),
             _ if self.routine => text,
             _ if first.member.is_empty() => {
                 format!("{text}: {}", names(self.absences.iter().flat_map(|it| &it.services)))

@@ -186,7 +186,7 @@ fn undrain_says_what_changed_and_what_still_drains() {
 
     assert!(one.run(&["undrain"]).done().starts_with("undrained"));
     assert_eq!(one.call("DELETE", "/v1/drain?explain=true", b"").json["changed"], false);
-    assert!(!one.run(&["undrain", "--json"]).done().contains("changed"));
+    assert!(one.run(&["undrain", "--json"]).done().contains(r#""changed":false"#));
 }
 
 #[test]

@@ -82,7 +82,7 @@ fn lost_service_outlasts_the_grace_period_and_a_restart_until_it_is_forgotten() 
 
     let listed =
         |flags: &[&str]| one.json(&[&["history", "killed", "--since", "1ms"], flags].concat())["incidents"].take();
-    assert_eq!((listed(&[]), listed(&["--exact"])[0]["ongoing"].take()), (json!([]), json!(true)));
+    assert!(listed(&[])[0]["ongoing"] == true && listed(&["--exact"])[0]["ongoing"] == true);
 
     one.run(&["forget", "killed"]).done();
     assert_eq!((one.metric(METRIC), one.get("/v1/history")["lost_members"].take()), (0.0, json!(0)));

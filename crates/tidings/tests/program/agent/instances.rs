@@ -42,7 +42,7 @@ fn instances_from_settings_checks_and_leases_each_have_their_state() {
     waits_for(&reader, "red failing connection refused, amber serving, blue serving, green serving");
     assert_eq!(published(&reader, PLAIN), "127.0.0.1:81");
 
-    assert_eq!(reader.get("/v1/services/orders")["instances"][0].get("id"), None);
+    assert_eq!(reader.get("/v1/services/orders")["instances"][0]["id"], "red");
     let table = reader.run(&["services"]).listed();
     assert!(table.contains("3 of 4") && table.contains("orders/red at one failing"), "{table}");
     assert_eq!(reader.metric(r#"tidings_service_instances{service="orders",state="serving"}"#), 3.0);

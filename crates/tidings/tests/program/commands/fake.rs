@@ -94,7 +94,8 @@ pub(crate) fn events(text: &str) -> String {
 /// Builds the `/v1/members` response of a lone agent `one`, of generation 7, at event `sequence`.
 pub(crate) fn members(sequence: u64) -> String {
     let body = format!(
-        r#"{{"cluster_id":"c","self":"one","sequence":{sequence},"warnings":[],"seeds":[],"members":[{{"name":"one","generation_id":7,
+        r#"{{"cluster_id":"c","self":"one","sequence":{sequence},"synced":true,"seeds":[],
+           "problems":{{"verdict":"ok","now_ms":0,"present":[],"earlier":[]}},"members":[{{"name":"one","generation_id":7,
            "address":"h:1","state":"live","since":1.5,"phi":null,"heartbeat":1,"max_version":0,"last_gc_version":0,"keys":0}}]}}"#
     );
     answer("200 OK", "application/json", &body)

@@ -6,7 +6,6 @@ use std::{fs, thread};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::fake::{Fake, Then, answer};
 use super::tidings::tidings;
 use crate::agent::Agent;
 use crate::agent::holding::{backend, stop};
@@ -209,12 +208,11 @@ fn agent_that_restarts_without_its_members_gives_no_empty_list() {
 }
 
 #[test]
-fn hold_is_refused_with_states_and_by_older_agents() {
-    let problem = r#"{"status": 400, "code": "bad-query", "detail": "unknown field `hold_s`"}"#;
-    let old = Fake::start(vec![(answer("400 Bad Request", "application/problem+json", problem), Then::Close)]);
-    let follow = |flags: &[&str]| tidings(&[&["follow", "--api", &old.url()], flags, &["--", "cat"]].concat());
+fn hold_is_refused_with_states_or_for_too_long() {
+    let follow = |flags: &[&str]| {
+        tidings(&[&["follow", "--api", &crate::support::own_address()], flags, &["--", "cat"]].concat())
+    };
 
     follow(&["--hold", "1h", "--state", "live"]).failed(2, &["--hold", "--state"]);
     follow(&["--hold", "2years"]).failed(2, &["at most 365days"]);
-    follow(&["--hold", "1h"]).failed(1, &["too old for --hold"]);
 }

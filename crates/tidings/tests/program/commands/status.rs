@@ -5,7 +5,6 @@ use std::net::TcpListener;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::fake::{Fake, Then, answer, members};
 use crate::agent::{Agent, specification};
 use crate::support::tidings::{command, tidings};
 use crate::support::{eventually, own_address};
@@ -59,12 +58,6 @@ fn status_and_members_list_the_same_problems_with_the_worst_first() {
 #[test]
 fn status_cannot_tell_without_an_agent_that_knows() {
     tidings(&["status", "--api", &own_address()]).failed(7, &["cannot tell", "cannot reach"]);
-
-    let refusal = r#"{"status": 400, "code": "bad-query", "detail": "unknown parameter"}"#;
-    let refusal = (answer("400 Bad Request", "application/problem+json", refusal), Then::Close);
-    let older = Fake::start(vec![refusal.clone(), refusal, (members(1), Then::Close)]);
-    tidings(&["status", "--api", &older.url()]).failed(7, &["cannot tell", "upgrade it"]);
-    assert!(tidings(&["members", "--api", &older.url()]).done().contains("1 live"));
 
     let mute_seed = TcpListener::bind("127.0.0.1:0").unwrap();
     let seed = mute_seed.local_addr().unwrap().to_string();

@@ -126,20 +126,6 @@ fn members_and_keys_are_tables_with_a_line_each() {
 }
 
 #[test]
-fn deprecated_commands_work_and_name_their_replacements() {
-    let one = Agent::start("one", &["--set", "a=1"]);
-    for (former, present, advice) in
-        [(&["state", "one"][..], &["keys", "one"][..], "write 'keys'"), (&["members", "--all"], &["members"], "--all")]
-    {
-        let (former, present) = (one.run(former), one.run(present));
-        let first_words = |out: &str| out.lines().last().map(|line| line[..5].to_owned());
-        assert_eq!((former.code, first_words(&former.out)), (present.code, first_words(&present.out)));
-        assert!(former.err.contains(advice) && former.err.lines().count() == 1, "{}", former.err);
-        assert_eq!(present.err, "");
-    }
-}
-
-#[test]
 fn dead_members_are_listed_first_with_time_and_cause() {
     let stays = Agent::start("stays", &["--cluster-id", "dead", "--set", "role=web"]);
     let dies =

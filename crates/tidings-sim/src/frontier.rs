@@ -86,6 +86,9 @@ pub struct Point {
 /// The number of nodes that crash in a cluster with `crash_at`.
 const CRASHES: usize = 3;
 
+/// The most pairs of a candidate and a threshold.
+const MAX_POINTS: usize = 10_000;
+
 /// A threshold that phi never reaches, so that no node is declared dead.
 const NEVER: f64 = 1_000.0;
 
@@ -111,7 +114,14 @@ impl Experiment {
                 self.clusters.len()
             )));
         };
+        let points = self.candidates.len().saturating_mul(self.thresholds.len() + 1);
+        if points > MAX_POINTS {
+            return Err(ScenarioError::new(format!(
+                "the candidates and thresholds make {points} pairs, allowed: up to {MAX_POINTS}; remove some"
+            )));
+        }
         let scenario = cluster.scenario(seed)?;
+        scenario.validate()?;
         let mut shadow = Shadow::new(self, cluster, &scenario)?;
         run_with_tap(&scenario, &mut |world, node| shadow.step(world, node))?;
         Ok(shadow.finish())

@@ -98,7 +98,7 @@ impl FromStr for Latency {
             None => (text, 0.0),
         };
         let (min, max) = range.split_once("..").unwrap_or((range, range));
-        let parse = |text: &str| parse_duration(text.trim()).map_err(|_| wrong());
+        let parse = |text: &str| parse_duration(text.trim()).map_err(|error| format!("{} ({error})", wrong()));
         let latency = Latency { min: parse(min)?, max: parse(max)?, tail };
         if latency.min <= latency.max && (0.0..=1.0).contains(&tail) { Ok(latency) } else { Err(wrong()) }
     }

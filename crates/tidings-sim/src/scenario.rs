@@ -8,12 +8,15 @@ pub(crate) mod plan;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tidings_core::{Address, Config, Dialect, Instant, NodeId};
+use tidings_core::{Address, Config, Dialect, Instant, Limits, NodeId};
 
 use self::fault::{Fault, FaultKind};
 use crate::net::LinkConfig;
-use crate::text::{Who, duration, optional_duration};
+use crate::text::{LONGEST, Who, duration, optional_duration};
 use crate::world::address;
+
+/// The limit for the sum of [`Fault::effects`].
+const MAX_EFFECTS: u128 = 1_000_000;
 
 /// A complete description of a run. The same scenario always produces the same run, byte for byte.
 ///
@@ -221,6 +224,32 @@ impl Default for Workload {
     }
 }
 
+impl Workload {
+    fn validate(&self) -> Result<(), ScenarioError> {
+        let Limits { max_keys_per_node, max_state_bytes_per_node, .. } = Limits::default();
+        let Workload { keys, value_bytes, .. } = *self;
+        if keys > max_keys_per_node {
+            return Err(ScenarioError(format!("workload.keys is {keys}, allowed: up to {max_keys_per_node}")));
+        }
+        let most = max_state_bytes_per_node / keys.max(1);
+        if value_bytes > most {
+            let error = format!("workload.value_bytes is {value_bytes}, allowed: up to {most} with {keys} keys");
+            return Err(ScenarioError(error));
+        }
+        check_rate("workload.writes_per_s", self.writes_per_s)?;
+        check_rate("workload.messages_per_s", self.messages_per_s)
+    }
+}
+
+/// Checks a number of events per second.
+fn check_rate(field: &str, rate: f64) -> Result<(), ScenarioError> {
+    if rate == 0.0 || (1e-9..=1e6).contains(&rate) {
+        return Ok(());
+    }
+    let rate = if rate.abs() < 1e-9 { format!("{rate:e}") } else { rate.to_string() };
+    Err(ScenarioError(format!("{field} is {rate}, allowed: 0, or 1e-9 to 1000000")))
+}
+
 /// Why a scenario is invalid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScenarioError(String);
@@ -266,10 +295,8 @@ impl Scenario {
             !self.formed || may_be_formed,
             "for one cluster in the dialect tidings that starts at once",
         )?;
-        let writes = self.workload.writes_per_s;
-        within("workload.writes_per_s", writes.to_string(), (0.0..=1e6).contains(&writes), "0 to 1000000")?;
-        let messages = self.workload.messages_per_s;
-        within("workload.messages_per_s", messages.to_string(), (0.0..=1e6).contains(&messages), "0 to 1000000")?;
+        within("name_bytes", self.name_bytes.to_string(), self.name_bytes <= 65_535, "up to 65535")?;
+        self.workload.validate()?;
         let longest = Duration::from_secs(10 * 365 * 24 * 3600);
         within("for", format!("{:?}", self.duration), self.duration <= longest, "up to ten years")?;
         if let Some(day) = self.day {
@@ -279,8 +306,33 @@ impl Scenario {
             let checked = fault.validate().and_then(|()| fault.can_happen(self.nodes, self.duration));
             checked.map_err(|ScenarioError(error)| ScenarioError(format!("fault {number}: {error}")))?;
         }
+        self.check_totals()?;
         for index in 0..payload.len().min(self.nodes) {
             self.config(index, 1).validate().map_err(|error| ScenarioError(error.to_string()))?;
+        }
+        Ok(())
+    }
+
+    /// Checks the limits that apply to all faults together.
+    fn check_totals(&self) -> Result<(), ScenarioError> {
+        let (mut effects, mut jumps) = (0, Duration::ZERO);
+        for (number, fault) in (1..).zip(&self.faults) {
+            effects += fault.effects(self.nodes);
+            if effects > MAX_EFFECTS {
+                return Err(ScenarioError(format!(
+                    "fault {number}: the faults strike a node or a link {effects} times, allowed: up to {MAX_EFFECTS}; \
+                     lower times, or name fewer nodes"
+                )));
+            }
+            if let FaultKind::ClockJump { by } = fault.kind {
+                jumps = jumps.saturating_add(by.saturating_mul(fault.times.max(1)));
+            }
+            // At the end of an `Instant`'s range, a node's timers would all be due for ever.
+            if jumps > LONGEST {
+                return Err(ScenarioError(format!(
+                    "fault {number}: clocks jump by {jumps:?} in all, allowed: up to 100 years; lower by or times"
+                )));
+            }
         }
         Ok(())
     }

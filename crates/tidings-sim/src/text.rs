@@ -8,15 +8,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::random::Random;
 
+/// The longest duration in text. An `Instant` holds 584 years, and any `u32` times this still fits a `Duration`.
+pub(crate) const LONGEST: Duration = Duration::from_hours(100 * 8_766);
+
 /// Parses a duration such as `1m 30s` or `20ms`.
 ///
 /// # Errors
 ///
-/// Returns an error if the text is not a duration, or uses the unit `M`, which means months but is usually a typo for
-/// minutes.
+/// Returns an error if the text is not a duration of up to 100 years, or uses the unit `M`, which means months but is
+/// usually a typo for minutes.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     match humantime::parse_duration(text) {
         Ok(_) if text.contains('M') => Err("M means months; write m for minutes, or months".to_string()),
+        Ok(time) if time > LONGEST => Err("the longest time is 100 years".to_string()),
         parsed => parsed.map_err(|error| error.to_string()),
     }
 }
@@ -113,18 +117,26 @@ impl Who {
         }
     }
 
+    /// Returns how many of `nodes` nodes it selects, at most.
+    pub(crate) fn count(&self, nodes: usize) -> usize {
+        match self {
+            Who::Nodes(list) => list.len().min(nodes),
+            Who::Some(Share::Count(count)) => nodes.min(*count),
+            Who::Some(Share::Percent(percent)) => {
+                // An `f64` represents any possible number of nodes exactly.
+                #[allow(clippy::cast_possible_truncation, reason = "rounded, and never above the number of nodes")]
+                let count = (percent * nodes as f64 / 100.0).round() as usize;
+                count.clamp(1, nodes)
+            }
+        }
+    }
+
     /// Selects from `nodes` nodes, and returns the indexes in order.
     #[must_use]
     pub fn among(&self, nodes: usize, random: &mut Random) -> Vec<usize> {
         let mut chosen = match self {
             Who::Nodes(list) => list.iter().copied().filter(|index| *index < nodes).collect(),
-            Who::Some(Share::Count(count)) => random.sample(nodes, *count),
-            Who::Some(Share::Percent(percent)) => {
-                // An `f64` represents any possible number of nodes exactly.
-                #[allow(clippy::cast_possible_truncation, reason = "rounded, and never above the number of nodes")]
-                let count = (percent * nodes as f64 / 100.0).round() as usize;
-                random.sample(nodes, count.clamp(1, nodes))
-            }
+            Who::Some(_) => random.sample(nodes, self.count(nodes)),
         };
         chosen.sort_unstable();
         chosen.dedup();

@@ -45,9 +45,9 @@ impl Shadow {
             let mut configs = Vec::new();
             for phi_threshold in experiment.thresholds_of(candidate) {
                 let protocol = Protocol { phi_threshold, ..candidate.protocol.clone() };
-                let config = Scenario { protocol, ..scenario.clone() }.config(0, 1);
-                config.validate().map_err(|error| ScenarioError::new(format!("{}: {error}", candidate.name)))?;
-                configs.push(config);
+                let scenario = Scenario { protocol, ..scenario.clone() };
+                scenario.validate().map_err(|error| ScenarioError::new(format!("{}: {error}", candidate.name)))?;
+                configs.push(scenario.config(0, 1));
             }
             candidates.push(configs);
         }

@@ -274,6 +274,20 @@ impl Fault {
         Ok(())
     }
 
+    /// Returns how often the fault strikes a node, a link or a guest in a cluster of `nodes`. A run plans each of these
+    /// in advance.
+    pub(crate) fn effects(&self, nodes: usize) -> u128 {
+        let count = |who: &Who| who.count(nodes).max(1) as u128;
+        let each_time = match &self.kind {
+            FaultKind::Churn { interval, duration, .. } => (duration.as_nanos() / interval.as_nanos().max(1)).max(1),
+            FaultKind::Cut { to: others, .. } | FaultKind::Forge { about: others, .. } => {
+                count(&self.who) * count(others)
+            }
+            _ => count(&self.who),
+        };
+        each_time * u128::from(self.times.max(1))
+    }
+
     /// Removes the indexes from `nodes` upward from the fault's lists of nodes.
     pub(crate) fn keep_nodes_below(&mut self, nodes: usize) {
         let others = match &mut self.kind {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::host_fault::HostFault;
-use super::{Scenario, ScenarioError};
+use super::{Scenario, ScenarioError, check_rate};
 use crate::net::uplink::Uplink;
 use crate::text::{Who, duration, optional_duration};
 
@@ -132,11 +132,7 @@ impl Hosts {
                 return Err(ScenarioError::new(format!("hosts.{name} is {share}, allowed: 0 to 1")));
             }
         }
-        if let Some(WriteRate { writes_per_s, .. }) =
-            self.write_rates.iter().find(|rate| !(0.0..=1e6).contains(&rate.writes_per_s))
-        {
-            return Err(ScenarioError::new(format!("hosts.write_rate is {writes_per_s}, allowed: 0 to 1000000")));
-        }
+        self.write_rates.iter().try_for_each(|rate| check_rate("hosts.write_rate", rate.writes_per_s))?;
         if !self.write_rates.is_sorted_by_key(|rate| rate.at) {
             return Err(ScenarioError::new("hosts.write_rate is out of order; sort its entries by at".to_string()));
         }

@@ -2,6 +2,8 @@
 
 mod cluster;
 mod conformance;
+#[cfg(feature = "cli")]
+mod limits;
 mod stopping;
 
 use std::time::Duration;

@@ -11,6 +11,7 @@ use tidings_core::Dialect;
 use tidings_sim::internal::parse_duration;
 use tidings_sim::{Checks, Fault, FaultKind, Hosts, Latency, Report, RunOptions, Scenario, Setup, Share, Who};
 
+use crate::input::read;
 use crate::ordinary::OrdinaryArgs;
 use crate::say::say;
 use crate::users::UsersArgs;
@@ -412,12 +413,6 @@ fn check_folder(file: &Path) -> Result<(), String> {
 /// Writes a file. The error includes the path.
 pub(crate) fn write(file: &Path, content: impl AsRef<[u8]>) -> Result<(), String> {
     fs::write(file, content).map_err(|error| format!("{}: {error}", file.display()))
-}
-
-/// Reads a scenario from a file.
-pub(crate) fn read(file: &Path) -> Result<Setup, Box<dyn Error>> {
-    let text = fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))?;
-    Ok(toml::from_str(&text).map_err(|error| format!("{}: {error}", file.display()))?)
 }
 
 /// Lists the scenario files in `folder` whose names contain `only`, sorted by name.

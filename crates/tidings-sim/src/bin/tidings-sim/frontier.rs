@@ -4,7 +4,6 @@ mod plot;
 
 use std::error::Error;
 use std::fmt::Write as _;
-use std::fs;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
@@ -16,22 +15,29 @@ use serde_json::json;
 use tidings_sim::frontier::{Cluster, Experiment, Heard, Point};
 
 use crate::cli::FrontierArgs;
+use crate::input::read;
 use crate::say::say;
 
 /// The built-in experiment, which the failure detector's defaults are based on.
 const OURS: &str = include_str!("../../../frontier.toml");
 
+/// The most runs of all clusters together.
+const MAX_RUNS: u64 = 1_000_000;
+
 pub(crate) fn run(args: &FrontierArgs) -> Result<ExitCode, Box<dyn Error>> {
     let mut experiment: Experiment = match &args.experiment {
         None => toml::from_str(OURS)?,
-        Some(file) => {
-            let text = fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))?;
-            toml::from_str(&text).map_err(|error| format!("{}: {error}", file.display()))?
-        }
+        Some(file) => read(file)?,
     };
     experiment.clusters.retain(|cluster| cluster.nodes <= args.max_nodes);
     for cluster in &mut experiment.clusters {
         cluster.seeds = cluster.seeds.min(args.seeds);
+    }
+    let runs = experiment.clusters.iter().map(|cluster| cluster.seeds).fold(0, u64::saturating_add);
+    if runs > MAX_RUNS {
+        return Err(
+            format!("the clusters have {runs} seeds, allowed: up to {MAX_RUNS}; lower them, or set --seeds").into()
+        );
     }
     let points = points(&experiment, args.jobs)?;
     if let Some(file) = &args.plot {

@@ -5,9 +5,10 @@ use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
 
-use tidings_sim::Report;
+use tidings_sim::{Report, Setup};
 
-use crate::cli::{LifeArgs, read, scenarios};
+use crate::cli::{LifeArgs, scenarios};
+use crate::input::read;
 use crate::say::say;
 
 pub(crate) fn run(args: &LifeArgs) -> Result<ExitCode, Box<dyn Error>> {
@@ -18,7 +19,7 @@ pub(crate) fn run(args: &LifeArgs) -> Result<ExitCode, Box<dyn Error>> {
     let mut is_clean = true;
     let mut reports = Vec::new();
     for file in &files {
-        let mut setup = read(file)?;
+        let mut setup: Setup = read(file)?;
         setup.scenario.checks = args.checks.unwrap_or(setup.scenario.checks);
         let report = setup.run()?;
         is_clean &= report.violations.is_empty();

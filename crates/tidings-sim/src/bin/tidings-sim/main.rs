@@ -3,6 +3,7 @@
 mod cli;
 mod features;
 mod frontier;
+mod input;
 mod life;
 mod ordinary;
 mod plot;

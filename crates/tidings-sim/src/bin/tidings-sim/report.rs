@@ -6,9 +6,10 @@ use std::fs;
 use std::process::ExitCode;
 
 use tidings_core::Dialect;
-use tidings_sim::{Report, Scenario};
+use tidings_sim::{Report, Scenario, Setup};
 
-use crate::cli::{ReportArgs, read, scenarios, stem};
+use crate::cli::{ReportArgs, scenarios, stem};
+use crate::input::read;
 use crate::plot;
 
 pub(crate) fn run(args: &ReportArgs) -> Result<ExitCode, Box<dyn Error>> {
@@ -19,7 +20,7 @@ pub(crate) fn run(args: &ReportArgs) -> Result<ExitCode, Box<dyn Error>> {
     let mut is_clean = true;
     for file in &files {
         let name = stem(file);
-        let setup = read(file)?.speaking(args.dialect);
+        let setup = read::<Setup>(file)?.speaking(args.dialect);
         let scenario = &setup.scenario;
         if scenario.nodes > args.max_nodes {
             continue;

@@ -89,6 +89,8 @@ pub(crate) enum AgentCommand {
         api: ApiArgs,
     },
     /// Print one value, of the agent or of another member.
+    ///
+    /// A pipe or a file gets the exact value, followed by one newline. A terminal gets unusual characters escaped.
     #[command(override_usage = "tidings get [OPTIONS] [MEMBER] <KEY>")]
     #[command(after_help = "Examples:\n  \
         tidings get role\n  \

@@ -24,6 +24,9 @@ use super::token::Token;
 /// The characters to percent-encode: all but the unreserved ones of RFC 3986.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
+/// The largest answer. By default, a member holds at most 64 MiB of key-values, to which JSON adds.
+pub(super) const MAX_ANSWER_BYTES: usize = 256 << 20;
+
 /// A client for one agent's API. It opens a connection per request and ignores proxy settings.
 #[derive(Debug)]
 pub(crate) struct Client {
@@ -134,6 +137,10 @@ impl Client {
         CommandError::NotAnAgent { api: self.api.clone(), problem: problem.to_string() }
     }
 
+    pub(crate) fn too_large(&self, limit: String) -> CommandError {
+        CommandError::TooLarge { api: self.api.clone(), limit }
+    }
+
     fn request(&self, method: Method, path: &str) -> axum::http::request::Builder {
         Request::builder().method(method).uri(self.api.path(path)).header(HOST, self.api.authority())
     }
@@ -183,6 +190,9 @@ impl Client {
     async fn text(&self, mut response: Response<Incoming>) -> Result<String, CommandError> {
         let mut body = Vec::new();
         while let Some(piece) = self.next_piece(&mut response, self.timeout).await? {
+            if body.len() + piece.len() > MAX_ANSWER_BYTES {
+                return Err(self.too_large(format!("{} MiB", MAX_ANSWER_BYTES >> 20)));
+            }
             body.extend_from_slice(&piece);
         }
         String::from_utf8(body).map_err(|_| self.not_an_agent("its answer is not UTF-8"))

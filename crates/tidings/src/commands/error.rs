@@ -47,6 +47,8 @@ pub(crate) enum CommandError {
     Interrupted { api: ApiAddress, problem: String },
     /// The response does not come from a tidings agent.
     NotAnAgent { api: ApiAddress, problem: String },
+    /// An answer exceeds a limit. A write may have been applied.
+    TooLarge { api: ApiAddress, limit: String },
     /// The command succeeded, but printing its result failed.
     Output(io::Error),
 }
@@ -76,7 +78,7 @@ impl CommandError {
             | CommandError::NotRun { .. }
             | CommandError::Input(_) => 2.into(),
             CommandError::NotReached { .. } | CommandError::Interrupted { .. } => 3.into(),
-            CommandError::NotAnAgent { .. } => 4.into(),
+            CommandError::NotAnAgent { .. } | CommandError::TooLarge { .. } => 4.into(),
             // The reader closed the pipe early, as `head` does.
             CommandError::Output(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
             CommandError::Output(_) => 5.into(),
@@ -177,6 +179,11 @@ impl fmt::Display for CommandError {
                 f,
                 "the server at {api} is not a tidings agent: {problem}. Check the address in --api or \
                  TIDINGS_API"
+            ),
+            CommandError::TooLarge { api, limit } => write!(
+                f,
+                "the answer of {api} exceeds the limit of {limit}. Ask for less, such as one member or prefix, or check \
+                 the address in --api or TIDINGS_API"
             ),
             CommandError::Output(error) => {
                 write!(f, "cannot write the output: {error}; the agent has carried out the command")

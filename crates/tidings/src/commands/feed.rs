@@ -9,7 +9,7 @@ use hyper::body::Incoming;
 use super::client::Client;
 use super::error::CommandError;
 use super::output::complain;
-use super::sse::{Event, Parser};
+use super::sse::{self, Event, NotEvents, Parser};
 
 /// Read timeout of the stream. An idle agent sends a keep-alive every 15 s.
 const PATIENCE: Duration = Duration::from_secs(45);
@@ -74,7 +74,10 @@ impl<'a> Feed<'a> {
             let Some(piece) = self.client.next_piece(response, PATIENCE).await? else {
                 return Err(self.client.interrupted("it has ended the stream, as it does when stopping"));
             };
-            self.events.extend(parser.take(&piece).map_err(|_| self.client.not_an_agent("it sent invalid events"))?);
+            self.events.extend(parser.take(&piece).map_err(|error| match error {
+                NotEvents::TooLarge => self.client.too_large(format!("{} MiB for one event", sse::MAX_BYTES >> 20)),
+                NotEvents::NotUtf8 => self.client.not_an_agent("its events are not UTF-8"),
+            })?);
             if let Some(id) = parser.last_id() {
                 id.clone_into(&mut self.last_id);
             }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value as Json;
 use tidings_tokio::internal::command_line;
 
@@ -20,6 +21,10 @@ use super::error::CommandError;
 use super::output::{Output, complain};
 use super::services::instances;
 use super::text::visible;
+
+/// The limits of one answer. A full history has about 40 pages, and a third of this size.
+const MAX_PAGES: usize = 200;
+const MAX_BYTES: usize = 64 << 20;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct HistoryArgs {
@@ -132,8 +137,15 @@ async fn all_pages(client: &Client, args: &HistoryArgs) -> Result<Json, CommandE
 
     let mut incidents = Vec::new();
     let mut before = u64::MAX;
-    loop {
-        let (_, mut page) = client.get::<Json>(&format!("{path}&before_ms={before}")).await?;
+    let mut bytes = 0;
+    for _ in 0..MAX_PAGES {
+        let (text, IgnoredAny) = client.get(&format!("{path}&before_ms={before}")).await?;
+        bytes += text.len();
+        if bytes > MAX_BYTES {
+            return Err(client.too_large(format!("{} MiB for the history", MAX_BYTES >> 20)));
+        }
+
+        let mut page: Json = serde_json::from_str(&text).map_err(|error| client.not_an_agent(error))?;
         let Some(listed) = page.get_mut("incidents").and_then(Json::as_array_mut) else { return Ok(page) };
         incidents.append(listed);
 
@@ -145,6 +157,7 @@ async fn all_pages(client: &Client, args: &HistoryArgs) -> Result<Json, CommandE
             }
         }
     }
+    Err(client.too_large(format!("{MAX_PAGES} pages of history")))
 }
 
 impl History {

@@ -63,7 +63,7 @@ pub(crate) async fn key(key: &str, api: &ApiArgs) -> Result<(), CommandError> {
     let mut output = Output::new();
     if api.json {
         let values: BTreeMap<_, _> = holders.map(|(member, value)| (&member.name, value)).collect();
-        return output.line(&serde_json::json!(values).to_string());
+        return output.document(&serde_json::json!(values).to_string());
     }
     let mut table = Table::new([text("MEMBER"), text("STATE"), text("VALUE")]);
     holders.for_each(|(member, value)| table.row([&*member.name, &*member.state, &**value]));

@@ -22,7 +22,7 @@ pub(crate) fn complain(what: &dyn Display) {
     let _ = io::stderr().write_all(text.as_bytes());
 }
 
-/// Returns the width of the standard output: `COLUMNS`, or else that of the terminal.
+/// Returns `COLUMNS`, or else the width of the terminal on the standard output.
 pub(crate) fn columns() -> Option<usize> {
     // A serial console of unknown size reports zero columns.
     let size = io::stdout().is_terminal().then(terminal::size).and_then(Result::ok).filter(|(columns, _)| *columns > 0);
@@ -30,7 +30,7 @@ pub(crate) fn columns() -> Option<usize> {
     asked.or(size.map(|(columns, _)| columns.into()))
 }
 
-/// Standard output. Tables are fitted to its [`columns`]; JSON is never truncated.
+/// Standard output. Only for a terminal is text fitted to its [`columns`], and JSON never is.
 pub(crate) struct Output {
     out: io::Stdout,
     columns: Option<usize>,
@@ -38,7 +38,8 @@ pub(crate) struct Output {
 
 impl Output {
     pub(crate) fn new() -> Output {
-        Output { out: io::stdout(), columns: columns() }
+        let out = io::stdout();
+        Output { columns: columns().filter(|_| out.is_terminal()), out }
     }
 
     /// Returns the maximum line width, if there is one.
@@ -50,21 +51,36 @@ impl Output {
         table.lines(self.columns).try_for_each(|line| self.line(&line))
     }
 
-    /// Prints an agent's response verbatim, followed by one newline.
-    pub(crate) fn document(&mut self, text: &str) -> Result<(), CommandError> {
-        self.line(text.trim_end())
+    /// Prints valid JSON and one newline.
+    pub(crate) fn document(&mut self, json: &str) -> Result<(), CommandError> {
+        let mut text = String::with_capacity(json.len());
+        for c in json.trim_end().chars() {
+            match c {
+                // JSON has these only between its tokens,
+                '\t' | '\r' => text.push(' '),
+                // and these only in its strings.
+                '\u{7f}'..='\u{9f}' => text.push_str(&format!("\\u{:04x}", u32::from(c))),
+                _ => text.push(c),
+            }
+        }
+        self.write(&text)
     }
 
-    /// Prints a value: escaped for a terminal, and as it is for a program.
+    /// Prints a value and one newline: escaped for a terminal, and as it is for a pipe or a file.
     pub(crate) fn value(&mut self, value: &str) -> Result<(), CommandError> {
-        if self.columns.is_some() { self.line(&visible(value)) } else { self.line(value) }
+        if self.out.is_terminal() { self.write(&visible(value)) } else { self.write(value) }
     }
 
     pub(crate) fn lines(&mut self, lines: &[String]) -> Result<(), CommandError> {
         lines.iter().try_for_each(|line| self.line(line))
     }
 
+    /// Prints a line for people. Whatever it quotes, it has no control character.
     pub(crate) fn line(&mut self, line: &str) -> Result<(), CommandError> {
+        self.write(&printable(line))
+    }
+
+    fn write(&mut self, line: &str) -> Result<(), CommandError> {
         writeln!(self.out, "{line}").and_then(|()| self.out.flush()).map_err(CommandError::Output)
     }
 }

@@ -9,6 +9,7 @@ use super::client::{Client, segment};
 use super::error::CommandError;
 use super::output::{NOT_SYNCED, Output, complain};
 use super::table::{Table, address, text};
+use super::text::printable;
 
 #[derive(Deserialize)]
 struct Owners {
@@ -50,7 +51,7 @@ pub(crate) async fn owners(args: &OwnersArgs) -> Result<(), CommandError> {
         return output.document(&document);
     }
     for Excluded { name, reason } in excluded {
-        complain(&format_args!("{name:?} owns nothing: {}", reason.replace(char::is_control, " ")));
+        complain(&format_args!("{name:?} owns nothing: {}", printable(&reason)));
     }
     if !synced {
         complain(&NOT_SYNCED);

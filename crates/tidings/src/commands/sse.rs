@@ -1,7 +1,7 @@
 //! Parses server-sent events, as defined by the HTML standard, from chunks of any size.
 
 /// Maximum size of an event. An event can hold two values, and JSON may escape each character to six bytes.
-const MAX_BYTES: usize = 4 << 20;
+pub(super) const MAX_BYTES: usize = 4 << 20;
 
 /// A parsed server-sent event.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -25,9 +25,13 @@ pub(crate) struct Parser {
     last_id: Option<String>,
 }
 
-/// The error for a stream that has an oversized event or is not UTF-8.
+/// Why a stream cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct NotEvents;
+pub(crate) enum NotEvents {
+    /// An event exceeds [`MAX_BYTES`].
+    TooLarge,
+    NotUtf8,
+}
 
 impl Parser {
     /// Returns the id from which to resume after a reconnect. Blocks with an id but no data count too.
@@ -44,9 +48,9 @@ impl Parser {
                 b'\n' | b'\r' => {
                     self.after_return = byte == b'\r';
                     let line = std::mem::take(&mut self.line);
-                    events.extend(self.take_line(str::from_utf8(&line).map_err(|_| NotEvents)?));
+                    events.extend(self.take_line(str::from_utf8(&line).map_err(|_| NotEvents::NotUtf8)?));
                 }
-                _ if self.line.len() + self.data.len() >= MAX_BYTES => return Err(NotEvents),
+                _ if self.line.len() + self.data.len() >= MAX_BYTES => return Err(NotEvents::TooLarge),
                 _ => {
                     self.after_return = false;
                     self.line.push(byte);
@@ -107,11 +111,11 @@ mod tests {
 
     #[test]
     fn invalid_event_stream_is_refused() {
-        assert_eq!(Parser::default().take(b"data: \xff\n"), Err(NotEvents));
+        assert_eq!(Parser::default().take(b"data: \xff\n"), Err(NotEvents::NotUtf8));
         let mut parser = Parser::default();
         assert_eq!(parser.take(&vec![b'x'; MAX_BYTES]), Ok(Vec::new()));
-        assert_eq!(parser.take(b"x"), Err(NotEvents));
+        assert_eq!(parser.take(b"x"), Err(NotEvents::TooLarge));
         let lines = b"data: x\n".repeat(MAX_BYTES / 2);
-        assert_eq!(Parser::default().take(&lines), Err(NotEvents));
+        assert_eq!(Parser::default().take(&lines), Err(NotEvents::TooLarge));
     }
 }

@@ -26,13 +26,12 @@ pub(crate) async fn watch(args: &WatchArgs) -> Result<(), CommandError> {
     let columns = output.columns().unwrap_or(usize::MAX);
     loop {
         let Item::Event(event) = feed.next().await? else { continue };
-        if !args.api.json && is_end_of_shared_write(&event) {
-            continue;
+        let invalid = |error| client.not_an_agent(format!("event {}: {error}", visible(&event.name)));
+        if args.api.json {
+            output.document(&for_programs(&event).map_err(invalid)?)?;
+        } else if !is_end_of_shared_write(&event) {
+            output.line(&cut(&for_people(&event).map_err(invalid)?, columns))?;
         }
-
-        let line =
-            if args.api.json { for_programs(&event) } else { for_people(&event).map(|line| cut(&line, columns)) };
-        output.line(&line.map_err(|error| client.not_an_agent(format!("event {}: {error}", visible(&event.name))))?)?;
     }
 }
 

@@ -4,6 +4,9 @@ mod advice;
 mod alarms;
 mod fake;
 mod follow;
+mod limits;
+#[cfg(target_os = "linux")]
+mod output;
 mod owners;
 mod runner;
 mod shared;

@@ -9,6 +9,8 @@ use crate::commands::args::{ApiArgs, some_time};
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum SharedCommand {
     /// Print the value of a shared key.
+    ///
+    /// A pipe or a file gets the exact value, followed by one newline. A terminal gets unusual characters escaped.
     Get {
         /// The key to read.
         #[arg(value_name = "KEY")]

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
 use crate::commands::args::ApiArgs;
-use crate::commands::client::{Client, segment};
+use crate::commands::client::{Client, MAX_ANSWER_BYTES, segment};
 use crate::commands::error::CommandError;
 use crate::commands::feed::{Feed, Item};
 use crate::commands::output::Output;
@@ -34,6 +34,8 @@ struct Printed {
     values: BTreeMap<String, (String, u64)>,
     /// The keys of `values` that the present connection has not listed yet.
     unlisted: BTreeSet<String>,
+    /// The sum of [`size`] over `values`.
+    bytes: usize,
 }
 
 /// Prints events until a permanent error occurs. Waits for an agent that is still opening its map, but not for one that
@@ -59,6 +61,9 @@ pub(super) async fn watch(prefix: &str, api: &ApiArgs) -> Result<(), CommandErro
         for event in printed.news(event) {
             print(&event, &mut output, api.json)?;
         }
+        if printed.bytes > MAX_ANSWER_BYTES {
+            return Err(client.too_large(format!("{} MiB for all shared keys", MAX_ANSWER_BYTES >> 20)));
+        }
     }
 }
 
@@ -68,17 +73,15 @@ impl Printed {
         let mut news = Vec::new();
         let is_news = match &event {
             Event::Set { key, value, stamp, .. } => {
-                self.unlisted.remove(key);
-                let previous = self.values.insert(key.clone(), (value.clone(), *stamp));
+                let previous = self.remove(key);
+                self.bytes += size(key, value);
+                self.values.insert(key.clone(), (value.clone(), *stamp));
                 previous.as_ref() != self.values.get(key)
             }
-            Event::Deleted { key, .. } => {
-                self.unlisted.remove(key);
-                self.values.remove(key).is_some()
-            }
+            Event::Deleted { key, .. } => self.remove(key).is_some(),
             Event::Listed { at_ms } => {
                 for key in std::mem::take(&mut self.unlisted) {
-                    self.values.remove(&key);
+                    self.remove(&key);
                     news.push(Event::Deleted { key, at_ms: *at_ms });
                 }
                 true
@@ -89,6 +92,16 @@ impl Printed {
         news.extend(is_news.then_some(event));
         news
     }
+
+    fn remove(&mut self, key: &str) -> Option<(String, u64)> {
+        self.unlisted.remove(key);
+        self.values.remove(key).inspect(|(value, _)| self.bytes -= size(key, value))
+    }
+}
+
+/// Returns about how much memory an entry of [`Printed`] takes.
+fn size(key: &str, value: &str) -> usize {
+    128 + key.len() + value.len()
 }
 
 fn parse(name: &str, data: &str) -> serde_json::Result<Event> {
@@ -99,7 +112,7 @@ fn parse(name: &str, data: &str) -> serde_json::Result<Event> {
 
 fn print(event: &Event, output: &mut Output, as_json: bool) -> Result<(), CommandError> {
     if as_json {
-        return output.line(&serde_json::json!(event).to_string());
+        return output.document(&serde_json::json!(event).to_string());
     }
 
     let line = match event {
@@ -110,4 +123,24 @@ fn print(event: &Event, output: &mut Output, as_json: bool) -> Result<(), Comman
         Event::Listed { .. } | Event::Unknown => return Ok(()),
     };
     output.line(&cut(&line, output.columns().unwrap_or(usize::MAX)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_present_values_count_towards_the_limit() {
+        let set = |key: &str, value: &str| Event::Set { key: key.into(), value: value.into(), stamp: 1, at_ms: 0 };
+        let mut printed = Printed::default();
+        for event in [set("a", "long"), set("a", "1"), set("b", "2"), set("c", "3")] {
+            printed.news(event);
+        }
+        assert_eq!(printed.bytes, 3 * size("a", "1"));
+
+        printed.news(Event::Deleted { key: "b".into(), at_ms: 0 });
+        printed.unlisted.insert("c".into());
+        printed.news(Event::Listed { at_ms: 0 });
+        assert_eq!(printed.bytes, size("a", "1"));
+    }
 }

@@ -17,7 +17,7 @@ fn shell(agent: &Agent, script: &str) -> Ended {
     let programs = Path::new(env!("CARGO_BIN_EXE_tidings")).parent().unwrap();
     let mut shell = Command::new("bash");
     shell.env_clear().env("PATH", format!("{}:{}", programs.display(), std::env::var("PATH").unwrap()));
-    shell.env("TIDINGS_API", agent.api()).env("COLUMNS", "40");
+    shell.env("TIDINGS_API", agent.api());
     with_input(shell, script.as_bytes())
 }
 

@@ -14,7 +14,11 @@ pub(crate) enum Then {
     Close,
     /// Keep the connection open, and send nothing more.
     Hold,
+    /// Send letters until the client closes the connection, or up to [`MAX_FLOOD_MIB`].
+    Flood,
 }
+
+const MAX_FLOOD_MIB: usize = 300;
 
 pub(crate) struct Fake {
     address: SocketAddr,
@@ -35,6 +39,10 @@ impl Fake {
                 match then {
                     Then::Close => drop(stream),
                     Then::Hold => held.push(stream),
+                    Then::Flood => {
+                        let letters = vec![b'x'; 1 << 20];
+                        let _ = (0..MAX_FLOOD_MIB).try_for_each(|_| stream.write_all(&letters));
+                    }
                 }
                 if sender.send(request).is_err() {
                     return;

@@ -53,25 +53,6 @@ fn refused_port_is_reported_unless_detection_is_disabled() {
 }
 
 #[test]
-fn tables_fit_columns_without_a_terminal() {
-    let one = Agent::start("one", &["--set", &format!("long={}", "v".repeat(200))]);
-    let killed = Agent::joining("a-member-with-a-name-as-long-as-that-of-a-pod", &one, &[]);
-    one.waits_until_listed("a-member-with-a-name-as-long-as-that-of-a-pod", "live");
-    drop(killed);
-    shows(&one, &["a-member"], &["dead", "connection refused"]);
-    for (command, columns) in [("members", 80), ("members", 100), ("keys", 60)] {
-        let widest = |columns: &str| {
-            let mut program = crate::support::command(&[command, "--api", &one.api()], &[("COLUMNS", columns)]);
-            let output = program.output().expect("the program");
-            assert!(output.status.success(), "{output:?}");
-            let text = String::from_utf8_lossy(&output.stdout);
-            text.lines().map(|line| line.chars().count()).max()
-        };
-        assert!(widest(&columns.to_string()) <= Some(columns) && widest("wide") > Some(columns), "{command}");
-    }
-}
-
-#[test]
 fn stats_name_the_gossip_transport() {
     let cases: [(&[&str], &[&str]); 3] =
         [(&[], &["udp", "tcp"]), (&["--transport", "tcp"], &["tcp"]), (&["--dialect", "aiocluster"], &["tcp"])];

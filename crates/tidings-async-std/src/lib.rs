@@ -58,9 +58,6 @@ use async_std::net::{TcpListener, TcpStream};
 use async_std::task;
 use tidings_driver::{DatagramSocket, Runtime};
 
-#[expect(deprecated, reason = "re-exports a deprecated alias")]
-#[cfg_attr(not(api_listing), doc(hidden))]
-pub use tidings_driver::LiveNodes;
 #[cfg(feature = "json")]
 pub use tidings_driver::core::JsonError;
 pub use tidings_driver::core::{

@@ -2,7 +2,6 @@
 
 mod addresses;
 pub(crate) mod advertise;
-mod deprecated;
 mod hooks;
 #[cfg(feature = "key")]
 mod key;
@@ -64,8 +63,6 @@ pub struct Builder<R> {
     key_values: Vec<(String, String)>,
     changes: Vec<ChangeConfig>,
     timeouts: Timeouts,
-    /// The longest of the times given by former names of `packet_timeout`.
-    former_packet_timeout: Option<Duration>,
     resolve_interval: Duration,
     transport: Transport,
     max_datagram_bytes: usize,
@@ -113,7 +110,6 @@ impl<R: Runtime> Builder<R> {
             key_values: Vec::new(),
             changes: Vec::new(),
             timeouts: Timeouts { leave: DEFAULT_END_TIMEOUT, shutdown: DEFAULT_END_TIMEOUT },
-            former_packet_timeout: None,
             resolve_interval: DEFAULT_RESOLVE_INTERVAL,
             transport: Transport::default(),
             max_datagram_bytes: tidings_core::EndpointConfig::DEFAULT_DATAGRAM_BYTES,

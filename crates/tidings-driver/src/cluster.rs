@@ -444,13 +444,6 @@ impl<R> Cluster<R> {
         Watch::live_nodes(self.shared())
     }
 
-    /// Watches the set of live nodes.
-    #[deprecated(note = "renamed to `watch_live_nodes`")]
-    #[cfg_attr(not(api_listing), doc(hidden))]
-    pub fn live_nodes_watch(&self) -> Watch<Vec<NodeId>> {
-        self.watch_live_nodes()
-    }
-
     /// Watches the live members for which `is_wanted` returns `true`, with their key-values, in order of name.
     ///
     /// After every event, the watch takes a [`snapshot`](Cluster::snapshot) and calls `is_wanted` for all members, since it
@@ -498,7 +491,7 @@ impl<R> Cluster<R> {
         let farewell = shared.lifecycle.farewell.get().copied();
         let shutdown = self.shutdown().await;
         let timed_out = farewell.is_none_or(|farewell| farewell.missing > 0);
-        LeaveReport::new(farewell.map_or(0, |farewell| farewell.notified), timed_out, shutdown)
+        LeaveReport { notified: farewell.map_or(0, |farewell| farewell.notified), timed_out, shutdown }
     }
 
     /// Stops the node. It opens no new exchanges, finishes the open ones, and delivers the remaining events to the

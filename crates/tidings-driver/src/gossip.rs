@@ -24,9 +24,6 @@ use crate::runtime::Runtime;
 use crate::runtime::deadline::by;
 use crate::transport::port::Port;
 
-/// Differs from the module's path, because users' log filters name it.
-const LOG_TARGET: &str = "tidings_driver::node::task";
-
 /// The minimum sleep of the gossip loop. Timers are no more precise, and rounds are far apart.
 const MIN_SLEEP: Duration = Duration::from_millis(1);
 /// The maximum number of loop iterations for which overdue timers are held while the node reads pending input. A
@@ -59,7 +56,7 @@ pub(crate) fn run<R: Runtime>(
 }
 
 async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
-    info!(target: LOG_TARGET, listening = %shared.local_addr, "node started");
+    info!(listening = %shared.local_addr, "node started");
     zip(or(shared.lifecycle.stopping.wait(), gossip_loop::<R>(shared, port)), port.accepting()).await;
     shared.stop_sending();
 
@@ -68,7 +65,7 @@ async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     let finished = by::<R, _>(R::now() + time_for_exchanges(shared), or(over, gossip_loop::<R>(shared, port))).await;
     let exchanges_cancelled = shared.lifecycle.exchanges.count();
     if finished.is_none() {
-        debug!(target: LOG_TARGET, exchanges_cancelled, "exchanges did not finish in time");
+        debug!(exchanges_cancelled, "exchanges did not finish in time");
     }
     shared.lifecycle.cancelled.raise();
     // Each connection reports its close to the core, and the recording must contain that input.
@@ -84,12 +81,7 @@ async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     by::<R, _>(deadline, or(shared.lifecycle.background.ended(), shared.lifecycle.orphaned.wait())).await;
     let report = ShutdownReport { exchanges_cancelled, tasks_unfinished: shared.lifecycle.background.count() };
     let report = shared.lifecycle.report.get_or_init(|| report);
-    info!(
-        target: LOG_TARGET,
-        cut_off = report.exchanges_cancelled,
-        unfinished = report.tasks_unfinished,
-        "node stopped"
-    );
+    info!(cut_off = report.exchanges_cancelled, unfinished = report.tasks_unfinished, "node stopped");
 }
 
 /// Returns how long open exchanges may go on once the node stops. After a successful farewell, peers hold all its
@@ -182,8 +174,7 @@ fn log_limits(shared: &Shared, limits: &mut LimitWarnings) {
     warnings.retain(|warning| !shared.read(|node, _| limits.repeats(node, warning)));
     for warning in warnings {
         if let Output::Warning { reason, .. } = warning {
-            // Users' log filters name this target.
-            tracing::warn!(target: "tidings_driver::node::limits", "{reason}");
+            tracing::warn!("{reason}");
         }
     }
 }
@@ -209,14 +200,13 @@ pub(crate) async fn accept<R: Runtime>(shared: Arc<Shared>, mut listener: Box<dy
             Err(error) if concerns_one_connection(&error) && retries < MAX_IMMEDIATE_RETRIES => {
                 retries += 1;
                 shared.counters.accept_errors.increment();
-                debug!(target: LOG_TARGET, error = %error, "an incoming connection closed before it was accepted");
+                debug!(error = %error, "an incoming connection closed before it was accepted");
                 yield_now().await;
             }
             Err(error) => {
                 // The process is probably out of file descriptors, so an immediate retry would fail too.
                 shared.counters.accept_errors.increment();
                 error!(
-                    target: LOG_TARGET,
                     error = %error,
                     ?pause,
                     "cannot accept connections; trying again after a pause"

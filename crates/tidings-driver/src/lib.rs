@@ -70,10 +70,6 @@ pub use error::start::StartError;
 pub use error::tls::TlsError;
 pub use error::wait::WaitError;
 pub use events::death::Death;
-#[expect(deprecated, reason = "re-exports a deprecated alias")]
-// Hidden only in this crate's own pages. Otherwise the runtime crates' `api.txt` would lack their re-exports.
-#[cfg_attr(all(doc, not(api_listing)), doc(hidden))]
-pub use events::watch::LiveNodes;
 pub use events::watch::Watch;
 pub use group::{Group, MemberIter, MemberList};
 pub use map::{SharedChanges, SharedError, SharedMap};

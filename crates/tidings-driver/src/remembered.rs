@@ -29,9 +29,6 @@ use crate::runtime::blocking::blocking;
 use crate::runtime::deadline::within;
 use crate::text::shown_path;
 
-/// Differs from the module's path, because users' log filters name it.
-const LOG_TARGET: &str = "tidings_driver::seeds::remembered";
-
 /// The maximum number of addresses in the file.
 const MAX_REMEMBERED: usize = 128;
 /// How many of these may belong to members that are not live, and may be behind a partition.
@@ -76,7 +73,6 @@ impl StoredMembers {
         };
         let (addresses, dead, origin, hosts) = blocking::<R, _>(read).await.unwrap_or_else(|error| {
             warn!(
-                target: LOG_TARGET,
                 path = %shown_path(&path),
                 %error,
                 "cannot load remembered members; the node uses only its seeds"
@@ -111,7 +107,6 @@ impl StoredMembers {
         match blocking::<R, _>(write).await {
             Ok(new) => *self = new,
             Err(error) => warn!(
-                target: LOG_TARGET,
                 path = %shown_path(&self.path),
                 %error,
                 "cannot store members; the node continues"
@@ -174,10 +169,7 @@ impl Remembered {
         if !remembered.has_new_seeds() {
             remembered.missing = remembered.stored.addresses.clone();
         } else if remembered.stored.origin.as_ref().is_some_and(|origin| origin.has_left) {
-            info!(
-                target: LOG_TARGET,
-                "the node has left and now has other seeds, so it ignores its remembered members"
-            );
+            info!("the node has left and now has other seeds, so it ignores its remembered members");
             remembered.stored.addresses.clear();
         }
         remembered
@@ -363,7 +355,7 @@ impl Search {
             return;
         }
         if checks == 1 {
-            info!(target: LOG_TARGET, members = addresses.len(), "dialling remembered members that are not live");
+            info!(members = addresses.len(), "dialling remembered members that are not live");
         }
 
         for _ in 0..DIALS_PER_CHECK.min(addresses.len()) {

@@ -17,9 +17,6 @@ use crate::notices::Topic;
 use crate::runtime::Runtime;
 use crate::runtime::blocking::blocking;
 
-/// Differs from the module's path, because users' log filters name it.
-const LOG_TARGET: &str = "tidings_driver::encryption::tls::renewal";
-
 /// The files are polled, which also works through swapped links, and on file systems that report no changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How long changed files must stay the same before they are loaded. Half a chain or bundle is still valid PEM.
@@ -63,7 +60,7 @@ fn publish(shared: &Shared, tls: &Endpoint) {
     let text = trust.to_string();
     if let Err(error) = shared.with_node(|node, now| node.publish_authorities(now, &text)) {
         // Tight limits must not prevent a renewal. Without the key, peers only lack their check.
-        debug!(target: LOG_TARGET, error = %error, "the ids of the CAs are not published");
+        debug!(error = %error, "the ids of the CAs are not published");
     }
 }
 
@@ -98,7 +95,7 @@ async fn load_changes<R: Runtime>(shared: &Arc<Shared>) -> Result<(), String> {
         return Err("they keep changing".to_owned());
     }
     on_disk::<R, _>(shared, |shared| reload(shared, ReloadCause::Changed)).await?.map_err(|error| error.to_string())?;
-    info!(target: LOG_TARGET, "the TLS files have changed; new connections use them");
+    info!("the TLS files have changed; new connections use them");
     Ok(())
 }
 

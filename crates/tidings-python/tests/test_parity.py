@@ -13,7 +13,6 @@ from tidings import Cluster, Group, Liveness, Member, MemberList, NodeId, NodeSt
 
 REPOSITORY = Path(__file__).parents[3]
 
-FORMER = "a former name"
 PRESET = "the argument preset"
 PROTOCOL = "a part of the argument protocol"
 
@@ -24,7 +23,6 @@ HANDLE_LACKS = {
     "extension": "stores a Rust library's state under its type",
     "force_set_keys": "set_keys(force=True)",
     "is_encrypted": "encryption",
-    "live_nodes_watch": FORMER,
     "local_addr": "address",
     "node_state": "member(name).state",
     "now": "times are datetimes and timedeltas, so the node's own clock is of no use",
@@ -45,20 +43,16 @@ BUILDER_LACKS = {
     "dial_allowed": PROTOCOL,
     "exchange_timeout": PROTOCOL,
     "failure_detector": PROTOCOL,
-    "inbound_timeout": FORMER,
     "key_value": "key_values",
     "lan": PRESET,
     "liveness_predicate": "gossip would wait for the interpreter; changes() and watch_members() take a condition",
     "local": PRESET,
-    "on_death": FORMER,
     "packet_timeout": PROTOCOL,
-    "read_timeout": FORMER,
     "record": "recordings are for those who debug the protocol, and the wheel is built without them",
     "seed": "seeds",
     "strict_node_names": PROTOCOL,
     "wan": PRESET,
     "weak_handle": "a Python node runs until it is stopped, whoever refers to it",
-    "write_timeout": FORMER,
 }
 
 SNAPSHOT_LACKS = {

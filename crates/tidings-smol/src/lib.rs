@@ -53,9 +53,6 @@ use smol::net::{TcpListener, TcpStream};
 use smol::{Async, Timer};
 use tidings_driver::{DatagramSocket, Runtime};
 
-#[expect(deprecated, reason = "re-exports a deprecated alias")]
-#[cfg_attr(not(api_listing), doc(hidden))]
-pub use tidings_driver::LiveNodes;
 #[cfg(feature = "json")]
 pub use tidings_driver::core::JsonError;
 pub use tidings_driver::core::{

@@ -55,9 +55,6 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::runtime::Handle;
 
 pub use stream::Stream;
-#[expect(deprecated, reason = "re-exports a deprecated alias")]
-#[cfg_attr(not(api_listing), doc(hidden))]
-pub use tidings_driver::LiveNodes;
 #[cfg(feature = "json")]
 pub use tidings_driver::core::JsonError;
 pub use tidings_driver::core::{

@@ -3,7 +3,6 @@
 mod arguments;
 mod changes;
 mod conformance;
-mod former_names;
 mod groups;
 mod joining;
 mod mistakes;

@@ -236,10 +236,3 @@ impl<R: Runtime, const MILLIS: u64> Runtime for ThreeAddresses<R, MILLIS> {
         R::now()
     }
 }
-
-// Former names, kept for existing callers.
-#[doc(hidden)]
-pub use self::{
-    auto_and_network_forms_choose_the_advertised_address as the_advertised_address_is_chosen,
-    builder_identity_overrides_the_config_closure as the_identity_is_the_builders,
-};

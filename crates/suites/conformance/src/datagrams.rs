@@ -231,12 +231,3 @@ impl<R: Runtime> Runtime for Replayed<R> {
         R::random_seed()
     }
 }
-
-// Former names, kept for existing callers.
-#[doc(hidden)]
-pub use self::{
-    datagram_flood_is_rate_limited as a_flood_of_datagrams_is_held_back,
-    replayed_datagrams_change_nothing as datagrams_that_come_again_change_nothing,
-    taken_udp_port_is_tolerated_unless_udp_is_required as a_taken_udp_port_is_done_without,
-    tcp_and_udp_share_one_port as one_port_serves_both,
-};

@@ -213,7 +213,3 @@ async fn pair_with_patience<R: Runtime>() -> (Cluster<R>, Cluster<R>) {
     until::<R>("both nodes see each other", || sees(&first, &second) && sees(&second, &first)).await;
     (first, second)
 }
-
-// Former name, kept for existing callers.
-#[doc(hidden)]
-pub use self::unread_events_do_not_delay_leave as the_end_waits_for_no_subscriber_and_takes_nothing_from_it;

@@ -99,11 +99,3 @@ impl Drop for MembersFile {
         }
     }
 }
-
-// Former names, kept for existing callers.
-#[doc(hidden)]
-pub use self::{
-    damaged_members_file_does_not_prevent_startup as a_damaged_file_of_members_stops_nobody,
-    failed_join_reports_the_reason as joining_in_vain_says_why,
-    node_rejoins_through_remembered_members as a_node_finds_its_cluster_by_whom_it_remembers,
-};

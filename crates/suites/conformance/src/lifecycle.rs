@@ -181,10 +181,3 @@ pub async fn leaving_has_a_deadline<R: Runtime>() {
     assert!(R::now() - begin >= patience, "{:?}", R::now() - begin);
     assert!(!quiet.is_running());
 }
-
-// Former names, kept for existing callers.
-#[doc(hidden)]
-pub use self::{
-    dropped_nodes_port_can_be_rebound_immediately as a_dropped_node_is_followed_by_the_next_at_its_port,
-    farewell_over_tls_takes_effect_immediately as leaving_over_tls_counts_at_once,
-};

@@ -88,10 +88,3 @@ pub async fn unsendable_message_is_refused_with_a_reason<R: Runtime>() {
     assert_eq!(other.broadcast("hello"), Err(MessageError::OtherDialect));
     assert_eq!(started::<R>("alone").await.broadcast("hello"), Ok(()), "a broadcast succeeds without peers");
 }
-
-// Former names, kept for existing callers.
-#[doc(hidden)]
-pub use self::{
-    broadcast_and_query_reach_all_other_members as all_others_are_told_and_asked,
-    unsendable_message_is_refused_with_a_reason as what_cannot_be_sent_is_refused_with_a_reason,
-};

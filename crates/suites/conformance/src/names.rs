@@ -125,10 +125,3 @@ pub async fn strict_node_names_must_match_tls_names<R: Runtime>() {
     assert!(n1.node_state(&other.id()).is_none() && sees(&n1, &n2));
     assert_eq!(n1.stats().core.names_refused, 0, "the name belongs to no other node");
 }
-
-// Former names, kept for existing callers.
-#[doc(hidden)]
-pub use self::{
-    member_cannot_take_another_members_name as a_member_does_not_get_the_name_of_another,
-    strict_node_names_must_match_tls_names as names_must_be_tls_names_where_that_is_set,
-};

@@ -272,10 +272,3 @@ pub async fn change_of_encryption_reaches_the_core<R: Runtime>() {
     let mut steps = std::iter::from_fn(|| recording.next_step().expect("a step"));
     assert!(steps.any(|step| matches!(step.input, Input::SetHandshake { handshake: Handshake::Key })));
 }
-
-// Former names, kept for existing callers.
-#[doc(hidden)]
-pub use self::{
-    full_recording_is_rotated as a_full_recording_is_begun_anew,
-    recorded_run_replays_identically as a_recorded_run_comes_out_the_same,
-};

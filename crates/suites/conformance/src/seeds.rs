@@ -293,14 +293,3 @@ pub async fn an_srv_seed_proves_its_domain<R: Runtime>() {
     second.set_seeds(["dnssrv+_gossip._tcp.first.example"]).expect("a seed");
     until::<R>("both are alive", || sees(&first, &second) && sees(&second, &first)).await;
 }
-
-// Former names, kept for existing callers.
-#[doc(hidden)]
-pub use self::{
-    cluster_forms_from_one_shared_seed_name as a_name_of_all_nodes_makes_a_cluster,
-    dial_allowlist_applies_to_resolved_names as what_may_not_be_dialled_is_not_dialled_whatever_its_name,
-    dials_rotate_through_a_seed_names_addresses as each_address_of_a_name_has_its_turn,
-    resolved_addresses_survive_a_resolver_failure as a_name_outlives_its_resolver,
-    seed_name_resolving_only_to_self_is_kept as a_name_that_is_only_this_node_is_kept,
-    seed_port_defaults_to_the_nodes_own_port as a_seed_without_a_port_has_the_nodes_own,
-};

@@ -261,7 +261,3 @@ pub async fn bad_tls_settings_are_refused_with_a_reason<R: Runtime>() {
     let (plain, _other) = pair::<R>().await;
     assert!(matches!(plain.reload_tls(), Err(TlsError::NotConfigured)));
 }
-
-// Former name, kept for existing callers.
-#[doc(hidden)]
-pub use self::reloading_a_bad_tls_file_changes_nothing as a_bad_file_changes_nothing;

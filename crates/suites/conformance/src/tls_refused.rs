@@ -245,7 +245,3 @@ pub async fn refused_peer_receives_a_tls_alert<R: Runtime>() {
     // Both sides saw an alert, never just a closed connection.
     assert_eq!((victim.stats().driver.failed, distrusting.stats().driver.failed), (0, 0));
 }
-
-// Former name, kept for existing callers.
-#[doc(hidden)]
-pub use self::refused_peer_receives_a_tls_alert as who_is_refused_is_told;

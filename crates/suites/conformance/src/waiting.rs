@@ -85,10 +85,3 @@ pub async fn watches_follow_members_and_keys<R: Runtime>() {
     first.shutdown().await;
     assert_eq!((ports.changed().await, web.changed().await.is_none()), (None, true));
 }
-
-// Former names, kept for existing callers.
-#[doc(hidden)]
-pub use self::{
-    timed_out_wait_reports_the_observed_state as a_wait_in_vain_says_what_there_was,
-    wait_returns_once_its_condition_holds as a_wait_ends_when_it_is_so,
-};

@@ -85,11 +85,3 @@ pub async fn write_after_shutdown_is_refused<R: Runtime>() {
     assert_eq!(second.get("key").as_deref(), Some("last word"));
     drop(first);
 }
-
-// Former names, kept for existing callers.
-#[doc(hidden)]
-pub use self::{
-    conditional_write_fails_after_a_concurrent_change as a_key_that_was_written_meanwhile_is_left_alone,
-    printable_types_can_be_written_as_values as whatever_can_be_printed_is_a_value,
-    write_after_shutdown_is_refused as what_is_written_after_the_end_is_refused,
-};

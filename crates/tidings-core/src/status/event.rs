@@ -277,33 +277,6 @@ impl EventKind {
         }
     }
 
-    /// The variant's name, such as `node-joined`.
-    #[deprecated(note = "use `code`, the word that the agent uses too")]
-    #[cfg_attr(not(api_listing), doc(hidden))]
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
-        match self {
-            EventKind::NodeJoined { .. } => "node-joined",
-            EventKind::NodeLeft { .. } => "node-left",
-            EventKind::NodeDied { .. } => "node-died",
-            EventKind::NodeSuspected { .. } => "node-suspected",
-            EventKind::NodeRecovered { .. } => "node-recovered",
-            EventKind::Isolated { .. } => "isolated",
-            EventKind::Reconnected { .. } => "reconnected",
-            EventKind::NodeForgotten { .. } => "node-forgotten",
-            EventKind::NodeRestarted { .. } => "node-restarted",
-            EventKind::NodeMoved { .. } => "node-moved",
-            EventKind::NameRefused { .. } => "name-refused",
-            EventKind::NodeConflict { .. } => "node-conflict",
-            EventKind::OtherCluster { .. } => "other-cluster",
-            EventKind::KeyChanged { .. } => "key-changed",
-            EventKind::VersionRefused { .. } => "version-refused",
-            EventKind::DigestTruncated { .. } => "digest-truncated",
-            EventKind::DialectChanged { .. } => "dialect-changed",
-            EventKind::LeaveFinished { .. } => "leave-finished",
-        }
-    }
-
     /// The node that the event is about, for example a key's owner or the new run of a restarted node. `None` if the
     /// event concerns only this node, or a sender that did not identify itself.
     #[must_use]

@@ -53,13 +53,6 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
-    /// Calls `hook` when a node dies.
-    #[deprecated(note = "use `on_died`, whose argument holds the cause, and the id as its field `node`")]
-    #[cfg_attr(not(api_listing), doc(hidden))]
-    pub fn on_death(self, mut hook: impl FnMut(&NodeId) + Send + 'static) -> Self {
-        self.on_died(move |death| hook(&death.node))
-    }
-
     /// Calls `hook` when a key that begins with `prefix` changes on any node, including this one. The arguments are
     /// the node, the key, the old value and the new value. `None` means that the key does not exist or is deleted.
     /// See [`on_join`](Builder::on_join).

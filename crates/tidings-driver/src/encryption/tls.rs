@@ -123,13 +123,6 @@ impl Tls {
         self.server_auth_only = true;
         self
     }
-
-    /// Requires a certificate only from the side that is dialled.
-    #[deprecated(note = "renamed to `server_auth_only`")]
-    #[cfg_attr(not(api_listing), doc(hidden))]
-    pub fn server_only(self) -> Tls {
-        self.server_auth_only()
-    }
 }
 
 /// Omits the private key.

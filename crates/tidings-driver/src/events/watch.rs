@@ -43,11 +43,6 @@ type Update<T> = Box<dyn Fn(&Shared, Option<&T>, &Waker) -> Option<T> + Send + S
 
 type Values = BTreeMap<NodeId, Arc<str>>;
 
-/// The return type of [`Cluster::watch_live_nodes`](crate::Cluster::watch_live_nodes).
-// Only its re-exports are hidden. Hiding it here would drop it from the runtime crates' `api.txt`.
-#[deprecated(note = "write `Watch<Vec<NodeId>>`")]
-pub type LiveNodes = Watch<Vec<NodeId>>;
-
 impl<T> Watch<T> {
     /// Creates a watch of the value that `look` computes. `look` runs while the node is unlocked, because it may call
     /// user code that uses a handle.

@@ -15,9 +15,6 @@ use crate::node::Shared;
 use crate::runtime::Runtime;
 use crate::transport::port::Port;
 
-/// Differs from the module's path, because users' log filters name it.
-const LOG_TARGET: &str = "tidings_driver::transport::datagrams";
-
 /// The size of the receive buffer, which fits any UDP datagram, whatever size the peers have configured.
 const RECEIVE_BUFFER_BYTES: usize = 1 << 16;
 /// The maximum number of datagrams received per [`SLICE`]. Further ones wait in the system's buffer or are lost.
@@ -71,7 +68,7 @@ impl<'a> Carrier<'a> {
             }
             Err(error) => {
                 counters.datagrams_unsent.increment();
-                debug!(target: LOG_TARGET, to = %to, %error, "datagram not sent");
+                debug!(to = %to, %error, "datagram not sent");
             }
         }
     }
@@ -122,7 +119,7 @@ impl<'a> Carrier<'a> {
                 Ok(received) => return received,
                 Err(error) if concerns_one_datagram(&error, cfg!(windows)) => {}
                 Err(error) => {
-                    warn!(target: LOG_TARGET, error = %error, "cannot receive datagrams; trying again after a pause");
+                    warn!(error = %error, "cannot receive datagrams; trying again after a pause");
                     self.slice_ends = R::now() + ERROR_PAUSE;
                     self.received = MAX_DATAGRAMS_PER_SLICE;
                 }
@@ -141,7 +138,7 @@ impl<'a> Carrier<'a> {
         let from = SocketAddr::new(from.ip().to_canonical(), from.port());
         if let Some(reason) = shared.with_node(|node, now| node.handle_datagram(now, from, payload)) {
             shared.counters.packets_rejected.increment();
-            debug!(target: LOG_TARGET, from = %from, %reason, "packet rejected");
+            debug!(from = %from, %reason, "packet rejected");
         }
     }
 }

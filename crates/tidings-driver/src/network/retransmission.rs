@@ -16,7 +16,6 @@ pub(crate) fn limit_retransmission<R: Runtime>(stream: &R::Stream, limit: Durati
         && let Err(error) = socket2::SockRef::from(&socket).set_tcp_user_timeout(Some(limit))
     {
         tracing::debug!(
-            target: "tidings_driver::transport::retransmission",
             error = %error,
             "cannot set TCP_USER_TIMEOUT"
         );

@@ -11,9 +11,6 @@ use tracing::debug;
 use crate::runtime::Runtime;
 use crate::runtime::deadline::within;
 
-/// Differs from the module's path, because users' log filters name it.
-const LOG_TARGET: &str = "tidings_driver::transport::source";
-
 /// The maximum wait for a dial from the listening address, before a second dial from the system's default source starts
 /// in parallel.
 const MAX_FALLBACK_DELAY: Duration = Duration::from_millis(250);
@@ -60,7 +57,6 @@ async fn connect_from<R: Runtime>(source: SocketAddr, to: SocketAddr, patience: 
     let unbound = async {
         let stream = R::connect(to).await?;
         debug!(
-            target: LOG_TARGET,
             to = %to,
             "not reached from {}; dialled from the address that the system chose", source.ip()
         );

@@ -6,9 +6,6 @@ use tracing::{info, warn};
 
 use super::alarm::Alarm;
 
-/// Users' log filters name it.
-const LOG_TARGET: &str = "tidings_driver::node::task";
-
 /// A node says that it is throttled once that has lasted this long. Shorter spells are part of recovering from any fault.
 pub const LASTING_THROTTLE: Duration = Duration::from_secs(60);
 
@@ -23,18 +20,16 @@ impl CongestionLog {
     pub(crate) fn note(&mut self, now: Instant, throttled_for: Option<Duration>, is_congested: bool) {
         match self.throttled.change(now, throttled_for >= Some(LASTING_THROTTLE)) {
             Some(true) => info!(
-                target: LOG_TARGET,
                 "this node has been throttled for a minute: it gossips less to spare a link, so writes may spread slowly"
             ),
-            Some(false) => info!(target: LOG_TARGET, "this node is no longer throttled"),
+            Some(false) => info!("this node is no longer throttled"),
             None => {}
         }
         match self.congested.change(now, is_congested) {
             Some(true) => warn!(
-                target: LOG_TARGET,
                 "this node is congested: a link to other members seems full, so it gossips less, and learns of deaths later"
             ),
-            Some(false) => info!(target: LOG_TARGET, "this node is no longer congested"),
+            Some(false) => info!("this node is no longer congested"),
             None => {}
         }
     }

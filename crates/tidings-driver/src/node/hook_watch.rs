@@ -5,9 +5,6 @@ use std::time::{Duration, Instant};
 
 use tracing::warn;
 
-/// Differs from the module's path, because users' log filters name it.
-const LOG_TARGET: &str = "tidings_driver::events::stuck";
-
 const MAX_CALL_TIME: Duration = Duration::from_secs(5);
 /// The minimum time between the warnings about two calls.
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
@@ -49,7 +46,6 @@ impl HookWatch {
         drop(state);
 
         warn!(
-            target: LOG_TARGET,
             "an {kind} hook has not returned for {MAX_CALL_TIME:?}, and all other hooks wait for it; move slow work to \
              a task that reads subscribe()"
         );

@@ -11,9 +11,6 @@ use crate::node::seeds::DialResult;
 use crate::node::{Core, Dial, Shared};
 use crate::stats::history::{Direction, ExchangeOutcome, RecentExchange};
 
-/// Differs from the module's path, because users' log filters name it.
-const LOG_TARGET: &str = "tidings_driver::node";
-
 /// The outputs of the core that are logged and counted after the lock is released.
 #[derive(Default)]
 pub(super) struct DeferredLog {
@@ -114,27 +111,27 @@ impl Shared {
         for event in &to_log.events {
             let kind = &event.kind;
             match kind {
-                EventKind::KeyChanged { .. } => debug!(target: LOG_TARGET, parent: &self.span, "{kind:#}"),
+                EventKind::KeyChanged { .. } => debug!(parent: &self.span, "{kind:#}"),
                 // A separate call site, so that a log that rate-limits each call site does not drop deaths because of
                 // other warnings.
-                EventKind::NodeDied { .. } => warn!(target: LOG_TARGET, parent: &self.span, "{kind:#}"),
+                EventKind::NodeDied { .. } => warn!(parent: &self.span, "{kind:#}"),
                 EventKind::NodeConflict { .. }
                 | EventKind::NameRefused { .. }
                 | EventKind::OtherCluster { .. }
                 | EventKind::Isolated { .. }
                 | EventKind::VersionRefused { .. }
-                | EventKind::DigestTruncated { .. } => warn!(target: LOG_TARGET, parent: &self.span, "{kind:#}"),
+                | EventKind::DigestTruncated { .. } => warn!(parent: &self.span, "{kind:#}"),
                 // The core forgets a member's former process after each restart. The join is logged already, so this
                 // line would only be noise.
                 EventKind::NodeForgotten { node } if self.read(|own, now| own.member(now, node.name()).is_some()) => {
-                    debug!(target: LOG_TARGET, parent: &self.span, "{kind:#}");
+                    debug!(parent: &self.span, "{kind:#}");
                 }
                 EventKind::LeaveFinished { notified, missing } => {
-                    info!(target: LOG_TARGET, parent: &self.span, "{kind}");
+                    info!(parent: &self.span, "{kind}");
                     self.lifecycle.farewell.get_or_init(|| Farewell { notified: *notified, missing: *missing });
                     self.lifecycle.left.raise();
                 }
-                _ => info!(target: LOG_TARGET, parent: &self.span, "{kind:#}"),
+                _ => info!(parent: &self.span, "{kind:#}"),
             }
         }
     }

@@ -22,19 +22,4 @@ pub struct LeaveReport {
     pub timed_out: bool,
     /// The result of the shutdown that followed.
     pub shutdown: ShutdownReport,
-    /// The same as `notified`.
-    #[deprecated(note = "renamed to `notified`")]
-    #[cfg_attr(not(api_listing), doc(hidden))]
-    pub told: usize,
-    /// The same as `timed_out`.
-    #[deprecated(note = "renamed to `timed_out`")]
-    #[cfg_attr(not(api_listing), doc(hidden))]
-    pub gave_up: bool,
-}
-
-#[expect(deprecated, reason = "the deprecated fields are still filled in")]
-impl LeaveReport {
-    pub(crate) fn new(notified: usize, timed_out: bool, shutdown: ShutdownReport) -> LeaveReport {
-        LeaveReport { notified, timed_out, shutdown, told: notified, gave_up: timed_out }
-    }
 }

@@ -38,6 +38,6 @@ pub(crate) fn limit_sent_segments<R: Runtime>(_: &R::Stream) {}
 fn set_segment_size(socket: &impl std::os::fd::AsFd) {
     // macOS also refuses if the segments are smaller already.
     if let Err(error) = socket2::SockRef::from(socket).set_tcp_mss(tidings_core::EndpointConfig::MAX_SEGMENT_BYTES) {
-        tracing::debug!(target: "tidings_driver::transport::segments", error = %error, "cannot set TCP_MAXSEG");
+        tracing::debug!(error = %error, "cannot set TCP_MAXSEG");
     }
 }

@@ -18,9 +18,6 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tracing::debug;
 
-/// Differs from the module's path, because users' log filters name it.
-const LOG_TARGET: &str = "tidings_driver::names::srv";
-
 /// The maximum number of targets that are resolved. A node needs only one that answers.
 const MAX_TARGETS: usize = 32;
 /// Once one address is known, the maximum wait for each further answer.
@@ -71,7 +68,7 @@ async fn addresses(config: &ResolverConfig, options: &ResolverOpts, name: &str) 
         match resolved? {
             Ok(addresses) => found.extend(addresses),
             Err(reason) => {
-                debug!(target: LOG_TARGET, "{reason}");
+                debug!("{reason}");
                 failure = io::Error::new(io::ErrorKind::NotFound, reason);
             }
         }

@@ -92,17 +92,21 @@ fn events_round_trip_and_serialize_under_their_names() {
         EventKind::DigestTruncated { left_out: 1, max_payload_size: 512 },
         EventKind::LeaveFinished { notified: 1, missing: 0 },
     ];
+    let mut names = Vec::new();
     for (sequence, kind) in (1..).zip(kinds) {
         let is_about_a_node = to_value(&kind).unwrap().to_string().contains("generation_id");
         assert_eq!(kind.node(), is_about_a_node.then_some(&node), "{kind}");
         let event = Event { sequence, kind };
         let text = to_value(&event).unwrap();
-        let names: Vec<&String> = text["kind"].as_object().unwrap().keys().collect();
-        #[expect(deprecated, reason = "the name of the variant, as it is serialised")]
-        let name = event.kind.name();
-        assert_eq!(names, [name]);
+        names.extend(text["kind"].as_object().unwrap().keys().cloned());
         assert_eq!(from_value::<Event>(text).unwrap(), event);
     }
+    assert_eq!(
+        names.join(" "),
+        "node-joined node-left node-died node-suspected node-recovered isolated reconnected node-forgotten \
+         node-restarted node-moved name-refused node-conflict other-cluster key-changed version-refused \
+         digest-truncated leave-finished"
+    );
 }
 
 /// What a recording holds is as compact as if nobody ever read it.

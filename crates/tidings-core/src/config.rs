@@ -18,18 +18,16 @@ use crate::config::limits::{Limits, MAX_PAYLOAD_SIZE};
 /// The protocol settings of one [`Node`](crate::Node). [`Config::new`] sets aiocluster's defaults, except for the
 /// failure detector.
 ///
-/// Use struct update syntax, as below, so that your code still compiles when later versions add settings.
+/// Later versions may add settings, so start from [`Config::new`] and assign the fields:
 ///
 /// ```
-/// use tidings_core::{Address, Config, DetectionConfig, FailureDetectorConfig, Limits, NodeId};
+/// use tidings_core::{Address, Config, DetectionConfig, NodeId};
 ///
-/// let config = Config {
-///     cluster_id: "shop".into(),
-///     failure_detector: FailureDetectorConfig { phi_threshold: 8.0, ..Default::default() },
-///     detection: DetectionConfig { threshold: 10.0, ..DetectionConfig::wan() },
-///     limits: Limits { max_nodes: 500, ..Default::default() },
-///     ..Config::new(NodeId::new("one", 1, Address::new("10.0.0.1", 7001)))
-/// };
+/// let mut config = Config::new(NodeId::new("one", 1, Address::new("10.0.0.1", 7001)));
+/// config.cluster_id = "shop".into();
+/// config.detection = DetectionConfig::wan();
+/// config.detection.threshold = 10.0;
+/// config.limits.max_nodes = 500;
 /// assert_eq!(config.gossip_count, 3);
 /// ```
 ///
@@ -40,6 +38,7 @@ use crate::config::limits::{Limits, MAX_PAYLOAD_SIZE};
     derive(serde::Serialize, serde::Deserialize),
     serde(default = "Config::nameless", deny_unknown_fields)
 )]
+#[non_exhaustive]
 pub struct Config {
     /// This node's identity. Its `generation_id` must be higher at every start of the node.
     pub node_id: NodeId,
@@ -102,6 +101,7 @@ pub enum Dialect {
 /// The failure detector of [`Dialect::Tidings`]. Use the same settings on all nodes of a cluster.
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default, deny_unknown_fields))]
+#[non_exhaustive]
 pub struct DetectionConfig {
     /// How long a node must be silent before it is declared dead, 1 s to 1 h. Default: 4 s. A process that pauses for
     /// less time is not declared dead.
@@ -176,6 +176,7 @@ impl DetectionConfig {
 /// [`Transmit`](crate::Transmit) and [`Abort`](crate::Abort) contain the actual time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default, deny_unknown_fields))]
+#[non_exhaustive]
 pub struct ExchangeTimeouts {
     /// From a [`Transmit`](crate::Transmit) to [`Node::handle_connected`](crate::Node::handle_connected): resolving
     /// the host, connecting, and the TLS handshake. Default: 3 s.
@@ -216,6 +217,7 @@ impl ExchangeTimeouts {
 /// cluster.
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default, deny_unknown_fields))]
+#[non_exhaustive]
 pub struct FailureDetectorConfig {
     /// A node is dead when phi exceeds this value: above 0, up to 1,000. Phi is the time since the last heartbeat,
     /// divided by the mean interval. Default: 6.0.

@@ -116,13 +116,13 @@ mod members;
 mod messages;
 mod node;
 mod pacer;
-pub mod reconcile;
+mod reconcile;
 #[cfg(feature = "record")]
 pub mod record;
 mod shared_map;
 mod state;
 mod status;
-pub mod suspicion;
+mod suspicion;
 #[cfg(test)]
 mod testing;
 mod transport;
@@ -133,12 +133,12 @@ pub use basics::id::{Address, DialRule, HostNameError, NodeId, ParseAddressError
 pub use basics::identity::{CertificateNames, PeerIdentity};
 pub use basics::time::Instant;
 pub use basics::work::Work;
-pub use config::limits::{DecodeLimits, Limits, MAX_BROADCAST_BYTES, MAX_VERSION};
+pub use config::limits::{DecodeLimits, Limits, MAX_BROADCAST_BYTES};
 pub use config::settings::{Settings, SettingsRange};
 pub use config::{Config, DetectionConfig, Dialect, ExchangeTimeouts, FailureDetectorConfig};
 pub use endpoint::test_network::TestNetwork;
 pub use endpoint::{Channels, ConnectionId, Endpoint, EndpointConfig, Output, Warning};
-pub use exchange::{Abort, Deadline, ExchangeId, Next, Outcome, Rejected, Reply, Transmit, Via, caller_network};
+pub use exchange::{Abort, Deadline, ExchangeId, Next, Outcome, Rejected, Reply, Transmit, Via};
 pub use knowledge::EventRoom;
 pub use knowledge::confirmation::MAX_COPIES;
 pub use members::conflict::Conflict;
@@ -150,11 +150,9 @@ pub use shared_map::{CopiesId, MapError, MapParticipant, SharedChange, SharedEnt
 #[cfg(feature = "json")]
 pub use state::JsonError;
 pub use state::{
-    AGENT_KEY, AUTHORITIES_KEY, Batch, ENTRY_OVERHEAD, KeyValueUpdate, Lifetime, Limit, MAX_AGENT_REPORT_BYTES,
-    NodeState, RESERVED_PREFIX, SetError, ValueStatus, VersionedValue,
+    Batch, ENTRY_OVERHEAD, Lifetime, Limit, NodeState, RESERVED_PREFIX, SetError, ValueStatus, VersionedValue,
 };
 pub use status::event::{Event, EventKind};
-pub use status::placement::owners_among;
 pub use status::snapshot::{Contact, DialFailure, Liveness, Member, Snapshot};
 pub use status::stats::{PacketCounts, RejectedCounts, Stats};
 pub use suspicion::evidence::Evidence;
@@ -162,21 +160,27 @@ pub use transport::datagrams::{Carried, Datagram, Recipient};
 #[cfg(feature = "key")]
 pub use transport::keys::{Keys, KeysError, RotationError};
 pub use transport::link::{Keeping, Link, LinkError, LinkPhase};
-pub use wire::claim::DialectClaim;
 
 /// What the other crates of tidings, the tests and the fuzzer need beyond the public API. Any release may change it.
 #[doc(hidden)]
 pub mod internal {
     pub use crate::basics::{compact, pasted};
+    pub use crate::config::limits::MAX_VERSION;
     pub use crate::endpoint::limits::LimitWarnings;
     pub use crate::endpoint::test_network::{Flight, Input};
+    pub use crate::exchange::caller_network;
     pub use crate::node::seeds::founding::{outvoting_seeds, seeks_cluster};
     pub use crate::node::seeds::own_seeds::is_alone_at;
-    pub use crate::state::{ABSENT_KEY, FORGOTTEN_KEY, protect_key};
-    pub use crate::status::placement::Candidates;
+    pub use crate::reconcile::{Delta, NodeDelta};
+    pub use crate::state::{
+        ABSENT_KEY, AGENT_KEY, AUTHORITIES_KEY, FORGOTTEN_KEY, KeyValueUpdate, MAX_AGENT_REPORT_BYTES, protect_key,
+    };
+    pub use crate::status::placement::{Candidates, owners_among};
+    pub use crate::suspicion::{Detector, HeartbeatWindow};
     pub use crate::transport::datagrams::DATAGRAM_INTERVAL;
     pub use crate::transport::datagrams::unheard::INITIAL_TCP_ONLY_TIME;
     pub use crate::transport::lease::{Credentials, LINGER, Lease};
+    pub use crate::wire::claim::DialectClaim;
 
     /// The parts from which a driver runs the shared map.
     pub mod shared_map {

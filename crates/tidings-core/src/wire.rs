@@ -1,7 +1,7 @@
-//! The wire format: decodes and encodes packets.
+//! The wire format, whose decoders are public so that you can fuzz them.
 //!
-//! [`aiocluster`] and [`tidings`] contain the messages of the two dialects with their encodings. [`frame`] separates
-//! packets on a stream.
+//! [`aiocluster`] and [`tidings`] decode the packets of the two dialects. [`frame`] separates packets on a stream. The
+//! contents of packets and their encoders are hidden, and any release may change them.
 
 pub mod aiocluster;
 pub(crate) mod claim;

@@ -5,11 +5,11 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::reconcile::{Delta, NodeDelta};
+use tidings_core::internal::{Delta, DialectClaim, KeyValueUpdate, MAX_VERSION, NodeDelta};
 use tidings_core::wire::aiocluster::{Digest, Message, NodeDigest, Packet, decode, encode};
 use tidings_core::{
-    Address, Config, DecodeLimits, Dialect, DialectClaim, EventKind, Instant, KeyValueUpdate, MAX_VERSION, Node,
-    NodeId, Outcome, PeerIdentity, Run, Settings, ValueStatus, Via,
+    Address, Config, DecodeLimits, Dialect, EventKind, Instant, Node, NodeId, Outcome, PeerIdentity, Run, Settings,
+    ValueStatus, Via,
 };
 
 fn id(name: &str) -> NodeId {

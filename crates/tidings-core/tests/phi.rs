@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidings_core::suspicion::{Detector, HeartbeatWindow};
+use tidings_core::internal::{Detector, HeartbeatWindow};
 use tidings_core::{Address, Config, Instant, NodeId};
 
 fn config() -> Config {

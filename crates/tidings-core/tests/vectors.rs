@@ -6,9 +6,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value, json};
-use tidings_core::reconcile::{Delta, NodeDelta};
+use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
 use tidings_core::wire::aiocluster::{Decoded, Digest, Message, NodeDigest, Packet, decode, encode};
-use tidings_core::{DecodeLimits, KeyValueUpdate, NodeId, ValueStatus};
+use tidings_core::{DecodeLimits, NodeId, ValueStatus};
 
 #[test]
 fn decoder_matches_python_on_every_test_vector() {

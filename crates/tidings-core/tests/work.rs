@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use tidings_core::reconcile::Delta;
+use tidings_core::internal::Delta;
 use tidings_core::wire::aiocluster::{Digest, Message, NodeDigest, Packet, encode};
 use tidings_core::{
     Address, Config, Dialect, Instant, Next, Node, NodeId, Outcome, PeerIdentity, Reply, Run, Settings, Transmit, Via,

@@ -114,6 +114,7 @@ impl<R> Cluster<R> {
     /// The node keeps the value until its last handle is dropped. So the value must not own a `Cluster`, or the node
     /// would run for ever.
     #[must_use]
+    #[doc(hidden)]
     pub fn extension<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
         self.handle.extensions.get_or_default()
     }
@@ -219,6 +220,7 @@ impl<R> Cluster<R> {
 
     /// Returns whether this node sends short exchanges over UDP. It still uses TCP for members that UDP does not reach.
     #[must_use]
+    #[doc(hidden)]
     pub fn uses_datagrams(&self) -> bool {
         self.shared().read(|node, _| node.uses_datagrams())
     }
@@ -305,12 +307,6 @@ impl<R> Cluster<R> {
     #[must_use]
     pub fn kept_out(&self) -> Vec<KeptOut> {
         self.shared().read(|node, now| node.kept_out(now))
-    }
-
-    /// Returns whether the connections that this node opens are encrypted, with TLS or with the encryption key.
-    #[must_use]
-    pub fn is_encrypted(&self) -> bool {
-        self.encryption() != Encryption::None
     }
 
     /// Returns the kind of encryption on the connections that this node opens.

@@ -12,7 +12,6 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::internal::shared_map;
 use tidings_core::{Message, SharedEntry, SharedStats};
 
 use crate::node::Shared;
@@ -52,12 +51,6 @@ pub struct SharedMap {
 }
 
 impl SharedMap {
-    /// The own key by which a member says that it participates.
-    pub const MARKER_KEY: &str = shared_map::MARKER_KEY;
-
-    /// The prefix of the own keys in which a participant publishes each write for a minute.
-    pub const WRITE_PREFIX: &str = shared_map::WRITE_PREFIX;
-
     pub(crate) fn new(node: &Arc<Shared>, participation: Arc<Participation>) -> SharedMap {
         SharedMap { node: Arc::clone(node), participation }
     }
@@ -65,12 +58,6 @@ impl SharedMap {
     /// Takes the application's next message from the inbox, which the map's own messages share.
     pub(crate) fn receive(&self) -> Option<Message> {
         self.participation.receive(&self.node)
-    }
-
-    /// Returns whether a member's key is one that the map uses. Do not write such keys yourself.
-    #[must_use]
-    pub fn is_internal_key(key: &str) -> bool {
-        shared_map::is_map_key(key)
     }
 
     /// Returns whether this node has fetched the map. Until then, reads may miss keys, and writes fail.

@@ -67,7 +67,7 @@ No feature is on by default.
 
 | task | methods |
 |---|---|
-| write this node's keys | [`set_with`](#method.set_with), [`write`](#method.write), [`compare_and_set`](#method.compare_and_set), [`delete_after_ttl`](#method.delete_after_ttl), [`check_set`](#method.check_set), [`republish`](#method.republish) |
+| write this node's keys | [`set_with`](#method.set_with), [`write`](#method.write), [`compare_and_set`](#method.compare_and_set), [`delete_after_ttl`](#method.delete_after_ttl), [`republish`](#method.republish) |
 | read them | [`get`](#method.get), [`get_versioned`](#method.get_versioned), [`version`](#method.version) |
 | store your own types (feature `json`) | [`set_json`](#method.set_json), [`get_json`](#method.get_json) |
 | share keys that any member may write | [`shared_map`](#method.shared_map) |
@@ -82,10 +82,9 @@ No feature is on by default.
 | manage addresses and members | [`join`](#method.join), [`set_seeds`](#method.set_seeds), [`set_advertise_addr`](#method.set_advertise_addr), [`forget`](#method.forget) |
 | rotate the encryption key (feature `key`) | [`reload_key`](#method.reload_key), [`set_keys`](#method.set_keys), [`force_reload_key`](#method.force_reload_key), [`force_set_keys`](#method.force_set_keys) |
 | renew certificates (feature `tls`) | [`reload_tls`](#method.reload_tls), [`force_reload_tls`](#method.force_reload_tls) |
-| check security | [`encryption`](#method.encryption), [`is_encrypted`](#method.is_encrypted), [`is_open`](#method.is_open), [`certificate_expiry`](#method.certificate_expiry) |
-| describe this node | [`name`](#method.name), [`id`](#method.id), [`run`](#method.run), [`local_addr`](#method.local_addr), [`config`](#method.config), [`dialect`](#method.dialect), [`uses_datagrams`](#method.uses_datagrams), [`now`](#method.now), [`is_running`](#method.is_running) |
+| check security | [`encryption`](#method.encryption), [`is_open`](#method.is_open), [`certificate_expiry`](#method.certificate_expiry) |
+| describe this node | [`name`](#method.name), [`id`](#method.id), [`run`](#method.run), [`local_addr`](#method.local_addr), [`config`](#method.config), [`dialect`](#method.dialect), [`now`](#method.now), [`is_running`](#method.is_running) |
 | diagnose a problem | [`stats`](#method.stats), [`seeds`](#method.seeds), [`recent_exchanges`](#method.recent_exchanges), [`reachable_ratio`](#method.reachable_ratio), [`conflicts`](#method.conflicts), [`held_members`](#method.held_members), [`busy_for`](#method.busy_for), [`throttled_for`](#method.throttled_for), [`congested_for`](#method.congested_for), [`phi`](#method.phi) |
-| attach your own state to the node | [`extension`](#method.extension) |
 | store a handle without the runtime's type | [`to_any`](#method.to_any) |
 | stop without telling anyone | [`shutdown`](#method.shutdown) |
 "

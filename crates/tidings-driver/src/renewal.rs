@@ -5,7 +5,8 @@
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use tidings_core::{AUTHORITIES_KEY, Node};
+use tidings_core::Node;
+use tidings_core::internal::AUTHORITIES_KEY;
 use tracing::{debug, info};
 
 use crate::encryption::tls::trust::Trust;

@@ -6,11 +6,10 @@ use std::time::UNIX_EPOCH;
 use tidings_conformance::certificates::{Authority, Files};
 use tidings_conformance::key::{KeyFile, NEW, OLD};
 use tidings_driver::ExchangeOutcome;
-use tidings_sim::LinkConfig;
 use tidings_sim::runtime::{Builder, Cluster, Sim};
 
 use super::pods::Pods;
-use super::{MINUTE, SECOND};
+use super::{MINUTE, SECOND, with_bandwidth};
 
 /// 5 MB, which take 100 s at `BANDWIDTH`.
 const VALUES: usize = 500;
@@ -70,7 +69,7 @@ fn begin_transfer(sim: &mut Sim, secrets: &[Rc<Secrets>; 3]) -> [Cluster; 3] {
                 owner.set(format!("value-{number}"), "v".repeat(VALUE_BYTES)).expect("a value that fits a packet");
             }
             sim.run_until(MINUTE, || values_at(&pods.node("other")) == VALUES);
-            sim.set_links(LinkConfig { bandwidth: BANDWIDTH, ..LinkConfig::default() });
+            sim.set_links(with_bandwidth(BANDWIDTH));
         }
         pods.start(sim, name, move |builder| secrets.configure(name, builder.seed("owner:7000")));
         sim.run_until(MINUTE, || pods.has_started(name));

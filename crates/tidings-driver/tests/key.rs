@@ -7,8 +7,8 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tidings_conformance::key::{KeyFile, NEW, OLD, STEPS};
 use tidings_core::{Batch, Lifetime, SetError};
-use tidings_driver::WriteError;
 use tidings_driver::internal::notices;
+use tidings_driver::{Encryption, WriteError};
 use tidings_sim::runtime::{Cluster, Sim};
 
 use super::pods::Pods;
@@ -73,7 +73,10 @@ fn key_rotation_succeeds_during_writes_and_packet_loss() {
         assert_eq!(written.iter().find(|key| !agree_on(&nodes, key)), None, "seed {seed}");
         for node in &nodes {
             let stats = node.stats();
-            assert!(node.is_encrypted() && stats.core.datagrams_unanswered > 0, "seed {seed}: {stats:?}");
+            assert!(
+                node.encryption() == Encryption::Key && stats.core.datagrams_unanswered > 0,
+                "seed {seed}: {stats:?}"
+            );
             assert_eq!((node.live_nodes().len(), stats.events.died), (nodes.len(), 0), "seed {seed}");
         }
     }

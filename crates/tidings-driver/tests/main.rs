@@ -20,5 +20,14 @@ mod synced;
 
 use std::time::Duration;
 
+use tidings_sim::LinkConfig;
+
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
+
+/// Returns links that differ from the default in their bytes per second.
+fn with_bandwidth(bandwidth: u64) -> LinkConfig {
+    let mut links = LinkConfig::default();
+    links.bandwidth = bandwidth;
+    links
+}

@@ -530,11 +530,7 @@ fn wait_for_the_opening_says_what_is_missing() {
 
 /// Measures a cluster with 1,000 values of 100 bytes.
 fn assert_costs(size: usize) {
-    let saved = |number| SharedEntry {
-        key: format!("setting/{number:04}").into(),
-        value: Some("v".repeat(100).into()),
-        stamp: 1,
-    };
+    let saved = |number| SharedEntry::new(format!("setting/{number:04}"), Some("v".repeat(100).into()), 1);
     let saved: Vec<SharedEntry> = (0..1_000).map(saved).collect();
     let start = |has_map: bool| {
         let mut fleet = Fleet::empty(1);

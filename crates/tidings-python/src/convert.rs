@@ -7,7 +7,7 @@ use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyModule, PyTuple};
 use tidings_tokio::core::Instant;
-use tidings_tokio::core::{AGENT_KEY, AUTHORITIES_KEY};
+use tidings_tokio::core::internal::{AGENT_KEY, AUTHORITIES_KEY};
 use tidings_tokio::{
     Address, Change, Conflict, Event, EventKind, Evidence, KeptOut, Liveness, Member, Message, MessageKind, NodeId,
     NodeState, RecentExchange, Snapshot, ValueStatus, VersionedValue,

@@ -53,7 +53,8 @@ impl Draft {
         let is_wildcard = listen.to_socket_addr().is_some_and(|address| address.ip().is_unspecified());
         let address = Address::new(if is_wildcard { "127.0.0.1" } else { listen.host() }, listen.port().max(1));
         let node_id = NodeId::with_tls_name(name, generation, address, tls_name);
-        let config = Config { node_id, ..settings::protocol(py, preset, protocol)? };
+        let mut config = settings::protocol(py, preset, protocol)?;
+        config.node_id = node_id;
         // A fixed random seed is fine, because a draft never gossips.
         let node = Node::new(config, Instant::ZERO, [0; 32]).map_err(Error::from)?;
         Ok(Draft { node: Mutex::new(node), zero: Zero::new(Instant::ZERO), created: time::Instant::now() })

@@ -78,6 +78,6 @@ mod _native {
     #[pyo3::pyfunction]
     fn owners(key: &[u8], count: usize, weights: Vec<(String, u32)>) -> Vec<String> {
         let weights = weights.iter().map(|(name, weight)| (name.as_str(), *weight));
-        tidings_tokio::core::owners_among(key, count, weights).into_iter().map(str::to_owned).collect()
+        tidings_tokio::core::internal::owners_among(key, count, weights).into_iter().map(str::to_owned).collect()
     }
 }

@@ -19,7 +19,7 @@ use crate::settings::duration;
 pub(crate) type GivenEntry = (String, Option<String>, u64);
 
 pub(crate) fn given_entry((key, value, stamp): GivenEntry) -> SharedEntry {
-    SharedEntry { key: key.into(), value: value.map(Arc::from), stamp }
+    SharedEntry::new(key, value.map(Arc::from), stamp)
 }
 
 #[pyclass(frozen, module = "tidings._native")]

@@ -124,7 +124,8 @@ impl Settings {
         let time = |name, seconds: Option<f64>| seconds.map(|seconds| duration(name, seconds)).transpose();
         let builder = Cluster::builder(self.name).seeds(self.seeds).key_values(self.key_values).config(move |config| {
             let seeds = mem::take(&mut config.seeds);
-            *config = Config { seeds, ..protocol };
+            *config = protocol;
+            config.seeds = seeds;
         });
         let builder = set(builder, self.generation, Builder::generation);
         let builder = set(builder, self.shared_map, Builder::shared_map);

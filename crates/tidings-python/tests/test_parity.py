@@ -17,12 +17,9 @@ PRESET = "the argument preset"
 PROTOCOL = "a part of the argument protocol"
 
 HANDLE_LACKS = {
-    "check_set": "serves the agent's data directory; set() raises the same errors",
     "builder": "the constructor takes the settings",
     "delete_after_ttl": "it is for aiocluster's programs, which have tidings.aiocluster; set takes a lifetime",
-    "extension": "stores a Rust library's state under its type",
     "force_set_keys": "set_keys(force=True)",
-    "is_encrypted": "encryption",
     "local_addr": "address",
     "node_state": "member(name).state",
     "now": "times are datetimes and timedeltas, so the node's own clock is of no use",
@@ -33,7 +30,6 @@ HANDLE_LACKS = {
     "subscribe": "events()",
     "subscribe_prefix": "events(prefix)",
     "to_any": "a Python handle has no type parameter for its runtime",
-    "uses_datagrams": "it is for the agent's /v1/stats; stats() counts the datagrams",
 }
 
 BUILDER_LACKS = {
@@ -70,7 +66,7 @@ LIST_LACKS = {
     "owners_weighted": "owners(weight=..)",
 }
 
-MAP_LACKS = {"is_internal_key": "serves the agent's data directory", "set_stamped": "set(stamp=..)"}
+MAP_LACKS = {"set_stamped": "set(stamp=..)"}
 
 MEMBER_LACKS = {"failing_connections": "the node logs it when key-values do not arrive for that reason"}
 

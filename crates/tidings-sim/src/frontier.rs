@@ -3,7 +3,7 @@
 //! As long as no node is declared dead, the detector's settings do not influence a cluster. So the cluster runs with
 //! a threshold that is never reached, and a shadow detector per candidate observes the same heartbeats as each node.
 //! If its phi exceeds a threshold for a running node, that would have been a false alarm. For a crashed node, the
-//! core's own [`HeartbeatWindow`](tidings_core::suspicion::HeartbeatWindow) provides the time of detection. Two
+//! core's own `HeartbeatWindow` provides the time of detection. Two
 //! effects are not modelled: a false alarm does not change the heartbeat windows, and nodes dial crashed nodes until
 //! the end of the run.
 

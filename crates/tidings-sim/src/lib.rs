@@ -39,13 +39,13 @@ pub mod swarm;
 mod text;
 mod world;
 
-pub use check::{Rule, Violation};
+pub use check::Rule;
 pub use measure::staleness::Staleness;
 pub use measure::usage::{Crash, FalseDeaths, HostReport, Usage};
 pub use measure::{FalsePositives, Measure, Percentiles, Sample};
 pub use net::queue::Queue;
 pub use net::uplink::Uplink;
-pub use net::{Delivery, Detour, Latency, LinkConfig, Network};
+pub use net::{Delivery, Latency, LinkConfig, Network};
 pub use outcome::Report;
 pub use random::Random;
 pub use run::setup::Setup;
@@ -57,17 +57,22 @@ pub use scenario::{Checks, Protocol, Scenario, ScenarioError, Workload};
 pub use text::{Share, Who};
 pub use tidings_core::record::{self, play, replay};
 pub use world::forgery::{ForgedStatus, Forgery};
-pub use world::host::{Middlebox, Process, Refuser};
-pub use world::stranger::{ForgedAddress, ForgedGeneration, Holding, Lie, Stranger};
-pub use world::trace::PacketText;
-pub use world::{Introduction, Listens, QuotaId, Traffic, World, address};
+pub use world::host::Process;
+pub use world::stranger::{ForgedAddress, ForgedGeneration, Lie};
+pub use world::{Listens, Traffic, World, address};
 
 /// Parts that the `tidings-sim` command and this crate's tests use. They can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::check::Violation;
+    pub use crate::net::Detour;
     #[cfg(feature = "runtime")]
     pub use crate::runtime::sim::set_balancer;
     pub use crate::text::parse_duration;
+    pub use crate::world::host::{Middlebox, Refuser};
+    pub use crate::world::stranger::{Holding, Stranger};
+    pub use crate::world::trace::PacketText;
+    pub use crate::world::{Introduction, QuotaId};
 
     /// The simulation behind `tidings-sim ordinary`.
     #[cfg(feature = "cli")]

@@ -107,6 +107,7 @@ impl FromStr for Latency {
 /// The default properties of all links.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
 pub struct LinkConfig {
     /// The latency in one direction.
     pub latency: Latency,
@@ -247,6 +248,7 @@ impl Network {
 
     /// Drops datagrams on this fraction of the links, in both directions, as firewalls do that let only TCP pass. Each
     /// `number` selects other links.
+    #[doc(hidden)]
     pub fn drop_datagrams(&mut self, share: f64, number: u64) {
         self.only_connections = (share, number);
     }
@@ -257,6 +259,7 @@ impl Network {
 
     /// Redirects the datagrams for a node's advertised address, or stops doing so if `detour` is `None`. Connections,
     /// and answers to the node's own datagrams, still reach the node.
+    #[doc(hidden)]
     pub fn misdirect_datagrams(&mut self, node: usize, detour: Option<Detour>) {
         match detour {
             Some(detour) => drop(self.detours.insert(node, detour)),
@@ -270,6 +273,7 @@ impl Network {
 
     /// Holds back each datagram with this probability, for a time within `by`. It then reaches whichever process runs on
     /// the host.
+    #[doc(hidden)]
     pub fn delay_datagrams(&mut self, probability: f64, by: RangeInclusive<Duration>) {
         self.late = (probability > 0.0).then_some((probability, by));
     }
@@ -287,6 +291,7 @@ impl Network {
 
     /// Drops all packets from and to `node` that are longer than `bytes`, as on a path whose MTU is smaller than both
     /// ends assume. `None` ends that.
+    #[doc(hidden)]
     pub fn set_longest_packet(&mut self, node: usize, bytes: Option<usize>) {
         match bytes {
             Some(bytes) => drop(self.longest.insert(node, bytes)),
@@ -295,6 +300,7 @@ impl Network {
     }
 
     /// Blocks or unblocks the outgoing connections of `node`, and all its datagrams. Others can still connect to it.
+    #[doc(hidden)]
     pub fn set_walled_in(&mut self, node: usize, is_walled_in: bool) {
         if is_walled_in {
             self.walled_in.insert(node);

@@ -48,6 +48,7 @@ pub fn run(scenario: &Scenario) -> Result<Report, ScenarioError> {
 
 /// Additional output of a run. It does not affect the run itself.
 #[derive(Default)]
+#[non_exhaustive]
 pub struct RunOptions {
     /// Receives a line for everything that happens.
     pub trace: Option<Box<dyn Write + Send>>,

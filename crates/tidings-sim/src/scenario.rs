@@ -38,6 +38,7 @@ const MAX_EFFECTS: u128 = 1_000_000;
 /// ```
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
 pub struct Scenario {
     /// A description for reports.
     pub name: String,
@@ -50,10 +51,7 @@ pub struct Scenario {
     /// Whether all seeds share one address that leads to any of the nodes, like a virtual IP address.
     #[serde(skip_serializing_if = "is_false")]
     pub virtual_seed: bool,
-    /// Whether the nodes know each other from the start, as in a cluster that formed long ago; see
-    /// [`World::introduce`].
-    ///
-    /// [`World::introduce`]: crate::World::introduce
+    /// Whether the nodes know each other from the start, as in a cluster that formed long ago.
     #[serde(skip_serializing_if = "is_false")]
     pub formed: bool,
     /// The number of clusters, to which the nodes belong in turn. Use more than one to check that clusters do not
@@ -116,6 +114,7 @@ pub enum Checks {
 /// The settings that all nodes share. See [`Config`] for their meaning.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
 pub struct Protocol {
     /// `dialect`.
     pub dialect: Dialect,
@@ -156,6 +155,7 @@ pub struct Protocol {
 /// The writes of the nodes' users.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
 pub struct Workload {
     /// The number of keys per node, all set when it starts.
     pub keys: usize,
@@ -407,7 +407,7 @@ impl Scenario {
 
     /// The number of seed nodes in all clusters together. Nodes also dial the seeds of other clusters.
     #[must_use]
-    pub fn first_nodes(&self) -> usize {
+    pub(crate) fn first_nodes(&self) -> usize {
         (self.seeds * self.clusters).min(self.nodes)
     }
 
@@ -469,6 +469,7 @@ impl Scenario {
 
     /// The cluster that a node belongs to.
     #[must_use]
+    #[doc(hidden)]
     pub fn cluster_of(&self, index: usize) -> usize {
         index % self.clusters.max(1)
     }

@@ -54,6 +54,7 @@ pub fn scenario(seed: u64) -> Scenario {
 /// Generates the scenario of a seed on realistic [`Hosts`](crate::Hosts), for half of the seeds with quotas. This is
 /// the second edition of the swarm; [`scenario`] is the first.
 #[must_use]
+#[doc(hidden)]
 pub fn setup(seed: u64) -> Setup {
     hosts::with_hosts(scenario(seed))
 }
@@ -61,6 +62,7 @@ pub fn setup(seed: u64) -> Setup {
 /// Generates the third edition of a seed: its [`setup`], with heavy writes, large states, datagrams that go astray or
 /// arrive minutes late, and connections that stay until a proxy or a NAT ends them.
 #[must_use]
+#[doc(hidden)]
 pub fn third_edition(seed: u64) -> Setup {
     connections::with_reuse(datagrams::with_strays(writes::with_load(setup(seed))))
 }
@@ -68,6 +70,7 @@ pub fn third_edition(seed: u64) -> Setup {
 /// Generates the fourth edition of a seed: a large cluster in the tidings dialect, from which a node, a pair, a rack or
 /// a zone is cut off. Seeds below 10 have 200 nodes, those that end in 99 have 1,000, and the others 150 to 300.
 #[must_use]
+#[doc(hidden)]
 pub fn large(seed: u64) -> Setup {
     large::setup(seed)
 }
@@ -75,6 +78,7 @@ pub fn large(seed: u64) -> Setup {
 /// Generates the fifth edition of a seed: 2 to 200 nodes in the tidings dialect, of which some crash during stalls,
 /// cuts, deafness, loss, steps of a clock or restarts at new addresses, perhaps behind a thin link.
 #[must_use]
+#[doc(hidden)]
 pub fn recovery(seed: u64) -> Setup {
     recovery::setup(seed)
 }
@@ -210,6 +214,7 @@ pub fn run(scenario: &Scenario) -> Result<Report, ScenarioError> {
 ///
 /// # Errors
 /// Returns an error if the setup is invalid.
+#[doc(hidden)]
 pub fn run_setup(setup: &Setup) -> Result<Report, ScenarioError> {
     run_and_catch(setup)
 }
@@ -223,6 +228,7 @@ pub fn shrink(scenario: &Scenario, budget: usize) -> Option<(Scenario, Report)> 
 
 /// Like [`shrink`], for a scenario with its hosts.
 #[must_use]
+#[doc(hidden)]
 pub fn shrink_setup(setup: &Setup, budget: usize) -> Option<(Setup, Report)> {
     shrink_with(setup, budget, |setup| run_setup(setup).ok())
 }

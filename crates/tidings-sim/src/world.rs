@@ -194,6 +194,7 @@ impl World {
 
     /// The node with this index in its current state, or in its last state if its process has ended.
     #[must_use]
+    #[doc(hidden)]
     pub fn last_node(&self, index: usize) -> Option<&Node> {
         self.hosts.get(index)?.node().map(|node| &**node)
     }
@@ -212,12 +213,14 @@ impl World {
     /// The last digest entry that a stranger received about a node, or `None` if there is none or the host is not a
     /// stranger.
     #[must_use]
+    #[doc(hidden)]
     pub fn heard(&self, stranger: usize, node: &NodeId) -> Option<&NodeDigest> {
         self.hosts.get(stranger)?.stranger()?.heard(node)
     }
 
-    /// The number of a node's keys that a stranger has accepted; see [`Holding::Taken`](crate::Holding).
+    /// The number of a node's keys that a stranger has accepted; see [`Holding::Taken`](stranger::Holding).
     #[must_use]
+    #[doc(hidden)]
     pub fn keys_taken(&self, stranger: usize, node: &NodeId) -> usize {
         let stranger = self.hosts.get(stranger).and_then(Host::stranger);
         stranger.and_then(|stranger| stranger.taken(node)).map_or(0, |taken| taken.keys.len())
@@ -225,6 +228,7 @@ impl World {
 
     /// The number of digests and deltas in which a stranger has lied.
     #[must_use]
+    #[doc(hidden)]
     pub fn lies_told(&self, stranger: usize) -> u64 {
         self.hosts.get(stranger).and_then(Host::stranger).map_or(0, Actor::lies_told)
     }
@@ -260,6 +264,7 @@ impl World {
     /// The number of bytes that a host has put on the wire so far, with the headers of IP, UDP and TCP, handshakes and
     /// encryption. Meant for [realistic hosts](World::use_realistic_hosts).
     #[must_use]
+    #[doc(hidden)]
     pub fn wire_bytes(&self, index: usize) -> u64 {
         self.hosts.get(index).map_or(0, |host| host.spent.wire_bytes)
     }
@@ -288,6 +293,7 @@ impl World {
 
     /// The number of connections that are open on at least one side.
     #[must_use]
+    #[doc(hidden)]
     pub fn connections(&self) -> usize {
         self.connections.len()
     }

@@ -19,6 +19,8 @@ use std::time::Duration;
 use tidings_core::{Config, Dialect, Instant, NodeId};
 use tidings_sim::{Checks, Fault, FaultKind, LinkConfig, Report, Scenario, ScenarioError, Who, World, address};
 
+use crate::common::with_loss;
+
 /// Runs a hundred nodes, three of which crash after `at_s` seconds.
 fn crash(at_s: u64) -> Result<Report, ScenarioError> {
     let at = Duration::from_secs(at_s);
@@ -30,13 +32,12 @@ fn crash(at_s: u64) -> Result<Report, ScenarioError> {
         every: Duration::ZERO,
         kind: FaultKind::Crash { power: false },
     };
-    tidings_sim::run(&Scenario {
-        nodes: 100,
-        duration: at + Duration::from_secs(12),
-        checks: Checks::Off,
-        faults: vec![fault],
-        ..Scenario::default()
-    })
+    let mut scenario = Scenario::default();
+    scenario.nodes = 100;
+    scenario.duration = at + Duration::from_secs(12);
+    scenario.checks = Checks::Off;
+    scenario.faults = vec![fault];
+    tidings_sim::run(&scenario)
 }
 
 #[test]
@@ -82,8 +83,10 @@ fn consistently_late_timers_do_not_prevent_death_detection() {
 #[test]
 fn fifty_percent_loss_causes_no_false_deaths() {
     for seed in 1..=8 {
-        let mut scenario =
-            Scenario { seed, duration: Duration::from_secs(600), checks: Checks::Off, ..Scenario::default() };
+        let mut scenario = Scenario::default();
+        scenario.seed = seed;
+        scenario.duration = Duration::from_secs(600);
+        scenario.checks = Checks::Off;
         scenario.link.loss = 0.5;
         let report = tidings_sim::run(&scenario).unwrap();
         let first = report.rounds_to_converge.unwrap_or(f64::INFINITY);
@@ -95,7 +98,7 @@ fn fifty_percent_loss_causes_no_false_deaths() {
 /// Returns the virtual seconds until all nodes have detected the crash of a node behind a proxy. The proxy keeps
 /// accepting connections, and closes them without an answer.
 fn detection_behind_a_proxy(nodes: usize, loss: f64, seed: u64) -> Option<u64> {
-    let mut world = World::new(seed, LinkConfig { loss, ..LinkConfig::default() });
+    let mut world = World::new(seed, with_loss(loss));
     for index in 0..=nodes {
         let mut config = Config::new(NodeId::new(format!("node{index}"), 1, address(index)));
         config.dialect = Some(Dialect::Tidings);

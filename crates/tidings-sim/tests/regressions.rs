@@ -77,7 +77,11 @@ fn same_seed_gives_identical_runs_regardless_of_observation() {
 
 #[test]
 fn different_seeds_give_different_runs() {
-    let hash = |seed| run(&tidings_sim::Scenario { seed, ..Default::default() }).expect("a valid scenario").trace_hash;
+    let hash = |seed| {
+        let mut scenario = tidings_sim::Scenario::default();
+        scenario.seed = seed;
+        run(&scenario).expect("a valid scenario").trace_hash
+    };
     assert_ne!(hash(7), hash(8));
 }
 

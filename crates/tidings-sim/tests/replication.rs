@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::common::*;
-use tidings_core::{Config, EventKind, Instant, Lifetime, NodeId};
+use tidings_core::{EventKind, Instant, Lifetime, NodeId};
 use tidings_sim::{Checks, LinkConfig, Setup, World};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -30,7 +30,9 @@ fn empty(seed: u64, links: LinkConfig) -> World {
 /// Adds a node with `keys` values of `bytes` each.
 fn add(world: &mut World, keys: usize, bytes: usize) -> usize {
     let index = world.len();
-    let config = Config { dialect: None, seeds: vec![tidings_sim::address(0)], ..config(index, wall_clock(world)) };
+    let mut config = config(index, wall_clock(world));
+    config.dialect = None;
+    config.seeds = vec![tidings_sim::address(0)];
     world.add(config).expect("a valid config");
     (0..keys).for_each(|key| set(world, index, &format!("key{key}"), &"v".repeat(bytes)));
     index
@@ -38,7 +40,10 @@ fn add(world: &mut World, keys: usize, bytes: usize) -> usize {
 
 /// Creates a cluster whose nodes have ten keys of 16 bytes each, and runs it until it is quiet.
 fn settled(seed: u64, nodes: usize, links: LinkConfig) -> World {
-    let mut world = empty(seed, LinkConfig { loss: 0.0, bandwidth: 0, ..links });
+    let mut perfect = links;
+    perfect.loss = 0.0;
+    perfect.bandwidth = 0;
+    let mut world = empty(seed, perfect);
     for _ in 0..nodes {
         add(&mut world, 10, 16);
     }
@@ -101,7 +106,7 @@ const LOAD: Load =
 
 /// Runs the load. Returns the 99th percentile of the writes' delay in seconds, and the wire bytes per node and second.
 fn measure(load: Load) -> (f64, f64) {
-    let mut world = settled(1, load.nodes, LinkConfig { loss: load.loss, ..LinkConfig::default() });
+    let mut world = settled(1, load.nodes, with_loss(load.loss));
     let mut writes = Writes::default();
     let (mut owed, mut random) = (0.999, 1_u64);
     let (warm_up, steps) = (300, 300 + load.seconds * 100);
@@ -283,7 +288,7 @@ fn slow_link_transfer_has_bounded_time_and_duplication() {
     for (nodes, bandwidth) in [(2, 32_000), (5, 64_000)] {
         let mut misses = 0;
         for seed in 0..10 {
-            let mut world = settled(seed, nodes, LinkConfig { bandwidth, ..LinkConfig::default() });
+            let mut world = settled(seed, nodes, with_bandwidth(bandwidth));
             let before = wire_bytes(&world);
             set(&mut world, 1, "large", &"x".repeat(BYTES));
             let took = time_of(&mut world, has_all).as_secs_f64();

@@ -7,7 +7,8 @@ use tidings_tokio::prelude::*;
 use tokio::time::timeout;
 
 fn node(name: &str) -> Builder {
-    let patient = FailureDetectorConfig { phi_threshold: 1_000.0, ..Default::default() };
+    let mut patient = FailureDetectorConfig::default();
+    patient.phi_threshold = 1_000.0;
     tidings_conformance::real_node(name).gossip_interval(Duration::from_millis(50)).failure_detector(patient)
 }
 

@@ -172,7 +172,10 @@ pub(crate) struct CountArgs {
 
 impl SharedArgs {
     pub(crate) fn scenario(&self, nodes: usize, loss: f64) -> Scenario {
-        let mut scenario = Scenario { nodes, seed: self.seed, duration: self.duration, ..Scenario::default() };
+        let mut scenario = Scenario::default();
+        scenario.nodes = nodes;
+        scenario.seed = self.seed;
+        scenario.duration = self.duration;
         scenario.link.loss = loss;
         scenario.link.latency = self.latency;
         scenario.protocol.interval = self.interval;

@@ -13,7 +13,11 @@ const ALL: [Kind; 6] =
 
 fn scenario(nodes: usize, loss: f64) -> Scenario {
     let seconds = Duration::from_secs;
-    let mut scenario = Scenario { nodes, seed: 7, duration: seconds(60), boot_over: seconds(1), ..Scenario::default() };
+    let mut scenario = Scenario::default();
+    scenario.nodes = nodes;
+    scenario.seed = 7;
+    scenario.duration = seconds(60);
+    scenario.boot_over = seconds(1);
     scenario.link.loss = loss;
     scenario
 }
@@ -103,7 +107,8 @@ fn deterministic_systems_repeat_a_run_from_its_seed() {
         let once = json(run(kind, &scenario).unwrap());
         assert!(once["trace_hash"].is_string());
         assert_eq!(json(run(kind, &scenario).unwrap()), once, "{kind}");
-        let other = Scenario { seed: 8, ..scenario.clone() };
+        let mut other = scenario.clone();
+        other.seed = 8;
         assert_ne!(json(run(kind, &other).unwrap())["trace_hash"], once["trace_hash"], "{kind}");
     }
     assert_eq!(run(Kind::Chitchat, &scenario).unwrap().trace_hash, None);
@@ -113,7 +118,9 @@ fn deterministic_systems_repeat_a_run_from_its_seed() {
 fn benchmark_results_for_tidings_match_the_simulator() {
     for (kind, name) in [(Kind::Tidings, "tidings"), (Kind::TidingsAiocluster, "tidings-aiocluster")] {
         // With some other seeds, the simulator has links that drop datagrams.
-        let scenario = Scenario { checks: Checks::Off, seed: 8, ..with_crash(scenario(12, 0.2)) };
+        let mut scenario = with_crash(scenario(12, 0.2));
+        scenario.checks = Checks::Off;
+        scenario.seed = 8;
         let ours = run(kind, &scenario).unwrap();
         let theirs = tidings_sim::run(&scenario.speaking(kind.dialect().unwrap())).unwrap();
         let [mut theirs, mut ours] = [serde_json::to_value(theirs).unwrap(), serde_json::to_value(ours).unwrap()];

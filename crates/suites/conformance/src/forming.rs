@@ -119,7 +119,8 @@ pub async fn a_lifetime_ends_on_time<R: Runtime>() {
 /// failure detector. Its generation may be higher, the same, or lower, as after a reboot with the clock set back.
 pub async fn a_restarted_node_supersedes_its_former_run<R: Runtime>() {
     // The failure detector never fires during the test.
-    let patient = FailureDetectorConfig { phi_threshold: 1_000.0, ..Default::default() };
+    let mut patient = FailureDetectorConfig::default();
+    patient.phi_threshold = 1_000.0;
     let first = start(node::<R>("first").failure_detector(patient)).await;
     let seed = first.local_addr().to_string();
     let mut second = start(node::<R>("second").seed(&seed)).await;

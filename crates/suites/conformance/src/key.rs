@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{env, fs, process};
 
-use tidings_driver::{Builder, Cluster, ClusterKeys, KeyError, Runtime, StartError};
+use tidings_driver::{Builder, Cluster, ClusterKeys, Encryption, KeyError, Runtime, StartError};
 
 use crate::mode::run_alone;
 use crate::peer::{ANY_PORT, Peer, framed, syn};
@@ -105,7 +105,7 @@ fn refused<R: Runtime>(node: &Cluster<R>) -> u64 {
 pub async fn a_cluster_with_a_key_forms<R: Runtime>() {
     let members = cluster::<R>(&[OLD]).await;
     let [(n1, _), (n2, _), (n3, _)] = &members;
-    assert!(n1.is_encrypted());
+    assert_eq!(n1.encryption(), Encryption::Key);
     let large = "x".repeat(60_000);
     for (key, value) in [("empty", ""), ("short", "1"), ("large", &large), ("another", &large)] {
         n3.set(key, value).expect("a value that fits a packet");
@@ -187,7 +187,7 @@ pub async fn traffic_is_encrypted<R: Runtime>() {
 pub async fn the_key_changes_in_mid_traffic<R: Runtime>() {
     let members = cluster::<R>(STEPS[0]).await;
     let [(n1, first), (n2, _), (n3, _)] = &members;
-    assert!(!n1.is_encrypted());
+    assert_eq!(n1.encryption(), Encryption::None);
     let knows = |a, b| value_at(a, b, "cluster.key").is_some();
     until::<R>("all know the others' keys", || members.iter().all(|(a, _)| members.iter().all(|(b, _)| knows(a, b))))
         .await;
@@ -205,7 +205,7 @@ pub async fn the_key_changes_in_mid_traffic<R: Runtime>() {
         for (member, file) in &members {
             file.write(step);
             member.reload_key().unwrap_or_else(|error| panic!("step {number}: {error}"));
-            assert_eq!(member.is_encrypted(), step[0] != "plaintext");
+            assert_eq!(member.encryption() == Encryption::Key, step[0] != "plaintext");
             n2.set("step", number.to_string()).expect("a short value");
             let arrived = || [n1, n3].iter().all(|node| value_at(node, n2, "step") == Some(number.to_string()));
             until::<R>("news arrives", arrived).await;
@@ -289,7 +289,7 @@ pub async fn a_bad_key_file_is_refused_with_a_reason<R: Runtime>() {
     let running = start(node::<R>("running").key_file(file.path())).await;
     file.write(&["oops"]);
     assert!(matches!(running.reload_key(), Err(KeyError::Line { line: 1, .. })));
-    assert!(running.is_encrypted());
+    assert_eq!(running.encryption(), Encryption::Key);
     let plain = start(node::<R>("plain")).await;
     assert!(matches!(plain.reload_key(), Err(KeyError::NotConfigured)));
 }

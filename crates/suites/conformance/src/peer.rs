@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_lite::{AsyncReadExt, AsyncWriteExt};
 use tidings_driver::Runtime;
-use tidings_driver::core::reconcile::Delta;
+use tidings_driver::core::internal::Delta;
 use tidings_driver::core::wire::aiocluster::{self, Digest, Message, NodeDigest, Packet};
 use tidings_driver::core::wire::frame::{self, FrameDecoder};
 use tidings_driver::core::{Address, DecodeLimits, NodeId, Settings};
@@ -48,7 +48,8 @@ impl<R: Runtime> Peer<R> {
     /// Reads the node's next packet, or returns `None` if the node closes the connection.
     pub(crate) async fn packet(&mut self) -> Option<Packet> {
         let bytes = soon::<R, _>("the node's packet or the end", self.frame()).await?;
-        let limits = DecodeLimits { max_packet_bytes: MAX_PACKET_BYTES, ..DecodeLimits::default() };
+        let mut limits = DecodeLimits::default();
+        limits.max_packet_bytes = MAX_PACKET_BYTES;
         Some(aiocluster::decode(&bytes, &limits).expect("the node sends packets").packet)
     }
 

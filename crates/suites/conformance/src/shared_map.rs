@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_lite::future::poll_once;
+use tidings_driver::core::internal::shared_map::{MARKER_KEY, is_map_key};
 use tidings_driver::{
     Builder, Cluster, Dialect, MessageError, Runtime, SharedEntry, SharedError, SharedLimit, SharedMap, WaitError,
 };
@@ -74,8 +75,7 @@ pub async fn slow_reader_of_shared_changes_ends_up_to_date<R: Runtime>() {
 
 /// Saved tables are merged, so that an outdated one does not undo a deletion.
 pub async fn saved_deletion_beats_a_saved_value<R: Runtime>() {
-    let entry =
-        |key: &str, value: Option<&str>, stamp| SharedEntry { key: key.into(), value: value.map(Into::into), stamp };
+    let entry = |key: &str, value: Option<&str>, stamp| SharedEntry::new(key, value.map(Into::into), stamp);
     let outdated = vec![entry("gone", Some("1"), 1), entry("only-first", Some("1"), 1)];
     let current = vec![entry("gone", None, 2), entry("only-second", Some("1"), 1)];
     let (first, first_map) = participant(node::<R>("first").restore_shared_map(outdated)).await;
@@ -139,11 +139,11 @@ pub async fn members_without_the_map_get_none_of_its_messages<R: Runtime>() {
 
     until::<R>("the write is published", || value_at(&plain, &first, "cluster.shared/0").is_some()).await;
     let state = plain.node_state(&first.id()).expect("it is a member");
-    assert!(state.iter().all(|(key, _)| SharedMap::is_internal_key(key)));
+    assert!(state.iter().all(|(key, _)| is_map_key(key)));
     assert_eq!(poll_once(plain.receive()).await, None);
 
-    first.delete(SharedMap::MARKER_KEY).expect("the node runs");
-    until::<R>("the marker is back", || first.get(SharedMap::MARKER_KEY).as_deref() == Some("1 open")).await;
+    first.delete(MARKER_KEY).expect("the node runs");
+    until::<R>("the marker is back", || first.get(MARKER_KEY).as_deref() == Some("1 open")).await;
 }
 
 /// Each refusal names its limit or setting, and changes nothing.

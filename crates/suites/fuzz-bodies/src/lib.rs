@@ -6,9 +6,10 @@
 //! only `as_str_name` and `from_str_name`, which prost writes for every enum and which nothing calls.
 
 use bytes::Bytes;
+use tidings_core::DecodeLimits;
+use tidings_core::internal::MAX_VERSION;
 use tidings_core::wire::aiocluster::{Decoded, Message, Packet, decode, encode};
 use tidings_core::wire::frame::{self, FrameDecoder, FrameError};
-use tidings_core::{DecodeLimits, MAX_VERSION};
 
 pub mod corpus;
 #[cfg(feature = "full")]
@@ -32,23 +33,28 @@ pub fn packet_decode(data: &[u8]) {
     aiocluster_decode(data);
 }
 
+/// Lifts the limit on a packet's length.
+fn of_any_length(mut limits: DecodeLimits) -> DecodeLimits {
+    limits.max_packet_bytes = usize::MAX;
+    limits
+}
+
 fn aiocluster_decode(data: &[u8]) {
-    let small = DecodeLimits {
-        max_packet_bytes: data.len(),
-        max_name_bytes: 8,
-        max_key_bytes: 4,
-        max_value_bytes: 6,
-        max_digest_entries: 3,
-        max_node_deltas: 2,
-        max_key_values: 3,
-    };
-    for limits in [DecodeLimits { max_packet_bytes: usize::MAX, ..DecodeLimits::default() }, small] {
+    let mut small = DecodeLimits::default();
+    small.max_packet_bytes = data.len();
+    small.max_name_bytes = 8;
+    small.max_key_bytes = 4;
+    small.max_value_bytes = 6;
+    small.max_digest_entries = 3;
+    small.max_node_deltas = 2;
+    small.max_key_values = 3;
+    for limits in [of_any_length(DecodeLimits::default()), small] {
         let Ok(Decoded { packet, .. }) = decode(data, &limits) else { continue };
         check_limits(&packet, &limits);
         let bytes = encode(&packet);
         assert_eq!(bytes.len(), packet.encoded_len());
         // Lift the size limit: re-encoding may add empty parts that the input omitted.
-        let limits = DecodeLimits { max_packet_bytes: usize::MAX, ..limits };
+        let limits = of_any_length(limits);
         assert_eq!(decode(&bytes, &limits), Ok(Decoded { packet, skipped_entries: 0 }));
     }
 }
@@ -60,15 +66,13 @@ fn aiocluster_decode(data: &[u8]) {
 /// Panics if a decoded message exceeds the limits or changes in a round trip.
 pub fn message_decode(data: &[u8]) {
     use tidings_core::wire::tidings::{BUCKETS, Decoded, decode, encode};
-    let small = DecodeLimits {
-        max_packet_bytes: data.len(),
-        max_name_bytes: 8,
-        max_digest_entries: 3,
-        max_value_bytes: 6,
-        max_key_values: 3,
-        ..DecodeLimits::default()
-    };
-    for limits in [DecodeLimits { max_packet_bytes: usize::MAX, ..DecodeLimits::default() }, small] {
+    let mut small = DecodeLimits::default();
+    small.max_packet_bytes = data.len();
+    small.max_name_bytes = 8;
+    small.max_digest_entries = 3;
+    small.max_value_bytes = 6;
+    small.max_key_values = 3;
+    for limits in [of_any_length(DecodeLimits::default()), small] {
         assert_eq!(tidings_core::invariants::versions_decoding(data, &limits), Ok(()));
         let Ok(Decoded { packet, .. }) = decode(data, &limits) else { continue };
         let message = &packet.message;
@@ -77,7 +81,7 @@ pub fn message_decode(data: &[u8]) {
         assert!(entries.len() <= limits.max_digest_entries && message.ranges.len() <= BUCKETS);
         assert!(entries.iter().all(|entry| entry.incarnation <= MAX_VERSION && entry.max_version <= MAX_VERSION));
         assert!(message.sums.is_empty() || message.sums.len() == BUCKETS);
-        let limits = DecodeLimits { max_packet_bytes: usize::MAX, ..limits };
+        let limits = of_any_length(limits);
         assert_eq!(decode(&encode(&packet), &limits), Ok(Decoded { packet, skipped_entries: 0 }));
     }
 }

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tidings_core::reconcile::{Delta, NodeDelta};
+use tidings_core::internal::{Delta, KeyValueUpdate, MAX_VERSION, NodeDelta};
 use tidings_core::wire::aiocluster::{Digest, Message, NodeDigest, Packet, encode};
 use tidings_core::wire::frame;
-use tidings_core::{Address, KeyValueUpdate, MAX_VERSION, NodeId, Settings, ValueStatus};
+use tidings_core::{Address, NodeId, Settings, ValueStatus};
 
 use crate::corpus::Inputs;
 

@@ -6,8 +6,9 @@ use core::ops::{AddAssign, Sub};
 
 /// The work that a node has done, in machine-independent steps.
 ///
-/// An input of `n` bytes with an answer of `m` bytes costs at most [`Work::allowed`]`(n + m)`, however much the node
-/// knows. This does not apply to timeouts, because each round looks at many members.
+/// An input of `n` bytes with an answer of `m` bytes has a [`total`](Work::total) of at most 256 KiB plus
+/// `16 * (n + m)`, however much the node knows. This does not apply to timeouts, because each round looks at many
+/// members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default))]
 #[non_exhaustive]
@@ -21,12 +22,15 @@ pub struct Work {
 impl Work {
     /// The weight of a visited entry in bytes. A visit costs about one memory access, which loads a cache line of 64
     /// bytes.
+    #[doc(hidden)]
     pub const VISIT_WEIGHT: u64 = 64;
 
     /// The fixed part of the work allowed for an input.
+    #[doc(hidden)]
     pub const MAX_PER_INPUT: u64 = 256 << 10;
 
     /// The work allowed for each byte of an input and its answer.
+    #[doc(hidden)]
     pub const MAX_PER_BYTE: u64 = 16;
 
     /// Visits and bytes combined into one number.
@@ -37,6 +41,7 @@ impl Work {
 
     /// The highest [`total`](Work::total) allowed for an input that has `bytes` bytes together with its answer.
     #[must_use]
+    #[doc(hidden)]
     pub fn allowed(bytes: usize) -> u64 {
         Work::MAX_PER_INPUT.saturating_add(Work::MAX_PER_BYTE.saturating_mul(bytes as u64))
     }

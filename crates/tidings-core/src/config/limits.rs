@@ -35,6 +35,7 @@ pub(crate) const MAX_CLAIM_AHEAD: u64 = 4 * OWN_VERSIONS_STEP;
 /// Limits on a node's memory and on input from peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default, deny_unknown_fields))]
+#[non_exhaustive]
 pub struct Limits {
     /// Limits on a single packet.
     pub decode: DecodeLimits,
@@ -131,6 +132,7 @@ impl Limits {
 /// only the excess is skipped and counted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default, deny_unknown_fields))]
+#[non_exhaustive]
 pub struct DecodeLimits {
     /// The size of a packet in bytes, without the length prefix. It must be at least twice `max_payload_size`,
     /// because aiocluster nodes exceed their own limit. Default: 131,014.

@@ -140,6 +140,7 @@ impl Node {
     /// this node is slow or its network is bad. It starts at 1, because the node has not reached anyone yet. See
     /// [`local_health_weight`](crate::FailureDetectorConfig::local_health_weight).
     #[must_use]
+    #[doc(hidden)]
     pub fn failure_ratio(&self) -> f64 {
         self.knowledge.health.failure_ratio()
     }
@@ -156,6 +157,7 @@ impl Node {
 
     /// The highest known heartbeat of every other node, for experiments with failure detectors. The order is that in
     /// which the nodes became known, as long as none is forgotten.
+    #[doc(hidden)]
     pub fn heartbeats(&self) -> impl Iterator<Item = (&NodeId, u64)> {
         self.knowledge.members.iter().map(|(id, peer)| (id, peer.pulse.heartbeat()))
     }

@@ -40,6 +40,7 @@ impl Node {
     ///
     /// # Errors
     /// Returns the error that `set` would return.
+    #[doc(hidden)]
     pub fn check_set(&self, key: &str, value: &str, lifetime: Lifetime) -> Result<(), SetError> {
         check_set(&self.knowledge, &self.knowledge.own, Write::new(key, value), lifetime)
     }
@@ -70,6 +71,7 @@ impl Node {
     ///
     /// # Errors
     /// Returns an error if the text exceeds a limit. The ids that were published before are then withdrawn.
+    #[doc(hidden)]
     pub fn publish_authorities(&mut self, now: Instant, ids: &str) -> Result<u64, SetError> {
         self.input(now, |node, at| {
             let knowledge = &mut node.knowledge;
@@ -93,6 +95,7 @@ impl Node {
     /// # Errors
     /// Returns an error if the text exceeds [`MAX_AGENT_REPORT_BYTES`] or a limit; an earlier report is then withdrawn.
     /// After [`Node::leave`], returns an error and changes nothing.
+    #[doc(hidden)]
     pub fn publish_agent_report(&mut self, now: Instant, report: &str) -> Result<u64, SetError> {
         self.input(now, |node, at| {
             let knowledge = &mut node.knowledge;

@@ -31,6 +31,7 @@ impl fmt::Display for ValueStatus {
 /// A value with its version and status. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
 pub struct VersionedValue {
     /// The value. Empty for tombstones.
     pub value: Arc<str>,
@@ -44,6 +45,12 @@ pub struct VersionedValue {
 }
 
 impl VersionedValue {
+    /// Creates a value from its fields, for example to test code that handles events.
+    #[must_use]
+    pub fn new(value: impl Into<Arc<str>>, version: u64, status: ValueStatus, changed_at: Instant) -> VersionedValue {
+        VersionedValue { value: value.into(), version, status, changed_at }
+    }
+
     /// Whether the key can be read, that is, it is not deleted yet.
     #[must_use]
     pub fn is_readable(&self) -> bool {

@@ -14,6 +14,7 @@ use crate::suspicion::evidence::Evidence;
 /// An event with its sequence number.
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
 pub struct Event {
     /// Counts up by one from 1. A gap means that events were dropped because they were not drained in time.
     pub sequence: u64,
@@ -336,6 +337,12 @@ impl EventKind {
 const EVENT_BYTES: usize = 128;
 
 impl Event {
+    /// Creates an event, for example to test code that handles events.
+    #[must_use]
+    pub const fn new(sequence: u64, kind: EventKind) -> Event {
+        Event { sequence, kind }
+    }
+
     /// How much memory the event may hold on to, in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {

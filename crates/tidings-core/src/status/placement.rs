@@ -129,7 +129,7 @@ impl<'a, I: Iterator<Item = (&'a [u8], &'a Member)>> Candidates<I> {
 /// them in order of name, as a snapshot has them.
 ///
 /// ```
-/// let owners = tidings_core::owners_among("user:1", 2, [("one", 1), ("three", 1), ("two", 1)]);
+/// let owners = tidings_core::internal::owners_among("user:1", 2, [("one", 1), ("three", 1), ("two", 1)]);
 /// assert_eq!(owners, ["two", "three"]);
 /// ```
 pub fn owners_among<'a>(

@@ -26,7 +26,9 @@ mod tag;
 
 pub(crate) use decode::decode_known;
 pub use decode::{Decoded, decode};
+#[doc(hidden)]
 pub use digest::{Digest, FRESH_MS, NodeDigest};
+#[doc(hidden)]
 pub use encode::encode;
 pub(crate) use encode::{Envelope, Outgoing};
 pub(crate) use encoded_digest::EncodedDigest;
@@ -35,6 +37,7 @@ pub(crate) use subjects::{Subject, Subjects};
 
 /// A message between two nodes, with general information about the sender.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Packet {
     /// The cluster's id. Clusters with different ids never exchange data.
     pub cluster_id: Arc<str>,
@@ -60,6 +63,7 @@ impl Packet {
 
 /// The messages of an exchange. A Syn is answered with SynAck or BadCluster, and a SynAck with Ack.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum Message {
     /// Opens an exchange, with the initiator's digest.
     Syn {

@@ -29,10 +29,12 @@ mod request;
 mod tag;
 mod versions;
 
+#[doc(hidden)]
 pub use crate::basics::id::hash::{NodeHash, hash_of};
 pub(crate) use broadcast_pull::BroadcastPull;
 pub use decode::{Decoded, decode};
 pub(crate) use decode::{decode_known, holds_message};
+#[doc(hidden)]
 pub use encode::encode;
 pub(crate) use encode::{encode_with, entry_len};
 pub(crate) use ended::Ended;
@@ -51,10 +53,12 @@ pub(crate) const REVISION: u32 = 2;
 pub(crate) const LOWEST_REVISION: u32 = 1;
 
 /// The number of buckets in the fingerprint. The first seven bits of a hash select the bucket.
+#[doc(hidden)]
 pub const BUCKETS: usize = 128;
 
 /// A message, with the cluster id if the sender introduces itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Packet {
     /// The cluster id. Empty if the sender is identified only by its hash.
     pub cluster_id: Arc<str>,
@@ -64,6 +68,7 @@ pub struct Packet {
 
 /// The purpose of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[doc(hidden)]
 pub enum Kind {
     /// Opens an exchange.
     Open,
@@ -77,6 +82,7 @@ pub enum Kind {
 
 /// A message.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Message {
     /// The purpose of the message.
     pub kind: Kind,
@@ -135,6 +141,7 @@ pub struct Message {
 
 /// An application message for one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct UserMessage {
     /// A random id, the same in every retransmission.
     pub id: u64,
@@ -146,6 +153,7 @@ pub struct UserMessage {
 
 /// Which application messages were accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Receipt {
     /// The ids of the accepted messages.
     pub taken: Vec<u64>,
@@ -156,6 +164,7 @@ pub struct Receipt {
 /// Why messages were refused. Their sender may try again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+#[doc(hidden)]
 pub enum Refusal {
     /// The inbox is full.
     Full,
@@ -165,6 +174,7 @@ pub enum Refusal {
 
 /// An application message for all members.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Broadcast {
     /// The member that sent it.
     pub author: NodeHash,
@@ -217,6 +227,7 @@ impl Message {
 
 /// The sender's knowledge about one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Entry {
     /// The node.
     pub node: Named,
@@ -234,6 +245,7 @@ pub struct Entry {
 
 /// A node, identified by its full id or by its hash.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum Named {
     /// The full id.
     Id(NodeId),
@@ -243,6 +255,7 @@ pub enum Named {
 
 /// The status of a node. All times are ages when the message was written, in milliseconds, rounded up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum Status {
     /// The node is live.
     Live {
@@ -277,6 +290,7 @@ pub enum Status {
 
 /// All entries that the sender has for hashes from `from` to `to`. It knows no other nodes in this range.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Range {
     /// The first hash.
     pub from: NodeHash,
@@ -288,6 +302,7 @@ pub struct Range {
 
 /// The result of a probe on behalf of another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Report {
     /// The node that was probed.
     pub target: NodeHash,
@@ -297,6 +312,7 @@ pub struct Report {
 
 /// The result of a probe. Ages are defined as in [`Status`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum ProbeOutcome {
     /// The node answered.
     Alive {

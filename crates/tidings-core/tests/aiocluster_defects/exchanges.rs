@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use tidings_core::reconcile::{Delta, NodeDelta};
+use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
 use tidings_core::wire::aiocluster::{self, Digest, Message, NodeDigest, Packet};
 use tidings_core::{
-    Address, CertificateNames, EventKind, ExchangeId, Instant, KeyValueUpdate, Lifetime, Node, NodeId, Outcome,
-    PeerIdentity, Rejected, Settings, ValueStatus, Via,
+    Address, CertificateNames, EventKind, ExchangeId, Instant, Lifetime, Node, NodeId, Outcome, PeerIdentity, Rejected,
+    Settings, ValueStatus, Via,
 };
 
 use crate::python_peer::{

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::reconcile::Delta;
+use tidings_core::internal::Delta;
 use tidings_core::wire::aiocluster::{self, Digest, Message, NodeDigest, Packet};
 use tidings_core::{
     EventKind, Instant, Lifetime, Node, NodeId, Outcome, PeerIdentity, SetError, Settings, Via, invariants,

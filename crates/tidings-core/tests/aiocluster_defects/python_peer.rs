@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::reconcile::{Delta, NodeDelta};
+use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
 use tidings_core::wire::aiocluster::{self, Digest, Message, NodeDigest, Packet};
 use tidings_core::{
-    Address, Config, DecodeLimits, Dialect, EventKind, Instant, KeyValueUpdate, Next, Node, NodeId, Outcome, Reply,
-    Settings, Transmit, ValueStatus, Via, invariants,
+    Address, Config, DecodeLimits, Dialect, EventKind, Instant, Next, Node, NodeId, Outcome, Reply, Settings, Transmit,
+    ValueStatus, Via, invariants,
 };
 
 pub(crate) const CLUSTER_ID: &str = "default-cluster";
@@ -305,7 +305,8 @@ pub(crate) fn packet(message: Message) -> Bytes {
 
 /// Reads a packet of ours, which may be longer than the default limit.
 pub(crate) fn read(packet: &[u8]) -> Packet {
-    let limits = DecodeLimits { max_packet_bytes: 64 << 20, ..DecodeLimits::default() };
+    let mut limits = DecodeLimits::default();
+    limits.max_packet_bytes = 64 << 20;
     let decoded = aiocluster::decode(packet, &limits).expect("ours sends packets");
     assert_eq!(decoded.skipped_entries, 0);
     decoded.packet

@@ -68,7 +68,7 @@ fn calls_out_of_turn_are_refused() {
     let mut net = network(1);
     add(&mut net, Channels::Streams, None);
     let (now, endpoint) = (net.now(), &mut net[0]);
-    let invalid = SharedEntry { key: "".into(), value: None, stamp: 1 };
+    let invalid = SharedEntry::new("", None, 1);
     assert_eq!(endpoint.enable_shared_map(now, &[invalid]).unwrap_err().field, "saved");
     assert_eq!(endpoint.delete_shared(now, UNIX_TIME, "k"), Err(MapError::Disabled));
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use tidings_core::reconcile::{Delta, NodeDelta};
+use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, Status};
-use tidings_core::{EventKind, KeyValueUpdate, Run, ValueStatus};
+use tidings_core::{EventKind, Run, ValueStatus};
 
 use crate::peers::*;
 

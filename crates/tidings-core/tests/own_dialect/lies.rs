@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use tidings_core::reconcile::{Delta, NodeDelta};
+use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Range, Status, hash_of};
-use tidings_core::{EventKind, KeyValueUpdate, Lifetime, NodeId, ValueStatus, Via, Work};
+use tidings_core::{EventKind, Lifetime, NodeId, ValueStatus, Via, Work};
 
 use crate::peers::*;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidings_core::reconcile::Delta;
+use tidings_core::internal::Delta;
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, Status, hash_of};
 use tidings_core::{Address, EventKind, Handshake, Lifetime, NodeId, Run};
 

@@ -4,11 +4,11 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::reconcile::{Delta, NodeDelta};
+use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Packet, Status, decode, encode, hash_of};
 use tidings_core::{
-    Address, Config, DecodeLimits, Dialect, EventKind, Instant, KeyValueUpdate, Node, NodeId, Outcome, PeerIdentity,
-    Run, ValueStatus, Via, invariants,
+    Address, Config, DecodeLimits, Dialect, EventKind, Instant, Node, NodeId, Outcome, PeerIdentity, Run, ValueStatus,
+    Via, invariants,
 };
 
 pub(crate) const CLUSTER: &str = "default-cluster";

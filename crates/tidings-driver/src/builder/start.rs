@@ -9,6 +9,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use futures_lite::future::Boxed;
 use tidings_core::internal::shared_map;
+use tidings_core::internal::shared_map::MARKER_KEY;
 use tidings_core::{Address, Config, EndpointConfig, Lifetime, Node, NodeId, SetError};
 use tracing::{Instrument, warn};
 
@@ -267,7 +268,7 @@ impl<R: Runtime> Builder<R> {
 
         if let Some(saved) = &self.shared_map {
             super::map::check(&node, saved)?;
-            self.key_values.push((SharedMap::MARKER_KEY.to_owned(), shared_map::marker(false).to_owned()));
+            self.key_values.push((MARKER_KEY.to_owned(), shared_map::marker(false).to_owned()));
         }
 
         for (key, _) in self.key_values.extract_if(.., |(key, _)| protection.reserved_key() == Some(key.as_str())) {

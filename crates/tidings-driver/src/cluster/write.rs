@@ -107,6 +107,7 @@ impl<R> Cluster<R> {
     /// # Errors
     ///
     /// Returns the reason for which [`set_with`](Cluster::set_with) would refuse it.
+    #[doc(hidden)]
     pub fn check_set(&self, key: &str, value: &str, lifetime: Lifetime) -> Result<(), SetError> {
         self.check_unreserved(key)?;
         self.shared().read(|node, _| node.check_set(key, value, lifetime))

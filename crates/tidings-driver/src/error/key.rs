@@ -127,7 +127,7 @@ impl From<KeysError> for KeyError {
     fn from(error: KeysError) -> KeyError {
         match error {
             KeysError::Invalid { line, fault } => KeyError::Invalid { line, fault },
-            KeysError::Empty => KeyError::Empty,
+            _ => KeyError::Empty,
         }
     }
 }

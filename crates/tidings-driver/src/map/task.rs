@@ -3,6 +3,7 @@
 use std::future::{Future, pending};
 
 use futures_lite::future::{or, yield_now};
+use tidings_core::internal::shared_map::MARKER_KEY;
 use tidings_core::internal::shared_map::{check_dialect, has_message, take_messages};
 use tidings_core::{Event, MapParticipant};
 
@@ -19,7 +20,7 @@ struct Task {
 
 /// Returns the map's task, which ends with the node. `has_memory` says whether the node remembers members.
 pub(crate) fn run(map: SharedMap, has_memory: bool) -> impl Future<Output = ()> + Send {
-    let events = Subscription::new(&map.node, Some(SharedMap::MARKER_KEY.to_owned()));
+    let events = Subscription::new(&map.node, Some(MARKER_KEY.to_owned()));
     Task { map, events, warnings: Warnings::new(has_memory) }.run()
 }
 

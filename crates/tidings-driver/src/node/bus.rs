@@ -203,7 +203,7 @@ mod tests {
     #[test]
     fn unread_subscription_retains_at_most_the_limit() {
         let node = NodeId::new("n".repeat(1_000), 1, Address::new("host", 1));
-        let event = |sequence| Arc::new(Event { sequence, kind: EventKind::NodeRecovered { node: node.clone() } });
+        let event = |sequence| Arc::new(Event::new(sequence, EventKind::NodeRecovered { node: node.clone() }));
         let limit = 10 * event(1).bytes();
         let bus = EventBus::new(100, limit);
         bus.publish(&event(1));

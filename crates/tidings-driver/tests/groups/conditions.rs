@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use futures_lite::future::{block_on, poll_once};
-use tidings_driver::SharedMap;
+use tidings_driver::core::internal::shared_map::WRITE_PREFIX;
 
 use super::world::{World, names};
 
@@ -18,7 +18,7 @@ fn shared_write_changes_a_member_only_for_those_who_name_its_key() {
     let counted = Arc::clone(&calls);
     let group = writer.group(move |_| counted.fetch_add(1, Ordering::SeqCst) < usize::MAX);
 
-    let mut streams = [proxy.changes(|_| true), proxy.changes(|_| true).key_prefix(SharedMap::WRITE_PREFIX)];
+    let mut streams = [proxy.changes(|_| true), proxy.changes(|_| true).key_prefix(WRITE_PREFIX)];
     let mut count_items =
         || streams.each_mut().map(|changes| std::iter::from_fn(|| block_on(poll_once(changes.next()))?).count());
     assert_eq!(count_items(), [2, 2]);

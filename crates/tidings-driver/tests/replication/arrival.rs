@@ -6,10 +6,10 @@ use tidings_conformance::key::OLD;
 use tidings_core::Outcome;
 use tidings_driver::Transport;
 use tidings_driver::internal::tcp_failure;
-use tidings_sim::LinkConfig;
 use tidings_sim::runtime::{Carrier, Sim};
 
 use super::{MINUTE, SECOND, fill, has_all, held, lists_as_live, quiet_cluster, start, start_with};
+use crate::with_bandwidth;
 
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 const FAULT_SECONDS: [u32; 7] = [1, 4, 15, 23, 45, 75, 120];
@@ -153,7 +153,7 @@ fn transfer_resumes_within_5_s_after_tcp_was_blocked() {
 /// one a second, it collects their tombstones at the same rate from the 20th second on.
 fn time_to_sync(history: u32) -> Duration {
     let mut sim = Sim::new(1);
-    sim.set_links(LinkConfig { bandwidth: 50_000, ..LinkConfig::default() });
+    sim.set_links(with_bandwidth(50_000));
     let owner = start_with(&mut sim, "a", |builder| {
         builder.config(|config| config.marked_for_deletion_grace_period = 20 * SECOND)
     });

@@ -5,10 +5,10 @@ use std::time::Duration;
 use futures_lite::future::zip;
 use tidings_core::Dialect;
 use tidings_driver::{Transport, WaitError};
-use tidings_sim::LinkConfig;
 use tidings_sim::runtime::{Carrier, Cluster, Sim};
 
 use super::{MINUTE, SECOND, fill, has_all, held, quiet_cluster, start, start_with};
+use crate::with_bandwidth;
 
 const SEVEN: [&str; 7] = ["a", "b", "c", "d", "e", "f", "g"];
 
@@ -148,7 +148,7 @@ fn restarted_holder_no_longer_counts_as_a_copy() {
     fill(&writer, 20, 50_000);
     assert_eq!(wait_for_copies(&mut sim, &writer, 1, MINUTE), Ok(()));
     // The new run needs 20 s for its copy.
-    sim.set_links(LinkConfig { bandwidth: 50_000, ..LinkConfig::default() });
+    sim.set_links(with_bandwidth(50_000));
     sim.restart("b");
     sim.run_until(15 * SECOND, || writer.member("b").is_some_and(|b| b.is_live() && b.run != Some(first_run)));
     assert_eq!(writer.copies(writer.version()), 0);

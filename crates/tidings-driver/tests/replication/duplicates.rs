@@ -1,9 +1,9 @@
 //! An owner sends a long value to a reader only once, even if the reader cannot simply pull it.
 
-use tidings_sim::LinkConfig;
 use tidings_sim::runtime::{Cluster, Sim};
 
 use super::{MINUTE, SECOND, fill, has_all, quiet_cluster, start, start_with};
+use crate::with_bandwidth;
 
 const LONG: usize = 60_000;
 
@@ -28,7 +28,7 @@ fn newcomer_sends_each_long_value_once_to_a_seed_whose_link_is_saturated() {
     for seed in 1..=10 {
         let mut sim = Sim::new(seed);
         // On a thinner link, the first value takes longer than the 3 s after which the seed asks again.
-        sim.set_links(LinkConfig { bandwidth: 70_000, ..LinkConfig::default() });
+        sim.set_links(with_bandwidth(70_000));
         let reader = start(&mut sim, "a");
         fill(&reader, 6, LONG);
         let owner = start(&mut sim, "b");

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use tidings_tokio::{Member, NodeState, SharedMap, Snapshot};
+use tidings_tokio::core::internal::shared_map::is_map_key;
+use tidings_tokio::{Member, NodeState, Snapshot};
 
 use super::filter::MemberFilter;
 use super::groups::{GroupQuery, parse_hold};
@@ -78,10 +79,8 @@ impl Choice {
         let mut holders = BTreeMap::<&str, usize>::new();
         for member in members {
             for (key, held) in member.state.iter().take(KEYS_SAMPLED) {
-                let is_internal = key.starts_with("agent.")
-                    || key.starts_with("tidings.")
-                    || key == "cluster.key"
-                    || SharedMap::is_internal_key(key);
+                let is_internal =
+                    key.starts_with("agent.") || key.starts_with("tidings.") || key == "cluster.key" || is_map_key(key);
                 if !is_internal && held.value.len() <= SHORT_VALUE_BYTES {
                     *holders.entry(key).or_default() += 1;
                 }

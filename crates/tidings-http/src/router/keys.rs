@@ -12,7 +12,8 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use tidings_services::internal::registry::registry_of;
-use tidings_tokio::{Lifetime, NodeState, SharedMap};
+use tidings_tokio::core::internal::shared_map::is_map_key;
+use tidings_tokio::{Lifetime, NodeState};
 
 use super::api::ClusterApi;
 use super::copies::Copies;
@@ -118,7 +119,7 @@ pub(super) fn not_leaving(api: &ClusterApi) -> Result<(), Problem> {
 
 /// Refuses changes of the own keys through which the node's map gossips.
 fn refuse_internal_key(api: &ClusterApi, key: &str) -> Result<(), Problem> {
-    if !SharedMap::is_internal_key(key) || api.cluster.shared_map().is_err() {
+    if !is_map_key(key) || api.cluster.shared_map().is_err() {
         return Ok(());
     }
 

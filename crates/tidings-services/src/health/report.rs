@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use tidings_driver::core::{AGENT_KEY, MAX_AGENT_REPORT_BYTES};
+use tidings_driver::core::internal::{AGENT_KEY, MAX_AGENT_REPORT_BYTES};
 use tidings_driver::{Member, Outcome};
 
 /// The most peers that a report names for one kind of trouble.

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use tidings_driver::core::AGENT_KEY;
+use tidings_driver::core::internal::AGENT_KEY;
 use tidings_driver::{Member, Snapshot};
 
 use super::checks::failing_checks;

@@ -25,7 +25,9 @@ fn before_restart(seed: u64, last_keys: &[(&str, &str)]) -> Site {
 }
 
 fn restart_behind_thin_link(site: &mut Site) {
-    site.sim.set_links(LinkConfig { bandwidth: 100_000 / 8, ..LinkConfig::default() });
+    let mut links = LinkConfig::default();
+    links.bandwidth = 100_000 / 8;
+    site.sim.set_links(links);
     site.sim.restart("a");
 }
 

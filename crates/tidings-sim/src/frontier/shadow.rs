@@ -1,6 +1,6 @@
 //! The shadow detectors of all candidates for all nodes of a run.
 
-use tidings_core::suspicion::{Detector, HeartbeatWindow};
+use tidings_core::internal::{Detector, HeartbeatWindow};
 use tidings_core::{Config, Instant};
 
 use super::{Cluster, Experiment, Heard, Tally};

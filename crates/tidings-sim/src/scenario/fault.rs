@@ -41,6 +41,7 @@ fn is_zero(number: &u32) -> bool {
 /// The kind of fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
+#[non_exhaustive]
 pub enum FaultKind {
     /// The process ends for good.
     Crash {
@@ -175,7 +176,7 @@ pub enum FaultKind {
         #[serde(rename = "for", with = "duration")]
         duration: Duration,
     },
-    /// A [stranger](crate::Stranger) spreads lies about these nodes.
+    /// A stranger, which is no real node, spreads lies about these nodes.
     Stranger {
         /// The lies, which every packet contains.
         lies: Vec<Lie>,

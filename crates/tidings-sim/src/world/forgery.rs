@@ -1,9 +1,9 @@
 //! False claims that a member puts into its messages, in the dialect of tidings nodes.
 
 use serde::{Deserialize, Serialize};
-use tidings_core::reconcile::NodeDelta;
+use tidings_core::internal::{KeyValueUpdate, MAX_VERSION, NodeDelta};
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Status, hash_of};
-use tidings_core::{KeyValueUpdate, MAX_VERSION, Node, Run, ValueStatus};
+use tidings_core::{Node, Run, ValueStatus};
 
 /// A false claim about a node. Its numbers are added to those of the node itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,9 +1,9 @@
 //! Creates clusters that formed long ago, in which all nodes know each other from the start.
 
 use bytes::Bytes;
-use tidings_core::reconcile::{Delta, NodeDelta};
+use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Packet, Status, encode, hash_of};
-use tidings_core::{Instant, KeyValueUpdate, Node, Outcome, Via};
+use tidings_core::{Instant, Node, Outcome, Via};
 
 use super::World;
 
@@ -21,6 +21,7 @@ impl World {
     /// Collects all running nodes with their key-values, so that nodes can be [introduced](World::introduce) to them.
     /// Returns `None` if fewer than two nodes are running.
     #[must_use]
+    #[doc(hidden)]
     pub fn introduction(&self) -> Option<Introduction> {
         let mut running = self.running();
         let (first, second) = (running.next()?, running.next()?);
@@ -30,6 +31,7 @@ impl World {
     /// Makes a node know all nodes in the introduction, as if it had been in their cluster for a long time. This
     /// takes no time and causes no traffic. Call it right after adding the node, before anything has happened to it.
     /// It requires [`Dialect::Tidings`](tidings_core::Dialect::Tidings) and the same cluster.
+    #[doc(hidden)]
     pub fn introduce(&mut self, index: usize, introduction: &Introduction) {
         let Some((speaker, packets)) = introduction.by.iter().find(|(speaker, _)| *speaker != index) else { return };
         let Some(speaker) = self.node(*speaker).map(|node| node.id().gossip_advertise_addr().clone()) else { return };

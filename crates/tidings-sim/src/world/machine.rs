@@ -67,6 +67,7 @@ impl World {
     }
 
     /// Starts a stranger on a new host at the address in its id, and returns its index.
+    #[doc(hidden)]
     pub fn add_stranger(&mut self, stranger: Stranger) -> usize {
         let index = self.hosts.len();
         self.trace.note(self.now, index, Note::Started { generation: stranger.id.generation_id() });
@@ -81,6 +82,7 @@ impl World {
 
     /// Sets the identity that a host's connections prove. By default, they prove nothing. Hosts with a certificate
     /// cannot exchange packets with hosts without one, and a node rejects a dialled peer without the expected name.
+    #[doc(hidden)]
     pub fn set_identity(&mut self, index: usize, identity: PeerIdentity) {
         if let Some(host) = self.hosts.get_mut(index) {
             host.identity = identity;
@@ -90,6 +92,7 @@ impl World {
 
     /// Appends these bytes to every packet that a host sends from now on, for example to add fields of a later
     /// protocol revision.
+    #[doc(hidden)]
     pub fn add_to_packets(&mut self, index: usize, bytes: impl Into<Bytes>) {
         if let Some(host) = self.hosts.get_mut(index) {
             host.adds = bytes.into();
@@ -109,6 +112,7 @@ impl World {
 
     /// Sets the hosts that are reached at an address. If there are several, each connection goes to a random one, as
     /// with a virtual IP. If there are none, the address is unreachable, as behind a firewall.
+    #[doc(hidden)]
     pub fn route(&mut self, address: Address, to: &[usize]) {
         self.listeners.route(address, to);
     }
@@ -250,6 +254,7 @@ impl World {
 
     /// Makes a node put a false claim about another one into the next suitable message. Only in
     /// [`Dialect::Tidings`](tidings_core::Dialect).
+    #[doc(hidden)]
     pub fn forge(&mut self, index: usize, victim: usize, forgery: &Forgery) {
         let forged = self.node(victim).zip(self.node(index)).map(|(victim, liar)| forgery.about(victim, liar));
         if let Some(host) = self.hosts.get_mut(index) {

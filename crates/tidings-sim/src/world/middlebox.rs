@@ -17,6 +17,7 @@ impl World {
     }
 
     /// Puts a proxy or a NAT in front of a host, or removes it. It handles connections of both directions, and no datagrams.
+    #[doc(hidden)]
     pub fn set_middlebox(&mut self, index: usize, middlebox: Option<Middlebox>) {
         self.middleboxes.remove(&index);
         self.middleboxes.extend(middlebox.map(|middlebox| (index, middlebox)));
@@ -24,6 +25,7 @@ impl World {
 
     /// Drops all further packets of a host's open connections without notifying either end, as a restarted NAT does.
     /// New connections work.
+    #[doc(hidden)]
     pub fn forget_connections(&mut self, index: usize) {
         for (id, _) in self.connections.at(index) {
             if let Some(connection) = self.connections.get_mut(id) {

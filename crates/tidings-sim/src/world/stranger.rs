@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::reconcile::{Delta, NodeDelta};
+use tidings_core::internal::{Delta, NodeDelta};
 use tidings_core::wire::aiocluster::{self as wire, Digest, Message, NodeDigest, Packet};
 use tidings_core::{Address, DecodeLimits, Instant, NodeId, Run, Settings, ValueStatus};
 
@@ -24,7 +24,8 @@ pub use lie::{ForgedAddress, ForgedGeneration, Lie};
 /// ```
 /// use std::time::Duration;
 /// use tidings_core::{Config, Instant, NodeId};
-/// use tidings_sim::{Lie, LinkConfig, Stranger, World, address};
+/// use tidings_sim::internal::{Stranger};
+/// use tidings_sim::{Lie, LinkConfig, World, address};
 ///
 /// let mut world = World::new(7, LinkConfig::default());
 /// let id = |index: usize| NodeId::new(format!("node{index}"), 1, address(index));

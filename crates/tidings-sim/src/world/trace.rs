@@ -4,7 +4,7 @@ use std::fmt::{self, Write as _};
 use std::io::Write;
 
 use tidings_core::Instant;
-use tidings_core::reconcile::Delta;
+use tidings_core::internal::Delta;
 use tidings_core::wire::tidings::{Entry, Message, Named, NodeHash, Status};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 

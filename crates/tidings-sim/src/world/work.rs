@@ -24,11 +24,13 @@ impl World {
     /// Makes all hosts realistic, as [`Hosts`](crate::Hosts) describes them. Call it before adding the first node.
     ///
     /// With `has_key`, hosts without a certificate pay for a cluster key.
+    #[doc(hidden)]
     pub fn use_realistic_hosts(&mut self, has_key: bool) {
         (self.is_realistic, self.has_key) = (true, has_key);
     }
 
     /// Creates a quota of `time` on a processor in each `period`, which the hosts [under it](World::set_quota) share.
+    #[doc(hidden)]
     pub fn add_quota(&mut self, time: Duration, period: Duration) -> QuotaId {
         let period_ends = self.now + self.random.duration(Duration::ZERO, period);
         self.processors.push(Processor::with_quota(time, period, period_ends));
@@ -37,6 +39,7 @@ impl World {
 
     /// Puts a host under a quota, or gives it a core of its own again. Quotas affect only [realistic
     /// hosts](World::use_realistic_hosts).
+    #[doc(hidden)]
     pub fn set_quota(&mut self, index: usize, quota: Option<QuotaId>) {
         let Some(host) = self.hosts.get_mut(index).filter(|_| self.is_realistic) else { return };
         let new = quota.map(|QuotaId(number)| number).filter(|number| *number < self.processors.len());

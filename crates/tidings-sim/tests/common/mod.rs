@@ -71,7 +71,9 @@ pub(crate) fn settle(
     change: impl Fn(usize, &mut World, &mut Config),
 ) -> World {
     for index in 0..nodes {
-        let mut config = Config { dialect: Some(Dialect::Tidings), seeds: vec![address(0)], ..config(index, 1) };
+        let mut config = config(index, 1);
+        config.dialect = Some(Dialect::Tidings);
+        config.seeds = vec![address(0)];
         change(index, &mut world, &mut config);
         world.add(config).expect("a valid config");
     }
@@ -199,7 +201,23 @@ pub(crate) fn write_steadily(world: &mut World, writers: Range<usize>, seconds: 
 
 /// Returns links that differ from the default in their one-way latency, such as `40ms..60ms`.
 pub(crate) fn with_latency(latency: &str) -> LinkConfig {
-    LinkConfig { latency: latency.parse().expect("a latency"), ..LinkConfig::default() }
+    let mut links = LinkConfig::default();
+    links.latency = latency.parse().expect("a latency");
+    links
+}
+
+/// Returns links that differ from the default in the share of packets that they lose.
+pub(crate) fn with_loss(loss: f64) -> LinkConfig {
+    let mut links = LinkConfig::default();
+    links.loss = loss;
+    links
+}
+
+/// Returns links that differ from the default in their bytes per second.
+pub(crate) fn with_bandwidth(bandwidth: u64) -> LinkConfig {
+    let mut links = LinkConfig::default();
+    links.bandwidth = bandwidth;
+    links
 }
 
 /// Runs a formed cluster with a key on a LAN. `rest` has the other fields of the scenario.

@@ -4,18 +4,14 @@ use std::time::Duration;
 
 use crate::common::{cluster, set};
 use tidings_core::{Dialect, EventKind, Instant};
-use tidings_sim::{
-    Fault, FaultKind, Generation, Hosts, Latency, LinkConfig, Protocol, Report, Scenario, Setup, Who, Workload, World,
-    run,
-};
+use tidings_sim::{Fault, FaultKind, Generation, Hosts, Latency, LinkConfig, Report, Scenario, Setup, Who, World, run};
 
 fn scenario(nodes: usize, secs: u64) -> Scenario {
-    Scenario {
-        nodes,
-        duration: Duration::from_secs(secs),
-        protocol: Protocol { dialect: Dialect::Tidings, ..Protocol::default() },
-        ..Scenario::default()
-    }
+    let mut scenario = Scenario::default();
+    scenario.nodes = nodes;
+    scenario.duration = Duration::from_secs(secs);
+    scenario.protocol.dialect = Dialect::Tidings;
+    scenario
 }
 
 fn fault(at: u64, who: Vec<usize>, kind: FaultKind) -> Fault {
@@ -134,7 +130,7 @@ fn pause_shorter_than_suspicion_time_causes_no_death() {
 #[test]
 fn write_reaches_all_members_promptly() {
     let mut scenario = scenario(30, 60);
-    scenario.workload = Workload { writes_per_s: 0.5, ..Workload::default() };
+    scenario.workload.writes_per_s = 0.5;
     let spread = clean_run(&scenario).key_propagation_s;
     assert!(spread.count > 400 && spread.max < 2.5, "{spread:?}");
 }
@@ -200,11 +196,8 @@ fn isolated_node_reports_isolation_and_accuses_nobody() {
 #[test]
 fn timeouts_adapt_to_slow_links() {
     let mut scenario = scenario(10, 90);
-    scenario.link = LinkConfig {
-        latency: Latency { min: Duration::from_millis(200), max: Duration::from_millis(250), tail: 0.0 },
-        loss: 0.1,
-        ..LinkConfig::default()
-    };
+    scenario.link.latency = Latency { min: Duration::from_millis(200), max: Duration::from_millis(250), tail: 0.0 };
+    scenario.link.loss = 0.1;
     scenario.faults = vec![fault(50, vec![2], FaultKind::Crash { power: true })];
     let report = clean_run(&scenario);
     assert_eq!((report.detection_s.count, report.false_positives), (9, 0));
@@ -214,7 +207,8 @@ fn timeouts_adapt_to_slow_links() {
 #[test]
 fn outbound_only_nodes_are_cheap_and_their_crashes_detected() {
     for seed in 1..=4 {
-        let mut scenario = Scenario { seed, ..scenario(8, 120) };
+        let mut scenario = scenario(8, 120);
+        scenario.seed = seed;
         scenario.faults = vec![
             Fault { at: Duration::from_millis(1), ..fault(0, vec![2, 3, 4], FaultKind::Undialable {}) },
             fault(80, vec![3], FaultKind::Crash { power: true }),
@@ -230,7 +224,9 @@ fn outbound_only_nodes_are_cheap_and_their_crashes_detected() {
 /// Of seven nodes, only the seed can be dialled. Crashes each of the others in a run of its own, at the second `at`.
 fn assert_crashes_behind_firewalls_are_seen(at: u64, further: &[Fault]) {
     for crashed in 1..=6 {
-        let mut scenario = Scenario { seed: 7, seeds: 1, ..scenario(7, at + 60) };
+        let mut scenario = scenario(7, at + 60);
+        scenario.seed = 7;
+        scenario.seeds = 1;
         let wall = Fault { at: Duration::from_millis(1), ..fault(0, (1..=6).collect(), FaultKind::Undialable {}) };
         scenario.faults = [&[wall], further, &[fault(at, vec![crashed], FaultKind::Crash { power: false })]].concat();
         let report = clean_run(&scenario);

@@ -83,7 +83,8 @@ fn throttled(world: &World) -> usize {
 fn jitter_with_loss_throttles_only_at_its_onset() {
     const NODES: usize = 12;
     const SECONDS: usize = 600;
-    let poor = LinkConfig { loss: 0.05, ..with_latency("1ms..120ms") };
+    let mut poor = with_latency("1ms..120ms");
+    poor.loss = 0.05;
     let throttled_share = |mut world: World| {
         pass(&mut world, SECOND * 150);
         let each_second = (0..SECONDS).map(|_| {

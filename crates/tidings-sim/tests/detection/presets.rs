@@ -27,8 +27,9 @@ const AGES: [(&str, u32); 2] = [("young", 10), ("settled", 60)];
 
 /// Crashes the last of `nodes`, and returns each survivor's detection time in seconds, in ascending order.
 fn detection(preset: &Preset, dialect: Dialect, nodes: usize, rounds: u32, seed: u64) -> Vec<f64> {
-    let links =
-        LinkConfig { latency: preset.latency.parse().expect("a range"), loss: preset.loss, ..LinkConfig::default() };
+    let mut links = LinkConfig::default();
+    links.latency = preset.latency.parse().expect("a range");
+    links.loss = preset.loss;
     let mut world = World::new(seed, links);
     let mut interval = Duration::ZERO;
     for index in 0..nodes {

@@ -31,7 +31,9 @@ fn cut_thin_link(seed: u64, link: &str, writes_per_s: f64, fault: &str, seconds:
         "nodes = 30\nseed = {seed}\nfor = '{seconds}s'\nhosts.uplink = {{ who = {site:?}, {link} }}
         fault = [{{ kind = 'partition', at = '35s', who = {site:?}, for = '5s' }}, {fault}]"
     ));
-    setup.scenario.workload = Workload { keys: 2, writes_per_s, ..Workload::default() };
+    setup.scenario.workload = Workload::default();
+    setup.scenario.workload.keys = 2;
+    setup.scenario.workload.writes_per_s = writes_per_s;
     let report = setup.run().expect("a valid scenario");
     assert_eq!(report.violations, [""; 0]);
     report

@@ -6,7 +6,8 @@ use std::time::Duration;
 use crate::common::*;
 use tidings_core::wire::tidings::hash_of;
 use tidings_core::{Address, Config, EventKind};
-use tidings_sim::{ForgedStatus, Forgery, LinkConfig, Refuser, World, address};
+use tidings_sim::internal::Refuser;
+use tidings_sim::{ForgedStatus, Forgery, World, address};
 
 const VICTIM: usize = 1;
 
@@ -16,7 +17,7 @@ fn settled(seed: u64, nodes: usize, loss: f64) -> World {
 }
 
 fn settled_with(seed: u64, nodes: usize, loss: f64, change: impl Fn(usize, &mut World, &mut Config)) -> World {
-    let mut world = World::new(seed, LinkConfig { loss, ..LinkConfig::default() });
+    let mut world = World::new(seed, with_loss(loss));
     // One seed in four uses only connections, as with TLS.
     world.set_max_datagram_bytes(if seed % 4 == 3 { 0 } else { 1_160 });
     settle(world, nodes, secs(60) + Duration::from_millis(seed * 137 % 1_000), |index, world, config| {

@@ -10,7 +10,10 @@ use tidings_sim::{Latency, LinkConfig, World};
 /// Creates a cluster in which `shrink` changes the config of every second node.
 fn differing(dialect: Dialect, nodes: usize, seed: u64, shrink: impl Fn(&mut Config)) -> World {
     let latency = Latency { min: Duration::from_millis(1), max: Duration::from_millis(20), tail: 0.0 };
-    let mut world = World::new(seed, LinkConfig { latency, loss: 0.02, ..LinkConfig::default() });
+    let mut links = LinkConfig::default();
+    links.latency = latency;
+    links.loss = 0.02;
+    let mut world = World::new(seed, links);
     for index in 0..nodes {
         let mut config = config(index, wall_clock(&world));
         config.dialect = Some(dialect);

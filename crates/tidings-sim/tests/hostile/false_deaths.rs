@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::wire::tidings::Status;
-use tidings_core::{Config, Dialect, EventKind};
+use tidings_core::{Dialect, EventKind};
 use tidings_sim::{LinkConfig, Random, World};
 
 use super::liar::Claims;
@@ -61,7 +61,8 @@ impl Attack {
         world.detect_refusals(true);
         world.reuse_connections(true);
         for index in 0..self.nodes {
-            let mut config = Config { dialect: Some(Dialect::Tidings), ..config(index, 1) };
+            let mut config = config(index, 1);
+            config.dialect = Some(Dialect::Tidings);
             if self.is_hurried && index == self.nodes - 1 {
                 config.gossip_interval /= 10;
             }

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use crate::common::*;
 use tidings_core::{Config, NodeId};
-use tidings_sim::{Lie, LinkConfig, Stranger, World, address};
+use tidings_sim::internal::Stranger;
+use tidings_sim::{Lie, LinkConfig, World, address};
 
 /// The index of the stranger's address.
 const STRANGER: usize = 900;

@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
-use tidings_core::reconcile::NodeDelta;
+use tidings_core::internal::{KeyValueUpdate, MAX_VERSION, NodeDelta};
 use tidings_core::wire::tidings::{
     Broadcast, Entry, Kind, Message, Named, NodeHash, Packet, ProbeOutcome, Range, Report, Status, encode, hash_of,
 };
-use tidings_core::{Address, Bytes, KeyValueUpdate, MAX_VERSION, Node, NodeId, Run, ValueStatus};
+use tidings_core::{Address, Bytes, Node, NodeId, Run, ValueStatus};
 use tidings_sim::Random;
 
 use crate::common::returns::informed;

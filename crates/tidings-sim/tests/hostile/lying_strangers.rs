@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use crate::common::*;
 use tidings_core::{Config, Dialect, NodeId};
-use tidings_sim::{ForgedAddress, ForgedGeneration, Holding, Lie, LinkConfig, Stranger, World, address};
+use tidings_sim::internal::{Holding, Stranger};
+use tidings_sim::{ForgedAddress, ForgedGeneration, Lie, LinkConfig, World, address};
 
 /// The index of the stranger's address.
 const STRANGER: usize = 900;

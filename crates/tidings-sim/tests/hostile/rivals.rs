@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use tidings_core::reconcile::Delta;
+use tidings_core::internal::Delta;
 use tidings_core::wire::aiocluster::{Digest, Message, NodeDigest, Packet, encode};
 use tidings_core::{
     Address, Config, Dialect, EventKind, Instant, Node, NodeId, Outcome, PeerIdentity, Run, Settings, Via,

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use crate::common::*;
 use tidings_core::{Instant, NodeId};
-use tidings_sim::{Lie, Stranger, World, address};
+use tidings_sim::internal::Stranger;
+use tidings_sim::{Lie, World, address};
 
 const NODES: usize = 10;
 const STRANGER: usize = 900;

@@ -107,7 +107,7 @@ fn dialect_change_during_faults_causes_no_deaths() {
     for seed in 0..10 {
         let nodes = 12;
         let mut world = cluster(seed, nodes, open);
-        world.network().configure(LinkConfig { loss: 0.3, ..LinkConfig::default() });
+        world.network().configure(with_loss(0.3));
         let newcomer = add_aiocluster_node(&mut world);
         world.run_until(world.now() + Duration::from_millis(500 + 300 * seed));
         world.crash(5);

@@ -3,21 +3,21 @@
 use std::time::Duration;
 
 use tidings_core::{Config, Dialect, EventKind, Instant, Lifetime, NodeId};
-use tidings_sim::{Checks, LinkConfig, Protocol, Scenario, Workload, World, address, run};
+use tidings_sim::{Checks, LinkConfig, Scenario, World, address, run};
+
+use crate::common::with_loss;
 
 /// Sixty nodes run with digests that hold only a fifth of them, and none may be declared dead. The negligible loss rate
 /// keeps the run going after a false alarm, so that all alarms are counted.
 #[test]
 fn partial_digests_cause_no_false_deaths() {
-    let scenario = Scenario {
-        nodes: 60,
-        duration: Duration::from_secs(60),
-        checks: Checks::Off,
-        protocol: Protocol { max_payload_size: vec![620], ..Protocol::default() },
-        link: LinkConfig { loss: 1e-9, ..LinkConfig::default() },
-        workload: Workload { keys: 0, ..Workload::default() },
-        ..Scenario::default()
-    };
+    let mut scenario = Scenario::default();
+    scenario.nodes = 60;
+    scenario.duration = Duration::from_secs(60);
+    scenario.checks = Checks::Off;
+    scenario.protocol.max_payload_size = vec![620];
+    scenario.link = with_loss(1e-9);
+    scenario.workload.keys = 0;
     let report = run(&scenario).expect("a valid scenario");
     assert_eq!(report.false_positives, 0);
     assert!(report.rounds_to_converge.is_some(), "the cluster did not converge");
@@ -51,7 +51,7 @@ fn keys_keep_up_when_200_nodes_start_together() {
 fn start_at_once(nodes: usize, places_of_seed: usize, secs: u64) -> (u64, usize, usize) {
     let (mut refused, mut seed_suspected, mut suspected) = (0, 0, 0);
     for seed in 1..=5 {
-        let mut world = World::new(seed, LinkConfig { loss: 0.5, ..LinkConfig::default() });
+        let mut world = World::new(seed, with_loss(0.5));
         for index in 0..nodes {
             let mut config = Config::new(NodeId::new(format!("node{index}"), 1, address(index)));
             config.dialect = Some(Dialect::Tidings);

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use tidings_core::{Config, EventKind, Instant, NodeId};
-use tidings_sim::{LinkConfig, World, address};
+use tidings_sim::{World, address};
 
 use crate::common::*;
 
@@ -42,7 +42,7 @@ impl Fleet {
 
     /// Starts ten encrypted nodes a second on a LAN.
     fn start(nodes: usize, loss: f64) -> Fleet {
-        let mut links = LinkConfig { loss, ..LinkConfig::default() };
+        let mut links = with_loss(loss);
         links.latency.min = Duration::from_micros(100);
         links.latency.max = Duration::from_millis(2);
         let mut world = World::new(0, links);

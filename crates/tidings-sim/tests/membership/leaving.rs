@@ -13,7 +13,9 @@ const START: Instant = Instant::from_secs(8);
 fn cluster(seed: u64, dialect: Dialect, nodes: usize, latency_ms: (u64, u64)) -> World {
     let (min, max) = latency_ms;
     let latency = Latency { min: Duration::from_millis(min), max: Duration::from_millis(max), tail: 0.0 };
-    let mut world = World::new(seed, LinkConfig { latency, ..LinkConfig::default() });
+    let mut links = LinkConfig::default();
+    links.latency = latency;
+    let mut world = World::new(seed, links);
     for index in 0..nodes {
         let mut config = Config::new(NodeId::new(format!("node{index}"), 1, address(index)));
         config.seeds = vec![address(0)];

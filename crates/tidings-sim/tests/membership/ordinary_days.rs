@@ -9,7 +9,7 @@ use tidings_core::EventKind;
 use tidings_sim::{LinkConfig, World};
 
 use crate::common::{
-    agree, formed, id, obituaries, pass, realistic_cluster_in, secs, set, time_until, value, with_latency,
+    agree, formed, id, obituaries, pass, realistic_cluster_in, secs, set, time_until, value, with_latency, with_loss,
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -32,7 +32,8 @@ fn is_anybody_congested(world: &World) -> bool {
 #[test]
 fn pauses_in_turn_on_a_jittery_link_are_no_congestion() {
     for seed in 4..12 {
-        let link = LinkConfig { loss: 0.01, ..with_latency("20ms..80ms tail 0.05") };
+        let mut link = with_latency("20ms..80ms tail 0.05");
+        link.loss = 0.01;
         let mut world = quiet_cluster(seed, 12, link);
         for turn in 1..=12 {
             if turn <= 9 {
@@ -105,8 +106,9 @@ fn leave_and_immediate_restart_is_no_death() {
 fn false_deaths_at_half_loss(seed: u64, seconds: u32) -> u64 {
     let mut setup = formed(&format!("nodes = 50\nseed = {seed}\nfor = '{seconds}s'\nchecks = 'off'"));
     setup.hosts = None;
-    setup.scenario.link = LinkConfig { loss: 0.5, ..LinkConfig::default() };
-    setup.scenario.workload = tidings_sim::Workload { keys: 3, ..Default::default() };
+    setup.scenario.link = with_loss(0.5);
+    setup.scenario.workload = tidings_sim::Workload::default();
+    setup.scenario.workload.keys = 3;
     setup.run().expect("a valid scenario").false_positives
 }
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use tidings_core::Dialect;
 use tidings_core::wire::tidings::hash_of;
-use tidings_core::{Config, Dialect};
 use tidings_sim::{LinkConfig, World};
 
 use super::{SECOND, empty, settled, time_of};
@@ -12,7 +12,7 @@ use crate::common::*;
 #[test]
 fn lost_offers_of_steady_writers_are_not_repeated_over_tcp() {
     for seed in 0..3 {
-        let mut world = settled(seed, 12, LinkConfig { loss: 0.1, ..LinkConfig::default() });
+        let mut world = settled(seed, 12, with_loss(0.1));
         write_steadily(&mut world, 0..12, 2);
         let before = total(&world, |stats| stats.connections_opened);
         write_steadily(&mut world, 0..12, 10);
@@ -27,8 +27,10 @@ fn rounds_of_steady_writers_replace_offers_unless_they_are_frequent() {
     for (gossip_interval, expected) in [(SECOND, 5.0..5.8), (SECOND / 4, 10.0..12.0)] {
         let mut world = empty(1, LinkConfig::default());
         for index in 0..12 {
-            let config =
-                Config { dialect: None, gossip_interval, seeds: vec![tidings_sim::address(0)], ..config(index, 1) };
+            let mut config = config(index, 1);
+            config.dialect = None;
+            config.gossip_interval = gossip_interval;
+            config.seeds = vec![tidings_sim::address(0)];
             world.add(config).expect("a valid config");
         }
         world.run_until(secs(30));
@@ -113,7 +115,9 @@ fn writes_spread_in_a_cluster_too_large_for_one_offer() {
     const NODES: usize = 530;
     let mut world = empty(1, LinkConfig::default());
     for index in 0..NODES {
-        world.add(Config { dialect: Some(Dialect::Tidings), ..config(index, 1) }).expect("a valid config");
+        let mut config = config(index, 1);
+        config.dialect = Some(Dialect::Tidings);
+        world.add(config).expect("a valid config");
     }
     let introduction = world.introduction().expect("running nodes");
     for index in 0..NODES {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidings_core::{Config, Dialect};
+use tidings_core::Dialect;
 use tidings_sim::{LinkConfig, World, address};
 
 use super::{SECOND, add, has_all, settled, time_of};
@@ -49,7 +49,7 @@ fn pieces_grow_again_on_a_long_path() {
 #[test]
 fn transfer_on_a_slow_link_lets_other_exchanges_through() {
     for seed in 0..3 {
-        let mut world = settled(seed, 2, LinkConfig { bandwidth: 10_000, ..LinkConfig::default() });
+        let mut world = settled(seed, 2, with_bandwidth(10_000));
         fill(&mut world, 0, 200, 500);
         time_of(&mut world, has_all);
         let failed = total(&world, |stats| stats.exchanges_failed);
@@ -62,7 +62,7 @@ fn transfer_on_a_slow_link_lets_other_exchanges_through() {
 fn long_value_usually_reaches_four_slow_readers_in_three_hops() {
     let mut slow_runs = 0;
     for seed in 0..40 {
-        let mut world = settled(seed, 5, LinkConfig { bandwidth: 64_000, ..LinkConfig::default() });
+        let mut world = settled(seed, 5, with_bandwidth(64_000));
         fill(&mut world, 1, 1, 60_000);
         if time_of(&mut world, has_all) > 4 * SECOND {
             slow_runs += 1;
@@ -109,7 +109,9 @@ fn joiner_gets_some_of_every_owner_before_any_long_backlog_ends() {
         }
         time_of(&mut world, has_all);
         let owners = live(&world, 0);
-        let joiner = world.add(Config { max_payload_size: PACKET, ..config(5, 1) }).expect("a valid config");
+        let mut config = config(5, 1);
+        config.max_payload_size = PACKET;
+        let joiner = world.add(config).expect("a valid config");
         time_of(&mut world, |world| owners.iter().all(|owner| value(world, joiner, owner, "key0").is_some()));
         let applied = world.node(joiner).expect("a running node").stats().key_values_applied;
         assert!(applied < 500, "seed {seed}: {applied} key-values came first");

@@ -48,7 +48,10 @@ fn with_echo(seed: u64) -> Sim {
 fn bytes_arrive_whole_and_in_order_through_loss_and_reordering() {
     for seed in 0..5_u8 {
         let mut sim = with_echo(seed.into());
-        let link = tidings_sim::LinkConfig { loss: 0.3, reorder: 0.2, duplicate: 0.2, ..Default::default() };
+        let mut link = tidings_sim::LinkConfig::default();
+        link.loss = 0.3;
+        link.reorder = 0.2;
+        link.duplicate = 0.2;
         sim.set_links(link);
         // Send more than the window holds, so that the writer has to wait for the reader.
         let sent: Vec<u8> = (0..300_000_u32).map(|number| number.to_le_bytes()[usize::from(seed % 3)]).collect();

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use tidings_core::{Config, Dialect, Instant, Liveness, NodeId};
-use tidings_sim::{Holding, LinkConfig, Listens, Process, Stranger, World, address};
+use tidings_sim::internal::{Holding, Stranger};
+use tidings_sim::{LinkConfig, Listens, Process, World, address};
 
 use crate::common::certificate;
 

@@ -17,7 +17,10 @@ fn leader(node: &Node) -> NodeId {
 /// Creates five nodes, the oldest first, on a network with 10 % loss.
 fn cluster(seed: u64) -> World {
     let latency = Latency { min: Duration::from_millis(1), max: Duration::from_millis(50), tail: 0.05 };
-    let mut world = World::new(seed, LinkConfig { latency, loss: 0.1, ..LinkConfig::default() });
+    let mut links = LinkConfig::default();
+    links.latency = latency;
+    links.loss = 0.1;
+    let mut world = World::new(seed, links);
     for index in 0..5 {
         let mut config = Config::new(NodeId::new(format!("node{index}"), 100 + index as u64, address(index)));
         config.seeds = vec![address(0), address(1)];

@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use tidings_core::{Config, Instant, Lifetime, Node, NodeId};
 use tidings_sim::record::End;
-use tidings_sim::{LinkConfig, RunOptions, World, address, replay, run, run_with, swarm};
+use tidings_sim::{RunOptions, World, address, replay, run, run_with, swarm};
+
+use crate::common::with_loss;
 
 /// Four nodes on a network that loses packets.
 fn cluster() -> World {
-    let mut world = World::new(5, LinkConfig { loss: 0.2, ..LinkConfig::default() });
+    let mut world = World::new(5, with_loss(0.2));
     for index in 0..4 {
         let mut config = Config::new(NodeId::new(format!("node{index}"), 1, address(index)));
         config.seeds = vec![address(0)];
@@ -67,8 +69,9 @@ fn recordings_of_swarm_runs_replay() {
     let mut steps = 0;
     for seed in 0..6 {
         let scenario = swarm::scenario(seed);
-        let report =
-            run_with(&scenario, RunOptions { record: Some(1), ..RunOptions::default() }).expect("a valid scenario");
+        let mut options = RunOptions::default();
+        options.record = Some(1);
+        let report = run_with(&scenario, options).expect("a valid scenario");
         let recording = report.recording.expect("every scenario has a second node");
         steps += replay(&recording).unwrap_or_else(|error| panic!("seed {seed}: {error}")).steps;
         if seed == 0 {

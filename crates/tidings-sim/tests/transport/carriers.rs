@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use crate::common::*;
-use tidings_core::{Config, Dialect, EventKind, Member, Outcome};
-use tidings_sim::{LinkConfig, Refuser, World, address};
+use tidings_core::{Dialect, EventKind, Member, Outcome};
+use tidings_sim::internal::Refuser;
+use tidings_sim::{LinkConfig, World, address};
 
 fn settled(nodes: usize, datagram_bytes: usize, detects_refusals: bool) -> World {
     let mut world = World::new(1, LinkConfig::default());
@@ -90,11 +91,13 @@ fn mesh_refusals_look_like_a_kill_only_without_udp() {
 #[test]
 fn heavy_loss_without_udp_causes_no_accusations() {
     const NODES: usize = 12;
-    let mut world = World::new(1, LinkConfig { loss: 0.5, ..LinkConfig::default() });
+    let mut world = World::new(1, with_loss(0.5));
     world.set_max_datagram_bytes(1_160);
     world.network().drop_datagrams(1.0, 0);
     for index in 0..NODES {
-        let config = Config { dialect: Some(Dialect::Tidings), seeds: vec![address(0)], ..config(index, 1) };
+        let mut config = config(index, 1);
+        config.dialect = Some(Dialect::Tidings);
+        config.seeds = vec![address(0)];
         world.add(config).expect("a valid config");
     }
     // The nodes first have to learn how bad their links are.

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use crate::common::*;
 use tidings_core::{Config, Dialect, Lifetime, invariants};
-use tidings_sim::{Checks, HostReport, Hosts, LinkConfig, Middlebox, Quota, Scenario, Setup, Who, World};
+use tidings_sim::internal::Middlebox;
+use tidings_sim::{Checks, HostReport, Hosts, LinkConfig, Quota, Scenario, Setup, Who, World};
 
 const VICTIM: usize = 1;
 
@@ -36,7 +37,11 @@ fn times(world: &mut World, seconds: u64, code: &str) -> Vec<f64> {
 }
 
 fn forty(tls: bool, hosts: impl FnOnce(&mut Hosts)) -> Setup {
-    let mut setup = Setup::from(Scenario { nodes: 40, tls, checks: Checks::Off, ..Scenario::default() });
+    let mut scenario = Scenario::default();
+    scenario.nodes = 40;
+    scenario.tls = tls;
+    scenario.checks = Checks::Off;
+    let mut setup = Setup::from(scenario);
     setup.scenario.duration = Duration::from_secs(100);
     setup.scenario.workload.writes_per_s = 0.0;
     let all = setup.hosts.insert(Hosts::default());

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tidings_core::{Config, Instant, Message, MessageError, MessageKind, NodeId, Response};
 use tidings_sim::{LinkConfig, World, address, replay};
 
-use crate::common::{pass, settle};
+use crate::common::{pass, settle, with_loss};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -16,7 +16,7 @@ fn id(index: usize) -> NodeId {
 
 /// Creates a cluster and runs it for 20 s, so that the nodes know each other.
 fn cluster(seed: u64, nodes: usize, loss: f64) -> World {
-    let mut world = World::new(seed, LinkConfig { loss, ..LinkConfig::default() });
+    let mut world = World::new(seed, with_loss(loss));
     for index in 0..nodes {
         let mut config = Config::new(id(index));
         config.seeds = vec![address(0), address(1)];

@@ -19,7 +19,8 @@ fn settled(seed: u64, change: impl Fn(&mut Config)) -> World {
     world.set_max_datagram_bytes(1_160);
     world.detect_refusals(true);
     for index in 0..NODES {
-        let mut config = Config { dialect: Some(Dialect::Tidings), ..config(index, 1) };
+        let mut config = config(index, 1);
+        config.dialect = Some(Dialect::Tidings);
         change(&mut config);
         world.add(config).expect("a valid config");
     }

@@ -3,15 +3,18 @@
 use std::time::Duration;
 
 use crate::common::*;
-use tidings_core::{Config, Dialect, EventKind, Stats};
-use tidings_sim::{Detour, Latency, LinkConfig, World, address};
+use tidings_core::{Dialect, EventKind, Stats};
+use tidings_sim::internal::Detour;
+use tidings_sim::{Latency, LinkConfig, World, address};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// Creates a quiet cluster with a key, on links with a latency of `one_way`.
 fn settled(seed: u64, nodes: usize, one_way: Duration) -> World {
     let latency = Latency { min: one_way, max: one_way * 21 / 20, tail: 0.0 };
-    let mut world = World::new(seed, LinkConfig { latency, ..LinkConfig::default() });
+    let mut links = LinkConfig::default();
+    links.latency = latency;
+    let mut world = World::new(seed, links);
     world.set_max_datagram_bytes(1_160);
     world.use_realistic_hosts(true);
     world.detect_refusals(true);
@@ -75,7 +78,10 @@ fn wrong_nodes_long_answer_does_not_penalize_the_addressee() {
 #[test]
 fn foreign_cluster_node_does_not_answer_for_a_member() {
     let mut world = nearby(7, 3);
-    let other = Config { dialect: Some(Dialect::Tidings), seeds: vec![], cluster_id: "other".into(), ..config(3, 1) };
+    let mut other = config(3, 1);
+    other.dialect = Some(Dialect::Tidings);
+    other.seeds = vec![];
+    other.cluster_id = "other".into();
     let other = world.add(other).expect("a valid config");
     world.network().misdirect_datagrams(1, Some(Detour::To(other)));
     run(&mut world, 5 * MINUTE);
@@ -145,7 +151,9 @@ fn a_late_datagram_does_not_undo_a_restart() {
 fn late_news_of_a_newcomer_does_not_bring_it_back() {
     for seed in 0..6 {
         let mut world = nearby(seed, 4);
-        let config = Config { dialect: Some(Dialect::Tidings), seeds: vec![address(0)], ..config(4, 1) };
+        let mut config = config(4, 1);
+        config.dialect = Some(Dialect::Tidings);
+        config.seeds = vec![address(0)];
         world.add(config).expect("a valid config");
         time_until(&mut world, MINUTE, |world| live(world, 0).len() == 5).expect("the seed learns of the newcomer");
         lose_last_words(&mut world, 0, MINUTE);

@@ -5,8 +5,9 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
+use tidings_tokio::SharedEntry;
+use tidings_tokio::core::internal::shared_map::WRITE_PREFIX;
 use tidings_tokio::core::internal::shared_map::parse_published;
-use tidings_tokio::{SharedEntry, SharedMap};
 
 use super::answers::Value;
 use super::args::WatchArgs;
@@ -141,7 +142,7 @@ struct Data {
 impl Data {
     /// Returns the write of a shared key that this event's key publishes with `value`, if it is one.
     fn shared_write(&self, value: Option<&str>) -> Option<SharedEntry> {
-        self.key.as_ref().filter(|key| key.starts_with(SharedMap::WRITE_PREFIX))?;
+        self.key.as_ref().filter(|key| key.starts_with(WRITE_PREFIX))?;
         parse_published(value?)
     }
 }

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use tidings_core::reconcile::{Delta, NodeDelta};
+use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
 use tidings_core::wire::aiocluster::{Digest, Message};
-use tidings_core::{Config, Instant, KeyValueUpdate, Lifetime, Node, Snapshot, ValueStatus};
+use tidings_core::{Config, Instant, Lifetime, Node, Snapshot, ValueStatus};
 
 use super::Subject;
 use super::tidings::{Observer, encode, entry, id, node};

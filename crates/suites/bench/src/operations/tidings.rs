@@ -4,11 +4,11 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use tidings_core::reconcile::{Delta, NodeDelta};
+use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
 use tidings_core::wire::aiocluster::{self, Digest, Message, NodeDigest, Packet};
 use tidings_core::{
-    Address, Config, Dialect, ExchangeId, Instant, KeyValueUpdate, Node, NodeId, NodeState, Outcome, PeerIdentity,
-    Settings, ValueStatus, Via,
+    Address, Config, Dialect, ExchangeId, Instant, Node, NodeId, NodeState, Outcome, PeerIdentity, Settings,
+    ValueStatus, Via,
 };
 use tidings_sim::Random;
 

@@ -14,7 +14,7 @@ use super::generated::{
 };
 use super::soup::soup;
 
-const WIDE: fn() -> DecodeLimits = || DecodeLimits { max_packet_bytes: usize::MAX, ..DecodeLimits::default() };
+const WIDE: fn() -> DecodeLimits = || crate::of_any_length(DecodeLimits::default());
 
 /// Checks that our decoder and prost read the same packet from `data`, and that prost rejects whatever we reject as
 /// invalid protobuf. Repeats the check on a valid message followed by fields generated from `data`.

@@ -4,11 +4,11 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use tidings_core::reconcile::{Delta, NodeDelta};
+use tidings_core::internal::{Delta, KeyValueUpdate, MAX_VERSION, NodeDelta};
 use tidings_core::wire::aiocluster::{Digest, Message, NodeDigest, Packet, encode};
 use tidings_core::{
-    Address, Config, Dialect, ExchangeId, Instant, KeyValueUpdate, MAX_VERSION, Node, NodeId, Outcome, PeerIdentity,
-    Run, Settings, ValueStatus, Via, Work, invariants,
+    Address, Config, Dialect, ExchangeId, Instant, Node, NodeId, Outcome, PeerIdentity, Run, Settings, ValueStatus,
+    Via, Work, invariants,
 };
 
 /// The number of known members, large enough that visiting each one exceeds the fixed work budget of a packet.

@@ -4,12 +4,12 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::reconcile::{Delta, NodeDelta};
+use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
 use tidings_core::record::{FORMAT, Recorder};
 use tidings_core::wire::aiocluster::{Digest, Message, NodeDigest, Packet, encode};
 use tidings_core::{
-    Address, CertificateNames, Config, Dialect, Instant, KeyValueUpdate, Lifetime, Node, NodeId, Outcome, PeerIdentity,
-    Settings, ValueStatus, Via,
+    Address, CertificateNames, Config, Dialect, Instant, Lifetime, Node, NodeId, Outcome, PeerIdentity, Settings,
+    ValueStatus, Via,
 };
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 

@@ -23,7 +23,7 @@ fn entries() -> Vec<SharedEntry> {
 }
 
 fn entry(key: &str, value: Option<&str>, stamp: u64) -> SharedEntry {
-    SharedEntry { key: key.into(), value: value.map(Into::into), stamp }
+    SharedEntry::new(key, value.map(Into::into), stamp)
 }
 
 /// A node without the map, which sends and receives the map's messages as an application would.

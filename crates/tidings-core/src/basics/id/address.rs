@@ -57,6 +57,7 @@ impl Address {
     /// # Errors
     ///
     /// Returns an error for any other text, and for an IPv6 address without brackets whose end could be a port.
+    #[doc(hidden)]
     pub fn parse_seed(text: &str, default_port: Option<u16>) -> Result<Address, ParseAddressError> {
         if text.strip_prefix(SRV_PREFIX).is_some_and(is_dns_name) {
             return Ok(Address::new(text, 0));
@@ -70,6 +71,7 @@ impl Address {
     /// The DNS name whose SRV records give the hosts and ports, if this address is a seed of the form `dnssrv+NAME`.
     /// The port of such an address is 0.
     #[must_use]
+    #[doc(hidden)]
     pub fn srv_name(&self) -> Option<&str> {
         if self.port == 0 { self.host().strip_prefix(SRV_PREFIX) } else { None }
     }

@@ -27,6 +27,7 @@ impl Node {
 
     /// Whether short exchanges travel in datagrams: the caller sends them, and the cluster speaks the tidings dialect.
     #[must_use]
+    #[doc(hidden)]
     pub fn uses_datagrams(&self) -> bool {
         self.datagrams.is_used() && self.tidings.is_some()
     }

@@ -12,6 +12,7 @@ pub(super) const MAX_STAMP: u64 = (1 << 53) - 1;
 /// A key of the shared map with its value or its deletion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
 pub struct SharedEntry {
     /// The key.
     pub key: Arc<str>,
@@ -22,6 +23,12 @@ pub struct SharedEntry {
 }
 
 impl SharedEntry {
+    /// Creates an entry from its fields, for example to restore a saved map.
+    #[must_use]
+    pub fn new(key: impl Into<Arc<str>>, value: Option<Arc<str>>, stamp: u64) -> SharedEntry {
+        SharedEntry { key: key.into(), value, stamp }
+    }
+
     /// Checks the lengths and the stamp.
     pub(crate) fn check(&self) -> Result<(), MapError> {
         check_lengths(&self.key, self.value.as_deref())?;

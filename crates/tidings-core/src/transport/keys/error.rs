@@ -8,6 +8,7 @@ use crate::state::SetError;
 
 /// Why text or bytes are not a list of [`Keys`](crate::Keys).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum KeysError {
     /// One of the keys is invalid.
     Invalid {

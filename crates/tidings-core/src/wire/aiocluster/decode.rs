@@ -13,6 +13,7 @@ use crate::wire::reader::{Value, read_fields, read_packet, uint32};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decoded {
     /// The packet, without invalid entries.
+    #[doc(hidden)]
     pub packet: Packet,
     /// The number of skipped digest entries, node deltas and key-values, which were invalid or exceeded a limit.
     pub skipped_entries: usize,
@@ -24,12 +25,12 @@ pub struct Decoded {
 ///
 /// Returns an error if the packet as a whole is invalid; ignore it then. Invalid entries are not errors, but are
 /// skipped and counted. An entry is invalid if it has no node id, no advertised address, an empty name or host, a
-/// port outside 1 to 65,535, a version or heartbeat above [`MAX_VERSION`](crate::MAX_VERSION), an unknown status, a
+/// port outside 1 to 65,535, a version or heartbeat above `i64::MAX`, an unknown status, a
 /// value that exceeds a limit, or a node that already occurred in the digest.
 ///
 /// A node delta ends before its first invalid key-value, for example one whose version does not increase. It then has
 /// no `max_version`, because it may be incomplete. A digest that exceeds its limit is truncated and marked as
-/// [`partial`](crate::wire::aiocluster::Digest::partial).
+/// partial.
 pub fn decode(bytes: &[u8], limits: &DecodeLimits) -> Result<Decoded, DecodeError> {
     decode_known(bytes, limits, &|_| None).map(|(decoded, _)| decoded)
 }

@@ -26,6 +26,7 @@ const MAX_MESSAGES: usize = 256;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decoded {
     /// The packet, without invalid entries.
+    #[doc(hidden)]
     pub packet: Packet,
     /// The number of skipped entries, node deltas, key-values and other parts, which were invalid, exceeded a limit, or
     /// occurred twice where only one is expected.
@@ -38,7 +39,7 @@ pub struct Decoded {
 ///
 /// Returns an error if the packet as a whole is invalid; ignore it then. Invalid entries are not errors, but are
 /// skipped and counted. An entry is invalid if it has no run, an invalid id, or a version or incarnation above
-/// [`MAX_VERSION`](crate::MAX_VERSION).
+/// `i64::MAX`.
 pub fn decode(bytes: &[u8], limits: &DecodeLimits) -> Result<Decoded, DecodeError> {
     decode_known(bytes, limits, &|_| None)
 }

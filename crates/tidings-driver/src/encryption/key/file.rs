@@ -50,7 +50,7 @@ impl KeyFile {
                 fault: "is not a key, and the file has NUL characters; save it as UTF-8",
             },
             KeysError::Invalid { line, fault } => KeyError::Line { path: path(), line, fault },
-            KeysError::Empty => KeyError::NoKey { path: path() },
+            _ => KeyError::NoKey { path: path() },
         })
     }
 

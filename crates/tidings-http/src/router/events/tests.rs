@@ -11,9 +11,8 @@ fn own() -> NodeId {
 
 fn key_changed(sequence: u64, key: &str, value: &str) -> Event {
     let node = own();
-    let new =
-        VersionedValue { value: value.into(), version: sequence, status: ValueStatus::Set, changed_at: Instant::ZERO };
-    Event { sequence, kind: EventKind::KeyChanged { node, key: key.into(), old: None, new } }
+    let new = VersionedValue::new(value, sequence, ValueStatus::Set, Instant::ZERO);
+    Event::new(sequence, EventKind::KeyChanged { node, key: key.into(), old: None, new })
 }
 
 /// Builds a log with `events` key changes, numbered from 4.
@@ -35,7 +34,7 @@ fn sequences(frames: &Bytes) -> Vec<u64> {
 #[test]
 fn event_log_reads_onward_and_skips_internal_events() {
     let log = log(2, "v");
-    log.push(&Event { sequence: 6, kind: EventKind::LeaveFinished { notified: 1, missing: 0 } }, 0);
+    log.push(&Event::new(6, EventKind::LeaveFinished { notified: 1, missing: 0 }), 0);
     let Read::Frames { frames, sequence } = log.read(4, &Filter::default()) else { panic!("nothing") };
     assert_eq!((sequences(&frames), sequence), (vec![5], 6));
     let expected = "event: key-changed\nid: 7-5\ndata: {\"at_ms\":0,\"generation_id\":7,\"key\":\"k\",\"name\":\"one\",\"previous\":null,\

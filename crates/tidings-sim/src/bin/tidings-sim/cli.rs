@@ -379,7 +379,8 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Box<dyn Error>> {
     if let Some(file) = &args.save {
         write(file, toml::to_string(&setup)?)?;
     }
-    let mut options = RunOptions { record: args.record_node, ..RunOptions::default() };
+    let mut options = RunOptions::default();
+    options.record = args.record_node;
     if args.trace {
         options.trace = Some(Box::new(std::io::BufWriter::new(std::io::stdout())));
     }

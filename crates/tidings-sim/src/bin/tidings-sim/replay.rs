@@ -6,7 +6,7 @@ use std::fs;
 use std::process::ExitCode;
 
 use tidings_core::{Node, invariants};
-use tidings_sim::PacketText;
+use tidings_sim::internal::PacketText;
 use tidings_sim::record::{End, Input, ReadError, Recording, ReplayedStep, Step, Steps};
 
 use crate::cli::ReplayArgs;

@@ -93,7 +93,13 @@ mod tests {
             let wall = Fault { at: Duration::from_millis(1), ..fault(0, FaultKind::Undialable {}) };
             let faults = if seed == 8 { vec![pause, wall] } else { vec![pause] };
             let duration = Duration::from_secs(5);
-            Scenario { seed, nodes: 4, heal: true, duration, faults, ..Scenario::default() }.speaking(dialect).into()
+            let mut scenario = Scenario::default();
+            scenario.seed = seed;
+            scenario.nodes = 4;
+            scenario.heal = true;
+            scenario.duration = duration;
+            scenario.faults = faults;
+            scenario.speaking(dialect).into()
         };
         let code = search(&args, 7, &fails).unwrap();
         let files: Vec<_> = fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()).collect();

@@ -202,7 +202,8 @@ impl Cluster {
     fn start(&mut self, member: usize) {
         let tls_name = (self.handshake == Handshake::Tls).then(|| format!("node{member}.example"));
         let id = NodeId::with_tls_name(format!("node{member}"), self.generation(), address(member), tls_name.clone());
-        let config = Config { seeds: (0..SEEDS).map(address).collect(), ..Config::new(id) };
+        let mut config = Config::new(id);
+        config.seeds = (0..SEEDS).map(address).collect();
         let Ok(host) = self.world.add(config) else { return };
 
         if let Some(name) = tls_name {

@@ -108,13 +108,12 @@ impl Settings {
             Shortage::RoomForEnded => PER_NODE * (self.members - 1),
             Shortage::RoomForLive => PER_NODE,
         };
-        Limits {
-            max_state_bytes,
-            max_state_bytes_per_node: PER_NODE,
-            max_keys_per_node: 40,
-            max_queued_message_bytes: SMALL_INBOX,
-            ..Limits::default()
-        }
+        let mut limits = Limits::default();
+        limits.max_state_bytes = max_state_bytes;
+        limits.max_state_bytes_per_node = PER_NODE;
+        limits.max_keys_per_node = 40;
+        limits.max_queued_message_bytes = SMALL_INBOX;
+        limits
     }
 
     pub(super) fn is_short_of_room(&self) -> bool {

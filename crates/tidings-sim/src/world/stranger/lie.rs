@@ -1,9 +1,9 @@
 //! The lies that a stranger can tell, and how it encodes them in digests and deltas.
 
 use serde::{Deserialize, Serialize};
-use tidings_core::reconcile::NodeDelta;
+use tidings_core::internal::{KeyValueUpdate, NodeDelta};
 use tidings_core::wire::aiocluster::NodeDigest;
-use tidings_core::{Address, KeyValueUpdate, NodeId, Run, ValueStatus};
+use tidings_core::{Address, NodeId, Run, ValueStatus};
 
 use super::Actor;
 use crate::world::forgery::raised;

@@ -186,8 +186,8 @@ impl MapFile {
 
 /// Returns a row's cluster and entry, unless it is damaged.
 fn intact(row: &rusqlite::Row<'_>) -> Option<(String, SharedEntry)> {
-    let (cluster_id, key, value, stamp, stored_checksum): (String, _, _, i64, i64) = row.try_into().ok()?;
-    let entry = SharedEntry { key, value, stamp: stamp.cast_unsigned() };
+    let (cluster_id, key, value, stamp, stored_checksum): (String, Arc<str>, _, i64, i64) = row.try_into().ok()?;
+    let entry = SharedEntry::new(key, value, stamp.cast_unsigned());
     (checksum(&cluster_id, &entry) == stored_checksum).then_some((cluster_id, entry))
 }
 
@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     fn entry(key: &str, value: Option<&str>, stamp: u64) -> SharedEntry {
-        SharedEntry { key: key.into(), value: value.map(Arc::from), stamp }
+        SharedEntry::new(key, value.map(Arc::from), stamp)
     }
 
     fn read(directory: &Path) -> (MapFile, Option<String>) {

@@ -176,7 +176,7 @@ impl MapStore {
             }
         };
         while let Some(SharedChange { key, value, stamp, .. }) = changes.try_next() {
-            file.stage(Arc::clone(&key), stamp.map(|stamp| SharedEntry { key, value, stamp }));
+            file.stage(Arc::clone(&key), stamp.map(|stamp| SharedEntry::new(key, value, stamp)));
         }
 
         if file.is_current() && !self.health.needs_probe() && !origin.is_unverified() {

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use tidings_tokio::core::caller_network;
+use tidings_tokio::core::internal::caller_network;
 
 /// Counts connections against a total limit, of which one client may use half. Clones share their counts.
 #[derive(Clone, Debug)]

@@ -14,10 +14,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use tidings_core::reconcile::NodeDelta;
+use tidings_core::internal::{KeyValueUpdate, NodeDelta};
 use tidings_core::wire::frame::{self, FrameDecoder};
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Packet, Status, decode, encode, hash_of};
-use tidings_core::{Address, DecodeLimits, KeyValueUpdate, NodeId, Run, ValueStatus};
+use tidings_core::{Address, DecodeLimits, NodeId, Run, ValueStatus};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::oneshot;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use tidings_core::internal::shared_map::{MARKER_KEY, is_map_key};
 use tidings_core::{ENTRY_OVERHEAD, Lifetime, NodeState, Snapshot, ValueStatus};
-use tidings_driver::SharedMap;
 
 use crate::campaigns::users::history::{History, Listed, Stop};
 use crate::campaigns::users::settings::{Reader, Shortage, THIN};
@@ -38,7 +38,7 @@ impl History {
             let version = held.version;
             let newest = listed.newest.get(key).copied().unwrap_or(0);
             // A node with a key publishes that key's id itself, and a participant the shared map's keys.
-            if version == newest || key == "cluster.key" || SharedMap::is_internal_key(key) {
+            if version == newest || key == "cluster.key" || is_map_key(key) {
                 continue;
             }
             if version < newest {
@@ -72,7 +72,7 @@ impl History {
     /// Checks that the keys which were in the copy `old`, and are not in `new`, were deleted by their owner or have expired.
     pub(super) fn check_deletions(&self, me: usize, owner: usize, old: &NodeState, new: &NodeState) {
         let owner = &self.processes[owner];
-        for (key, shown) in old.iter().filter(|(key, _)| new.get(key).is_none() && !SharedMap::is_internal_key(key)) {
+        for (key, shown) in old.iter().filter(|(key, _)| new.get(key).is_none() && !is_map_key(key)) {
             // "an overwritten key can also vanish briefly"; "only if the node is at a [storage limit]"
             let is_overwritten =
                 owner.writes.latest(key).is_none_or(|write| write.value.as_ref() != Some(&shown.value));
@@ -233,7 +233,7 @@ impl History {
                 process.writes.latest(&keys[0]).is_some_and(|write| write.version <= state.max_version());
             let is_leaving = matches!(process.stop, Some((_, Stop::Leave)));
             // The shared map's own keys are among those changes, and the history does not have them.
-            let is_short = behind <= WHOLE && state.get(SharedMap::MARKER_KEY).is_none();
+            let is_short = behind <= WHOLE && state.get(MARKER_KEY).is_none();
             if owner == me || (shows_latest && !is_leaving && is_short) {
                 self.violate(Guarantee::Batches, me, format_args!("shows half of the batch {keys:?} of {process}"));
             }

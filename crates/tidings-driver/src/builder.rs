@@ -81,7 +81,7 @@ pub struct Builder<R> {
     tls: Option<crate::encryption::tls::Tls>,
     #[cfg(feature = "key")]
     keys: Option<crate::encryption::key::KeySource>,
-    #[cfg(feature = "key")]
+    #[cfg(any(feature = "key", feature = "tls-no-provider"))]
     allows_world_readable_key: bool,
     record: Option<record::Target>,
     weak_handle: WeakCluster<R>,
@@ -127,7 +127,7 @@ impl<R: Runtime> Builder<R> {
             tls: None,
             #[cfg(feature = "key")]
             keys: None,
-            #[cfg(feature = "key")]
+            #[cfg(any(feature = "key", feature = "tls-no-provider"))]
             allows_world_readable_key: false,
             record: None,
             weak_handle: WeakCluster::new(),
@@ -258,6 +258,15 @@ impl<R: Runtime> Builder<R> {
     #[cfg(feature = "tls-no-provider")]
     pub fn tls(mut self, tls: crate::encryption::tls::Tls) -> Self {
         self.tls = Some(tls);
+        self
+    }
+
+    /// Sets whether to accept a world-readable file with the encryption key or the private key of TLS, as Docker (mode
+    /// 0444) and Kubernetes (0644) mount secrets by default. Use it where no other user shares the file system. A
+    /// world-writable file is always rejected. Default: `false`.
+    #[cfg(any(feature = "key", feature = "tls-no-provider"))]
+    pub fn allow_world_readable_key(mut self, is_allowed: bool) -> Self {
+        self.allows_world_readable_key = is_allowed;
         self
     }
 

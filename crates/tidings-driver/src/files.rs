@@ -1,6 +1,6 @@
 //! Reads text files in the encodings that editors save, and replaces files atomically.
 
-use std::fs::{self, File};
+use std::fs::{self, File, OpenOptions};
 use std::io::{Error, ErrorKind, Read, Result, Write};
 use std::path::Path;
 
@@ -59,14 +59,42 @@ fn malformed(text: &str, encoding: &str) -> Error {
     Error::new(ErrorKind::InvalidData, format!("line {line} is not {encoding}; save the file as UTF-8"))
 }
 
-/// Replaces the file at `path` atomically, by way of `PATH.new`.
+/// What to do about a file for which [`is_public`] holds.
+pub const PUBLIC_ADVICE: &str = "allow only its owner and group: 'chmod 640' for a file, 'mode: 0440' with a 'gid' for a \
+    secret of Docker Swarm, 'defaultMode: 0440' with an 'fsGroup' for one of Kubernetes. Where no other user shares the \
+    file system, allow_world_readable_key accepts a file that everybody can read, but not change";
+
+/// Returns whether the file of a secret is world-writable, or world-readable without permission. Only Unix can tell.
+#[must_use]
+pub fn is_public(path: &Path, allows_world_readable: bool) -> bool {
+    let forbidden = if allows_world_readable { 0o002 } else { 0o006 };
+    // Reading the file reports what else is wrong with it.
+    fs::metadata(path).is_ok_and(|metadata| !metadata.is_dir() && mode(&metadata) & forbidden != 0)
+}
+
+#[cfg(unix)]
+fn mode(metadata: &fs::Metadata) -> u32 {
+    std::os::unix::fs::MetadataExt::mode(metadata)
+}
+
+#[cfg(not(unix))]
+fn mode(_: &fs::Metadata) -> u32 {
+    0
+}
+
+/// Replaces the file at `path` atomically, by way of `PATH.new`. Only its owner can read the new file.
 ///
 /// # Errors
 ///
 /// Returns the system's error. The file at `path` is then unchanged.
 pub fn replace_file(path: &Path, contents: impl AsRef<[u8]>) -> Result<()> {
     let new = path.with_added_extension("new");
-    let mut file = File::create(&new)?;
+    // The remains of an interrupted write would keep their mode.
+    let _ = fs::remove_file(&new);
+    let mut options = OpenOptions::new();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let mut file = options.write(true).create_new(true).open(&new)?;
     file.write_all(contents.as_ref())?;
     file.sync_all()?;
     fs::rename(new, path)
@@ -127,6 +155,15 @@ pub(crate) mod tests {
             let error = read_text(&Saved::new(bytes).0).unwrap_err();
             assert_eq!(error.to_string(), format!("{cause}; save the file as UTF-8"));
         }
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn replaced_file_is_private_whatever_was_there() {
+        let file = Saved::new("first");
+        fs::write(file.0.with_added_extension("new"), "interrupted").unwrap();
+        replace_file(&file.0, "second").unwrap();
+        assert_eq!(mode(&file.0.metadata().unwrap()) & 0o777, 0o600);
     }
 
     #[test]

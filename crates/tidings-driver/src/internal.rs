@@ -19,7 +19,7 @@ pub use crate::builder::map::withhold_shared_map;
 pub use crate::cluster::internal::{dismiss, may_have_outdated_key, notices, publish_agent_report, tcp_failure};
 #[cfg(feature = "tls-no-provider")]
 pub use crate::encryption::tls::pem::certificates_in;
-pub use crate::files::{read_text, replace_file};
+pub use crate::files::{PUBLIC_ADVICE, is_public, read_text, replace_file};
 pub use crate::map::{has_refused_saved, oldest_deletion_age, restore_map};
 pub use crate::node::congestion::LASTING_THROTTLE;
 pub use crate::notices::{Notice, Topic};

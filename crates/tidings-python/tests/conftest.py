@@ -106,6 +106,7 @@ class Authority:
         issued = self._authority.issue_cert(name)
         certificate, key = self._folder / f"{name}.pem", self._folder / f"{name}.key"
         certificate.write_bytes(b"".join(blob.bytes() for blob in issued.cert_chain_pems))
+        key.touch(0o600)
         issued.private_key_pem.write_to_path(key)
         return certificate, key
 

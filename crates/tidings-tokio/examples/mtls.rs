@@ -4,6 +4,7 @@
 
 use std::error::Error;
 use std::fs;
+use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
 
@@ -37,7 +38,11 @@ impl Authority {
         // Peers identify a node by its tls_name. A seed's tls_name is not known yet, so its host must be listed too.
         let params = CertificateParams::new(vec![tls_name(name), "127.0.0.1".to_owned()])?;
         fs::write(&certificate, params.signed_by(&pair, &self.issuer)?.pem())?;
-        fs::write(&key, pair.serialize_pem())?;
+        // A node refuses a private key that every user can read.
+        let mut options = fs::OpenOptions::new();
+        #[cfg(unix)]
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+        options.write(true).create_new(true).open(&key)?.write_all(pair.serialize_pem().as_bytes())?;
         fs::write(&authorities, &trusted.pem)?;
         Ok(Tls::from_pem_files(certificate, key, authorities))
     }

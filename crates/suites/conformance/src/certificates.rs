@@ -1,6 +1,7 @@
 //! Generates test certificates and the PEM files that nodes load them from.
 
 use std::fs;
+use std::io::Write as _;
 use std::path::PathBuf;
 use std::process;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -164,8 +165,13 @@ impl Files {
         self.write("authorities.pem", &pem.concat());
     }
 
-    pub(crate) fn write(&self, name: &str, text: &str) {
-        fs::write(self.path(name), text).expect("a file for certificates");
+    /// Writes one of the files, for its owner only.
+    pub fn write(&self, name: &str, text: &str) {
+        let mut options = fs::OpenOptions::new();
+        #[cfg(unix)]
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+        let file = options.write(true).create(true).truncate(true).open(self.path(name));
+        file.and_then(|mut file| file.write_all(text.as_bytes())).expect("a file for certificates");
     }
 
     /// Returns the path of `certificates.pem`, `key.pem` or `authorities.pem`.

@@ -40,12 +40,4 @@ impl<R: Runtime> Builder<R> {
         self.keys = Some(KeySource::Memory(keys));
         self
     }
-
-    /// Sets whether to accept a world-readable key file, as Docker (mode 0444) and Kubernetes (0644) mount secrets by
-    /// default. Use it where no other user shares the file system. A world-writable file is always rejected. Default:
-    /// `false`.
-    pub fn allow_world_readable_key(mut self, is_allowed: bool) -> Self {
-        self.allows_world_readable_key = is_allowed;
-        self
-    }
 }

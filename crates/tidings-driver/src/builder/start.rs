@@ -193,7 +193,13 @@ impl<R: Runtime> Builder<R> {
                 .map_err(|source| StartError::Address { field: "seed", source })?,
             listen,
             #[cfg(feature = "tls-no-provider")]
-            tls: self.tls.take().map(|tls| Endpoint::new(tls, self.tls_name.clone())).transpose()?,
+            tls: self
+                .tls
+                .take()
+                .map(|tls| {
+                    Endpoint::new(tls.allow_world_readable_key(self.allows_world_readable_key), self.tls_name.clone())
+                })
+                .transpose()?,
             #[cfg(not(feature = "tls-no-provider"))]
             tls: None,
         };

@@ -66,7 +66,8 @@ impl Tls {
     /// Uses PEM files: this node's certificate followed by any intermediate certificates, its private key, and the
     /// certificates of the trusted CAs. The files are read when the node starts, and again by
     /// [`Cluster::reload_tls`](crate::Cluster::reload_tls). A certificate that peers would reject is an error, after
-    /// which a running node keeps its current certificates.
+    /// which a running node keeps its current certificates. On Unix, so is a world-readable private key, unless
+    /// [`allow_world_readable_key`](crate::Builder::allow_world_readable_key) is set.
     ///
     /// Connections use TLS 1.2 or 1.3, with the cryptography provider that the process has installed, or else ring.
     /// Two nodes that meet again resume their session and exchange no certificates. All sessions end with
@@ -79,7 +80,7 @@ impl Tls {
         let certificates = certificates.into();
         let key = key.into();
         let authorities = authorities.into();
-        Tls::new(Source::Files(PemFiles { certificates, key, authorities }))
+        Tls::new(Source::Files(PemFiles { certificates, key, authorities, allows_world_readable_key: false }))
     }
 
     /// Uses your own rustls configurations, for example to check revocation lists, keep keys in hardware, or supply a
@@ -94,6 +95,13 @@ impl Tls {
 
     fn new(source: Source) -> Tls {
         Tls { source, default_server_name: None, server_auth_only: false, is_watched: false }
+    }
+
+    pub(crate) fn allow_world_readable_key(mut self, is_allowed: bool) -> Tls {
+        if let Source::Files(files) = &mut self.source {
+            files.allows_world_readable_key = is_allowed;
+        }
+        self
     }
 
     /// Sets whether the node loads its PEM files by itself, within about 3 s of a change. This also works if a symbolic

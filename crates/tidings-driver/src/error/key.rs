@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use tidings_core::{KeysError, SetError};
 
+use crate::files::PUBLIC_ADVICE;
 use crate::text::{WAIT_OR_FORCE, shown_path, some_names};
 
 /// Why [`Builder::start`](crate::Builder::start) or [`Cluster::reload_key`](crate::Cluster::reload_key) rejected the
@@ -93,14 +94,9 @@ impl fmt::Display for KeyError {
                  directory, and Docker creates one in place of a mounted file that the host lacks",
                 shown_path(path)
             ),
-            KeyError::Public { path } => write!(
-                f,
-                "key_file: everybody on this machine can read or change {}; allow only its owner and group: 'chmod 640' for \
-                 a file, 'mode: 0440' with a 'gid' for a secret of Docker Swarm, 'defaultMode: 0440' with an 'fsGroup' for \
-                 one of Kubernetes. Where no other user shares the file system, allow_world_readable_key accepts a file that \
-                 everybody can read, but not change",
-                shown_path(path)
-            ),
+            KeyError::Public { path } => {
+                write!(f, "key_file: everybody on this machine can read or change {}; {PUBLIC_ADVICE}", shown_path(path))
+            }
             &KeyError::Invalid { line, fault } => KeysError::Invalid { line, fault }.fmt(f),
             KeyError::Empty => KeysError::Empty.fmt(f),
             KeyError::TooMuch { path } => {

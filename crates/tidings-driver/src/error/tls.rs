@@ -9,6 +9,7 @@ use rustls::pki_types::pem;
 use tidings_core::CertificateNames;
 use x509_cert::der::DateTime;
 
+use crate::files::PUBLIC_ADVICE;
 use crate::shell::shell_word;
 use crate::text::{WAIT_OR_FORCE, shown_path, some_names};
 
@@ -65,6 +66,11 @@ pub enum TlsError {
     },
     /// The private key is protected by a password, which a node cannot prompt for.
     EncryptedKey {
+        /// The file.
+        path: PathBuf,
+    },
+    /// The file of the private key is world-readable or world-writable.
+    PublicKeyFile {
         /// The file.
         path: PathBuf,
     },
@@ -172,6 +178,11 @@ impl fmt::Display for TlsError {
                 path.display(),
                 shell_word(&path.to_string_lossy())
             ),
+            TlsError::PublicKeyFile { path } => write!(
+                f,
+                "tls: everybody on this machine can read or change the private key in {}; {PUBLIC_ADVICE}",
+                path.display()
+            ),
             TlsError::CertificateNotFirst { path, number } => write!(
                 f,
                 "tls: {} does not begin with the node's own certificate, which is number {number} in it; put that one \
@@ -240,6 +251,7 @@ impl Error for TlsError {
             | TlsError::NoCertificate { .. }
             | TlsError::UnusableCertificate { .. }
             | TlsError::EncryptedKey { .. }
+            | TlsError::PublicKeyFile { .. }
             | TlsError::CertificateNotFirst { .. }
             | TlsError::CertificateExpired { .. }
             | TlsError::CertificateNotYetValid { .. }

@@ -1,6 +1,6 @@
 //! Reads the key file and checks its permissions.
 
-use std::fs::{self, File, Metadata};
+use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::PathBuf;
 
@@ -8,7 +8,7 @@ use tidings_core::{Keys, KeysError};
 use zeroize::Zeroizing;
 
 use crate::error::key::KeyError;
-use crate::files::decode_lossy;
+use crate::files::{decode_lossy, is_public};
 use crate::text::is_secret_path;
 
 /// The maximum size of a key file, far more than eight keys with comments need.
@@ -28,7 +28,7 @@ impl KeyFile {
         if metadata.is_dir() {
             return Err(KeyError::Directory { path: path() });
         }
-        if self.is_public(&metadata) {
+        if is_public(&self.path, self.allows_world_readable) {
             return Err(KeyError::Public { path: path() });
         }
 
@@ -61,20 +61,6 @@ impl KeyFile {
         } else {
             KeyError::File { path: self.path.clone(), source }
         }
-    }
-
-    /// Returns whether the file is world-writable, or world-readable without permission.
-    #[cfg(unix)]
-    fn is_public(&self, metadata: &Metadata) -> bool {
-        use std::os::unix::fs::PermissionsExt;
-        let forbidden = if self.allows_world_readable { 0o002 } else { 0o006 };
-        metadata.permissions().mode() & forbidden != 0
-    }
-
-    #[cfg(not(unix))]
-    fn is_public(&self, _: &Metadata) -> bool {
-        let _ = self.allows_world_readable;
-        false
     }
 }
 

@@ -21,6 +21,7 @@ use super::peer_authorities::{ClientCertResolver, PeerAuthorities};
 use super::pem::{certificates_in, private_key_in};
 use super::trust::Trust;
 use crate::error::tls::TlsError;
+use crate::files::{is_public, read_bytes};
 
 /// The paths of a node's certificates and key.
 #[derive(Clone, Debug)]
@@ -29,6 +30,7 @@ pub(super) struct PemFiles {
     pub(super) certificates: PathBuf,
     pub(super) key: PathBuf,
     pub(super) authorities: PathBuf,
+    pub(super) allows_world_readable_key: bool,
 }
 
 /// The rustls configurations and certificate details loaded from [`PemFiles`].
@@ -76,6 +78,9 @@ impl PemFiles {
         let stamp = self.stamp();
         let chain = certificates_in(&self.certificates)?;
         let key = private_key_in(&self.key)?;
+        if is_public(&self.key, self.allows_world_readable_key) {
+            return Err(TlsError::PublicKeyFile { path: self.key.clone() });
+        }
         let provider = provider()?;
         self.check_order(&chain, key.clone_key(), &provider)?;
 
@@ -123,7 +128,7 @@ impl PemFiles {
             if fs::metadata(path).is_ok_and(|metadata| !metadata.is_file()) {
                 return None;
             }
-            crate::files::read_bytes(path).ok().hash(&mut hasher);
+            read_bytes(path).ok().hash(&mut hasher);
         }
         Some(hasher.finish())
     }

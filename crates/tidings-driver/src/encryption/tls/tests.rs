@@ -88,7 +88,7 @@ impl Files {
 
     fn identify(&self, Identity { certificate, key }: &Identity) {
         fs::write(self.0.join("certificates"), certificate).unwrap();
-        fs::write(self.0.join("key"), key).unwrap();
+        crate::files::replace_file(&self.0.join("key"), key).unwrap();
     }
 
     fn trust(&self, authorities: &str) {

@@ -94,7 +94,7 @@ fn renewal_waits_out_half_written_or_missing_files() {
     eventually("a notice", || one.notice(NOT_LOADED).filter(|text| text.contains("No such file")));
     hears(&two, &one);
 
-    fs::write(files.path("key.pem"), &renewed.key).unwrap();
+    files.write("key.pem", &renewed.key);
     waits_for_certificate_until(&one, end);
     hears(&two, &one);
     assert_eq!(one.notice(NOT_LOADED), None);

@@ -1,10 +1,11 @@
-//! A web service whose node is as visible as an agent. In two terminals:
+//! A web service whose node is as visible as an agent. Generate a token for its API, and start two:
 //!
-//!     cargo run -p tidings-http --example embedded -- one 127.0.0.1:7001 127.0.0.1:8001
-//!     cargo run -p tidings-http --example embedded -- two 127.0.0.1:7002 127.0.0.1:8002 127.0.0.1:7001
+//!     export TIDINGS_HTTP_TOKEN=$(openssl rand -hex 32)
+//!     cargo run -p tidings-http --example embedded -- one 127.0.0.1:7001 127.0.0.1:8001 &
+//!     cargo run -p tidings-http --example embedded -- two 127.0.0.1:7002 127.0.0.1:8002 127.0.0.1:7001 &
 //!
-//! Then open <http://127.0.0.1:8001/cluster>, or run `tidings members --api 127.0.0.1:8001/cluster`. `/metrics` has the
-//! service's metrics together with the node's.
+//! Then open the link from `tidings ui --api 127.0.0.1:8001/cluster`, or run `tidings members` with the same flag.
+//! `/metrics` is the service's own route, and needs no token. It has the service's metrics together with the node's.
 #![allow(clippy::print_stdout, reason = "it says where it listens")]
 
 use std::env;
@@ -19,6 +20,7 @@ use axum::routing::get;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
+use tidings_http::{Api, Token};
 use tidings_tokio::Cluster;
 use tokio::net::TcpListener;
 
@@ -30,10 +32,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
         [name, gossip, http, seeds @ ..] => (name.as_str(), gossip.as_str(), http.as_str(), seeds),
         _ => return Err("usage: embedded NAME GOSSIP_ADDRESS HTTP_ADDRESS [SEED]...".into()),
     };
+    let token = env::var("TIDINGS_HTTP_TOKEN").map_err(|_| "run: export TIDINGS_HTTP_TOKEN=$(openssl rand -hex 32)")?;
     let listener = TcpListener::bind(http).await?;
     let cluster = Cluster::builder(name).listen(gossip).seeds(seeds).key_value("role", "shop").start().await?;
 
-    let api = tidings_http::Api::builder(&cluster).build();
+    let api = Api::builder(&cluster).token(Token::new(&token)?).build()?;
     let app = Router::new().nest_service("/cluster", api.router());
 
     let visits: Counter = Counter::default();

@@ -39,18 +39,19 @@ use tokio::task::JoinSet;
 use tracing::{error, info, warn};
 
 pub(crate) use self::config::{AgentArgs, Settings, socket};
-use self::config::{Environment, Loaded, environment};
+use self::config::{ConfigError, Environment, Loaded, environment};
 use self::dns::Dns;
 pub(crate) use self::error::AgentError;
 use self::log::Log;
 use self::monitor::{Monitor, Prepared};
 use self::reconfigure::{Configuration, Reconfigurer};
 use self::resolver::Resolver;
-use self::server::Server;
+use self::server::{Port, Server};
 use self::services_file::ServicesFile;
 use self::shared_keys::SharedKeys;
 use self::tokens::Tokens;
 use self::writer::Writer;
+use crate::generated_token::{self, Lock};
 use crate::logfmt::Line;
 use crate::stop::Stop;
 
@@ -77,13 +78,13 @@ async fn run_with(args: &AgentArgs) -> Result<ExitCode, AgentError> {
     if args.print_config {
         return print_config::print_and_check(loaded, token_in_env);
     }
-    let token = Tokens::load(&loaded, token_in_env)?;
-    loaded.check(token.is_some())?;
+    let tokens = Tokens::load(&loaded, token_in_env)?;
+    loaded.check(tokens.has_full())?;
     let log = Log::start(&loaded.settings.log)?;
     loaded.doubts.iter().for_each(|doubt| warn!("{doubt}"));
     let configuration = Configuration::new(args, &environment, &loaded);
     let ended = tokio::select! {
-        ended = run_node(loaded, token, configuration, &log) => ended,
+        ended = run_node(loaded, tokens, configuration, &log) => ended,
         never = log.sum_up() => match never {},
     };
     log.finish();
@@ -92,7 +93,7 @@ async fn run_with(args: &AgentArgs) -> Result<ExitCode, AgentError> {
 
 async fn run_node(
     mut loaded: Loaded,
-    token: Option<Tokens>,
+    mut tokens: Tokens,
     configuration: Configuration,
     log: &Log,
 ) -> Result<ExitCode, AgentError> {
@@ -101,8 +102,8 @@ async fn run_node(
     let checks = Prepared::all(&loaded)?;
 
     // Bind the ports before joining, so that peers never learn of a node that fails to start.
-    let listener = match loaded.settings.http.listen {
-        Some(address) => Some(listen_http(address).await?),
+    let port = match loaded.settings.http.listen {
+        Some(address) => Some(listen_http(address, &loaded, &mut tokens).await?),
         None => None,
     };
     let resolver = Resolver::of_system();
@@ -132,7 +133,7 @@ async fn run_node(
         registrations: Arc::clone(&registrations),
         writer: Arc::clone(&writer),
         log_filter: log.filter.clone(),
-        tokens: token.map(Arc::new),
+        tokens: tokens.has_full().then(|| Arc::new(tokens)),
         failures: Arc::clone(&failures),
     });
     let leave = Arc::new(Notify::new());
@@ -140,6 +141,7 @@ async fn run_node(
     let (restored_history, stored_history) = oneshot::channel();
     let descriptors = Arc::<open_files::Descriptors>::default();
     let api = api.diagnostics(descriptors.clone()).stored_history(stored_history).build();
+    let api = api.map_err(|error| ConfigError::Missing { name: "http.token_file", advice: error.to_string() })?;
     let mut beside = JoinSet::new();
     beside.spawn(Arc::clone(&registrations).keep_expiring::<Tokio>());
     beside.spawn(monitor.follow_rounds(registrations));
@@ -152,7 +154,7 @@ async fn run_node(
     if let Some(file) = services_file.clone() {
         beside.spawn(file.restore(has_new_seeds).await);
     }
-    let http = listener.map(|listener| Server::start(listener, api.standalone(), settings.http.patience()));
+    let http = port.map(|port| Server::start(port, api.standalone(), settings.http.patience()));
     let http = http.transpose().map_err(AgentError::Output)?;
     if let Some(http) = http.as_ref().filter(|_| settings.http.announce) {
         tell_port(&cluster, &api, http.address);
@@ -261,8 +263,26 @@ fn write_out(text: &str) -> io::Result<()> {
     }
 }
 
-async fn listen_http(address: SocketAddr) -> Result<TcpListener, AgentError> {
-    TcpListener::bind(address).await.map_err(|source| AgentError::Http { address, source })
+/// Binds the API's port, and gives `tokens` a generated token if the API needs one.
+async fn listen_http(address: SocketAddr, loaded: &Loaded, tokens: &mut Tokens) -> Result<Port, AgentError> {
+    let refusal = |source| AgentError::Http { address, source };
+    let listener = TcpListener::bind(address).await.map_err(refusal)?;
+    if tokens.has_full() || loaded.settings.http.allows_anonymous {
+        return Ok(Port::new(listener, ()));
+    }
+
+    let path = generated_token::path_for(listener.local_addr().map_err(refusal)?);
+    let path = path.map_err(|source| AgentError::Token { path: None, source })?;
+    // With port 0, the next run has another address, and so another token.
+    let lock = Lock::take(&path, address.port() == 0);
+    let port = Port::new(listener, lock.map_err(|source| AgentError::Token { path: Some(path.clone()), source })?);
+    tokens.add_generated(&path)?;
+    info!(
+        "the API's token is in {}. This user's commands find it, and 'tidings ui' prints a link to the web UI. For other \
+         users, set http.token_file",
+        path.display()
+    );
+    Ok(port)
 }
 
 /// Configures the HTTP API for the agent's node. `POST /v1/leave` notifies `leave`.
@@ -294,6 +314,6 @@ fn api(
     let builder = shared_keys.serve(builder);
     match tokens {
         Some(tokens) => builder.token_source(tokens),
-        None => builder.loopback_only(),
+        None => builder.allow_anonymous().loopback_only(),
     }
 }

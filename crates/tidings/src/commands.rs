@@ -26,6 +26,7 @@ mod status;
 mod table;
 mod text;
 mod token;
+mod ui;
 mod views;
 mod watch;
 
@@ -81,6 +82,7 @@ async fn carry_out(command: AgentCommand) -> Result<ExitCode, CommandError> {
         AgentCommand::Join { address, api } => join::join(&address, &api).await,
         AgentCommand::Forget { node, everywhere, api } => members::forget(&node, everywhere, &api).await,
         AgentCommand::Reload { settings, force, api } => reload::reload(settings, force, &api).await,
+        AgentCommand::Ui(api) => ui::ui(&api).await,
         AgentCommand::Leave(api) => order(&api, "/v1/leave", "the agent is leaving the cluster and will stop").await,
     };
     done.map(|()| ExitCode::SUCCESS)

@@ -10,7 +10,7 @@ use crate::commands::wrapped;
 ///
 /// Each heading ends in "commands", which is how the suite `tidings-released` finds the commands of a release.
 const GROUPS: [(&str, &[&str]); 5] = [
-    ("Agent commands", &["agent", "join", "reload", "leave"]),
+    ("Agent commands", &["agent", "ui", "join", "reload", "leave"]),
     (
         "Cluster commands",
         &[

@@ -5,12 +5,14 @@ mod agent;
 mod cli;
 mod commands;
 mod demo;
+mod generated_token;
 mod help;
 #[cfg(feature = "key")]
 mod keygen;
 mod logfmt;
 mod mode;
 mod shell;
+mod state_dir;
 mod stop;
 mod words;
 

@@ -14,7 +14,7 @@ use crate::network::Listener;
 
 async fn service(name: &str) -> turmoil::Result {
     let cluster = Cluster::builder(name).listen(format!("{name}:7000")).seed("a:7000").start().await?;
-    let api = Api::builder(&cluster).build();
+    let api = Api::builder(&cluster).allow_anonymous().build()?;
     api.announce(8000)?;
     Ok(axum::serve(Listener::bind(8000).await?, Router::new().merge(api.router())).await?)
 }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::net::IpAddr;
+use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -14,6 +15,7 @@ use axum::middleware::{self, Next};
 use axum::response::Response;
 use futures_lite::{StreamExt, future, stream};
 use tokio::sync::watch;
+use tracing::warn;
 
 use super::problem::Problem;
 use super::token::Token;
@@ -34,9 +36,21 @@ pub(super) struct Access {
     /// Without a token, serves only requests whose `Host` is a loopback name. This blocks DNS rebinding, in which a
     /// foreign site resolves its own name to 127.0.0.1 to reach the API through the user's browser.
     pub(super) is_loopback_only: bool,
+    pub(super) allows_anonymous: bool,
     pub(super) is_writable: bool,
     pub(super) tokens: watch::Sender<AcceptedTokens>,
     pub(super) source: Option<Arc<dyn TokenSource>>,
+}
+
+impl Access {
+    /// Returns the token that other agents may have too. A generated one fits only this agent.
+    pub(super) fn common_token(&self) -> Option<Token> {
+        self.tokens.borrow().full.last().filter(|_| self.generated_file().is_none()).cloned()
+    }
+
+    fn generated_file(&self) -> Option<&Path> {
+        self.source.as_ref()?.generated_file()
+    }
 }
 
 /// The valid tokens of each kind, the newest last. There are two while one replaces the other.
@@ -53,11 +67,18 @@ pub trait TokenSource: fmt::Debug + Send + Sync + 'static {
     /// Returns the channel in which it keeps the tokens.
     fn tokens(&self) -> watch::Sender<AcceptedTokens>;
 
+    /// Returns the file of the full token, if the agent has generated that.
+    fn generated_file(&self) -> Option<&Path>;
+
     /// Looks for new tokens, because a request has an unknown one. Anybody can cause this call.
     fn refresh(self: Arc<Self>) -> Pin<Box<dyn Future<Output = ()> + Send>>;
 }
 
 impl AcceptedTokens {
+    pub(super) fn is_empty(&self) -> bool {
+        self.full.is_empty() && self.read_only.is_empty()
+    }
+
     fn is_shown(&self, headers: &HeaderMap) -> bool {
         shown(&self.full, headers).max(shown(&self.read_only, headers)) == Some(true)
     }
@@ -82,9 +103,9 @@ pub(super) async fn guard(access: &Access, name: &str, request: Request, next: N
         tokens = access.tokens.borrow().clone();
     }
 
-    let needs_token = !tokens.full.is_empty() || !tokens.read_only.is_empty();
+    let needs_token = !(access.allows_anonymous && tokens.is_empty());
     if needs_token {
-        authorized(name, &tokens, &request)?;
+        authorized(name, &tokens, access.generated_file(), &request)?;
     }
     well_formed(&request)?;
     if access.is_loopback_only && !needs_token {
@@ -164,8 +185,20 @@ pub fn for_this_machine(router: Router) -> Router {
     }))
 }
 
-fn authorized(name: &str, tokens: &AcceptedTokens, request: &Request) -> Result<(), Problem> {
+fn authorized(name: &str, tokens: &AcceptedTokens, generated: Option<&Path>, request: &Request) -> Result<(), Problem> {
     let unauthorized = |code, detail: &str| {
+        // The path has the user's name, which a page that has rebound its host name must not learn.
+        let detail = match generated.filter(|_| named_host(request).is_ok()) {
+            Some(file) => {
+                let advice = format!(
+                    "The token is in {}, for the agent's user. For other users, start the agent with http.token_file",
+                    file.display()
+                );
+                warn!("the API refused a request without its token. {advice}");
+                format!("{detail}. {advice}")
+            }
+            None => detail.to_owned(),
+        };
         Problem::new(StatusCode::UNAUTHORIZED, code, detail).header("www-authenticate", r#"Bearer realm="tidings""#)
     };
     let path = request.uri().path();
@@ -180,7 +213,7 @@ fn authorized(name: &str, tokens: &AcceptedTokens, request: &Request) -> Result<
         Some(true) => Ok(()),
         _ if OPEN.contains(&path) => Ok(()),
         _ if path == FOR_AGENTS && tokens.is_proved(name, request.headers()) => Ok(()),
-        Some(false) => Err(unauthorized("wrong-token", "the token is wrong; ask the operator of this agent")),
+        Some(false) => Err(unauthorized("wrong-token", "the token is not that of this agent")),
         None => Err(unauthorized(
             "missing-token",
             "this agent requires a token; send the header `Authorization: Bearer TOKEN`",

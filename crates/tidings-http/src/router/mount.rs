@@ -31,7 +31,7 @@ use super::page::{self, PageNode};
 use super::problem::Problem;
 use super::routes::{routes, unknown_path, wrong_method};
 use super::runtime::NodeRuntime;
-use super::token::Token;
+use super::token::{Fault, Token, TokenError};
 use super::view::problem_metrics;
 use super::views::{PORT_KEY, Views};
 use super::writer::SharedWriter;
@@ -45,11 +45,13 @@ use crate::Metrics;
 /// ```
 /// use axum::Router;
 /// use axum::routing::get;
+/// use tidings_http::{Api, Token};
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let cluster = tidings_tokio::Cluster::builder("web-1").start().await?;
-/// let api = tidings_http::Api::builder(&cluster).build();
+/// # let secret = "0123456789abcdef";
+/// let api = Api::builder(&cluster).token(Token::new(secret)?).build()?;
 /// let app: Router = Router::new().route("/", get(async || "the shop")).nest_service("/cluster", api.router());
 /// # Ok(())
 /// # }
@@ -58,7 +60,7 @@ use crate::Metrics;
 pub struct Api(ClusterApi);
 
 impl Api {
-    /// Returns a builder for an API that, by default, is read-only and needs no authentication.
+    /// Returns a builder for an API that is read-only by default. It needs a [`token`](ApiBuilder::token).
     ///
     /// The router needs tokio. The node may also be one of `tidings-turmoil`, for tests in virtual time.
     pub fn builder<R: Runtime>(cluster: &Cluster<R>) -> ApiBuilder {
@@ -189,17 +191,23 @@ impl ApiBuilder {
         self
     }
 
-    /// Rejects requests whose `Host` is not a loopback name. On a server that listens on loopback, this keeps other
-    /// sites' pages out (DNS rebinding). It does not check the caller's address, and has no effect if a
-    /// [`token`](ApiBuilder::token) is set.
+    /// Lets the API do without a token, so that **anybody who reaches the router can read all key-values**. Use it
+    /// behind your own authentication. It has no effect if a token is set.
+    pub fn allow_anonymous(mut self) -> ApiBuilder {
+        self.access.allows_anonymous = true;
+        self
+    }
+
+    /// Makes an [anonymous](ApiBuilder::allow_anonymous) API reject requests whose `Host` is not a loopback name. On a
+    /// server that listens on loopback, this keeps other sites' pages out (DNS rebinding). It does not check the caller's
+    /// address.
     pub fn loopback_only(mut self) -> ApiBuilder {
         self.access.is_loopback_only = true;
         self
     }
 
     /// Lets callers set and delete this node's keys, make it dial any address, forget members, and send and answer
-    /// messages. Protect such an API with a [`token`](ApiBuilder::token) or with the service's own authentication.
-    /// Default: all requests that would change something get the status 403.
+    /// messages. Default: all requests that would change something get the status 403.
     pub fn writable(mut self) -> ApiBuilder {
         self.access.is_writable = true;
         self
@@ -270,12 +278,19 @@ impl ApiBuilder {
 
     /// Creates the API, and spawns the task that keeps the latest events for its streams.
     ///
+    /// # Errors
+    ///
+    /// Returns an error unless you have called [`token`](ApiBuilder::token), [`read_token`](ApiBuilder::read_token) or
+    /// [`allow_anonymous`](ApiBuilder::allow_anonymous).
+    ///
     /// # Panics
     ///
     /// Panics outside a tokio runtime, as `tokio::spawn` does.
-    #[must_use]
-    pub fn build(self) -> Api {
-        Api(self.into_state())
+    pub fn build(self) -> Result<Api, TokenError> {
+        if self.access.tokens.borrow().is_empty() && !self.access.allows_anonymous {
+            return Err(TokenError(Fault::Missing));
+        }
+        Ok(Api(self.into_state()))
     }
 
     /// Builds the state and spawns its tasks. Must be called within a tokio runtime.

@@ -102,7 +102,7 @@ async fn liveness(State(api): State<ClusterApi>) -> Response {
 }
 
 async fn compare_views(State(api): State<ClusterApi>) -> Response {
-    let token = api.access.tokens.borrow().full.last().cloned();
+    let token = api.access.common_token();
     api.views.compare(&api.cluster, api.runtime, token.as_ref()).await
 }
 

@@ -20,20 +20,34 @@ const PROOF: &str = "Tidings-Proof";
 #[derive(Clone)]
 pub struct Token(Vec<u8>);
 
-/// The error for an invalid [`Token`]. It does not contain the rejected text.
+/// The error for an invalid [`Token`], or for an API that lacks one. It does not contain the rejected text.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TokenError {
-    bytes: usize,
+pub struct TokenError(pub(super) Fault);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    Malformed { bytes: usize },
+    Placeholder,
+    Missing,
 }
 
 impl fmt::Display for TokenError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "a token has {SHORTEST} to {LONGEST} printable ASCII characters and no spaces, and this one has {} bytes; \
-             `openssl rand -hex 32` makes one",
-            self.bytes
-        )
+        match self.0 {
+            Fault::Malformed { bytes } => write!(
+                f,
+                "a token has {SHORTEST} to {LONGEST} printable ASCII characters and no spaces, and this one has {bytes} \
+                 bytes; `openssl rand -hex 32` makes one"
+            ),
+            Fault::Placeholder => f.write_str(
+                "the token is a placeholder such as ${NAME} that was not filled in, so anybody can guess it; `openssl \
+                 rand -hex 32` makes a real one",
+            ),
+            Fault::Missing => f.write_str(
+                "the API has no token; give it one with ApiBuilder::token or read_token. Behind your own \
+                 authentication, call ApiBuilder::allow_anonymous instead",
+            ),
+        }
     }
 }
 
@@ -44,11 +58,15 @@ impl Token {
     ///
     /// # Errors
     ///
-    /// Returns an error unless the token has 16 to 4,096 printable ASCII characters and no spaces.
+    /// Returns an error unless the token has 16 to 4,096 printable ASCII characters and no spaces. A template's
+    /// placeholder, such as `${NAME}`, `$(NAME)` or `{{ name }}`, is an error too.
     pub fn new(text: &str) -> Result<Token, TokenError> {
         let text = plain(text);
+        if has_placeholder(text) {
+            return Err(TokenError(Fault::Placeholder));
+        }
         if !(SHORTEST..=LONGEST).contains(&text.len()) || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(TokenError { bytes: text.len() });
+            return Err(TokenError(Fault::Malformed { bytes: text.len() }));
         }
         Ok(Token(text.as_bytes().to_vec()))
     }
@@ -77,6 +95,19 @@ impl Token {
         let shown = headers.get(header::AUTHORIZATION);
         shown.is_some_and(|shown| shown.as_bytes().ct_eq(self.proof_for(name).as_bytes()).into())
     }
+}
+
+/// Returns whether `text` has a variable that a shell or a template should have replaced. The marks alone do not count,
+/// because a random password may contain them.
+fn has_placeholder(text: &str) -> bool {
+    let is_name = |name: &str| name.len() > 3 && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.: ".contains(c));
+    let is_variable = |name: &str| is_name(name) && !name.contains(char::is_lowercase) && name.contains('_');
+    let has = |(open, close): (&str, &str)| {
+        (text.starts_with(open) && text.ends_with(close))
+            || text.split(open).skip(1).filter_map(|rest| rest.split_once(close)).any(|(name, _)| is_name(name))
+    };
+    [("${", "}"), ("$(", ")"), ("{{", "}}")].into_iter().any(has)
+        || text.strip_prefix(['$', '%']).is_some_and(|rest| is_variable(rest.trim_end_matches('%')))
 }
 
 /// Splits an `Authorization` value into its scheme and the rest, at the first space.
@@ -134,6 +165,29 @@ mod tests {
         assert!(token.is_proved("one", &headers) && !token.is_proved("two", &headers));
         assert!(!Token::new("another-secret-word").unwrap().is_proved("one", &headers));
         assert!(token.is_shown(&headers).is_none() && !token.is_proved("one", &HeaderMap::new()));
+    }
+
+    #[test]
+    fn unfilled_placeholder_is_no_token() {
+        for unfilled in [
+            "${TIDINGS_HTTP_TOKEN}",
+            "\"${TIDINGS_HTTP_TOKEN:?}\"\n",
+            "$(TIDINGS_HTTP_TOKEN)",
+            "$(cat /run/secrets/token)",
+            "{{ tidings_http_token }}",
+            "{{.Values.httpToken}}",
+            "${{secrets.HTTP_TOKEN}}",
+            "production-${TOKEN}",
+            "$TIDINGS_HTTP_TOKEN",
+            "%TIDINGS_HTTP_TOKEN%",
+        ] {
+            assert_eq!(Token::new(unfilled), Err(TokenError(Fault::Placeholder)), "{unfilled}");
+        }
+        for random in
+            ["$2b$12$R9h/cIPz0gi.URNNX3kh2O", "x7${q#9}Lm$(2)p{{4Zk", "$kq8Zw_3mNp0vXr5T", "%7GQ2M9XK4TB8WZ3%"]
+        {
+            assert!(Token::new(random).is_ok(), "{random}");
+        }
     }
 
     #[test]

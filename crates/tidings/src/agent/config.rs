@@ -149,9 +149,8 @@ impl Loaded {
 
     /// Warns of settings that do nothing without another. A file without a node name is completed elsewhere.
     fn doubt_idle_settings(&mut self) {
-        const NEEDS: [(&str, &str); 6] = [
+        const NEEDS: [(&str, &str); 5] = [
             ("remember_services", "data_dir"),
-            ("allow_world_readable_key", "key_file"),
             ("tls.watch", "tls.certificates"),
             ("http.token_file", "http.listen"),
             ("dns.domain", "dns.listen"),
@@ -166,6 +165,13 @@ impl Loaded {
             if changed.contains(&name) && !changed.contains(&needed) {
                 self.doubts.push(format!("{} has no effect without {needed}; set that too", self.subject(name)));
             }
+        }
+
+        let secrets = ["key_file", "tls.key", "http.token_file", "http.read_token_file"];
+        if self.settings.allows_world_readable_key && !secrets.iter().any(|name| changed.contains(name)) {
+            let subject = self.subject("allow_world_readable_key");
+            self.doubts
+                .push(format!("{subject} has no effect without key_file, tls.key or a token file; set that too"));
         }
     }
 
@@ -273,7 +279,7 @@ impl Loaded {
         }
     }
 
-    /// Returns a copy that is safe to print: credentials in headers, and secrets in place of a path, are redacted.
+    /// Returns a copy that is safe to print: credentials in headers and queries, and secrets in place of a path, are redacted.
     pub(crate) fn without_secrets(&self) -> Loaded {
         let mut copy = self.clone();
         for (_, place) in files() {
@@ -340,15 +346,15 @@ impl Loaded {
             && !has_token
         {
             let advice = format!(
-                "it is not a loopback address, and other addresses require a token: set --http-token-file, or listen on \
-                 127.0.0.1:{port} or [::1]:{port}",
+                "it is not a loopback address, and other addresses require a token that you give, even with \
+                 http.allow_anonymous: set --http-token-file, or listen on 127.0.0.1:{port} or [::1]:{port}",
                 port = address.port(),
             );
             return Err(self.wrong("http.listen", address.to_string(), advice));
         }
-        if self.settings.http.read_token_file.is_some() && !has_token {
-            let advice = "http.read_token_file adds a second token; set --http-token-file for the first".to_string();
-            return Err(ConfigError::Missing { name: "http.token_file", advice });
+        if self.settings.http.read_token_file.is_some() && self.settings.http.allows_anonymous && !has_token {
+            let advice = "then every caller can write, and http.read_token_file restricts nobody; remove one of them";
+            return Err(self.wrong("http.allow_anonymous", "true".to_string(), advice.to_string()));
         }
         if self.settings.http.announce && self.settings.http.listen.is_none() {
             let advice = "it needs the API: set --http too".to_string();

@@ -15,7 +15,7 @@ pub(super) fn print_and_check(mut loaded: Loaded, token_in_env: Option<&str>) ->
     write_out(&config::print(&loaded.without_secrets(), token_in_env.is_some())).map_err(AgentError::Output)?;
     let absent = loaded.be_a_template();
     let has_token =
-        Tokens::load(&loaded, token_in_env)?.is_some() || absent.iter().any(|(name, _)| *name == "http.token_file");
+        Tokens::load(&loaded, token_in_env)?.has_full() || absent.iter().any(|(name, _)| *name == "http.token_file");
     loaded.check(has_token)?;
     let log = Log::start(&loaded.settings.log)?;
     loaded.doubts.iter().for_each(|doubt| warn!("{doubt}"));

@@ -57,7 +57,7 @@ impl Configuration {
     fn plan(&self, running: &[Prepared]) -> Result<Plan, AgentError> {
         // Settings with which the next start would fail are refused now, while somebody is watching.
         let read = self.in_force.read_again(&self.args, &self.environment)?;
-        read.check(Tokens::load(&read, self.environment.get(environment::TOKEN)?)?.is_some())?;
+        read.check(Tokens::load(&read, self.environment.get(environment::TOKEN)?)?.has_full())?;
         start::check(&read)?;
         let checks = Prepared::all(&read)?;
         let log_filter = log::filter_of(&read.settings.log.filter).map_err(AgentError::LogFilter)?;

@@ -57,6 +57,19 @@ pub(crate) struct Patience {
     pub(crate) write_timeout: Duration,
 }
 
+/// The server's socket, with the lock that tells the commands whose it is.
+pub(crate) struct Port {
+    /// The first field, so that it is dropped before the listener.
+    _lock: Box<dyn Send + Sync>,
+    listener: TcpListener,
+}
+
+impl Port {
+    pub(crate) fn new(listener: TcpListener, lock: impl Send + Sync + 'static) -> Port {
+        Port { _lock: Box::new(lock), listener }
+    }
+}
+
 /// A running HTTP server. Dropping it stops the server.
 pub(crate) struct Server {
     pub(crate) address: SocketAddr,
@@ -65,14 +78,14 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Spawns a task that serves `app` on `listener`.
-    pub(crate) fn start(listener: TcpListener, app: Router, patience: Patience) -> io::Result<Server> {
-        let address = listener.local_addr()?;
+    /// Spawns a task that serves `app` on `port`.
+    pub(crate) fn start(port: Port, app: Router, patience: Patience) -> io::Result<Server> {
+        let address = port.listener.local_addr()?;
         let (stop, stopped) = oneshot::channel();
         let app = app.layer(middleware::from_fn(move |request: Request, next: Next| async move {
             for_nobody_else(answer(request, next, patience.read_timeout).await)
         }));
-        Ok(Server { address, stop, task: tokio::spawn(serve(listener, app, patience, stopped)) })
+        Ok(Server { address, stop, task: tokio::spawn(serve(port, app, patience, stopped)) })
     }
 
     /// Stops accepting requests, and gives those in progress one second to finish.
@@ -122,7 +135,7 @@ async fn without_a_place(request: Request, next: Next) -> Response {
     for_nobody_else(problem.header("retry-after", "5").into_response())
 }
 
-async fn serve(listener: TcpListener, app: Router, patience: Patience, mut stopped: oneshot::Receiver<()>) {
+async fn serve(port: Port, app: Router, patience: Patience, mut stopped: oneshot::Receiver<()>) {
     let places = Places::new(patience.max_connections);
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new())
@@ -137,7 +150,7 @@ async fn serve(listener: TcpListener, app: Router, patience: Patience, mut stopp
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
+            accepted = port.listener.accept() => accepted,
             Some(_) = connections.join_next() => continue,
             _ = &mut stopped => break,
         };
@@ -174,7 +187,8 @@ async fn serve(listener: TcpListener, app: Router, patience: Patience, mut stopp
             }
         }
     }
-    drop(listener);
+    // Nothing is accepted without the lock. A command would get 401, and give up instead of waiting for the restart.
+    drop(port);
     let _ = timeout(GRACE, graceful.shutdown()).await;
     connections.shutdown().await;
 }

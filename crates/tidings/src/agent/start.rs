@@ -190,7 +190,7 @@ fn with_tls(builder: Builder, loaded: &Loaded) -> Result<Builder, ConfigError> {
     if tls.server_auth_only {
         files = files.server_auth_only();
     }
-    Ok(builder.tls(files))
+    Ok(builder.tls(files).allow_world_readable_key(loaded.settings.allows_world_readable_key))
 }
 
 #[cfg(not(feature = "tls"))]

@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use tidings_http::Token;
 use tidings_http::internal::{AcceptedTokens, TokenSource};
-use tidings_tokio::internal::shown_path;
+use tidings_tokio::internal::{PUBLIC_ADVICE, is_public, shown_path};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until, timeout_at};
-use tracing::info;
+use tracing::{info, warn};
 
 use super::config::{ConfigError, Loaded, environment};
 use super::writer::lock;
@@ -35,6 +35,8 @@ pub(super) struct Tokens {
     accepted: watch::Sender<AcceptedTokens>,
     /// The files of the full and the read-only token. Locked while they are read, so that the latest read wins.
     files: Mutex<[Option<PathBuf>; 2]>,
+    generated_file: Option<PathBuf>,
+    allows_world_readable: bool,
     /// When the last read for an unknown token began.
     last_read: Arc<tokio::sync::Mutex<Option<Instant>>>,
     /// Until when requests wait for that read, unless it has ended.
@@ -42,41 +44,62 @@ pub(super) struct Tokens {
 }
 
 impl Tokens {
-    /// Returns `None` if the API has no token. As for other settings, a flag overrides the environment, which overrides
-    /// the file.
-    pub(super) fn load(loaded: &Loaded, in_env: Option<&str>) -> Result<Option<Tokens>, ConfigError> {
+    /// Loads the tokens that the settings give. As for other settings, a flag overrides the environment, which
+    /// overrides the file.
+    pub(super) fn load(loaded: &Loaded, in_env: Option<&str>) -> Result<Tokens, ConfigError> {
         let http = &loaded.settings.http;
+        let allows_world_readable = loaded.settings.allows_world_readable_key;
+        let from_file = |setting, path| from_file(&loaded.subject(setting), path, allows_world_readable);
+
         let full_file = http.token_file.clone().filter(|_| in_env.is_none() || loaded.is_flag(FULL));
-        let full = match (&full_file, in_env) {
-            (Some(path), _) => from_file(loaded, FULL, path)?,
-            (None, Some(text)) => from_environment(text)?,
-            (None, None) => return Ok(None),
+        let full = match &full_file {
+            Some(path) => Some(from_file(FULL, path)?),
+            None => in_env.map(from_environment).transpose()?,
         };
 
-        let mut accepted = AcceptedTokens { full: vec![full], read_only: Vec::new() };
+        let mut accepted = AcceptedTokens { full: Vec::from_iter(full), read_only: Vec::new() };
         if let Some(path) = &http.read_token_file {
-            accepted.read_only.push(from_file(loaded, READ_ONLY, path)?);
+            accepted.read_only.push(from_file(READ_ONLY, path)?);
             if accepted.read_only == accepted.full {
                 let advice = "it holds the token that can also write; `openssl rand -hex 32` makes another";
                 return Err(loaded.wrong(READ_ONLY, shown_path(path), advice.to_owned()));
             }
         }
 
-        Ok(Some(Tokens {
+        Ok(Tokens {
             accepted: watch::Sender::new(accepted),
             files: [full_file, http.read_token_file.clone()].into(),
+            generated_file: None,
+            allows_world_readable,
             last_read: Arc::default(),
             read_deadline: Mutex::default(),
-        }))
+        })
+    }
+
+    /// Returns whether there is a token that allows everything.
+    pub(super) fn has_full(&self) -> bool {
+        !self.accepted.borrow().full.is_empty()
+    }
+
+    /// Takes the full token from the file in which the agent has generated it.
+    pub(super) fn add_generated(&mut self, path: &Path) -> Result<(), ConfigError> {
+        let token = from_file("the file of the generated token", path, self.allows_world_readable)?;
+        self.accepted.send_modify(|accepted| accepted.full = vec![token]);
+        lock(&self.files)[0] = Some(path.to_owned());
+        self.generated_file = Some(path.to_owned());
+        // This refuses a read-only token that is the same.
+        self.read_again().map(drop)
     }
 
     /// Accepts what the files hold now, and returns the settings that then have two tokens. A file without a valid token
     /// changes nothing. Blocks.
     pub(super) fn read_again(&self) -> Result<Vec<&'static str>, ConfigError> {
         let files = lock(&self.files);
-        // A pipe cannot be read twice.
-        let token_in = |file: &Option<PathBuf>| Token::new(&read(file.as_ref().filter(|it| it.is_file())?).ok()?).ok();
-        let [full, read_only] = files.each_ref().map(token_in);
+        let [full, read_only] = [(FULL, &files[0]), (READ_ONLY, &files[1])].map(|(setting, file)| {
+            // A pipe cannot be read twice.
+            let token = from_file(setting, file.as_ref().filter(|it| it.is_file())?, self.allows_world_readable);
+            token.inspect_err(|error| warn!("{error}. The agent keeps its current token")).ok()
+        });
 
         // Files that were swapped or copied to the wrong place must not let the readers write.
         let accepted = self.accepted.borrow().clone();
@@ -142,6 +165,10 @@ impl TokenSource for Tokens {
         self.accepted.clone()
     }
 
+    fn generated_file(&self) -> Option<&Path> {
+        self.generated_file.as_deref()
+    }
+
     fn refresh(self: Arc<Self>) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         Box::pin(async move {
             let deadline = lock(&self.read_deadline).unwrap_or_else(|| Instant::now() + MAX_WAIT);
@@ -150,9 +177,14 @@ impl TokenSource for Tokens {
     }
 }
 
-fn from_file(loaded: &Loaded, setting: &'static str, path: &Path) -> Result<Token, ConfigError> {
+fn from_file(subject: &str, path: &Path, allows_world_readable: bool) -> Result<Token, ConfigError> {
+    let refusal = |advice| ConfigError::Value { subject: subject.to_owned(), value: shown_path(path), advice };
     let text = read(path).map_err(|source| ConfigError::File { path: path.to_owned(), source })?;
-    Token::new(&text).map_err(|error| loaded.wrong(setting, shown_path(path), error.to_string()))
+    let token = Token::new(&text).map_err(|error| refusal(error.to_string()))?;
+    if is_public(path, allows_world_readable) {
+        return Err(refusal(format!("everybody on this machine can read or change it; {PUBLIC_ADVICE}")));
+    }
+    Ok(token)
 }
 
 fn from_environment(text: &str) -> Result<Token, ConfigError> {

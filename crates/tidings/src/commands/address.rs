@@ -1,6 +1,7 @@
 //! The address of an agent's API: `HOST:PORT` or a URL.
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::str::FromStr;
 
 use axum::http::Uri;
@@ -28,6 +29,13 @@ impl ApiAddress {
     /// Returns `HOST:PORT` for the `Host` header.
     pub(crate) fn authority(&self) -> String {
         format!("{}:{}", self.host, self.port)
+    }
+
+    /// Returns the URL of the web UI. With a generated token, `verified` is the address at which the agent is known to
+    /// listen: a browser might resolve a name to another one.
+    pub(crate) fn page(&self, verified: Option<SocketAddr>) -> String {
+        let authority = verified.map_or_else(|| self.authority(), |address| address.to_string());
+        format!("http://{authority}{}", if self.prefix.is_empty() { "/" } else { &self.prefix })
     }
 
     /// Prepends the address's prefix to `path`, which must begin with a slash.

@@ -229,6 +229,10 @@ pub(crate) enum AgentCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
+    /// Print a link to the agent's web UI.
+    ///
+    /// The link contains the token, so keep it to yourself.
+    Ui(ApiArgs),
     /// Make the agent leave the cluster and stop.
     Leave(ApiArgs),
 }
@@ -425,7 +429,8 @@ pub(crate) struct ApiArgs {
     #[arg(long, env = API_VARIABLE, default_value = DEFAULT_API, value_name = "HOST:PORT", value_parser = api)]
     pub(crate) api: ApiAddress,
 
-    /// File with the agent's token. By default, the token comes from TIDINGS_HTTP_TOKEN or TIDINGS_HTTP_TOKEN_FILE.
+    /// File with the agent's token. By default, the token comes from TIDINGS_HTTP_TOKEN or TIDINGS_HTTP_TOKEN_FILE, or
+    /// is the one that this user's agent has generated.
     #[arg(long, value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
 

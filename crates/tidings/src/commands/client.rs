@@ -1,6 +1,8 @@
 //! Sends requests to an agent.
 
 use std::future::Future;
+use std::io;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -13,13 +15,14 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use tidings_http::internal::call;
 use tidings_services::internal::problems::with_flags;
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 
 use super::address::ApiAddress;
 use super::args::{ApiArgs, DEFAULT_API};
 use super::error::{CommandError, Refusal};
 use super::output::complain;
-use super::token::Token;
+use super::token::{Token, generated_by};
+use crate::generated_token::Holder;
 
 /// The characters to percent-encode: all but the unreserved ones of RFC 3986.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
@@ -39,6 +42,14 @@ pub(crate) struct Client {
     timeout: Duration,
     /// How much longer than `timeout` the agent may take to begin its answer.
     extra_wait: Duration,
+}
+
+/// The credentials of one request.
+struct Sent {
+    /// The value of the header `Authorization`.
+    token: Option<HeaderValue>,
+    /// The address at which the agent that has generated the token listens.
+    verified: Option<SocketAddr>,
 }
 
 impl Client {
@@ -71,7 +82,7 @@ impl Client {
         path: &str,
         body: Bytes,
     ) -> Result<(String, T), CommandError> {
-        let response = self.send(self.request(method, path), body).await?;
+        let (response, _) = self.send(self.request(method, path), body).await?;
         if response.headers().contains_key("tidings-stale") {
             complain(&"the answer is stale: the agent has not fetched the cluster's shared keys yet");
         }
@@ -82,6 +93,17 @@ impl Client {
         let text = self.text(response).await?;
         let parsed = serde_json::from_str(&text).map_err(|error| self.not_an_agent(error))?;
         Ok((text, parsed))
+    }
+
+    /// Returns the URL of the web UI, with a token that the agent has just accepted. Browsers do not send the fragment.
+    pub(crate) async fn page_url(&self) -> Result<String, CommandError> {
+        let (response, sent) = self.send(self.request(Method::GET, "/v1/stats"), Bytes::new()).await?;
+        if !has_type(&response, "application/json") {
+            return Err(self.not_an_agent("its answer is not JSON"));
+        }
+        let token = sent.token.as_ref().and_then(|header| header.to_str().ok()?.strip_prefix("Bearer "));
+        let fragment = token.map(|token| format!("#token={}", segment(token)));
+        Ok(self.api.page(sent.verified) + &fragment.unwrap_or_default())
     }
 
     /// Returns whether the last answer said that the token can only read.
@@ -108,7 +130,7 @@ impl Client {
     pub(crate) async fn events(&self, path: &str, last_id: &str) -> Result<Response<Incoming>, CommandError> {
         let request = self.request(Method::GET, path);
         let request = request.header(ACCEPT, "text/event-stream").header("Last-Event-ID", last_id);
-        let response = self.send(request, Bytes::new()).await?;
+        let (response, _) = self.send(request, Bytes::new()).await?;
         if !has_type(&response, "text/event-stream") {
             return Err(self.not_an_agent("it did not send an event stream"));
         }
@@ -150,27 +172,42 @@ impl Client {
         &self,
         request: axum::http::request::Builder,
         body: Bytes,
-    ) -> Result<Response<Incoming>, CommandError> {
+    ) -> Result<(Response<Incoming>, Sent), CommandError> {
         let request = request.body(Full::new(body)).map_err(|error| self.not_reached(error))?;
-        let token = self.token.header();
-        let mut response = self.exchange(request.clone(), token.clone()).await?;
+        let (mut response, mut sent) = self.exchange(request.clone()).await?;
 
-        // A command that runs for months outlives a change of the token.
-        if response.status() == StatusCode::UNAUTHORIZED && self.token.replace(token.as_ref())? {
-            response = self.exchange(request, self.token.header()).await?;
+        // A command that runs for months outlives a change of the token. And an agent that is starting has its port a
+        // moment before its lock.
+        if response.status() == StatusCode::UNAUTHORIZED
+            && (!self.token.is_explicit() || self.token.replace(sent.token.as_ref())?)
+        {
+            (response, sent) = self.exchange(request).await?;
         }
-        if response.status().is_success() { Ok(response) } else { Err(self.refusal(response).await) }
+        if response.status().is_success() { Ok((response, sent)) } else { Err(self.refusal(response).await) }
     }
 
-    async fn exchange(
-        &self,
-        mut request: Request<Full<Bytes>>,
-        token: Option<HeaderValue>,
-    ) -> Result<Response<Incoming>, CommandError> {
-        request.headers_mut().extend(token.map(|token| (AUTHORIZATION, token)));
-        let connect = TcpStream::connect((self.api.host(), self.api.port()));
-        let stream = self.in_time(Duration::ZERO, connect).await.map_err(|problem| self.not_reached(problem))?;
-        self.in_time(self.extra_wait, call(stream, request)).await.map_err(|problem| self.interrupted(problem))
+    async fn exchange(&self, mut request: Request<Full<Bytes>>) -> Result<(Response<Incoming>, Sent), CommandError> {
+        let connected = self.in_time(Duration::ZERO, self.connect()).await;
+        let (stream, sent) = connected.map_err(|problem| self.not_reached(problem))?;
+        request.headers_mut().extend(sent.token.clone().map(|token| (AUTHORIZATION, token)));
+        let response = self.in_time(self.extra_wait, call(stream, request)).await;
+        Ok((response.map_err(|problem| self.interrupted(problem))?, sent))
+    }
+
+    /// Opens a connection, and chooses the token that may be sent on it.
+    async fn connect(&self) -> io::Result<(TcpStream, Sent)> {
+        let addresses = Vec::from_iter(lookup_host((self.api.host(), self.api.port())).await?);
+        let holder = if self.token.is_explicit() { None } else { addresses.iter().copied().find_map(Holder::of) };
+        let Some(holder) = holder else {
+            return Ok((TcpStream::connect(&*addresses).await?, Sent { token: self.token.header(), verified: None }));
+        };
+
+        // `localhost` has a second address, at which anybody may listen.
+        let stream = TcpStream::connect(holder.address).await?;
+        if !holder.has_port() {
+            return Err(io::Error::other("it has just stopped"));
+        }
+        Ok((stream, Sent { token: generated_by(&holder), verified: Some(holder.address) }))
     }
 
     async fn refusal(&self, response: Response<Incoming>) -> CommandError {

@@ -1,4 +1,5 @@
 //! The token that the commands send: from `--token-file`, `TIDINGS_HTTP_TOKEN` or `TIDINGS_HTTP_TOKEN_FILE`, in this order.
+//! Without these, it is the [generated one](crate::generated_token).
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -7,6 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use axum::http::HeaderValue;
 
 use super::error::CommandError;
+use crate::generated_token::Holder;
 use crate::words::{plain, read};
 
 const TOKEN_VARIABLE: &str = "TIDINGS_HTTP_TOKEN";
@@ -44,6 +46,11 @@ impl Token {
         Ok(Token { header: file.read().ok().into(), file: Some(file) })
     }
 
+    /// Returns whether the user has named a token.
+    pub(super) fn is_explicit(&self) -> bool {
+        self.file.is_some() || self.lock().is_some()
+    }
+
     /// Returns the value of the header `Authorization`.
     pub(super) fn header(&self) -> Option<HeaderValue> {
         self.lock().clone()
@@ -71,6 +78,11 @@ impl TokenFile {
         bearer(&text)
             .ok_or_else(|| refuse("not a valid token; the file must contain only the token, on one line".into()))
     }
+}
+
+/// Returns the header with the token that `holder` has generated. If that is unreadable, the agent's 401 names the file.
+pub(super) fn generated_by(holder: &Holder) -> Option<HeaderValue> {
+    bearer(&read(&holder.token_file).ok()?)
 }
 
 /// An empty variable counts as unset, as it does for the agent.

@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use tower_service::Service as _;
 
 use crate::agent::Settings;
-use crate::agent::server::Server;
+use crate::agent::server::{Port, Server};
 
 /// The demo's HTTP server, with a route to each node's API.
 pub(crate) struct Web {
@@ -38,7 +38,7 @@ impl Web {
             .map(|door| PageNode {
                 name: door.name.to_string(),
                 api: door.path(),
-                read_only: false,
+                read_only: true,
                 services: true,
                 shared: false,
                 history: true,
@@ -51,7 +51,7 @@ impl Web {
             router = router.nest(&path, Router::new().fallback(async move |request| door.pass(request).await));
         }
         let app = for_this_machine(router);
-        let server = Server::start(listener, app, Settings::default().http.patience())?;
+        let server = Server::start(Port::new(listener, ()), app, Settings::default().http.patience())?;
         Ok(Web { doors, server })
     }
 
@@ -70,7 +70,7 @@ impl Web {
     /// Routes requests to a restarted node.
     pub(crate) fn open(&self, index: usize, cluster: &Cluster) {
         if let Some(door) = self.doors.get(index) {
-            door.set(Some(router(cluster)));
+            door.set(router(cluster));
         }
     }
 
@@ -81,13 +81,15 @@ impl Web {
     }
 }
 
-fn router(cluster: &Cluster) -> Router {
-    Api::builder(cluster).writable().services(Settings::default().service_hold).history().build().standalone()
+/// Any user of the machine can call this API, so it cannot write.
+fn router(cluster: &Cluster) -> Option<Router> {
+    let api = Api::builder(cluster).allow_anonymous().services(Settings::default().service_hold).history();
+    Some(api.build().ok()?.standalone())
 }
 
 impl Door {
     fn open_to(cluster: &Cluster) -> Door {
-        Door { name: cluster.id().name().into(), router: Arc::new(RwLock::new(Some(router(cluster)))) }
+        Door { name: cluster.id().name().into(), router: Arc::new(RwLock::new(router(cluster))) }
     }
 
     fn path(&self) -> String {

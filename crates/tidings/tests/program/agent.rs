@@ -8,6 +8,7 @@ mod drains;
 mod errors;
 mod events;
 mod finding;
+mod generated_token;
 mod history;
 pub(crate) mod holding;
 mod instances;

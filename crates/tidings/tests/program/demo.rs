@@ -87,6 +87,22 @@ fn demo_fails_if_the_cluster_has_not_formed() {
 }
 
 #[test]
+fn demo_needs_no_token_and_cannot_write() {
+    let mut demo = Running::start_with(&["demo", "--plain", "--http", "127.0.0.1:0"], &[("HOME", "/dev/null")]);
+    let start = demo.line("start", |line| line.contains("event=start"));
+    let page = field(&start, "page");
+    assert_eq!(get(&format!("{page}page.json")).1.matches(r#""read_only":true"#).count(), 3);
+
+    // The demo never kills its first node.
+    let api = format!("{page}nodes/node1");
+    assert_eq!(run(&["keys", "--api", &api]).0, Some(0));
+    for words in [&["set", "k", "v"][..], &["broadcast", "hello"], &["forget", "node2"]] {
+        let (code, _, err) = run(&[words, &["--api", &api]].concat());
+        assert!(code == Some(1) && err.contains("403 read-only"), "{words:?}: {err}");
+    }
+}
+
+#[test]
 #[ignore = "runs alone"]
 fn demo_page_serves_every_node_except_while_it_is_killed() {
     let mut demo = Running::start(&["demo", "--plain", "--http", "127.0.0.1:0"]);
@@ -95,7 +111,7 @@ fn demo_page_serves_every_node_except_while_it_is_killed() {
     assert!(get(page).1.contains("<canvas"), "no page");
     let (_, nodes) = get(&format!("{page}page.json"));
     for name in ["node1", "node2", "node3"] {
-        assert!(nodes.contains(&format!(r#"{{"api":"/nodes/{name}","name":"{name}","services":true}}"#)), "{nodes}");
+        assert!(nodes.contains(&format!(r#""/nodes/{name}""#)), "{nodes}");
         let members = answer_with(200, &format!("{page}nodes/{name}/v1/members"));
         assert!(members.contains(&format!(r#""self":"{name}""#)), "{members}");
     }

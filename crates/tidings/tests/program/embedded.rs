@@ -44,7 +44,7 @@ impl Service {
         let (cluster, api, http) = runtime.block_on(async {
             let node = node.cluster_id(cluster_id()).listen(own_address());
             let cluster = node.key_value("role", "web").start().await.unwrap();
-            let api = api(&cluster).build();
+            let api = api(&cluster).allow_anonymous().build().unwrap();
             let own = Router::new().route("/orders", get(async || "orders"));
             let app = mount(own.fallback(async || (StatusCode::NOT_FOUND, "no such page")), &api);
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -194,6 +194,26 @@ fn token_guards_the_api_but_not_the_services_routes() {
     }
 }
 
+#[tokio::test]
+async fn api_is_built_only_with_a_token_or_on_request() {
+    let cluster = Cluster::builder("shop").network(MemoryNetwork::new().host("shop")).start().await.unwrap();
+    let (api, token) = (|| Api::builder(&cluster), || Token::new(TOKEN).unwrap());
+    for open in [api(), api().loopback_only()] {
+        let error = open.build().unwrap_err().to_string();
+        assert!(error.contains("ApiBuilder::token") && error.contains("allow_anonymous"), "{error}");
+    }
+
+    for (api, status) in [
+        (api().token(token()), 401),
+        (api().read_token(token()), 401),
+        (api().token(token()).allow_anonymous(), 401),
+        (api().allow_anonymous(), 200),
+    ] {
+        let request = Request::get("/v1/state").header("host", "shop").body(Body::empty()).unwrap();
+        assert_eq!(api.build().unwrap().router::<()>().call(request).await.unwrap().status(), status);
+    }
+}
+
 #[test]
 fn http2_host_is_taken_from_the_uri() {
     let service = Service::start(|api| api.loopback_only().writable());
@@ -334,7 +354,7 @@ fn instances_of_a_mounted_api_outlast_the_programs_services_and_still_end() {
 async fn lease_ends_with_the_last_api_that_could_renew_it() {
     let cluster = Cluster::builder("shop").network(MemoryNetwork::new().host("shop")).start().await.unwrap();
     let offer = tidings_services::Services::new(&cluster).offer("orders", "shop:81").unwrap();
-    let api = Api::builder(&cluster).writable().build();
+    let api = Api::builder(&cluster).writable().allow_anonymous().build().unwrap();
     let request = Request::put("/v1/keys/agent.instance.orders/a?ttl_s=600").header("host", "localhost");
     let response = api.router::<()>().call(request.body(Body::from("shop:82")).unwrap()).await.unwrap();
     assert_eq!(response.status(), 200);
@@ -359,7 +379,7 @@ async fn prometheus_gets_no_loopback_address_of_another_host() {
 
     for api in [Api::builder(&here), Api::builder(&here).services(DEADLINE)] {
         let request = Request::get("/v1/prometheus/metrics").header("host", "localhost").body(Body::empty());
-        let response = api.build().router::<()>().call(request.unwrap()).await.unwrap();
+        let response = api.allow_anonymous().build().unwrap().router::<()>().call(request.unwrap()).await.unwrap();
         let body = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
         let groups: Vec<Value> = serde_json::from_slice(&body).unwrap();
         let targets = Value::from_iter(groups.iter().map(|group| group["targets"].clone()));

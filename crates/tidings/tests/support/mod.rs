@@ -3,6 +3,7 @@
 pub(crate) mod agent;
 pub(crate) mod tidings;
 
+use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
@@ -28,7 +29,21 @@ pub(crate) fn command(args: &[&str], env: &[(&str, &str)]) -> Command {
     }
     command.env_remove("RUST_LOG").env_remove("NOTIFY_SOCKET").envs(env.iter().copied());
     command.args(args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    keep_from_home(&mut command);
     command
+}
+
+/// Keeps `command` out of the developer's home. Its agent generates a token only if the test has given it another.
+fn keep_from_home(command: &mut Command) {
+    if !command.get_envs().any(|(name, _)| name == "HOME") {
+        command.env("HOME", "/dev/null").env("TIDINGS_HTTP_ALLOW_ANONYMOUS", "true");
+    }
+    command.env_remove("XDG_STATE_HOME");
+}
+
+/// Writes a file that only its owner can read, as a key or a token needs.
+pub(crate) fn write_secret(path: impl AsRef<Path>, text: impl AsRef<[u8]>) {
+    tidings_tokio::internal::replace_file(path.as_ref(), text).unwrap();
 }
 
 /// Runs `tidings` to completion, and returns its exit code, stdout and stderr.
@@ -53,6 +68,7 @@ impl Running {
 
     /// Spawns `command`, and captures whichever of its stdout and stderr are piped.
     pub(crate) fn spawn(mut command: Command) -> Running {
+        keep_from_home(&mut command);
         Running(tidings_harness::Running::spawn(&mut command).unwrap())
     }
 

@@ -145,7 +145,7 @@ fn key_guards_the_gossip_and_a_token_the_api() {
     let directory = tempfile::tempdir().unwrap();
     let [key, token] = ["key", "token"].map(|name| directory.path().join(name).display().to_string());
     assert_eq!(support::run(&["keygen", &key]).0, Some(0));
-    std::fs::write(&token, TOKEN).unwrap();
+    support::write_secret(&token, TOKEN);
 
     let mut one = start("one", &["--key-file", &key, "--http-token-file", &token]);
     one.run(&["members"]).failed(1, &["missing-token"]);

@@ -107,9 +107,10 @@ impl Agent {
             map.wait_until_open(Duration::from_secs(60)).await.expect("a node without seeds opens at once");
 
             let node = cluster.clone();
-            let api = Api::builder(&cluster).writable().loopback_only().shared_map(map).max_streams(2);
+            let api =
+                Api::builder(&cluster).writable().allow_anonymous().loopback_only().shared_map(map).max_streams(2);
             let api = api.on_reload(move |is_forced| ready(reload::credentials(&node, is_forced).map(drop))).build();
-            let app = api.standalone().layer(middleware::from_fn(without_joining));
+            let app = api.expect("an anonymous API").standalone().layer(middleware::from_fn(without_joining));
             (app.layer(middleware::map_response(without_waiting)), cluster)
         });
         Agent { app, cluster, runtime }

@@ -65,7 +65,7 @@ async fn answer(
     match response.status() {
         StatusCode::OK => {}
         StatusCode::UNAUTHORIZED if token.is_none() => {
-            return Err("it requires a token, and this agent has none".into());
+            return Err("it requires a token; give all agents the same http.token_file".into());
         }
         StatusCode::UNAUTHORIZED => return Err("it has a different token".into()),
         status => return Err(format!("it answered with {status}")),

@@ -12,6 +12,7 @@ use crate::words::{plain, unquoted};
 
 /// Takes the place of the placeholder while an address is parsed.
 const STAND_IN: &str = "0.0.0.0";
+const HIDDEN: &str = "(not shown)";
 /// The limit of all names and values of a check's headers together.
 const MAX_HEADER_BYTES: usize = 1 << 16;
 
@@ -113,8 +114,16 @@ pub(super) fn redact(probe: &mut Probe) {
         if holds_secret(value)
             || ["auth", "cookie", "key", "pass", "secret", "token"].iter().any(|it| name.contains(it))
         {
-            "(not shown)".clone_into(value);
+            HIDDEN.clone_into(value);
         }
+    }
+    // No rule can tell from a parameter's name that its value is harmless.
+    if let Some((path, query)) = request.path_and_query.split_once('?') {
+        let hide = |pair: &str| match pair.split_once('=') {
+            Some((name, value)) if !value.trim_matches('=').is_empty() => format!("{name}={HIDDEN}"),
+            _ => HIDDEN.to_owned(),
+        };
+        request.path_and_query = format!("{path}?{}", Vec::from_iter(query.split('&').map(hide)).join("&"));
     }
     if let Some(https) = &mut request.https {
         https.ca_file = shown_path(&https.ca_file).into();

@@ -113,3 +113,12 @@ fn full_token_that_becomes_the_read_token_keeps_events_and_loses_messages() {
     drain(&agent, NEW[0]);
     eventually("the write's event", || events.next().unwrap().find("maintenance"));
 }
+
+#[test]
+fn new_token_that_everybody_can_read_is_not_accepted() {
+    let (agent, files) = start();
+    fs::set_permissions(&files[0], std::os::unix::fs::PermissionsExt::from_mode(0o644)).unwrap();
+    write(&files, NEW);
+    assert_eq!([NEW[0], OLD[0], NEW[1]].map(|token| drain(&agent, token)), [401, 200, 403]);
+    agent.process.logs("chmod 640");
+}

@@ -179,7 +179,7 @@ fn first_released_config_file_keeps_its_meaning() {
     let authority = Authority::new("agents");
     let files = Files::new(&authority.certify(&["node1.example"]), &[&authority]);
     fs::write(files.path("agent.toml"), SETTINGS).unwrap();
-    fs::write(files.path("token"), "a-token-of-some-length\n").unwrap();
+    crate::support::write_secret(files.path("token"), "a-token-of-some-length\n");
     let mut command = command(&["agent", "--config", "agent.toml", "--print-config"], &[]);
     let output = command.current_dir(files.path("")).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

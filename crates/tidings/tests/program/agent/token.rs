@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::Agent;
-use crate::support::{Running, run};
+use crate::support::{Running, run, write_secret};
 
 const TOKEN: &str = "correct-horse-battery";
 const OTHER_TOKEN: &str = "another-horse-entirely";
@@ -14,7 +14,7 @@ struct TokenFile(std::path::PathBuf);
 impl TokenFile {
     fn new(name: &str, text: &str) -> TokenFile {
         let path = std::env::temp_dir().join(format!("tidings-token-{}-{name}", std::process::id()));
-        fs::write(&path, text).unwrap();
+        write_secret(&path, text);
         TokenFile(path)
     }
 
@@ -145,7 +145,10 @@ fn read_token_reads_but_neither_changes_nor_takes_anything() {
 fn read_token_needs_another_token_beside_it() {
     let file = TokenFile::new("same", TOKEN);
     let agent = ["agent", "--name", "one", "--listen", "127.0.0.1:0", "--http-read-token-file", file.path()];
-    for (more, words) in [(&[][..], "second token"), (&["--http-token-file", file.path()], "can also write")] {
+    for (more, words) in [
+        (&["--http-allow-anonymous"][..], "every caller can write"),
+        (&["--http-token-file", file.path()], "can also write"),
+    ] {
         let (code, _, err) = run(&[&agent, more].concat());
         assert!(code == Some(2) && err.contains(words) && !err.contains(TOKEN), "{err}");
     }

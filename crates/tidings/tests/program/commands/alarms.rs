@@ -74,7 +74,7 @@ fn printed_commands_leave_out_a_token_that_can_only_read() {
     let folder = tempfile::tempdir().unwrap();
     let [full, read] = ["full", "read"].map(|name| {
         let path = folder.path().join(name).display().to_string();
-        std::fs::write(&path, name.repeat(8)).unwrap();
+        crate::support::write_secret(&path, name.repeat(8));
         path
     });
     let flags = ["--http-token-file", &full, "--http-read-token-file", &read, "--set", "service.version=1.4.2"];

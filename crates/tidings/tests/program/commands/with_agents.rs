@@ -220,7 +220,7 @@ fn refused_command_prints_the_reason_and_exits_with_1() {
 fn commands_authenticate_with_the_api_token() {
     let file = std::env::temp_dir().join(format!("tidings-token-of-an-agent-{}", std::process::id()));
     let token = "0123456789abcdef";
-    std::fs::write(&file, format!("{token}\n")).unwrap();
+    crate::support::write_secret(&file, format!("{token}\n"));
     let path = file.to_str().unwrap();
     let one = Agent::start("one", &["--http-token-file", path]);
     one.run(&["members"]).failed(1, &["401 missing-token", "--token-file", "TIDINGS_HTTP_TOKEN"]);

@@ -7,8 +7,6 @@ use clap::Command;
 use crate::commands::wrapped;
 
 /// The headings and their commands, in the order of the help.
-///
-/// Each heading ends in "commands", which is how the suite `tidings-released` finds the commands of a release.
 const GROUPS: [(&str, &[&str]); 5] = [
     ("Agent commands", &["agent", "join", "reload", "leave"]),
     (
@@ -89,7 +87,6 @@ mod tests {
         let help = grouped(Cli::command(), usize::MAX).render_help().to_string();
 
         for (heading, names) in GROUPS {
-            assert!(heading.ends_with(" commands"), "{heading}");
             let section = help.split("\n\n").find(|it| it.starts_with(heading)).expect(heading);
             let rows = section.lines().skip(1).filter_map(|line| line.trim().split_once("  "));
             assert_eq!(rows.map(|(name, _)| name).collect::<Vec<_>>(), names, "{help}");

@@ -6,6 +6,7 @@ use std::fs;
 use std::process::ExitCode;
 
 use tidings_core::{Node, invariants};
+use tidings_driver::internal::command_line;
 use tidings_sim::internal::PacketText;
 use tidings_sim::record::{End, Input, ReadError, Recording, ReplayedStep, Step, Steps};
 
@@ -79,9 +80,12 @@ fn show_recorded(
     len: usize,
 ) -> Result<ExitCode, Box<dyn Error>> {
     say!("{}: {why}", args.file.display());
-    if let Some(commit) = recording.first_written_by() {
+    if let Some(commit) = recording.first_written_by()
+        && let Some(replay) =
+            command_line("cargo run --release -p tidings-sim -- replay", &[], &[&args.file.to_string_lossy()])
+    {
         say!("    git checkout {commit}");
-        say!("    cargo run --release -p tidings-sim -- replay {}", args.file.display());
+        say!("    {replay}");
     }
     let (mut steps, mut last) = (0, None);
     while let Some(step) = recording.next_step()? {

@@ -7,10 +7,11 @@ const EXPERIMENT: &str =
 
 /// Runs a command whose last argument is a file with `text`. Returns its error if it has refused the file.
 fn refusal(words: &[&str], text: &str) -> Option<String> {
-    let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&file, text).unwrap();
-    let output = Command::new(env!("CARGO_BIN_EXE_tidings-sim")).args(words).arg(file.path()).output().unwrap();
-    let error = String::from_utf8(output.stderr).unwrap();
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    std::fs::write(&file, text).expect("a writable file");
+    let output =
+        Command::new(env!("CARGO_BIN_EXE_tidings-sim")).args(words).arg(file.path()).output().expect("the command");
+    let error = String::from_utf8(output.stderr).expect("UTF-8");
     assert!(matches!(output.status.code(), Some(0 | 1)), "{error}");
     Some(error).filter(|error| !error.is_empty())
 }

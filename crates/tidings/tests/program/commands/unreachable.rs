@@ -105,6 +105,17 @@ fn command_prints_the_agents_refusal_verbatim() {
 }
 
 #[test]
+fn api_without_a_route_is_told_what_it_lacks() {
+    let problem = r#"{"status":404,"code":"unknown-path","detail":"no such path"}"#;
+    for (command, way_out) in
+        [("services", "ApiBuilder::services"), ("history", "ApiBuilder::history"), ("drain", "only an agent")]
+    {
+        let fake = Fake::start(vec![(answer("404 Not Found", "application/problem+json", problem), Then::Close)]);
+        tidings(&[command, "--api", &fake.url()]).failed(1, &[way_out]);
+    }
+}
+
+#[test]
 fn requests_carry_token_path_and_value_as_they_are() {
     let value = r#"{"k":{"value":"","version":3,"status":"set"}}"#;
     let taken = || (answer("200 OK", "application/json", value), Then::Close);

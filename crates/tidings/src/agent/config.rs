@@ -19,7 +19,6 @@ mod table;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::mem::discriminant;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -34,12 +33,12 @@ pub(crate) use self::field::socket;
 use self::field::{Field, Given, Place};
 pub(crate) use self::print::print;
 pub(crate) use self::settings::{LogFormat, LogSettings, Settings};
-use self::table::{Name, SETTINGS};
+use self::table::{SETTINGS, Setting};
 use super::checks::IP_PLACEHOLDER;
 use super::log;
 use crate::words::{may_hold_secret, plain};
 
-const LONGEST_HTTP_TIMEOUT: Duration = Duration::from_secs(86_400);
+const LONGEST_HTTP_TIMEOUT: Duration = Duration::from_hours(24);
 
 /// The source of a setting's value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,8 +75,8 @@ pub(crate) struct Loaded {
     origins: BTreeMap<&'static str, Origin>,
     /// Warnings to log about input that was accepted but may be a mistake.
     pub(crate) doubts: Vec<String>,
-    /// The deprecated names that were used, each with its source.
-    former: Vec<(Name, Origin)>,
+    /// The size of the settings files together.
+    file_bytes: usize,
     /// The file of each key in `checks` and in `key_values`.
     key_files: BTreeMap<(&'static str, String), PathBuf>,
     /// Whether `--config-dir` was given, and exists.
@@ -95,24 +94,18 @@ impl Loaded {
             loaded.add_directory(directory)?;
         }
         loaded.take_rust_log(environment)?;
-        for name in Name::all() {
-            let variable = name.env();
+        for setting in SETTINGS {
+            let variable = setting.env();
             if let Some(text) = environment.get(&variable)? {
-                let words = match name.setting.field {
+                let words = match setting.field {
                     Field::Pairs(_) => parts(text),
                     _ => vec![text.to_string()],
                 };
-                match loaded.put(name, Given::Words(&words), Origin::Environment(variable)) {
-                    // Deployments that are older than this setting may use its variable for something else.
-                    Err(error) if matches!(name.name, "preset" | "shared") => {
-                        loaded.doubts.push(format!("{error}; it has no effect"))
-                    }
-                    result => result?,
-                }
+                loaded.put(setting, Given::Words(&words), Origin::Environment(variable))?;
             }
         }
-        for (name, words) in &args.given {
-            loaded.put(*name, Given::Words(words), Origin::Flag(name.flag()))?;
+        for (setting, words) in &args.given {
+            loaded.put(setting, Given::Words(words), Origin::Flag(setting.flag()))?;
         }
         let slip = |(variable, meant)| {
             format!("the variable {variable} is not a setting and has no effect; did you mean {meant}?")
@@ -191,9 +184,9 @@ impl Loaded {
                 return Ok(());
             }
         };
-        match (log::own_part(plain(filter)), Name::all().find(|name| name.name == "log.filter")) {
-            (own, Some(name)) if !own.is_empty() => {
-                self.put(name, Given::Words(&[own]), Origin::Environment(RUST_LOG.to_string()))
+        match (log::own_part(plain(filter)), Setting::named("log.filter")) {
+            (own, Some(setting)) if !own.is_empty() => {
+                self.put(setting, Given::Words(&[own]), Origin::Environment(RUST_LOG.to_string()))
             }
             _ => {
                 let doubt = format!(
@@ -247,12 +240,12 @@ impl Loaded {
     fn doubt_published_settings(&mut self) {
         let Some(origin @ (Origin::Flag(_) | Origin::Environment(_))) = self.origin("key_values") else { return };
         let doubt = |(key, _): &(String, String)| {
-            let name = Name::resembling(key).filter(|name| self.origin(name.setting.name).is_none())?;
+            let setting = Setting::resembling(key).filter(|setting| self.origin(setting.name).is_none())?;
             Some(format!(
                 "{origin}: {key} is published as a key-value, and does not change the setting of that name; for the setting, \
                  use --{} or {}",
-                name.flag(),
-                name.env()
+                setting.flag(),
+                setting.env()
             ))
         };
         let doubts: Vec<_> = self.settings.key_values.iter().filter_map(doubt).collect();
@@ -385,48 +378,25 @@ impl Loaded {
 
     /// Parses `text`, the content of the settings file at `path`, and applies its settings.
     pub(crate) fn read_text(&mut self, path: &Path, text: &str) -> Result<(), ConfigError> {
-        for (name, mut value) in file::settings(path, text)? {
-            if let (Field::Pairs(_), toml::Value::Table(table)) = (name.setting.field, &mut value) {
+        for (setting, mut value) in file::settings(path, text)? {
+            if let (Field::Pairs(_), toml::Value::Table(table)) = (setting.field, &mut value) {
                 *table = key_values::flatten(path, table)?;
                 self.doubts.extend(key_values::doubts(path, table));
             }
-            self.put(name, Given::Toml(&value), Origin::File(path.to_path_buf()))?;
+            self.put(setting, Given::Toml(&value), Origin::File(path.to_path_buf()))?;
         }
         Ok(())
     }
 
-    fn put(&mut self, name: Name, given: Given<'_>, origin: Origin) -> Result<(), ConfigError> {
-        let setting = name.setting;
-        let least = self.given_beside(name, &origin);
+    fn put(&mut self, setting: &Setting, given: Given<'_>, origin: Origin) -> Result<(), ConfigError> {
         setting.field.put(&mut self.settings, given).map_err(|advice| ConfigError::Value {
-            subject: origin.subject(name.name),
+            subject: origin.subject(setting.name),
             // The advice for a check shows the field at fault. Others may hold credentials.
             value: if matches!(setting.field, Field::Checks(_)) { "not valid".to_owned() } else { shown(given) },
             advice,
         })?;
-        if let (Some(least), Field::Time(place)) = (least, setting.field) {
-            let time = place(&mut self.settings);
-            *time = least.max(*time);
-        }
-        if name.is_former() {
-            self.doubts.push(deprecation(name, &origin));
-            self.former.push((name, origin.clone()));
-        }
         self.origins.insert(setting.name, origin);
         Ok(())
-    }
-
-    /// Returns the duration that another deprecated alias of this setting already set from the same kind of source.
-    fn given_beside(&mut self, name: Name, origin: &Origin) -> Option<Duration> {
-        let is_beside = |(other, from): &(Name, Origin)| {
-            other.setting.name == name.setting.name && discriminant(from) == discriminant(origin)
-        };
-        match name.setting.field {
-            Field::Time(place) if name.is_former() && self.former.iter().any(is_beside) => {
-                Some(*place(&mut self.settings))
-            }
-            _ => None,
-        }
     }
 }
 
@@ -453,17 +423,6 @@ fn files() -> impl Iterator<Item = (&'static str, Place<Option<PathBuf>>)> {
         Field::File(place) => Some((setting.name, place)),
         _ => None,
     })
-}
-
-/// Returns the warning for a deprecated name, with its replacement as a flag, variable or file entry.
-fn deprecation(name: Name, origin: &Origin) -> String {
-    let present = Name { name: name.setting.name, setting: name.setting };
-    let present = match origin {
-        Origin::File(_) => present.name.to_string(),
-        Origin::Environment(_) => present.env(),
-        Origin::Flag(_) => format!("--{}", present.flag()),
-    };
-    format!("{} is a former name, and still works; write {present} instead", origin.subject(name.name))
 }
 
 /// Splits a variable's value into its comma-separated `KEY=VALUE` pairs.

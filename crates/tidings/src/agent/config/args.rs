@@ -8,7 +8,7 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_pars
 
 use super::field::{Field, Given};
 use super::settings::Settings;
-use super::table::Name;
+use super::table::{SETTINGS, Setting};
 
 /// The parsed arguments of `tidings agent`.
 #[derive(Clone, Debug)]
@@ -20,7 +20,7 @@ pub(crate) struct AgentArgs {
     /// Whether to print the settings and exit.
     pub(crate) print_config: bool,
     /// The settings given as flags, each with its raw arguments.
-    pub(super) given: Vec<(Name, Vec<String>)>,
+    pub(super) given: Vec<(&'static Setting, Vec<String>)>,
 }
 
 /// The settings that `-h` lists. The others appear only in `--help`.
@@ -54,7 +54,7 @@ impl Args for AgentArgs {
             .long("print-config")
             .action(ArgAction::SetTrue)
             .help("Print all settings in the format of the file, with their sources, and exit");
-        Name::all().fold(command.arg(file).arg(directory).arg(print), |command, name| command.arg(flag(name)))
+        command.arg(file).arg(directory).arg(print).args(SETTINGS.iter().map(flag))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -64,16 +64,16 @@ impl Args for AgentArgs {
 
 impl FromArgMatches for AgentArgs {
     fn from_arg_matches(matches: &ArgMatches) -> Result<AgentArgs, Error> {
-        let given = |name: Name| {
-            let from_command_line = matches.value_source(name.name) == Some(ValueSource::CommandLine);
-            let words = matches.get_many::<String>(name.name).filter(|_| from_command_line)?;
-            Some((name, words.cloned().collect()))
+        let given = |setting: &'static Setting| {
+            let from_command_line = matches.value_source(setting.name) == Some(ValueSource::CommandLine);
+            let words = matches.get_many::<String>(setting.name).filter(|_| from_command_line)?;
+            Some((setting, words.cloned().collect()))
         };
         Ok(AgentArgs {
             config: matches.get_one("config").cloned(),
             config_dir: matches.get_one("config_dir").cloned(),
             print_config: matches.get_flag("print_config"),
-            given: Name::all().filter_map(given).collect(),
+            given: SETTINGS.iter().filter_map(given).collect(),
         })
     }
 
@@ -83,8 +83,7 @@ impl FromArgMatches for AgentArgs {
     }
 }
 
-fn flag(name: Name) -> Arg {
-    let setting = name.setting;
+fn flag(setting: &'static Setting) -> Arg {
     let check = move |word: &str| {
         let words = [word.to_string()];
         // clap would quote the whole value, headers included. `Loaded` reports the error instead.
@@ -99,7 +98,7 @@ fn flag(name: Name) -> Arg {
         Some(value) if !setting.field.is_list() => format!("{about} [default: {}]", value.trim_matches('"')),
         _ => about.to_string(),
     };
-    let arg = Arg::new(name.name).long(name.flag()).value_name(setting.placeholder()).help(help);
+    let arg = Arg::new(setting.name).long(setting.flag()).value_name(setting.placeholder()).help(help);
     let arg = match setting.section() {
         "" => arg,
         section => arg.help_heading(format!("Options of [{section}]")),
@@ -109,5 +108,5 @@ fn flag(name: Name) -> Arg {
         Field::Switch(_) => arg.num_args(0..=1).require_equals(true).default_missing_value("true"),
         _ => arg,
     };
-    arg.value_parser(check).hide_short_help(!COMMON.contains(&setting.name)).hide(name.is_former())
+    arg.value_parser(check).hide_short_help(!COMMON.contains(&setting.name))
 }

@@ -45,7 +45,8 @@ impl Loaded {
     pub(super) fn add_file(&mut self, path: &Path) -> Result<(), ConfigError> {
         let earlier_checks = take(&mut self.settings.checks);
         let earlier_pairs = take(&mut self.settings.key_values);
-        self.read_text(path, &file::read(path)?)?;
+        let text = file::read(path, &mut self.file_bytes)?;
+        self.read_text(path, &text)?;
 
         let checks = self.settings.checks.iter().map(|check| ("checks", &check.key));
         for (setting, key) in checks.chain(self.settings.key_values.iter().map(|(key, _)| ("key_values", key))) {

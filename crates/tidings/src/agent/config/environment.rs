@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use super::error::ConfigError;
-use super::table::Name;
+use super::table::{SETTINGS, Setting};
 use crate::words::plain;
 
 /// The variable that holds the path of the settings file.
@@ -83,14 +83,14 @@ fn is_of_kubernetes(name: &str, value: &OsString) -> bool {
 
 /// Suggests the known variable closest to `name`. Returns `None` if `name` is valid or resembles no variable.
 fn meant(name: &str) -> Option<String> {
-    let known = || Name::all().map(|name| name.env()).chain(OTHERS.map(str::to_string));
+    let known = || SETTINGS.iter().map(Setting::env).chain(OTHERS.map(str::to_string));
     if known().any(|known| known == name) {
         return None;
     }
     let name = name.to_uppercase();
     // The user may have derived the variable from the flag, as in TIDINGS_SET.
-    let by_flag = |setting: &Name| format!("{PREFIX}{}", setting.flag().replace('-', "_").to_uppercase()) == name;
-    if let Some(setting) = Name::all().find(by_flag) {
+    let by_flag = |setting: &&Setting| format!("{PREFIX}{}", setting.flag().replace('-', "_").to_uppercase()) == name;
+    if let Some(setting) = SETTINGS.iter().find(by_flag) {
         return Some(setting.env());
     }
     let alike = |known: &String| strsim::normalized_levenshtein(known, &name);

@@ -1,7 +1,6 @@
 //! Reads the settings file.
 
-mod large;
-
+use std::io::ErrorKind;
 use std::path::Path;
 
 use serde::Deserialize;
@@ -11,7 +10,7 @@ use toml::{Table, Value};
 
 use super::error::ConfigError;
 use super::key_values;
-use super::table::{Name, SETTINGS};
+use super::table::{SETTINGS, Setting};
 use crate::words;
 
 /// Minimum Levenshtein similarity (1.0 is identical) at which a setting is suggested for an unknown name.
@@ -19,26 +18,37 @@ const ALIKE: f64 = 0.7;
 /// An unknown name is cut to this length, and so is a faulty line. Either may be as long as the file.
 const MAX_NAME_CHARS: usize = 200;
 const MAX_LINE_CHARS: usize = 10_000;
+/// The most text in all settings files together. Parsing takes up to several hundred times as much memory.
+const MAX_BYTES: usize = 1 << 20;
 
-pub(super) fn read(path: &Path) -> Result<String, ConfigError> {
-    words::read(path).map_err(|source| ConfigError::File { path: path.into(), source })
+/// Reads a settings file, and adds its size to the `total` of those before it.
+pub(super) fn read(path: &Path, total: &mut usize) -> Result<String, ConfigError> {
+    match words::read(path) {
+        Ok(text) if *total + text.len() <= MAX_BYTES => {
+            *total += text.len();
+            Ok(text)
+        }
+        Err(source) if source.kind() != ErrorKind::FileTooLarge => Err(ConfigError::File { path: path.into(), source }),
+        _ => Err(ConfigError::Value {
+            subject: path.display().to_string(),
+            value: "too large".to_owned(),
+            advice: format!(
+                "all settings files together have a limit of {} MiB; check that this is the right file, and set larger \
+                 data through the API",
+                MAX_BYTES >> 20
+            ),
+        }),
+    }
 }
 
-/// Parses the file's `text` and returns its settings, those under deprecated names first.
-pub(super) fn settings(path: &Path, text: &str) -> Result<Vec<(Name, Value)>, ConfigError> {
-    large::check(path, text)?;
-    let table = parse(text).map_err(|error| syntax_error(path, text, offset(&error), error.message()))?;
-    named(path, table)
-}
-
-/// Finds the setting for each entry of `table`.
-fn named(path: &Path, table: Table) -> Result<Vec<(Name, Value)>, ConfigError> {
+/// Parses the file's `text` and returns its settings.
+pub(super) fn settings(path: &Path, text: &str) -> Result<Vec<(&'static Setting, Value)>, ConfigError> {
+    let table = parse(text).map_err(|error| syntax_error(path, text, &error))?;
     let mut found = Vec::new();
     collect("", table, &mut found).map_err(|name| {
         let name = format!("{name:.MAX_NAME_CHARS$}");
         ConfigError::Unknown { path: path.into(), hint: hint(&name), name }
     })?;
-    found.sort_by_key(|(name, _)| !name.is_former());
     Ok(found)
 }
 
@@ -50,12 +60,9 @@ fn parse(text: &str) -> Result<Table, toml::de::Error> {
     Table::deserialize(Deserializer::from(document))
 }
 
-fn offset(error: &toml::de::Error) -> usize {
-    error.span().map_or(0, |span| span.start)
-}
-
-/// Describes the error at this `offset` without its line: once the syntax is broken, nothing tells a credential from other text.
-fn syntax_error(path: &Path, text: &str, offset: usize, cause: &str) -> ConfigError {
+/// Describes the error without its line: once the syntax is broken, nothing tells a credential from other text.
+fn syntax_error(path: &Path, text: &str, error: &toml::de::Error) -> ConfigError {
+    let offset = error.span().map_or(0, |span| span.start);
     // The end of the text counts as part of the last line.
     let text = text.strip_suffix('\n').unwrap_or(text);
     let before = text.get(..offset).unwrap_or(text);
@@ -69,15 +76,15 @@ fn syntax_error(path: &Path, text: &str, offset: usize, cause: &str) -> ConfigEr
         None if holds_secret(content) => "if that is the encryption key, name its file in key_file".to_owned(),
         None => "--print-config shows the correct format".to_owned(),
     };
-    ConfigError::Syntax { path: path.into(), line, column, cause: cause.to_owned(), advice }
+    ConfigError::Syntax { path: path.into(), line, column, cause: error.message().to_owned(), advice }
 }
 
 /// Appends the settings in a section to `found`, recursively. The error is the first unknown name.
-fn collect(section: &str, table: Table, found: &mut Vec<(Name, Value)>) -> Result<(), String> {
+fn collect(section: &str, table: Table, found: &mut Vec<(&'static Setting, Value)>) -> Result<(), String> {
     for (key, value) in table {
         let name = if section.is_empty() { key } else { format!("{section}.{key}") };
-        match (Name::all().find(|known| known.name == name), value) {
-            (Some(name), value) => found.push((name, value)),
+        match (Setting::named(&name), value) {
+            (Some(setting), value) => found.push((setting, value)),
             (None, Value::Table(inner)) if is_section(&name) => collect(&name, inner, found)?,
             (None, _) => return Err(name),
         }
@@ -92,7 +99,7 @@ fn is_section(name: &str) -> bool {
 /// Returns advice for the unknown setting `name`: where to move it, a similar name, or the valid names.
 fn hint(name: &str) -> String {
     let (section, key) = name.rsplit_once('.').unwrap_or(("", name));
-    if !section.is_empty() && SETTINGS.iter().any(|setting| setting.name == key) {
+    if !section.is_empty() && Setting::named(key).is_some() {
         return format!(
             "it is below the line [{section}]; for the setting {key}, move it above the first line in [brackets]"
         );

@@ -8,7 +8,7 @@ use toml::{Table, Value};
 use super::error::ConfigError;
 use super::field::Given;
 use super::shown;
-use super::table::Name;
+use super::table::Setting;
 
 const MOVE_UP: &str = "a setting goes above the first line in [brackets], or into its own section";
 
@@ -38,7 +38,7 @@ pub(super) fn flatten(path: &Path, table: &Table) -> Result<Table, ConfigError> 
                     open.push((format!("{key}."), inner));
                     continue;
                 }
-                Value::Array(_) if Name::resembling(&key).is_some() => return Err(wrong(MOVE_UP)),
+                Value::Array(_) if Setting::resembling(&key).is_some() => return Err(wrong(MOVE_UP)),
                 Value::Array(_) => return Err(wrong(r#"a value cannot be a list; write one text, such as "a,b""#)),
                 _ if key.is_empty() => return Err(wrong("a key must not be empty")),
                 _ if flat.contains_key(&key) => {
@@ -56,7 +56,7 @@ pub(super) fn flatten(path: &Path, table: &Table) -> Result<Table, ConfigError> 
 
 /// Returns a warning for each key that is named like a setting. TOML puts all lines below `[key_values]` in that table.
 pub(super) fn doubts(path: &Path, flat: &Table) -> impl Iterator<Item = String> {
-    flat.keys().filter(|key| Name::resembling(key).is_some()).map(move |key| {
+    flat.keys().filter(|key| Setting::resembling(key).is_some()).map(move |key| {
         format!(
             "{}: {key} is in the table key_values, so it is published as a key-value and does not change the setting of that \
              name; {MOVE_UP}",

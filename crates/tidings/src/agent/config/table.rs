@@ -24,37 +24,14 @@ pub(crate) struct Setting {
 const FLAGS: [(&str, &str); 4] =
     [("seeds", "seed"), ("key_values", "set"), ("http.listen", "http"), ("dns.listen", "dns")];
 
-/// Deprecated names, each with its replacement. If two aliases of one timeout are both given, the longer duration wins.
-const FORMER: [(&str, &str); 4] = [
-    ("read_timeout", "packet_timeout"),
-    ("write_timeout", "packet_timeout"),
-    ("inbound_timeout", "exchange_timeout"),
-    ("tls.server_only", "tls.server_auth_only"),
-];
-
-/// A setting's current name or one of its deprecated aliases.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Name {
-    pub(crate) name: &'static str,
-    pub(crate) setting: &'static Setting,
-}
-
-impl Name {
-    /// Returns all names, deprecated ones first, so that a current name overrides its aliases.
-    pub(crate) fn all() -> impl Iterator<Item = Name> {
-        let of = |name: &str| SETTINGS.iter().find(move |setting| setting.name == name);
-        let former = FORMER.iter().filter_map(move |(name, now)| Some(Name { name, setting: of(now)? }));
-        former.chain(SETTINGS.iter().map(|setting| Name { name: setting.name, setting }))
-    }
-
+impl Setting {
     /// Looks up the setting named `key`, ignoring case and treating `-` as `_`.
-    pub(crate) fn resembling(key: &str) -> Option<Name> {
-        let key = key.to_lowercase().replace('-', "_");
-        Name::all().find(|name| name.name == key)
+    pub(crate) fn resembling(key: &str) -> Option<&'static Setting> {
+        Setting::named(&key.to_lowercase().replace('-', "_"))
     }
 
-    pub(crate) fn is_former(&self) -> bool {
-        self.name != self.setting.name
+    pub(crate) fn named(name: &str) -> Option<&'static Setting> {
+        SETTINGS.iter().find(|setting| setting.name == name)
     }
 
     /// Returns the flag without its leading dashes.
@@ -67,9 +44,7 @@ impl Name {
     pub(crate) fn env(&self) -> String {
         format!("TIDINGS_{}", self.name.replace('.', "_").to_uppercase())
     }
-}
 
-impl Setting {
     /// Formats the current value as TOML, or returns `None` if the setting is unset.
     pub(crate) fn value(&self, settings: &mut Settings) -> Option<String> {
         let value = self.field.toml(settings)?;

@@ -134,55 +134,45 @@ fn flags_override_environment_which_overrides_the_file() {
 }
 
 #[test]
-fn deprecated_setting_names_work_with_a_warning() {
-    let file = TemporaryFile::new("former", "write_timeout = '1s'\nread_timeout = '2s'\n[tls]\nserver_only = true");
-    let loaded = load(&["--config", file.path()], &[("TIDINGS_INBOUND_TIMEOUT", "20s")]).unwrap();
-    let times = |loaded: &Loaded| {
-        let timeouts = &loaded.settings.protocol.exchange_timeouts;
-        (timeouts.packet.as_secs(), timeouts.total.as_secs())
-    };
-    assert_eq!(times(&loaded), (2, 20), "the longer of the two deprecated timeouts wins");
-    assert!(loaded.settings.tls.server_auth_only);
-    let mut told = loaded.doubts.clone();
-    told.sort();
-    let is_former = "is a former name, and still works";
-    let expected = [
-        format!("{}: read_timeout {is_former}; write packet_timeout instead", file.path()),
-        format!("{}: tls.server_only {is_former}; write tls.server_auth_only instead", file.path()),
-        format!("{}: write_timeout {is_former}; write packet_timeout instead", file.path()),
-        format!("TIDINGS_INBOUND_TIMEOUT {is_former}; write TIDINGS_EXCHANGE_TIMEOUT instead"),
-    ];
-    assert_eq!(told, expected);
+fn invalid_variable_is_an_error_for_every_setting_with_keywords() {
+    for variable in ["TIDINGS_PRESET", "TIDINGS_SHARED", "TIDINGS_TRANSPORT"] {
+        let error = load(&[], &[(variable, "production")]).map(drop).expect_err(variable);
+        assert!(error.starts_with(&format!("{variable} is \"production\": write")), "{error}");
+    }
+}
 
-    // Flags override deprecated names in the file. Within one source, the current name overrides a deprecated one.
-    let flags = ["--config", file.path(), "--read-timeout", "1s", "--tls-server-only=false"];
-    let loaded = load(&flags, &[]).unwrap();
-    assert_eq!((times(&loaded).0, loaded.settings.tls.server_auth_only), (1, false));
-    let loaded = load(&["--packet-timeout", "1s", "--write-timeout", "4s"], &[]).unwrap();
-    assert_eq!(times(&loaded).0, 1);
-    let error = load(&["--write-timeout", "soon"], &[]).map(drop).unwrap_err();
-    assert!(error.contains("--write-timeout"), "{error}");
+#[test]
+fn settings_files_share_one_limit() {
+    let directory = tempfile::tempdir().unwrap();
+    let half = format!("#{}\n", "x".repeat((1 << 19) - 2));
+    let main = TemporaryFile::new("half", &half);
+    let flags = ["--config", main.path(), "--config-dir", directory.path().to_str().unwrap()];
+    fs::write(directory.path().join("a.toml"), &half).unwrap();
+    assert!(load(&flags, &[]).is_ok());
+
+    fs::write(directory.path().join("b.toml"), "\n").unwrap();
+    let error = load(&flags, &[]).map(drop).unwrap_err();
+    assert!(error.contains("b.toml is too large") && error.contains("limit of 1 MiB"), "{error}");
 }
 
 #[test]
 fn every_setting_has_a_flag_and_a_variable_of_its_own() {
-    let mut names: Vec<String> = Name::all().flat_map(|name| [name.flag(), name.env()]).collect();
+    let mut names: Vec<String> = SETTINGS.iter().flat_map(|setting| [setting.flag(), setting.env()]).collect();
     let count = names.len();
     names.sort_unstable();
     names.dedup();
     assert_eq!(names.len(), count);
     assert!(!names.iter().any(|name| [environment::TOKEN, environment::CONFIG].contains(&name.as_str())));
-    for name in Name::all() {
-        let setting = name.setting;
+    for setting in SETTINGS {
         // The flag and the variable both accept the default value, or else the example.
         let value = setting.value(&mut Settings::default()).unwrap_or(setting.example.to_string());
         if setting.field.is_list() {
             continue;
         }
         let value = value.trim_matches('"');
-        let by_flag = load(&[&format!("--{}={value}", name.flag())], &[]).unwrap();
-        let by_variable = load(&[], &[(&name.env(), value)]).unwrap();
-        assert_eq!(format!("{:?}", by_flag.settings), format!("{:?}", by_variable.settings), "{}", name.name);
+        let by_flag = load(&[&format!("--{}={value}", setting.flag())], &[]).unwrap();
+        let by_variable = load(&[], &[(&setting.env(), value)]).unwrap();
+        assert_eq!(format!("{:?}", by_flag.settings), format!("{:?}", by_variable.settings), "{}", setting.name);
     }
 }
 
@@ -389,7 +379,7 @@ fn config_accepts_numeric_names_and_comma_separated_lists() {
 
 #[test]
 fn setting_misplaced_under_key_values_causes_a_warning() {
-    for key in Name::all().map(|name| name.name).chain(["key-file", "KEY_FILE"]) {
+    for key in SETTINGS.iter().map(|setting| setting.name).chain(["key-file", "KEY_FILE"]) {
         let file = TemporaryFile::new("appended", &format!("[key_values]\nrole = 'web'\n{key} = 'hidden'"));
         // The warning remains even though --set replaces the table, because the setting is still unset.
         let doubts = load(&["--config", file.path(), "--set", "zone=b"], &[]).unwrap().doubts;
@@ -463,14 +453,10 @@ fn printed_config_is_always_valid_toml() {
 
 /// The README need not list other settings: agent.toml has them, and their flags and variables derive from their names.
 #[test]
-fn readme_lists_deprecated_names_and_differently_named_flags() {
+fn readme_lists_differently_named_flags() {
     let readme = include_str!("../../../README.md");
-    for name in Name::all() {
-        let row = match (name.is_former(), name.flag()) {
-            (true, _) => format!("| `{}` | `{}` |", name.name, name.setting.name),
-            (false, flag) if flag != name.name.replace(['.', '_'], "-") => format!("| `{}` | `--{flag} ", name.name),
-            _ => continue,
-        };
+    for setting in SETTINGS.iter().filter(|setting| setting.flag() != setting.name.replace(['.', '_'], "-")) {
+        let row = format!("| `{}` | `--{} ", setting.name, setting.flag());
         assert!(readme.contains(&row), "{row}");
     }
 }

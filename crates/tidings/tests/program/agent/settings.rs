@@ -3,6 +3,7 @@
 use std::fs;
 
 use super::Agent;
+use crate::support::tidings::tidings;
 use crate::support::{command, eventually, field, run};
 
 #[test]
@@ -146,22 +147,59 @@ fn unused_variables_warn_except_those_from_kubernetes() {
 }
 
 #[test]
-fn deprecated_setting_works_and_is_logged_once() {
-    let mut agent = Agent::start_with("one", &["--inbound-timeout", "7s"], &[("TIDINGS_WRITE_TIMEOUT", "4s")]);
-    agent.process.signal(rustix::process::Signal::TERM);
-    agent.process.wait();
-    let log = agent.process.log();
-    for (former, present) in
-        [("--inbound-timeout", "--exchange-timeout"), ("TIDINGS_WRITE_TIMEOUT", "TIDINGS_PACKET_TIMEOUT")]
-    {
-        let told = log.lines().filter(|line| line.contains("WARN") && line.contains(former) && line.contains(present));
-        assert_eq!(told.count(), 1, "{log}");
+fn settings_and_token_files_work_as_editors_save_them() {
+    const TOKEN: &str = "a-token-of-some-length";
+    fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
+        text.encode_utf16().flat_map(unit).collect()
+    }
+    let ways: [fn(&str) -> Vec<u8>; 4] = [
+        |text| format!("\u{feff}{text}").into(),
+        |text| text.lines().flat_map(|line| ["\t  ", line, " \r\n"]).collect::<String>().into(),
+        |text| utf16(&format!("\u{feff}{}", text.replace('\n', "\r\n")), u16::to_le_bytes),
+        |text| utf16(&format!("\u{feff}{text}"), u16::to_be_bytes),
+    ];
+    let folder = tempfile::tempdir().unwrap();
+    let [settings, token] = ["agent.toml", "token"].map(|name| folder.path().join(name).to_str().unwrap().to_owned());
+    let flags = ["--config", &settings, "--http-token-file", &token];
+    let save_both = |save: fn(&str) -> Vec<u8>| {
+        fs::write(&settings, save("# Zürich\n[key_values]\ncity = 'Zürich'\n")).unwrap();
+        fs::write(&token, save(&format!("{TOKEN}\n"))).unwrap();
+    };
+    for save in ways {
+        save_both(save);
+        let mut agent = Agent::start("one", &flags);
+        agent.token = Some(TOKEN.to_owned());
+        assert_eq!(agent.get("/v1/keys/city")["value"], "Zürich");
+        assert_eq!(agent.run(&["get", "city", "--token-file", &token]).done(), "Zürich\n");
+    }
+
+    let refusal = |flags: &[&str]| {
+        tidings(&[&["agent", "--name", "one", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0"], flags].concat())
+    };
+    save_both(|text| text.chars().map(|c| u8::try_from(c).unwrap()).collect());
+    refusal(&flags).failed(2, &[&settings, "line 1 is not UTF-8"]);
+    fs::write(&token, utf16(TOKEN, u16::to_le_bytes)).unwrap();
+    refusal(&flags[2..]).failed(2, &[&token, "save the file as UTF-8"]);
+}
+
+#[test]
+fn raised_timeout_names_the_setting_that_makes_the_agent_wait() {
+    let warnings = |flags: &[&str]| {
+        let (code, _, err) = run(&[&["agent", "--name", "one", "--print-config"], flags].concat());
+        assert_eq!(code, Some(0), "{err}");
+        err
+    };
+    for flag in ["--connect-timeout=10s", "--packet-timeout=10s"] {
+        assert!(warnings(&[flag]).contains("detection.probe_timeout"), "{flag}");
+        for other in ["--preset=wan", "--detection-probe-timeout=1s", "--dialect=aiocluster"] {
+            assert!(!warnings(&[flag, other]).contains("upper limit"), "{flag} {other}");
+        }
     }
 }
 
 #[test]
 #[cfg(feature = "tls")]
-fn first_released_config_file_keeps_its_meaning() {
+fn released_config_file_keeps_its_meaning() {
     use tidings_conformance::certificates::{Authority, Files};
     use toml::{Table, Value};
 

@@ -127,7 +127,7 @@ fn huge_settings_and_token_files_are_refused() {
     let path = file.path().to_str().unwrap();
     for (bytes, words) in [((16 << 20) + 1, "limit of 16 MiB"), (16 << 20, "NUL characters")] {
         file.as_file().set_len(bytes).unwrap();
-        tidings(&["agent", "--print-config", "--config", path]).failed(2, &[path, words]);
+        tidings(&["agent", "--print-config", "--config", path]).failed(2, &[path, &words.replace("16", "1")]);
         tidings(&[
             "agent",
             "--name",
@@ -142,6 +142,11 @@ fn huge_settings_and_token_files_are_refused() {
         .failed(2, &[path, words]);
         tidings(&["members", "--api", &crate::support::own_address(), "--token-file", path]).failed(2, &[path, words]);
     }
+}
+
+#[test]
+fn endless_settings_file_is_refused() {
+    tidings(&["agent", "--print-config", "--config", "/dev/zero"]).failed(2, &["/dev/zero", "limit of 1 MiB"]);
 }
 
 #[test]

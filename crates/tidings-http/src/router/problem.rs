@@ -1,5 +1,7 @@
 //! Errors for HTTP clients as `application/problem+json` (RFC 9457).
 
+use std::error::Error;
+
 use axum::Json;
 use axum::extract::rejection::{BytesRejection, PathRejection, QueryRejection};
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
@@ -78,19 +80,28 @@ impl Problem {
         let detail = "this node is leaving the cluster, so changes would not spread; use another node";
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "leaving", detail)
     }
+
+    /// The error for a refusal that no request can cause.
+    fn unexpected(error: &dyn Error) -> Problem {
+        let detail = format!("the write failed ({error}); this is a defect, please report it");
+        Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "defect", detail)
+    }
 }
 
 impl From<WriteError> for Problem {
     fn from(error: WriteError) -> Problem {
         match error {
             WriteError::Refused(error) => Problem::from(error),
-            _ => Problem::leaving(),
+            WriteError::Stopped => Problem::leaving(),
+            _ => Problem::unexpected(&error),
         }
     }
 }
 
 /// Maps each reason for rejecting a write to a status, a code and a field.
 impl From<SetError> for Problem {
+    #[deny(clippy::wildcard_enum_match_arm)]
+    #[expect(clippy::wildcard_in_or_patterns, reason = "the other lint needs each variant named")]
     fn from(error: SetError) -> Problem {
         let (status, code, field) = match error {
             SetError::ReservedKey { .. } => (StatusCode::BAD_REQUEST, "reserved-key", "key"),
@@ -101,7 +112,9 @@ impl From<SetError> for Problem {
             SetError::TooManyKeys { .. } => (StatusCode::CONFLICT, "too-many-keys", "key"),
             SetError::StateTooLarge { .. } => (StatusCode::CONFLICT, "state-too-large", "value"),
             SetError::ZeroLifetime { .. } => (StatusCode::BAD_REQUEST, "bad-ttl", "ttl_s"),
-            _ => (StatusCode::BAD_REQUEST, "bad-key", "key"),
+            SetError::Left => return Problem::leaving(),
+            // `SetError` is not exhaustive. The lint refuses a wildcard that covers any of its present variants.
+            SetError::VersionMismatch { .. } | _ => return Problem::unexpected(&error),
         };
         Problem::new(status, code, error.to_string()).field(field)
     }

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use event_listener::{Event as Signal, EventListener};
-use tidings_driver::{AnyCluster, Batch, Cluster, Lifetime, Runtime, WriteError};
+use tidings_driver::{AnyCluster, Batch, Cluster, Lifetime, Runtime, SetError, WriteError};
 use tracing::{info, warn};
 
 use super::drains::Host;
@@ -60,7 +60,10 @@ impl Registrations {
             return self.cluster.set_with(key, value, lifetime);
         }
         // A drained key is not published, but must fit once it is.
-        self.cluster.check_set(key, value, lifetime).map_err(WriteError::Refused)?;
+        self.cluster.check_set(key, value, lifetime).map_err(|error| match error {
+            SetError::Left => WriteError::Stopped,
+            error => WriteError::Refused(error),
+        })?;
 
         let latest = self.write(&[(key, Some((value, lifetime)))])?;
         let has_list = classify(key).is_some_and(|(name, _)| self.needs_list(&name));

@@ -1,8 +1,8 @@
 //! The file in the data directory with the last instances of each service. It is only a cache, so trouble with it never
 //! stops the agent.
 
-use std::fs::{self, File};
-use std::io::{self, BufReader, Read};
+use std::fs;
+use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
@@ -17,10 +17,9 @@ use tracing::{info, warn};
 
 use super::Settings;
 use super::writer::lock;
+use crate::words;
 
 const FILE_NAME: &str = "services.json";
-/// Enough for some 500,000 instances.
-const MAX_BYTES: u64 = 64 << 20;
 /// How often the lists are compared with the file.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a stopping agent waits for the disk.
@@ -121,8 +120,8 @@ impl ServicesFile {
     }
 
     fn read(&self, has_new_seeds: bool) -> io::Result<Saved> {
-        let file = BufReader::new(File::open(&self.path)?.take(MAX_BYTES));
-        let Contents { cluster_id, seeds, written_at, complete_at, services } = serde_json::from_reader(file)?;
+        let Contents { cluster_id, seeds, written_at, complete_at, services } =
+            serde_json::from_str(&words::read(&self.path)?)?;
 
         // Of the seeds of a reload, the node remembers only those that answered.
         let has_new_seeds = has_new_seeds && !self.seeds().iter().any(|seed| seeds.contains(seed));

@@ -105,7 +105,7 @@ pub(super) fn checksum(columns: &[Option<&str>]) -> i64 {
 
 pub(super) fn set_foreign_journal_aside(path: &Path) -> io::Result<()> {
     let journal = with_suffix(path, "-journal");
-    // SQLite deals with files that are missing or unreadable.
+    // SQLite deals with files that are missing, too short or unreadable.
     if journal::is_foreign(&journal, path).unwrap_or(false) {
         fs::rename(&journal, with_suffix(&journal, ".old"))?;
         let name = path.file_name().unwrap_or_default().display();

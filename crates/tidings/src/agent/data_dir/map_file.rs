@@ -1,7 +1,7 @@
 //! The file with the shared keys. See [`database`] before changing its format.
 //!
-//! It is a file of its own, so that earlier versions ignore it, and so that its trouble leaves the node's own keys
-//! alone. Each row names its cluster: a host that moves to another brings no keys along, and loses none.
+//! It is a file of its own, so that its trouble leaves the node's own keys alone. Each row names its cluster: a host
+//! that moves to another brings no keys along, and loses none.
 
 use std::collections::BTreeMap;
 use std::fs;

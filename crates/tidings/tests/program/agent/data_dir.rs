@@ -431,3 +431,47 @@ impl Writer {
         Ok(())
     }
 }
+
+#[test]
+fn write_that_meets_a_stop_is_told_that_the_agent_is_leaving() {
+    let directory = Directory::new();
+    let mut agent = directory.agent(&[]);
+    // A peer that does not confirm the goodbye keeps the agent leaving.
+    let peer = Agent::joining("two", &agent, &[]);
+    agent.waits_for("two", "live");
+    peer.process.signal(Signal::STOP);
+
+    let api = agent.api();
+    let first_refusal = |writer: usize| {
+        let client = http_client();
+        let put = |turn: u32| client.put(format!("{api}/v1/keys/k{writer}")).send(turn.to_string());
+        let mut refused = (0..).map_while(|turn| put(turn).ok()).find(|answer| answer.status() != 200)?;
+        refused.body_mut().read_to_string().ok()
+    };
+    thread::scope(|scope| {
+        let writers = Vec::from_iter((0..20).map(|writer| scope.spawn(move || first_refusal(writer))));
+        eventually("a write", || (agent.call("GET", "/v1/keys/k19", b"").status == 200).then_some(()));
+        agent.process.signal(Signal::TERM);
+        for refusal in writers.into_iter().filter_map(|writer| writer.join().unwrap()) {
+            assert!(refusal.contains(r#""status":503,"code":"leaving""#), "{refusal}");
+        }
+        agent.process.wait();
+    });
+}
+
+#[test]
+fn huge_journal_is_not_read_whole() {
+    let directory = Directory::new();
+    directory.agent(&[]).set("role", "web");
+    directory.undo_interrupted_commits();
+    let journal = fs::File::create(directory.0.path().join("keys.sqlite-journal")).unwrap();
+    journal.set_len(1 << 30).unwrap();
+
+    let agent = directory.agent(&[]);
+    assert_eq!(agent.get("/v1/keys/role")["value"], "web");
+    if cfg!(target_os = "linux") {
+        let status = fs::read_to_string(format!("/proc/{}/status", agent.process.child().id())).unwrap();
+        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB")).unwrap();
+        assert!(peak.trim().parse::<u32>().unwrap() < 500_000, "{peak} kB");
+    }
+}

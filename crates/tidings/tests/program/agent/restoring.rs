@@ -35,7 +35,7 @@ fn waits_for(agent: &Agent, expected: &Value) {
     eventually(&expected.to_string(), || (instances(agent) == *expected).then_some(()));
 }
 
-/// Writes the file as its first version did, with members that were last seen these numbers of seconds before.
+/// Writes the file without its optional fields, with members that were last seen these numbers of seconds before.
 fn write_file(directory: &Path, cluster_id: &str, downtime: u64, ages: &[(&str, u64)]) {
     let instance = |(member, age): &(&str, u64)| json!({"member": member, "gossip": "127.0.0.1:1", "address": "127.0.0.1:80", "age": {"secs": age, "nanos": 0}});
     let written_at = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() - downtime;
@@ -120,6 +120,18 @@ fn damaged_or_unwritable_file_only_warns() {
     waits_for(&agent, &json!([["proxy", "serving"]]));
     let log = stop(agent);
     assert!(log.contains("cannot read the last instances") && log.contains("cannot store the last instances"), "{log}");
+}
+
+#[test]
+fn file_over_its_limit_only_warns() {
+    let directory = tempdir().unwrap();
+    write_file(directory.path(), "large", 0, &[("a", 0)]);
+    let path = directory.path().join("services.json");
+    fs::write(&path, fs::read_to_string(&path).unwrap() + &" ".repeat(16 << 20)).unwrap();
+
+    let agent = proxy(directory.path(), &["--cluster-id", "large"]);
+    assert_eq!(instances(&agent), json!([]));
+    assert!(agent.process.logs("cannot read the last instances").contains("limit of 16 MiB"));
 }
 
 /// Returns a seed that never answers, and its address.

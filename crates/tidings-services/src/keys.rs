@@ -88,6 +88,17 @@ fn split<'a>(key: &'a str, prefix: &str) -> Option<(&'a str, &'a str)> {
     key.strip_prefix(prefix)?.rsplit_once('/')
 }
 
+/// Returns the service, the id and the reason of each drain that has arrived ahead of the list that shows it. A member
+/// writes the list after the drain's key.
+#[cfg(feature = "history")]
+pub(crate) fn unlisted_drains(member: &Member) -> impl Iterator<Item = (String, &str, &str)> {
+    member.state.iter_prefix(DRAIN_PREFIX).filter_map(|(key, drain)| {
+        let (service, Role::Drain(id)) = classify(key)? else { return None };
+        let list = member.state.get_versioned(&list_key(&service));
+        list.is_none_or(|list| list.version < drain.version).then_some((service, id, &*drain.value))
+    })
+}
+
 /// Checks a key of the form `agent.instance.NAME/ID`, and its value if that is known. All other keys pass.
 ///
 /// # Errors
@@ -121,7 +132,7 @@ pub(crate) fn check_name_to_offer(name: &str) -> Result<(), String> {
     check_dns_name(name, name)
 }
 
-/// The libraries take only names that DNS clients can ask for. Agents accept any text, as they always have.
+/// The libraries take only names that DNS clients can ask for. Agents accept any text.
 fn check_dns_name(given: &str, name: &str) -> Result<(), String> {
     let advice = match name.strip_prefix(SERVICE_PREFIX) {
         Some(rest) => format!("that is the service's key, so write {rest:?}"),

@@ -6,9 +6,9 @@ use tidings_driver::internal::lacking_first_keys;
 
 use super::cause::Cause;
 use crate::catalogue::Catalogue;
-use crate::catalogue::survey::{State, survey_of};
+use crate::catalogue::survey::{MAX_REASON_CHARS, State, survey_of};
 use crate::keys::absent::read_absences;
-use crate::keys::{ALL_IDS, Absence, is_drained};
+use crate::keys::{ALL_IDS, Absence, is_drained, unlisted_drains};
 
 /// What the catalogue answers at one moment.
 #[derive(Default)]
@@ -19,6 +19,9 @@ pub(super) struct Survey {
     pub(super) listed: BTreeSet<String>,
     /// The members whose first keys are known to be missing, and so may have more instances.
     pub(super) lacking_keys: BTreeSet<String>,
+    /// The reasons of the drains whose lists are still under way, by member, service and id. Their instances may be
+    /// missing.
+    pub(super) unlisted_drains: BTreeMap<(String, String, String), Box<str>>,
 }
 
 /// An instance in a [`Survey`].
@@ -62,6 +65,12 @@ impl Survey {
         }
 
         let mut survey = Survey { lacking_keys, ..Survey::default() };
+        for member in &snapshot.members {
+            for (service, id, reason) in unlisted_drains(member) {
+                let reason = format!("{reason:.MAX_REASON_CHARS$}").into();
+                survey.unlisted_drains.insert((member.name().to_owned(), service, id.to_owned()), reason);
+            }
+        }
         for service in survey_of(&snapshot, catalogue, None) {
             if service.total() > 0 {
                 survey.listed.insert(service.name.clone());
@@ -97,6 +106,12 @@ impl Survey {
 
     pub(super) fn of_member(&self, member: &str) -> &[SurveyedInstance] {
         self.instances.get(member).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns why an instance is drained, if so far only the drain's own key says that it is.
+    pub(super) fn unlisted_drain(&self, member: &str, service: &str, id: &str) -> Option<&str> {
+        let reason = |id: &str| self.unlisted_drains.get(&(member.to_owned(), service.to_owned(), id.to_owned()));
+        reason(id).or_else(|| reason(ALL_IDS)).map(Box::as_ref)
     }
 
     /// Returns the instances of a member that are meant to serve, whether or not they do.

@@ -33,7 +33,7 @@ impl Tally {
                 }
                 None => {
                     sum.count(row.cause, row.why.as_deref(), row.times());
-                    (row.repeats == 0).then(|| row.length(row.changed_at()))
+                    (row.repeats == 0).then(|| row.until.map_or(0, |until| row.length(until)))
                 }
             };
             sum.away = sum.away.zip(away).map(|(sum, away)| sum.saturating_add(away));
@@ -123,7 +123,8 @@ pub(super) fn text(rows: &[&Row], subjects: usize) -> String {
     };
 
     if let ([row], None) = (rows, tally.away) {
-        text += &format!("; only their span of {} was recorded", in_words(row.length(row.changed_at())));
+        text +=
+            &format!("; only their span of {} was recorded", in_words(row.until.map_or(0, |until| row.length(until))));
     }
     text + caveat(rows)
 }

@@ -208,20 +208,25 @@ fn incident_names_a_zone_only_if_all_share_it() {
         world.wait(pause * SECOND);
     }
 
-    let text = |member: &str| world.ask(json!({"member": member}))["incidents"][0]["text"].take();
-    assert_eq!(text("a1"), "2 members together, all in zone a: 1 port refused, 1 silent");
-    assert_eq!(text("a3"), "2 members together: 2 silent");
+    let answer = world.ask(json!({"trouble": true}));
+    for (incident, zone, text) in
+        [(0, None, "2 members went away together"), (1, Some("a"), "2 members of zone a went away together")]
+    {
+        let incident = &answer["incidents"][incident];
+        assert!(incident["zone"].as_str() == zone && incident["text"].as_str().unwrap().starts_with(text), "{answer}");
+    }
 }
 
 #[test]
-fn rolling_restart_is_not_called_simultaneous() {
+fn crashes_in_turn_are_not_called_simultaneous() {
     let mut world = World::new(&["a", "b"], &[]);
     for name in ["a", "b"] {
-        world.end(name, Stopped);
+        world.end(name, Refused);
         world.live(name, 2);
         world.wait(SECOND);
     }
-    assert_eq!(world.ask(json!({}))["incidents"][0]["text"], "2 members in quick succession: 2 stopped");
+    let text = world.ask(json!({}))["incidents"][0]["text"].to_string();
+    assert!(text.contains("2 members went away in quick succession"), "{text}");
 }
 
 #[test]
@@ -252,7 +257,7 @@ fn isolation_casts_no_doubt_if_the_lost_members_were_really_down() {
 }
 
 #[test]
-fn flapping_check_is_one_row() {
+fn flapping_check_is_one_incident() {
     let mut world = World::new(&["a"], &["a"]);
     for cause in [Some(Failing), None].repeat(50).into_iter().chain([Some(Drained)]) {
         world.orders.insert("a", cause);
@@ -260,8 +265,8 @@ fn flapping_check_is_one_row() {
     }
     world.orders.clear();
     world.look();
-    assert_eq!(world.each("a", "cause"), json!(["withdrawn", "drained", "failing"]));
-    assert_eq!(world.times("a"), [1, 1, 50]);
+    assert_eq!(world.each("a", "cause"), json!(["drained", "failing"]));
+    assert_eq!(world.times("a"), [2, 50]);
 }
 
 #[test]

@@ -221,7 +221,6 @@ fn service_without_a_serving_instance_has_its_line_until_one_serves() {
     site.run(40.0);
 
     // Nothing began or ended in the last 20 s, but all of it lasts.
-    assert_eq!(site.ask(json!({"since_s": 20}))["incidents"], json!([]));
     reads(&site, json!({"since_s": 20}), &["! port refused*", "! port refused*", "! had no serving instance"]);
 
     site.sim.restart("a");

@@ -258,8 +258,8 @@ fn drain_of_a_host_names_it_and_keeps_its_order_across_restarts() {
 
     let order = |site: &Site| {
         let answer = site.ask(json!({"member": "a"}));
-        let absences = answer["incidents"][0]["absences"].as_array().unwrap();
-        Vec::from_iter(absences.iter().map(|absence| absence["services"].to_string()))
+        let absences = answer["incidents"].as_array().unwrap().iter().flat_map(|it| it["absences"].as_array().unwrap());
+        Vec::from_iter(absences.filter(|it| it["cause"] == "drained").map(|it| it["services"].to_string()))
     };
     let before = order(&site);
     restart(&mut site, OBSERVER);

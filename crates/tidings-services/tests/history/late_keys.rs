@@ -1,4 +1,4 @@
-//! The keys of a restarted member arrive late over a thin link. That is no withdrawal.
+//! The keys of a restarted or drained member arrive late over a thin link. That is no withdrawal.
 
 use serde_json::json;
 use tidings_driver::core::Lifetime;
@@ -169,4 +169,35 @@ fn member_that_dies_before_its_keys_arrive_takes_its_service_with_it() {
     site.run(60.0);
     assert!(is_listed(&site));
     lists(&site, &["mail has no serving instance", "a is dead"]);
+}
+
+#[test]
+fn drain_whose_list_is_late_is_no_withdrawal() {
+    // Until the drain, only `orders` has a list.
+    for (service, id) in [("mail", "*"), ("mail", "default"), ("orders", "*")] {
+        let mut site = Site::small(1);
+        site.write("a", "service.mail", Some("a:25"), Lifetime::Forever);
+        site.run(3.0);
+        let causes = |site: &Site| {
+            let answer = site.ask(json!({"member": "a", "service": service, "since_s": 8}));
+            let absences =
+                answer["incidents"].as_array().unwrap().iter().flat_map(|it| it["absences"].as_array().unwrap());
+            Vec::from_iter(absences.map(|it| it["cause"].as_str().unwrap().to_owned()))
+        };
+        let instances = if service == "mail" { 1 } else { 2 };
+
+        let drain = format!("agent.drain.{service}/{id}");
+        site.write_alone("a", &format!("service.{service}"), None);
+        site.write_alone("a", &drain, Some("upgrade"));
+        site.run(3.0);
+        assert_eq!(causes(&site), vec!["drained"; instances], "{drain}");
+        site.write("a", &drain, Some("upgrade"), Lifetime::Forever);
+        site.run(3.0);
+        assert_eq!(causes(&site), vec!["drained"; instances], "{drain}");
+
+        // The drain's key stays, and must not hide a removal.
+        site.write("a", "service.mail", None, Lifetime::Forever);
+        site.run(3.0);
+        assert_eq!(causes(&site).contains(&"withdrawn".to_owned()), service == "mail", "{drain}");
+    }
 }

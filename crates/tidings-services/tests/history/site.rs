@@ -366,6 +366,16 @@ impl Site {
         self.agent(host).write(&[(key, value.map(|value| (value, lifetime)))]).expect("the agent runs");
     }
 
+    /// Changes a key behind the back of the host's agent, as peers see it if the rest of a write is late.
+    pub(crate) fn write_alone(&self, host: &str, key: &str, value: Option<&str>) {
+        let node = &self.shared.lock().nodes[host];
+        match value {
+            Some(value) => node.set(key, value).map(drop),
+            None => node.delete(key).map(drop),
+        }
+        .expect("the agent runs");
+    }
+
     /// Drains an instance of `orders` for this reason, or with `None` undrains it.
     pub(crate) fn drain(&self, host: &str, id: &str, reason: Option<&str>) {
         self.write(host, &format!("agent.drain.orders/{id}"), reason, Lifetime::Forever);

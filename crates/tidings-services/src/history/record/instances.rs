@@ -92,7 +92,7 @@ impl Record {
 
             let before = known.instances.clone();
             if known.is_live() {
-                known.compare(surveyed, &circumstances, &mut self.instance_rows);
+                known.compare(survey, &circumstances, &mut self.instance_rows);
                 is_any_starting |= surveyed.iter().any(|instance| instance.cause == Some(Cause::Starting));
             } else {
                 circumstances.now = self.member_rows.open((name, None)).map_or(now, |(_, row)| row.from);
@@ -148,7 +148,8 @@ impl Known {
     }
 
     /// Records how the instances of this live member have changed.
-    fn compare(&mut self, surveyed: &[SurveyedInstance], circumstances: &Circumstances<'_>, rows: &mut Rows) {
+    fn compare(&mut self, survey: &Survey, circumstances: &Circumstances<'_>, rows: &mut Rows) {
+        let surveyed = survey.of_member(circumstances.member);
         for instance in surveyed {
             // An address that is held from the member's former process says nothing about this one.
             let is_current = !instance.has_ended || instance.cause.is_some();
@@ -160,7 +161,7 @@ impl Known {
 
         let is_settled = self.has_shown_keys(circumstances.now);
         if is_settled {
-            self.remove_missing(surveyed, circumstances, rows);
+            self.remove_missing(survey, circumstances, rows);
         } else if has_settled(self.confirmed_at, circumstances.now) {
             self.note_late_keys(surveyed, circumstances, rows);
         }
@@ -243,11 +244,18 @@ impl Known {
         }
     }
 
-    /// Records the instances that the member no longer has as withdrawn, and forgets them.
-    fn remove_missing(&mut self, surveyed: &[SurveyedInstance], circumstances: &Circumstances<'_>, rows: &mut Rows) {
+    /// Records the instances that the member no longer has as withdrawn, and forgets them, unless a drain explains it.
+    fn remove_missing(&mut self, survey: &Survey, circumstances: &Circumstances<'_>, rows: &mut Rows) {
         for mut instance in std::mem::take(&mut self.instances) {
-            if instance.find_in(surveyed).is_some() {
+            let KnownInstance { service, id, .. } = &instance;
+            if instance.find_in(survey.of_member(circumstances.member)).is_some() {
                 self.instances.push(instance);
+            } else if let Some(reason) = survey.unlisted_drain(circumstances.member, service, id)
+                && instance.cause != Some(Cause::Withdrawn)
+            {
+                let why = Some(reason).filter(|reason| !reason.is_empty());
+                Change { service, id, cause: Some(Cause::Drained), why }.record(circumstances, rows);
+                self.instances.push(KnownInstance { cause: Some(Cause::Drained), ..instance });
             } else if instance.cause != Some(Cause::Withdrawn) {
                 instance.record_failed_start(circumstances, rows);
                 let KnownInstance { service, id, .. } = &instance;

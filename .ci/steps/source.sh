@@ -34,7 +34,7 @@ step_features() {
         manifest=crates/$crate/Cargo.toml
         run cargo check --locked --quiet -p "$crate"
         run cargo check --locked --quiet -p "$crate" --no-default-features
-        for feature in data-dir dns dnssrv history json key record runtime serde tls tls-no-provider; do
+        for feature in data-dir dns dnssrv durations history json key record runtime serde tls tls-no-provider; do
             # A feature that only passes another one on needs no check, but for this one: it is what most people use.
             if grep -q "^$feature = \[" "$manifest" &&
                 { [ "$feature" = tls ] || grep -rq "feature = \"$feature\"" "crates/$crate/src"; }; then

@@ -124,7 +124,7 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 3m
         exp_samples: [{labels: '{alertname="TidingsProblemCritical"}', value: 1}]
-  - name: "TidingsProblemCritical: an older agent lists an outage"
+  - name: "TidingsProblemCritical: an outage that names no service"
     interval: 1m
     input_series:
       - {series: 'tidings_problems{job="tidings", instance="a", code="service-down", severity="critical"}', values: '1x9'}

@@ -41,7 +41,7 @@ groups:
           action: "`tidings status` has the causes, and the commands that retire the service."
 
       - alert: TidingsProblemCritical
-        # This leaves a service to the alerts above, unless only an older agent reports it.
+        # This leaves a service to the alerts above, unless no node names it in tidings_service_problems.
         expr: >
           count by (code) (tidings_problems{job="tidings", severity="critical"} > 0)
           unless on (code) tidings_service_problems{job="tidings"}
@@ -66,7 +66,7 @@ groups:
           action: "`tidings status` names it. Before a planned stop, drain the host, or stop its agent with SIGTERM."
 
       - alert: TidingsInstancesFailing
-        # The window also catches an instance that flaps. The second part is for other checks, and for older agents.
+        # The window also catches an instance that flaps. The second part is for problems that name no service.
         expr: >
           max by (service, code) (label_replace(max_over_time(tidings_service_problems{job="tidings",
           code=~"instance-lapsed|instance-crashed|instance-failing"}[2m]), "service", "$1", "exported_service", "(.+)"))

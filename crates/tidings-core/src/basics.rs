@@ -1,6 +1,8 @@
 //! The types and tools that all other modules use: ids, time, random numbers and encodings.
 
 pub mod compact;
+#[cfg(feature = "durations")]
+pub mod durations;
 pub(crate) mod error;
 pub(crate) mod id;
 pub(crate) mod identity;

@@ -164,6 +164,8 @@ pub use transport::link::{Keeping, Link, LinkError, LinkPhase};
 /// What the other crates of tidings, the tests and the fuzzer need beyond the public API. Any release may change it.
 #[doc(hidden)]
 pub mod internal {
+    #[cfg(feature = "durations")]
+    pub use crate::basics::durations;
     pub use crate::basics::{compact, pasted};
     pub use crate::config::limits::MAX_VERSION;
     pub use crate::endpoint::limits::LimitWarnings;

@@ -49,7 +49,8 @@ pub mod internal {
     pub use super::diagnostics::Diagnostics;
     pub use super::filter::Condition;
     pub use super::groups::MAX_HOLD;
-    pub use super::mount::agent::{AgentOptions, catalogue_of, history_of};
+    pub use super::mount::DEFAULT_MAX_STREAMS;
+    pub use super::mount::agent::{AgentOptions, catalogue_of, history_of, is_leaving};
     pub use super::page::{PageNode, router as page};
     pub use super::problem::Problem;
     pub use super::routes::{unknown_path, wrong_method};

@@ -63,6 +63,9 @@ pub use crate::library::offer::Offer;
 /// Parts that tidings-http and the `tidings` program share with this crate. They can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    #[cfg(feature = "history")]
+    pub use tidings_core::internal::durations::{format_duration, parse_duration};
+
     pub use crate::catalogue::locality::Locality;
     pub use crate::catalogue::saved::{Saved, SavedServices};
     pub use crate::catalogue::service::{Instances, instance_at};

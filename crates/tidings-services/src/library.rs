@@ -20,7 +20,7 @@ use crate::catalogue::Catalogue;
 use crate::keys::{DEFAULT_ID, check_id, check_name_to_find, check_name_to_offer};
 
 /// The same as an agent's default hold.
-const DEFAULT_HOLD: Duration = Duration::from_secs(3_600);
+const DEFAULT_HOLD: Duration = Duration::from_hours(1);
 
 /// Offers and finds services through a node, together with agents and Python programs.
 ///

@@ -32,7 +32,7 @@ use crate::history::History;
 use crate::warning::Warning;
 
 /// A hiccup of 150 ms makes a node CPU-starved, as any deploy may. So that counts only after this time, as in the alerts.
-const BRIEF_STARVATION: Duration = Duration::from_secs(300);
+const BRIEF_STARVATION: Duration = Duration::from_mins(5);
 
 /// The codes of the problems of services, instances and checks, and of a dead member, with their severities.
 pub const COMMON_KINDS: [(&str, Severity); 7] = [

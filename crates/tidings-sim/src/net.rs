@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tidings_core::Instant;
+use tidings_core::internal::durations::format_duration;
 
 use self::uplink::Bottleneck;
 use crate::random::Random;
@@ -62,7 +63,7 @@ impl Latency {
 
 impl fmt::Display for Latency {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = |duration| humantime::format_duration(duration).to_string().replace(' ', "");
+        let text = |duration| format_duration(duration).replace(' ', "");
         write!(f, "{}", text(self.min))?;
         if self.max != self.min {
             write!(f, "..{}", text(self.max))?;

@@ -5,6 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tidings_core::internal::durations;
 
 use crate::random::Random;
 
@@ -15,14 +16,10 @@ pub(crate) const LONGEST: Duration = Duration::from_hours(100 * 8_766);
 ///
 /// # Errors
 ///
-/// Returns an error if the text is not a duration of up to 100 years, or uses the unit `M`, which means months but is
-/// usually a typo for minutes.
+/// Returns an error if the text is not a duration of up to 100 years.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    match humantime::parse_duration(text) {
-        Ok(_) if text.contains('M') => Err("M means months; write m for minutes, or months".to_string()),
-        Ok(time) if time > LONGEST => Err("the longest time is 100 years".to_string()),
-        parsed => parsed.map_err(|error| error.to_string()),
-    }
+    let time = durations::parse_duration(text)?;
+    if time > LONGEST { Err("the longest time is 100 years".to_owned()) } else { Ok(time) }
 }
 
 /// Durations as text, `1m 30s` or `20ms`. For `#[serde(with = ...)]`.
@@ -30,9 +27,10 @@ pub(crate) mod duration {
     use std::time::Duration;
 
     use serde::{Deserialize, Deserializer, Serializer, de::Error};
+    use tidings_core::internal::durations::format_duration;
 
     pub(crate) fn serialize<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(&humantime::format_duration(*duration))
+        serializer.serialize_str(&format_duration(*duration))
     }
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
@@ -187,15 +185,6 @@ impl FromStr for Share {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn duration_parser_refuses_capital_m_for_months() {
-        assert_eq!(parse_duration("5m 1s"), Ok(Duration::from_secs(301)));
-        assert!(parse_duration("1month").is_ok());
-        for text in ["5M", "1h 30M"] {
-            assert!(parse_duration(text).unwrap_err().contains("write m for minutes"), "{text}");
-        }
-    }
 
     #[test]
     fn shares_parse_as_counts_percentages_or_all() {

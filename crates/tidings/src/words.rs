@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use tidings_services::internal::parse_duration;
 use tidings_tokio::Address;
 use tidings_tokio::internal::{QUOTES, holds_secret, is_blank};
 pub(crate) use tidings_tokio::internal::{plain, read_text as read};
@@ -40,11 +41,7 @@ pub(crate) fn key_value(text: &str) -> Result<(String, String), String> {
 
 /// Parses a duration with units, such as `1m 30s`. Rejects the ambiguous unit `M`.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let text = plain(text);
-    match humantime::parse_duration(text) {
-        Ok(_) if text.contains('M') => Err("M means months; write m for minutes, or months".to_string()),
-        parsed => parsed.map_err(|error| error.to_string()),
-    }
+    parse_duration(plain(text))
 }
 
 /// Finds a non-ASCII blank or quote, as pasted from web pages and word processors.
@@ -114,7 +111,7 @@ mod tests {
     #[test]
     fn duration_parser_refuses_ambiguous_units() {
         for text in ["5m", " 5m ", "\"5m\"", "4m 60s", "5min"] {
-            assert_eq!(duration(text), Ok(Duration::from_secs(300)), "{text:?}");
+            assert_eq!(duration(text), Ok(Duration::from_mins(5)), "{text:?}");
         }
         assert!(duration("5months").is_ok());
         for (text, cause) in

@@ -7,6 +7,7 @@ use clap::{Args, Parser, Subcommand};
 use tidings_bench::operations::Operation;
 use tidings_bench::wire::{CLUSTER, JANITOR, MEMBER};
 use tidings_bench::{Kind, Outcome, count};
+use tidings_sim::internal::parse_duration;
 use tidings_sim::{Fault, FaultKind, Latency, Scenario, Share, Who};
 
 use crate::fleets::FleetArgs;
@@ -139,11 +140,11 @@ pub(crate) struct SharedArgs {
     keys: usize,
 
     /// Time between two gossip rounds; foca and kinship probe as often.
-    #[arg(long, default_value = "1s", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "1s", value_parser = parse_duration)]
     interval: Duration,
 
     /// How long the run lasts, in virtual time.
-    #[arg(long = "for", value_name = "TIME", default_value = "120s", value_parser = humantime::parse_duration)]
+    #[arg(long = "for", value_name = "TIME", default_value = "120s", value_parser = parse_duration)]
     duration: Duration,
 
     /// Nodes whose hosts vanish: 3, or 10%.
@@ -151,7 +152,7 @@ pub(crate) struct SharedArgs {
     crash: Share,
 
     /// When those hosts vanish.
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     crash_at: Duration,
 }
 

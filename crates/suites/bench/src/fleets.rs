@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use tidings_bench::wire::check_machine;
 use tidings_bench::wire::fleet::{Contender, Figures, Plan, table};
+use tidings_sim::internal::parse_duration;
 
 use crate::timetables::CROWDED;
 
@@ -26,15 +27,15 @@ pub(crate) struct FleetArgs {
     replacements: Option<u16>,
 
     /// The pause after forming, after the deploy and after the first kill.
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
     pause: Duration,
 
     /// How long the quiet fleet is measured, and how long it is watched for ghosts at the end.
-    #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
+    #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
     length: Duration,
 
     /// How long a rack is cut off at the end. It has one node in 25, and at least two.
-    #[arg(long, value_name = "TIME", default_value = "20s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "20s", value_parser = parse_duration)]
     cut: Duration,
 
     /// How many times the rack is cut off.

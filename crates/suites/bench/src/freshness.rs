@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use clap::Args;
 use tidings_bench::wire::freshness::{self, Cluster, Comparison, Library, Point};
+use tidings_sim::internal::parse_duration;
 
 use crate::timetables::{CROWDED, span};
 
@@ -110,6 +111,6 @@ fn save(points: &[Point], path: &Path) -> Result<()> {
 }
 
 fn milliseconds(text: &str) -> Result<u64> {
-    let milliseconds = u64::try_from(humantime::parse_duration(text)?.as_millis()).ok();
+    let milliseconds = u64::try_from(parse_duration(text).map_err(anyhow::Error::msg)?.as_millis()).ok();
     milliseconds.filter(|milliseconds| (10..=10_000).contains(milliseconds)).context("allowed: 10ms to 10s")
 }

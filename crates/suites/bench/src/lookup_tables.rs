@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use clap::{Args, ValueEnum};
 use tidings_bench::lookups::{self, Idle, Library, Speed, Timing, Usage};
+use tidings_sim::internal::parse_duration;
 
 #[derive(Args, Debug)]
 pub(crate) struct LookupsArgs {
@@ -25,7 +26,7 @@ pub(crate) struct LookupsArgs {
     threads: Vec<usize>,
 
     /// The processor time for which each thread repeats each lookup.
-    #[arg(long = "for", value_name = "TIME", default_value = "200ms", value_parser = humantime::parse_duration)]
+    #[arg(long = "for", value_name = "TIME", default_value = "200ms", value_parser = parse_duration)]
     time: Duration,
 
     /// The cluster size for idle readers.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use tidings_bench::wire::{HEADER, Inside, Member, Plan, Setup, check_machine};
+use tidings_sim::internal::parse_duration;
 
 #[derive(Args, Debug)]
 pub(crate) struct WireArgs {
@@ -21,11 +22,11 @@ pub(crate) struct WireArgs {
     nodes: Vec<u16>,
 
     /// How long a cluster runs before it is measured.
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
     warm_up: Duration,
 
     /// How long the idle cluster is measured.
-    #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
+    #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
     quiet: Duration,
 
     /// How many nodes are killed afterwards, one after another.

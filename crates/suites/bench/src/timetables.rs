@@ -7,6 +7,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
 use tidings_bench::wire::quota::{Case, HEADER, Plan, QUIET_NODE, WRITERS, judge};
 use tidings_bench::wire::{Setup, costs, writes};
+use tidings_sim::internal::parse_duration;
 
 /// The fraction of the machine's cores above which the nodes often wait for each other.
 pub(crate) const CROWDED: f64 = 0.7;
@@ -128,5 +129,7 @@ pub(crate) fn costs(args: &CostsArgs) -> Result<()> {
 
 pub(crate) fn span(text: &str) -> Result<Duration> {
     let allowed = Duration::from_secs(5)..=Duration::from_secs(3_600);
-    Some(humantime::parse_duration(text)?).filter(|time| allowed.contains(time)).context("allowed: 5s to 1h")
+    Some(parse_duration(text).map_err(anyhow::Error::msg)?)
+        .filter(|time| allowed.contains(time))
+        .context("allowed: 5s to 1h")
 }

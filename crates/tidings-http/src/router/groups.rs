@@ -20,10 +20,10 @@ use super::problem::Problem;
 /// streams bounds the groups in use.
 const MAX_GROUPS: usize = 256;
 /// A group is dropped after this time without a request or an open stream.
-const MAX_IDLE: Duration = Duration::from_secs(15 * 60);
-const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
+const MAX_IDLE: Duration = Duration::from_mins(15);
+const SWEEP_INTERVAL: Duration = Duration::from_mins(1);
 /// The longest hold.
-pub const MAX_HOLD: Duration = Duration::from_secs(365 * 86_400);
+pub const MAX_HOLD: Duration = Duration::from_hours(365 * 24);
 
 /// What a request asks of a group.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -22,7 +22,7 @@ const AT_ONCE: usize = 4;
 /// How long a request waits for a free slot before it gets a 503.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Time limit for a whole response, so that a slow client cannot hold a slot indefinitely.
-const LONGEST: Duration = Duration::from_secs(60);
+const LONGEST: Duration = Duration::from_mins(1);
 /// The buffered size at which a chunk is sent to the connection.
 const CHUNK_BYTES: usize = 32 << 10;
 

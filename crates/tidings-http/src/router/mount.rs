@@ -38,6 +38,9 @@ use super::writer::SharedWriter;
 use super::{history, scrape, services};
 use crate::Metrics;
 
+/// The default of [`ApiBuilder::max_streams`].
+pub const DEFAULT_MAX_STREAMS: usize = 1_024;
+
 /// The HTTP API, the page and the metrics of one node. Clones share their state.
 ///
 /// It holds a handle to the node, and so does each of its routers.
@@ -67,7 +70,7 @@ impl Api {
             runtime: NodeRuntime::of::<R>(),
             metrics: Metrics::new(cluster),
             access: Access::default(),
-            max_streams: ApiBuilder::DEFAULT_MAX_STREAMS,
+            max_streams: DEFAULT_MAX_STREAMS,
             diagnostics: Vec::new(),
             service_hold: None,
             history: None,
@@ -142,12 +145,6 @@ impl Api {
     pub fn set_leaving(&self) {
         self.0.set_leaving();
     }
-
-    /// Returns whether [`set_leaving`](Api::set_leaving) was called or `POST /v1/leave` was accepted.
-    #[must_use]
-    pub fn is_leaving(&self) -> bool {
-        self.0.was_told_to_leave()
-    }
 }
 
 /// Configures an [`Api`].
@@ -172,9 +169,6 @@ pub struct ApiBuilder {
 }
 
 impl ApiBuilder {
-    /// The default of [`max_streams`](ApiBuilder::max_streams).
-    pub const DEFAULT_MAX_STREAMS: usize = 1_024;
-
     /// Requires the header `Authorization: Bearer TOKEN`. The web UI's document, the health checks and the OpenAPI
     /// document stay public.
     pub fn token(self, token: Token) -> ApiBuilder {
@@ -239,6 +233,7 @@ impl ApiBuilder {
     }
 
     /// Limits the simultaneous readers of all event streams, such as `/v1/events`. Further ones get the status 503.
+    /// Default: 1,024.
     pub fn max_streams(mut self, streams: usize) -> ApiBuilder {
         self.max_streams = streams;
         self

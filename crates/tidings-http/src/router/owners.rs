@@ -114,7 +114,7 @@ impl Query {
         }
         let Some(key) = &self.weight else { return Ok(1) };
         let value = value_of(key)?;
-        // Accepting more forms would make this version choose other owners than the released ones.
+        // All versions must accept the same forms, or they would choose different owners.
         value.parse().map_err(|_| {
             let shown: String = value.chars().take(40).collect();
             let fault = if value.trim() == value { "is not" } else { "has white space, and must be only" };

@@ -128,7 +128,7 @@ mod tests {
     fn token_proof_is_agent_specific_and_hides_the_token() {
         let token = Token::new(SECRET).unwrap();
         let proof = token.proof_for("one");
-        // Released agents check it. `printf 'whom it sees: one' | openssl dgst -sha256 -hmac 0123456789abcdef` prints it.
+        // Agents of all versions must agree on it. `printf 'whom it sees: one' | openssl dgst -sha256 -hmac 0123456789abcdef` prints it.
         assert_eq!(proof, "Tidings-Proof 2274ee97de2deb4981fc188df6bcdaaef7d9939c4257fef0368cddbc0d0b95b5");
         let headers = HeaderMap::from_iter([(header::AUTHORIZATION, HeaderValue::try_from(proof).unwrap())]);
         assert!(token.is_proved("one", &headers) && !token.is_proved("two", &headers));

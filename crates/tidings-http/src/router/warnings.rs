@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use tidings_driver::core::ENTRY_OVERHEAD;
 use tidings_driver::{AnyCluster, Cluster, internal};
+use tidings_services::internal::format_duration;
 use tidings_services::internal::health::{names, reported, slow_links};
 use tidings_services::internal::{Warning, now_ms, seconds};
 use tidings_tokio::{Direction, Liveness, Member, NodeId, Seed, SeedState, Settings, Snapshot};
@@ -332,5 +333,5 @@ fn exceptions(snapshot: &Snapshot, setting: fn(&Settings) -> Duration) -> String
 /// Formats a duration, truncated to milliseconds so that it looks like the configured value.
 fn time(time: Duration) -> String {
     let millis = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-    humantime::format_duration(Duration::from_millis(millis)).to_string()
+    format_duration(Duration::from_millis(millis))
 }

@@ -17,7 +17,7 @@ use crate::keys::is_drained;
 use crate::keys::offers::{Claim, instance_offers};
 
 /// How long absent members stay listed after another member has restarted, as in a group that holds.
-const HOLD_AFTER_RESTART: Duration = Duration::from_secs(60);
+const HOLD_AFTER_RESTART: Duration = Duration::from_mins(1);
 
 /// What this run knows at one moment.
 pub(super) struct Known<'a> {

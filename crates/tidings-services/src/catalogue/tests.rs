@@ -4,8 +4,8 @@ use tokio::time::{sleep, timeout};
 use super::survey::{State, survey};
 use super::*;
 
-const HOUR: Duration = Duration::from_secs(3_600);
-const PATIENCE: Duration = Duration::from_secs(60);
+const HOUR: Duration = Duration::from_hours(1);
+const PATIENCE: Duration = Duration::from_mins(1);
 
 async fn eventually(what: &str, is_true: impl Fn() -> bool) {
     let wait = async {

@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use tidings_core::internal::durations::format_duration;
 use tidings_driver::core::internal::AGENT_KEY;
 use tidings_driver::{Member, Snapshot};
 
@@ -272,7 +273,7 @@ fn incidents(
 
     let mut warnings = Vec::new();
     for Recent { member, incident: Incident { seconds, times, .. }, ago } in recent {
-        let lasted = humantime::format_duration(Duration::from_secs(seconds));
+        let lasted = format_duration(Duration::from_secs(seconds));
         let when = if ago < 60 { "less than a minute".to_owned() } else { format!("{}m", ago / 60) };
         let again = if times > 1 { format!(", the last of {times} times") } else { String::new() };
         let text = format!("{} {} for about {lasted}, {when} ago{again}", name(member), wording.what);

@@ -37,7 +37,7 @@ const MIN_CLOCK_STEP: Millis = 2 * SECOND;
 
 /// The time between two looks grows with the members and instances, as does the cost of a look.
 const LOOK_INTERVAL_PER_ITEM: Duration = Duration::from_micros(500);
-const QUIET_LOOK_INTERVAL: Duration = Duration::from_secs(60);
+const QUIET_LOOK_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Keeps `record` current until the node stops.
 pub(super) async fn observe<R: Runtime>(

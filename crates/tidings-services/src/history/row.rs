@@ -4,6 +4,7 @@ use std::ops::Not;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tidings_core::internal::durations::format_duration;
 
 use super::cause::Cause;
 use super::rows::REPEAT_WINDOW;
@@ -180,8 +181,8 @@ pub(super) fn millis(duration: Duration) -> Millis {
 }
 
 /// Formats a length in whole seconds.
-pub(super) fn in_words(length: Millis) -> humantime::FormattedDuration {
-    humantime::format_duration(Duration::from_secs(length.saturating_add(SECOND / 2) / SECOND))
+pub(super) fn in_words(length: Millis) -> String {
+    format_duration(Duration::from_secs(length.saturating_add(SECOND / 2) / SECOND))
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

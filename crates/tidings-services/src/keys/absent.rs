@@ -1,7 +1,7 @@
 //! The key in which a member says what its lists cannot: `orders/blue=lapsed orders/green=starting`.
 //!
-//! Released readers take an unknown state in a list for `invalid`, so these instances are listed as they always were.
-//! They ignore what follows a comma, which is where an abandoned offer has its reason: `orders/blue=lapsed,a%20panic`.
+//! Readers take an unknown state in a list for `invalid`, so these states need a key of their own.
+//! Readers ignore what follows a comma, which is where an abandoned offer has its reason: `orders/blue=lapsed,a%20panic`.
 //! The node deletes this key when any other needs the capacity.
 
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ const MAX_BYTES: usize = 1_024;
 const MAX_REASON_CHARS: usize = 100;
 
 /// An instance that is still starting after this time counts as failing, since its start.
-pub const STARTING_TIME: Duration = Duration::from_secs(60);
+pub const STARTING_TIME: Duration = Duration::from_mins(1);
 
 /// Why an instance that is not drained does not serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

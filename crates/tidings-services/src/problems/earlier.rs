@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use tidings_core::internal::durations::format_duration;
 use tidings_driver::{Member, Snapshot};
 
 use super::problem::first_few;
@@ -30,7 +31,7 @@ fn outages(ongoing: &Ongoing, now_ms: u64) -> Vec<String> {
 
     let mut sentences = Vec::new();
     for (service, PastOutages { times, total_ms, last_end_ms }) in services.iter().take(MAX_SERVICES) {
-        let total = humantime::format_duration(Duration::from_secs(total_ms.div_ceil(1_000)));
+        let total = format_duration(Duration::from_secs(total_ms.div_ceil(1_000)));
         let how_long = if *times == 1 { format!("for {total}") } else { format!("{times} times, for {total} in all") };
         let when = match now_ms.saturating_sub(*last_end_ms) / 60_000 {
             0 => "less than a minute".to_owned(),

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use tidings_core::internal::durations::format_duration;
 use tidings_driver::Liveness;
 use tidings_driver::core::Instant;
 
@@ -17,7 +18,7 @@ use crate::history::History;
 /// How long a line waits for the verdicts on suspects, and for members to return after a cut.
 const PATIENCE: Duration = Duration::from_secs(15);
 /// The list reads all members. So it is made only this often, unless the history has news or a line is waiting.
-const QUIET_INTERVAL: Duration = Duration::from_secs(60);
+const QUIET_INTERVAL: Duration = Duration::from_mins(1);
 
 /// A line for the log. It may quote anything that a member publishes.
 #[derive(Clone, Debug, PartialEq)]
@@ -158,7 +159,7 @@ impl OutageLog {
     }
 
     fn ending(&self, service: &str, length: Duration) -> String {
-        let length = humantime::format_duration(Duration::from_secs(length.as_secs()));
+        let length = format_duration(Duration::from_secs(length.as_secs()));
         if self.serves(service) {
             format!("{service} serves again after {length}")
         } else {

@@ -13,7 +13,7 @@ use crate::keys::{ALL_IDS, DEFAULT_ID, FORMER_MODE_KEY, HOST_DRAIN_KEY, MAINTENA
 
 /// How long a drain outlasts the removal of its instance. Deploys with ever new ids leave such drains behind.
 /// The time of the removal is not stored, so after a restart the drain counts towards [`MAX_WAITING_DRAINS`] instead.
-const AFTER_REMOVAL: Duration = Duration::from_secs(3_600);
+const AFTER_REMOVAL: Duration = Duration::from_hours(1);
 /// The most drains of other instances without a registration: those that have lapsed, or have yet to register.
 pub(super) const MAX_WAITING_DRAINS: usize = 256;
 

@@ -18,7 +18,7 @@ use crate::keys::{ABSENT_KEY, Absence, FORMER_MODE_KEY, MAINTENANCE, MODE_KEY, a
 
 const SERVICES: [&str; 2] = ["mail", "orders"];
 const IDS: [&str; 3] = ["blue", "default", "green"];
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// A registry, and the node that it publishes to.
 struct Host {

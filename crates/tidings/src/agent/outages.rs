@@ -1,7 +1,7 @@
 //! Logs when a service loses its last serving instance, and when that ends.
 
 use tidings_http::Api;
-use tidings_http::internal::{catalogue_of, history_of};
+use tidings_http::internal::{catalogue_of, history_of, is_leaving};
 use tidings_services::internal::problems::{Line, OutageLog};
 use tokio::time::sleep;
 use tracing::{info, warn};
@@ -13,7 +13,7 @@ pub(super) async fn log(api: Api) {
     let mut outages = OutageLog::new(catalogue, history);
 
     // An agent that is leaving drops out of its own lists, which is no outage.
-    while !api.is_leaving() {
+    while !is_leaving(&api) {
         for line in outages.tick() {
             match line {
                 Line::Began(text) => warn!("{}", visible(&text)),

@@ -32,14 +32,14 @@ const RETRY: Duration = Duration::from_secs(1);
 const STALE: Duration = Duration::from_secs(15);
 /// How long addresses outlive the answer that their name does not exist. That answer proves little: with
 /// `hosts: files dns myhostname`, glibc also gives it when the name servers fail.
-const KEEP_DENIED: Duration = Duration::from_secs(3_600);
+const KEEP_DENIED: Duration = Duration::from_hours(1);
 /// A name counts as in use for this time. After that, it is dropped if the table is full.
-const IN_USE: Duration = Duration::from_secs(60);
+const IN_USE: Duration = Duration::from_mins(1);
 /// An unused name is dropped after this time.
-const MAX_IDLE: Duration = Duration::from_secs(86_400);
+const MAX_IDLE: Duration = Duration::from_hours(24);
 
 /// A published name that no query uses is looked up again after this time, or after [`IN_USE`] if that got no answer.
-const REFRESH_UNUSED: Duration = Duration::from_secs(3_600);
+const REFRESH_UNUSED: Duration = Duration::from_hours(1);
 
 /// Looks up a name. It may block.
 type LookUp = dyn Fn(&str) -> Result<Vec<IpAddr>, Failure> + Send + Sync;

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 #[cfg(unix)]
 use sd_notify::NotifyState;
 use tidings_http::Api;
+use tidings_http::internal::is_leaving;
 use tidings_tokio::Cluster;
 #[cfg(unix)]
 use tracing::warn;
@@ -57,7 +58,7 @@ pub(super) async fn keep_alive(cluster: Cluster, api: Api) {
             (rounds, since) = (rounds_now, Instant::now());
         }
         // Keep pinging while the node leaves, because leaving has its own timeout.
-        if (api.is_leaving() || cluster.is_running()) && since.elapsed() <= longest_pause {
+        if (is_leaving(&api) || cluster.is_running()) && since.elapsed() <= longest_pause {
             tell(&[NotifyState::Watchdog]);
         }
     }

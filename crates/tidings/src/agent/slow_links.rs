@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use tracing::warn;
 
 const BETWEEN_LOOKS: Duration = Duration::from_secs(5);
-const BETWEEN_WARNINGS: Duration = Duration::from_secs(3_600);
+const BETWEEN_WARNINGS: Duration = Duration::from_hours(1);
 
 pub(super) async fn log(cluster: Cluster) {
     loop {

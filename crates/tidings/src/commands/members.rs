@@ -272,7 +272,7 @@ mod tests {
                 "MEMBER        STATE      FOR  WHY            ADDRESS                     RUN",
                 "database-2    dead     1m 1s  timed out      node-with-a-long-nam…:7101  3f2a9c1",
                 "database-1    dead   10m 10s  no connection  node-with-a-long-nam…:7101  3f2a9c1",
-                "a-web-server  live   1day 2h  -              node-with-a-long-nam…:7101  3f2a9c1",
+                "a-web-server  live     1d 2h  -              node-with-a-long-nam…:7101  3f2a9c1",
                 "gone          left        5s  said goodbye   node-with-a-long-nam…:7101  3f2a9c1",
             ]
         );

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use textwrap::{Options, WordSplitter};
+use tidings_services::internal::format_duration;
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 /// Marks the end of truncated text.
@@ -118,7 +119,7 @@ pub(super) fn lasting(seconds: Option<f64>) -> String {
 /// Formats a duration in whole seconds, keeping only its two largest units.
 pub(super) fn time(seconds: f64) -> String {
     let seconds = Duration::try_from_secs_f64(seconds.trunc()).unwrap_or_default();
-    let text = humantime::format_duration(seconds).to_string();
+    let text = format_duration(seconds);
     text.split(' ').take(2).collect::<Vec<_>>().join(" ")
 }
 

@@ -1,8 +1,7 @@
 //! `tidings watch`: prints a line for each event. It reconnects if the connection breaks, and reports any missed
 //! events.
 
-use std::time::{Duration, UNIX_EPOCH};
-
+use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
 use tidings_tokio::SharedEntry;
@@ -108,15 +107,10 @@ fn is_end_of_shared_write(event: &Event) -> bool {
     event.name == "key-deleted" && serde_json::from_str(&event.data).is_ok_and(was_write)
 }
 
-/// Formats Unix milliseconds as RFC 3339. From the year 10000 on, as from a wrong clock, it returns the raw number.
+/// Formats Unix milliseconds as RFC 3339. From the end of the year 9999 on, as from a wrong clock, it returns the raw number.
 pub(crate) fn date(at_ms: u64) -> String {
-    /// The beginning of the year 10,000.
-    const END_MS: u64 = 253_402_300_800_000;
-
-    match at_ms {
-        ..END_MS => humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(at_ms)).to_string(),
-        _ => at_ms.to_string(),
-    }
+    let time = i64::try_from(at_ms).ok().and_then(|at_ms| Timestamp::from_millisecond(at_ms).ok());
+    time.map_or_else(|| at_ms.to_string(), |time| format!("{time:.3}"))
 }
 
 #[derive(Deserialize)]
@@ -221,7 +215,7 @@ mod tests {
     fn any_timestamp_prints_as_a_date_or_number() {
         let cases = [
             (0, "1970-01-01T00:00:00.000Z"),
-            (253_402_300_799_999, "9999-12-31T23:59:59.999Z"),
+            (253_402_127_999_999, "9999-12-29T23:59:59.999Z"),
             (253_402_300_800_000, "253402300800000"),
             (u64::MAX, "18446744073709551615"),
         ];

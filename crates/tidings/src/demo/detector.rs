@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tidings_services::internal::format_duration;
 use tidings_tokio::core::FailureDetectorConfig;
 
 /// The detector's initial interval, in gossip rounds. This prior makes up half of the mean, and its default of at least
@@ -15,7 +16,7 @@ pub(crate) fn tune(config: &mut FailureDetectorConfig, gossip_interval: Duration
 
 /// Describes in one line how the demo's detector differs from the defaults.
 pub(crate) fn describe(gossip_interval: Duration) -> String {
-    format!("initial_interval {}", humantime::format_duration(initial_interval(gossip_interval)))
+    format!("initial_interval {}", format_duration(initial_interval(gossip_interval)))
 }
 
 fn initial_interval(gossip_interval: Duration) -> Duration {

@@ -266,7 +266,7 @@ mod tests {
 
     #[tokio::test]
     async fn nodes_are_not_converged_before_gossiping() {
-        let long = Duration::from_secs(600);
+        let long = Duration::from_mins(10);
         let lone = Nodes::start(1, long).await.unwrap();
         assert!(lone.have_converged());
         lone.shutdown().await;
@@ -281,7 +281,7 @@ mod tests {
 
     #[tokio::test]
     async fn demo_spares_the_watcher_and_revives_with_new_generation() {
-        let mut nodes = Nodes::start(2, Duration::from_secs(600)).await.unwrap();
+        let mut nodes = Nodes::start(2, Duration::from_mins(10)).await.unwrap();
         assert_eq!(nodes.kill(0), None);
         let first = nodes.slots[1].cluster.as_ref().unwrap().id().clone();
         assert_eq!(nodes.kill(1), Some("node2"));

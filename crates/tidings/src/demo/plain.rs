@@ -3,6 +3,8 @@
 use std::io::{self, Stdout, Write, stdout};
 use std::time::Duration;
 
+use tidings_services::internal::format_duration;
+
 use super::note::Note;
 use super::table::Heading;
 use super::tally::Summary;
@@ -22,7 +24,7 @@ impl Plain {
         let mut plain = Plain { out: stdout(), next_summary: BETWEEN_SUMMARIES };
         let mut line = Line::new("start")
             .field("cluster_id", &heading.cluster_id)
-            .field("gossip_interval", humantime::format_duration(heading.gossip_interval))
+            .field("gossip_interval", format_duration(heading.gossip_interval))
             .field("seed", &heading.seed)
             .field("detector", &heading.detector);
         if let Some(page) = &heading.page {

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use tidings_services::internal::format_duration;
+
 use super::view::{Row, State, View};
 
 /// The fixed information above the table.
@@ -79,10 +81,10 @@ impl Line {
 }
 
 fn title(view: &View, heading: &Heading) -> String {
-    let round = humantime::format_duration(heading.gossip_interval);
+    let round = format_duration(heading.gossip_interval);
     let elapsed = view.elapsed.as_secs_f64();
     let end = match heading.run_for {
-        Some(end) => format!("of {}", humantime::format_duration(end)),
+        Some(end) => format!("of {}", format_duration(end)),
         None => "(Ctrl-C ends it)".to_string(),
     };
     let live = view.count(State::Live);

@@ -95,7 +95,10 @@ fn demo_page_serves_every_node_except_while_it_is_killed() {
     assert!(get(page).1.contains("<canvas"), "no page");
     let (_, nodes) = get(&format!("{page}page.json"));
     for name in ["node1", "node2", "node3"] {
-        assert!(nodes.contains(&format!(r#"{{"api":"/nodes/{name}","name":"{name}","services":true}}"#)), "{nodes}");
+        assert!(
+            nodes.contains(&format!(r#"{{"api":"/nodes/{name}","history":true,"name":"{name}","services":true}}"#)),
+            "{nodes}"
+        );
         let members = answer_with(200, &format!("{page}nodes/{name}/v1/members"));
         assert!(members.contains(&format!(r#""self":"{name}""#)), "{members}");
     }

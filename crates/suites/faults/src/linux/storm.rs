@@ -14,6 +14,7 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Context, Result, ensure};
 use clap::{Args, ValueEnum, value_parser};
 use tidings_harness::{Attempt, Program, Wait, interrupt};
+use tidings_sim::internal::parse_duration;
 
 use self::meter::{Meter, PERIOD, Period};
 use self::outcome::{Death, Outcome};
@@ -61,10 +62,10 @@ pub(crate) struct Plan {
     #[arg(long, value_name = "NUMBER", default_value_t = 1, value_parser = value_parser!(u8).range(1..))]
     runs: u8,
     /// End a run once all lists have been right, and the link has had room, for this long
-    #[arg(long, value_name = "TIME", default_value = "20s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "20s", value_parser = parse_duration)]
     calm: Duration,
     /// End a run at the latest this long after the fault
-    #[arg(long, value_name = "TIME", default_value = "150s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "150s", value_parser = parse_duration)]
     watch: Duration,
     /// Run this `tidings` binary on half of the hosts of each site, such as that of a release
     #[arg(long, value_name = "PATH")]

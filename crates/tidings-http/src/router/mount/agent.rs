@@ -116,3 +116,9 @@ pub fn catalogue_of(api: &Api) -> Option<Catalogue> {
 pub fn history_of(api: &Api) -> Option<History> {
     api.0.history.clone()
 }
+
+/// Returns whether [`Api::set_leaving`] was called or `POST /v1/leave` was accepted.
+#[must_use]
+pub fn is_leaving(api: &Api) -> bool {
+    api.0.was_told_to_leave()
+}

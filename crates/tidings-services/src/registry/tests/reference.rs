@@ -259,7 +259,7 @@ impl Reference {
         }
 
         self.now = end;
-        self.drains.retain(|_, drain| drain.removed_at.is_none_or(|at| end < at + Duration::from_secs(3_600)));
+        self.drains.retain(|_, drain| drain.removed_at.is_none_or(|at| end < at + Duration::from_hours(1)));
     }
 
     fn lapse(&mut self, name: Name) {

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
+use tidings_core::internal::durations::format_duration;
 use tidings_sim::frontier::{Cluster, Experiment, Heard, Point};
 
 use crate::cli::FrontierArgs;
@@ -117,9 +118,9 @@ fn table(experiment: &Experiment, points: &[Point]) -> String {
 /// Returns a heading that describes the cluster and the quantity measured in it.
 fn title(cluster: &Cluster) -> String {
     let Cluster { nodes, seeds, duration, loss, .. } = cluster;
-    let duration = humantime::format_duration(*duration);
+    let duration = format_duration(*duration);
     match cluster.crash_at {
-        Some(at) => format!("N={nodes}, crash at {}: median / last s", humantime::format_duration(at)),
+        Some(at) => format!("N={nodes}, crash at {}: median / last s", format_duration(at)),
         None => format!("false alarms: N={nodes}, {:.0} % loss, {seeds} seeds of {duration}", loss * 100.0),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use humantime::format_duration;
+use tidings_services::internal::format_duration;
 use tidings_services::internal::keys::FAILING_PREFIX;
 use toml::{Table, Value};
 
@@ -109,7 +109,7 @@ fn template(given: Given<'_>) -> Result<String, String> {
 
 fn check_time(given: Given<'_>) -> Result<Duration, String> {
     let time = time(given)?;
-    let allowed = Duration::from_millis(10)..=Duration::from_secs(3_600);
+    let allowed = Duration::from_millis(10)..=Duration::from_hours(1);
     if allowed.contains(&time) { Ok(time) } else { Err("allowed: 10ms to 1h".to_owned()) }
 }
 
@@ -123,8 +123,8 @@ pub(super) fn toml(checks: &[Check]) -> Option<String> {
     for check in checks {
         let mut fields = probe::toml(&check.probe);
         fields.insert(if check.is_template { "value_template" } else { "value" }.into(), check.value.clone().into());
-        fields.insert("interval".into(), format_duration(check.interval).to_string().into());
-        fields.insert("timeout".into(), format_duration(check.timeout).to_string().into());
+        fields.insert("interval".into(), format_duration(check.interval).into());
+        fields.insert("timeout".into(), format_duration(check.timeout).into());
         fields.insert("failures".into(), i64::try_from(check.failures).unwrap_or(i64::MAX).into());
         if check.successes > 1 {
             fields.insert("successes".into(), i64::try_from(check.successes).unwrap_or(i64::MAX).into());

@@ -8,7 +8,7 @@ use super::{ConfigError, Loaded};
 /// Leaves room for a question and one record in a packet of 512 bytes.
 const MAX_DOMAIN_BYTES: usize = 128;
 const MAX_LABEL_BYTES: usize = 63;
-const MAX_TTL: Duration = Duration::from_secs(86_400);
+const MAX_TTL: Duration = Duration::from_hours(24);
 
 /// Settings of the DNS server.
 #[derive(Clone, Debug)]

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
+use tidings_services::internal::format_duration;
 use tidings_tokio::core::ParseDialRuleError;
 use tidings_tokio::internal::Advertise;
 use tidings_tokio::{Address, DialRule, Dialect, Transport};
@@ -125,8 +126,8 @@ impl Field {
                     pairs => format!("{{ {pairs} }}"),
                 }
             }
-            Field::Time(place) => quoted(&humantime::format_duration(*place(settings)).to_string()),
-            Field::OptionalTime(place) => quoted(&humantime::format_duration((*place(settings))?).to_string()),
+            Field::Time(place) => quoted(&format_duration(*place(settings))),
+            Field::OptionalTime(place) => quoted(&format_duration((*place(settings))?)),
             Field::Count(place) | Field::Bounded(place, ..) => integer(*place(settings)),
             Field::Number(place) => place(settings).to_string(),
             Field::OptionalNumber(place) => integer((*place(settings))?),

@@ -156,7 +156,7 @@ impl Default for Settings {
                 read_token_file: None,
                 announce: false,
                 max_connections: 2_048,
-                max_streams: tidings_http::ApiBuilder::DEFAULT_MAX_STREAMS,
+                max_streams: tidings_http::internal::DEFAULT_MAX_STREAMS,
                 read_timeout: 30 * second,
                 write_timeout: 30 * second,
             },

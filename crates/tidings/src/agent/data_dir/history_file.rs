@@ -33,7 +33,7 @@ const SMALL_CACHE: &str = "PRAGMA cache_size = -256";
 
 const WRITE_INTERVAL: Duration = Duration::from_secs(3);
 /// The pause after a failure doubles up to this, since each attempt then writes the whole file.
-const MAX_RETRY_INTERVAL: Duration = Duration::from_secs(300);
+const MAX_RETRY_INTERVAL: Duration = Duration::from_mins(5);
 /// The history records nothing while it waits for the file.
 const READ_TIMEOUT: Duration = Duration::from_secs(15);
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);

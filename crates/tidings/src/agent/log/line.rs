@@ -1,8 +1,8 @@
 //! Formats log lines as text.
 
 use std::fmt;
-use std::time::SystemTime;
 
+use jiff::Timestamp;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, FormattedFields};
@@ -23,7 +23,7 @@ where
     fn format_event(&self, context: &FmtContext<'_, S, N>, mut out: Writer<'_>, event: &Event<'_>) -> fmt::Result {
         let level = *event.metadata().level();
         let (colour, end) = if out.has_ansi_escapes() { (colour_of(level), "\u{1b}[0m") } else { ("", "") };
-        write!(out, "{} {colour}{level:>5}{end} ", humantime::format_rfc3339_millis(SystemTime::now()))?;
+        write!(out, "{:.3} {colour}{level:>5}{end} ", Timestamp::now())?;
         if level > Level::INFO {
             write!(out, "{}: ", event.metadata().target())?;
             let spans = context.event_scope().into_iter().flat_map(|scope| scope.from_root());

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
     use std::sync::mpsc::{Receiver, Sender, channel};
 
-    const DEADLINE: Duration = Duration::from_secs(60);
+    const DEADLINE: Duration = Duration::from_mins(1);
 
     /// A sink that reports each write on a channel, then blocks until the test decides whether the write succeeds.
     struct Slow(Sender<Vec<u8>>, Receiver<bool>);

@@ -78,7 +78,7 @@ mod tests {
         let up_and_down = |host: &Host, now| [false, true].map(|is_down| fallbacks(host, is_down, now, |ip| ip == own));
         let mut host = Host::default();
         let now = Instant::now();
-        let later = now + Duration::from_secs(3_600);
+        let later = now + Duration::from_hours(1);
 
         host.record(Ok(vec![own, other, v6]), now);
         host.record(Ok(vec![v6]), now);
@@ -110,6 +110,6 @@ mod tests {
         assert_eq!(up_and_down(&host, now), [vec![own, other], vec![own]]);
         assert_eq!(Resolved::new(&host, false).impairment.unwrap().cause, Cause::Dns);
 
-        assert_eq!(up_and_down(&host, now + Duration::from_secs(3_600)), [[own]; 2]);
+        assert_eq!(up_and_down(&host, now + Duration::from_hours(1)), [[own]; 2]);
     }
 }

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use crate::agent::checks::Check;
 
 /// How long a key stays published while no probe can be made. The service may have died meanwhile.
-const MAX_UNPROBED: Duration = Duration::from_secs(300);
+const MAX_UNPROBED: Duration = Duration::from_mins(5);
 const FIRST_RETRY: Duration = Duration::from_millis(100);
 const MAX_UNPROBED_RETRY: Duration = Duration::from_secs(1);
 
@@ -118,7 +118,7 @@ mod tests {
                 '-' => Outcome::Failed,
                 _ => Outcome::NotMade,
             };
-            now += Duration::from_secs(60);
+            now += Duration::from_mins(1);
             health.record(&loaded.settings.checks[0], outcome(String::new()), now);
             if matches!(health.status(), Status::Passing(_)) { '#' } else { '.' }
         };

@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind};
 use std::net::{Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
+use tidings_services::internal::format_duration;
 use tokio::io::{AsyncRead, AsyncWrite, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -77,7 +78,7 @@ impl<'a> Prober<'a> {
             biased;
             answer = self.ask(&check, &resolved) => answer?,
             () = sleep_while_running(check.timeout) => {
-                return Err(Fault::Service(format!("no answer within {}", humantime::format_duration(check.timeout))));
+                return Err(Fault::Service(format!("no answer within {}", format_duration(check.timeout))));
             }
         }
         Ok(check.value)

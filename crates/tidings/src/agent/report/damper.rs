@@ -9,7 +9,7 @@ use tidings_tokio::core::Instant;
 const BURST: u32 = 4;
 
 /// After a burst, an agent writes once in this time. All agents together then write at most ten times a second.
-const MIN_INTERVAL: Duration = Duration::from_secs(60);
+const MIN_INTERVAL: Duration = Duration::from_mins(1);
 const INTERVAL_PER_MEMBER: Duration = Duration::from_millis(100);
 
 /// Agents that have the same news spread their writes over this time. The later ones then find that they need not write.

@@ -27,14 +27,14 @@ struct Timing {
 const LASTING: Duration = Duration::from_secs(10);
 
 /// An answer ends this trouble at once, but in a large cluster the next dial may be far off.
-const UNREACHABLE: Timing = Timing { lasting: LASTING, memory: Duration::from_secs(600) };
+const UNREACHABLE: Timing = Timing { lasting: LASTING, memory: Duration::from_mins(10) };
 
 /// A few lost datagrams make a node use only TCP for a while, so only its next try shows a firewall. The memory bridges
 /// those tries.
 const NO_UDP: Timing =
     Timing { lasting: INITIAL_TCP_ONLY_TIME.saturating_add(Duration::from_secs(5)), memory: Duration::from_secs(30) };
 
-const WRONG_KEY: Timing = Timing { lasting: LASTING, memory: Duration::from_secs(60) };
+const WRONG_KEY: Timing = Timing { lasting: LASTING, memory: Duration::from_mins(1) };
 
 /// Where other handshakes succeed, the failures are frequent or over.
 const MEMORY_IF_ANSWERED: Duration = Duration::from_secs(20);

@@ -50,7 +50,7 @@ async fn idle_name_outlives_failing_name_servers() {
     for idle in [135, 7_200] {
         assert_eq!(names.query(idle, servfail()).await.1, Some(vec![OLD]));
     }
-    assert_eq!(names.resolver.failing(names.now, |_| true), [(Duration::from_secs(7_200), "db".to_owned())]);
+    assert_eq!(names.resolver.failing(names.now, |_| true), [(Duration::from_hours(2), "db".to_owned())]);
 
     assert_eq!(names.resolver.failing(names.now + IN_USE, |_| true), []);
     assert_eq!(names.query(MAX_IDLE.as_secs(), servfail()).await.1, None);

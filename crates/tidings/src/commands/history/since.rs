@@ -1,6 +1,10 @@
 //! The value of `--since`.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
+
+use jiff::civil::Time;
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::Offset;
 
 use crate::words::{duration, plain};
 
@@ -27,34 +31,11 @@ impl Since {
 
 /// Parses RFC 3339, also without the seconds or the whole time of day. Without an offset, it is in UTC, as the table is.
 fn timestamp(text: &str) -> Option<Duration> {
-    let (date, time) = text.split_once(['T', ' ']).unwrap_or((text, "00:00"));
-    let (time, zone) = time.split_at(time.find(['+', '-', 'Z']).unwrap_or(time.len()));
-    let time = time.trim();
-    let seconds = if time.len() == "08:00".len() { ":00" } else { "" };
-    let local = humantime::parse_rfc3339_weak(&format!("{date}T{time}{seconds}")).ok()?;
-    let local = local.duration_since(UNIX_EPOCH).ok()?;
-
-    match zone.split_at_checked(1) {
-        None | Some(("Z", "")) => Some(local),
-        Some(("+", digits)) => local.checked_sub(offset(digits)?),
-        Some(("-", digits)) => local.checked_add(offset(digits)?),
-        Some(_) => None,
-    }
-}
-
-/// Parses `01:00`, `0100` or `01`.
-fn offset(text: &str) -> Option<Duration> {
-    let (hours, minutes) = match text.split_once(':') {
-        Some(parts) => parts,
-        None if text.len() == 2 => (text, "0"),
-        None if text.len() == 4 => text.split_at_checked(2)?,
-        None => return None,
-    };
-    let (hours, minutes) = (hours.parse::<u64>().ok()?, minutes.parse::<u64>().ok()?);
-    if hours >= 24 || minutes >= 60 {
-        return None;
-    }
-    Some(Duration::from_secs(3_600 * hours + 60 * minutes))
+    let text = text.replace(" +", "+").replace(" -", "-").replace(" Z", "Z");
+    let pieces = Pieces::parse(&text).ok().filter(|pieces| pieces.time_zone_annotation().is_none())?;
+    let local = pieces.date().to_datetime(pieces.time().unwrap_or(Time::midnight()));
+    let time = pieces.to_numeric_offset().unwrap_or(Offset::UTC).to_timestamp(local).ok()?;
+    time.as_duration().try_into().ok()
 }
 
 #[cfg(test)]

@@ -151,7 +151,7 @@ fn openapi_document_is_served_and_lists_every_path() {
     let agent = Agent::start("one", &["--shared"]);
     assert_eq!(&agent.get("/v1/openapi.json"), specification::document());
     let page = agent.get("/page.json");
-    assert_eq!(page, json!({"nodes": [{"name": "one", "api": "", "services": true, "shared": true}]}));
+    assert_eq!(page, json!({"nodes": [{"name": "one", "api": "", "services": true, "shared": true, "history": true}]}));
     for (path, operations) in specification::document()["paths"].as_object().unwrap() {
         let path = path.replace("{name}", "one").replace("{key}", "k");
         // An unsupported method makes the `Allow` header list the path's methods.

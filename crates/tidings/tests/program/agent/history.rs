@@ -8,6 +8,7 @@ use std::{fs, thread};
 use rusqlite::Connection;
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use tidings_services::internal::parse_duration;
 
 use super::Agent;
 use super::data_dir::{Directory, FULL};
@@ -125,7 +126,7 @@ fn dead_member_keeps_its_age_through_a_restart_of_the_agent() {
     one.waits_for("killed", "dead");
     let table = one.run(&["members", "--state", "dead"]).out;
     let age = table.lines().find(|line| line.starts_with("killed")).and_then(|line| line.split_whitespace().nth(2));
-    assert!(humantime::parse_duration(age.unwrap()).unwrap() >= Duration::from_secs(10), "{table}");
+    assert!(parse_duration(age.unwrap()).unwrap() >= Duration::from_secs(10), "{table}");
 }
 
 #[test]

@@ -38,5 +38,5 @@ fn status_page_knows_which_node_serves_it() {
     let agent = Agent::start("one", &[]);
     let mut response = crate::support::http_client().get(format!("http://{}/page.json", agent.http())).call().unwrap();
     let page: Value = serde_json::from_str(&response.body_mut().read_to_string().unwrap()).unwrap();
-    assert_eq!(page, json!({"nodes": [{"name": "one", "api": "", "services": true}]}));
+    assert_eq!(page, json!({"nodes": [{"name": "one", "api": "", "services": true, "history": true}]}));
 }

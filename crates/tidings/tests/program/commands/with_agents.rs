@@ -292,7 +292,7 @@ fn watch_prints_one_readable_line_per_event() {
         watch.line_if_any()
     });
     let (time, rest) = line.split_once("  ").unwrap();
-    assert!(humantime::parse_rfc3339(time).is_ok(), "{line}");
+    assert!(time.parse::<jiff::Timestamp>().is_ok(), "{line}");
     assert!(rest.starts_with("key-changed      one  k = a Instant"), "{line}");
 }
 

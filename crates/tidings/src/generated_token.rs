@@ -33,6 +33,9 @@ pub(crate) struct Lock {
 impl Lock {
     /// Takes the lock of the token at `path`, and generates that token if there is none. A new token is deleted with
     /// the lock if `is_temporary`.
+    ///
+    /// Call it right after binding the port. Linux releases the files of a killed process from the highest descriptor
+    /// down, so the lock then ends before the port is free.
     pub(crate) fn take(path: &Path, is_temporary: bool) -> io::Result<Lock> {
         let (mut directory, mut options) = (DirBuilder::new(), OpenOptions::new());
         #[cfg(unix)]

@@ -60,7 +60,6 @@ impl Launch {
         command.args(self.checks.iter().flat_map(|checks| ["--checks", checks]));
         command.args(self.has_shared_keys.then_some("--shared"));
         command.env_remove("RUST_LOG").env_remove("TIDINGS_HTTP_TOKEN");
-        command.env("TIDINGS_HTTP_ALLOW_ANONYMOUS", "true");
         if let Some(token) = &self.token {
             command.env("TIDINGS_HTTP_TOKEN", token);
         }

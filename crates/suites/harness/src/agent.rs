@@ -20,7 +20,12 @@ pub struct Agent {
 impl Agent {
     /// Starts `command`, which runs `tidings agent` with `--http`. Each request to its API may take `http_timeout`.
     /// Fails as [`Running::start`] does.
+    ///
+    /// The agent generates a token only if `command` gives it a `HOME`. Otherwise its API allows anonymous callers.
     pub fn start(command: &mut Command, http_timeout: Duration) -> Result<Agent> {
+        if !command.get_envs().any(|(name, _)| name == "HOME") {
+            command.env("TIDINGS_HTTP_ALLOW_ANONYMOUS", "true");
+        }
         let process = Running::start(command, "event=ready")?;
         let api = Api::new(format!("http://{}", process.field("http")?), http_timeout);
         Ok(Agent { process, api })

@@ -179,7 +179,8 @@ impl Client {
         // A command that runs for months outlives a change of the token. And an agent that is starting has its port a
         // moment before its lock.
         if response.status() == StatusCode::UNAUTHORIZED
-            && (!self.token.is_explicit() || self.token.replace(sent.token.as_ref())?)
+            && (self.token.replace(sent.token.as_ref())?
+                || self.resolve().await.is_ok_and(|(_, holder)| holder.is_some()))
         {
             (response, sent) = self.exchange(request).await?;
         }
@@ -194,10 +195,16 @@ impl Client {
         Ok((response.map_err(|problem| self.interrupted(problem))?, sent))
     }
 
-    /// Opens a connection, and chooses the token that may be sent on it.
-    async fn connect(&self) -> io::Result<(TcpStream, Sent)> {
+    /// Returns the API's addresses. Unless the user has named a token, also returns their agent at one of those.
+    async fn resolve(&self) -> io::Result<(Vec<SocketAddr>, Option<Holder>)> {
         let addresses = Vec::from_iter(lookup_host((self.api.host(), self.api.port())).await?);
         let holder = if self.token.is_explicit() { None } else { addresses.iter().copied().find_map(Holder::of) };
+        Ok((addresses, holder))
+    }
+
+    /// Opens a connection, and chooses the token that may be sent on it.
+    async fn connect(&self) -> io::Result<(TcpStream, Sent)> {
+        let (addresses, holder) = self.resolve().await?;
         let Some(holder) = holder else {
             return Ok((TcpStream::connect(&*addresses).await?, Sent { token: self.token.header(), verified: None }));
         };

@@ -21,6 +21,8 @@ pub(crate) enum CommandError {
     TokenFile { origin: &'static str, path: PathBuf, problem: String },
     /// `TIDINGS_HTTP_TOKEN` holds an invalid token.
     TokenVariable,
+    /// This variable for the token or its file is empty.
+    EmptyVariable(&'static str),
     /// `set` was given a single argument that is not `KEY=VALUE`.
     NoValue(String),
     /// The value could not be read from the standard input.
@@ -73,6 +75,7 @@ impl CommandError {
             | CommandError::NoHistory => 1.into(),
             CommandError::TokenFile { .. }
             | CommandError::TokenVariable
+            | CommandError::EmptyVariable(_)
             | CommandError::NoValue(_)
             | CommandError::NoInstance(_)
             | CommandError::NotRun { .. }
@@ -140,6 +143,7 @@ impl fmt::Display for CommandError {
                 "TIDINGS_HTTP_TOKEN is not a valid token: it must be one word of visible ASCII characters; correct it or \
                  unset it",
             ),
+            CommandError::EmptyVariable(name) => write!(f, "{name} is empty: fill it in, or unset it"),
             CommandError::NotRun { program, source } => write!(
                 f,
                 "cannot run {program:?}: {source}; name an executable file, or use a shell, as in -- sh -c 'COMMAND'"

@@ -34,12 +34,12 @@ impl Token {
             return Ok(Token { header: Some(file.read()?).into(), file: Some(file) });
         }
 
-        if let Some(token) = variable(TOKEN_VARIABLE) {
+        if let Some(token) = variable(TOKEN_VARIABLE)? {
             let header = token.to_str().and_then(bearer).ok_or(CommandError::TokenVariable)?;
             return Ok(Token { header: Some(header).into(), file: None });
         }
 
-        let Some(path) = variable(FILE_VARIABLE) else { return Ok(Token::default()) };
+        let Some(path) = variable(FILE_VARIABLE)? else { return Ok(Token::default()) };
         let path = path.to_str().map_or(Path::new(&path), |path| Path::new(plain(path))).to_owned();
         let file = TokenFile { origin: FILE_VARIABLE, path };
         // The variable may be meant for another agent, so an error counts only once this one asks for a token.
@@ -85,9 +85,12 @@ pub(super) fn generated_by(holder: &Holder) -> Option<HeaderValue> {
     bearer(&read(&holder.token_file).ok()?)
 }
 
-/// An empty variable counts as unset, as it does for the agent.
-fn variable(name: &str) -> Option<OsString> {
-    std::env::var_os(name).filter(|value| value.to_str().map(plain) != Some(""))
+/// An empty variable is an error, as it is for the agent.
+fn variable(name: &'static str) -> Result<Option<OsString>, CommandError> {
+    match std::env::var_os(name) {
+        Some(value) if value.to_str().map(plain) == Some("") => Err(CommandError::EmptyVariable(name)),
+        value => Ok(value),
+    }
 }
 
 fn bearer(token: &str) -> Option<HeaderValue> {

@@ -213,6 +213,18 @@ fn start_without_a_writable_home_names_the_ways_out() {
 }
 
 #[test]
+fn empty_variable_does_not_stand_for_the_generated_token() {
+    let user = User::new();
+    let agent = user.agent("one", &[]);
+    for variable in ["TIDINGS_HTTP_TOKEN", "TIDINGS_HTTP_TOKEN_FILE"] {
+        for args in [&["keys", "--api", &agent.http()][..], &["agent", "--print-config"]] {
+            let ended = with_input(command(args, &[user.env()[0], (variable, " ")]), b"");
+            ended.failed(2, &[&format!("{variable} is empty")]);
+        }
+    }
+}
+
+#[test]
 fn anonymous_api_must_be_asked_for_and_stays_on_loopback() {
     let user = User::new();
     let settings = user.0.path().join("agent.toml").display().to_string();

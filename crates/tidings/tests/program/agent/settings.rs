@@ -163,7 +163,7 @@ fn settings_and_token_files_work_as_editors_save_them() {
     let flags = ["--config", &settings, "--http-token-file", &token];
     let save_both = |save: fn(&str) -> Vec<u8>| {
         fs::write(&settings, save("# Zürich\n[key_values]\ncity = 'Zürich'\n")).unwrap();
-        fs::write(&token, save(&format!("{TOKEN}\n"))).unwrap();
+        crate::support::write_secret(&token, save(&format!("{TOKEN}\n")));
     };
     for save in ways {
         save_both(save);

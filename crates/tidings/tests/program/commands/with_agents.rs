@@ -232,7 +232,7 @@ fn commands_authenticate_with_the_api_token() {
     };
     assert!(with_variable(token).done().contains("1 live"));
     with_variable("fedcba9876543210").failed(1, &["401 wrong-token", "--token-file"]);
-    with_variable("").failed(1, &["401 missing-token"]);
+    with_variable("").failed(2, &["TIDINGS_HTTP_TOKEN is empty"]);
     std::fs::remove_file(&file).unwrap();
 }
 

@@ -74,8 +74,8 @@ pub enum ForgedAddress {
     Owner,
     /// An unused address.
     Nobody,
-    /// The stranger's own address, with the stranger's `tls_name`. If the stranger [claims to be its
-    /// victim](super::Stranger::as_owner), it claims to be this run.
+    /// The stranger's own address, with the stranger's `tls_name`. If the stranger claims to be its victim
+    /// (`as_owner`), it claims to be this run.
     Stranger,
 }
 

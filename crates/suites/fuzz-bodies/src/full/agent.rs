@@ -80,7 +80,7 @@ pub fn agent_events(data: &[u8]) {
             match parser.take(piece) {
                 Ok(some) => events.extend(some),
                 // An error also discards the earlier events of its chunk, so compare only the failure.
-                Err(sse::NotEvents) => return None,
+                Err(_) => return None,
             }
         }
         Some((events, parser.last_id().map(str::to_owned)))

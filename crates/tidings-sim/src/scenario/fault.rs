@@ -363,7 +363,7 @@ mod tests {
         assert_eq!(numbers(&plan), [0, 1, 2, 3, 4]);
         assert_eq!(plan.last().map(|(at, _)| *at), Some(Instant::from_secs(30 + 120 + 75)));
         assert_eq!(numbers(&plan_of(&format!("{text}\nstable_names = true"))), [0, 1, 2, 0, 1]);
-        for (wrong, named) in [("each = \"30s\"", "each = \"0s\""), ("for = \"2m\"", "for = \"9999999h\"")] {
+        for (wrong, named) in [("each = \"30s\"", "each = \"0s\""), ("for = \"2m\"", "for = \"99999h\"")] {
             assert!(fault(&text.replace(wrong, named)).unwrap().validate().is_err(), "{named}");
         }
     }

@@ -57,10 +57,10 @@ fn route_command_and_metrics_agree_on_each_state() {
     let why = failing.get("/v1/keys/agent.failing.service.orders")["value"].as_str().unwrap().to_owned();
     let invalid = "the value is not HOST:PORT";
     let not_serving = json!([
-        {"member": "e", "state": "failing", "address": null, "why": why},
-        {"member": "c", "state": "dead", "address": "c:80", "why": null},
-        {"member": "observer", "state": "invalid", "address": null, "why": invalid},
-        {"member": "b", "state": "drained", "address": "b:80", "why": null},
+        {"member": "e", "id": "default", "state": "failing", "address": null, "why": why},
+        {"member": "c", "id": "default", "state": "dead", "address": "c:80", "why": null},
+        {"member": "observer", "id": "default", "state": "invalid", "address": null, "why": invalid},
+        {"member": "b", "id": "default", "state": "drained", "address": "b:80", "why": null},
     ]);
     let orders = json!({
         "name": "orders", "total": 4, "serving": 1, "failing": 1, "drained": 1, "dead": 1, "held": 0, "left": 1,

@@ -88,9 +88,7 @@ fn confirmed_write_outlives_its_writer_and_another_agent_deletes_it() {
 #[test]
 fn member_without_shared_keys_has_no_routes_and_is_no_copy() {
     let one = Agent::sharing("one", &[]);
-    // A deployment may have used this variable for something else.
-    let seed = ["--seed", field(&one.ready, "address")];
-    let plain = Agent::start_with("plain", &seed, &[("TIDINGS_SHARED", "/mnt/shared")]);
+    let plain = Agent::joining("plain", &one, &[]);
     one.waits_for("plain", "live");
 
     let answer = one.call("PUT", "/v1/shared/k?copies=1&timeout_s=0.5", b"v");

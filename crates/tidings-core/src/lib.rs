@@ -85,8 +85,8 @@
 //!
 //! # Recording
 //!
-//! With the feature `record`, the module `record` writes a node's inputs to a byte stream and replays them. Use it to
-//! examine a problem from production step by step, and to turn it into a test.
+//! With the feature `record`, the module `record` replays the inputs that an async driver or the simulator has recorded.
+//! Use it to turn a problem from production into a test.
 //!
 //! # Sources
 //!
@@ -183,6 +183,12 @@ pub mod internal {
     pub use crate::transport::datagrams::unheard::INITIAL_TCP_ONLY_TIME;
     pub use crate::transport::lease::{Credentials, LINGER, Lease};
     pub use crate::wire::claim::DialectClaim;
+
+    /// The parts that write a recording, and that go through one step by step.
+    #[cfg(feature = "record")]
+    pub mod record {
+        pub use crate::record::internal::*;
+    }
 
     /// The parts from which a driver runs the shared map.
     pub mod shared_map {

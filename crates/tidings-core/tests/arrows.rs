@@ -155,6 +155,26 @@ fn shared_modules_import_no_dialect_wire_or_node() {
     }
 }
 
+/// Stored recordings would become unreadable if their reader followed the node's types.
+#[test]
+fn the_reader_of_format_12_shares_only_the_summary() {
+    let record = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/record");
+    let mut files = Vec::new();
+    rust_files(&record, &mut files);
+    let mut callers = Vec::new();
+    for file in files {
+        let code = code(&fs::read_to_string(&file).expect("a source is text"));
+        if file.starts_with(record.join("format_12")) || file == record.join("summary.rs") {
+            let is_allowed = |path: &str| ["summary::", "super::", "config::"].iter().any(|it| path.starts_with(it));
+            let mut paths = code.match_indices("super::").map(|(at, found)| &code[at + found.len()..]);
+            assert!(!code.contains("crate::") && paths.all(is_allowed), "{}", file.display());
+        } else if code.contains("format_12") {
+            callers.push(file);
+        }
+    }
+    assert_eq!(callers, [record.join("recording.rs")]);
+}
+
 #[test]
 fn import_scanner_handles_every_import_form() {
     let source = "use crate::{id, wire::{tag, size}, node as n};\nlet x = crate::dialect::y();\n// crate::farewell\n\

@@ -385,7 +385,7 @@ impl<R: Runtime> Builder<R> {
     /// Each file starts with the node's complete state and can be replayed on its own. A full file is renamed to
     /// `path` plus `.1`, replacing the previous one, and a new file starts. A file left by an earlier run is renamed
     /// in the same way. The two files together take about `max_bytes` (at least 64 kB), or more if the node's state
-    /// exceeds a quarter of that. Inputs reach the file within about 100 ms. If the process is killed, later inputs
+    /// exceeds an eighth of that. Inputs reach the file within about 100 ms. If the process is killed, later inputs
     /// are lost; after a power failure, so is whatever the system had not yet written to disk.
     ///
     /// **The file contains every key-value that the node sees, unencrypted**, as well as names and addresses. It

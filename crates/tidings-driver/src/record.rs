@@ -11,7 +11,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use tidings_core::record::{Checkpoint, Chunk, Recorder};
+use tidings_core::internal::record::{Checkpoint, Chunk, Recorder};
 use tracing::{Instrument, error, info, warn};
 
 use crate::error::start::StartError;

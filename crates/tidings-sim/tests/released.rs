@@ -1,12 +1,13 @@
-//! Files written by the first released version are still read completely.
+//! Stored scenarios and recordings are read completely.
 
 use std::process::{Command, Output};
 use std::{env, fs, process};
 
-use tidings_core::record::{End, FORMAT, Steps};
-use tidings_sim::Scenario;
+use tidings_core::internal::record::{FORMAT, Steps};
+use tidings_core::record::{self, End};
+use tidings_core::{Address, Config, Instant, Lifetime, NodeId};
+use tidings_sim::{LinkConfig, Scenario, World, address};
 use toml::{Table, Value};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 const RECORDING: &[u8] = include_bytes!("released/node.tidings");
 const SCENARIO: &str = include_str!("released/scenario.toml");
@@ -45,18 +46,6 @@ fn the_steps_of_a_recording_can_be_read() {
     assert_eq!((count, events, steps.end()), (390, 18, End::Complete));
 }
 
-/// Replaces the recording's initial state with one that no version can decode.
-fn with_another_state(recording: &[u8]) -> Vec<u8> {
-    let (preamble, rest) = recording.split_at(12);
-    let (header, rest) = rest.split_at(16);
-    let len = u32::from_le_bytes(header[..4].try_into().expect("four bytes"));
-    let state = b"another state";
-    let new_len = u32::try_from(state.len()).expect("a short state");
-    let lengths = [new_len, !new_len].map(u32::to_le_bytes).concat();
-    let sum = xxh3_64_with_seed(state, 0).to_le_bytes();
-    [preamble, &lengths, &sum, state, &rest[len as usize..]].concat()
-}
-
 fn replay(recording: &[u8], name: &str, flags: &[&str]) -> (Output, String) {
     let file = env::temp_dir().join(format!("tidings-released-{name}-{}", process::id()));
     fs::write(&file, recording).expect("a file");
@@ -68,21 +57,75 @@ fn replay(recording: &[u8], name: &str, flags: &[&str]) -> (Output, String) {
 }
 
 #[test]
-fn old_recording_names_the_commit_that_replays_it() {
-    let recording = with_another_state(RECORDING);
-    let (output, text) = replay(&recording, "short", &[]);
+fn recording_of_format_2_shows_its_steps_and_names_the_commit_that_replays_it() {
+    let (output, text) = replay(RECORDING, "short", &[]);
     assert_eq!(output.status.code(), Some(1), "the replay must fail");
     assert!(text.contains("commit 3cc0002") && text.contains("git checkout 3cc0002"), "{text}");
     assert!(text.contains("--verbose") && text.lines().count() < 6, "{text}");
 
-    let (_, text) = replay(&recording, "long", &["--verbose"]);
+    let (_, text) = replay(RECORDING, "long", &["--verbose"]);
     for shown in ["\nstep 1 at ", ": timeout\n", "    received: ", "    opens exchange ", "    event 1: "] {
         assert!(text.contains(shown), "{shown:?} is missing in\n{text}");
     }
+}
 
-    let mut newer = recording;
+#[test]
+fn recording_of_a_later_format_is_refused() {
+    let mut newer = RECORDING.to_vec();
     newer[8..12].copy_from_slice(&(FORMAT + 1).to_le_bytes());
     let (output, _) = replay(&newer, "newer", &[]);
     let error = String::from_utf8_lossy(&output.stderr);
     assert!(error.contains(&format!("format {}", FORMAT + 1)) && error.contains("version"), "{error}");
+}
+
+#[test]
+fn recording_of_format_12_shows_its_members_and_key_values() {
+    let recording = include_bytes!("../../suites/released/tests/recordings/12/with_datagrams_from_later_on.tidings");
+    let members = record::summary(recording).expect("a summary").members;
+    assert!(members.len() > 1 && members.values().any(|member| !member.keys.is_empty()));
+
+    let (output, short) = replay(recording, "members", &[]);
+    assert_eq!(output.status.code(), Some(1), "the replay must fail");
+    assert!(short.contains("git checkout ed416ffe") && !short.contains("\nstep 1 at "), "{short}");
+    let (_, long) = replay(recording, "all", &["--verbose"]);
+    assert!(long.contains("\n    gossip_count = 3\n") && long.contains("\nstep 1 at "), "{long}");
+    for text in [short, long] {
+        for (name, member) in &members {
+            let (_, shown) = text.split_once(&format!("\nmember {name} at {}", member.address)).expect("the member");
+            let shown = shown.split("\nmember ").next().expect("its lines");
+            assert!(shown.contains(&format!(": {}", member.state)), "{shown}");
+            for (key, value) in member.keys.iter().filter_map(|(key, held)| Some((key, held.value.as_ref()?))) {
+                assert!(shown.contains(&format!("\n    {key:?} = {value:?} (version ")), "{key} in {shown}");
+            }
+        }
+    }
+}
+
+#[test]
+fn recorded_text_reaches_the_terminal_escaped() {
+    const ODD: &str = "odd\u{1b}[2J\u{9b}\r\u{202e}\nforged";
+    let mut world = World::new(1, LinkConfig::default());
+    for index in 0..2 {
+        let mut config = Config::new(NodeId::new(format!("node{index}"), 1, address(index)));
+        config.seeds = vec![address(0)];
+        world.add(config).expect("a valid config");
+    }
+    let set = |world: &mut World, index| {
+        world.set(index, ODD, ODD, Lifetime::Forever).expect("a running node").expect("a short value");
+    };
+    set(&mut world, 0);
+    world.record(0);
+    set(&mut world, 1);
+    world.forget(0, &NodeId::new(ODD, 1, Address::new(ODD, 1))).expect("a running node").expect_err("no member");
+    world.run_until(Instant::from_secs(5));
+
+    let (output, text) = replay(world.recording(0).expect("a recording"), "odd", &["--verbose"]);
+    assert!(output.status.success(), "{text}");
+    let is_raw = |character: char| (character.is_control() && character != '\n') || character == '\u{202e}';
+    assert!(!text.contains(is_raw), "{text:?}");
+    assert!(!text.lines().any(|line| line.trim_start().starts_with("forged")), "{text}");
+    for start in [r#"    "odd"#, "step ", "    refuses: ", "    event ", "    received: "] {
+        let is_escaped = |line: &str| line.starts_with(start) && line.contains(r"odd\u{1b}[2J\u{9b}\r\u{202e}\nforged");
+        assert!(text.lines().any(is_escaped), "{start:?} in\n{text}");
+    }
 }

@@ -10,7 +10,8 @@ use std::{env, fs, io, process};
 
 use tidings_conformance::real_node;
 use tidings_conformance::wait::until;
-use tidings_driver::core::record::{Input, Recording, replay};
+use tidings_driver::core::internal::record::{Input, Recording};
+use tidings_driver::core::record::replay;
 use tidings_driver::{Runtime, Transport};
 use tidings_tokio::Tokio;
 

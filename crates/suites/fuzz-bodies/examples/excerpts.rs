@@ -11,7 +11,7 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-use tidings_core::record::{Recorder, Recording};
+use tidings_core::internal::record::{Recorder, Recording};
 use tidings_fuzz_bodies::recordings;
 
 /// Longer inputs slow the fuzzer down.

@@ -30,7 +30,8 @@ mod soup;
 #[path = "../../../tidings-core/tests/world/mod.rs"]
 mod world;
 
-use tidings_core::record::Recording;
+use tidings_core::internal::record::{Recording, Steps};
+use tidings_core::record;
 
 pub use against_prost::against_prost;
 #[cfg(not(test))]
@@ -93,15 +94,31 @@ pub(crate) fn seeds_of(target: &str) -> Vec<(&'static str, Vec<u8>)> {
     }
 }
 
-/// Replays `data` as a recording as far as possible: once as it is, and once with all lengths and checksums repaired,
-/// so that the fuzzer gets past them.
+/// Reads and replays `data` as a recording as far as possible: as it is, and with all lengths and checksums repaired, so
+/// that the fuzzer gets past them.
 ///
 /// # Panics
 ///
-/// Panics if the replay panics, or a step prints far more text than the input has bytes.
+/// Panics if reading or replaying panics, if the summary or a printed step is far longer than the input, or if a printed
+/// step contains a control character.
 pub fn recording(data: &[u8]) {
-    play(data);
-    play(&recordings::repaired(data));
+    for data in [data, &recordings::repaired(data), &recordings::as_format_12(data)] {
+        read(data);
+        play(data);
+    }
+}
+
+fn read(data: &[u8]) {
+    if let Ok(summary) = record::summary(data) {
+        let len = format!("{summary:?}").len();
+        assert!(len <= 32 * data.len() + 4_096, "a summary of {len} bytes");
+    }
+    let Ok(mut steps) = Steps::new(data) else { return };
+    while let Ok(Some(step)) = steps.next_step() {
+        let text =
+            step.input.to_string() + &step.output.map_or_else(String::new, |it| it.to_string().replace('\n', ""));
+        assert!(!text.contains(char::is_control), "{text:?}");
+    }
 }
 
 fn play(data: &[u8]) {

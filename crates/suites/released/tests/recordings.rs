@@ -1,45 +1,64 @@
 //! Checks that stored recordings stay readable. `recordings/FORMAT` has samples of each format.
+//!
+//! `recordings/12/starts` has recordings without steps, whose states use the rarest fields. Beside each sample of format
+//! 12, a JSON file has the summary that the node's own types gave while they still had that format.
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use tidings_core::record::{self, End, FORMAT, Steps};
+use tidings_core::internal::record::{FORMAT, Steps};
+use tidings_core::record::{self, End, ReadError, Summary};
 
-/// The samples, with their format. Every format from 2 on has some.
-fn samples() -> Vec<(u32, PathBuf)> {
-    let mut samples = Vec::new();
-    for format in 2..=FORMAT {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/recordings/{format}"));
-        let files = fs::read_dir(&folder);
-        let files = files.unwrap_or_else(|_| panic!("put recordings of format {format} into {}", folder.display()));
-        samples.extend(files.map(|file| (format, file.unwrap().path())));
-    }
+/// The recordings in a folder below `recordings`. There is at least one.
+fn samples(folder: impl ToString) -> Vec<(PathBuf, Vec<u8>)> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/recordings").join(folder.to_string());
+    let paths = fs::read_dir(&folder).into_iter().flatten().map(|file| file.unwrap().path());
+    let paths = paths.filter(|path| path.extension().is_some_and(|extension| extension == "tidings"));
+    let samples: Vec<_> = paths.map(|path| (path.clone(), fs::read(path).unwrap())).collect();
+    assert!(!samples.is_empty(), "put recordings of this format into {}", folder.display());
     samples
 }
 
 #[test]
 fn stored_recordings_decode_and_name_their_replay_commit() {
-    for (format, path) in samples() {
-        let (bytes, path) = (fs::read(&path).unwrap(), path.display());
-        let mut steps = Steps::new(&bytes).unwrap_or_else(|error| panic!("{path}: {error}"));
-        assert!(steps.first_written_by().is_some(), "add format {format} to FIRST_WRITTEN_BY in record/file.rs");
-        let mut count = 0;
-        while steps.next_step().unwrap_or_else(|error| panic!("{path}: {error}")).is_some() {
-            count += 1;
+    for format in 2..=FORMAT {
+        for (path, bytes) in samples(format) {
+            let path = path.display();
+            let mut steps = Steps::new(&bytes).unwrap_or_else(|error| {
+                panic!("{path}: {error}\nIs format {format} in FIRST_WRITTEN_BY in record/file.rs?")
+            });
+            assert!(format == FORMAT || steps.first_written_by().is_some(), "{path}");
+            let mut count = 0;
+            while steps.next_step().unwrap_or_else(|error| panic!("{path}: {error}")).is_some() {
+                count += 1;
+            }
+            assert!(count > 10 && steps.end() == End::Complete, "{path}: {count} steps, {:?}", steps.end());
+
+            match record::summary(&bytes) {
+                Ok(summary) => assert!(format >= 12 && summary.members.contains_key(&summary.name), "{path}"),
+                Err(error) => assert!(format < 12 && error == ReadError::NoSummary { format }, "{path}: {error}"),
+            }
         }
-        assert!(count > 10 && steps.end() == End::Complete, "{path}: {count} steps, {:?}", steps.end());
     }
 }
 
-/// If the node state changes shape, the format number must rise, or old recordings would be misread.
+#[test]
+fn summaries_of_format_12_outlive_the_nodes_fields() {
+    for (path, bytes) in [samples(12), samples("12/starts")].concat() {
+        let expected: Summary = serde_json::from_slice(&fs::read(path.with_extension("json")).unwrap()).unwrap();
+        assert_eq!(record::summary(&bytes), Ok(expected), "{}", path.display());
+    }
+}
+
+/// If the node state changes shape, the format number must rise, or stored recordings would be misread.
 #[test]
 fn changed_state_layout_requires_a_new_recording_format() {
-    for (_, path) in samples().into_iter().filter(|(format, _)| *format == FORMAT) {
-        if let Err(error) = record::play(&fs::read(&path).unwrap()) {
+    for (path, bytes) in samples(FORMAT) {
+        if let Err(error) = record::play(&bytes) {
             panic!(
-                "{}: {error}\nThe state of a node has changed its shape since format {FORMAT} was released; raise \
-                 tidings_core::record::FORMAT",
+                "{}: {error}\nThe state of a node has changed its shape since format {FORMAT} was stored; raise FORMAT \
+                 in record/file.rs",
                 path.display()
             );
         }

@@ -24,6 +24,8 @@ pub use address::{Address, HostNameError, ParseAddressError};
 pub use dial_rule::{DialRule, ParseDialRuleError};
 use encoded::Offsets;
 pub use run::Run;
+#[cfg(feature = "record")]
+pub(crate) use text::is_refused;
 pub(crate) use text::{is_plain, refused_char};
 
 /// The identity of one run of a node: its name, generation, address and optional certificate name.

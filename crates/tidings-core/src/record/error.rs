@@ -10,8 +10,8 @@ use super::file::{FIRST_WRITTEN_BY, FORMAT};
 pub enum ReadError {
     /// The data does not start like a recording.
     NotARecording,
-    /// The recording has another format than [`FORMAT`], so another version has to replay it. The message names the commit.
-    /// If the format is older, [`Steps`](super::Steps) reads the inputs and outputs.
+    /// The recording has another format than this version writes, so another version has to replay it. If the format is
+    /// older, the message names the commit.
     UnsupportedFormat {
         /// The format of the recording.
         format: u32,
@@ -19,16 +19,23 @@ pub enum ReadError {
     /// The recording ends before its checkpoint does, so there is no state to start from.
     NoCheckpoint,
     /// The checkpoint does not match this version's node, although the format's number is the same, so another version
-    /// has to replay the recording. [`Steps`](super::Steps) reads the inputs and outputs.
+    /// has to replay the recording.
     IncompatibleCheckpoint,
     /// The checkpoint describes a state that no node can have.
     InvalidCheckpoint {
         /// The condition that is violated.
         what: &'static str,
     },
+    /// The recording's format is below 12, so only its steps can be read.
+    NoSummary {
+        /// The format of the recording.
+        format: u32,
+    },
+    /// The settings and members at the start of the recording do not have the form that its format prescribes.
+    InvalidSummary,
     /// A record is damaged. All earlier steps could be read.
     Damaged {
-        /// The step of the record, or 0 for the checkpoint.
+        /// The step of the record, or 0 for the summary and the checkpoint.
         step: u64,
         /// Where the record starts.
         at_byte: usize,
@@ -57,6 +64,13 @@ impl fmt::Display for ReadError {
                 write!(f, "the recording starts with a state that no node of this version can have, as {what}; ")?;
                 ReplayedBy(FORMAT).fmt(f)
             }
+            ReadError::NoSummary { format } => {
+                write!(f, "the recording has format {format}; members and key-values can be shown from format 12 on")
+            }
+            ReadError::InvalidSummary => f.write_str(
+                "the settings and members that the recording begins with cannot be read; replay it with the version of \
+                 tidings-core that made it",
+            ),
             ReadError::Damaged { step: 0, at_byte, why } => {
                 write!(f, "step 0: the record at byte {at_byte} is damaged ({why}); no step can be replayed without it")
             }
@@ -79,7 +93,10 @@ impl fmt::Display for ReplayedBy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match first_written_by(self.0) {
             Some(commit) => {
-                write!(f, "commit {commit} of tidings replays it, while its inputs and outputs can be read here")
+                write!(
+                    f,
+                    "commit {commit} of tidings replays it, and `tidings-sim replay --verbose` shows what it holds"
+                )
             }
             None => f.write_str("replay it with the version of tidings-core that made it"),
         }

@@ -1,4 +1,17 @@
 //! The format of recordings: records, and how they are framed.
+//!
+//! A recording starts with the eight bytes `TIDINGS\n` and the number of the format, [`FORMAT`], as a little-endian
+//! `u32`. Records follow. Each has the payload's length as a little-endian `u32`, the same number with all bits
+//! inverted, a checksum as a little-endian `u64`, and the payload. The checksum is the XXH3-64 of the payload, seeded
+//! with the record's number, from 0.
+//!
+//! | payload | encoding | read by |
+//! |---|---|---|
+//! | the summary, from format 13 on | JSON | every later version |
+//! | the checkpoint: all fields of the node, so that none can be forgotten | postcard | versions with the same format |
+//! | any number of inputs, each with its time, and each followed by its outputs | postcard | every later version |
+//!
+//! Inputs are recorded before the node handles them, so if the node panics, the cause is the last record in the file.
 
 use alloc::vec::Vec;
 
@@ -8,6 +21,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::error::ReadError;
 use super::input::Input;
 use super::output::{Output, SentDatagram};
+use super::summarise::summarise;
 use crate::basics::time::Instant;
 use crate::node::Node;
 
@@ -15,7 +29,10 @@ use crate::node::Node;
 ///
 /// Inputs and outputs of all formats in `FIRST_WRITTEN_BY` must stay readable. So add new enum variants at the end, and
 /// if a type gains a field, read older formats with a type that lacks it.
-pub const FORMAT: u32 = 12;
+pub const FORMAT: u32 = 13;
+
+/// The first format whose recordings begin with a summary.
+pub(super) const FIRST_WITH_SUMMARY: u32 = 13;
 
 /// The commit that first wrote each released format. That commit can replay such recordings.
 pub(super) const FIRST_WRITTEN_BY: [(u32, &str); 11] = [
@@ -29,7 +46,7 @@ pub(super) const FIRST_WRITTEN_BY: [(u32, &str); 11] = [
     (9, "e4683b3"),
     (10, "65c559d"),
     (11, "276d219"),
-    (12, "ed416ff"),
+    (12, "ed416ffe"),
 ];
 
 pub(super) const MAGIC: [u8; 8] = *b"TIDINGS\n";
@@ -60,12 +77,20 @@ enum RecordRef<'a> {
     OutputAndDatagrams(&'a Output, &'a [SentDatagram]),
 }
 
-/// Encodes the start of a recording. Returns `None` if the checkpoint is too long for one record.
+/// Encodes the start of a recording. Returns `None` if the summary or the checkpoint is too long for one record.
 pub(super) fn encode_checkpoint(node: &Node) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     bytes.extend_from_slice(&MAGIC);
     bytes.extend_from_slice(&FORMAT.to_le_bytes());
-    Writer { records: 0 }.append(&mut bytes, node).ok()?;
+    let summary = serde_json::to_vec(&summarise(node)?).ok()?;
+    let mut writer = Writer { records: 0 };
+    writer
+        .frame(&mut bytes, |bytes| {
+            bytes.extend_from_slice(&summary);
+            Ok(())
+        })
+        .ok()?;
+    writer.append(&mut bytes, node).ok()?;
     Some(bytes)
 }
 
@@ -81,7 +106,7 @@ pub(super) struct Writer {
 
 impl Writer {
     pub(super) fn after_checkpoint() -> Writer {
-        Writer { records: 1 }
+        Writer { records: 2 }
     }
 
     pub(super) fn input(&mut self, buffer: &mut Vec<u8>, at: Instant, input: &Input<'_>) -> Result<(), Unwritable> {
@@ -100,9 +125,18 @@ impl Writer {
 
     /// Appends `payload` with its header. After an error, `buffer` is unchanged.
     pub(super) fn append(&mut self, buffer: &mut Vec<u8>, payload: &impl Serialize) -> Result<(), Unwritable> {
+        self.frame(buffer, |buffer| postcard::to_extend(payload, buffer).map_err(|_| Unwritable))
+    }
+
+    /// Appends a header, and the payload that `encode` appends.
+    fn frame(
+        &mut self,
+        buffer: &mut Vec<u8>,
+        encode: impl FnOnce(&mut Vec<u8>) -> Result<(), Unwritable>,
+    ) -> Result<(), Unwritable> {
         let start = buffer.len();
         buffer.extend_from_slice(&[0; HEADER_LEN]);
-        let encoded = postcard::to_extend(payload, buffer);
+        let encoded = encode(buffer);
         let payload = &buffer[start + HEADER_LEN..];
         let (Ok(()), Ok(len)) = (encoded, u32::try_from(payload.len())) else {
             buffer.truncate(start);

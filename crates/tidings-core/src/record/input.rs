@@ -7,6 +7,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize, Serializer};
 
+use super::escaped::Escaped;
 use super::output::Answer;
 use crate::basics::id::{Address, NodeId};
 use crate::basics::identity::PeerIdentity;
@@ -293,6 +294,12 @@ impl Input<'_> {
 
 impl fmt::Display for Input<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Escaped(fmt::from_fn(|f| self.describe(f))).fmt(f)
+    }
+}
+
+impl Input<'_> {
+    fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Input::Accept { from } => write!(f, "{from} connects"),
             Input::Connected { exchange } => write!(f, "{exchange} is connected"),

@@ -8,6 +8,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::escaped::Escaped;
 use crate::basics::error::ConfigError;
 use crate::basics::id::{Address, NodeId};
 use crate::basics::time::Instant;
@@ -36,7 +37,7 @@ pub struct Output {
     /// The next timeout, from [`Node::poll_timeout`].
     pub timeout: Option<Instant>,
     /// The datagrams to send, from [`Node::poll_datagram`].
-    // Released formats lack this field, so it is written separately, after the other fields.
+    // Stored outputs may lack this field, so it is written separately, after the other fields.
     #[serde(skip)]
     pub datagrams: Vec<SentDatagram>,
 }
@@ -277,27 +278,27 @@ impl From<&usize> for Answer {
 impl fmt::Display for Output {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Output { answer, transmits, aborts, events, responses, timeout, datagrams } = self;
+        let mut line = |text: fmt::Arguments<'_>| writeln!(f, "{}", Escaped(text));
         if *answer != Answer::Nothing {
-            writeln!(f, "{answer}")?;
+            line(format_args!("{answer}"))?;
         }
         for Sent { exchange, to, tls_name, packet, .. } in transmits {
-            write!(f, "opens {exchange} to {to}")?;
-            if let Some(name) = tls_name {
-                write!(f, ", certified as {name:?}")?;
+            match tls_name {
+                Some(name) => line(format_args!("opens {exchange} to {to}, certified as {name:?}, with {packet}"))?,
+                None => line(format_args!("opens {exchange} to {to}, with {packet}"))?,
             }
-            writeln!(f, ", with {packet}")?;
         }
         for SentDatagram { to, payload } in datagrams {
-            writeln!(f, "sends {to} {payload}")?;
+            line(format_args!("sends {to} {payload}"))?;
         }
         for Abort { exchange, deadline, after, .. } in aborts {
-            writeln!(f, "cuts {exchange}: {deadline} timeout after {after:?}")?;
+            line(format_args!("cuts {exchange}: {deadline} timeout after {after:?}"))?;
         }
         for Event { sequence, kind } in events {
-            writeln!(f, "event {sequence}: {kind}")?;
+            line(format_args!("event {sequence}: {kind}"))?;
         }
         for response in responses {
-            writeln!(f, "{response}")?;
+            line(format_args!("{response}"))?;
         }
         match timeout {
             Some(timeout) => write!(f, "waits until {timeout:?}"),

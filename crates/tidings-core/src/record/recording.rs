@@ -1,12 +1,27 @@
-//! Reading a recording: its steps, and the state that they begin with.
+//! Reading a recording: its summary, its steps, and the state that they begin with.
 
 use super::error::{ReadError, first_written_by};
-use super::file::{FORMAT, Frames, MAGIC, PREAMBLE_LEN, Record};
+use super::file::{FIRST_WITH_SUMMARY, FORMAT, Frames, MAGIC, PREAMBLE_LEN, Record};
 use super::input::Input;
 use super::output::Output;
-use super::{replay, restore};
+use super::summary::Summary;
+use super::{format_12, replay, restore};
 use crate::basics::time::Instant;
 use crate::node::Node;
+
+/// Returns the settings, members and key-values that a recording begins with, even if only an earlier version can replay
+/// it.
+///
+/// # Errors
+/// Returns an error if the recording's start is missing or damaged, or its format is below 12 or newer than this version.
+pub fn summary(bytes: &[u8]) -> Result<Summary, ReadError> {
+    let Steps { format, summary, checkpoint, .. } = Steps::new(bytes)?;
+    match summary {
+        Some(json) => serde_json::from_slice(json).map_err(|_| ReadError::InvalidSummary),
+        None if format == 12 => format_12::summary(checkpoint).ok_or(ReadError::InvalidSummary),
+        None => Err(ReadError::NoSummary { format }),
+    }
+}
 
 /// Reads a recording that this version can replay.
 #[derive(Clone, Debug)]
@@ -20,6 +35,7 @@ pub struct Recording<'a> {
 #[derive(Clone, Debug)]
 pub struct Steps<'a> {
     format: u32,
+    summary: Option<&'a [u8]>,
     checkpoint: &'a [u8],
     bytes: &'a [u8],
     at: usize,
@@ -32,6 +48,7 @@ pub struct Steps<'a> {
 
 /// How a recording ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum End {
     /// With a complete record.
     Complete,
@@ -97,7 +114,7 @@ impl<'a> Recording<'a> {
 }
 
 impl<'a> Steps<'a> {
-    /// Reads the header, and skips the checkpoint.
+    /// Reads the header, and skips the summary and the checkpoint.
     ///
     /// # Errors
     /// Returns an error if the recording has a format that no released version has written, or no complete checkpoint.
@@ -112,9 +129,11 @@ impl<'a> Steps<'a> {
             return Err(ReadError::UnsupportedFormat { format });
         }
         let mut frames = Frames { bytes, at: PREAMBLE_LEN, records: 0 };
-        let checkpoint = frames.next(0)?.ok_or(ReadError::NoCheckpoint)?;
+        let mut next = || frames.next(0)?.ok_or(ReadError::NoCheckpoint);
+        let summary = if format >= FIRST_WITH_SUMMARY { Some(next()?) } else { None };
+        let checkpoint = next()?;
         let Frames { at, records, .. } = frames;
-        Ok(Steps { format, checkpoint, bytes, at, records, steps: 0, pending: None, end: End::Complete })
+        Ok(Steps { format, summary, checkpoint, bytes, at, records, steps: 0, pending: None, end: End::Complete })
     }
 
     /// The commit of tidings that first wrote recordings of this format, and so replays this one. `None` if no released

@@ -1,17 +1,27 @@
-//! Tests that a recording from the first released version stays readable, however a node's state changes. It contains
-//! every kind of input and output of that version.
+//! Tests that a stored recording of format 2 stays readable, however a node's state changes. It contains every kind of
+//! input and output of that format.
 
+use alloc::borrow::Cow;
 use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec;
+use alloc::vec::Vec;
 use core::net::Ipv4Addr;
+use core::time::Duration;
 
+use super::internal::*;
 use super::*;
+use crate::basics::id::{Address, NodeId};
 use crate::basics::identity::CertificateNames;
+use crate::basics::identity::PeerIdentity;
 use crate::config::Dialect;
+use crate::exchange::{Abort, ExchangeId, Outcome, Via};
 use crate::exchange::{Deadline, Next};
 use crate::messages::MessageKind;
+use crate::messages::{Message, MessageError, MessageId, Response};
+use crate::state::{Batch, Lifetime};
 use crate::state::{ValueStatus, VersionedValue};
+use crate::status::event::Event;
 use crate::status::event::EventKind::{self, *};
 use crate::suspicion::evidence::Evidence;
 use crate::testing::secs;

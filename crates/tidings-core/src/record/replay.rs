@@ -46,8 +46,8 @@ impl Step<'_> {
             step: self.number,
             at: self.at,
             input: self.input.to_string(),
-            recorded: recorded.clone(),
-            played: fed.output.clone(),
+            recorded: recorded.to_string(),
+            played: fed.output.to_string(),
         })
     }
 }
@@ -71,10 +71,10 @@ pub struct Difference {
     pub at: Instant,
     /// A description of the input.
     pub input: String,
-    /// The recorded outputs.
-    pub recorded: Output,
-    /// The outputs of the replay.
-    pub played: Output,
+    /// The recorded outputs, one per line.
+    pub recorded: String,
+    /// The outputs of the replay, one per line.
+    pub played: String,
 }
 
 impl fmt::Display for Difference {
@@ -82,8 +82,6 @@ impl fmt::Display for Difference {
         let Difference { step, at, input, recorded, played } = self;
         write!(f, "step {step} at {at:?}, {input}: the outputs differ from the recorded ones")?;
 
-        let recorded = recorded.to_string();
-        let played = played.to_string();
         let recorded: Vec<&str> = recorded.lines().collect();
         let played: Vec<&str> = played.lines().collect();
         for line in recorded.iter().filter(|line| played.contains(line)) {

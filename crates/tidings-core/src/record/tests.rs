@@ -3,13 +3,16 @@
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
-use core::net::Ipv4Addr;
+use alloc::vec::Vec;
+use core::net::{IpAddr, Ipv4Addr};
 use core::time::Duration;
 
 use bytes::Bytes;
 use chacha20::ChaCha8Rng;
 use chacha20::rand_core::SeedableRng;
 
+use super::file::Writer;
+use super::internal::*;
 use super::*;
 use crate::basics::identity::CertificateNames;
 use crate::exchange::Deadline;
@@ -18,6 +21,9 @@ use crate::status::event::EventKind;
 use crate::testing::net::driven::{Driven, driven};
 use crate::testing::net::{self, Mishap, Rules};
 use crate::testing::{config, drawn, id, secs};
+use crate::{
+    Address, Batch, EventRoom, Handshake, Instant, Lifetime, Message, MessageId, Node, PeerIdentity, Reply, Via,
+};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 const NO_LIMIT: usize = usize::MAX;
@@ -125,9 +131,9 @@ fn records(recording: &[u8]) -> Vec<usize> {
     starts
 }
 
-/// The step of the record with this number: input and output are one.
+/// The step of the record with this number: input and output are one, and so are summary and checkpoint.
 fn step_of(record: usize) -> u64 {
-    (record as u64).div_ceil(2)
+    record as u64 / 2
 }
 
 fn view(node: &Node, now: Instant) -> String {
@@ -348,13 +354,13 @@ fn truncated_recording_replays_to_its_last_whole_record() {
         let whole = starts.partition_point(|start| *start <= cut);
         match replay(&recording[..cut]) {
             Err(ReplayError::Unreadable(ReadError::NotARecording)) => assert!(cut < PREAMBLE_LEN),
-            Err(ReplayError::Unreadable(ReadError::NoCheckpoint)) => assert_eq!(whole, 1),
+            Err(ReplayError::Unreadable(ReadError::NoCheckpoint)) => assert!(whole <= 2),
             Err(error) => panic!("cut at {cut}: {error}"),
             Ok(replayed) => {
                 let last = starts[whole - 1];
                 let end = if last == cut { End::Complete } else { End::Truncated { at_byte: last } };
-                // Of the whole records one is the checkpoint; an input alone is a step without outputs.
-                let (inputs, is_alone) = (step_of(whole - 2), whole % 2 == 1);
+                // Of the whole records two come before the steps; an input alone is a step without outputs.
+                let (inputs, is_alone) = (step_of(whole - 2), whole % 2 == 0);
                 let expected = (inputs, u64::from(is_alone), end);
                 assert_eq!((replayed.steps, replayed.unchecked, replayed.end), expected, "cut at {cut}");
             }
@@ -379,12 +385,12 @@ fn trailing_zeros_are_treated_as_truncation() {
 fn missing_or_reordered_records_are_detected() {
     let recording = recording();
     let starts = records(&recording);
-    let without = [&recording[..starts[5]], &recording[starts[7]..]].concat();
+    let without = [&recording[..starts[6]], &recording[starts[8]..]].concat();
     let swapped = [
-        &recording[..starts[5]],
-        &recording[starts[7]..starts[9]],
-        &recording[starts[5]..starts[7]],
-        &recording[starts[9]..],
+        &recording[..starts[6]],
+        &recording[starts[8]..starts[10]],
+        &recording[starts[6]..starts[8]],
+        &recording[starts[10]..],
     ];
     for wrong in [without, swapped.concat()] {
         let error = replay(&wrong).expect_err("the records are not those written");
@@ -394,7 +400,7 @@ fn missing_or_reordered_records_are_detected() {
 
 /// Writes a recording anew, with each step changed.
 fn rewrite(recording: &[u8], mut change: impl FnMut(&mut Step<'_>)) -> Vec<u8> {
-    let mut bytes = recording[..records(recording)[1]].to_vec();
+    let mut bytes = recording[..records(recording)[2]].to_vec();
     let mut writer = Writer::after_checkpoint();
     let mut read = Recording::new(recording).unwrap();
     while let Some(mut step) = read.next_step().unwrap() {
@@ -487,20 +493,44 @@ fn foreign_file_or_format_version_is_reported() {
     assert!(error.to_string().contains("tidings-core"), "{error}");
 
     // The checkpoint of another node type: one field more, or fewer.
-    let mut other = later[..PREAMBLE_LEN].to_vec();
+    let summary_end = records(&later)[1];
+    let mut other = later[..summary_end].to_vec();
     other[8] = u8::try_from(FORMAT).unwrap();
-    Writer { records: 0 }.append(&mut other, &(Net::new(&["a"]).nodes[0].node.clone(), 1_u8)).unwrap();
+    Writer { records: 1 }.append(&mut other, &(Node::clone(&Net::new(&["a"]).nodes[0]), 1_u8)).unwrap();
     assert_eq!(Recording::new(&other).unwrap_err(), ReadError::IncompatibleCheckpoint);
-    other.truncate(PREAMBLE_LEN);
-    Writer { records: 0 }.append(&mut other, &1_u8).unwrap();
+    other.truncate(summary_end);
+    Writer { records: 1 }.append(&mut other, &1_u8).unwrap();
     assert_eq!(Recording::new(&other).unwrap_err(), ReadError::IncompatibleCheckpoint);
+}
+
+#[test]
+fn summary_has_the_settings_members_and_key_values() {
+    let mut net = Net::new(&["a", "b", "c"]);
+    let (now, second) = (net.now, &mut net.nodes[1]);
+    second.set(now, "kept", "1", Lifetime::Forever).unwrap();
+    second.set(now, "fading", "2", Lifetime::GracePeriod).unwrap();
+    second.set(now, "gone", "3", Lifetime::Forever).unwrap();
+    second.delete(now, "gone").unwrap();
+    net.run(3);
+    net.input(0, Recorder::leave);
+
+    let Summary { name, cluster_id, settings, members } = summary(&net.begin()).unwrap();
+    assert_eq!((&*name, &*cluster_id), ("a", "default-cluster"));
+    assert_eq!(settings["marked_for_deletion_grace_period"], "5.0");
+    assert_eq!(settings["seeds"], r#"["a:7000"]"#);
+    assert_eq!(settings["limits.decode.max_key_bytes"], config("a").limits.decode.max_key_bytes.to_string());
+    let states: Vec<_> = members.iter().map(|(name, member)| format!("{name} {}", member.state)).collect();
+    assert_eq!(states, ["a left", "b live", "c live"]);
+    let keys: Vec<_> =
+        members["b"].keys.iter().map(|(key, it)| (&**key, it.value.as_deref(), it.version, it.expires)).collect();
+    assert_eq!(keys, [("fading", Some("2"), 2, true), ("gone", None, 4, false), ("kept", Some("1"), 1, false)]);
 }
 
 #[test]
 fn impossible_recorded_state_is_refused() {
     let mut net = Net::new(&["a", "b"]);
     net.run(4);
-    let node = &net.nodes[0].node;
+    let node: &Node = &net.nodes[0];
     let checkpoint = |break_it: fn(&mut Node)| {
         let mut node = node.clone();
         break_it(&mut node);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use event_listener::Event;
 use tidings_core::Node;
-use tidings_core::record::Recorder;
+use tidings_core::internal::record::Recorder;
 
 use crate::runtime::Runtime;
 use crate::runtime::signal::Signal;

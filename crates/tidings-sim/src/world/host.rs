@@ -6,7 +6,7 @@ use std::ops::{Add, Sub};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::record::Recorder;
+use tidings_core::internal::record::Recorder;
 use tidings_core::wire::tidings::{decode, encode};
 use tidings_core::{DecodeLimits, Instant, PeerIdentity};
 

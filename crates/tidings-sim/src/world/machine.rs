@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::record::Recorder;
+use tidings_core::internal::record::Recorder;
 use tidings_core::{Address, Config, ConfigError, Instant, Node, NodeId, PeerIdentity};
 
 use super::clock::Clock;

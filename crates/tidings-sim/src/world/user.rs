@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use tidings_core::record::Recorder;
+use tidings_core::internal::record::Recorder;
 use tidings_core::{ForgetError, Instant, Lifetime, Message, MessageError, MessageId, NodeId, Response, SetError};
 
 use super::World;
@@ -13,7 +13,7 @@ impl World {
     /// Sets a key on a running node. Returns `None` if the node is not running.
     ///
     /// # Errors
-    /// The same as for [`Recorder::set`].
+    /// The same as for [`Node::set`](tidings_core::Node::set).
     pub fn set(&mut self, index: usize, key: &str, value: &str, lifetime: Lifetime) -> Option<Result<u64, SetError>> {
         self.command(index, format_args!("set {key:?} to {value:?}, {lifetime:?}"), |node, now| {
             node.set(now, key, value, lifetime)
@@ -23,7 +23,7 @@ impl World {
     /// Deletes a key on a running node. Returns `None` if the node is not running.
     ///
     /// # Errors
-    /// The same as for [`Recorder::delete`].
+    /// The same as for [`Node::delete`](tidings_core::Node::delete).
     pub fn delete(&mut self, index: usize, key: &str) -> Option<Result<Option<u64>, SetError>> {
         self.command(index, format_args!("delete {key:?}"), |node, now| node.delete(now, key))
     }
@@ -32,7 +32,7 @@ impl World {
     /// running.
     ///
     /// # Errors
-    /// The same as for [`Recorder::delete_after_ttl`].
+    /// The same as for [`Node::delete_after_ttl`](tidings_core::Node::delete_after_ttl).
     pub fn delete_after_ttl(&mut self, index: usize, key: &str) -> Option<Result<Option<u64>, SetError>> {
         self.command(index, format_args!("delete {key:?} after its grace period"), |node, now| {
             node.delete_after_ttl(now, key)
@@ -47,7 +47,7 @@ impl World {
     /// Makes a running node forget the run `id` and release its name. Returns `None` if the node is not running.
     ///
     /// # Errors
-    /// The same as for [`Recorder::forget`].
+    /// The same as for [`Node::forget`](tidings_core::Node::forget).
     pub fn forget(&mut self, index: usize, id: &NodeId) -> Option<Result<(), ForgetError>> {
         self.command(index, format_args!("forget {id}"), |node, now| node.forget(now, id))
     }
@@ -55,7 +55,7 @@ impl World {
     /// Sends a message from a running node to a member. Returns `None` if the node is not running.
     ///
     /// # Errors
-    /// The same as for [`Recorder::send`].
+    /// The same as for [`Node::send`](tidings_core::Node::send).
     pub fn send(&mut self, index: usize, to: &NodeId, body: &[u8]) -> Option<Result<MessageId, MessageError>> {
         self.command(index, format_args!("send {} bytes to {to}", body.len()), |node, now| node.send(now, to, body))
     }
@@ -63,7 +63,7 @@ impl World {
     /// Sends a message from a running node to all others. Returns `None` if the node is not running.
     ///
     /// # Errors
-    /// The same as for [`Recorder::broadcast`].
+    /// The same as for [`Node::broadcast`](tidings_core::Node::broadcast).
     pub fn broadcast(&mut self, index: usize, body: &[u8]) -> Option<Result<MessageId, MessageError>> {
         self.command(index, format_args!("send {} bytes to all", body.len()), |node, now| node.broadcast(now, body))
     }
@@ -71,7 +71,7 @@ impl World {
     /// Sends a query from a running node to all others. Returns `None` if the node is not running.
     ///
     /// # Errors
-    /// The same as for [`Recorder::query`].
+    /// The same as for [`Node::query`](tidings_core::Node::query).
     pub fn query(&mut self, index: usize, body: &[u8], timeout: Duration) -> Option<Result<MessageId, MessageError>> {
         self.command(index, format_args!("ask all with {} bytes for {timeout:?}", body.len()), |node, now| {
             node.query(now, body, timeout)
@@ -81,7 +81,7 @@ impl World {
     /// Makes a running node answer a query that it has received. Returns `None` if the node is not running.
     ///
     /// # Errors
-    /// The same as for [`Recorder::answer`].
+    /// The same as for [`Node::answer`](tidings_core::Node::answer).
     pub fn answer(&mut self, index: usize, query: &Message, body: &[u8]) -> Option<Result<(), MessageError>> {
         self.command(index, format_args!("answer {} with {} bytes", query.from, body.len()), |node, now| {
             node.answer(now, query, body)

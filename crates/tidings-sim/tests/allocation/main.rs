@@ -10,3 +10,4 @@ mod leaks;
 mod meter;
 #[path = "../../../tidings-core/tests/net/mod.rs"]
 mod net;
+mod recordings;

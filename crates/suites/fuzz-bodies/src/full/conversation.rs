@@ -3,7 +3,7 @@
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
-use tidings_core::record::Recorder;
+use tidings_core::internal::record::Recorder;
 use tidings_core::{Address, Batch, Config, Dialect, Instant, Lifetime, MessageKind, Node, NodeId};
 
 use super::net::driven::{Driven, driven};

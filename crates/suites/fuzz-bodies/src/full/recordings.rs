@@ -4,8 +4,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidings_core::internal::record::{FORMAT, Recorder};
 use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
-use tidings_core::record::{FORMAT, Recorder};
 use tidings_core::wire::aiocluster::{Digest, Message, NodeDigest, Packet, encode};
 use tidings_core::{
     Address, CertificateNames, Config, Dialect, Instant, Lifetime, Node, NodeId, Outcome, PeerIdentity, Settings,
@@ -21,27 +21,33 @@ const HEADER_LEN: usize = 16;
 /// Returns the records in `data` with a correct file header, lengths and checksums.
 #[must_use]
 pub fn repaired(data: &[u8]) -> Vec<u8> {
-    framed(payloads(data))
+    framed(FORMAT, payloads(data))
 }
 
-/// Returns the encoded node state that a recording begins with.
+/// Like [`repaired`], but labels the records as those of format 12, which begin with the state.
+#[must_use]
+pub fn as_format_12(data: &[u8]) -> Vec<u8> {
+    framed(12, payloads(data))
+}
+
+/// Returns the encoded node state that follows the summary of a recording.
 #[must_use]
 pub fn state(data: &[u8]) -> &[u8] {
-    payloads(data).next().unwrap_or_default()
+    payloads(data).nth(1).unwrap_or_default()
 }
 
 /// Returns the recording with its initial state replaced by `state`.
 #[must_use]
 pub fn with_state(data: &[u8], state: &[u8]) -> Vec<u8> {
-    framed(std::iter::once(state).chain(payloads(data).skip(1)))
+    framed(FORMAT, payloads(data).take(1).chain([state]).chain(payloads(data).skip(2)))
 }
 
 fn payloads(data: &[u8]) -> impl Iterator<Item = &[u8]> {
     records(data).map(|record| &record[HEADER_LEN..])
 }
 
-fn framed<'a>(payloads: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
-    let mut bytes = [MAGIC, &FORMAT.to_le_bytes()].concat();
+fn framed<'a>(format: u32, payloads: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
+    let mut bytes = [MAGIC, &format.to_le_bytes()].concat();
     for (number, payload) in (0..).zip(payloads) {
         let len = u32::try_from(payload.len()).expect("inputs are short");
         bytes.extend([len, !len].iter().flat_map(|len| len.to_le_bytes()));
@@ -53,7 +59,7 @@ fn framed<'a>(payloads: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
 
 /// The records that hold inputs, each with its header.
 pub fn inputs(data: &[u8]) -> impl Iterator<Item = &[u8]> {
-    records(data).skip(1).filter(|record| record.get(HEADER_LEN) == Some(&0))
+    records(data).skip(2).filter(|record| record.get(HEADER_LEN) == Some(&0))
 }
 
 /// All records, each with its header. The last one ends with `data`, whatever length it states.
@@ -85,6 +91,10 @@ pub(crate) fn seeds() -> Vec<(&'static str, Vec<u8>)> {
         ("messages", conversation::recording()),
         ("refusals", conversation::refusals()),
         ("no_step", fresh),
+        (
+            "format_12",
+            include_bytes!("../../../released/tests/recordings/12/starts/condemned_and_challenged.tidings").to_vec(),
+        ),
         ("other_format", [MAGIC, &u32::MAX.to_le_bytes()].concat()),
         ("empty", vec![]),
     ]

@@ -11,7 +11,7 @@ pub(crate) fn is_plain(bytes: &[u8]) -> bool {
     bytes.iter().all(|byte| (b' '..=b'~').contains(byte))
 }
 
-fn is_refused(character: char) -> bool {
+pub(crate) fn is_refused(character: char) -> bool {
     character.is_control()
         || matches!(
             character,

@@ -44,6 +44,8 @@ pub(crate) enum Command {
     /// Run all scenarios in a folder, and write a report with tables and plots.
     Report(ReportArgs),
     /// Replay the recording of a node, and compare its outputs with the recorded ones.
+    ///
+    /// If the recording has an earlier format, show what it holds, and exit with 1.
     #[command(after_help = "Example:\n  tidings-sim replay node1.tidings --from 812")]
     Replay(ReplayArgs),
 }
@@ -289,7 +291,7 @@ pub(crate) struct ReplayArgs {
     /// The recording, from a production node or from `run --record`.
     pub(crate) file: PathBuf,
 
-    /// Show the input and outputs of each step.
+    /// Show the settings, members and key-values at the start, and the input and outputs of each step.
     #[arg(long)]
     pub(crate) verbose: bool,
 

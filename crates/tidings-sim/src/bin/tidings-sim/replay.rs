@@ -1,14 +1,17 @@
 //! The command `replay`: replays a node's recording step by step. If only another version can replay the recording, the
-//! command prints the recorded steps instead.
+//! command prints what it holds instead.
+
+mod summary;
 
 use std::error::Error;
 use std::fs;
 use std::process::ExitCode;
 
-use tidings_core::{Node, invariants};
+use tidings_core::internal::record::{Escaped, Input, Recording, ReplayedStep, Step, Steps};
+use tidings_core::invariants;
 use tidings_driver::internal::command_line;
 use tidings_sim::internal::PacketText;
-use tidings_sim::record::{End, Input, ReadError, Recording, ReplayedStep, Step, Steps};
+use tidings_sim::record::{self, End, ReadError};
 
 use crate::cli::ReplayArgs;
 use crate::say::say;
@@ -18,12 +21,24 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitCode, Box<dyn Error>> {
     let of_file = |error| format!("{}: {error}", args.file.display());
     let steps = Steps::new(&bytes).map_err(of_file)?;
     let first_written_by = steps.first_written_by();
-    let mut recording = match Recording::new(&bytes) {
+    let recording = Recording::new(&bytes);
+    match record::summary(&bytes) {
+        Ok(summary) => {
+            summary::introduce(&summary);
+            if args.verbose {
+                summary::show_settings(&summary);
+            }
+            if args.verbose || recording.is_err() {
+                summary::show_members(&summary);
+            }
+        }
+        Err(error) => say!("{}", of_file(error)),
+    }
+    let mut recording = match recording {
         Ok(recording) => recording,
         Err(error) => return show_recorded(args, steps, &error, bytes.len()),
     };
     let mut node = recording.start();
-    introduce(&node);
     let shown_from = shown_from(args);
     let (mut steps, mut last, mut differing) = (0, None, 0_u64);
     loop {
@@ -49,7 +64,7 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitCode, Box<dyn Error>> {
         }
         if let Some(difference) = step.difference(&fed) {
             say!("{difference}");
-            fed.packets.iter().for_each(|packet| say!("    now sent: {}", PacketText(packet)));
+            fed.packets.iter().for_each(|packet| say!("    now sent: {}", Escaped(PacketText(packet))));
             differing += 1;
             if let Some(commit) = first_written_by.filter(|_| differing == 1) {
                 say!("another version may have made the recording; commit {commit} was the first to write its format");
@@ -59,7 +74,8 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitCode, Box<dyn Error>> {
             }
         }
         if args.invariants {
-            invariants::check(&node).map_err(|violation| format!("after step {}: {violation}", step.number))?;
+            invariants::check(&node)
+                .map_err(|violation| format!("after step {}: {}", step.number, Escaped(violation)))?;
         }
         (steps, last) = (step.number, Some(step.at));
     }
@@ -79,6 +95,7 @@ fn show_recorded(
     why: &ReadError,
     len: usize,
 ) -> Result<ExitCode, Box<dyn Error>> {
+    let shown = show_steps(args, &mut recording, len);
     say!("{}: {why}", args.file.display());
     if let Some(commit) = recording.first_written_by()
         && let Some(replay) =
@@ -87,6 +104,11 @@ fn show_recorded(
         say!("    git checkout {commit}");
         say!("    {replay}");
     }
+    shown?;
+    Ok(ExitCode::FAILURE)
+}
+
+fn show_steps(args: &ReplayArgs, recording: &mut Steps<'_>, len: usize) -> Result<(), ReadError> {
     let (mut steps, mut last) = (0, None);
     while let Some(step) = recording.next_step()? {
         if step.number >= shown_from(args) {
@@ -102,7 +124,7 @@ fn show_recorded(
     let shown = if shown_from(args) == u64::MAX { "; --verbose shows them" } else { "" };
     say!("{steps} steps{until} are recorded{shown}");
     tell_end(recording.end(), len);
-    Ok(ExitCode::FAILURE)
+    Ok(())
 }
 
 /// Returns the number of the first step to print.
@@ -117,24 +139,15 @@ fn tell_end(end: End, len: usize) {
     }
 }
 
-fn introduce(node: &Node) {
-    let (live, dead, left) = (node.live_nodes().len(), node.dead_nodes().len(), node.left_nodes().len());
-    say!(
-        "{} in cluster {:?} knows {live} live nodes, {dead} dead, {left} that left",
-        node.id(),
-        node.config().cluster_id
-    );
-}
-
 fn title(step: &Step<'_>) -> String {
     let title = format!("step {} at {:?}: {}", step.number, step.at, step.input);
     match &step.input {
-        Input::Packet { packet, .. } => format!("{title}\n    received: {}", PacketText(packet)),
+        Input::Packet { packet, .. } => format!("{title}\n    received: {}", Escaped(PacketText(packet))),
         _ => title,
     }
 }
 
 fn show(fed: &ReplayedStep) {
     fed.output.to_string().lines().for_each(|line| say!("    {line}"));
-    fed.packets.iter().for_each(|packet| say!("    sent: {}", PacketText(packet)));
+    fed.packets.iter().for_each(|packet| say!("    sent: {}", Escaped(PacketText(packet))));
 }

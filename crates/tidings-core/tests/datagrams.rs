@@ -326,7 +326,7 @@ fn oversized_datagram_answer_waits_for_a_slow_connection() {
     assert!(reply.packet.is_some_and(|packet| packet.len() > 256), "{:?}", reply.rejected);
 }
 
-/// Older nodes send no clock, so only a token can date their questions.
+/// The clock is optional on the wire. Without it, only a token can date a question.
 #[test]
 fn request_without_a_clock_needs_a_token_first() {
     const CLOCK: usize = 6;

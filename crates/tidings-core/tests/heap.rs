@@ -19,7 +19,7 @@ use generated::{EntryPb, KindPb, TidingsPacketPb, TidingsPb};
 fn empty_entries_cost_our_reader_nothing_and_prost_megabytes() {
     let rumours = vec![EntryPb::default(); 65_000];
     let message =
-        TidingsPb { kind: KindPb::Open.into(), revision: 1, sender: 1, run: 1, rumours, ..TidingsPb::default() };
+        TidingsPb { kind: KindPb::Open.into(), revision: 2, sender: 1, run: 1, rumours, ..TidingsPb::default() };
     let packet = TidingsPacketPb { tidings: Some(message), ..TidingsPacketPb::default() }.encode_to_vec();
 
     let ours = measure(|| {

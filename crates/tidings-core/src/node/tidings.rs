@@ -310,7 +310,6 @@ impl Node {
             transit,
             extras: Extras::of(packet),
             versions,
-            reads_lists: message.revision >= 2,
             exchange,
             is_dialler: dialled.is_none(),
             datagram_room: self.datagrams.room(exchange),

@@ -180,7 +180,7 @@ pub struct TidingsPacketPb {
     /// milliseconds since its report (2), and the seconds for which it has been short of time (4).
     #[prost(bytes = "vec", tag = "113")]
     pub busy_members: ::prost::alloc::vec::Vec<u8>,
-    /// Key-value replication, since revision 2.
+    /// Key-value replication.
     #[prost(message, optional, tag = "114")]
     pub versions: ::core::option::Option<VersionsPb>,
     /// Only in a datagram that opens an exchange: the low 32 bits of the sender's monotonic clock when it sent the datagram.
@@ -289,7 +289,7 @@ pub struct BroadcastPullPb {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EndedPb {
     /// The sender's copies, as DEAD: seen_ms is the age of the last sign of life, and failed_ms that of the death or leave.
-    /// Older versions also send LEFT. A question without a cursor is answered with the reader's copies that are ahead.
+    /// Readers also accept LEFT. A question without a cursor is answered with the reader's copies that are ahead.
     #[prost(message, repeated, tag = "1")]
     pub entries: ::prost::alloc::vec::Vec<EntryPb>,
     /// Requests a page of the reader's ended members, with their full ids, from this hash on. In the answer, the hash at
@@ -307,7 +307,7 @@ pub struct EndedPb {
 pub struct TidingsPb {
     #[prost(enumeration = "KindPb", tag = "1")]
     pub kind: i32,
-    /// The sender's protocol revision, currently 2. lowest_revision is the oldest one that it understands, currently 1.
+    /// The sender's protocol revision, currently 2. lowest_revision is the oldest one that it understands, currently 2.
     #[prost(uint32, tag = "2")]
     pub revision: u32,
     #[prost(uint32, tag = "3")]

@@ -46,11 +46,11 @@ pub(crate) use versions::{
     Hint, Listed, Lists, MAX_LIST_ITEMS, MAX_REFERRALS, Offer, PieceSize, Slice, Update, Versions,
 };
 
-/// The revision of the dialect that this node speaks. Revision 2 has added [`Versions`].
+/// The revision of the dialect that this node speaks.
 pub(crate) const REVISION: u32 = 2;
 
 /// The lowest revision that this node supports.
-pub(crate) const LOWEST_REVISION: u32 = 1;
+pub(crate) const LOWEST_REVISION: u32 = 2;
 
 /// The number of buckets in the fingerprint. The first seven bits of a hash select the bucket.
 #[doc(hidden)]
@@ -190,13 +190,11 @@ pub struct Broadcast {
 
 impl Message {
     /// Creates a message that contains only its sender. `counter` must exceed that of every earlier message of this run.
-    ///
-    /// Its revision is 1, so the reader replies with key-values in `delta`. Later revisions put them outside the message.
     #[must_use]
     pub fn new(kind: Kind, sender: NodeHash, run: Run, counter: u64) -> Message {
         Message {
             kind,
-            revision: LOWEST_REVISION,
+            revision: REVISION,
             lowest_revision: LOWEST_REVISION,
             sender,
             run,

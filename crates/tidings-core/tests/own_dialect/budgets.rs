@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
-use tidings_core::wire::tidings::{BUCKETS, Entry, Kind, Message, Named, NodeHash, Range, Status, hash_of};
+use tidings_core::wire::tidings::{BUCKETS, Entry, Kind, Message, Named, NodeHash, Range, Status};
 use tidings_core::{Lifetime, Outcome, ValueStatus, Via};
 
 use crate::peers::*;
@@ -28,19 +28,15 @@ fn hear_of_newcomers_at(world: &mut World, incarnation: u64) {
     world.call(0);
 }
 
-/// The first peer asks from this host for all of the node's key-values, and gets the answer.
+/// The first peer asks from this host for the short key-values of the last peer, and gets the answer.
 fn ask_for_keys(world: &mut World, host: u8) -> Message {
-    let wants = vec![hash_of(CLUSTER, world.node.id())];
+    let wants = Vec::from_iter(world.peers.last().map(Peer::hash));
     let opening = Message { known: 2, wants, ..world.peers[0].message(Kind::Open) };
     let from = IpAddr::V4(Ipv4Addr::new(10, 0, 0, host));
     let exchange = world.node.accept(world.now, from).expect("there is room for an exchange");
     let answer = world.give(Via::Accepted(exchange), opening).expect("an answer");
     world.node.handle_closed(world.now, exchange, Outcome::Done);
     answer
-}
-
-fn value_bytes(message: &Message) -> usize {
-    message.delta.node_deltas.iter().flat_map(|delta| &delta.key_values).map(|update| update.value.len()).sum()
 }
 
 /// A peer opens an exchange with these key-values.
@@ -147,10 +143,10 @@ fn value_nearly_filling_a_packet_displaces_news() {
     world.node.set(world.now, "key", &"v".repeat(VALUE), Lifetime::Forever).expect("the value fits in a packet");
     hear_of_newcomers(&mut world);
     assert!(packed(world.call(0)).len() > PACKET - VALUE, "the news does not fit beside the value");
-    // Some answers are kept short on purpose.
-    let answers: Vec<Message> = (0..10).map(|_| ask_for_keys(&mut world, 1)).collect();
-    assert!(answers.iter().any(|answer| value_bytes(answer) == VALUE));
-    assert!(answers.into_iter().all(|answer| packed(answer).len() <= PACKET));
+    let mut reader = world.peers.remove(0);
+    let answer = world.pull(&mut reader, 1);
+    assert_eq!(value_bytes(&answer), VALUE);
+    assert!(packed(answer).len() <= PACKET);
 }
 
 #[test]
@@ -177,15 +173,19 @@ fn exhausted_round_budget_defers_serving_the_table() {
 
 #[test]
 fn busy_node_omits_news_beyond_four_requesting_hosts() {
-    let mut world = World::new(peers(&["a"]));
+    let mut world = World::new(peers(&["a", "b"]));
+    let update = KeyValueUpdate { key: "key".into(), value: "value".into(), version: 1, status: ValueStatus::Set };
+    let written = NodeDelta { key_values: vec![update], ..world.peers[1].farewell() };
+    tell_keys(&mut world, 1, written);
     for number in 0..10 {
         world.node.set(world.now, &format!("key{number}"), &"v".repeat(10_000), Lifetime::Forever).expect("room");
     }
     hear_of_newcomers(&mut world);
     // The first host takes more than half of what the node gives in a round.
+    let mut stranger = Peer::new(id("stranger", 1), 1);
     let mut taken = 0;
     let is_busy = (0..40).any(|_| {
-        taken += value_bytes(&ask_for_keys(&mut world, 1));
+        taken += value_bytes(&world.pull(&mut stranger, 1));
         taken > A_ROUND / 2
     });
     assert!(is_busy, "{taken} bytes");

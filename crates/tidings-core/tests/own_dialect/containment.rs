@@ -1,4 +1,4 @@
-//! A peer brings many accusations at once, as one of an older version does after a cut. No refutation arrives as news.
+//! A peer brings many accusations at once, as one may after a cut. No refutation arrives as news.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;

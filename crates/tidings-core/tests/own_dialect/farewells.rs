@@ -154,7 +154,6 @@ fn equal_fingerprint_does_not_show_that_a_peer_has_the_report() {
     assert_eq!(passed_on(&mut world).len(), 1);
 }
 
-/// Released nodes do this much with a report, so it is safe to send them one.
 #[test]
 fn report_prompts_a_fetch_and_no_event() {
     let mut world = world();

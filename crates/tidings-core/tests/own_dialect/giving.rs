@@ -1,25 +1,12 @@
 //! What a node gives to those who ask, and what it counts.
 
-use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::wire::tidings::{Broadcast, Kind, Message, Named, hash_of};
-use tidings_core::{Lifetime, Outcome, Via};
+use tidings_core::wire::tidings::{Broadcast, Kind, Message, Named};
+use tidings_core::{Lifetime, Via};
 
 use crate::peers::*;
-
-/// Asks for all of the node's key-values, from this host. Gives the length of what it gets.
-fn ask_for_all(world: &mut World, host: u8) -> usize {
-    let opening =
-        Message { known: 2, wants: vec![hash_of(CLUSTER, world.node.id())], ..world.peers[0].message(Kind::Open) };
-    let from = IpAddr::V4(Ipv4Addr::new(10, 0, 0, host));
-    let exchange = world.node.accept(world.now, from).expect("there is room for an exchange");
-    let answer = world.give(Via::Accepted(exchange), opening).expect("an answer");
-    world.node.handle_closed(world.now, exchange, Outcome::Done);
-    let updates = answer.delta.node_deltas.iter().flat_map(|delta| &delta.key_values);
-    updates.map(|update| update.value.len()).sum()
-}
 
 /// Else a single host that asks without end would take all that the node can send.
 #[test]
@@ -29,7 +16,11 @@ fn greedy_requester_gets_a_limited_share_per_round() {
         let value = "v".repeat(10_000);
         world.node.set(world.now, &format!("key{number}"), &value, Lifetime::Forever).expect("room for a key");
     }
-    let ask = |world: &mut World, host, times| (0..times).map(|_| ask_for_all(world, host)).sum::<usize>();
+    // A reader that has answered a dial would get the full transfer rate.
+    let mut stranger = Peer::new(id("stranger", 1), 1);
+    let mut ask = |world: &mut World, host, times| {
+        (0..times).map(|_| value_bytes(&world.pull(&mut stranger, host))).sum::<usize>()
+    };
     // Its own news is over by then.
     world.pass(Duration::from_secs(90));
     for _ in 0..3 {

@@ -8,6 +8,10 @@ mod detection;
 mod ended;
 mod evidence;
 mod farewells;
+#[rustfmt::skip]
+#[allow(dead_code, clippy::all, unreachable_pub, unused_qualifications, reason = "written by prost-build")]
+#[path = "../../src/wire/generated.rs"]
+mod generated;
 mod giving;
 mod lies;
 mod members;

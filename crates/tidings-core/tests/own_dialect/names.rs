@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::internal::Delta;
-use tidings_core::wire::tidings::{Entry, Kind, Message, Named, Status, hash_of};
+use tidings_core::wire::tidings::{Entry, Kind, Message, Status};
 use tidings_core::{Address, EventKind, Handshake, Lifetime, NodeId, Run};
 
 use crate::peers::*;
@@ -165,15 +165,15 @@ fn busy_holder_gets_no_extra_time_once_it_is_reported_replaced() {
     assert!(world.node.is_live(&successor));
 }
 
-/// Older versions name a challenger by its id, with the version that they have only heard of.
+/// The entry of a challenger has its full id and no version.
 #[test]
-fn only_an_entry_that_names_the_owner_by_its_hash_confirms_a_copy() {
+fn entry_with_the_owners_full_id_confirms_the_version_that_it_shows() {
     let (mut world, _) = relay_and_holder();
     world.node.set(world.now, "key", "value", Lifetime::Forever).expect("room for a key");
-    let in_full = Entry { max_version: 1, ..entry(world.node.id(), world.node.run(), 0, LIVE) };
-    let by_hash = Entry { node: Named::Hash(hash_of(CLUSTER, world.node.id())), ..in_full.clone() };
+    let as_challenger = entry(world.node.id(), world.node.run(), 0, LIVE);
+    let as_holder = Entry { max_version: 1, ..as_challenger.clone() };
 
-    for (entry, copies) in [(in_full, 0), (by_hash, 1)] {
+    for (entry, copies) in [(as_challenger, 0), (as_holder, 1)] {
         world.peers[0].says = vec![entry];
         world.call(0);
         assert_eq!(world.node.copies(1), copies);

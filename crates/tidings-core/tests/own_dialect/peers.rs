@@ -4,12 +4,15 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use bytes::Bytes;
+use prost::Message as _;
 use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Packet, Status, decode, encode, hash_of};
 use tidings_core::{
     Address, Config, DecodeLimits, Dialect, EventKind, Instant, Node, NodeId, Outcome, PeerIdentity, Run, ValueStatus,
     Via, invariants,
 };
+
+use crate::generated::{TidingsPacketPb, VersionsPb};
 
 pub(crate) const CLUSTER: &str = "default-cluster";
 pub(crate) const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -139,6 +142,15 @@ pub(crate) fn read(packet: &[u8]) -> Message {
     decode(packet, &DecodeLimits::default()).expect("a packet of this dialect").packet.message
 }
 
+pub(crate) fn asks_for_piece(packet: &[u8]) -> bool {
+    let packet = TidingsPacketPb::decode(packet).expect("a packet of this dialect");
+    packet.versions.is_some_and(|versions| versions.pull_bytes.is_some())
+}
+
+pub(crate) fn value_bytes(message: &Message) -> usize {
+    message.delta.node_deltas.iter().flat_map(|delta| &delta.key_values).map(|update| update.value.len()).sum()
+}
+
 impl World {
     /// A node that has these peers, all of them live.
     pub(crate) fn new(peers: Vec<Peer>) -> World {
@@ -194,6 +206,19 @@ impl World {
     pub(crate) fn exchange(&mut self, opening: Message) -> Message {
         let exchange = self.node.accept(self.now, LOCALHOST).expect("there is room for an exchange");
         let answer = self.give(Via::Accepted(exchange), opening).expect("an answer");
+        self.node.handle_closed(self.now, exchange, Outcome::Done);
+        answer
+    }
+
+    /// `reader` asks from this host for a piece of the node's own key-values. Gives the answer.
+    pub(crate) fn pull(&mut self, reader: &mut Peer, host: u8) -> Message {
+        let versions = Some(VersionsPb { pull_bytes: Some(64 << 10), ..VersionsPb::default() });
+        reader.wants = vec![hash_of(CLUSTER, self.node.id())];
+        let mut opening = packed(reader.message(Kind::Open));
+        opening.extend(TidingsPacketPb { versions, ..TidingsPacketPb::default() }.encode_to_vec());
+        let from = IpAddr::V4(Ipv4Addr::new(10, 0, 0, host));
+        let exchange = self.node.accept(self.now, from).expect("there is room for an exchange");
+        let answer = self.give_packet(Via::Accepted(exchange), &opening).expect("an answer");
         self.node.handle_closed(self.now, exchange, Outcome::Done);
         answer
     }

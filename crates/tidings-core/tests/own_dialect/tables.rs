@@ -188,6 +188,7 @@ fn answer_carries_both_a_suspects_accusation_and_its_keys() {
     };
     let opening = world.peers[0].message(Kind::Open);
     world.exchange(Message { delta: Delta { node_deltas: vec![news] }, ..opening });
+    world.peers[2].wants = vec![world.peers[1].hash()];
     let answer = world.call(2);
     assert!(answer.delta.node_deltas.iter().any(|delta| delta.node_id == suspect), "{answer:?}");
     let is_accused = |entry: &Entry| matches!(entry.status, Status::Suspect { .. }) && entry.run == run;

@@ -311,7 +311,9 @@ fn short_values_are_requested_after_three_stalled_rounds() {
     let owner = world.peers[0].hash();
     // Unlike a regular exchange, the request does not say how many nodes its sender knows.
     let is_request = |message: &Message| message.kind == Kind::Open && message.known == 0 && message.wants == [owner];
-    let waited = time_until(&mut world, World::pass, |world| world.peers[0].heard.iter().any(is_request));
+    let waited = time_until(&mut world, World::pass, |world| {
+        world.opened.iter().any(|packet| is_request(&read(packet)) && !asks_for_piece(packet))
+    });
     assert_eq!(waited, ROUND * 3);
 }
 

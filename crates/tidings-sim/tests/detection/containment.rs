@@ -17,7 +17,7 @@ fn returning_rack_causes_few_suspicions_and_catches_up_soon() {
     assert!(report.rounds_to_heal.is_some_and(|rounds| rounds <= 5.0), "{:?}", report.rounds_to_heal);
 }
 
-/// Busy members can verify few of their verdicts, and older versions cannot serve in a retrial. Without
+/// Busy members can verify few of their verdicts, and a retrial needs an informed peer. Without
 /// `tell-accusers`, over 5 % of these verdicts still stand.
 #[test]
 #[ignore = "takes a quarter of a minute"]

@@ -19,7 +19,6 @@ fn all_but(ended: Range<usize>) -> Vec<usize> {
     (0..NODES).filter(|index| !ended.contains(index)).collect()
 }
 
-/// Older versions never say that they are informed.
 #[test]
 fn rack_returns_at_once_only_if_its_peers_are_informed() {
     let time_to_return = |seed, is_informed: bool| {

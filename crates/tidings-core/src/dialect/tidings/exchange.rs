@@ -24,7 +24,7 @@ use crate::messages::WIRE_OVERHEAD;
 use crate::reconcile::Delta;
 use crate::state::{Complete, LEFT_KEY};
 use crate::wire::tidings::{
-    FollowUp, Kind, Lists, Message, Named, Packet, REVISION, Report, Request, Versions, encode_with, entry_len,
+    FollowUp, Kind, Lists, Message, Named, Packet, Report, Request, Versions, encode_with, entry_len,
 };
 
 use self::compare_tables::accepts_ranges_of;
@@ -50,7 +50,6 @@ impl Tidings {
     pub(super) fn blank(&self, knowledge: &mut Knowledge, kind: Kind) -> Message {
         knowledge.own.heartbeat += 1;
         Message {
-            revision: REVISION,
             fingerprint: self.membership.table.fingerprint(),
             dialect_changes: knowledge.agreement.changes(),
             ..Message::new(kind, self.membership.own, knowledge.run, knowledge.own.heartbeat)

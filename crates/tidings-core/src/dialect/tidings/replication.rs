@@ -17,7 +17,7 @@ mod short;
 mod syncing;
 mod transfers;
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 
 use crate::basics::time::{Instant, Moment};
 use crate::knowledge::Knowledge;
@@ -32,7 +32,7 @@ pub(super) use lacking::{Lacking, SeenIn, VersionSource};
 pub(super) use lists::{ListsReply, ReplyRoom};
 pub(super) use roster::Roster;
 use serving::Serving;
-pub(super) use short::{SHORT_ANSWER_ONE_IN, SHORT_PIECE};
+pub(super) use short::SHORT_PIECE;
 pub(super) use transfers::MAX_INVITED;
 use transfers::Transfers;
 
@@ -43,8 +43,6 @@ pub(crate) struct Replication {
     pub(super) changes: Changes,
     /// The members that reportedly have newer key-values than this node holds.
     pub(super) lacking: BTreeMap<NodeHash, Lacking>,
-    /// The members that speak revision 1, and so read no lists.
-    without_lists: BTreeSet<NodeHash>,
     transfers: Transfers,
     serving: Serving,
     wanted_copies: WantedCopies,
@@ -80,20 +78,10 @@ impl Replication {
         }
     }
 
-    /// Records whether a member reads lists.
-    pub(super) fn hear_revision(&mut self, member: NodeHash, reads_lists: bool) {
-        if reads_lists {
-            self.without_lists.remove(&member);
-        } else {
-            self.without_lists.insert(member);
-        }
-    }
-
     /// Drops all that is recorded of a member.
     pub(super) fn forget(&mut self, member: NodeHash) {
         self.changes.forget(member);
         self.lacking.remove(&member);
-        self.without_lists.remove(&member);
     }
 
     /// Returns when the next transfer may begin.

@@ -215,7 +215,6 @@ impl World {
             transit,
             extras: Extras::default(),
             versions: &versions,
-            reads_lists: true,
             exchange: ExchangeId::FIRST,
             is_dialler: !is_to_dialler,
             datagram_room: None,

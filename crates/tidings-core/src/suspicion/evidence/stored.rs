@@ -1,6 +1,6 @@
 //! The serialised form of [`Evidence`].
 //!
-//! Binary formats cannot detect a missing field, and released recordings have no `port_refuses`. So binary formats
+//! Binary formats cannot detect a missing field, and stored recordings have no `port_refuses`. So binary formats
 //! store it in the sign of `strength`, which is otherwise never negative. Minus infinity means a refusal without a
 //! strength.
 

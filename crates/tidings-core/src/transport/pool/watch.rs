@@ -61,7 +61,7 @@ impl Watch {
     }
 
     /// Returns whether to dial the watched member now, and if so schedules the next dial. The wait doubles while the
-    /// member keeps no connection, for example because it runs an older version.
+    /// member keeps no connection, for example because it does not reuse connections.
     pub(crate) fn schedule_dial(&mut self, now: Instant, round: Duration) -> bool {
         let is_due = self.dial_at <= now;
         if is_due {

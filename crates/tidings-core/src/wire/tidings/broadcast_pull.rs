@@ -1,4 +1,4 @@
-//! The part of a packet that asks for missed broadcasts. It stands outside the message, so older nodes skip it.
+//! The part of a packet that asks for missed broadcasts. It stands outside the message.
 
 use alloc::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The fields of a packet that stand outside its message. Older nodes skip them.
+//! The fields of a packet that stand outside its message.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -11,7 +11,7 @@ use crate::wire::tidings::{NodeHash, tag};
 /// The maximum number of nodes in [`Refusing`]. Any further nodes are judged by their silence.
 const MAX_REFUSING: usize = 32;
 
-/// A packet lists this many of them even if it has no room. Older versions read no more.
+/// A packet lists this many of them even if it has no room. They speed up verdicts, and cost eight bytes each.
 const MIN_REFUSING: usize = 8;
 
 /// The maximum number of nodes in [`BusyMembers`].

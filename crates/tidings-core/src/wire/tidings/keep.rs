@@ -1,4 +1,4 @@
-//! The field with which two nodes keep a connection for further exchanges. Older nodes skip it.
+//! The field with which two nodes keep a connection for further exchanges.
 
 use core::time::Duration;
 

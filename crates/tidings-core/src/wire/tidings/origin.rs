@@ -22,12 +22,14 @@ pub(crate) struct Origin {
     pub(crate) counter: u64,
     /// For how long an opening message may be used.
     pub(crate) void_after: Duration,
-    /// The sender's clock when it sent a question. Older nodes leave it out.
+    /// The sender's clock when it sent a question. Without it, only a token can date the question.
     pub(crate) clock_ms: Option<u32>,
 }
 
 impl Origin {
     /// Reads the fields without decoding the rest. Returns `None` if the packet is malformed, or has no sender or run.
+    ///
+    /// Revisions are not checked. A [bare packet](Origin::bare_packet) is never handled, so it may state any.
     pub(crate) fn of(packet: &[u8]) -> Option<Origin> {
         let mut sender = None;
         let mut run = None;
@@ -79,6 +81,14 @@ pub(crate) fn with_clock(packet: &[u8], now: Instant) -> Vec<u8> {
 mod tests {
     use super::*;
     use crate::wire::tidings::{OutgoingExtras, Versions, encode_with};
+
+    #[test]
+    fn bare_packet_may_state_an_unsupported_revision() {
+        let message =
+            Message { revision: 1, lowest_revision: 1, ..Message::new(Kind::Probe, NodeHash(3), Run::FIRST, 9) };
+        let origin = Origin::of(&encode(&Packet { cluster_id: "".into(), message }));
+        assert_eq!(origin.map(|origin| (origin.sender, origin.counter)), Some((NodeHash(3), 9)));
+    }
 
     #[test]
     fn trailing_clock_field_decodes_and_wraps() {

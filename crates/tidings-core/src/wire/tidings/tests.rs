@@ -97,14 +97,17 @@ fn a_quiet_message_is_forty_bytes() {
 
 #[test]
 fn unsupported_revision_is_reported_as_such() {
-    let wrong: [Message; 2] =
-        [Message { revision: 0, ..plain() }, Message { revision: 9, lowest_revision: REVISION + 1, ..plain() }];
+    let wrong = [
+        Message { revision: 1, lowest_revision: 1, ..plain() },
+        Message { revision: 0, ..plain() },
+        Message { revision: 9, lowest_revision: REVISION + 1, ..plain() },
+    ];
     for message in wrong {
         let (lowest, highest) = (message.lowest_revision, message.revision);
         let error = DecodeError::OtherRevision { lowest, highest, own: REVISION };
         assert_eq!(decode(&bytes_of(message), &wide()), Err(error));
     }
-    let later = Message { revision: 9, ..plain() };
+    let later = Message { revision: 9, lowest_revision: 1, ..plain() };
     assert!(decode(&bytes_of(later), &wide()).is_ok());
 }
 

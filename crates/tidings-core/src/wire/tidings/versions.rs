@@ -1,4 +1,4 @@
-//! The part of a packet that replicates key-values, since revision 2. It stands outside the message, so older nodes skip it.
+//! The part of a packet that replicates key-values. It stands outside the message.
 
 mod codec;
 #[cfg(test)]

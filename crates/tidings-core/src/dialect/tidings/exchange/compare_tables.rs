@@ -14,7 +14,7 @@ use crate::dialect::tidings::membership::sizes::{ENVELOPE, RANGE_LEN, TABLE_PIEC
 use crate::dialect::tidings::membership::table::FADE_TIME;
 use crate::dialect::tidings::membership::{Sender, is_wanted};
 use crate::dialect::tidings::news::Origin;
-use crate::dialect::tidings::replication::{MAX_INVITED, SHORT_ANSWER_ONE_IN, SHORT_PIECE};
+use crate::dialect::tidings::replication::{MAX_INVITED, SHORT_PIECE};
 use crate::dialect::tidings::view::NEVER;
 use crate::exchange::{Priority, Purpose};
 use crate::knowledge::Knowledge;
@@ -306,7 +306,7 @@ impl Tidings {
         let served = self.replication.budget.for_table(from.source);
         let longest = TABLE_PIECE.min(knowledge.config.max_payload_size / 2).min(served);
         let mut piece = longest;
-        if from.versions.short_table || (!from.reads_lists && knowledge.random.chance(1, SHORT_ANSWER_ONE_IN)) {
+        if from.versions.short_table {
             piece = piece.min(SHORT_PIECE);
         }
 

@@ -158,7 +158,7 @@ impl Tidings {
     pub(in super::super) fn hear_page(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>) {
         self.ended_fetch.pages = self.ended_fetch.pages.saturating_add(1);
         let Some(page) = &from.versions.ended else {
-            // Older versions do not know the request.
+            // The page is optional on the wire. Without one, asking this member again would not help.
             return self.ended_fetch.give_up(from.hash);
         };
 

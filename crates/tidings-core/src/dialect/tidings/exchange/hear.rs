@@ -391,10 +391,7 @@ impl Tidings {
             return members.hear_of_namesake(&mut env, &report);
         }
 
-        // Older versions name a challenger by its id, with a version that they have only heard of.
-        let complete = if matches!(entry.node, Named::Hash(_)) { entry.max_version } else { 0 };
-        let versions = ReportedVersions { complete, ..report.versions };
-        knowledge.hear_own_held(at, from.id, &NodeReport { versions, ..report }, false);
+        knowledge.hear_own_held(at, from.id, &report, false);
 
         let is_accused = !matches!(entry.status, Status::Live { .. } | Status::Left { .. });
         let own = knowledge.own.incarnation;

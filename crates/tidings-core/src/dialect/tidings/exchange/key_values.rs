@@ -108,12 +108,9 @@ impl Tidings {
         mut step: Step,
     ) -> Step {
         let is_member = knowledge.members.get(from.id).is_some_and(|peer| !peer.is_other_run(Some(message.run)));
-        if is_member {
-            self.replication.hear_revision(from.hash, from.reads_lists);
-            if from.versions.your_version > 0 {
-                let held = Known::new(from.versions.your_version, 0);
-                knowledge.hear_own_version_held(at, from.id, held.complete_version, held, false);
-            }
+        if is_member && from.versions.your_version > 0 {
+            let held = Known::new(from.versions.your_version, 0);
+            knowledge.hear_own_version_held(at, from.id, held.complete_version, held, false);
         }
         if let Some(lists) = &from.versions.lists {
             self.reply_to_lists(knowledge, at, from, message, lists, &mut step);
@@ -133,10 +130,6 @@ impl Tidings {
         if step.versions.pull.is_some() {
             step.versions.deletions_known = self.replicator(knowledge, at).deletions_known(reply);
             self.show_wanted_ended(knowledge, at, reply, &mut step.versions);
-        }
-
-        if !from.reads_lists && message.kind == Kind::Open && message.wants.is_empty() && reply.next.is_none() {
-            self.replicator(knowledge, at).add_changes(from.hash, reply);
         }
 
         // If only declined versions differ, the dialler should see agreement too. It must not conclude that this node
@@ -401,7 +394,7 @@ impl Tidings {
         server: NodeHash,
         message: &Message,
     ) -> Step {
-        let goes_on = from.reads_lists && !message.delta.node_deltas.is_empty();
+        let goes_on = !message.delta.node_deltas.is_empty();
         let referrals = from.versions.referrals.as_deref();
         let wants_more = self.replicator(knowledge, at).hear_piece(server, referrals, goes_on);
         if !goes_on {

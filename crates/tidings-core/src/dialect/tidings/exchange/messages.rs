@@ -146,7 +146,7 @@ impl Messenger<'_> {
             self.deliver();
         }
 
-        // The entry beside messages is that of their recipient. Earlier versions send none.
+        // The entry beside messages is that of their recipient. It is absent if the sender knows no run of the recipient.
         let is_for_another = message.rumours.first().is_some_and(|to| to.node != Named::Hash(self.membership.own));
         if message.messages.is_empty() || is_for_another {
             return None;

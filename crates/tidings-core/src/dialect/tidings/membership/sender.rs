@@ -27,8 +27,6 @@ pub(crate) struct Sender<'a> {
     pub(crate) transit: Duration,
     pub(crate) extras: Extras<'a>,
     pub(crate) versions: &'a Versions,
-    /// Whether the sender speaks revision 2 or later.
-    pub(crate) reads_lists: bool,
     pub(crate) exchange: ExchangeId,
     /// Whether the sender has opened the exchange.
     pub(crate) is_dialler: bool,
@@ -42,7 +40,7 @@ impl Sender<'_> {
         Provenance::Own(self.proof).is_proved()
     }
 
-    /// Returns whether the sender is synced. Versions of tidings that do not say so count as synced.
+    /// Returns whether the sender is synced. It is, unless its packet says otherwise.
     pub(in super::super) fn is_synced(&self) -> bool {
         self.extras.unsynced.is_none()
     }

@@ -278,9 +278,7 @@ impl Replicator<'_> {
 
             drawn.push(to);
             // Under steady writes, the next offer makes up for a lost one.
-            let is_repeated = changes.are_lone()
-                || changes.unanswered >= MAX_UNANSWERED
-                || self.replication.without_lists.contains(&to);
+            let is_repeated = changes.are_lone() || changes.unanswered >= MAX_UNANSWERED;
             self.knowledge.pacer.want(now, Dial::to(&id, Purpose::Offer { to, slice, is_repeated }));
         }
     }

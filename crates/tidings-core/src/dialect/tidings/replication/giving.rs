@@ -14,7 +14,7 @@ use crate::wire::tidings::{Message, NodeHash, PieceSize};
 
 use super::super::membership::Membership;
 use super::Replicator;
-use super::short::{SHORT_ANSWER_ONE_IN, SHORT_DELTA_BYTES};
+use super::short::SHORT_DELTA_BYTES;
 
 /// No delta of `MAX_NEWS_DELTA_BYTES` bytes has more key-values than this.
 const MAX_BATCH_KEY_VALUES: usize = MAX_NEWS_DELTA_BYTES / 6;
@@ -64,7 +64,7 @@ impl Replicator<'_> {
         self.keys_of(reader, &wants_of(message))
     }
 
-    /// Returns key-values above the versions that `reader` holds, within this round's budget. A reader that can pull
+    /// Returns key-values above the versions that `reader` holds, within this round's budget. The reader
     /// gets only short ones, unless it asks for a piece.
     pub(in super::super) fn keys_of(&mut self, reader: Sender<'_>, lacking: &[(NodeHash, Known)]) -> Delta {
         if lacking.is_empty() {
@@ -73,11 +73,7 @@ impl Replicator<'_> {
         let most = self.knowledge.config.max_payload_size;
         let room = most.saturating_sub(TABLE_PIECE.min(most / 2) + USUAL_MESSAGE);
         let room = room.min(self.replication.budget.for_keys(reader.source)).max(SHORT_DELTA_BYTES);
-        let size = match reader.versions.pull {
-            Some(size) => Some(PieceSize { bytes: size.bytes.min(room), ..size }),
-            None if reader.reads_lists || self.knowledge.random.chance(1, SHORT_ANSWER_ONE_IN) => None,
-            None => Some(PieceSize { bytes: room, key_values: None }),
-        };
+        let size = reader.versions.pull.map(|size| PieceSize { bytes: size.bytes.min(room), ..size });
         let (delta, len) = self.pack(reader, lacking, size);
         if len > 0 {
             self.replication.budget.charge(reader.source, len);

@@ -28,7 +28,7 @@ const EMPTY_LISTS_LEN: usize = 24;
 /// The most bytes of a version under a tag, but for versions in the millions.
 const TAGGED_VERSION_LEN: usize = 11;
 
-/// The most changes to examine for a message to a node of revision 1.
+/// The most changes to examine for the key-values of one offer.
 const MAX_CHANGES_SCANNED: usize = 32;
 
 /// The bytes that the lists of a reply may take.
@@ -76,8 +76,7 @@ impl ListsReply {
 
 impl Replicator<'_> {
     /// Returns the offer of an exchange that this node opens, if it makes one. Unless the exchange is a round's, counts
-    /// the slice as offered. Lone changes in such an offer, and any for a peer that reads no lists, go into `message`
-    /// as key-values.
+    /// the slice as offered. Lone changes in such an offer go into `message` as key-values.
     pub(in super::super) fn offer(&mut self, purpose: Purpose, message: &mut Message) -> Option<Lists> {
         let (to, slice, is_exact) = match purpose {
             Purpose::Offer { to, slice, .. } => (to, slice, false),
@@ -85,15 +84,11 @@ impl Replicator<'_> {
             _ => return None,
         };
 
-        let reads_lists = !self.replication.without_lists.contains(&to);
-        if !reads_lists || (!is_exact && self.replication.changes.are_lone()) {
-            self.add_changes(to, message);
-        }
         if !is_exact {
+            if self.replication.changes.are_lone() {
+                self.add_changes(to, message);
+            }
             self.replication.changes.offered(slice);
-        }
-        if !reads_lists {
-            return None;
         }
 
         let roster = Roster::of(&self.view.membership.table, slice);
@@ -124,10 +119,10 @@ impl Replicator<'_> {
         Slice::of(in_turn, bits)
     }
 
-    /// Adds the short key-values that this node has yet to pass on to `message`, its own first, in the form of revision 1.
+    /// Adds the short key-values that this node has yet to pass on to `message`, its own first.
     ///
-    /// Protocol: `revision-one`.
-    pub(in super::super) fn add_changes(&mut self, reader: NodeHash, message: &mut Message) {
+    /// Protocol: `lone-writes`.
+    fn add_changes(&mut self, reader: NodeHash, message: &mut Message) {
         let changes = &self.replication.changes;
         let membership = self.view.membership;
         let first = starting_hash(message);

@@ -18,9 +18,6 @@ use crate::wire::tidings::{Entry, Message, NodeHash, Status};
 
 use super::{Lacking, Replicator};
 
-/// One in this many long answers to a node of revision 1 is kept short, because such a node cannot ask for that.
-pub(in super::super) const SHORT_ANSWER_ONE_IN: usize = 6;
-
 /// The byte budgets for the key-values of a short answer, and for the entries of a short table piece. With all its
 /// other fields, such a message stays below 1,200 bytes.
 pub(in super::super) const SHORT_DELTA_BYTES: usize = 500;

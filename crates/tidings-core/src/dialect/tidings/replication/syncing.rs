@@ -76,7 +76,7 @@ impl Tidings {
         knowledge.catch_up.lead = Some(lead);
 
         let is_being_asked = from.is_synced() && !from.is_dialler;
-        // Older versions seem synced even while they ask for a table themselves.
+        // A first node seems synced even while it asks for a table itself.
         let is_joining = from.is_synced() && message.cursor.is_some();
         if known.is_none() && !is_being_asked && !is_joining {
             self.follow_lead(knowledge, at);

@@ -336,10 +336,6 @@ impl Replicator<'_> {
         for (owner, _) in &owners {
             self.want(*owner, message);
         }
-        // A node of revision 1 would take a single want for a request for short key-values.
-        if message.wants == [server] {
-            message.wants.push(server);
-        }
         Some(PieceSize { bytes: size, key_values })
     }
 

@@ -101,7 +101,6 @@ impl From<WriteError> for Problem {
 /// Maps each reason for rejecting a write to a status, a code and a field.
 impl From<SetError> for Problem {
     #[deny(clippy::wildcard_enum_match_arm)]
-    #[expect(clippy::wildcard_in_or_patterns, reason = "the other lint needs each variant named")]
     fn from(error: SetError) -> Problem {
         let (status, code, field) = match error {
             SetError::ReservedKey { .. } => (StatusCode::BAD_REQUEST, "reserved-key", "key"),

@@ -107,7 +107,7 @@ pub(crate) fn metric(host: &Host, sample: &str) -> Result<f64> {
     with_api(host, |api| api.metric(sample))
 }
 
-/// Returns the code and text of each warning that the host's agent gives about its network or settings.
+/// Returns the code and text of each warning that the host's agent gives.
 pub(crate) fn notices(host: &Host) -> Result<Vec<(String, String)>> {
     #[derive(serde::Deserialize)]
     struct Members {

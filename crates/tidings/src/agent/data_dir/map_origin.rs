@@ -66,7 +66,7 @@ impl MapOrigin {
 
         self.is_unverified.store(true, Ordering::SeqCst);
         let path = self.directory.join(UNVERIFIED);
-        let members = words::read(&self.directory.join(MEMBERS)).unwrap_or_default();
+        let members = words::read(self.directory.join(MEMBERS)).unwrap_or_default();
         if let Err(error) = database::create_empty(&path).and_then(|()| fs::write(&path, members)) {
             warn!(%error, "cannot create {UNVERIFIED}; if this host has changed clusters, remove {SHARED} before its next start");
         }
@@ -75,7 +75,7 @@ impl MapOrigin {
     /// Returns whether more than half of the live members were together before the seeds changed. One former peer is not
     /// enough, since hosts may move together. Names prove nothing, since clusters reuse them.
     pub(super) fn is_former_cluster(&self, cluster: &Cluster) -> bool {
-        let text = words::read(&self.directory.join(UNVERIFIED)).unwrap_or_default();
+        let text = words::read(self.directory.join(UNVERIFIED)).unwrap_or_default();
         let former: Vec<Address> = text.lines().filter_map(|line| line.parse().ok()).collect();
 
         // A cluster may change its port. On this node's host, only the port tells members apart.

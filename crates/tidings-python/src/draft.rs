@@ -7,7 +7,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use serde::Deserialize;
 use tidings_tokio::core::{Instant, Node};
-use tidings_tokio::{Address, Config, Lifetime, NodeId};
+use tidings_tokio::{Address, Lifetime, NodeId};
 
 use crate::background::locked;
 use crate::convert::{self, Zero};

@@ -84,11 +84,12 @@ impl Question {
         let rows = record.member_rows.by_subject().chain(record.instance_rows.by_subject());
         let rows = Vec::from_iter(rows.filter(|row| self.shows(row, now)));
         let entries = groups::entries(&rows);
-        let groups = groups::of(&entries);
-
         let replaced = Replaced::find(record);
+        let groups = groups::of(&entries, &replaced);
+
+        let member = self.member.as_deref().map(|name| spelling(record, name));
         let mut matches =
-            Vec::from_iter(groups.iter().filter_map(|group| self.matching(group, record, &replaced, now)));
+            Vec::from_iter(groups.iter().filter_map(|group| self.matching(group, member, record, &replaced, now)));
         matches.retain(|it| self.before_ms.is_none_or(|end| it.at < end));
         // An effect is listed after its cause, even if both began at once.
         matches.sort_by_key(|it| Reverse((it.at, it.wanted[0].cause)));
@@ -127,6 +128,7 @@ impl Question {
     fn matching<'a>(
         &self,
         group: &'a Group<'a>,
+        member: Option<&str>,
         record: &Record,
         replaced: &Replaced<'_>,
         now: Millis,
@@ -138,7 +140,8 @@ impl Question {
         };
         let is_wanted = |row: &&Row| {
             let end = if lasts(row) { now } else { row.changed_at() };
-            self.admits(row) && self.since_s.is_none_or(|since| now.saturating_sub(end) <= since.saturating_mul(SECOND))
+            self.admits(row, member)
+                && self.since_s.is_none_or(|since| now.saturating_sub(end) <= since.saturating_mul(SECOND))
         };
 
         let mut wanted = Vec::from_iter(group.iter().flat_map(|entry| entry.rows).copied().filter(is_wanted));
@@ -146,10 +149,19 @@ impl Question {
         Some(Match { at: wanted.first()?.from, group, wanted })
     }
 
-    fn admits(&self, row: &Row) -> bool {
-        self.member.as_ref().is_none_or(|member| **member == *row.member)
+    fn admits(&self, row: &Row, member: Option<&str>) -> bool {
+        member.is_none_or(|member| *member == *row.member)
             && self.service.as_ref().is_none_or(|service| row.has_service(service))
             && (!self.lost || row.is_lost())
             && (!self.trouble || !row.cause.is_routine())
     }
+}
+
+/// Returns a member's name as the history spells it. Letter case counts only if a member has exactly this name.
+fn spelling<'a>(record: &'a Record, name: &'a str) -> &'a str {
+    if record.is_listed(name) || record.rows().any(|row| *row.member == *name) {
+        return name;
+    }
+    let lower = name.to_lowercase();
+    record.rows().map(|row| &*row.member).find(|known| known.to_lowercase() == lower).unwrap_or(name)
 }

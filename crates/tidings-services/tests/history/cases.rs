@@ -89,6 +89,40 @@ fn rolling_restart_of_the_agents_is_one_line_and_a_crash_in_its_midst_another() 
 }
 
 #[test]
+fn restart_soon_after_a_join_has_its_own_line() {
+    for host in ["a", OBSERVER] {
+        let mut site = Site::small(2);
+        let _offer = site.start_program("new", "mail");
+        site.run(20.0);
+        site.sim.request_stop(host);
+        site.run(8.0);
+        site.sim.restart(host);
+        site.run(20.0);
+
+        let all = site.ask(json!({}));
+        let lines = all["incidents"].as_array().expect("a list");
+        let with = |cause: &str| {
+            let has = |line: &&Value| {
+                line["absences"].as_array().is_some_and(|rows| rows.iter().any(|it| it["cause"] == cause))
+            };
+            lines.iter().find(has).and_then(|line| line["at_ms"].as_u64()).expect("a line")
+        };
+        assert!(with("stopped") >= with("joined") + 20_000, "{all:#}");
+    }
+}
+
+#[test]
+fn members_name_may_have_another_case_unless_a_member_has_that() {
+    let mut site = Site::with_hosts(2, &["web", "WEB", "db"]);
+    site.sim.crash("web");
+    site.sim.crash("db");
+    site.run(30.0);
+    for (member, expected) in [("DB", &["! *"][..]), ("web", &["! *"]), ("WEB", &[]), ("d", &[])] {
+        reads(&site, json!({"member": member}), expected);
+    }
+}
+
+#[test]
 fn start_that_takes_over_a_minute_is_a_failure_from_its_beginning() {
     let mut site = Site::new(3);
     site.deploy("a", "w1", "v1", 50.0);

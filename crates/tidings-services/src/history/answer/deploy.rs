@@ -19,7 +19,7 @@ pub(super) const MAX_PAUSE: Millis = 5 * MINUTE;
 const MAX_NAMED: usize = 2;
 
 /// Groups routine entries, which are single rows in order of time.
-pub(super) fn groups<'a>(steps: &[&'a Entry<'a>]) -> Vec<Group<'a>> {
+pub(super) fn groups<'a>(steps: &[&'a Entry<'a>], replaced: &Replaced<'_>) -> Vec<Group<'a>> {
     let mut stops = BTreeMap::<&str, Vec<Millis>>::new();
     for step in steps.iter().filter(|step| matches!(step.cause, Cause::Stopped | Cause::OwnStop)) {
         stops.entry(&step.rows[0].member).or_default().push(step.from());
@@ -42,7 +42,20 @@ pub(super) fn groups<'a>(steps: &[&'a Entry<'a>]) -> Vec<Group<'a>> {
         let service = (row.instance.is_some() && !is_for_stop && !follows).then(|| row.service());
         runs.entry(service).or_default().push(step);
     }
-    runs.into_values().flat_map(|run| split(&run)).collect()
+    runs.into_values().flat_map(|run| split(&run)).flat_map(|group| apart_from_joins(group, replaced)).collect()
+}
+
+/// A join may replace a member that has gone, but has nothing to do with one that came back.
+fn apart_from_joins<'a>(group: Group<'a>, replaced: &Replaced<'_>) -> Vec<Group<'a>> {
+    if !group.iter().any(|step| step.cause == Cause::Joined) {
+        return vec![group];
+    }
+
+    let last_stops = group.iter().map(|step| step.rows[0]).filter(|row| replaced.is_last_stop(row));
+    let gone = BTreeSet::from_iter(last_stops.map(|row| &row.member));
+    let (turnover, restarts): (Vec<_>, Vec<_>) =
+        group.iter().partition(|step| step.cause == Cause::Joined || gone.contains(&step.rows[0].member));
+    [turnover, restarts].iter().filter(|steps| !steps.is_empty()).flat_map(|steps| split(steps)).collect()
 }
 
 /// Splits at each long pause. Where a subject goes away again, it splits at the longest pause since its last turn.

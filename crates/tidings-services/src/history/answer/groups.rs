@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::deploy;
+use super::replaced::Replaced;
 use crate::history::cause::Cause;
 use crate::history::row::{MINUTE, Millis, Row, SECOND};
 use crate::history::rows::subject;
@@ -57,14 +58,14 @@ pub(super) fn entries<'a>(rows: &'a [&'a Row]) -> Vec<Entry<'a>> {
 }
 
 /// Groups the entries that began together, those of each deploy, and the failures within a service.
-pub(super) fn of<'a>(entries: &'a [Entry<'a>]) -> Vec<Group<'a>> {
+pub(super) fn of<'a>(entries: &'a [Entry<'a>], replaced: &Replaced<'_>) -> Vec<Group<'a>> {
     let is_merged = |entry: &&Entry<'_>| entry.cause.is_routine() && entry.rows[0].repeats > 0;
     let (merged, rest): (Vec<_>, Vec<_>) = entries.iter().partition(is_merged);
     let (steps, rest): (Vec<_>, Vec<_>) =
         rest.into_iter().partition(|it| it.cause.is_routine() && it.cause != Cause::OwnStart);
 
     let mut groups = together(rest);
-    groups.extend(deploy::groups(&steps));
+    groups.extend(deploy::groups(&steps, replaced));
     groups.extend(merged.into_iter().map(|entry| vec![entry]));
     groups
 }

@@ -33,6 +33,8 @@ pub(crate) struct Choice {
     pub(crate) filter: MemberFilter,
     hold: Option<Duration>,
     pub(crate) wants_problems: bool,
+    /// The URL at which the caller reaches this API, for the commands in the problems' advice.
+    pub(crate) api: Option<String>,
 }
 
 impl Choice {
@@ -48,10 +50,11 @@ impl Choice {
                 "having" => choice.filter.add_condition(&value),
                 "state" => choice.filter.add_states(&value)?,
                 "problems" => choice.wants_problems = wants_problems(&value)?,
+                "api" => choice.api = Some(value.into_owned()),
                 "hold_s" => choice.hold = Some(parse_hold(&value)?),
                 _ => {
                     let known = "?having=FILTER, ?state=STATE, ?hold_s=SECONDS, ?common=NUMBER, ?problems=true, \
-                                 ?show=KEY or ?search=WORD";
+                                 ?api=URL, ?show=KEY or ?search=WORD";
                     let detail = format!("unknown parameter {name:?}; use {known}");
                     return Err(Problem::new(StatusCode::BAD_REQUEST, "bad-query", detail));
                 }

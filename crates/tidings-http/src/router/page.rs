@@ -1,7 +1,8 @@
 //! The web page that shows the cluster through one or more nodes.
 //!
 //! The browser loads a single document without external references. It is assembled on first use from `index.html`,
-//! `style.css` and the files in `script/`, which share one scope, in the order of [`SCRIPTS`].
+//! `style.css` and the files in `script/`, which share one scope, in the order of [`SCRIPTS`]. Their types are
+//! in JSDoc comments and in `script/types.d.ts`.
 
 mod guide;
 
@@ -19,7 +20,10 @@ use super::problem::Problem;
 const SCRIPTS: &[&str] = &[
     include_str!("page/script/text.js"),
     include_str!("page/script/parts.js"),
+    include_str!("page/script/controls.js"),
     include_str!("page/script/client.js"),
+    include_str!("page/script/link.js"),
+    include_str!("page/script/reading.js"),
     include_str!("page/script/route.js"),
     include_str!("page/script/session.js"),
     include_str!("page/script/picture.js"),
@@ -30,6 +34,7 @@ const SCRIPTS: &[&str] = &[
     include_str!("page/script/views.js"),
     include_str!("page/script/services.js"),
     include_str!("page/script/members.js"),
+    include_str!("page/script/key-form.js"),
     include_str!("page/script/key-table.js"),
     include_str!("page/script/keys.js"),
     include_str!("page/script/shared.js"),

@@ -10,6 +10,7 @@ use axum::routing::{get, post, put};
 use axum::{Json, Router};
 use serde_json::json;
 use tidings_driver::internal::may_have_outdated_key;
+use tidings_services::internal::problems::with_flags;
 use tidings_tokio::SeedState;
 
 use super::api::{ClusterApi, ReloadRequest};
@@ -67,11 +68,12 @@ async fn members(State(api): State<ClusterApi>, RawQuery(query): RawQuery) -> Re
     };
 
     let view = View::of(&api);
-    let wants_problems = choice.wants_problems;
-    let mut answer = json::members(&view, choice, list.as_ref());
-    if wants_problems {
-        answer.problems = Some(view.problems(&api));
+    let mut problems = choice.wants_problems.then(|| view.problems(&api));
+    for problem in problems.iter_mut().flat_map(|problems| &mut problems.present) {
+        problem.advice = with_flags(&problem.advice, api.cluster.name(), choice.api.as_deref(), None);
     }
+    let mut answer = json::members(&view, choice, list.as_ref());
+    answer.problems = problems;
     Ok(Json(answer).into_response())
 }
 

@@ -1,76 +1,59 @@
 // The key-values of the member in view. Those of the observed node can be set and deleted.
 
+/** The keys that nodes and agents write for themselves. Users write the others under `agent.`: instances and drains. */
+const INTERNAL_KEY = /^(tidings\.|cluster\.(key$|shared$|shared\/)|agent\.(service\.|failing\.|(absent|forgotten|http|drain-mode)$))/;
+
 class Keys {
-  #session = null;
   #name = "";
-  #loaded = "";
-  #busy = false;
-  #isWritable = false;
-  /** The key-values that were last read. */
-  held = {};
-
-  #table = new KeyTable({
-    prefix: "",
-    none: "This member has no key-values.",
-    command: "tidings set",
-    details: ({ version, status }) => [count(version), status === "delete_after_ttl" ? "expires" : status],
-    canDelete: (key) => this.#isWritable && !this.#isReserved(key),
-    send: (key, options) => this.#send(key, options),
+  #session;
+  /** @type {Reading<KeyValues>} */
+  #reading;
+  #form = new KeyForm("", "tidings set", async (path, options) => {
+    await this.#session().request(`/v1/keys/${path}`, options);
+    this.#session().hurry();
   });
+  #table = new KeyTable("", "This member has no key-values.", this.#form);
 
-  /** `loaded` is called when other key-values have arrived. */
-  constructor(loaded) {
-    this.loaded = loaded;
-  }
-
-  observe(session) {
+  /** `read` follows each attempt to read them. @param {() => Session} session @param {() => void} read */
+  constructor(session, read) {
     this.#session = session;
-    this.select("");
+    this.#reading = new Reading("the key-values", () => {
+      this.#table.show(this.#reading, keyEntries);
+      if (!this.#reading.note) read();
+    });
   }
 
-  select(name) {
-    if (name === this.#name) return;
-    this.#name = name;
-    this.#loaded = "";
-    this.held = {};
+  /** The key-values that were last read. */
+  get held() {
+    return this.#reading.answer ?? {};
+  }
+
+  clear() {
+    this.#reading.clear();
     this.#table.clear();
   }
 
-  /** Shows the keys of a member, and reads them again if its version has changed. */
+  /** Shows the keys of a member, and reads them again if its version has changed. @param {Member | undefined} member @param {Seen} seen */
   show(member, { self }) {
     byId("keys").hidden = !member;
-    this.select(member?.name ?? "");
+    if ((member?.name ?? "") !== this.#name) this.clear();
+    this.#name = member?.name ?? "";
     if (!member) return;
-    this.#isWritable = member.name === self && !this.#session.node.read_only;
-    byId("setter").hidden = !this.#isWritable;
-    const version = `${member.name} ${member.generation_id} ${member.max_version} ${member.last_gc_version} ${member.keys}`;
-    if (version !== this.#loaded && !this.#busy) this.#load(member.name, version);
-  }
 
-  async #load(name, version) {
-    this.#busy = true;
-    try {
-      const keys = await this.#session.request(`/v1/nodes/${segment(name)}/keys`);
-      if (name !== this.#name) return;
-      const isNews = this.#loaded !== "";
-      this.#loaded = version;
-      this.held = keys;
-      this.#table.show(Object.entries(keys), isNews);
-      this.loaded();
-    } catch (error) {
-      if (error instanceof Refused && name === this.#name) this.#table.note(`Cannot read the key-values: ${error.message}`);
-    } finally {
-      this.#busy = false;
-    }
+    const { name, generation_id, max_version, last_gc_version, keys } = member;
+    this.#form.isOffered = name === self && this.#session().isWritable;
+    this.#reading.update(name, `${generation_id} ${max_version} ${last_gc_version} ${keys}`, () => this.#session().request(`/v1/nodes/${segment(name)}/keys`));
+    this.#table.show(this.#reading, keyEntries);
   }
+}
 
-  #isReserved(key) {
-    return key.startsWith("tidings.") || key === "cluster.key" || (this.#session.node.shared && /^cluster\.shared(\/|$)/.test(key));
-  }
-
-  async #send(key, options) {
-    const ttl = options.method === "PUT" ? byId("set-ttl").value.trim() : "";
-    await this.#session.request(`/v1/keys/${segment(key)}${ttl ? `?ttl_s=${segment(ttl)}` : ""}`, options);
-    this.#session.hurry();
-  }
+/** @param {KeyValues} held @returns {KeyEntry[]} */
+function keyEntries(held) {
+  /** Beside a list of instances, an agent chooses the value of `service.NAME`, unless the instance `default` serves. @param {string} key */
+  const isDerived = (key) => {
+    const list = key.startsWith("service.") ? held[`agent.${key.toLowerCase()}`] : undefined;
+    return list !== undefined && !/(^| )default=serving/.test(list.value);
+  };
+  return Object.entries(held).map(([key, { value, version, status }]) => (
+    { key, value, details: [count(version), status === "delete_after_ttl" ? "expires" : status], isInternal: INTERNAL_KEY.test(key) || isDerived(key) }));
 }

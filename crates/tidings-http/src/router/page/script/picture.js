@@ -14,46 +14,67 @@ const MAX_IN_RING = 24;
 /** Maximum number of dead or suspect members that a dense grid labels. */
 const MAX_NAMED_IN_GRID = 12;
 
-/** Splits a name before each separator. */
+/** Splits a name before each separator. @param {string} name */
 const partsOf = (name) => name.split(/(?=[-._])/);
 
-/** Returns the parts that most names have, such as `prod` or `.example`. They tell no members apart. */
+/** Returns the parts that most names have, such as `prod` or `.example`. They tell no members apart. @param {string[]} names */
 function commonParts(names) {
   const counts = new Map();
   for (const name of names) for (const part of new Set(partsOf(name))) counts.set(part, (counts.get(part) ?? 0) + 1);
   return new Set([...counts].filter(([, times]) => times > Math.max(1, names.length * 0.75)).map(([part]) => part));
 }
 
-/** Shortens a name until it `fits`: first by its `common` parts, and then in the middle, since names end in numbers. */
+/**
+ * Shortens a name until it `fits`: first by its `common` parts, and then in the middle, since names end in numbers.
+ * @param {string} name @param {Set<string>} common @param {(label: string) => boolean} fits
+ */
 function shortened(name, common, fits) {
   if (fits(brief(name, 300))) return brief(name, 300);
   const rest = brief(partsOf(name).filter((part) => !common.has(part)).join("").replace(/^[-._]/, "") || name, 300);
+  const letters = Array.from(characters.segment(rest), (letter) => letter.segment);
   let label = rest;
-  for (let kept = Math.min(rest.length - 1, 40); kept > 1 && !fits(label); kept -= 1) {
-    label = `${rest.slice(0, Math.floor(kept / 2))}…${rest.slice(-Math.ceil(kept / 2))}`;
+  for (let kept = Math.min(letters.length - 1, 40); kept > 1 && !fits(label); kept -= 1) {
+    label = [...letters.slice(0, Math.floor(kept / 2)), "…", ...letters.slice(-Math.ceil(kept / 2))].join("");
   }
   return label;
 }
 
 class Picture {
+  /** The canvas's size in CSS pixels. Its width is 0 while another view hides it. */
+  size = { width: 0, height: 0, scale: 1 };
+  cell = { width: 0, height: 0 };
+  font = "";
+  /** @type {Record<string, string>} */
+  colours = {};
+  /** @type {string[]} */
+  ramp = [];
+  /** Each member's position in the list, by name. @type {Map<string, number>} */
+  index = new Map();
   #common = new Set();
+  /** @type {Member[]} */
   #members = [];
+  /** @type {Place[]} */
   #places = [];
   #columns = 0;
   #radius = 10;
+  /** @type {Map<string, Line>} */
   #lines = new Map();
+  /** @type {Dot[]} */
   #dots = [];
   #hovered = -1;
   #frame = 0;
   #still = matchMedia("(prefers-reduced-motion: reduce)");
 
-  /** `choose` is called for the member at the arrow keys, and `open` for one that is clicked. */
+  /**
+   * `choose` is called for the member at the arrow keys, and `open` for one that is clicked.
+   * @param {HTMLCanvasElement} canvas @param {HTMLElement} tip @param {(name: string) => void} choose @param {(name: string) => void} open
+   */
   constructor(canvas, tip, choose, open) {
     this.canvas = canvas;
     this.tip = tip;
     this.choose = choose;
     this.open = open;
-    this.context = canvas.getContext("2d");
+    this.context = contextOf(canvas);
     this.sheet = document.createElement("canvas");
     this.chosen = "";
     this.self = "";
@@ -72,7 +93,10 @@ class Picture {
     return this.#columns > 0;
   }
 
-  /** Draws the members in the given order. They must have distinct names. */
+  /**
+   * Draws the members in the given order. They must have distinct names.
+   * @param {Member[]} members @param {Viewpoint} viewpoint
+   */
   show(members, { self, threshold }) {
     const moved = members.length !== this.#members.length || members.some((m, i) => m.name !== this.#members[i].name);
     this.#members = members;
@@ -85,12 +109,16 @@ class Picture {
     this.#draw();
   }
 
+  /** @param {string} name */
   select(name) {
     this.chosen = name;
     this.#draw();
   }
 
-  /** Draws a line for each exchange, and animates a dot from the dialler. Replays them over `span` ms. */
+  /**
+   * Draws a line for each exchange, and animates a dot from the dialler. Replays them over `span` ms.
+   * @param {Edge[]} exchanges @param {number} span
+   */
   exchanged(exchanges, span) {
     const now = performance.now();
     for (const { from, to, went, ago } of exchanges) {
@@ -107,13 +135,13 @@ class Picture {
     this.#animate();
   }
 
-  /** Queues a dot, unless there are too many or one on the same edge starts at nearly the same time. */
+  /** Queues a dot, unless there are too many or one on the same edge starts at nearly the same time. @param {Dot} dot */
   #send(dot) {
-    const isClose = ({ from, to, start }) => from === dot.from && to === dot.to && Math.abs(start - dot.start) < DOTS_APART_MS;
+    const isClose = (/** @type {Dot} */ { from, to, start }) => from === dot.from && to === dot.to && Math.abs(start - dot.start) < DOTS_APART_MS;
     if (this.#dots.length < MAX_DOTS && !this.#dots.some(isClose)) this.#dots.push(dot);
   }
 
-  forget() {
+  clear() {
     this.#members = [];
     this.#lines.clear();
     this.#dots = [];
@@ -124,7 +152,7 @@ class Picture {
 
   #readColours() {
     const style = getComputedStyle(document.documentElement);
-    const read = (name) => style.getPropertyValue(`--${name}`).trim();
+    const read = (/** @type {string} */ name) => style.getPropertyValue(`--${name}`).trim();
     const [ink, quiet, card, gone, alarm, accent] = ["ink", "quiet", "card", "gone", "alarm", "accent"].map(read);
     this.colours = { ink, quiet, card, gone, alarm, accent };
     const stops = ["calm", "worry", "alarm"].map((name) => rgb(read(name)));
@@ -136,8 +164,7 @@ class Picture {
   #resize() {
     const { width, height } = this.canvas.getBoundingClientRect();
     const scale = Math.min(devicePixelRatio || 1, 2);
-    // Other views hide the picture.
-    this.size = width && height ? { width, height, scale } : null;
+    this.size = { width: height && width, height, scale };
     for (const canvas of [this.canvas, this.sheet]) {
       canvas.width = Math.round(width * scale);
       canvas.height = Math.round(height * scale);
@@ -147,7 +174,7 @@ class Picture {
   }
 
   #place() {
-    if (!this.size) return;
+    if (!this.size.width) return;
     const { width, height } = this.size;
     const many = this.#members.length;
     const across = Math.max(40, Math.min(width / 2 - this.#roomForNames(), height * 0.8));
@@ -155,8 +182,8 @@ class Picture {
     this.#columns = 0;
     if (many <= Math.min(MAX_IN_RING, Math.max(6, (across + down) / 16))) return this.#placeInRing(across, down);
     const [wide, high] = [width - 32, height - 20];
-    let columns = Math.max(1, Math.ceil(Math.sqrt((many * wide) / high)));
-    let rows = Math.ceil(many / columns);
+    const columns = Math.max(1, Math.ceil(Math.sqrt((many * wide) / high)));
+    const rows = Math.ceil(many / columns);
     const cell = Math.min(wide / columns, high / rows);
     this.#columns = columns;
     this.cell = { width: wide / columns, height: Math.min(high / rows, cell * 1.2) };
@@ -167,7 +194,10 @@ class Picture {
     }));
   }
 
-  /** Places the observed node at the top (at the left if there are two), and the others clockwise by name. */
+  /**
+   * Places the observed node at the top (at the left if there are two), and the others clockwise by name.
+   * @param {number} across @param {number} down
+   */
   #placeInRing(across, down) {
     const { width, height } = this.size;
     const many = this.#members.length;
@@ -193,13 +223,12 @@ class Picture {
   }
 
   #draw() {
-    if (!this.size) return;
+    if (!this.size.width) return;
     const { width, height, scale } = this.size;
-    const context = this.sheet.getContext("2d");
+    const context = contextOf(this.sheet);
     context.setTransform(scale, 0, 0, scale, 0, 0);
     context.clearRect(0, 0, width, height);
-    const index = new Map(this.#members.map((member, i) => [member.name, i]));
-    this.index = index;
+    this.index = new Map(this.#members.map((member, i) => [member.name, i]));
     this.#drawLines(context);
     context.font = this.font;
     this.#members.forEach((member, i) => this.#drawMember(context, member, this.#places[i]));
@@ -207,13 +236,14 @@ class Picture {
     this.#paint(performance.now());
   }
 
+  /** @param {CanvasRenderingContext2D} context */
   #drawLines(context) {
     const now = performance.now();
     const lasts = this.isGrid ? LINE_LASTS_MS / 3 : LINE_LASTS_MS;
     context.lineWidth = this.isGrid ? 1 : 1.5;
-    const lines = [...this.#lines.values()].sort((a, b) => a.at - b.at);
+    const lines = [...this.#lines.values()].toSorted((a, b) => a.at - b.at);
     for (const { from, to, went, at } of this.isGrid ? lines.slice(-MAX_LINES_IN_GRID) : lines) {
-      const [a, b] = [this.#places[this.index.get(from)], this.#places[this.index.get(to)]];
+      const [a, b] = [from, to].map((name) => this.#places[this.index.get(name) ?? -1]);
       const fresh = 1 - (now - at) / lasts;
       if (!a || !b || fresh <= 0) continue;
       context.globalAlpha = Math.min(1, 0.12 + (this.isGrid ? 0.4 : 0.55) * fresh);
@@ -229,7 +259,10 @@ class Picture {
     context.globalAlpha = 1;
   }
 
-  /** Returns the control point that curves a line towards the centre. It is the same in both directions. */
+  /**
+   * Returns the control point that curves a line towards the centre. It is the same in both directions.
+   * @param {Point} a @param {Point} b
+   */
   #bend(a, b) {
     const pull = this.isGrid ? 0 : 0.12;
     const { width, height } = this.size;
@@ -237,12 +270,14 @@ class Picture {
     return { x: x + (width / 2 - x) * pull, y: y + (height / 2 - y) * pull };
   }
 
+  /** @param {Member} member */
   #colour(member) {
     if (member.state === "suspect" && member.phi === null) return this.ramp[20];
     if (member.name === this.self || member.phi === null) return this.ramp[0];
     return this.ramp[Math.round(32 * Math.max(0, Math.min(1, member.phi / this.threshold)))];
   }
 
+  /** @param {CanvasRenderingContext2D} context @param {Member} member @param {Place} place */
   #drawMember(context, member, place) {
     const r = this.#radius;
     const { x, y } = place;
@@ -307,7 +342,8 @@ class Picture {
     this.#drawName(context, member, place);
   }
 
-  #drawName(context, member, { x, y, angle }) {
+  /** @param {CanvasRenderingContext2D} context @param {Member} member @param {Place} place */
+  #drawName(context, member, { x, y, angle = 0 }) {
     const text = member.name;
     const isChosen = member.name === this.chosen;
     context.fillStyle = isChosen || member.state === "dead" ? this.colours.ink : this.colours.quiet;
@@ -336,12 +372,16 @@ class Picture {
     return this.cell.width >= 62 && this.cell.height >= 34;
   }
 
-  /** Labels dead and suspect members, the latest first, skipping labels that would overlap. */
+  /**
+   * Labels dead and suspect members, the latest first, skipping labels that would overlap.
+   * @param {CanvasRenderingContext2D} context
+   */
   #nameTroubled(context) {
     const troubled = this.#members.map((member, i) => ({ member, place: this.#places[i] }))
-      .filter(({ member }) => gravity(member) < 2).sort((a, b) => byTrouble(a.member, b.member));
+      .filter(({ member }) => gravity(member) < 2).toSorted((a, b) => byTrouble(a.member, b.member));
+    /** @type {Label[]} */
     const taken = [];
-    const isFree = (box) => box.y >= 0 && box.y + 14 <= this.size.height && !taken.some((other) =>
+    const isFree = (/** @type {Label} */ box) => box.y >= 0 && box.y + 14 <= this.size.height && !taken.some((other) =>
       box.x < other.x + other.wide && other.x < box.x + box.wide && Math.abs(box.y - other.y) < 14);
     context.textAlign = "left";
     context.textBaseline = "top";
@@ -357,6 +397,7 @@ class Picture {
     }
   }
 
+  /** @param {CanvasRenderingContext2D} context @param {string} text @param {number} x @param {number} y @param {number} room */
   #fit(context, text, x, y, room) {
     const shown = shortened(text, this.#common, (label) => context.measureText(label).width <= room);
     // Outline the text, so that it stays legible over lines.
@@ -369,7 +410,7 @@ class Picture {
 
   #animate() {
     if (this.#frame || !this.#dots.length) return;
-    const step = (now) => {
+    const step = (/** @type {number} */ now) => {
       this.#dots = this.#dots.filter((dot) => now < dot.start + DOT_LASTS_MS);
       this.#paint(now);
       if (this.isGrid) this.#frame = setTimeout(next, GRID_FRAMES_APART_MS);
@@ -381,9 +422,10 @@ class Picture {
     next();
   }
 
+  /** @param {number} now */
   #paint(now) {
-    if (!this.size) return;
-    const { width, height, scale } = this.size;
+    if (!this.size.width) return;
+    const { scale } = this.size;
     const context = this.context;
     context.setTransform(1, 0, 0, 1, 0, 0);
     context.clearRect(0, 0, this.canvas.width, this.canvas.height);
@@ -393,18 +435,19 @@ class Picture {
     context.strokeStyle = this.colours.card;
     context.lineWidth = 1.5;
     for (const { from, to, start } of this.#dots) {
-      const [a, b] = [this.#places[this.index.get(from)], this.#places[this.index.get(to)]];
+      const [a, b] = [from, to].map((name) => this.#places[this.index.get(name) ?? -1]);
       if (!a || !b || now < start) continue;
       const way = ease(Math.min(1, (now - start) / DOT_LASTS_MS));
       const bend = this.#bend(a, b);
-      const along = (p, q, s) => (1 - way) ** 2 * p + 2 * way * (1 - way) * q + way ** 2 * s;
+      const along = (/** @type {"x" | "y"} */ axis) => (1 - way) ** 2 * a[axis] + 2 * way * (1 - way) * bend[axis] + way ** 2 * b[axis];
       context.beginPath();
-      context.arc(along(a.x, bend.x, b.x), along(a.y, bend.y, b.y), this.isGrid ? 3 : 4.5, 0, 2 * Math.PI);
+      context.arc(along("x"), along("y"), this.isGrid ? 3 : 4.5, 0, 2 * Math.PI);
       context.fill();
       context.stroke();
     }
   }
 
+  /** @param {MouseEvent} event */
   #at(event) {
     const { left, top } = this.canvas.getBoundingClientRect();
     const [x, y] = [event.clientX - left, event.clientY - top];
@@ -416,6 +459,7 @@ class Picture {
     return best;
   }
 
+  /** @param {number} i */
   #hover(i) {
     if (i === this.#hovered) return;
     this.#hovered = i;
@@ -434,11 +478,13 @@ class Picture {
     this.#draw();
   }
 
+  /** @param {number} i */
   #open(i) {
     const member = this.#members[i];
     if (member) this.open(member.name);
   }
 
+  /** @param {KeyboardEvent} event */
   #key(event) {
     const step = { ArrowRight: 1, ArrowLeft: -1, ArrowDown: this.#columns || 1, ArrowUp: -(this.#columns || 1) }[event.key];
     const last = this.#members.length - 1;
@@ -455,10 +501,20 @@ class Picture {
   }
 }
 
+/** @param {HTMLCanvasElement} canvas */
+function contextOf(canvas) {
+  const context = canvas.getContext("2d");
+  if (!context) throw new TypeError("the browser cannot draw on a canvas");
+  return context;
+}
+
+/** @param {number} t */
 const ease = (t) => (t < 0.5 ? 2 * t * t : 1 - (2 - 2 * t) ** 2 / 2);
 
+/** @param {string} hex */
 const rgb = (hex) => [1, 3, 5].map((at) => parseInt((hex.length === 4 ? hex.replace(/\w/g, "$&$&") : hex).slice(at, at + 2), 16));
 
+/** @param {number[][]} stops @param {number} at */
 function mix(stops, at) {
   const bends = [0, 0.55, 1];
   const i = at < bends[1] ? 0 : 1;

@@ -7,18 +7,19 @@ class Route {
   /** The name of the member or the service in view. */
   name = "";
   parameters = new URLSearchParams();
-  #search = null;
+  #search = "";
 
+  /** @param {() => void} changed */
   constructor(changed) {
     this.changed = changed;
     addEventListener("popstate", () => this.#follow());
     document.addEventListener("click", (event) => {
-      const link = event.target.closest("a.to");
-      if (!link || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
+      const anchor = closest(event, "a.to");
+      if (!(anchor instanceof HTMLAnchorElement) || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
       event.preventDefault();
-      this.go(link.search);
+      this.go(anchor.search);
     });
-    document.querySelector(".skip").addEventListener("click", (event) => {
+    byId("skip").addEventListener("click", (event) => {
       // The URL's fragment names the observed node.
       event.preventDefault();
       byId("main").focus();
@@ -31,19 +32,19 @@ class Route {
     return this.name ? brief(this.name, 40) : VIEW_TITLES.get(this.view) ?? "Overview";
   }
 
-  /** Whether the element with this id is part of the view. */
+  /** Whether the element with this id is part of the view. @param {string} id */
   shows(id) {
     return !byId(id).classList.contains("elsewhere");
   }
 
-  /** Opens another view. */
+  /** Opens another view. @param {string} search */
   go(search) {
     this.refine(search);
     byId("main").focus({ preventScroll: true });
     scrollTo(0, 0);
   }
 
-  /** Changes the URL, and leaves the focus where it is. */
+  /** Changes the URL, and leaves the focus where it is. @param {string} search */
   refine(search) {
     if (search !== location.search) history.pushState(null, "", location.pathname + search + location.hash);
     this.#follow();
@@ -51,9 +52,9 @@ class Route {
 
   /** Hides each element whose `data-views` lacks the view. */
   apply() {
-    const isListed = (list) => list.split(" ").includes(this.view);
-    for (const part of document.querySelectorAll("[data-views]")) part.classList.toggle("elsewhere", !isListed(part.dataset.views));
-    for (const link of byId("nav").children) link.ariaCurrent = isListed(link.dataset.for) ? "page" : null;
+    const isListed = (list = "") => list.split(" ").includes(this.view);
+    for (const part of allOf(document, "[data-views]")) part.classList.toggle("elsewhere", !isListed(part.dataset.views));
+    for (const anchor of allOf(byId("nav"), "a")) anchor.ariaCurrent = isListed(anchor.dataset.for) ? "page" : null;
     tell(byId("view-title"), this.title);
   }
 
@@ -66,10 +67,10 @@ class Route {
   #read() {
     this.#search = location.search;
     this.parameters = new URLSearchParams(location.search);
-    const named = this.parameters.get("view");
-    const kind = VIEW_TITLES.has(named) ? undefined : ["member", "service"].find((kind) => this.parameters.get(kind));
+    const named = this.parameters.get("view") ?? "";
+    const kind = VIEW_TITLES.has(named) ? undefined : ["member", "service"].find((name) => this.parameters.get(name));
     this.view = kind ?? (VIEW_TITLES.has(named) ? named : "overview");
-    this.name = kind ? this.parameters.get(kind) : "";
+    this.name = kind ? this.parameters.get(kind) ?? "" : "";
     this.apply();
   }
 }

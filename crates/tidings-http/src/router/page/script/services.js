@@ -1,24 +1,32 @@
 // The table of services, with those in trouble first. The overview has its first rows.
 
+/** @type {Record<string, number>} */
 const SERVICES_AT_FIRST = { overview: 8, services: 100 };
 /** Maximum number of instances that a row names. */
 const MAX_NOT_SERVING = 3;
 
-/** Returns a service's sort rank: 0 if it is down, 1 if an instance is in trouble, 3 if it has no instance, else 2. */
+/**
+ * Returns a service's sort rank: 0 if it is down, 1 if an instance is in trouble, 3 if it has no instance, else 2.
+ * @param {Service} service
+ */
 function serviceRank({ total, severity, dead, held }) {
   return severity === "critical" ? 0 : severity || dead + held > 0 ? 1 : total === 0 ? 3 : 2;
 }
 
+/** @param {Service} service */
 const serviceMark = (service) => (service.serving === 0 && serviceRank(service) === 2 ? "drained" : ["dead", "live warm", "live", "left"][serviceRank(service)]);
 
 class Services {
+  /** @type {Service[]} */
   #sorted = [];
   #list = new Shortened(byId("services-more"), SERVICES_AT_FIRST.services, () => this.#draw());
 
+  /** @param {string} view */
   reset(view) {
     this.#list.reset(SERVICES_AT_FIRST[view]);
   }
 
+  /** @param {Present} present @param {string} view */
   show({ services, seen }, view) {
     this.#sorted = services.toSorted((a, b) => serviceRank(a) - serviceRank(b) || collator.compare(a.name, b.name));
     this.#draw();
@@ -40,6 +48,7 @@ class Services {
   }
 }
 
+/** @param {Service} service */
 function notServing({ total, serving, left, invalid, named }) {
   const lines = named.slice(0, MAX_NOT_SERVING).map(({ service, id, member, state, why }) => make("span", "",
     ...instanceSaid(service, id, member), ` ${state}`, ...(why ? [make("span", "quiet", ": ", make("bdi", "", brief(why, 80)))] : [])));

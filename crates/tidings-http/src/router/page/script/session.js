@@ -1,4 +1,6 @@
-// A session with the observed node: polls its API, follows its events, and passes the results to `hears`.
+// A session with the observed node: polls its API, and tells the link and the page what came of it.
+//
+// A browser allows six connections to a host, for all its tabs together. So a session keeps no stream open.
 
 const PACE_MS = 1000;
 /** Above this many members, responses are large, so the page polls half as often. */
@@ -10,26 +12,27 @@ const LONGEST_PAUSE_MS = 10000;
 const EARLIER_EVENTS = 50;
 
 class Session {
+  pace = PACE_MS;
   #end = new AbortController();
-  #seen = new Map();
+  /** The number of each node's latest exchange, by its API's path. @type {Map<string, number>} */
+  #cursors = new Map();
+  /** @type {Map<string, Member["generation_id"]>} */
   #generations = new Map();
   /** The names of members that are not live. They are not polled. */
   #absent = new Set();
+  /** @type {string | null} */
   #lastId = null;
-  #hasHeard = false;
+  /** The run and the sequence number up to which the events have been read. */
+  #heardUntil = "";
+  #isListening = false;
   #wake = () => {};
 
-  /** `query` returns further parameters for `/v1/members`, each after an `&`. */
-  constructor(node, witnesses, hears, query) {
+  /** @param {PageNode} node @param {PageNode[]} witnesses @param {Link} link @param {Listener} listener */
+  constructor(node, witnesses, link, listener) {
     this.node = node;
     this.witnesses = [node, ...witnesses.slice(0, MAX_WITNESSES)];
-    this.hears = hears;
-    this.query = query;
-    this.pace = PACE_MS;
-  }
-
-  start() {
-    this.#watch();
+    this.link = link;
+    this.listener = listener;
   }
 
   stop() {
@@ -40,13 +43,27 @@ class Session {
     return this.#end.signal.aborted;
   }
 
-  request(path, options = {}) {
-    return request(`${this.node.api}${path}`, { ...options, signal: this.#end.signal });
+  /** The API's address, as `--api` takes it. Behind a proxy or a tunnel, only the browser knows it. */
+  get #url() {
+    return urlOf(this.node.api).href.replace(/\/$/, "");
   }
 
-  /** Reads an event stream that has no ids to its end. */
-  stream(path, hear) {
-    return stream(`${this.node.api}${path}`, null, this.#end.signal, () => {}, hear);
+  get isWritable() {
+    return !this.node.read_only && !this.link.isReadToken;
+  }
+
+  /** Returns the answer to a request. A rejected token locks the page. @param {string} path @param {RequestInit} options */
+  async request(path, options = {}) {
+    if (this.link.state === "locked") throw new Refused(401, { detail: "the page is locked" });
+    const token = storedToken();
+    try {
+      const { answer, isReadToken } = await request(`${this.node.api}${path}`, { ...options, signal: this.#end.signal });
+      if (token === storedToken()) this.link.isReadToken = isReadToken;
+      return answer;
+    } catch (error) {
+      if (needsToken(error) && token === storedToken()) this.link.lock(asError(error));
+      throw error;
+    }
   }
 
   /** Polls as soon as possible instead of waiting for the interval. */
@@ -54,122 +71,104 @@ class Session {
     this.#wake();
   }
 
-  async #watch() {
+  /** Polls until the session ends. */
+  async run() {
     let failures = 0;
-    let listening = false;
     while (!this.ended) {
+      const hurried = new Promise((resolve) => (this.#wake = () => resolve(null)));
       let pause = this.pace;
       try {
         const seen = await this.#look();
         if (this.ended) return;
+        this.link.answered();
+        this.listener.saw(seen);
+        this.#listen(seen);
         failures = 0;
-        this.hears.saw(seen);
-        if (!listening) {
-          listening = true;
-          this.#listen(seen.sequence);
-        }
       } catch (error) {
         if (this.ended) return;
-        if (error.status === 401) return this.hears.locked(error);
-        pause = Math.min(PACE_MS * 2 ** failures, LONGEST_PAUSE_MS);
-        failures += 1;
-        this.hears.lost(error, pause);
+        pause = retryPause(failures++);
+        if (!needsToken(error)) this.link.failed(this.node.name, asError(error), pause);
       }
-      await this.#rest(pause);
-      if (document.hidden) await this.#shown();
+      await Promise.all([pauseFor(PACE_MS / 4), Promise.race([pauseFor(pause), hurried])]);
+      if (document.hidden) await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
     }
   }
 
+  /** @returns {Promise<Seen>} */
   async #look() {
     const others = this.witnesses.slice(1).filter(({ name }) => !this.#absent.has(name)).map((node) => this.#exchanges(node).catch(() => []));
-    const [services, ongoing, members, stats, exchanges, ...more] = await Promise.all([
+    /** @type {Promise<MemberList>} */
+    const listed = this.request(`/v1/members?problems=true&api=${segment(this.#url)}${this.listener.query()}`);
+    const [list, services, ongoing, stats, ...exchanges] = await Promise.all([
+      listed,
       this.node.services ? this.request("/v1/services") : null,
       this.node.history ? this.request("/v1/history?since_s=0") : null,
-      this.request(`/v1/members?problems=true${this.query()}`), this.request("/v1/stats"), this.#exchanges(this.node), ...others,
+      this.request("/v1/stats"), this.#exchanges(this.node), ...others,
     ]);
-    this.pace = members.members.length > MANY_MEMBERS ? 2 * PACE_MS : PACE_MS;
-    this.#noteGenerations(members);
-    this.#absent = new Set(members.members.filter(({ state }) => state !== "live").map(({ name }) => name));
-    for (const { name, state } of members.members) if (state === "live") this.#absent.delete(name);
-    return { ...members, services, ongoing, stats, exchanges: [...exchanges, ...more.flat()] };
+    this.pace = list.members.length > MANY_MEMBERS ? 2 * PACE_MS : PACE_MS;
+    this.#noteGenerations(list);
+    this.#absent = new Set(list.members.filter(({ state }) => state !== "live").map(({ name }) => name));
+    for (const { name, state } of list.members) if (state === "live") this.#absent.delete(name);
+    return { ...list, services, ongoing, stats, exchanges: exchanges.flat() };
   }
 
-  /** Fetches a node's exchanges since the last poll, each tagged with that node's name as `witness`. */
+  /** Fetches a node's exchanges since the last poll. @param {PageNode} node */
   async #exchanges(node) {
-    const after = this.#seen.get(node.api);
-    const query = after === undefined ? "" : `?after=${after}`;
-    const answer = await request(`${node.api}/v1/exchanges${query}`, { signal: this.#end.signal });
-    const newest = answer.exchanges.at(-1);
-    if (newest) this.#seen.set(node.api, newest.seq);
-    return answer.exchanges.map((exchange) => ({ ...exchange, witness: node.name }));
+    const after = this.#cursors.get(node.api);
+    const path = `/v1/exchanges${after === undefined ? "" : `?after=${after}`}`;
+    const answer = node === this.node ? await this.request(path) : (await request(node.api + path, { signal: this.#end.signal })).answer;
+    /** @type {Exchange[]} */
+    const exchanges = answer.exchanges;
+    for (const exchange of exchanges) {
+      exchange.witness = node.name;
+      this.#cursors.set(node.api, exchange.seq);
+    }
+    return exchanges;
   }
 
-  /** Resets the exchange cursor of each node that has restarted, because its numbering starts over. */
+  /** Resets the exchange cursor of each node that has restarted, because its numbering starts over. @param {MemberList} list */
   #noteGenerations({ self, members }) {
     for (const node of this.witnesses) {
       const name = node === this.node ? self : node.name;
-      const generation = newest(members.filter((member) => member.name === name))?.generation_id;
-      if (generation === undefined || this.#generations.get(node.api) === generation) continue;
-      if (this.#generations.has(node.api)) this.#seen.delete(node.api);
+      const runs = members.filter((member) => member.name === name);
+      if (runs.length === 0) continue;
+      const generation = newest(runs).generation_id;
+      if ((this.#generations.get(node.api) ?? generation) !== generation) this.#cursors.delete(node.api);
       this.#generations.set(node.api, generation);
     }
   }
 
-  async #listen(sequence) {
-    let failures = 0;
-    while (!this.ended) {
-      const path = this.#lastId ? "/v1/events" : `/v1/events?after=${Math.max(0, Number(sequence) - EARLIER_EVENTS)}`;
-      try {
-        await stream(`${this.node.api}${path}`, this.#lastId, this.#end.signal, () => {
-          failures = 0;
-          this.hears.listens(true);
-        }, (event) => this.#heard(event));
-      } catch (error) {
-        if (error.status === 401) return;
+  /** Reads the events up to a poll. After a failure, the next poll tries again. @param {Seen} seen */
+  async #listen({ sequence }) {
+    const goal = `${this.#generations.get(this.node.api)}-${sequence}`;
+    if (this.#isListening || goal === this.#heardUntil) return;
+    this.#isListening = true;
+    try {
+      const path = `${this.node.api}/v1/events?after=${Math.max(0, sequence - EARLIER_EVENTS)}`;
+      for await (const event of pastEvents(path, this.#lastId, this.#end.signal)) {
+        if (this.ended) return;
+        // Events from before the page was opened are not missed.
+        if (event.kind !== "lagged" || this.#heardUntil) this.listener.heard(event);
+        this.#lastId = event.id ?? this.#lastId;
+        if (Number(event.id?.split("-")[1]) >= sequence) break;
       }
-      if (this.ended) return;
-      this.hears.listens(false);
-      await pauseFor(Math.min(PACE_MS / 2 * 2 ** failures, LONGEST_PAUSE_MS));
-      failures += 1;
+      this.#heardUntil = goal;
+      this.listener.readEvents(null);
+    } catch (error) {
+      if (!this.ended) this.listener.readEvents(asError(error));
+    } finally {
+      this.#isListening = false;
     }
   }
-
-  #heard(event) {
-    if (this.ended) return;
-    if (event.id) this.#lastId = event.id;
-    if (!event.data) return;
-    const isFirst = !this.#hasHeard;
-    this.#hasHeard = true;
-    // Ignore an initial `lagged` event, because the state was just loaded.
-    if (event.kind === "lagged" && isFirst) return;
-    this.hears.heard(event);
-    if (event.kind !== "key-changed" || this.pace === PACE_MS) this.hurry();
-  }
-
-  #rest(ms) {
-    return new Promise((resolve) => {
-      const earliest = pauseFor(Math.min(ms, PACE_MS / 4));
-      const timer = setTimeout(resolve, ms);
-      this.#wake = () => earliest.then(() => {
-        clearTimeout(timer);
-        resolve();
-      });
-    });
-  }
-
-  #shown() {
-    return new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
-  }
 }
 
-/** Picks the live generation of a member, or else the newest. Generation ids may be strings or numbers. */
-function newest(members) {
-  const weight = (member) => [member.state === "live" ? 1n : 0n, BigInt(member.generation_id)];
-  return members.reduce((best, member) => {
-    if (!best) return member;
-    const [a, b] = [weight(best), weight(member)];
-    return b[0] > a[0] || (b[0] === a[0] && b[1] > a[1]) ? member : best;
-  }, undefined);
-}
+/** @param {number} failures */
+const retryPause = (failures) => Math.min(PACE_MS * 2 ** failures, LONGEST_PAUSE_MS);
 
-const pauseFor = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+/** Picks the live run of a member, or else the newest. @param {Member[]} runs */
+function newest(runs) {
+  return runs.reduce((best, run) => {
+    const order = Number(run.state === "live") - Number(best.state === "live");
+    return order > 0 || (order === 0 && BigInt(run.generation_id) > BigInt(best.generation_id)) ? run : best;
+  });
+}

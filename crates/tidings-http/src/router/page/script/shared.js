@@ -1,66 +1,50 @@
 // The cluster's shared keys, as the observed node holds them. They can be set and deleted.
 
-/** Changes that arrive within this time are drawn together. */
-const SHARED_DRAW_MS = 100;
+/** They are read after each of the node's events, and at this interval, since a repair of the map causes no event. */
+const SHARED_PACE_MS = 5000;
 
 class SharedKeys {
-  #session = null;
-  #values = new Map();
-  #drawing = 0;
-
-  #table = new KeyTable({
-    prefix: "shared-",
-    none: "There are no shared keys.",
-    command: "tidings shared set",
-    details: ({ value, stamp }) => [bytes(new Blob([value]).size), stampText(Number(stamp))],
-    canDelete: () => !this.#session.node.read_only,
-    send: (key, options) => this.#session.request(`/v1/shared/${segment(key)}`, options),
+  #session;
+  #writes = 0;
+  /** @type {Reading<SharedValues>} */
+  #reading = new Reading("the shared keys", () => this.#table.show(this.#reading, sharedEntries));
+  #form = new KeyForm("shared-", "tidings shared set", async (path, options) => {
+    await this.#session().request(`/v1/shared/${path}`, options);
+    this.#writes += 1;
+    this.#session().hurry();
   });
+  #table = new KeyTable("shared-", "There are no shared keys.", this.#form);
 
-  observe(session) {
+  /** @param {() => Session} session */
+  constructor(session) {
     this.#session = session;
-    this.#values = new Map();
+  }
+
+  clear() {
+    this.#reading.clear();
     this.#table.clear();
+  }
+
+  /** @param {Seen} seen */
+  show({ sequence }) {
+    const session = this.#session();
     byId("shared").hidden = !session.node.shared;
-    byId("shared-setter").hidden = Boolean(session.node.read_only);
-    if (session.node.shared) this.#follow(session);
-  }
-
-  async #follow(session) {
-    while (!session.ended) {
-      // Each stream lists all values. They replace the former ones only when complete, which reveals missed deletions.
-      const values = new Map();
-      try {
-        await session.stream("/v1/shared-events", (event) => session.ended || this.#hear(event, values));
-      } catch (error) {
-        if (session.ended || error.status === 401) return;
-        if (error instanceof Refused) this.#table.note(`Cannot read them: ${error.message}.`);
-      }
-      await pauseFor(PACE_MS);
-    }
-  }
-
-  #hear({ kind, data }, values) {
-    if (kind === "shared-set") values.set(data.key, data);
-    else if (kind === "shared-deleted") values.delete(data.key);
-
-    if (kind === "shared-listed") {
-      this.#table.show(values, this.#values.size > 0);
-      this.#values = values;
-    } else if (values === this.#values) {
-      this.#drawing ||= setTimeout(() => this.#draw(), SHARED_DRAW_MS);
-    }
-  }
-
-  #draw() {
-    this.#drawing = 0;
-    this.#table.show(this.#values, true);
+    if (!session.node.shared) return;
+    this.#form.isOffered = session.isWritable;
+    this.#reading.update("", `${sequence} ${this.#writes} ${every(SHARED_PACE_MS)}`, () => session.request("/v1/shared"));
+    this.#table.show(this.#reading, sharedEntries);
   }
 }
 
-/** Formats a stamp as a time, if it looks like one: a writer may use any number instead. */
+/** @param {SharedValues} values @returns {KeyEntry[]} */
+function sharedEntries(values) {
+  const encoder = new TextEncoder();
+  return Object.entries(values).map(([key, { value, stamp }]) => ({ key, value, details: [bytes(encoder.encode(value).length), stampText(stamp)] }));
+}
+
+/** Formats a stamp as a time, if it looks like one: a writer may use any number instead. @param {number | string} stamp */
 function stampText(stamp) {
-  const isTime = stamp > Date.UTC(2020) && stamp < Date.UTC(2100);
+  const isTime = typeof stamp === "number" && stamp > Date.UTC(2020) && stamp < Date.UTC(2100);
   if (!isTime) return String(stamp);
   return `${new Date(stamp).toISOString().slice(0, 19).replace("T", " ")} UTC`;
 }

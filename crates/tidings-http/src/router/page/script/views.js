@@ -6,51 +6,48 @@ const VIEWS_EVERY_MS = 10000;
 const MAX_OF_A_SIDE = 2;
 
 class Views {
-  #shown = "";
+  /** @type {Reading<Comparison>} */
+  #reading = new Reading("their present views", () => this.#draw());
 
   /** Whether the agents disagree. */
   get differ() {
     return !byId("views").hidden;
   }
 
-  /** Polls `/v1/views` until the session ends. */
-  async observe(session) {
-    this.#show(null);
-    while (!session.ended) {
-      try {
-        const views = await session.request("/v1/views");
-        if (!session.ended) this.#show(views);
-      } catch {
-        // Hide the stale comparison. The main session reports the failure.
-        if (!session.ended) this.#show(null);
-      }
-      await pauseFor(VIEWS_EVERY_MS);
-      if (document.hidden) await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
-    }
+  clear() {
+    this.#reading.clear();
+    this.#draw();
   }
 
-  /** Renders the comparison if it has changed, and hides it if the agents agree. */
-  #show(views) {
-    const differs = Boolean(views?.differences.length);
-    byId("views").hidden = !differs;
-    const text = differs ? JSON.stringify(views) : "";
-    if (!differs || text === this.#shown) return;
-    this.#shown = text;
-    const { sides, differences, left_out: leftOut, asked } = views;
-    const head = (scope, ...children) => {
-      const cell = make("th", "", ...children);
-      cell.scope = scope;
-      return cell;
-    };
-    byId("views-heads").replaceChildren(head("col", "seen by"), ...sides.map((side) => head("col", ...linksTo("member", side, MAX_OF_A_SIDE))));
-    byId("views-rows").replaceChildren(...differences.map(({ members, count: total, states }) => make("tr", "",
-      head("row", ...linksTo("member", members, MAX_OF_A_SIDE, total)),
-      ...states.map((state) => make("td", "", make("span", "badge", markOf(state === "unknown" ? "none" : state), state))))));
-    const silent = asked.filter(({ problem }) => problem);
-    const notes = [
-      ...(leftOut ? [`And ${plural(leftOut, "more member")}.`] : []),
-      ...(silent.length ? [`No answer from ${silent.slice(0, MAX_OF_A_SIDE).map(({ name, problem }) => `${brief(name, 40)} (${brief(problem, 120)})`).join(", ")}${silent.length > MAX_OF_A_SIDE ? " and others" : ""}.`] : []),
-    ];
-    tell(byId("views-note"), notes.join(" "));
+  /** Compares the views again, unless that has just been done. @param {Session} session */
+  refresh(session) {
+    this.#reading.update("", every(VIEWS_EVERY_MS), () => session.request("/v1/views"));
   }
+
+  #draw() {
+    const { answer, note } = this.#reading;
+    byId("views").hidden = !answer?.differences.length;
+    if (!answer) return;
+
+    const { sides, differences, left_out: leftOut, asked } = answer;
+    showEach(byId("views-heads"), [null, ...sides], (side) => headCell("col", side ? linksTo("member", side, MAX_OF_A_SIDE) : ["seen by"]));
+    showEach(byId("views-rows"), differences, ({ members, count: total, states }) => make("tr", "",
+      headCell("row", linksTo("member", members, MAX_OF_A_SIDE, total)),
+      ...states.map((state) => make("td", "", make("span", "badge", markOf(state === "unknown" ? "none" : state), state)))));
+
+    const silent = asked.flatMap(({ name, problem }) => (problem ? [`${brief(name, 40)} (${brief(problem, 120)})`] : []));
+    const notes = [
+      leftOut > 0 && `And ${plural(leftOut, "more member")}.`,
+      silent.length > 0 && `No answer from ${silent.slice(0, MAX_OF_A_SIDE).join(", ")}${silent.length > MAX_OF_A_SIDE ? " and others" : ""}.`,
+      note,
+    ];
+    tell(byId("views-note"), notes.filter(Boolean).join(" "));
+  }
+}
+
+/** @param {string} scope @param {Part[]} children */
+function headCell(scope, children) {
+  const cell = make("th", "", ...children);
+  cell.scope = scope;
+  return cell;
 }

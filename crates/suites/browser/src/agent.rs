@@ -26,6 +26,8 @@ pub(crate) struct Launch {
     /// The agent's checks, as inline TOML.
     pub(crate) checks: Option<String>,
     pub(crate) has_shared_keys: bool,
+    /// Further arguments.
+    pub(crate) flags: Vec<String>,
 }
 
 impl Launch {
@@ -43,12 +45,18 @@ impl Launch {
             role: None,
             checks: None,
             has_shared_keys: false,
+            flags: Vec::new(),
         }
     }
 
     /// Returns settings for an agent with `other` as its seed.
     pub(crate) fn joining(name: &str, other: &Agent) -> Result<Launch> {
         Ok(Launch { seed: Some(other.address()?.to_owned()), ..Launch::named(name) })
+    }
+
+    /// Returns these settings with the addresses that `agent` got, for its restart.
+    pub(crate) fn in_place_of(self, agent: &Agent) -> Result<Launch> {
+        Ok(Launch { listen: agent.address()?.to_owned(), http: agent.http()?.to_owned(), ..self })
     }
 
     pub(crate) fn start(&self, program: &Program) -> Result<Agent> {
@@ -58,7 +66,7 @@ impl Launch {
         command.args(self.seed.iter().flat_map(|seed| ["--seed", seed]));
         command.args(self.role.iter().flat_map(|role| ["--set".to_owned(), format!("role={role}")]));
         command.args(self.checks.iter().flat_map(|checks| ["--checks", checks]));
-        command.args(self.has_shared_keys.then_some("--shared"));
+        command.args(self.has_shared_keys.then_some("--shared")).args(&self.flags);
         command.env_remove("RUST_LOG").env_remove("TIDINGS_HTTP_TOKEN");
         if let Some(token) = &self.token {
             command.env("TIDINGS_HTTP_TOKEN", token);

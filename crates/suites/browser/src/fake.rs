@@ -23,6 +23,8 @@ use tokio::task::JoinHandle;
 const EXCHANGES_A_SECOND: u64 = 8;
 /// A generation too large for a JavaScript number to hold exactly.
 pub(crate) const GENERATION: u64 = 1_763_769_600_123_456_789;
+/// The number of events that the stream begins with.
+const EVENTS: u64 = 7;
 
 /// A running fake agent.
 pub(crate) struct Fake {
@@ -162,7 +164,7 @@ async fn members(State(world): State<Arc<World>>) -> Json<Value> {
     // A cluster of three has no warning, so that the healthy page can be checked too.
     let warnings = if members.len() > 3 { vec![warning] } else { Vec::new() };
     Json(json!({
-        "cluster_id": "production-eu", "self": world.names[0], "sequence": 0, "members": members, "warnings": warnings,
+        "cluster_id": "production-eu", "self": world.names[0], "sequence": EVENTS, "members": members, "warnings": warnings,
         "seeds": [seed], "problems": problems(&world, &warnings),
     }))
 }

@@ -2,8 +2,12 @@
 
 mod cluster;
 mod demo;
+mod forms;
 mod history;
 mod hostile;
+mod keys;
+mod large;
+mod link;
 mod looks;
 mod many;
 mod readme;
@@ -104,6 +108,50 @@ pub(crate) const ALL: &[Scenario] = &[
     Scenario { name: "readme", about: "the overview of a small shop in trouble, as page.png", play: readme::readme },
     Scenario { name: "hostile", about: "names, keys and values that are markup stay texts", play: hostile::hostile },
     Scenario { name: "token", about: "the page asks for the agent's token and sends it", play: token::token },
+    Scenario {
+        name: "mistyped",
+        about: "a token outside ASCII is refused, and the page asks again",
+        play: token::mistyped,
+    },
+    Scenario {
+        name: "locked",
+        about: "without the prompt, the page says that it is locked, and offers the prompt",
+        play: token::locked,
+    },
+    Scenario {
+        name: "read-only",
+        about: "a read token is offered no changes, but another token",
+        play: token::read_only,
+    },
+    Scenario { name: "tabs", about: "eight tabs of one agent with shared keys all stay live", play: link::tabs },
+    Scenario {
+        name: "stale",
+        about: "while the agent is down, every view marks stale and missing data",
+        play: link::stale,
+    },
+    Scenario {
+        name: "own-restart",
+        about: "the observed agent restarts while a member is dead: that stays, and the restart has its own line",
+        play: history::own_restart,
+    },
+    Scenario {
+        name: "expiry",
+        about: "an expiry is read as people write it, and applies to one key",
+        play: forms::expiry,
+    },
+    Scenario { name: "twice", about: "a double press neither deletes nor writes twice", play: forms::twice },
+    Scenario { name: "focus", about: "the focus stays nearby when its button goes", play: forms::focus },
+    Scenario {
+        name: "internal",
+        about: "internal and derived keys are folded away, and cannot be deleted",
+        play: keys::internal,
+    },
+    Scenario { name: "text", about: "joiners and emoji stay intact, and long keys are shortened", play: keys::text },
+    Scenario {
+        name: "large",
+        about: "200 agents, one with 10,000 keys: the page stays usable; the times of its views are printed",
+        play: large::large,
+    },
     Scenario { name: "demo", about: "the demo's page shows all its nodes, and one that it killed", play: demo::demo },
 ];
 

@@ -10,7 +10,7 @@ use tokio::runtime::Runtime;
 
 use crate::agent::Launch;
 use crate::fake::{Fake, Names};
-use crate::tab::{Look, Tab};
+use crate::tab::{Look, Tab, WAIT};
 
 /// The `tidings` binary, the browser driver, and the folder for screenshots.
 pub(crate) struct Stage {
@@ -32,7 +32,11 @@ impl Stage {
     }
 
     pub(crate) fn start(&self, launch: &Launch) -> Result<Agent> {
-        launch.start(&self.program)
+        let agent = launch.start(&self.program)?;
+        if launch.has_shared_keys {
+            WAIT.until("the shared keys are open", || Ok(agent.api.request("GET", "/readyz", "")?.0 == 200))?;
+        }
+        Ok(agent)
     }
 
     /// Starts a cluster of agents, with the first as the seed of the others.

@@ -19,6 +19,10 @@ pub(crate) const SOON: Duration = Duration::from_secs(30);
 pub(crate) const DEATH: Duration = Duration::from_secs(90);
 pub(crate) const WAIT: Wait = Wait { timeout: SOON, interval: Duration::from_millis(50) };
 
+// WebDriver's characters for keys.
+pub(crate) const ENTER: char = '\u{e007}';
+pub(crate) const ESCAPE: char = '\u{e00c}';
+
 /// A tab's emulated viewport and user preferences.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Look {
@@ -45,6 +49,26 @@ impl Tab {
         tab.devtools("Page.addScriptToEvaluateOnNewDocument", &json!({"source": WATCH}))?;
         tab.look(look)?;
         Ok(tab)
+    }
+
+    /// Opens `url` in another window of this browser, and turns to it. Returns its handle.
+    pub(crate) fn add_window(&self, url: &str) -> Result<String> {
+        let handle = self.session.new_window()?;
+        self.devtools("Page.addScriptToEvaluateOnNewDocument", &json!({"source": WATCH}))?;
+        self.go(url)?;
+        Ok(handle)
+    }
+
+    pub(crate) fn turn_to(&self, handle: &str) -> Result<()> {
+        self.session.turn_to(handle)
+    }
+
+    /// Delays each request of the page, as a distant agent would.
+    pub(crate) fn delay_requests(&self, by: Duration) -> Result<()> {
+        self.devtools("Network.enable", &json!({}))?;
+        let conditions =
+            json!({"offline": false, "latency": by.as_millis(), "downloadThroughput": -1, "uploadThroughput": -1});
+        self.devtools("Network.emulateNetworkConditions", &conditions).map(drop)
     }
 
     /// Applies the viewport and preferences in `look`.
@@ -126,6 +150,23 @@ impl Tab {
     /// Clicks the first element that matches `selector`.
     pub(crate) fn click(&self, selector: &str) -> Result<()> {
         self.session.click(selector).with_context(|| format!("cannot click {selector}"))
+    }
+
+    pub(crate) fn double_click(&self, selector: &str) -> Result<()> {
+        self.session.double_click(selector).with_context(|| format!("cannot double-click {selector}"))
+    }
+
+    /// Presses a delete button, reads its question, and presses it again.
+    pub(crate) fn confirm(&self, selector: &str) -> Result<()> {
+        const READING: Duration = Duration::from_millis(700);
+
+        self.click(selector)?;
+        // The question ends after some seconds. On a busy machine, a press may thus only ask it again.
+        WAIT.until("the confirmation", || {
+            std::thread::sleep(READING);
+            self.click(selector)?;
+            Ok(self.ask(&format!("return document.querySelector({selector:?})?.textContent"))? != "sure?")
+        })
     }
 
     /// Presses these keys, one after the other, wherever the focus is.

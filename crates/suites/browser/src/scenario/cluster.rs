@@ -5,7 +5,7 @@ use anyhow::{Context as _, Result, ensure};
 use crate::agent::Launch;
 use crate::fake::Names;
 use crate::stage::Stage;
-use crate::tab::{DEATH, DESKTOP, PHONE, Tab, WAIT};
+use crate::tab::{DEATH, DESKTOP, ENTER, Look, PHONE, Tab, WAIT};
 
 /// Returns a JavaScript expression for the state that the table shows for a member.
 fn state_of(name: &str) -> String {
@@ -21,9 +21,9 @@ fn all_live(tab: &Tab, names: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the page's stream of events is open.
+/// Waits until the page is connected.
 fn listening(tab: &Tab) -> Result<()> {
-    tab.until("the stream is open", "document.getElementById('link').dataset.link === 'up'").map(drop)
+    tab.until("the page is connected", "document.getElementById('link').dataset.link === 'up'").map(drop)
 }
 
 /// Returns a JavaScript expression for whether the event log has an entry with `text`.
@@ -103,11 +103,7 @@ pub(super) fn keys(stage: &Stage) -> Result<()> {
         "/Not done: .*reserved/.test(document.getElementById('set-answer').textContent)",
     )?;
 
-    let button = "#key-rows tr[data-key=\"a/b c\"] button";
-    tab.click(button)?;
-    tab.until("the button asks for confirmation", &format!("{row}.querySelector('button').textContent === 'sure?'"))?;
-    ensure!(agents[0].api.member("one")?["keys"]["a/b c"].is_object(), "one click deleted the key");
-    tab.click(button)?;
+    tab.confirm("#key-rows tr[data-key=\"a/b c\"] button")?;
     tab.until("the key's row is gone", &format!("!{row}"))?;
     tab.until("the event", &in_log("one deleted a/b c"))?;
     WAIT.until("agent two no longer has the key", || Ok(agents[1].api.member("one")?["keys"]["a/b c"].is_null()))?;
@@ -133,7 +129,7 @@ pub(super) fn values(stage: &Stage) -> Result<()> {
     agents[1..].iter().try_for_each(|agent| agent.api.set("constructor", "x").map(drop))?;
     tab.until("the keys of most members get columns", &format!("{heads} === 'constructor,role,zone'"))?;
     tab.write("#columns", "role, zone")?;
-    tab.press(['\u{e007}'])?;
+    tab.press([ENTER])?;
     tab.until("named keys replace them", &format!("{heads} === 'role,zone'"))?;
     let cell =
         |key: &str| format!("document.querySelector('#rows tr[data-name=two] [data-of=\"key:{key}\"]')?.textContent");
@@ -141,6 +137,11 @@ pub(super) fn values(stage: &Stage) -> Result<()> {
     tab.click("th[data-sort='key:role'] button")?;
     tab.until("sorted by a key", "document.querySelector('#rows tr').dataset.name === 'two'")?;
     stage.picture(&tab, "columns")?;
+    let narrow = Look { width: 900, ..DESKTOP };
+    tab.look(narrow)?;
+    tab.is_tidy(narrow)?;
+    tab.holds("named keys stay in a narrow window", "document.querySelector('#rows .key').checkVisibility()")?;
+    stage.picture(&tab, "columns-narrow")?;
 
     tab.write("#search", "role=web us-")?;
     let names = "[...document.querySelectorAll('#rows tr')].map((row) => row.dataset.name).join()";
@@ -214,13 +215,7 @@ pub(super) fn restart(stage: &Stage) -> Result<()> {
     let other = stage.start(&Launch::named("other"))?;
     let first = Launch { role: Some("old".to_owned()), ..Launch::joining("watched", &other)? };
     let agent = stage.start(&first)?;
-    // The restarted agent must have the same addresses.
-    let again = Launch {
-        listen: agent.address()?.to_owned(),
-        http: agent.http()?.to_owned(),
-        role: Some("new".to_owned()),
-        ..first
-    };
+    let again = Launch { role: Some("new".to_owned()), ..first.in_place_of(&agent)? };
     let tab = stage.open(&agent.page(), DESKTOP)?;
     all_live(&tab, &["watched", "other"])?;
     listening(&tab)?;

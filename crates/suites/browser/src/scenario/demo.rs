@@ -54,5 +54,13 @@ pub(super) fn demo(stage: &Stage) -> Result<()> {
     stage.picture(&tab, "demo-through-a-killed-node")?;
     demo.line_with("event=revive", NEXT_SCENE)?;
     tab.until("the revived node answers again", &format!("{alarm}.hidden"))?;
+
+    for _ in 0..2 {
+        tab.ask("history.back()")?;
+        tab.until("the address names the first node", "location.hash === '#node1'")?;
+        tab.until("the picker follows", "document.getElementById('node').value === 'node1'")?;
+        tab.ask(&format!("location.hash = '{victim}'"))?;
+        tab.until("the picker follows", &format!("document.getElementById('node').value === '{victim}'"))?;
+    }
     tab.has_nothing_wrong()
 }

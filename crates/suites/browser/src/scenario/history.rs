@@ -1,9 +1,12 @@
 //! The effects of an incident, its timeline, and the views of a service and a member.
 
-use anyhow::Result;
+use std::time::{SystemTime, UNIX_EPOCH};
 
+use anyhow::{Result, ensure};
+
+use crate::agent::Launch;
 use crate::stage::Stage;
-use crate::tab::{DESKTOP, PHONE};
+use crate::tab::{DESKTOP, PHONE, SOON};
 
 pub(super) fn history(stage: &Stage) -> Result<()> {
     let mut agents = stage.cluster(&["proxy", "web-1", "web-2", "web-3", "db-1", "db-2"])?;
@@ -67,7 +70,49 @@ pub(super) fn deploy(stage: &Stage) -> Result<()> {
     tab.shows("#timeline details p:nth-child(2)", "orders/w2 at web-1 drained")?;
     stage.picture(&tab, "deploy")?;
 
+    tab.write("#history-filter [name=member]", "WEB-1\u{e007}")?;
+    tab.until("the URL has both filters", "location.search.includes('member=WEB-1')")?;
+    tab.shows("#timeline summary", "orders: 3 instances on web-1")?;
+
     tab.click("#history-filter [name=trouble]")?;
     tab.shows("#history-empty", "Nothing in this node's history matches")?;
+    tab.has_nothing_wrong()
+}
+
+pub(super) fn own_restart(stage: &Stage) -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let data_dir = format!("--data-dir={}", folder.path().display());
+    let flags = [&data_dir, "--remember-services", "--fetch-ended-within=1h"].map(str::to_owned).into();
+    let first = Launch { flags, ..Launch::named("watched") };
+    let agent = stage.start(&first)?;
+    let _web = stage.start(&Launch::joining("web", &agent)?)?;
+    let db = stage.start(&Launch::joining("db", &agent)?)?;
+    db.api.set("service.postgres", "127.0.0.1:5432")?;
+    let tab = stage.open(&agent.page(), DESKTOP)?;
+    tab.shows("#service-rows", "1 of 1")?;
+    tab.shows("#count-live", "3")?;
+    drop(db);
+    tab.shows("#troubles", "db is dead")?;
+
+    let again = first.in_place_of(&agent)?;
+    let stopped_at = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
+    agent.leave(SOON)?;
+    tab.shows("#alarm", "watched does not answer")?;
+    let agent = stage.start(&again)?;
+    tab.until("the alarm is over", "document.getElementById('alarm').hidden")?;
+    tab.shows("#troubles", "db is dead")?;
+    tab.shows("#service-rows", "postgres at db held")?;
+
+    tab.view("history")?;
+    tab.shows("#timeline", "joined")?;
+    let line =
+        "[...document.querySelectorAll('.incident')].find((it) => it.textContent.includes('saw nothing meanwhile'))";
+    let text = tab.until("the restart", &format!("{line}?.querySelector('.what').textContent"))?;
+    stage.picture(&tab, "own-restart")?;
+    ensure!(text == "watched stopped: this node shut down cleanly, and saw nothing meanwhile", "the line is {text}");
+    let at = &agent.api.get("/v1/history?member=watched")?["incidents"][0]["at_ms"];
+    ensure!(at.as_u64() >= Some(stopped_at * 1_000), "the restart began at {at} ms, before {stopped_at} s");
+    let time = format!("{line}.querySelector('time').textContent === new Date({at}).toLocaleTimeString('en-GB')");
+    tab.holds("the line has the time of the restart", &time)?;
     tab.has_nothing_wrong()
 }

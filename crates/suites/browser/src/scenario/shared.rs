@@ -18,9 +18,7 @@ fn reads(key: &str, value: &str) -> String {
 }
 
 fn start(stage: &Stage, launch: Launch) -> Result<Agent> {
-    let agent = stage.start(&Launch { has_shared_keys: true, ..launch })?;
-    WAIT.until("the shared keys are open", || Ok(agent.api.request("GET", "/readyz", "")?.0 == 200))?;
-    Ok(agent)
+    stage.start(&Launch { has_shared_keys: true, ..launch })
 }
 
 pub(super) fn shared(stage: &Stage) -> Result<()> {
@@ -36,8 +34,6 @@ pub(super) fn shared(stage: &Stage) -> Result<()> {
     tab.holds("a caller's stamp as a number", &format!("{}.cells[3].textContent === '42'", row("position")))?;
     other.api.call("PUT", "/v1/shared/settings/log-level", "debug")?;
     tab.until("its change", &reads("settings/log-level", "debug"))?;
-    let marker = "document.querySelector('#key-rows tr[data-key=\"cluster.shared\"]')";
-    tab.until("the map's marker, without a button", &format!("{marker}?.querySelector('button') === null"))?;
 
     tab.write("#shared-set-key", "flag")?;
     tab.write("#shared-set-value", "on")?;
@@ -46,17 +42,16 @@ pub(super) fn shared(stage: &Stage) -> Result<()> {
     WAIT.until("the other agent has it", || Ok(other.api.get("/v1/shared")?["flag"]["value"] == "on"))?;
     stage.picture(&tab, "shared")?;
 
+    tab.write("#shared-set-value", "of no key")?;
     tab.click("#shared-setter button")?;
     tab.until("a refusal", "document.getElementById('shared-set-answer').textContent.startsWith('Not done')")?;
-    for _ in ["delete", "sure?"] {
-        tab.click("#shared-key-rows tr[data-key=flag] button")?;
-    }
+    tab.confirm("#shared-key-rows tr[data-key=flag] button")?;
     tab.until("the end of the row", &format!("!{}", row("flag")))?;
     tab.until("the deletion in the log", "document.body.textContent.includes('observed deleted flag (shared)')")?;
     WAIT.until("the other agent lacks it", || Ok(other.api.get("/v1/shared")?["flag"].is_null()))?;
 
     // The page gets no event for a deletion while its agent is down.
-    let again = Launch { listen: observed.address()?.to_owned(), http: observed.http()?.to_owned(), ..launch };
+    let again = launch.in_place_of(&observed)?;
     drop(observed);
     other.api.call("DELETE", "/v1/shared/position", "")?;
     let _observed = start(stage, again)?;

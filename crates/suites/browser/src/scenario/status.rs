@@ -91,7 +91,7 @@ pub(super) fn colours(stage: &Stage) -> Result<()> {
     tab.holds("nobody counts as dead", &format!("{dead}.textContent === '0' && {dead}.dataset.mood === ''"))?;
 
     drop(killed);
-    tab.shows("#troubles-list", "tidings forget --everywhere killed")?;
+    tab.shows("#troubles-list", &format!("tidings forget --api=http://{} --everywhere killed", agents[0].http()?))?;
     tab.holds("one counts as dead", &format!("{dead}.textContent === '1' && {dead}.dataset.mood === 'alarm'"))?;
     let style = "getComputedStyle(document.querySelector('#troubles .advice code'))";
     let is_plain =
@@ -104,7 +104,7 @@ pub(super) fn colours(stage: &Stage) -> Result<()> {
 fn agree(stage: &Stage, agent: &Agent, tab: &Tab, expected: &[&str]) -> Result<()> {
     Wait { timeout: DEATH, ..WAIT }.poll(|| {
         let output = stage.command(agent, "status").output().context("cannot run the command")?;
-        let text = String::from_utf8_lossy(&output.stdout).replace(&format!(" --api=http://{}", agent.http()?), "");
+        let text = String::from_utf8_lossy(&output.stdout);
         let mut lines = Vec::<String>::new();
         for line in text.lines().skip(1).filter(|line| !line.starts_with("earlier:")) {
             match lines.last_mut() {

@@ -3,11 +3,9 @@
 use anyhow::{Result, ensure};
 
 use crate::stage::{Stage, many_names};
-use crate::tab::{DESKTOP, Tab};
+use crate::tab::{DESKTOP, ENTER, ESCAPE, Tab};
 
 const TAB: char = '\u{e004}';
-const ENTER: char = '\u{e007}';
-const ESCAPE: char = '\u{e00c}';
 const END: char = '\u{e010}';
 const HOME: char = '\u{e011}';
 const LEFT: char = '\u{e012}';
@@ -27,7 +25,7 @@ pub(super) fn search(stage: &Stage) -> Result<()> {
     let tab = stage.open(&format!("{}#members", fake.page()), DESKTOP)?;
     rows_are(&tab, 100)?;
     tab.holds("the latest death is first", &format!("{FIRST} === 'cache-002'"))?;
-    tab.click("th[data-sort=name] button")?;
+    tab.double_click("th[data-sort=name] button")?;
     tab.until("by name", &format!("{FIRST} === 'cache-001'"))?;
 
     tab.write("#search", "web-07")?;
@@ -43,10 +41,14 @@ pub(super) fn search(stage: &Stage) -> Result<()> {
     tab.until("the page reports no match", "!document.getElementById('members-empty').hidden")?;
     tab.press([ESCAPE])?;
     rows_are(&tab, 100)?;
-    for rows in [300, 700, 1_000] {
+    tab.double_click("#members-more")?;
+    rows_are(&tab, 300)?;
+    tab.holds("the second click opens no member", "location.search === '?view=members'")?;
+    for rows in [700, 1_000] {
         tab.click("#members-more")?;
         rows_are(&tab, rows)?;
     }
+    tab.holds("the first new row has the focus", "document.activeElement.sectionRowIndex === 700")?;
 
     let phis =
         "[...document.querySelectorAll('#rows tr')].map((row) => row.querySelector('[data-of=phi]').textContent)";

@@ -4,33 +4,44 @@ use anyhow::{Result, ensure};
 
 use crate::agent::Launch;
 use crate::stage::Stage;
-use crate::tab::DESKTOP;
+use crate::tab::{DESKTOP, ENTER, ESCAPE, PHONE, Tab};
 
 const TOKEN: &str = "a-token-of-the-suite-0123456789";
 const NEXT_TOKEN: &str = "the-next-token-of-the-suite-0123456789";
+const ASKS: &str = "document.getElementById('asks').open";
+
+fn guarded() -> Launch {
+    Launch { token: Some(TOKEN.to_owned()), ..Launch::named("guarded") }
+}
+
+/// Waits for the prompt, and enters a token.
+fn enter(tab: &Tab, token: &str) -> Result<()> {
+    tab.until("the question", ASKS)?;
+    tab.write("#token", token)?;
+    tab.press([ENTER])
+}
 
 pub(super) fn token(stage: &Stage) -> Result<()> {
-    let first = Launch { token: Some(TOKEN.to_owned()), ..Launch::named("guarded") };
+    let first = guarded();
     let agent = stage.start(&first)?;
     let (status, _) = agent.api.request("GET", "/v1/members", "")?;
     ensure!(status == 401, "the agent asks for no token: {status}");
 
     let page = format!("{}?view=node", agent.page());
     let tab = stage.open(&page, DESKTOP)?;
-    let asks = "document.getElementById('asks').open";
-    tab.until("the question", asks)?;
+    tab.until("the question", ASKS)?;
     tab.holds("its field has the focus", "document.activeElement.id === 'token'")?;
     stage.picture(&tab, "token")?;
     tab.write("#token", "a-wrong-one")?;
-    tab.click("#asks button")?;
-    tab.until("the question again, and why", &format!("{asks} && document.getElementById('asks-answer').textContent"))?;
+    tab.click("#asks .main")?;
+    tab.until("the question again, and why", &format!("{ASKS} && document.getElementById('asks-answer').textContent"))?;
     tab.holds("nothing is shown", "document.getElementById('subject-name').textContent === ''")?;
 
     tab.write("#token", TOKEN)?;
-    tab.click("#asks button")?;
+    tab.click("#asks .main")?;
     tab.until("the member", "document.getElementById('subject-name').textContent === 'guarded'")?;
-    tab.until("the stream is open", "document.getElementById('link').dataset.link === 'up'")?;
-    tab.holds("the question is gone", &format!("!{asks}"))?;
+    tab.until("the page is connected", "document.getElementById('link').dataset.link === 'up'")?;
+    tab.holds("the question is gone", &format!("!{ASKS}"))?;
 
     // Writes carry the token too. It persists for this tab, but is stored nowhere else.
     tab.write("#set-key", "k")?;
@@ -39,30 +50,93 @@ pub(super) fn token(stage: &Stage) -> Result<()> {
     tab.until("the key", "document.querySelector('#key-rows tr[data-key=k]')?.cells[1].textContent === 'v'")?;
     tab.go(&page)?;
     tab.until("the member again", "document.getElementById('subject-name').textContent === 'guarded'")?;
-    tab.holds("the token is not asked for again", &format!("!{asks}"))?;
+    tab.holds("the token is not asked for again", &format!("!{ASKS}"))?;
     tab.holds("the token does not outlive the tab", "localStorage.length === 0 && document.cookie === ''")?;
     tab.holds("the token is not in the URL", "!location.href.includes('token-of')")?;
     tab.has_nothing_wrong()?;
 
     let other = stage.open(&agent.page(), DESKTOP)?;
-    other.until("another browser is asked", asks)?;
+    other.until("another browser is asked", ASKS)?;
 
     // After a restart with another token, the page asks again and then shows everything.
-    let again = Launch {
-        listen: agent.address()?.to_owned(),
-        http: agent.http()?.to_owned(),
-        token: Some(NEXT_TOKEN.to_owned()),
-        role: Some("web".to_owned()),
-        ..first
-    };
+    let again =
+        Launch { token: Some(NEXT_TOKEN.to_owned()), role: Some("web".to_owned()), ..first.in_place_of(&agent)? };
     drop(agent);
     let _agent = stage.start(&again)?;
-    tab.until("the question for the next token", asks)?;
+    tab.until("the question for the next token", ASKS)?;
     tab.write("#token", NEXT_TOKEN)?;
-    tab.click("#asks button")?;
+    tab.click("#asks .main")?;
     tab.until(
         "the key-values",
         "document.querySelector('#key-rows tr[data-key=role]')?.cells[1].textContent === 'web'",
     )?;
     Ok(())
+}
+
+pub(super) fn mistyped(stage: &Stage) -> Result<()> {
+    let agent = stage.start(&guarded())?;
+    let tab = stage.open(&agent.page(), DESKTOP)?;
+    for token in ["фыва1234", &format!("“{TOKEN}”"), &format!("{TOKEN}é"), "two words"] {
+        enter(&tab, token)?;
+        tab.shows("#asks-answer", "That is not a token")?;
+        // Nothing has been stored.
+        tab.go(&agent.page())?;
+    }
+
+    tab.until("the question", ASKS)?;
+    tab.write("#token", &format!(" {TOKEN} "))?;
+    tab.double_click("#asks .main")?;
+    tab.shows("#count-live", "1")?;
+    tab.holds("the question is gone", &format!("!{ASKS}"))?;
+    tab.has_nothing_wrong()
+}
+
+pub(super) fn locked(stage: &Stage) -> Result<()> {
+    let agent = stage.start(&guarded())?;
+    let tab = stage.open(&agent.page(), DESKTOP)?;
+    let dismiss_and_enter = |token: &str, picture: &str| {
+        tab.until("the question", ASKS)?;
+        tab.press([ESCAPE, ESCAPE])?;
+        tab.until("the question is gone", &format!("!{ASKS}"))?;
+        tab.holds("the page says that it is locked", "/locked/.test(document.getElementById('alarm').innerText)")?;
+        tab.holds("so does its title", "document.title.startsWith('(locked) ')")?;
+        tab.holds("it gives no all-clear", "!document.body.innerText.includes('Nothing is wrong')")?;
+        stage.picture(&tab, picture)?;
+        tab.double_click("#unlock")?;
+        enter(&tab, token)?;
+        tab.shows("#link-text", "live")?;
+        tab.holds("the banner is gone", "document.getElementById('alarm').hidden")
+    };
+    dismiss_and_enter(TOKEN, "locked")?;
+
+    let again = Launch { token: Some(NEXT_TOKEN.to_owned()), ..guarded().in_place_of(&agent)? };
+    drop(agent);
+    let _agent = stage.start(&again)?;
+    tab.until("the question", ASKS)?;
+    tab.shows("#alarm", "The data shown is from")?;
+    dismiss_and_enter(NEXT_TOKEN, "locked-later")?;
+    tab.has_nothing_wrong()
+}
+
+pub(super) fn read_only(stage: &Stage) -> Result<()> {
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, NEXT_TOKEN)?;
+    let flags = vec![format!("--http-read-token-file={}", file.path().display())];
+    let agent = stage.start(&Launch { flags, has_shared_keys: true, role: Some("web".to_owned()), ..guarded() })?;
+    let tab = stage.open(&format!("{}?view=node", agent.page()), PHONE)?;
+    let offered = "[...document.querySelectorAll('.keys button')].filter((it) => it.checkVisibility()).map((it) => it.textContent).join()";
+
+    enter(&tab, NEXT_TOKEN)?;
+    tab.shows("#key-rows", "web")?;
+    tab.holds("no change is offered", &format!("{offered} === ''"))?;
+    tab.is_tidy(PHONE)?;
+    stage.picture(&tab, "read-token")?;
+
+    tab.click("#other-token")?;
+    tab.click("#asks-cancel")?;
+    tab.shows("#link-text", "live")?;
+    tab.click("#other-token")?;
+    enter(&tab, TOKEN)?;
+    tab.until("changes are offered", &format!("{offered} === 'Set,delete,Set'"))?;
+    tab.has_nothing_wrong()
 }

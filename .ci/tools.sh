@@ -148,7 +148,7 @@ need_node() {
     if ! node --eval 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)' 2>/dev/null; then
         local folder
         folder=$(from_conda nodejs 'nodejs>=26') ||
-            fail "the wasm step needs Node.js 26 or later; install it, or micromamba, which gets it"
+            fail "the steps wasm and scripts need Node.js 26 or later; install it, or micromamba, which gets it"
         PATH=$folder:$PATH
     fi
 }

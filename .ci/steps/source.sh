@@ -157,6 +157,14 @@ step_tools() {
     lint "${workspace[@]}" --features tidings-operations/kubernetes --all-targets
 }
 
+# The scripts of the web UI: their types, which JSDoc comments state, and their lints.
+step_scripts() {
+    local scripts=crates/tidings-http/src/router/page/script
+    need_node
+    run npx --yes --package=typescript@7.1.2 tsc --project "$scripts"
+    run npx --yes oxlint@1.101.0 --deny-warnings --config "$scripts/.oxlintrc.json" "$scripts"
+}
+
 step_workflow() {
     need_actionlint
     run actionlint .github/workflows/*.yml

@@ -1,5 +1,6 @@
 //! Starts real agents.
 
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -21,6 +22,8 @@ pub(crate) struct Launch {
     pub(crate) seed: Option<String>,
     /// The token that the agent requires on HTTP requests.
     pub(crate) token: Option<String>,
+    /// The home in which the agent generates a token. Without it and a token, anybody may call the agent.
+    pub(crate) home: Option<PathBuf>,
     /// The initial value of the agent's key `role`.
     pub(crate) role: Option<String>,
     /// The agent's checks, as inline TOML.
@@ -42,6 +45,7 @@ impl Launch {
             http: any,
             seed: None,
             token: None,
+            home: None,
             role: None,
             checks: None,
             has_shared_keys: false,
@@ -68,6 +72,7 @@ impl Launch {
         command.args(self.checks.iter().flat_map(|checks| ["--checks", checks]));
         command.args(self.has_shared_keys.then_some("--shared")).args(&self.flags);
         command.env_remove("RUST_LOG").env_remove("TIDINGS_HTTP_TOKEN");
+        command.env_remove("XDG_STATE_HOME").envs(self.home.iter().map(|home| ("HOME", home)));
         if let Some(token) = &self.token {
             command.env("TIDINGS_HTTP_TOKEN", token);
         }

@@ -109,6 +109,11 @@ pub(crate) const ALL: &[Scenario] = &[
     Scenario { name: "hostile", about: "names, keys and values that are markup stay texts", play: hostile::hostile },
     Scenario { name: "token", about: "the page asks for the agent's token and sends it", play: token::token },
     Scenario {
+        name: "ui",
+        about: "the link from `tidings ui` opens the page, which hides the token and outlasts a restart",
+        play: token::ui,
+    },
+    Scenario {
         name: "mistyped",
         about: "a token outside ASCII is refused, and the page asks again",
         play: token::mistyped,

@@ -1,6 +1,7 @@
 //! An agent that asks for a token.
 
 use anyhow::{Result, ensure};
+use tidings_harness::Agent;
 
 use crate::agent::Launch;
 use crate::stage::Stage;
@@ -71,6 +72,47 @@ pub(super) fn token(stage: &Stage) -> Result<()> {
         "document.querySelector('#key-rows tr[data-key=role]')?.cells[1].textContent === 'web'",
     )?;
     Ok(())
+}
+
+pub(super) fn ui(stage: &Stage) -> Result<()> {
+    let home = tempfile::tempdir()?;
+    let launch = Launch { home: Some(home.path().to_owned()), ..Launch::named("generated") };
+    let link_of = |agent: &Agent, token: Option<&str>| {
+        let mut ui = stage.command(agent, "ui");
+        ui.env("HOME", home.path()).env_remove("XDG_STATE_HOME").envs(token.map(|token| ("TIDINGS_HTTP_TOKEN", token)));
+        let link = String::from_utf8(ui.output()?.stdout)?;
+        ensure!(link.contains("#token="), "`tidings ui` printed {link:?}");
+        Ok(link.trim().to_owned())
+    };
+    let is_open = |tab: &Tab, agent: &Agent| {
+        tab.shows("#count-live", "1")?;
+        tab.holds("nothing is asked", &format!("!{ASKS}"))?;
+        tab.holds("the address bar has no token", &format!("location.href === '{}'", agent.page()))
+    };
+
+    let agent = stage.start(&launch)?;
+    let link = link_of(&agent, None)?;
+    let tab = stage.open(&link, DESKTOP)?;
+    is_open(&tab, &agent)?;
+
+    let other = stage.open(&format!("{}#token=%FF%20", agent.page()), DESKTOP)?;
+    other.until("a damaged link leads to the question", &format!("{ASKS} && location.hash === ''"))?;
+    other.go(&link)?;
+    is_open(&other, &agent)?;
+    other.has_nothing_wrong()?;
+
+    let again = launch.in_place_of(&agent)?;
+    drop(agent);
+    tab.shows("#alarm", "does not answer")?;
+    let agent = stage.start(&again)?;
+    tab.until("the page is connected again", "document.getElementById('link').dataset.link === 'up'")?;
+    is_open(&tab, &agent)?;
+
+    let odd = "a+token/with&all=signs#of%a?url";
+    let agent = stage.start(&Launch { token: Some(odd.to_owned()), ..guarded() })?;
+    tab.go(&link_of(&agent, Some(odd))?)?;
+    is_open(&tab, &agent)?;
+    tab.has_nothing_wrong()
 }
 
 pub(super) fn mistyped(stage: &Stage) -> Result<()> {

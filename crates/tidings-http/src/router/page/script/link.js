@@ -95,7 +95,7 @@ class Link {
   }
 }
 
-/** The dialog that asks for a token, and stores it. */
+/** The dialog that asks for a token, and stores it. A link from `tidings ui` answers it. */
 class Prompt {
   #dialog = byIdAs("asks", HTMLDialogElement);
   #field = byIdAs("token", HTMLInputElement);
@@ -108,14 +108,32 @@ class Prompt {
       this.#field.value = "";
       this.#field.focus();
       if (isToken(token)) {
-        sessionStorage.setItem(TOKEN_SLOT, token);
-        this.#dialog.close();
+        this.#store(token);
         entered();
       } else if (token) {
         tell(byId("asks-answer"), "That is not a token, which has at most 4,096 ASCII characters and no spaces. Check the keyboard's layout, and leave out quotes.");
       }
     });
     byId("asks-cancel").addEventListener("click", () => this.#dialog.close());
+
+    this.#takeFromUrl();
+    // A link that differs only in its fragment does not load the page again.
+    addEventListener("hashchange", () => this.#takeFromUrl() && entered());
+  }
+
+  /** Moves the token out of the URL's fragment, where onlookers and bookmarks would get it. Returns whether there was one. */
+  #takeFromUrl() {
+    if (!location.hash.startsWith("#token=")) return false;
+    const token = new URLSearchParams(location.hash.slice(1)).get("token") ?? "";
+    history.replaceState(null, "", location.pathname + location.search);
+    if (isToken(token)) this.#store(token);
+    return isToken(token);
+  }
+
+  /** @param {string} token */
+  #store(token) {
+    sessionStorage.setItem(TOKEN_SLOT, token);
+    this.#dialog.close();
   }
 
   /** @param {string} why */

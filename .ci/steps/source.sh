@@ -54,7 +54,7 @@ step_runtimes() {
             fail "$crate needs these without its feature tls"
         ! cargo tree --locked --edges normal -p "$crate" | grep -wE 'postcard|xxhash-rust' ||
             fail "$crate needs these without its feature record"
-        ! cargo tree --locked --edges normal -p "$crate" | grep -wE 'blake2|chacha20poly1305|curve25519-dalek|snow' ||
+        ! cargo tree --locked --edges normal --no-default-features -p "$crate" | grep -wE 'blake2|chacha20poly1305|curve25519-dalek|snow' ||
             fail "$crate, or the core, needs these without the feature key"
         ! cargo tree --locked --edges normal -p "$crate" | grep -w hickory-resolver ||
             fail "$crate needs this without its feature dnssrv"
@@ -62,6 +62,9 @@ step_runtimes() {
             fail "$crate needs this without its feature json"
         ! cargo tree --locked --edges normal --all-features -p "$crate" | grep -w tidings-services ||
             fail "$crate needs this, even in programs without services"
+    done
+    for crate in tidings-tokio tidings-smol tidings-async-std; do
+        cargo tree --locked --edges normal -p "$crate" | grep -w snow >/dev/null || fail "$crate has no key by default"
     done
     ! cargo tree --locked --edges normal -p tidings-tower | grep -w tidings-services ||
         fail "tidings-tower needs this without its feature services"

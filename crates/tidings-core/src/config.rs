@@ -2,6 +2,7 @@
 
 pub(crate) mod limits;
 mod presets;
+pub(crate) mod reach;
 pub(crate) mod settings;
 
 use alloc::format;
@@ -14,6 +15,7 @@ use core::time::Duration;
 use crate::basics::error::{ConfigError, within};
 use crate::basics::id::{Address, DialRule, NodeId, refused_char};
 use crate::config::limits::{Limits, MAX_PAYLOAD_SIZE};
+use crate::config::reach::{Reach, off_loopback};
 
 /// The protocol settings of one [`Node`](crate::Node). [`Config::new`] sets aiocluster's defaults, except for the
 /// failure detector.
@@ -85,6 +87,9 @@ pub struct Config {
     pub detection: DetectionConfig,
     /// Limits on memory and on input from peers.
     pub limits: Limits,
+    /// The endpoint or the driver sets this, since only they know whether traffic is encrypted.
+    #[cfg_attr(feature = "serde", serde(skip))]
+    pub(crate) reach: Reach,
 }
 
 /// The messages that the nodes of a cluster use.
@@ -318,6 +323,7 @@ impl Config {
             dialect: None,
             detection: DetectionConfig::default(),
             limits: Limits::default(),
+            reach: Reach::Anywhere,
         }
     }
 
@@ -360,7 +366,7 @@ impl Config {
         self.limits.validate(self.max_payload_size)
     }
 
-    /// Fails at the first of `seeds` that has an invalid host or port, or that `dial_allowed` excludes.
+    /// Fails at the first of `seeds` that has an invalid host or port, or that the node may not dial.
     pub(crate) fn check_seeds(&self, seeds: &[Address]) -> Result<(), ConfigError> {
         for seed in seeds {
             check_name("seeds.host", seed.host(), self.limits.decode.max_name_bytes)?;
@@ -371,6 +377,9 @@ impl Config {
             if seed.srv_name().is_none() {
                 within("seeds.port", seed.port(), 1..=u16::MAX)?;
             }
+            if !self.reach.may_include(seed) {
+                return Err(off_loopback("seeds", seed));
+            }
             if !self.allows_dial(seed) {
                 let allowed = String::from("an address that dial_allowed permits; add its network there");
                 return Err(ConfigError { field: "seeds", value: seed.to_string(), allowed });
@@ -379,9 +388,12 @@ impl Config {
         Ok(())
     }
 
-    /// Returns whether `dial_allowed` permits this address. For a host name, only the port is checked, and for an SRV
-    /// name nothing: the caller that resolves the name has to ask [`Config::allows_dial_to`].
+    /// Returns whether the node may dial this address. For a host name, `dial_allowed` checks only the port, and for an
+    /// SRV name nothing: the caller that resolves the name has to ask [`Config::allows_dial_to`].
     pub(crate) fn allows_dial(&self, address: &Address) -> bool {
+        if !self.reach.may_include(address) {
+            return false;
+        }
         let rules = &self.dial_allowed;
         rules.is_empty()
             || match address.to_socket_addr() {
@@ -390,10 +402,12 @@ impl Config {
             }
     }
 
-    /// Whether `dial_allowed` permits this address. Drivers call this after they resolve a host name.
+    /// Whether the node may dial this address: `dial_allowed` permits it, and it is on loopback if the node [has to stay
+    /// there](crate::EndpointConfig::allow_plaintext). Drivers call this after they resolve a host name.
     #[must_use]
     pub fn allows_dial_to(&self, address: SocketAddr) -> bool {
-        self.dial_allowed.is_empty() || self.dial_allowed.iter().any(|rule| rule.contains(address))
+        self.reach.includes(address.ip())
+            && (self.dial_allowed.is_empty() || self.dial_allowed.iter().any(|rule| rule.contains(address)))
     }
 
     /// The effective `failure_detector.max_interval`.

@@ -6,11 +6,13 @@ mod io;
 mod key;
 pub(crate) mod limits;
 mod map;
+mod plaintext;
 mod polling;
 pub(crate) mod test_network;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeSet, VecDeque};
+use core::any::Any;
 use core::fmt;
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -23,6 +25,8 @@ pub use io::{Channels, ConnectionId, EndpointConfig, Output, Warning};
 use crate::basics::error::{ConfigError, within};
 use crate::basics::identity::PeerIdentity;
 use crate::basics::time::Instant;
+use crate::config::Config;
+use crate::config::reach::Reach;
 use crate::exchange::{Outcome, Rejected, Transmit, Via};
 use crate::node::Node;
 use crate::pacer::{Bucket, Handshake};
@@ -35,6 +39,7 @@ use key::Encryption;
 use limits::LimitWarnings;
 use map::EndpointMap;
 use polling::{Polling, Starvation};
+use test_network::TestRandom;
 
 /// The datagrams of this much time may arrive at once, as after a stall.
 const DATAGRAM_BURST: Duration = Duration::from_millis(100);
@@ -90,18 +95,27 @@ impl Endpoint {
     /// Using a seed twice with a real key breaks the encryption.
     ///
     /// # Errors
-    /// Returns the first setting that is out of range.
+    /// Returns the first setting that is out of range. Addresses off loopback need keys, secured streams or
+    /// [`allow_plaintext`](EndpointConfig::allow_plaintext), unless `random` is from a `TestNetwork`.
     pub fn new(
-        config: EndpointConfig,
+        mut config: EndpointConfig,
         now: Instant,
         random: impl CryptoRng + Send + 'static,
     ) -> Result<Endpoint, ConfigError> {
         within("max_datagram_bytes", config.max_datagram_bytes, EndpointConfig::DATAGRAM_BYTES)?;
 
+        let reach = config.reach();
+        config.node.reach = reach;
+        // An endpoint that is meant for a test network stays confined until it is added to one.
+        if !(&random as &dyn Any).is::<TestRandom>() {
+            plaintext::check_addresses(&config.node)?;
+        }
+
         let mut random: Box<dyn CryptoRng + Send> = Box::new(random);
         let mut seed = [0; 32];
         random.fill_bytes(&mut seed);
-        let mut node = Node::new(config.node, now, seed)?;
+        let mut node = Node::new(Config { reach: Reach::Anywhere, ..config.node }, now, seed)?;
+        node.set_reach(reach);
         node.detect_refusals(now, true);
         node.detect_lateness(now, true);
         node.reuse_connections(now, true);
@@ -174,8 +188,8 @@ impl Endpoint {
         }
     }
 
-    /// Registers a connection that a peer has opened; start reading from it. Returns `None` if a limit is reached. Drop
-    /// the connection then.
+    /// Registers a connection that a peer has opened; start reading from it. Returns `None` if a limit is reached, or
+    /// if the peer is off loopback and [may not be](EndpointConfig::allow_plaintext). Drop the connection then.
     #[must_use]
     pub fn accept(&mut self, now: Instant, from: SocketAddr) -> Option<ConnectionId> {
         let from = canonical(from);

@@ -36,6 +36,7 @@ use replication_settings::ReplicationSettings;
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Knowledge {
+    #[cfg_attr(feature = "record", serde(with = "crate::config::reach::in_checkpoint"))]
     pub(crate) config: Config,
     /// This process's run number.
     pub(crate) run: Run,

@@ -71,7 +71,8 @@
 //! # Encryption
 //!
 //! With the feature `key`, put the cluster's `Keys` into the [`EndpointConfig`]; the loop stays the same.
-//! `Endpoint::set_keys` rotates them. TLS stays outside: see [`Channels::SecuredStreams`].
+//! `Endpoint::set_keys` rotates them. TLS stays outside: see [`Channels::SecuredStreams`]. Without either, an endpoint
+//! stays on loopback, unless you set [`EndpointConfig::allow_plaintext`].
 //!
 //! # Shared keys
 //!
@@ -168,6 +169,7 @@ pub mod internal {
     pub use crate::basics::durations;
     pub use crate::basics::{compact, pasted};
     pub use crate::config::limits::MAX_VERSION;
+    pub use crate::config::reach::{Reach, is_loopback};
     pub use crate::endpoint::limits::LimitWarnings;
     pub use crate::endpoint::test_network::{Flight, Input};
     pub use crate::exchange::caller_network;

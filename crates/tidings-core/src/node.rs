@@ -14,6 +14,7 @@ use crate::basics::id::{Address, NodeId, Run};
 use crate::basics::rng::Random;
 use crate::basics::time::{Instant, Moment};
 use crate::config::Config;
+use crate::config::reach::{Reach, off_loopback};
 use crate::dialect;
 use crate::dialect::aiocluster::Aiocluster;
 use crate::dialect::tidings::Tidings;
@@ -135,7 +136,9 @@ impl Node {
     ///
     /// This raises the heartbeat, as in aiocluster.
     pub fn accept(&mut self, now: Instant, from: IpAddr) -> Option<ExchangeId> {
-        self.input(now, |node, at| node.accept_after(at, from, node.longest_wait(at)))
+        self.input(now, |node, at| {
+            if node.admits_source(from) { node.accept_after(at, from, node.longest_wait(at)) } else { None }
+        })
     }
 
     /// Reports that the connection of a dialled exchange is established, including TLS. Returns `true` if the packet
@@ -291,6 +294,17 @@ impl Node {
         Ok(())
     }
 
+    pub(crate) fn set_reach(&mut self, reach: Reach) {
+        self.knowledge.config.reach = reach;
+    }
+
+    /// Returns whether packets from this address may be read, and counts those that may not.
+    fn admits_source(&mut self, from: IpAddr) -> bool {
+        let is_admitted = self.knowledge.config.reach.includes(from);
+        self.knowledge.stats.sources_off_loopback += u64::from(!is_admitted);
+        is_admitted
+    }
+
     /// The current seeds.
     #[must_use]
     pub fn seeds(&self) -> &[Address] {
@@ -314,6 +328,9 @@ impl Node {
                 return Ok(old);
             }
 
+            if !node.knowledge.config.reach.surely_includes(&address) {
+                return Err(off_loopback("node_id.gossip_advertise_addr", &address));
+            }
             let Some(generation) = old.generation_id().checked_add(1) else {
                 let value = old.generation_id().to_string();
                 let allowed = String::from("less, so that it can go up by one");

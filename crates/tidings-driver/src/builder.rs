@@ -6,6 +6,7 @@ mod hooks;
 #[cfg(feature = "key")]
 mod key;
 pub(crate) mod map;
+pub(crate) mod plaintext;
 pub(crate) mod start;
 
 use std::fmt;
@@ -31,6 +32,7 @@ use crate::transport::Transport;
 
 use crate::convert::IntoKeyValues;
 use crate::convert::value::IntoValue;
+use crate::error::plaintext::Caller;
 use crate::error::start::StartError;
 
 /// The timeout that aiocluster uses for its hooks.
@@ -83,6 +85,9 @@ pub struct Builder<R> {
     keys: Option<crate::encryption::key::KeySource>,
     #[cfg(any(feature = "key", feature = "tls-no-provider"))]
     allows_world_readable_key: bool,
+    allows_plaintext: bool,
+    has_cluster_id: bool,
+    caller: &'static Caller,
     record: Option<record::Target>,
     weak_handle: WeakCluster<R>,
 }
@@ -129,13 +134,17 @@ impl<R: Runtime> Builder<R> {
             keys: None,
             #[cfg(any(feature = "key", feature = "tls-no-provider"))]
             allows_world_readable_key: false,
+            allows_plaintext: false,
+            has_cluster_id: false,
+            caller: &Caller::RUST,
             record: None,
             weak_handle: WeakCluster::new(),
         }
     }
 
     /// Sets the cluster's id. Nodes with different ids never exchange data. Default: `default-cluster`.
-    pub fn cluster_id(self, id: impl Into<String>) -> Self {
+    pub fn cluster_id(mut self, id: impl Into<String>) -> Self {
+        self.has_cluster_id = true;
         let id = id.into();
         self.config(move |config| config.cluster_id = id)
     }
@@ -213,8 +222,8 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
-    /// Changes any protocol setting. Changes run at the start, in the order in which you give them. Changes to
-    /// `node_id` are ignored: the other setters determine it.
+    /// Changes any protocol setting. Changes run at the start, in the order in which you give them. They run
+    /// before the node has its final address, and changes to `node_id` are ignored: the other setters determine it.
     pub fn config(mut self, change: impl FnOnce(&mut Config) + Send + 'static) -> Self {
         self.changes.push(Box::new(change));
         self
@@ -274,7 +283,8 @@ impl<R: Runtime> Builder<R> {
     /// [`network`](crate::network). By default, the node then listens on the network's address.
     ///
     /// An encryption key applies on every network. So does `tls`, unless the network
-    /// [has certificates](Network::has_certificates) itself; the node then does not start.
+    /// [has certificates](Network::has_certificates) itself; the node then does not start. Without any of these, the
+    /// network's addresses must be loopback addresses, or the node needs [`allow_plaintext`](Builder::allow_plaintext).
     pub fn network(mut self, network: impl Network) -> Self {
         self.network = Arc::new(network);
         self
@@ -409,8 +419,8 @@ impl<R: Runtime> Builder<R> {
     }
 
     /// Validates all settings as [`start`](Builder::start) does, and reads the key and certificate files, but opens no
-    /// socket and starts nothing. So it cannot check that the listening address is free, nor which address
-    /// [`advertise`](Builder::advertise) would choose.
+    /// socket and starts nothing. So it cannot check that the listening address is free, what host names resolve
+    /// to, nor which address [`advertise`](Builder::advertise) would choose.
     ///
     /// # Errors
     ///
@@ -424,7 +434,8 @@ impl<R: Runtime> Builder<R> {
     ///
     /// # Errors
     ///
-    /// Returns an error if a setting is invalid or the address cannot be bound. Nothing is left running.
+    /// Returns an error if a setting is invalid, if the address cannot be bound, or if the node would leave loopback without
+    /// a key, certificates or [`allow_plaintext`](Builder::allow_plaintext). Nothing is left running.
     pub async fn start(self) -> Result<Cluster<R>, StartError> {
         self.launch().await
     }

@@ -349,7 +349,8 @@ impl<R> Cluster<R> {
     ///
     /// # Errors
     ///
-    /// Returns an error if the address is invalid. Nothing changes in that case.
+    /// Returns an error if the address is invalid. A node that [has to stay](crate::Builder::allow_plaintext) on loopback
+    /// accepts only loopback addresses and `localhost`. Nothing changes after an error.
     pub fn set_advertise_addr<Via>(&self, address: impl IntoAddress<Via>) -> Result<NodeId, ConfigError> {
         self.shared().move_to(address.into_address()?)
     }

@@ -4,6 +4,7 @@ pub(crate) mod advertise;
 pub(crate) mod failure;
 #[cfg(feature = "key")]
 pub(crate) mod key;
+pub(crate) mod plaintext;
 #[cfg_attr(not(feature = "tls-no-provider"), path = "error/refusal/disabled.rs")]
 pub(crate) mod refusal;
 pub(crate) mod start;

@@ -16,6 +16,7 @@ pub use crate::runtime::blocking::pooled;
 // For tidings-http and the agent.
 pub use crate::builder::advertise::Advertise;
 pub use crate::builder::map::withhold_shared_map;
+pub use crate::builder::start::check_addresses;
 pub use crate::cluster::internal::{dismiss, may_have_outdated_key, notices, publish_agent_report, tcp_failure};
 #[cfg(feature = "tls-no-provider")]
 pub use crate::encryption::tls::pem::certificates_in;
@@ -25,3 +26,7 @@ pub use crate::node::congestion::LASTING_THROTTLE;
 pub use crate::notices::{Notice, Topic};
 pub use crate::shell::{command_line, shell_word};
 pub use crate::text::{QUOTES, holds_secret, is_blank, is_secret_path, plain, shown_path};
+
+// For the agent and the Python package.
+pub use crate::builder::plaintext::called_by;
+pub use crate::error::plaintext::Caller;

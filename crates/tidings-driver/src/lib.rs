@@ -9,6 +9,8 @@
 //! state sits behind a mutex that is held only briefly and never across an `await`, so keys can be read and set from
 //! any thread without waiting. For a lookup at each request, use a [`Group`], which is cheap to read.
 //!
+//! Without a key or certificates, a node stays on loopback: see [`Builder::allow_plaintext`].
+//!
 //! The feature `key` protects connections with an encryption key that all members share: see `Builder::key_file`. The
 //! feature `tls` does it with certificates, which also prove names: see `Builder::tls`. The feature `record` writes a
 //! node's inputs to a file for replay: see `Builder::record`. The feature `serde` serialises snapshots, events,
@@ -65,6 +67,7 @@ pub use encryption::tls::Tls;
 pub use error::advertise::AdvertiseError;
 #[cfg(feature = "key")]
 pub use error::key::KeyError;
+pub use error::plaintext::PlaintextError;
 pub use error::start::StartError;
 #[cfg(feature = "tls-no-provider")]
 pub use error::tls::TlsError;

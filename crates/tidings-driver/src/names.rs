@@ -1,19 +1,21 @@
 //! Caches the addresses of host names, rotates through them, and leaves out this node's own.
 
 pub(crate) mod lookups;
+mod restriction;
 
 use std::io;
-use std::net::{IpAddr, SocketAddr, SocketAddrV6};
+use std::net::{SocketAddr, SocketAddrV6};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use litemap::LiteMap;
-use tidings_core::Address;
 use tidings_core::internal::compact;
+use tidings_core::{Address, Config};
 use tracing::debug;
 
 use crate::error::failure::Failure;
 use crate::names::lookups::Lookups;
+use crate::names::restriction::Restriction;
 use crate::runtime::Runtime;
 use crate::runtime::clock::Clock;
 use crate::runtime::deadline::by;
@@ -39,8 +41,8 @@ const MAX_OWN_BACKOFF: Duration = Duration::from_secs(64);
 pub(crate) struct Names {
     clock: Clock,
     resolve_interval: Duration,
-    /// Whether an address that a host name resolved to may be dialled. The core checks IP addresses itself.
-    is_allowed: Arc<dyn Fn(SocketAddr) -> bool + Send + Sync>,
+    /// For the addresses that host names resolve to. The core checks IP addresses itself.
+    restriction: Arc<Restriction>,
     lookups: Arc<Lookups>,
     cache: Arc<Mutex<Cache>>,
     /// The interface of this node's own link-local address.
@@ -65,15 +67,15 @@ impl Names {
             interface: own.iter().find_map(|address| interface_of(*address)),
             clock,
             resolve_interval,
-            is_allowed: Arc::new(|_| true),
+            restriction: Arc::new(Restriction::new(None)),
             lookups: Arc::default(),
             cache: Arc::new(Mutex::new(cache)),
         }
     }
 
-    /// Only dials resolved addresses for which `is_allowed` returns `true`.
-    pub(crate) fn allowing(self, is_allowed: impl Fn(SocketAddr) -> bool + Send + Sync + 'static) -> Names {
-        Names { is_allowed: Arc::new(is_allowed), ..self }
+    /// Only dials the resolved addresses that `config` allows.
+    pub(crate) fn restricted_by(self, config: Config) -> Names {
+        Names { restriction: Arc::new(Restriction::new(Some(config))), ..self }
     }
 
     /// The addresses to try for `to`, in order.
@@ -143,7 +145,7 @@ impl Names {
             None => Failure::LookupTimedOut,
         };
 
-        if !are_known || matches!(failure, Failure::NotAllowed) {
+        if !are_known || matches!(failure, Failure::NotAllowed | Failure::OffLoopback) {
             return Err(failure);
         }
         debug!(host = %to, reason = %failure, "host name not resolved; using its previous addresses");
@@ -158,7 +160,7 @@ impl Names {
         to: &Address,
     ) -> impl Fn(io::Result<Vec<SocketAddr>>) -> Result<(), Failure> + Send + Sync + 'static {
         let cache = Arc::clone(&self.cache);
-        let is_allowed = Arc::clone(&self.is_allowed);
+        let restriction = Arc::clone(&self.restriction);
         let to = to.clone();
         let resolve_interval = self.resolve_interval;
         move |resolved| {
@@ -167,10 +169,7 @@ impl Names {
                 let error = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
                 return Err(Failure::Unresolved(error));
             }
-            addresses.retain(|address| is_allowed(*address));
-            if addresses.is_empty() {
-                return Err(Failure::NotAllowed);
-            }
+            restriction.retain(&to, &mut addresses)?;
             lock(&cache).learn(&to, addresses, R::now() + resolve_interval);
             Ok(())
         }
@@ -191,10 +190,10 @@ impl Names {
 
     /// Caches the addresses that `name` had in an earlier run. They are expired, so they serve only until a lookup succeeds.
     pub(crate) fn restore(&self, name: &Address, mut addresses: Vec<SocketAddr>) {
-        addresses.retain(|address| (self.is_allowed)(*address));
+        let is_allowed = !addresses.is_empty() && self.restriction.retain(name, &mut addresses).is_ok();
 
         let mut cache = self.cache();
-        if !addresses.is_empty() && !cache.names.contains_key(name) {
+        if is_allowed && !cache.names.contains_key(name) {
             cache.learn(name, addresses, self.clock.system_now());
         }
     }
@@ -385,12 +384,6 @@ fn interface_of(address: SocketAddr) -> Option<u32> {
 /// Converts an IPv4-mapped IPv6 address to IPv4.
 fn canonical(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
-}
-
-pub(crate) fn is_loopback(address: &Address) -> bool {
-    let host = address.host().trim_end_matches('.').to_ascii_lowercase();
-    let is_name = host == "localhost" || host.ends_with(".localhost");
-    is_name || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
 }
 
 #[cfg(test)]

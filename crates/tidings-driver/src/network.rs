@@ -45,7 +45,16 @@ pub trait Network: Send + Sync + 'static {
     /// If so, every stream must [name its peer](NetworkStream::with_names), the node needs a
     /// [`tls_name`](crate::Builder::tls_name), and **it uses no datagrams**: they prove no identity, so they would admit
     /// strangers. If not, no stream may name its peer. The node refuses streams that break these rules.
+    ///
+    /// Without certificates, the node needs a key, TLS or [`allow_plaintext`](crate::Builder::allow_plaintext), unless
+    /// all its addresses are loopback addresses.
     fn has_certificates(&self) -> bool;
+
+    /// Whether nobody outside this process can reach the network, so that its nodes need no key. Default: `false`.
+    #[doc(hidden)]
+    fn is_simulated(&self) -> bool {
+        false
+    }
 
     /// Starts listening on `address`, and returns the listener and its address. Port 0 stands for any port.
     ///

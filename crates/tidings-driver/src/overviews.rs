@@ -18,6 +18,9 @@ macro_rules! __overview {
 | [`Group`], [`Member`] | the live members that satisfy a condition, with their keys |
 | [`Changes`], [`Subscription`] | streams of member changes, or of all events |
 
+A node stays on loopback until you give it a key with `Builder::key_file`, or certificates with `Builder::tls`. To do without
+both, see `Builder::allow_plaintext`.
+
 Most programs need none of the following types, because `Builder` has methods for the usual settings. To change the
 timing, start with its presets `local`, `lan` and `wan`.
 
@@ -33,7 +36,7 @@ timing, start with its presets `local`, `lan` and `wan`.
         "
 # Features
 
-No feature is on by default.
+Only `key` is on by default.
 
 | feature | what needs it |
 |---|---|
@@ -103,7 +106,7 @@ Only `start` is required. By default, the node listens on a free loopback port, 
 | find the cluster | [`seeds`](#method.seeds) |
 | rejoin when the seeds are gone | [`remember_members`](#method.remember_members) |
 | publish a key from the start | [`key_value`](#method.key_value) |
-| encrypt, and keep strangers out (feature `key`) | [`key_file`](#method.key_file) |
+| encrypt, which a node needs to leave loopback | [`key_file`](#method.key_file) |
 | use faster timing, in a test | [`local`](#method.local) |
 | use slower timing, between distant sites | [`wan`](#method.wan) |
 | start the node | [`start`](#method.start) |
@@ -114,6 +117,7 @@ Only `start` is required. By default, the node listens on a free loopback port, 
 |---|---|
 | describe the node | [`key_values`](#method.key_values), [`generation`](#method.generation) |
 | choose where it connects | [`seed`](#method.seed), [`resolve_interval`](#method.resolve_interval), [`dial_allowed`](#method.dial_allowed), [`dial_from_listen`](#method.dial_from_listen) |
+| leave loopback without a key or certificates | [`allow_plaintext`](#method.allow_plaintext) |
 | supply an encryption key (feature `key`) | [`keys`](#method.keys), [`allow_world_readable_key`](#method.allow_world_readable_key) |
 | use certificates (feature `tls`) | [`tls`](#method.tls), [`tls_name`](#method.tls_name), [`strict_node_names`](#method.strict_node_names) |
 | share keys that any member may write | [`shared_map`](#method.shared_map), [`restore_shared_map`](#method.restore_shared_map) |

@@ -73,6 +73,10 @@ pub trait Runtime: Send + Sync + 'static {
     /// [`MAX_SEGMENT_BYTES`](tidings_core::EndpointConfig::MAX_SEGMENT_BYTES), for paths with a small MTU.
     type Stream: AsyncRead + AsyncWrite + Send + Unpin + 'static;
 
+    /// Whether nobody outside this process can reach the runtime's sockets, so that its nodes need no key.
+    #[doc(hidden)]
+    const IS_SIMULATED: bool = false;
+
     /// Checks that the runtime is usable in the calling context. [`Builder::start`](crate::Builder::start) calls this
     /// before it opens a socket. Default: succeeds.
     ///

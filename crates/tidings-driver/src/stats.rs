@@ -95,7 +95,7 @@ pub struct OutcomeCounts {
     pub rejected: u64,
     /// No connection could be made.
     pub refused: u64,
-    /// Not dialled: only own addresses, or excluded by `dial_allowed`.
+    /// Not dialled: only own addresses, or such as the node may not dial.
     pub skipped: u64,
     /// Exceeded a deadline after connecting.
     pub timed_out: u64,

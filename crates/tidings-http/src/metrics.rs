@@ -264,7 +264,11 @@ impl Scrape {
             core.dials_unproven,
         )?;
         out.counter("dials_deferred", "Addresses skipped in rounds because they do not answer", core.dials_deferred)?;
-        out.counter("dials_refused", "Addresses not dialled because dial_allowed excludes them", core.dials_refused)?;
+        out.counter(
+            "dials_refused",
+            "Addresses not dialled because of dial_allowed or the lack of a key",
+            core.dials_refused,
+        )?;
         out.counter("connections_opened", "Connections that this node dialled", core.connections_opened)?;
         out.counter(
             "connections_reused",

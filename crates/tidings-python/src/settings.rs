@@ -9,11 +9,32 @@ use pyo3::types::PyDict;
 use pythonize::{Depythonizer, depythonize, pythonize};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use tidings_tokio::internal::{Caller, called_by};
 use tidings_tokio::{Address, Config, Tls, Transport};
 
 use crate::error::Error;
 use crate::map::{GivenEntry, given_entry};
 use crate::{Builder, Cluster};
+
+const PYTHON: Caller = Caller {
+    key: r#"key_file="cluster.key""#,
+    tls: r#"tls=Tls("node.crt", "node.key", "ca.crt"), tls_name="node1.example""#,
+    plaintext: "allow_plaintext=True",
+    cluster_id: r#", cluster_id="default-cluster""#,
+    place: "These are arguments of Cluster.",
+    ..Caller::RUST
+};
+
+const AIOCLUSTER: Caller = Caller {
+    key: "TIDINGS_KEY_FILE=cluster.key",
+    tls: r#"tls=Tls("node.crt", "node.key", "ca.crt")"#,
+    plaintext: "TIDINGS_ALLOW_PLAINTEXT=true",
+    // Its `Config` always has an id.
+    cluster_id: "",
+    place: "The first and the last are environment variables. The second is an argument of Config, whose NodeId then \
+            needs a tls_name. Nodes of aiocluster itself cannot use a key.",
+    ..Caller::RUST
+};
 
 /// A node's startup settings, named after the methods of the library's builder.
 #[derive(Deserialize)]
@@ -34,6 +55,10 @@ struct Settings {
     /// The text of a key file.
     keys: Option<String>,
     allow_world_readable_key: Option<bool>,
+    allow_plaintext: Option<bool>,
+    /// Whether the caller is `tidings.aiocluster`, whose users write other things.
+    #[serde(default)]
+    is_aiocluster: bool,
     transport: Option<String>,
     max_datagram_bytes: Option<usize>,
     detect_refusals: Option<bool>,
@@ -109,7 +134,9 @@ fn merge(into: &Bound<'_, PyDict>, from: &Bound<'_, PyDict>) -> PyResult<()> {
 
 /// Creates a node builder from the Python settings, the preset and the protocol overrides in `given`.
 pub(crate) fn builder(settings: &Bound<'_, PyDict>, preset: &str, given: &Bound<'_, PyDict>) -> PyResult<Builder> {
-    Ok(read::<Settings>(settings)?.builder(protocol(settings.py(), preset, given)?)?)
+    let (settings, protocol) = (read::<Settings>(settings)?, protocol(settings.py(), preset, given)?);
+    let cluster_id = given.contains("cluster_id")?.then(|| protocol.cluster_id.clone());
+    Ok(set(settings.builder(protocol)?, cluster_id, Builder::cluster_id))
 }
 
 /// Validates the settings as a start would, without opening a socket.
@@ -138,6 +165,8 @@ impl Settings {
         let builder = set(builder, self.key_file, Builder::key_file);
         let builder = set(builder, self.keys.map(|keys| keys.parse()).transpose()?, Builder::keys);
         let builder = set(builder, self.allow_world_readable_key, Builder::allow_world_readable_key);
+        let builder = set(builder, self.allow_plaintext, Builder::allow_plaintext);
+        let builder = called_by(builder, if self.is_aiocluster { &AIOCLUSTER } else { &PYTHON });
         let builder = set(builder, self.dial_from_listen, Builder::dial_from_listen);
         let builder = set(builder, self.transport.as_deref().map(transport).transpose()?, Builder::transport);
         let builder = set(builder, self.max_datagram_bytes, Builder::max_datagram_bytes);

@@ -224,7 +224,10 @@ async def test_localhost_resolves_to_ipv4(library: Library) -> None:
 
 @pytest.mark.parametrize(("host", "kind"), [("0.0.0.0", int), ("127.0.0.1", str)])
 @in_loop
-async def test_wildcard_host_and_string_port_are_accepted(library: Library, host: str, kind: type) -> None:
+async def test_wildcard_host_and_string_port_are_accepted(
+    library: Library, host: str, kind: type, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("TIDINGS_ALLOW_PLAINTEXT", "true")
     first, port = library.cluster("first"), free_port()
     node_id = library.module.NodeId("second", gossip_advertise_addr=(host, kind(port)))
     config = dataclasses.replace(library.config("second", first), node_id=node_id)

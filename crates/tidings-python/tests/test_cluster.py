@@ -272,11 +272,12 @@ async def test_seeds_and_addresses_accept_common_python_forms() -> None:
         one.set_seeds(["127.0.0.1"])
         await until(lambda: [seed.state for seed in one.seeds()] == ["this-node"], "the dial of its own port")
         given = f"127.0.0.1:{port}, 127.0.0.1:{free_port()} ,".split(",")
-        async with Cluster("two", seeds=given, listen="0.0.0.0:0", advertise="auto") as two:
+        everywhere = partial(Cluster, listen="0.0.0.0:0", allow_plaintext=True, cluster_id="default-cluster")
+        async with everywhere("two", seeds=given, advertise="auto") as two:
             await two.wait_for_members(2, PATIENCE)
             assert two.id.gossip_advertise_addr == ("127.0.0.1", two.address[1])
             assert len(two.seeds()) == 2
-    async with Cluster("three", listen="0.0.0.0:0", advertise="network:127.0.0.0/8") as three:
+    async with everywhere("three", advertise="network:127.0.0.0/8") as three:
         assert three.id.gossip_advertise_addr[0] == "127.0.0.1"
     # This check fails if the wheel was built without the feature `dnssrv`.
     Cluster("four", seeds=["dnssrv+_gossip._tcp.nodes.test"]).check()

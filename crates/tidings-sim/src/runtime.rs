@@ -138,6 +138,8 @@ impl Runtime for Simulated {
     type Listener = Listener;
     type Stream = Stream;
 
+    const IS_SIMULATED: bool = true;
+
     fn available() -> io::Result<()> {
         engine::with(|_| ()).ok_or_else(engine::outside)
     }

@@ -64,8 +64,9 @@ pub use tidings_driver::core::{
 pub use tidings_driver::{
     AdvertiseError, Answer, Answers, AnyCluster, Change, Changes, ClusterStats, Death, Direction, DriverStats,
     Encryption, EventStats, ExchangeOutcome, Group, HookStats, JoinError, Lagged, LeaveReport, MemberIter, MemberList,
-    OutcomeCounts, RecentExchange, Seed, SeedState, SharedChange, SharedChanges, SharedEntry, SharedError, SharedLimit,
-    SharedMap, SharedStats, ShutdownReport, StartError, Subscription, Transport, WaitError, Watch, WriteError, core,
+    OutcomeCounts, PlaintextError, RecentExchange, Seed, SeedState, SharedChange, SharedChanges, SharedEntry,
+    SharedError, SharedLimit, SharedMap, SharedStats, ShutdownReport, StartError, Subscription, Transport, WaitError,
+    Watch, WriteError, core,
 };
 #[cfg(feature = "key")]
 pub use tidings_driver::{ClusterKeys, KeyError};

@@ -6,6 +6,7 @@ mod conformance;
 mod groups;
 mod joining;
 mod mistakes;
+mod plaintext;
 mod porting;
 mod reading;
 mod readme;

@@ -89,6 +89,8 @@ impl Runtime for Turmoil {
     type Listener = Listener;
     type Stream = Compat<TcpStream>;
 
+    const IS_SIMULATED: bool = true;
+
     fn available() -> io::Result<()> {
         let outside = "this is not a host or a client of a turmoil simulation; start the node in one";
         world::on_a_host().then_some(()).ok_or_else(|| io::Error::other(outside))

@@ -11,6 +11,7 @@ mod log;
 mod monitor;
 mod open_files;
 mod outages;
+mod plaintext;
 mod print_config;
 mod reconfigure;
 mod reload;
@@ -100,6 +101,7 @@ async fn run_node(
     let mut stop = Stop::listen().map_err(AgentError::Signals)?;
     let on_hangup = reload::on_hangup(&loaded.settings).map_err(AgentError::Signals)?;
     let checks = Prepared::all(&loaded)?;
+    start::check_plaintext(&loaded).await?;
 
     // Bind the ports before joining, so that peers never learn of a node that fails to start.
     let port = match loaded.settings.http.listen {

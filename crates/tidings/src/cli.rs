@@ -70,8 +70,8 @@ pub(crate) enum Command {
     Demo(DemoArgs),
     /// Run a cluster member with an HTTP API.
     #[command(after_help = "Examples:\n  \
-        tidings agent --name one --listen 127.0.0.1:7001 --http 127.0.0.1:8000 --set role=web\n  \
-        tidings agent --name two --listen 127.0.0.1:7002 --seed 127.0.0.1:7001\n  \
+        tidings agent --name one --key-file cluster.key --listen 127.0.0.1:7001 --http 127.0.0.1:8000\n  \
+        tidings agent --name two --key-file cluster.key --listen 127.0.0.1:7002 --seed 127.0.0.1:7001\n  \
         tidings agent --config /etc/tidings/agent.toml")]
     Agent(AgentArgs),
     #[command(flatten)]

@@ -70,7 +70,7 @@ fn unbound_node<R: Runtime>(name: &str) -> Builder<R> {
     let builder = Cluster::builder(name).cluster_id(cluster_id()).gossip_interval(Duration::from_millis(50));
     key::COMMON.with_borrow(|key| match key {
         Some(key) => builder.key_file(key.path()).transport(Transport::Udp),
-        None => builder,
+        None => builder.allow_plaintext(true),
     })
 }
 

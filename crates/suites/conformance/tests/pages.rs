@@ -15,6 +15,7 @@ async fn start() -> Result {
         .advertise("web-1.example:7000")
         .seeds(["web-1.example:7000", "web-2.example:7000"])
         .cluster_id("shop")
+        .key_file("cluster.key")
         .key_value("role", "web")
         .key_value("address", "10.0.0.7:8080")
         .start()

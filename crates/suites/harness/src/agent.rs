@@ -21,10 +21,14 @@ impl Agent {
     /// Starts `command`, which runs `tidings agent` with `--http`. Each request to its API may take `http_timeout`.
     /// Fails as [`Running::start`] does.
     ///
-    /// The agent generates a token only if `command` gives it a `HOME`. Otherwise its API allows anonymous callers.
+    /// The agent generates a token only if `command` gives it a `HOME`. Otherwise its API allows anonymous callers. It
+    /// may do without a key, unless `command` sets or removes `TIDINGS_ALLOW_PLAINTEXT`.
     pub fn start(command: &mut Command, http_timeout: Duration) -> Result<Agent> {
         if !command.get_envs().any(|(name, _)| name == "HOME") {
             command.env("TIDINGS_HTTP_ALLOW_ANONYMOUS", "true");
+        }
+        if !command.get_envs().any(|(name, _)| name == "TIDINGS_ALLOW_PLAINTEXT") {
+            command.env("TIDINGS_ALLOW_PLAINTEXT", "true");
         }
         let process = Running::start(command, "event=ready")?;
         let api = Api::new(format!("http://{}", process.field("http")?), http_timeout);

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use crate::basics::id::Address;
 use crate::config::Config;
+use crate::config::reach::STAYS_ON_LOOPBACK;
 use crate::exchange::{ExchangeId, Outcome, Rejected};
 use crate::members::KeptOut;
 use crate::messages::Response;
@@ -28,6 +29,13 @@ pub struct EndpointConfig {
     /// The encryption keys. They apply to all connections and datagrams. Default: none.
     #[cfg(feature = "key")]
     pub keys: Option<Keys>,
+    /// Whether the endpoint may leave loopback without `keys` and without [`Channels::SecuredStreams`]. Anybody who reaches
+    /// it can then join, read and write, so also give the cluster a `cluster_id` of its own. Default: `false`.
+    ///
+    /// Without any of the three, the endpoint's own address and its seeds must be loopback addresses or `localhost`. It
+    /// dials no others, drops what comes from others, and reports both with [`Warning::OffLoopback`]. On a
+    /// [`TestNetwork`](crate::TestNetwork), an endpoint needs none of the three.
+    pub allow_plaintext: bool,
     /// What your network offers. Default: [`Channels::StreamsAndDatagrams`].
     pub channels: Channels,
     /// The size of the longest datagram to send, with encryption and without the headers of IP and UDP: 256 to 65,507
@@ -43,13 +51,14 @@ impl EndpointConfig {
     /// The range of `max_datagram_bytes`. It ends at the longest UDP payload over IPv4.
     pub const DATAGRAM_BYTES: RangeInclusive<usize> = 256..=65_507;
 
-    /// Creates the settings for a node on TCP and UDP, without a key.
+    /// Creates the settings for a node on TCP and UDP, without a key and so only on loopback.
     #[must_use]
     pub fn new(node: Config) -> EndpointConfig {
         EndpointConfig {
             node,
             #[cfg(feature = "key")]
             keys: None,
+            allow_plaintext: false,
             channels: Channels::StreamsAndDatagrams,
             max_datagram_bytes: EndpointConfig::DEFAULT_DATAGRAM_BYTES,
         }
@@ -196,6 +205,8 @@ pub enum Warning {
     /// The node has ignored a member whose name, host or `tls_name` exceeds
     /// [`max_name_bytes`](crate::DecodeLimits::max_name_bytes).
     NameTooLong,
+    /// The node has refused to dial or hear an address, because it [has to stay](EndpointConfig::allow_plaintext) on loopback.
+    OffLoopback,
 }
 
 impl fmt::Display for Warning {
@@ -241,6 +252,7 @@ impl fmt::Display for Warning {
                 "a member is ignored, because its name, host or tls_name exceeds this node's \
                  limits.decode.max_name_bytes; raise that limit, or shorten the name",
             ),
+            Warning::OffLoopback => write!(f, "an address off loopback is ignored: {STAYS_ON_LOOPBACK}"),
         }
     }
 }

@@ -12,6 +12,7 @@ use super::Endpoint;
 use crate::basics::error::ConfigError;
 use crate::basics::time::Instant;
 use crate::config::Config;
+use crate::config::reach::Reach;
 use crate::node::Node;
 use crate::pacer::Handshake;
 use crate::state::Lifetime;
@@ -49,6 +50,7 @@ impl Endpoint {
 
         let credentials = Credentials::of_keys(self.encryption.keys.as_ref(), &keys);
         self.encryption.keys = Some(keys);
+        self.node.set_reach(Reach::Anywhere);
         self.declare_channels(now);
         for (id, connection) in &mut self.connections {
             connection.lease.shorten(self.node.last_input(), credentials, self.node.config());

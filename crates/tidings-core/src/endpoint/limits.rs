@@ -1,6 +1,7 @@
 //! Warns once of each limit that keeps something out of the node, for the endpoint and the driver.
 
 use alloc::vec::Vec;
+use core::mem;
 use core::time::Duration;
 
 use litemap::LiteMap;
@@ -8,6 +9,7 @@ use litemap::LiteMap;
 use super::io::{Output, Warning};
 use crate::basics::time::Instant;
 use crate::config::limits::MAX_PAYLOAD_SIZE;
+use crate::config::reach::Reach;
 use crate::exchange::Rejected;
 use crate::node::Node;
 use crate::state::Limit;
@@ -25,6 +27,7 @@ enum Reached {
     Packet,
     Nodes,
     Name,
+    Loopback,
 }
 
 impl Reached {
@@ -36,6 +39,7 @@ impl Reached {
             | Warning::Packet(Rejected::Malformed(DecodeError::TooLong { .. })) => Some(Reached::Packet),
             Warning::TooManyNodes => Some(Reached::Nodes),
             Warning::NameTooLong => Some(Reached::Name),
+            Warning::OffLoopback => Some(Reached::Loopback),
             _ => None,
         }
     }
@@ -49,6 +53,7 @@ pub struct LimitWarnings {
     rounds: u64,
     nodes_refused: u64,
     long_names: u64,
+    off_loopback: u64,
 }
 
 impl LimitWarnings {
@@ -75,6 +80,13 @@ impl LimitWarnings {
         }
         if stats.long_names > self.long_names {
             warnings.push(own(Warning::NameTooLong));
+        }
+
+        // `dial_allowed` refuses dials too, but on purpose.
+        let is_confined = node.config().reach != Reach::Anywhere && node.config().dial_allowed.is_empty();
+        let off_loopback = stats.sources_off_loopback + if is_confined { stats.dials_refused } else { 0 };
+        if off_loopback > mem::replace(&mut self.off_loopback, off_loopback) {
+            warnings.push(own(Warning::OffLoopback));
         }
 
         (self.rounds, self.nodes_refused, self.long_names) = (stats.rounds, stats.nodes_refused, stats.long_names);

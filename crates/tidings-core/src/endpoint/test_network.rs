@@ -6,12 +6,13 @@ mod steps;
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
+use core::convert::Infallible;
 use core::ops::{Index, IndexMut, RangeInclusive};
 use core::time::Duration;
 use core::{fmt, mem};
 
 use chacha20::ChaCha8Rng;
-use rand_core::{CryptoRng, SeedableRng};
+use rand_core::{CryptoRng, SeedableRng, TryCryptoRng, TryRng};
 
 pub use delivery::{Flight, Input};
 
@@ -19,6 +20,7 @@ use super::{Endpoint, Output};
 use crate::basics::id::hash::Mixer;
 use crate::basics::rng::Random;
 use crate::basics::time::Instant;
+use crate::config::reach::Reach;
 use delivery::Host;
 
 /// Runs any number of [`Endpoint`]s in virtual time, through packet loss, partitions, pauses and crashes. The same seed and the
@@ -80,17 +82,20 @@ impl TestNetwork {
     }
 
     /// Returns a new generator for [`Endpoint::new`], or for the test's own choices. Its numbers follow from the seed, so
-    /// never use it with a real key.
+    /// never use it with a real key. With it, an endpoint may have any address without a key.
     #[must_use]
     pub fn random(&mut self) -> impl CryptoRng + Send + use<> {
-        ChaCha8Rng::from_seed(self.random.secret())
+        TestRandom(ChaCha8Rng::from_seed(self.random.secret()))
     }
 
     /// Starts a newly created endpoint, and returns its host.
     ///
     /// If a host already has the endpoint's address, this is a restart: the old endpoint [crashes](Self::crash), and is dropped
     /// with its outputs. The host stays on its side of any partition.
-    pub fn add(&mut self, endpoint: Endpoint) -> usize {
+    pub fn add(&mut self, mut endpoint: Endpoint) -> usize {
+        // Nobody else can reach this network.
+        endpoint.node.set_reach(Reach::Anywhere);
+
         let Some(host) = self.find(endpoint.node().id().gossip_advertise_addr()) else {
             self.hosts.push(Host::new(self.hosts.len(), endpoint));
             return self.hosts.len() - 1;
@@ -236,6 +241,27 @@ impl TestNetwork {
         self.fingerprint.bytes(bytes);
     }
 }
+
+/// The generator from [`TestNetwork::random`]. By its type, an endpoint knows that it is created for a test.
+pub(super) struct TestRandom(ChaCha8Rng);
+
+impl TryRng for TestRandom {
+    type Error = Infallible;
+
+    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
+        self.0.try_next_u32()
+    }
+
+    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
+        self.0.try_next_u64()
+    }
+
+    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Infallible> {
+        self.0.try_fill_bytes(bytes)
+    }
+}
+
+impl TryCryptoRng for TestRandom {}
 
 impl Index<usize> for TestNetwork {
     type Output = Endpoint;

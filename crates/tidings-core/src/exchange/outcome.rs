@@ -24,7 +24,8 @@ pub enum Outcome {
     TlsRefused,
     /// The data was not a packet, or the node rejected it.
     Rejected,
-    /// The address was not dialled, because it is this node's own or `dial_allowed` excludes it.
+    /// The address was not dialled, because it is this node's own, `dial_allowed` excludes it, or the node has to stay
+    /// on loopback.
     Skipped,
     /// The caller cancelled the exchange, for example at a shutdown.
     Cancelled,
@@ -104,7 +105,7 @@ impl fmt::Display for Outcome {
             Outcome::TlsRefused => "refused over TLS",
             Outcome::KeyRefused => "encryption key refused",
             Outcome::Rejected => "answer rejected",
-            Outcome::Skipped => "not dialled: own address or excluded by dial_allowed",
+            Outcome::Skipped => "not dialled: own address, excluded by dial_allowed, or off loopback without a key",
             Outcome::Cancelled => "cancelled",
             Outcome::NotOpened => "this machine could not connect",
         })

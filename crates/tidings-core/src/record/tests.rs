@@ -558,3 +558,17 @@ fn disabled_recorder_stores_and_changes_nothing() {
     without.run(1);
     assert_eq!(without.nodes[0].buffered(), None);
 }
+
+#[test]
+fn node_that_stays_on_loopback_refuses_the_same_dials_in_a_replay() {
+    let mut config = config("a");
+    crate::config::reach::Reach::Loopback.apply(&mut config);
+    let node = Recorder::new(Node::new(config, Instant::ZERO, [1; 32]).unwrap());
+    let mut net = Net::of(Peers(PeerIdentity::Plaintext), [node]);
+
+    let mut recording = net.begin();
+    assert_eq!(net.nodes[0].dial(net.now, &Address::new("192.0.2.1", 7000)), Err(DialError::OffLoopback));
+    net.run(3);
+    net.take(&mut recording);
+    assert_eq!(replay(&recording).unwrap().node.config(), net.nodes[0].config());
+}

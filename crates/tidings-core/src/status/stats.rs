@@ -21,7 +21,7 @@ pub struct Stats {
     /// Addresses that rounds skipped because earlier attempts failed and the next is not due yet. This includes
     /// addresses known only by hearsay, which are skipped when too many of them have failed.
     pub dials_deferred: u64,
-    /// Addresses that were not dialled because `dial_allowed` excludes them.
+    /// Addresses that were not dialled because `dial_allowed` excludes them, or the node has to stay on loopback.
     pub dials_refused: u64,
     /// Exchanges that this node accepted.
     pub exchanges_accepted: u64,
@@ -109,6 +109,9 @@ pub struct Stats {
     /// Ids that were ignored because they exceed `limits.decode.max_name_bytes`.
     #[cfg_attr(feature = "serde", serde(skip))]
     pub(crate) long_names: u64,
+    /// Connections and datagrams that were dropped because the node has to stay on loopback.
+    #[cfg_attr(feature = "serde", serde(skip))]
+    pub(crate) sources_off_loopback: u64,
 }
 
 /// Packets by kind.

@@ -185,7 +185,9 @@ fn driver_with_only_udp_is_told_to_connect() {
 }
 
 fn alone() -> EndpointConfig {
-    EndpointConfig::new(Config::new(NodeId::new("alone", 1, address(0).into())))
+    let mut config = EndpointConfig::new(Config::new(NodeId::new("alone", 1, address(0).into())));
+    config.allow_plaintext = true;
+    config
 }
 
 #[test]

@@ -27,6 +27,7 @@ impl Transfer {
     fn open(own_keys: Option<&str>, peers_key: Option<&str>, total: Duration) -> Transfer {
         let mut config = config(node_id(0), StreamsAndDatagrams, own_keys.map(keys));
         config.node.exchange_timeouts.total = total;
+        config.allow_plaintext = true;
         let mut peer = Link::dialled(1 << 20);
         if let Some(key) = peers_key {
             let Ok(()) = peer.use_keys(&keys(key), &config.node.cluster_id, &mut random(2));

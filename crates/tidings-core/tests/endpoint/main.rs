@@ -9,6 +9,7 @@ mod guards;
 mod keys;
 mod link;
 mod network;
+mod plaintext;
 mod readme;
 mod shared_map;
 mod strangers;

@@ -8,6 +8,7 @@ fn readme_loop_dials_the_seed() -> Result<(), ConfigError> {
     let seed = Address::new("192.0.2.1", 7000);
     let mut config = EndpointConfig::new(Config::new(NodeId::new("web", 1, Address::new("192.0.2.2", 7000))));
     config.node.seeds = vec![seed.clone()];
+    config.keys = Some(crate::common::keys("1"));
     let (start, random) = (Instant::ZERO, UnwrapErr(getrandom::SysRng));
     let wait_until = |deadline| (deadline < Instant::from_secs(1)).then_some(deadline);
     let mut outputs = Vec::new();

@@ -26,6 +26,7 @@ fn address(host: usize) -> SocketAddr {
 pub(crate) fn named(host: usize, name: &str) -> EndpointConfig {
     let mut config = EndpointConfig::new(Config::new(NodeId::new(name, 1, address(host).into())));
     config.node.seeds = vec![address(0).into()];
+    config.allow_plaintext = true;
     config
 }
 

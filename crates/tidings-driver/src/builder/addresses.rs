@@ -11,7 +11,8 @@ impl<R: Runtime> Builder<R> {
     /// first that can be bound is used. Default: `127.0.0.1:0`, or the address of the [`network`](Builder::network).
     ///
     /// This and the other address setters accept `"host:port"`, a `(host, port)` pair or a socket address.
-    /// [`start`](Builder::start) reports invalid addresses.
+    /// [`start`](Builder::start) reports invalid addresses. Addresses off loopback need a key, certificates or
+    /// [`allow_plaintext`](Builder::allow_plaintext).
     ///
     /// ```
     /// # use std::net::{Ipv4Addr, SocketAddr};

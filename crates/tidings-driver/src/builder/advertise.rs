@@ -47,6 +47,11 @@ impl Advertise {
         }
     }
 
+    /// The address, unless the node has to choose one.
+    pub(crate) fn address(&self) -> Option<&Address> {
+        if let Advertise::Address(address) = self { Some(address) } else { None }
+    }
+
     /// Returns the address of this host that this setting would choose now. An address chooses as `auto` does.
     ///
     /// # Errors

@@ -15,6 +15,7 @@ use tracing::{Instrument, warn};
 
 use super::Builder;
 use super::advertise::{self, Advertise, loopback};
+use super::plaintext::Confinement;
 use crate::cluster::Cluster;
 use crate::convert;
 use crate::encryption::Protection;
@@ -45,26 +46,30 @@ const MAX_EVENT_BUFFER: usize = 1 << 24;
 struct Prepared {
     listen: Address,
     advertise: Option<Advertise>,
-    seeds: Vec<Address>,
+    /// Its `node_id` has a provisional address.
+    config: Config,
     tls: Option<Endpoint>,
+    confinement: Confinement,
+}
+
+impl Prepared {
+    /// Checks that the node's own host names are within its reach.
+    async fn check_names<R: Runtime>(&self) -> Result<(), StartError> {
+        self.confinement.check_names::<R>(&self.listen, self.advertise.as_ref().and_then(Advertise::address)).await
+    }
 }
 
 impl<R: Runtime> Builder<R> {
     /// Implements [`Builder::check`].
     pub(super) fn dry_run(mut self) -> Result<(), StartError> {
-        let Prepared { listen, advertise, seeds, tls } = self.prepare()?;
-        let clock = Clock::start(R::now, R::suspended);
+        let Prepared { listen, advertise, config, tls, .. } = self.prepare()?;
+        if let Some(Advertise::Address(address)) = &advertise {
+            advertise::warn_of_keyword::<R>(address);
+        }
+
         // Port 0 is only replaced by binding a socket, so validate with a placeholder.
-        let port = listen.port().max(1);
-        let advertised = match advertise {
-            None => listen,
-            Some(Advertise::Address(address)) => {
-                advertise::warn_of_keyword::<R>(&address);
-                address
-            }
-            Some(_) => Address::new("127.0.0.1", 0),
-        };
-        self.node(advertised_address(&advertised, port)?, seeds, tls, clock).map(drop)
+        let advertised = advertised_address(config.node_id.gossip_advertise_addr(), listen.port().max(1))?;
+        self.node(advertised, config, tls, Clock::start(R::now, R::suspended)).map(drop)
     }
 
     /// Implements [`Builder::start`]. The future is boxed, because the compiler would copy its code into each codegen
@@ -74,20 +79,25 @@ impl<R: Runtime> Builder<R> {
     }
 
     async fn bind_and_spawn(mut self) -> Result<Cluster<R>, StartError> {
-        let Prepared { listen, advertise, seeds, tls } = self.prepare()?;
+        let prepared = self.prepare()?;
         R::available().map_err(StartError::Runtime)?;
+        prepared.check_names::<R>().await?;
+        let Prepared { listen, advertise, config, tls, confinement } = prepared;
 
         let transport = if tls.is_some() || self.network.has_certificates() { Transport::Tcp } else { self.transport };
         let Bound { listener, local_addr, datagrams, is_udp_taken } =
             Bound::new::<R>(&self.network, &listen, transport).await?;
         let (advertised, follower) = match &advertise {
             Some(advertise) => {
-                let chosen = advertise.choose::<R>(local_addr, self.network.host_ip(), &seeds).await;
+                let chosen = advertise.choose::<R>(local_addr, self.network.host_ip(), &config.seeds).await;
                 chosen.map_err(StartError::Advertise)?
             }
             None => (listen.clone(), None),
         };
         let advertised = advertised_address(&advertised, local_addr.port())?;
+        // A resolver may have changed its answer, and a custom network may bind or advertise any address.
+        confinement.check("listen", &local_addr.into())?;
+        confinement.check("advertise", &advertised)?;
 
         let stored = match self.remembered.take() {
             Some(path) => Some(StoredMembers::read::<R>(path).await),
@@ -95,7 +105,7 @@ impl<R: Runtime> Builder<R> {
         };
 
         let clock = Clock::start(R::now, R::suspended);
-        let (node, protection, seed) = self.node(advertised, seeds, tls, clock)?;
+        let (node, protection, seed) = self.node(advertised, config, tls, clock)?;
         let remembered = stored.map(|stored| Remembered::new::<R>(stored, &node));
         let participation = self.participation(&node, remembered.as_ref().is_some_and(Remembered::has_new_seeds));
 
@@ -110,8 +120,6 @@ impl<R: Runtime> Builder<R> {
         }
         let record = self.record.map(|target| RecordFile::create(target, &mut node)).transpose()?;
 
-        let config = node.config().clone();
-        let is_allowed = move |address| config.allows_dial_to(address);
         let own = own_addresses(local_addr, node.id().gossip_advertise_addr());
         let settings = SharedSettings {
             local_addr,
@@ -121,7 +129,7 @@ impl<R: Runtime> Builder<R> {
             timer: Box::new(R::timer()),
             report_panic: R::report_panic,
             names: Names::new(clock, self.resolve_interval, own, u16::from_le_bytes([seed[0], seed[1]]).into())
-                .allowing(is_allowed),
+                .restricted_by(node.config().clone()),
             timeouts: self.timeouts,
             protection,
             predicate: self.predicate,
@@ -187,25 +195,22 @@ impl<R: Runtime> Builder<R> {
             self.listen.clone().transpose().map_err(|source| StartError::Address { field: "listen", source })?;
         let listen = listen.unwrap_or_else(|| self.network.local_addr().into());
 
-        let prepared = Prepared {
-            advertise: self.advertise.take().map(Advertise::given).transpose()?,
-            seeds: convert::seeds(mem::take(&mut self.seeds), seed_port(&listen))
-                .map_err(|source| StartError::Address { field: "seed", source })?,
-            listen,
-            #[cfg(feature = "tls-no-provider")]
-            tls: self
-                .tls
-                .take()
-                .map(|tls| {
-                    Endpoint::new(tls.allow_world_readable_key(self.allows_world_readable_key), self.tls_name.clone())
-                })
-                .transpose()?,
-            #[cfg(not(feature = "tls-no-provider"))]
-            tls: None,
-        };
+        let advertise = self.advertise.take().map(Advertise::given).transpose()?;
+        let seeds = convert::seeds(mem::take(&mut self.seeds), seed_port(&listen))
+            .map_err(|source| StartError::Address { field: "seed", source })?;
+        #[cfg(feature = "tls-no-provider")]
+        let tls = self
+            .tls
+            .take()
+            .map(|tls| {
+                Endpoint::new(tls.allow_world_readable_key(self.allows_world_readable_key), self.tls_name.clone())
+            })
+            .transpose()?;
+        #[cfg(not(feature = "tls-no-provider"))]
+        let tls: Option<Endpoint> = None;
 
         let has_certificates = self.network.has_certificates();
-        if has_certificates && prepared.tls.is_some() {
+        if has_certificates && tls.is_some() {
             let allowed = "possible on a network that has certificates itself; leave tls unset";
             return Err(StartError::Setting { field: "tls", value: "a second layer of TLS".into(), allowed });
         }
@@ -213,23 +218,28 @@ impl<R: Runtime> Builder<R> {
             let allowed = "allowed on a network with certificates; set a name that this node's certificate contains";
             return Err(StartError::Setting { field: "tls_name", value: "a missing name".into(), allowed });
         }
-        if (prepared.tls.is_some() || has_certificates) && self.transport == Transport::Udp {
+        if (tls.is_some() || has_certificates) && self.transport == Transport::Udp {
             let source = io::Error::new(io::ErrorKind::Unsupported, "TLS encrypts connections only");
-            return Err(StartError::Datagrams { address: prepared.listen, source });
+            return Err(StartError::Datagrams { address: listen, source });
         }
 
-        Ok(prepared)
+        let advertised = match &advertise {
+            None => listen.clone(),
+            Some(Advertise::Address(address)) => address.clone(),
+            Some(_) => Address::new("127.0.0.1", 0),
+        };
+        let mut config = self.protocol(advertised, seeds)?;
+
+        let confinement = self.confinement(&config, tls.is_some());
+        let own = [("listen", &listen), ("advertise", config.node_id.gossip_advertise_addr())];
+        confinement.check_settings(own.into_iter().chain(config.seeds.iter().map(|seed| ("seeds", seed))))?;
+        confinement.reach.apply(&mut config);
+
+        Ok(Prepared { listen, advertise, config, tls, confinement })
     }
 
-    /// Creates the core's node with its initial key-values. Returns it with its connection protection and its random
-    /// seed.
-    fn node(
-        &mut self,
-        advertised: Address,
-        seeds: Vec<Address>,
-        tls: Option<Endpoint>,
-        clock: Clock,
-    ) -> Result<(Node, Protection, [u8; 32]), StartError> {
+    /// Returns the settings of the protocol, with the user's changes.
+    fn protocol(&mut self, advertised: Address, seeds: Vec<Address>) -> Result<Config, StartError> {
         let generation = match self.generation {
             Some(generation) => generation,
             None => generation_from_wall_clock::<R>()?,
@@ -242,6 +252,21 @@ impl<R: Runtime> Builder<R> {
         }
         config.node_id = node_id;
         check_seeds::<R>(&config.seeds)?;
+        Ok(config)
+    }
+
+    /// Creates the core's node with its initial key-values. Returns it with its connection protection and its random
+    /// seed.
+    fn node(
+        &mut self,
+        advertised: Address,
+        mut config: Config,
+        tls: Option<Endpoint>,
+        clock: Clock,
+    ) -> Result<(Node, Protection, [u8; 32]), StartError> {
+        let id = &config.node_id;
+        config.node_id =
+            NodeId::with_tls_name(id.name(), id.generation_id(), advertised, id.tls_name().map(String::from));
 
         #[cfg(feature = "key")]
         let keys = match self.keys.take() {
@@ -312,6 +337,15 @@ impl<R: Runtime> Builder<R> {
 
         self.record.as_ref().map_or(Ok(()), record::Target::check)
     }
+}
+
+/// Refuses what [`Builder::start`] would refuse before it opens a socket. For a caller that opens sockets of its own first.
+///
+/// # Errors
+///
+/// Returns the error of `start`.
+pub async fn check_addresses<R: Runtime>(mut builder: Builder<R>) -> Result<(), StartError> {
+    builder.prepare()?.check_names::<R>().await
 }
 
 fn generation_from_wall_clock<R: Runtime>() -> Result<u64, StartError> {

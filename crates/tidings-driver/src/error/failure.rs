@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io;
 use std::time::Duration;
 
-use tidings_core::{Deadline, LinkError, Outcome};
+use tidings_core::{Deadline, DialError, LinkError, Outcome};
 
 use crate::error::refusal::Refusal;
 use crate::stats::history::ExchangeOutcome;
@@ -24,6 +24,8 @@ pub(crate) enum Failure {
     OnlyItself,
     /// `dial_allowed` excludes all of the host's addresses.
     NotAllowed,
+    /// None of the host's addresses is on loopback, where the node has to stay.
+    OffLoopback,
     /// A deadline passed before the resolver answered.
     LookupTimedOut,
     /// A deadline passed during connecting.
@@ -87,7 +89,7 @@ impl Failure {
             Failure::Unresolved(_) | Failure::Unreached(_) | Failure::LookupTimedOut | Failure::ConnectTimedOut => {
                 ExchangeOutcome::Refused
             }
-            Failure::OnlyItself | Failure::NotAllowed => ExchangeOutcome::Skipped,
+            Failure::OnlyItself | Failure::NotAllowed | Failure::OffLoopback => ExchangeOutcome::Skipped,
             Failure::TimedOut { .. } => ExchangeOutcome::TimedOut,
             Failure::Superseded | Failure::Withdrawn | Failure::Abandoned => ExchangeOutcome::Cancelled,
             // This includes a handshake that ended without an alert, as it does with a peer that has no TLS.
@@ -107,7 +109,7 @@ impl Failure {
         match self {
             Failure::Unresolved(_) => Outcome::Unresolved,
             Failure::Unreached(error) => Outcome::from_io_error(error),
-            Failure::OnlyItself | Failure::NotAllowed => Outcome::Skipped,
+            Failure::OnlyItself | Failure::NotAllowed | Failure::OffLoopback => Outcome::Skipped,
             Failure::LookupTimedOut | Failure::ConnectTimedOut | Failure::TimedOut { .. } => Outcome::TimedOut,
             Failure::Superseded | Failure::Withdrawn | Failure::Abandoned => Outcome::Cancelled,
             // A node at its connection limit also closes without an alert, as does a proxy whose node is down.
@@ -145,6 +147,7 @@ impl fmt::Display for Failure {
             Failure::Unreached(error) => error.fmt(f),
             Failure::OnlyItself => f.write_str("all addresses of the host are this node's own"),
             Failure::NotAllowed => f.write_str("dial_allowed excludes all addresses of the host"),
+            Failure::OffLoopback => DialError::OffLoopback.fmt(f),
             Failure::LookupTimedOut => f.write_str("timed out while resolving the host name"),
             Failure::ConnectTimedOut => f.write_str("timed out while connecting"),
             Failure::Superseded => f.write_str("this node no longer needs the connection"),

@@ -7,6 +7,7 @@ use std::io;
 use tidings_core::{Address, ConfigError, ParseAddressError, SetError};
 
 use crate::error::advertise::{AdvertiseError, OTHER_FORMS};
+use crate::error::plaintext::PlaintextError;
 
 /// Why [`Builder::start`](crate::Builder::start) failed.
 ///
@@ -52,6 +53,8 @@ pub enum StartError {
     },
     /// The node cannot choose an address to advertise.
     Advertise(AdvertiseError),
+    /// The node would leave loopback without a key or certificates.
+    Plaintext(PlaintextError),
     /// The TLS settings are invalid.
     #[cfg(feature = "tls-no-provider")]
     Tls(crate::error::tls::TlsError),
@@ -127,6 +130,7 @@ impl fmt::Display for StartError {
                  reach, such as node1.example:7001"
             ),
             StartError::Advertise(error) => error.fmt(f),
+            StartError::Plaintext(error) => error.fmt(f),
             #[cfg(feature = "tls-no-provider")]
             StartError::Tls(error) => error.fmt(f),
             #[cfg(feature = "key")]
@@ -177,7 +181,10 @@ impl Error for StartError {
             #[cfg(feature = "record")]
             StartError::Record { source, .. } => Some(source),
             StartError::Runtime(error) | StartError::Random(error) | StartError::Hooks(error) => Some(error),
-            StartError::AdvertiseUnspecified { .. } | StartError::Setting { .. } | StartError::Clock => None,
+            StartError::AdvertiseUnspecified { .. }
+            | StartError::Plaintext(_)
+            | StartError::Setting { .. }
+            | StartError::Clock => None,
         }
     }
 }

@@ -41,7 +41,7 @@ pub(crate) async fn dial_all(shared: &Shared, addresses: Vec<Address>) -> Result
                     break;
                 }
                 Err(error) => {
-                    let outcome = if error == DialError::NotAllowed { Outcome::Skipped } else { Outcome::NotOpened };
+                    let outcome = if error == DialError::Busy { Outcome::NotOpened } else { Outcome::Skipped };
                     tried.push(FailedDial { address, outcome, reason: error.to_string(), was_displaced: false });
                 }
             }

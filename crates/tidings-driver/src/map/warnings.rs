@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use tidings_core::internal::is_loopback;
 use tidings_core::internal::shared_map::HARD_CAP_FACTOR;
 use tidings_core::{Config, Instant, MapParticipant, Node, NodeId};
 
 use super::future_writes::{FutureWrites, MAX_LEAD};
 use crate::encryption::Protection;
-use crate::names::is_loopback;
 use crate::node::Shared;
 use crate::notices::Topic;
 

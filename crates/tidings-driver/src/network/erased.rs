@@ -14,6 +14,7 @@ pub(crate) trait AnyNetwork: Send + Sync {
     fn local_addr(&self) -> SocketAddr;
     fn host_ip(&self) -> Option<IpAddr>;
     fn has_certificates(&self) -> bool;
+    fn is_simulated(&self) -> bool;
     fn bind(self: Arc<Self>, address: SocketAddr) -> Pending<'static, (Box<dyn AnyListener>, SocketAddr)>;
     fn connect(&self, to: Destination) -> Pending<'_, NetworkStream>;
     fn bind_datagrams(&self, address: SocketAddr) -> Pending<'_, Box<dyn DatagramSocket>>;
@@ -34,6 +35,10 @@ impl<N: Network> AnyNetwork for N {
 
     fn has_certificates(&self) -> bool {
         Network::has_certificates(self)
+    }
+
+    fn is_simulated(&self) -> bool {
+        Network::is_simulated(self)
     }
 
     fn bind(self: Arc<Self>, address: SocketAddr) -> Pending<'static, (Box<dyn AnyListener>, SocketAddr)> {

@@ -30,6 +30,10 @@ impl<R: Runtime> Network for HostNetwork<R> {
         false
     }
 
+    fn is_simulated(&self) -> bool {
+        R::IS_SIMULATED
+    }
+
     async fn bind(&self, address: SocketAddr) -> io::Result<(R::Listener, SocketAddr)> {
         let listener = R::bind(address).await?;
         let address = R::local_addr(&listener)?;

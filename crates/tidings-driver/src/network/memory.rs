@@ -154,6 +154,10 @@ impl Network for MemoryHost {
         false
     }
 
+    fn is_simulated(&self) -> bool {
+        true
+    }
+
     async fn bind(&self, address: SocketAddr) -> io::Result<(MemoryListener, SocketAddr)> {
         let (id, address) = self.network.with(|state| state.bind(self.process, Protocol::Streams, address))?;
         Ok((MemoryListener(self.socket(id)), address))

@@ -58,7 +58,7 @@ pub enum ExchangeOutcome {
     Rejected,
     /// No connection: the host name did not resolve, or none of its addresses answered in time.
     Refused,
-    /// Nothing was dialled: all addresses of the host are this node's own, or `dial_allowed` excludes them.
+    /// Nothing was dialled: all addresses of the host are this node's own, or it may not dial them.
     Skipped,
     /// The exchange exceeded a deadline after connecting.
     TimedOut,

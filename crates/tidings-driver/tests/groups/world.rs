@@ -37,7 +37,8 @@ impl World {
 
     pub(super) fn start_with(&mut self, name: &str, configure: impl FnOnce(Builder) -> Builder) {
         let seed = self.firewall.host("proxy").local_addr();
-        let builder = configure(Cluster::builder(name).network(self.firewall.host(name)).seed(seed));
+        let builder = Cluster::builder(name).allow_plaintext(true).cluster_id("default-cluster");
+        let builder = configure(builder.network(self.firewall.host(name)).seed(seed));
         let node = self.sim.block_on(HOUR, builder.start()).expect("the node starts");
         self.nodes.insert(name.to_owned(), node);
     }

@@ -212,7 +212,7 @@ mod tests {
         for (debug, json) in &cases {
             let (mut expected, mut told) = (fields(debug), keys(json));
             // This one is private to the core, where it only triggers a warning.
-            expected.retain(|field| *field != "long_names");
+            expected.retain(|field| !["long_names", "sources_off_loopback"].contains(field));
             // Clients get no field that they have not asked for. The metrics have this one.
             expected.retain(|field| *field != "dials_dropped");
             expected.sort_unstable();

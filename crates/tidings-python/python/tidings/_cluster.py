@@ -28,7 +28,7 @@ class Cluster(Handle):
     """A member of a cluster, from `start` to `leave`.
 
     ```python
-    async with Cluster("web-1", seeds=["10.0.0.7:7000"], key_values={"role": "web"}) as cluster:
+    async with Cluster("web-1", seeds=["127.0.0.1:7000"], key_values={"role": "web"}) as cluster:
         await cluster.wait_for_members(3, timeout=30)
     ```
 

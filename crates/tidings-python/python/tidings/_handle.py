@@ -94,6 +94,7 @@ class Handle(ABC):
         key_file: AnyPath | None = None,
         keys: AnyKeys | None = None,
         allow_world_readable_key: bool | None = None,
+        allow_plaintext: bool = False,
         transport: Literal["auto", "tcp", "udp"] | None = None,
         max_datagram_bytes: int | None = None,
         dial_from_listen: bool | None = None,
@@ -119,6 +120,9 @@ class Handle(ABC):
         that forked processes can have distinct names. `keys` replaces `key_file`, and takes the text of a key file, the
         32 bytes of a key, or a list of keys. `protocol` takes any other field of the library's `Config` by name, such
         as `{"gossip_count": 5, "detection": {"suspicion_time": 8}}`.
+
+        Without a key or `tls`, the node listens, advertises and dials only on loopback. To lift that, set
+        `allow_plaintext` and a `cluster_id`. Anybody who reaches the node can then join, read and write.
         """
         if keys is not None and key_file is not None:
             raise SettingError("keys and key_file are both set; leave out one of them")
@@ -140,6 +144,7 @@ class Handle(ABC):
                 "key_file": key_file,
                 "keys": None if keys is None else key_text(keys),
                 "allow_world_readable_key": allow_world_readable_key,
+                "allow_plaintext": allow_plaintext,
                 "transport": transport,
                 "max_datagram_bytes": max_datagram_bytes,
                 "dial_from_listen": dial_from_listen,

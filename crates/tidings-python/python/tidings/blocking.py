@@ -176,7 +176,7 @@ class Cluster(Handle):
     """A member of a cluster, from `start` to `leave`, with the calls of `tidings.Cluster`.
 
     ```python
-    with Cluster("web-1", seeds=["10.0.0.7:7000"], key_values={"role": "web"}) as cluster:
+    with Cluster("web-1", seeds=["127.0.0.1:7000"], key_values={"role": "web"}) as cluster:
         cluster.wait_for_members(3, timeout=30)
     ```
 

@@ -111,6 +111,7 @@ impl Loaded {
             format!("the variable {variable} is not a setting and has no effect; did you mean {meant}?")
         };
         loaded.doubts.extend(environment.slips().map(slip));
+        loaded.settings.has_cluster_id = loaded.origin("cluster_id").is_some();
         loaded.apply_preset();
         loaded.doubt_raised_timeouts();
         loaded.doubt_ends();
@@ -297,6 +298,10 @@ impl Loaded {
     /// Relaxes the settings so that a file shared by many nodes can be checked on any machine. Fills in a missing node
     /// name, and clears the paths that do not exist here. Returns those paths with their setting names.
     pub(crate) fn be_a_template(&mut self) -> Vec<(&'static str, PathBuf)> {
+        // The key may be completed like the name, or be among the files that do not exist here.
+        if self.lacks_a_name() || self.settings.key_file.is_some() || self.settings.tls.certificates.is_some() {
+            (self.settings.allows_plaintext, self.settings.has_cluster_id) = (true, true);
+        }
         if self.lacks_a_name() {
             self.settings.name = "any".to_string();
         }

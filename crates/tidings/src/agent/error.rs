@@ -44,7 +44,7 @@ impl AgentError {
         match self {
             AgentError::Config(_) | AgentError::LogFilter(_) => true,
             AgentError::Start(source) => match **source {
-                StartError::AdvertiseUnspecified { .. } | StartError::Advertise(_) => true,
+                StartError::AdvertiseUnspecified { .. } | StartError::Advertise(_) | StartError::Plaintext(_) => true,
                 #[cfg(feature = "tls")]
                 StartError::Tls(_) => true,
                 #[cfg(feature = "key")]

@@ -7,12 +7,12 @@ use tidings_services::internal::keys::{check_instance, classify};
 use tidings_services::internal::registry::{self, Input, Registrations, Registry, Source};
 #[cfg(not(all(feature = "key", feature = "tls")))]
 use tidings_tokio::internal::shown_path;
-use tidings_tokio::internal::withhold_shared_map;
+use tidings_tokio::internal::{check_addresses, withhold_shared_map};
 use tidings_tokio::{Builder, Cluster, Lifetime, StartError};
 
-use super::AgentError;
 use super::config::{ConfigError, Loaded, Settings};
 use super::data_dir::DataDir;
+use super::{AgentError, plaintext};
 
 /// The last write of a key in the data directory.
 #[derive(Debug, PartialEq)]
@@ -22,6 +22,11 @@ pub(super) enum Stored {
     Deleted,
     /// The key registered an instance, whose lease has ended.
     Lapsed,
+}
+
+/// Refuses a node that would gossip unencrypted without being told to, before the agent opens any socket.
+pub(super) async fn check_plaintext(loaded: &Loaded) -> Result<(), AgentError> {
+    check_addresses(protected(loaded)?).await.map_err(|error| refusal(loaded, error))
 }
 
 /// Opens the data directory, if there is one. Validates the settings first, so that invalid ones neither claim a
@@ -155,6 +160,7 @@ fn builder(settings: &Settings) -> Builder {
             *config = protocol;
             config.seeds = seeds;
         });
+    builder = plaintext::configure(builder, settings);
     if let Some(advertise) = &settings.advertise {
         builder = builder.advertise(advertise.to_string());
     }

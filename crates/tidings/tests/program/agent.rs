@@ -20,6 +20,7 @@ mod metrics;
 #[cfg(all(feature = "dns", feature = "key"))]
 mod one_host;
 mod page;
+mod plaintext;
 mod probes;
 mod reach;
 mod reload;

@@ -16,6 +16,8 @@ use tidings_harness::{Attempt, Wait, field_of, free_port};
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 const WAIT: Wait = Wait { timeout: DEADLINE, interval: Duration::from_millis(50) };
 
+pub(crate) const ALLOW_PLAINTEXT: &str = "TIDINGS_ALLOW_PLAINTEXT";
+
 pub(crate) fn http_client() -> ureq::Agent {
     tidings_harness::http_client(DEADLINE)
 }
@@ -30,6 +32,7 @@ pub(crate) fn command(args: &[&str], env: &[(&str, &str)]) -> Command {
     command.env_remove("RUST_LOG").env_remove("NOTIFY_SOCKET").envs(env.iter().copied());
     command.args(args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     keep_from_home(&mut command);
+    allow_plaintext(&mut command);
     command
 }
 
@@ -39,6 +42,13 @@ fn keep_from_home(command: &mut Command) {
         command.env("HOME", "/dev/null").env("TIDINGS_HTTP_ALLOW_ANONYMOUS", "true");
     }
     command.env_remove("XDG_STATE_HOME");
+}
+
+/// Lets the agent start without a key, unless the test has set or removed that variable.
+fn allow_plaintext(command: &mut Command) {
+    if !command.get_envs().any(|(name, _)| name == ALLOW_PLAINTEXT) {
+        command.env(ALLOW_PLAINTEXT, "true");
+    }
 }
 
 /// Writes a file that only its owner can read, as a key or a token needs.
@@ -69,6 +79,7 @@ impl Running {
     /// Spawns `command`, and captures whichever of its stdout and stderr are piped.
     pub(crate) fn spawn(mut command: Command) -> Running {
         keep_from_home(&mut command);
+        allow_plaintext(&mut command);
         Running(tidings_harness::Running::spawn(&mut command).unwrap())
     }
 

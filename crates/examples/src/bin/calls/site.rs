@@ -38,7 +38,9 @@ pub(crate) fn grpc_address(server: u8) -> String {
 
 pub(crate) async fn join(scenario: &Scenario, name: &str, host: u8, port: u16) -> Result<Cluster> {
     let seeds = scenario.servers().chain([CLIENTS]).map(|host| format!("{}:7000", ip(host)));
-    Ok(Cluster::builder(name).cluster_id("calls").listen(format!("{}:{port}", ip(host))).seeds(seeds).start().await?)
+    // The hosts are network namespaces that nobody else can reach.
+    let builder = Cluster::builder(name).cluster_id("calls").allow_plaintext(true);
+    Ok(builder.listen(format!("{}:{port}", ip(host))).seeds(seeds).start().await?)
 }
 
 pub(crate) struct Site {

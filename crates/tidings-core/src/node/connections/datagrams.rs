@@ -54,7 +54,7 @@ impl Node {
     fn take_datagram(&mut self, at: Moment, from: SocketAddr, datagram: &[u8]) -> Option<Rejected> {
         self.knowledge.stats.datagrams_received += 1;
 
-        if !self.datagrams.is_used() {
+        if !self.datagrams.is_used() || !self.admits_source(from.ip()) {
             return None;
         }
         let Some((number, body)) = datagram::decode(datagram) else {

@@ -4,6 +4,7 @@ use core::fmt;
 
 use crate::basics::id::Address;
 use crate::basics::time::Instant;
+use crate::config::reach::STAYS_ON_LOOPBACK;
 use crate::exchange::{ExchangeId, Purpose};
 use crate::node::Node;
 
@@ -15,6 +16,8 @@ pub enum DialError {
     NotAllowed,
     /// The limit on open exchanges is reached.
     Busy,
+    /// The address is not on loopback, where the node [has to stay](crate::EndpointConfig::allow_plaintext).
+    OffLoopback,
 }
 
 impl fmt::Display for DialError {
@@ -22,6 +25,7 @@ impl fmt::Display for DialError {
         f.write_str(match self {
             DialError::NotAllowed => "dial_allowed excludes this address; add its network there",
             DialError::Busy => "max_concurrent_gossip exchanges are already open; retry later, or raise the limit",
+            DialError::OffLoopback => STAYS_ON_LOOPBACK,
         })
     }
 }
@@ -47,8 +51,14 @@ impl Node {
             if let Some((exchange, _)) = node.exchanges.dialling(address).find(|(_, it)| has_own_connection(*it)) {
                 return Ok(exchange);
             }
-            let error =
-                if node.knowledge.config.allows_dial(address) { DialError::Busy } else { DialError::NotAllowed };
+            let config = &node.knowledge.config;
+            let error = if !config.reach.may_include(address) {
+                DialError::OffLoopback
+            } else if !config.allows_dial(address) {
+                DialError::NotAllowed
+            } else {
+                DialError::Busy
+            };
             node.dial_at_once(at, address.clone()).ok_or(error)
         })
     }

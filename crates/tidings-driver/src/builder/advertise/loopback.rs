@@ -1,9 +1,8 @@
 //! Warns about an advertised loopback address, which other hosts cannot reach.
 
 use tidings_core::Address;
+use tidings_core::internal::is_loopback;
 use tracing::warn;
-
-use crate::names::is_loopback;
 
 /// Logs a warning if the node advertises a loopback address but has a seed on another host.
 pub(crate) fn warn(advertised: &Address, seeds: &[Address]) {

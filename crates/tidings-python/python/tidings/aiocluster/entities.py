@@ -11,6 +11,7 @@ from tidings._errors import SettingError, StartError
 from tidings._settings import Tls, address, pairs, plain, tls_files
 from tidings._types import Address, NodeId
 from tidings._types import ValueStatus as VersionStatusEnum
+from tidings.aiocluster._environment import protection
 
 __all__ = ("Config", "FailureDetectorConfig", "NodeDigest", "NodeId", "Tls", "VersionStatusEnum", "VersionedValue")
 
@@ -63,6 +64,8 @@ class Config:
     """A node's settings. Times without a unit are seconds.
 
     `tls` is a tidings extension. It replaces both SSL contexts, whose certificates and keys cannot be read back.
+
+    Off loopback, a node needs `tls`, or one of the variables `TIDINGS_KEY_FILE` and `TIDINGS_ALLOW_PLAINTEXT=true`.
     """
 
     node_id: NodeId
@@ -135,6 +138,8 @@ def member_settings(config: Config, key_values: dict[str, str] | None) -> dict[s
             "tls_name": node.tls_name,
             "tls": tls,
             "event_buffer": max(1_000, config.hook_queue_maxsize),
+            "is_aiocluster": True,
+            **protection(has_tls=tls is not None),
         }
     )
 

@@ -156,6 +156,7 @@ impl Settings {
         let mut config = EndpointConfig::new(Config::new(id));
         self.configure(&mut config.node);
         config.node.seeds = self.seed_names().into_iter().map(|name| Address::new(name, 7000)).collect();
+        config.allow_plaintext = true;
         config.keys = self.has_key.then(|| KEY.parse().expect("a valid key"));
         if self.transport == Transport::Tcp {
             config.channels = Channels::Streams;

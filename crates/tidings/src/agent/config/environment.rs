@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use super::error::ConfigError;
+use super::field::Field;
 use super::table::{SETTINGS, Setting};
 use crate::words::plain;
 
@@ -41,11 +42,18 @@ impl Environment {
         std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value))).collect()
     }
 
-    /// Returns a variable's raw value. A blank value counts as unset, because unfilled templates produce those.
+    /// Returns a variable's raw value. A blank value counts as unset, because unfilled templates produce those. For a key,
+    /// a certificate or a token it is an error, or such a template would remove the protection.
     pub(crate) fn get(&self, name: &str) -> Result<Option<&str>, ConfigError> {
         let Some(value) = self.0.get(name) else { return Ok(None) };
         match value.to_str() {
-            Some(text) => Ok(Some(text).filter(|text| !plain(text).is_empty())),
+            Some(text) if !plain(text).is_empty() => Ok(Some(text)),
+            Some(_) if is_credential(name) => Err(ConfigError::Value {
+                subject: name.to_string(),
+                value: "empty".to_string(),
+                advice: "fill it in, or unset it".to_string(),
+            }),
+            Some(_) => Ok(None),
             // Do not show the value, which may be a secret.
             None => Err(ConfigError::Value {
                 subject: name.to_string(),
@@ -67,6 +75,12 @@ impl FromIterator<(String, OsString)> for Environment {
     fn from_iter<I: IntoIterator<Item = (String, OsString)>>(variables: I) -> Environment {
         Environment(variables.into_iter().collect())
     }
+}
+
+/// Returns whether a variable holds the token, or names a file. All settings that name one name a key, a certificate or
+/// a token.
+fn is_credential(variable: &str) -> bool {
+    variable == TOKEN || SETTINGS.iter().any(|it| matches!(it.field, Field::File(_)) && it.env() == variable)
 }
 
 /// Returns whether Kubernetes injected this variable for a service whose name begins with "tidings", such as

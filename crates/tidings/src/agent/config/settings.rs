@@ -31,6 +31,9 @@ pub(crate) struct Settings {
     /// The cluster key file, or `None` if the cluster has no key.
     pub(crate) key_file: Option<PathBuf>,
     pub(crate) allows_world_readable_key: bool,
+    pub(crate) allows_plaintext: bool,
+    /// Whether `protocol.cluster_id` was given, even if as the default.
+    pub(crate) has_cluster_id: bool,
     pub(crate) key_values: Vec<(String, String)>,
     pub(crate) checks: Vec<Check>,
     pub(crate) service_hold: Duration,
@@ -134,6 +137,8 @@ impl Default for Settings {
             detects_refusals: true,
             key_file: None,
             allows_world_readable_key: false,
+            allows_plaintext: false,
+            has_cluster_id: false,
             key_values: Vec::new(),
             checks: Vec::new(),
             service_hold: 3_600 * second,

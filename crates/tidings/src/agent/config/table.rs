@@ -125,6 +125,8 @@ pub(crate) const SETTINGS: &[Setting] = &[
         r#""/etc/tidings/key""#, File(|s| &mut s.key_file)),
     row("allow_world_readable_key", "Accept a key_file, tls.key or token file that every user can read, as Docker and Kubernetes mount secrets by default.",
         Switch(|s| &mut s.allows_world_readable_key)),
+    row("allow_plaintext", "Run without key_file or TLS, so that whoever reaches the node can join, read and write. Off loopback, cluster_id must be set too.",
+        Switch(|s| &mut s.allows_plaintext)),
     row("key_values", "This node's initial key-values.", Pairs(|s| &mut s.key_values)),
     without_default("checks", "Keys to publish while a service answers. Each has a value or a value_template with {ip}, and http = URL or tcp = HOST:PORT; optionally interval (1s), timeout (1s), failures (2), successes (1), headers, and for HTTPS ca_file and server_name.",
         r#"{ "service.orders" = { value = "10.0.0.5:8080", http = "http://127.0.0.1:8080/health" } }"#, Field::Checks(|s| &mut s.checks)),

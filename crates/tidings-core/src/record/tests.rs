@@ -597,7 +597,7 @@ fn node_that_stays_on_loopback_refuses_the_same_dials_in_a_replay() {
     let mut net = Net::of(Peers(PeerIdentity::Plaintext), [node]);
 
     let mut recording = net.begin();
-    assert_eq!(net.nodes[0].dial(net.now, &Address::new("192.0.2.1", 7000)), Err(DialError::OffLoopback));
+    assert_eq!(net.nodes[0].dial(net.now, &Address::new("192.0.2.1", 7000)), Err(crate::DialError::OffLoopback));
     net.run(3);
     net.take(&mut recording);
     assert_eq!(replay(&recording).unwrap().node.config(), net.nodes[0].config());

@@ -2,6 +2,7 @@
 #
 #   kubectl create secret generic tidings-key --from-literal=key="$(openssl rand -hex 32)"
 #   kubectl create secret generic tidings-http-token --from-literal=token="$(openssl rand -hex 32)"
+#   kubectl create secret generic tidings-read-token --from-literal=read-token="$(openssl rand -hex 32)"
 #
 # There is no published image: set `image` below to your own, with the binary at /usr/local/bin/tidings.
 apiVersion: v1
@@ -18,7 +19,7 @@ spec:
   ports:
     - {name: gossip, port: 7000, targetPort: gossip}
 ---
-# The HTTP API of any one agent, for clients that query the cluster.
+# The HTTP API of any one agent, for clients that query the cluster. Give them the read-only token.
 apiVersion: v1
 kind: Service
 metadata:
@@ -40,7 +41,7 @@ data:
     listen = "0.0.0.0:7000"
     seeds = ["tidings:7000"]
     key_file = "/etc/tidings-key/key"
-    # Keep the key behind Istio or Linkerd: their mTLS does not cover UDP. To rely on it alone, set transport = "tcp".
+    # Keep the key behind Istio or Linkerd: their mTLS does not cover UDP. See "Opting out" in SECURITY.md.
     # The lifetime of the service's DNS records is 30 s by default.
     resolve_interval = "30s"
     # After a restart, learn of dead members too, so that services still count them.
@@ -54,6 +55,8 @@ data:
     # The kubelet's probes come from outside the pod.
     listen = "0.0.0.0:8000"
     token_file = "/etc/tidings-token/token"
+    # For Prometheus, and all programs that only read.
+    read_token_file = "/etc/tidings-read-token/read-token"
     # `tidings views` shows how a cluster is split.
     announce = true
 
@@ -147,6 +150,7 @@ spec:
             - {name: config, mountPath: /etc/tidings, readOnly: true}
             - {name: key, mountPath: /etc/tidings-key, readOnly: true}
             - {name: token, mountPath: /etc/tidings-token, readOnly: true}
+            - {name: read-token, mountPath: /etc/tidings-read-token, readOnly: true}
       volumes:
         - name: config
           configMap: {name: tidings}
@@ -155,6 +159,8 @@ spec:
           secret: {secretName: tidings-key, defaultMode: 288}
         - name: token
           secret: {secretName: tidings-http-token, defaultMode: 288}
+        - name: read-token
+          secret: {secretName: tidings-read-token, defaultMode: 288}
 ---
 # Nodes are drained one at a time.
 apiVersion: policy/v1

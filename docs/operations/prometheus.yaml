@@ -6,7 +6,7 @@ rule_files: [alerts.yaml]
 scrape_configs:
   # The alerts and the dashboard expect one job per cluster. The alerts expect the name `tidings`.
   - job_name: tidings
-    # A copy of the agents' read-only token. Remove this line if the agents have no token.
+    # A copy of the agents' read-only token. In Kubernetes, mount the secret tidings-read-token.
     authorization: {credentials_file: /etc/prometheus/tidings-token}
     static_configs:
       - targets: ["node1.example:8000", "node2.example:8000", "node3.example:8000"]

@@ -25,7 +25,8 @@ async fn run() -> Result<(), BoxError> {
     let arguments: Vec<String> = std::env::args().collect();
     let [_, role, name, address, seed] = &arguments[..] else { return Err(USAGE.into()) };
 
-    let node = Cluster::builder(name).cluster_id("greeter").listen(address).seed(seed).start().await?;
+    let builder = Cluster::builder(name).cluster_id("greeter").key_file("cluster.key");
+    let node = builder.listen(address).seed(seed).start().await?;
     let any_port = (node.local_addr().ip(), 0);
     let result = match role.as_str() {
         "grpc-server" => grpc::serve(&node, TcpListener::bind(any_port).await?).await,

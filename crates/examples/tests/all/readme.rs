@@ -1,7 +1,10 @@
 //! The program of tidings-tower's README, as real processes on loopback.
 
+use std::fs::{self, Permissions};
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -38,12 +41,18 @@ fn readme_prints_the_whole_program_and_the_recipes() {
 
 /// Runs two servers and a client. Then stops one server, and the other while `hold_open` has a call open at its address.
 async fn play<T>(protocol: &str, service: &str, hold_open: impl AsyncFnOnce(String) -> T) {
-    let seed = Cluster::builder(protocol).cluster_id("greeter").start().await.unwrap();
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("greeter-{protocol}"));
+    let key_file = folder.join("cluster.key");
+    fs::create_dir_all(&folder).unwrap();
+    fs::write(&key_file, "5a".repeat(16) + &"c3".repeat(16)).unwrap();
+    fs::set_permissions(&key_file, Permissions::from_mode(0o600)).unwrap();
+
+    let seed = Cluster::builder(protocol).cluster_id("greeter").key_file(key_file).start().await.unwrap();
     let instances = Services::new(&seed).find(service).unwrap();
     let start = |role: &str, name: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_greeter"));
         command.args([&format!("{protocol}-{role}"), name, "127.0.0.1:0", &seed.local_addr().to_string()]);
-        Running::spawn(command.stdout(Stdio::piped()).stderr(Stdio::piped())).unwrap()
+        Running::spawn(command.current_dir(&folder).stdout(Stdio::piped()).stderr(Stdio::piped())).unwrap()
     };
     let (mut one, mut two, client) = (start("server", "one"), start("server", "two"), start("client", "client"));
     for greeting in ["one greets Ada", "two greets Ada"] {

@@ -24,6 +24,19 @@ async fn start() -> Result {
     Ok(())
 }
 
+#[allow(dead_code, reason = "its hosts exist on the page only")]
+async fn span_hosts() -> Result {
+    let node = Cluster::builder("web-1")
+        .key_file("cluster.key")
+        .listen("0.0.0.0:7000")
+        .advertise("auto")
+        .seed("db-1.example:7000")
+        .start()
+        .await?;
+    node.leave().await;
+    Ok(())
+}
+
 #[cfg(unix)]
 #[allow(dead_code, reason = "waits for a signal")]
 async fn stop(node: &Cluster) -> Result {

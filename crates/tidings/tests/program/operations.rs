@@ -158,6 +158,7 @@ fn agent_accepts_the_kubernetes_manifest_config() {
         "10.0.0.7:7000",
         "0.0.0.0:8000",
         "/etc/tidings-token/token",
+        "/etc/tidings-read-token/read-token",
         "/etc/tidings-key/key",
         "format = \"json\"",
         "67108864",

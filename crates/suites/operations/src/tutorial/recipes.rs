@@ -30,6 +30,9 @@ pub(super) fn web_ui_and_views(site: &Site) -> Result<()> {
     site.workstation.start("forward", &forward)?;
     site.workstation.wait_for_output("curl -fsS 127.0.0.1:8000", "<html")?;
     site.workstation.wait_for_output("tidings members --token-file read-token", "4 live")?;
+    let link = site.workstation.run(section.inline("ssh root@node1 tidings ui")?)?;
+    let token = site.workstation.run("cat read-token")?;
+    ensure!(link.contains("http://127.0.0.1:8000/") && link.contains(token.trim()), "the link is {link}");
 
     site.on_all(&open_api)?;
     site.wait_on_all(section.inline("tidings views")?, "4 agents agree")

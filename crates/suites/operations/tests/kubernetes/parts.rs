@@ -106,8 +106,9 @@ fn mounted_files_match_the_configured_paths() {
 
     let config = one("ConfigMap", "tidings");
     let config = config["data"]["agent.toml"].as_str().expect("the file");
-    for name in ["key", "token"] {
-        assert!(config.contains(&format!("{name}_file = \"{}/{name}\"", mounted(name))), "{config}");
+    for name in ["key", "token", "read-token"] {
+        let setting = name.replace('-', "_");
+        assert!(config.contains(&format!("\n{setting}_file = \"{}/{name}\"", mounted(name))), "{config}");
         let secret = volume(name)["secret"]["secretName"].as_str().expect("a name").to_string();
         let made = format!("kubectl create secret generic {secret} --from-literal={name}=");
         assert!(tidings_operations::read("kubernetes.yaml").expect("the manifest").contains(&made), "{made}");

@@ -60,7 +60,7 @@ pub(super) fn freshness(name: &str, variant: Variant, old: &Program, new: &Progr
     })
 }
 
-fn under_a_writer(cluster: &Cluster, story: impl FnOnce() -> Result<()>) -> Result<u64> {
+pub(super) fn under_a_writer(cluster: &Cluster, story: impl FnOnce() -> Result<()>) -> Result<u64> {
     thread::scope(|scope| {
         let writer = scope.spawn(|| cluster.keep_writing());
         let done = story();
@@ -119,7 +119,7 @@ fn change_keys(cluster: &Cluster, names: &[&str], program: &Program) -> Result<(
     cluster.tell("all have another key than their first one")
 }
 
-fn stay_together(cluster: &Cluster) -> Result<()> {
+pub(super) fn stay_together(cluster: &Cluster) -> Result<()> {
     thread::sleep(LONG_ENOUGH);
     cluster.agrees()
 }

@@ -33,6 +33,14 @@ step_operations() {
     program tidings-operations endings --program "$target/debug/tidings" --python "$environment/bin/python"
 }
 
+# The clusters of both tutorials against other hosts, users and clusters.
+step_closed() {
+    need_network_tools
+    need_systemd_and_openssl
+    run cargo build --locked "${workspace[@]}" --examples
+    program tidings-operations closed --program "$target/debug/tidings" --orders "$target/debug/examples/orders"
+}
+
 # The operator's tutorial and the recipes that go on from it, on hosts that run systemd. Then the tutorial's nginx
 # through faults of agents, hosts and a service.
 step_nginx() {

@@ -1,5 +1,7 @@
 //! Starts real agents on loopback, and runs commands against them.
 
+use std::fs::File;
+use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -18,6 +20,14 @@ pub(crate) fn agent(program: &Path, name: &str, more: &[&str]) -> Result<Agent> 
     let own =
         ["agent", "--name", name, "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--gossip-interval", "200ms"];
     Agent::start(Command::new(program).args(own).args(more), DEADLINE)
+}
+
+/// Writes a token to a new file that only its owner can read.
+pub(crate) fn write_token(path: &Path, token: &str) -> Result<()> {
+    let mut options = File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    Ok(options.write(true).create_new(true).open(path)?.write_all(token.as_bytes())?)
 }
 
 /// Returns a shell for a script in which `tidings` is `program`, and asks `agent`.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-use std::{fs, panic, thread};
+use std::{panic, thread};
 
 use anyhow::{Result, ensure};
 use clap::Args;
@@ -13,7 +13,7 @@ use tidings_harness::{Attempt, Running, Wait};
 use tidings_services::{Offer, Services};
 use tidings_smol::Cluster;
 
-use crate::agent::{DEADLINE, WAIT, agent};
+use crate::agent::{DEADLINE, WAIT, agent, write_token};
 use crate::passed;
 use crate::prometheus::{self, query};
 
@@ -82,7 +82,7 @@ type Member = Box<dyn Send>;
 
 pub(crate) fn check(args: &EndingsArgs, program: &Path, folder: &Path) -> Result<()> {
     let token = folder.join("token");
-    fs::write(&token, prometheus::TOKEN)?;
+    write_token(&token, prometheus::TOKEN)?;
     let observer = agent(program, "observer", &[&format!("--http-token-file={}", token.display())])?;
     let (_prometheus, url) = prometheus::start(folder, &token, &[observer.http()?])?;
     let site = Site { program, python: &args.python, seed: observer.address()?, prometheus: &url };

@@ -7,6 +7,8 @@
 mod agent;
 mod certificates;
 #[cfg(unix)]
+mod closed;
+#[cfg(unix)]
 mod dns;
 #[cfg(unix)]
 mod endings;
@@ -69,6 +71,9 @@ enum Command {
     /// Follow the tutorial, and deploy under requests through HAProxy and nginx. Needs Linux and root.
     #[cfg(unix)]
     Deploys(tutorial::deploys::DeploysArgs),
+    /// Check that the tutorials' clusters refuse other hosts, users and clusters. Needs Linux, root and OpenSSL.
+    #[cfg(unix)]
+    Closed(closed::ClosedArgs),
     /// Run the recipe for nginx, with faults of agents, hosts and a service. Needs Linux and root.
     #[cfg(unix)]
     Nginx(nginx::NginxArgs),
@@ -133,6 +138,8 @@ fn run(Cli { command, program, isolated }: Cli) -> Result<()> {
         Command::Tutorial(args) => tutorial::check(&args, &program, folder.path()),
         #[cfg(unix)]
         Command::Deploys(args) => tutorial::deploys::check(&args, &program, folder.path()),
+        #[cfg(unix)]
+        Command::Closed(args) => closed::check(&args, &program, folder.path()),
         #[cfg(unix)]
         Command::Nginx(args) => nginx::check(&args, &program, folder.path()),
         #[cfg(unix)]

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, TcpListener};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -10,7 +10,7 @@ use serde_json::Value;
 use tidings_harness::Running;
 use tidings_operations::{path, read};
 
-use crate::agent::{DEADLINE, WAIT, agent};
+use crate::agent::{DEADLINE, WAIT, agent, write_token};
 use crate::manual::{Section, adapted};
 
 const PACKAGE: &str = "prometheus";
@@ -29,16 +29,20 @@ pub(crate) fn check_files() -> Result<()> {
     Ok(())
 }
 
+/// Writes two tokens. Returns the file of the one that can only read, and the flags that give an agent both.
+fn write_tokens(folder: &Path) -> Result<(PathBuf, [String; 2])> {
+    let (token, full_token) = (folder.join("token"), folder.join("full-token"));
+    write_token(&token, TOKEN)?;
+    write_token(&full_token, "a-token-that-prometheus-lacks")?;
+    let flags =
+        [format!("--http-token-file={}", full_token.display()), format!("--http-read-token-file={}", token.display())];
+    Ok((token, flags))
+}
+
 /// Has Prometheus scrape two agents, runs every query of the dashboard, then kills one agent and waits for the alert.
 pub(crate) fn scrape(program: &Path, folder: &Path) -> Result<()> {
-    let token = folder.join("token");
-    fs::write(&token, TOKEN)?;
-    let full_token = folder.join("full-token");
-    fs::write(&full_token, "a-token-that-prometheus-lacks")?;
-    let token_file: [&str; 2] = [
-        &format!("--http-token-file={}", full_token.display()),
-        &format!("--http-read-token-file={}", token.display()),
-    ];
+    let (token, flags) = write_tokens(folder)?;
+    let token_file = flags.each_ref().map(String::as_str);
     let data_dir = format!("--data-dir={}", folder.join("one").display());
     let one = agent(program, "one", &[&token_file[..], &[&data_dir, "--shared"]].concat())?;
     let drained = ["--set=service.orders=10.0.0.5:8080", "--set=agent.drain.orders/*=deploy"];
@@ -77,14 +81,19 @@ pub(crate) fn scrape(program: &Path, folder: &Path) -> Result<()> {
 
 /// Has Prometheus discover two agents' own metrics with the manual's configuration, then kills one agent.
 pub(crate) fn discover(program: &Path, folder: &Path) -> Result<()> {
-    let one = agent(program, "one", &["--set", "zone=a"])?;
-    let two = agent(program, "two", &["--set", "zone=b", "--seed", one.address()?])?;
+    fs::create_dir(folder)?;
+    let (token, [full, read_only]) = write_tokens(folder)?;
+    // The targets stand for services, whose metrics need no token. So Prometheus asks a third agent.
+    let asked = agent(program, "asked", &[&full, &read_only])?;
+    let one = agent(program, "one", &["--set", "zone=a", "--seed", asked.address()?])?;
+    let two = agent(program, "two", &["--set", "zone=b", "--seed", asked.address()?])?;
     for agent in [&one, &two] {
         agent.api.set("metrics.orders", agent.http()?)?;
     }
     let [config] = Section::read("agent.md", "Prometheus")?.files()?;
-    let config = adapted(&config, &[("127.0.0.1:8000", one.http()?), ("15s", "1s")])?;
-    fs::create_dir(folder)?;
+    let token = token.display().to_string();
+    let changes = [("127.0.0.1:8000", asked.http()?), ("15s", "1s"), ("/etc/prometheus/tidings-token", &token)];
+    let config = adapted(&config, &changes)?;
     let (_prometheus, url) = start_with(folder, &format!("global: {{scrape_interval: 1s}}\n{config}"))?;
     for target in [r#"up{node="one", zone="a"} == 1"#, r#"up{node="two", zone="b"} == 1"#] {
         WAIT.until(target, || Ok(query(&url, target)?.len() == 1))?;

@@ -62,6 +62,7 @@ pub fn play(steps: &[Step], program: &Program) -> Result<()> {
         .envs(env::vars_os().filter(|(name, _)| !name.to_str().is_some_and(describes_xtask)))
         .env("PATH", path)
         .env("CHECKOUT", repository())
+        .env("XDG_STATE_HOME", folder.path())
         .current_dir(folder.path())
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt as _;
+use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
@@ -14,6 +15,15 @@ use crate::linux::view::View;
 /// How long an agent may take to answer a request.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Returns the command `tidings agent` on this host. The agent needs neither a key nor a token, because nobody else can
+/// reach the hosts. Released agents ignore the variables for that, but would refuse the flags.
+pub(crate) fn command(program: &Program, host: &Host) -> Command {
+    let mut command = host.namespace().command(program.path());
+    command.arg("agent").env("TIDINGS_HTTP_ALLOW_ANONYMOUS", "true");
+    command.env("TIDINGS_ALLOW_PLAINTEXT", "true").env("TIDINGS_CLUSTER_ID", "default-cluster");
+    command
+}
+
 /// Starts the host's agent with `flags` added to the usual ones, and waits until it listens. The agent publishes
 /// one key, `host`, with the host's name.
 pub(crate) fn start(
@@ -24,8 +34,8 @@ pub(crate) fn start(
     flags: &[String],
 ) -> Result<Running> {
     let name = host.name();
-    let mut command = host.namespace().command(program.path());
-    command.args(["agent", "--name", name, "--set", &format!("host={name}")]);
+    let mut command = command(program, host);
+    command.args(["--name", name, "--set", &format!("host={name}")]);
     if let Some(file) = host.settings() {
         command.arg("--config").arg(file);
     } else {

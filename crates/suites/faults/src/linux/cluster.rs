@@ -144,8 +144,8 @@ impl<'a> Cluster<'a> {
     /// Starts an agent on the host `at` with the name and the advertised address of `original`.
     pub(crate) fn start_clone(&mut self, original: &str, at: &str, seed: &str) -> Result<Running> {
         let host = self.network.host(at)?;
-        let mut command = host.namespace().command(self.program.path());
-        command.args(["agent", "--name", original, "--listen", &host.listen_address()]);
+        let mut command = agent::command(self.program, host);
+        command.args(["--name", original, "--listen", &host.listen_address()]);
         command.args(["--advertise", &self.network.host(original)?.gossip_address()]);
         command.args(["--seed", &self.network.host(seed)?.gossip_address()]);
         Running::start(command.args(self.secrets.flags(original, &host.address().to_string())), "event=ready")

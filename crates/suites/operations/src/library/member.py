@@ -6,8 +6,12 @@ import sys
 from contextlib import AsyncExitStack
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from tidings import Cluster, Instances, Offer, blocking
+
+# The hosts are network namespaces that nobody else can reach.
+OPEN: dict[str, Any] = {"cluster_id": "library", "allow_plaintext": True}
 
 
 async def server(name: str, listen: str, seeds: str) -> None:
@@ -27,7 +31,7 @@ async def server(name: str, listen: str, seeds: str) -> None:
         writer.write(b"done")
         writer.close()
 
-    async with Cluster(name, listen=listen, seeds=seeds.split(",")) as cluster, AsyncExitStack() as offers:
+    async with Cluster(name, listen=listen, seeds=seeds.split(","), **OPEN) as cluster, AsyncExitStack() as offers:
         services = cluster.services()
         for port in (8081, 8082):
             listener = socket.create_server(("0.0.0.0", port))
@@ -37,7 +41,7 @@ async def server(name: str, listen: str, seeds: str) -> None:
 
 
 def client(name: str, listen: str, seeds: str) -> None:
-    with blocking.Cluster(name, listen=listen, seeds=seeds.split(",")) as cluster:
+    with blocking.Cluster(name, listen=listen, seeds=seeds.split(","), **OPEN) as cluster:
         orders = cluster.services().find("orders")
         instances: Instances | None = orders.load()
         while instances is not None:

@@ -25,7 +25,8 @@ enum Role {
 
 pub(crate) fn run(MemberArgs { role, name, listen, seeds }: &MemberArgs) -> Result<()> {
     smol::block_on(async {
-        let node = Cluster::builder(name).listen(listen).seeds(seeds.split(',')).start().await?;
+        let builder = Cluster::builder(name).cluster_id("library").allow_plaintext(true);
+        let node = builder.listen(listen).seeds(seeds.split(',')).start().await?;
         let services = Services::new(&node);
         match role {
             Role::Server => smol::future::or(serve(&services, 8081), serve(&services, 8082)).await?,

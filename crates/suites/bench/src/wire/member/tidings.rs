@@ -62,6 +62,8 @@ pub(super) async fn start(member: &Member) -> Result<Cluster> {
     let (name, setup) = (member.name(), member.setup);
     let mut builder = Cluster::builder(&*name).listen(member.address()).gossip_interval(member.role.interval);
     builder = builder.reuse_connections(member.role.reuses_connections);
+    // Nobody else can reach the nodes' network namespace. The default id keeps the packets at their usual size.
+    builder = builder.allow_plaintext(true).cluster_id("default-cluster");
     if let Some(interval) = member.role.replication_interval {
         builder = builder.replication_interval(interval);
     }

@@ -300,7 +300,7 @@ fn member_stays_replaced_after_a_restart_of_the_observer() {
     site.sim.request_stop("old");
     site.run(15.0);
     restart(&mut site, OBSERVER);
-    reads(&site, json!({"since_s": 40}), &["*old was replaced*"]);
+    reads(&site, json!({"since_s": 40}), &["*old was replaced*", "stopped: this node shut down cleanly*"]);
 }
 
 #[test]

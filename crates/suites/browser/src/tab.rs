@@ -152,8 +152,19 @@ impl Tab {
         self.session.click(selector).with_context(|| format!("cannot click {selector}"))
     }
 
+    /// Clicks twice at the middle of an element. The events state their count, so a busy machine cannot part them.
     pub(crate) fn double_click(&self, selector: &str) -> Result<()> {
-        self.session.double_click(selector).with_context(|| format!("cannot double-click {selector}"))
+        let at = self.ask(&format!(
+            "const target = document.querySelector({selector:?}); target.scrollIntoView({{ block: 'center' }}); \
+             const {{ x, y, width, height }} = target.getBoundingClientRect(); return [x + width / 2, y + height / 2]"
+        ))?;
+        for count in [1, 2] {
+            for kind in ["mousePressed", "mouseReleased"] {
+                let event = json!({"type": kind, "x": at[0], "y": at[1], "button": "left", "clickCount": count});
+                self.devtools("Input.dispatchMouseEvent", &event)?;
+            }
+        }
+        Ok(())
     }
 
     /// Presses a delete button, reads its question, and presses it again.

@@ -86,18 +86,6 @@ impl Session {
         self.post(&format!("element/{element}/click"), &json!({})).map(drop)
     }
 
-    /// Double-clicks the middle of the first element that this selector names.
-    pub fn double_click(&self, selector: &str) -> Result<()> {
-        let found = self.post("element", &json!({"using": "css selector", "value": selector}))?;
-        self.post(
-            "execute/sync",
-            &json!({"script": "arguments[0].scrollIntoView({block: 'center'})", "args": [found]}),
-        )?;
-        let [down, up] = ["pointerDown", "pointerUp"].map(|kind| json!({"type": kind, "button": 0}));
-        let actions = json!([{"type": "pointerMove", "origin": found, "x": 0, "y": 0}, down, up, down, up]);
-        self.post("actions", &json!({"actions": [{"type": "pointer", "id": "mouse", "actions": actions}]})).map(drop)
-    }
-
     /// Opens another window of this browser, and turns to it. Returns its handle.
     pub fn new_window(&self) -> Result<String> {
         let opened = self.post("window/new", &json!({"type": "window"}))?;

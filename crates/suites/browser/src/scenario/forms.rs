@@ -67,7 +67,8 @@ pub(super) fn twice(stage: &Stage) -> Result<()> {
         tab.double_click(&button)?;
         tab.holds("the question holds", &format!("document.querySelector({button:?})?.textContent === 'sure?'"))?;
         tab.shows(&button, "delete")?;
-        tab.press([ENTER, ENTER])?;
+        // A key causes clicks without a count.
+        tab.ask(&format!("const button = document.querySelector({button:?}); button.click(); button.click()"))?;
         tab.holds("also for keys", &format!("document.querySelector({button:?})?.textContent === 'sure?'"))?;
 
         // The second press comes after the answer, and then before it.

@@ -10,7 +10,7 @@ use crate::basics::id::hash::Mixer;
 ///
 /// ```
 /// use std::net::IpAddr;
-/// use tidings_core::internal::{caller_network};
+/// use tidings_core::internal::caller_network;
 ///
 /// let network = |ip: &str| caller_network(ip.parse::<IpAddr>().unwrap()).to_string();
 /// assert_eq!(network("2001:db8::1:2:3:4"), "2001:db8::");

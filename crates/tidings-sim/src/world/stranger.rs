@@ -24,7 +24,7 @@ pub use lie::{ForgedAddress, ForgedGeneration, Lie};
 /// ```
 /// use std::time::Duration;
 /// use tidings_core::{Config, Instant, NodeId};
-/// use tidings_sim::internal::{Stranger};
+/// use tidings_sim::internal::Stranger;
 /// use tidings_sim::{Lie, LinkConfig, World, address};
 ///
 /// let mut world = World::new(7, LinkConfig::default());

@@ -27,6 +27,7 @@ fn rust_files(folder: &Path, files: &mut Vec<PathBuf>) {
 
 /// The source without comments and without what only the tests see, which stands at the end of a file.
 fn code(source: &str) -> String {
+    let source = source.replace("pub(crate) mod tests {", "mod tests {");
     let source = source.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
     source.lines().filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n")
 }

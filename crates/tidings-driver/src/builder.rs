@@ -6,6 +6,7 @@ mod hooks;
 #[cfg(feature = "key")]
 mod key;
 pub(crate) mod map;
+pub(crate) mod plaintext;
 pub(crate) mod start;
 
 use std::fmt;
@@ -31,6 +32,7 @@ use crate::transport::Transport;
 
 use crate::convert::IntoKeyValues;
 use crate::convert::value::IntoValue;
+use crate::error::plaintext::Caller;
 use crate::error::start::StartError;
 
 /// The timeout that aiocluster uses for its hooks.
@@ -81,8 +83,11 @@ pub struct Builder<R> {
     tls: Option<crate::encryption::tls::Tls>,
     #[cfg(feature = "key")]
     keys: Option<crate::encryption::key::KeySource>,
-    #[cfg(feature = "key")]
+    #[cfg(any(feature = "key", feature = "tls-no-provider"))]
     allows_world_readable_key: bool,
+    allows_plaintext: bool,
+    has_cluster_id: bool,
+    caller: &'static Caller,
     record: Option<record::Target>,
     weak_handle: WeakCluster<R>,
 }
@@ -127,15 +132,19 @@ impl<R: Runtime> Builder<R> {
             tls: None,
             #[cfg(feature = "key")]
             keys: None,
-            #[cfg(feature = "key")]
+            #[cfg(any(feature = "key", feature = "tls-no-provider"))]
             allows_world_readable_key: false,
+            allows_plaintext: false,
+            has_cluster_id: false,
+            caller: &Caller::RUST,
             record: None,
             weak_handle: WeakCluster::new(),
         }
     }
 
     /// Sets the cluster's id. Nodes with different ids never exchange data. Default: `default-cluster`.
-    pub fn cluster_id(self, id: impl Into<String>) -> Self {
+    pub fn cluster_id(mut self, id: impl Into<String>) -> Self {
+        self.has_cluster_id = true;
         let id = id.into();
         self.config(move |config| config.cluster_id = id)
     }
@@ -213,8 +222,8 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
-    /// Changes any protocol setting. Changes run at the start, in the order in which you give them. Changes to
-    /// `node_id` are ignored: the other setters determine it.
+    /// Changes any protocol setting. Changes run at the start, in the order in which you give them. They run
+    /// before the node has its final address, and changes to `node_id` are ignored: the other setters determine it.
     pub fn config(mut self, change: impl FnOnce(&mut Config) + Send + 'static) -> Self {
         self.changes.push(Box::new(change));
         self
@@ -261,11 +270,21 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
+    /// Sets whether to accept a world-readable file with the encryption key or the private key of TLS, as Docker (mode
+    /// 0444) and Kubernetes (0644) mount secrets by default. Use it where no other user shares the file system. A
+    /// world-writable file is always rejected. Default: `false`.
+    #[cfg(any(feature = "key", feature = "tls-no-provider"))]
+    pub fn allow_world_readable_key(mut self, is_allowed: bool) -> Self {
+        self.allows_world_readable_key = is_allowed;
+        self
+    }
+
     /// Carries the node's gossip over `network`, in place of sockets that the node binds itself; see the module
     /// [`network`](crate::network). By default, the node then listens on the network's address.
     ///
     /// An encryption key applies on every network. So does `tls`, unless the network
-    /// [has certificates](Network::has_certificates) itself; the node then does not start.
+    /// [has certificates](Network::has_certificates) itself; the node then does not start. Without any of these, the
+    /// network's addresses must be loopback addresses, or the node needs [`allow_plaintext`](Builder::allow_plaintext).
     pub fn network(mut self, network: impl Network) -> Self {
         self.network = Arc::new(network);
         self
@@ -400,8 +419,8 @@ impl<R: Runtime> Builder<R> {
     }
 
     /// Validates all settings as [`start`](Builder::start) does, and reads the key and certificate files, but opens no
-    /// socket and starts nothing. So it cannot check that the listening address is free, nor which address
-    /// [`advertise`](Builder::advertise) would choose.
+    /// socket and starts nothing. So it cannot check that the listening address is free, what host names resolve
+    /// to, nor which address [`advertise`](Builder::advertise) would choose.
     ///
     /// # Errors
     ///
@@ -415,7 +434,8 @@ impl<R: Runtime> Builder<R> {
     ///
     /// # Errors
     ///
-    /// Returns an error if a setting is invalid or the address cannot be bound. Nothing is left running.
+    /// Returns an error if a setting is invalid, if the address cannot be bound, or if the node would leave loopback without
+    /// a key, certificates or [`allow_plaintext`](Builder::allow_plaintext). Nothing is left running.
     pub async fn start(self) -> Result<Cluster<R>, StartError> {
         self.launch().await
     }

@@ -8,7 +8,7 @@ use crate::runtime::Runtime;
 
 impl<R: Runtime> Builder<R> {
     /// Encrypts all connections with the encryption key in the file at `path`, and rejects peers that lack it. Default:
-    /// no key.
+    /// no key, so the node [stays on loopback](Builder::allow_plaintext).
     ///
     /// The file has the text format of [`ClusterKeys`]: one key per line, as `openssl rand -hex 32` or
     /// `openssl rand -base64 32` prints it. On Unix, the file must not be world-readable, unless
@@ -38,14 +38,6 @@ impl<R: Runtime> Builder<R> {
     /// ```
     pub fn keys(mut self, keys: ClusterKeys) -> Self {
         self.keys = Some(KeySource::Memory(keys));
-        self
-    }
-
-    /// Sets whether to accept a world-readable key file, as Docker (mode 0444) and Kubernetes (0644) mount secrets by
-    /// default. Use it where no other user shares the file system. A world-writable file is always rejected. Default:
-    /// `false`.
-    pub fn allow_world_readable_key(mut self, is_allowed: bool) -> Self {
-        self.allows_world_readable_key = is_allowed;
         self
     }
 }

@@ -1,4 +1,5 @@
 //! The token that the commands send: from `--token-file`, `TIDINGS_HTTP_TOKEN` or `TIDINGS_HTTP_TOKEN_FILE`, in this order.
+//! Without these, it is the [generated one](crate::generated_token).
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -7,6 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use axum::http::HeaderValue;
 
 use super::error::CommandError;
+use crate::generated_token::Holder;
 use crate::words::{plain, read};
 
 const TOKEN_VARIABLE: &str = "TIDINGS_HTTP_TOKEN";
@@ -32,16 +34,21 @@ impl Token {
             return Ok(Token { header: Some(file.read()?).into(), file: Some(file) });
         }
 
-        if let Some(token) = variable(TOKEN_VARIABLE) {
+        if let Some(token) = variable(TOKEN_VARIABLE)? {
             let header = token.to_str().and_then(bearer).ok_or(CommandError::TokenVariable)?;
             return Ok(Token { header: Some(header).into(), file: None });
         }
 
-        let Some(path) = variable(FILE_VARIABLE) else { return Ok(Token::default()) };
+        let Some(path) = variable(FILE_VARIABLE)? else { return Ok(Token::default()) };
         let path = path.to_str().map_or(Path::new(&path), |path| Path::new(plain(path))).to_owned();
         let file = TokenFile { origin: FILE_VARIABLE, path };
         // The variable may be meant for another agent, so an error counts only once this one asks for a token.
         Ok(Token { header: file.read().ok().into(), file: Some(file) })
+    }
+
+    /// Returns whether the user has named a token.
+    pub(super) fn is_explicit(&self) -> bool {
+        self.file.is_some() || self.lock().is_some()
     }
 
     /// Returns the value of the header `Authorization`.
@@ -73,9 +80,17 @@ impl TokenFile {
     }
 }
 
-/// An empty variable counts as unset, as it does for the agent.
-fn variable(name: &str) -> Option<OsString> {
-    std::env::var_os(name).filter(|value| value.to_str().map(plain) != Some(""))
+/// Returns the header with the token that `holder` has generated. If that is unreadable, the agent's 401 names the file.
+pub(super) fn generated_by(holder: &Holder) -> Option<HeaderValue> {
+    bearer(&read(&holder.token_file).ok()?)
+}
+
+/// An empty variable is an error, as it is for the agent.
+fn variable(name: &'static str) -> Result<Option<OsString>, CommandError> {
+    match std::env::var_os(name) {
+        Some(value) if value.to_str().map(plain) == Some("") => Err(CommandError::EmptyVariable(name)),
+        value => Ok(value),
+    }
 }
 
 fn bearer(token: &str) -> Option<HeaderValue> {

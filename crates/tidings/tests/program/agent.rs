@@ -8,6 +8,7 @@ mod drains;
 mod errors;
 mod events;
 mod finding;
+mod generated_token;
 mod history;
 pub(crate) mod holding;
 mod instances;
@@ -19,6 +20,7 @@ mod metrics;
 #[cfg(all(feature = "dns", feature = "key"))]
 mod one_host;
 mod page;
+mod plaintext;
 mod probes;
 mod reach;
 mod reload;

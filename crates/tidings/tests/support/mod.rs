@@ -3,6 +3,7 @@
 pub(crate) mod agent;
 pub(crate) mod tidings;
 
+use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
@@ -14,6 +15,8 @@ use tidings_harness::{Attempt, Wait, field_of, free_port};
 /// The timeout of all waits. It is generous for slow machines, and a passing test never reaches it.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 const WAIT: Wait = Wait { timeout: DEADLINE, interval: Duration::from_millis(50) };
+
+pub(crate) const ALLOW_PLAINTEXT: &str = "TIDINGS_ALLOW_PLAINTEXT";
 
 pub(crate) fn http_client() -> ureq::Agent {
     tidings_harness::http_client(DEADLINE)
@@ -28,7 +31,29 @@ pub(crate) fn command(args: &[&str], env: &[(&str, &str)]) -> Command {
     }
     command.env_remove("RUST_LOG").env_remove("NOTIFY_SOCKET").envs(env.iter().copied());
     command.args(args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    keep_from_home(&mut command);
+    allow_plaintext(&mut command);
     command
+}
+
+/// Keeps `command` out of the developer's home. Its agent generates a token only if the test has given it another.
+fn keep_from_home(command: &mut Command) {
+    if !command.get_envs().any(|(name, _)| name == "HOME") {
+        command.env("HOME", "/dev/null").env("TIDINGS_HTTP_ALLOW_ANONYMOUS", "true");
+    }
+    command.env_remove("XDG_STATE_HOME");
+}
+
+/// Lets the agent start without a key, unless the test has set or removed that variable.
+fn allow_plaintext(command: &mut Command) {
+    if !command.get_envs().any(|(name, _)| name == ALLOW_PLAINTEXT) {
+        command.env(ALLOW_PLAINTEXT, "true");
+    }
+}
+
+/// Writes a file that only its owner can read, as a key or a token needs.
+pub(crate) fn write_secret(path: impl AsRef<Path>, text: impl AsRef<[u8]>) {
+    tidings_tokio::internal::replace_file(path.as_ref(), text).unwrap();
 }
 
 /// Runs `tidings` to completion, and returns its exit code, stdout and stderr.
@@ -53,6 +78,8 @@ impl Running {
 
     /// Spawns `command`, and captures whichever of its stdout and stderr are piped.
     pub(crate) fn spawn(mut command: Command) -> Running {
+        keep_from_home(&mut command);
+        allow_plaintext(&mut command);
         Running(tidings_harness::Running::spawn(&mut command).unwrap())
     }
 

@@ -163,7 +163,7 @@ fn settings_and_token_files_work_as_editors_save_them() {
     let flags = ["--config", &settings, "--http-token-file", &token];
     let save_both = |save: fn(&str) -> Vec<u8>| {
         fs::write(&settings, save("# Zürich\n[key_values]\ncity = 'Zürich'\n")).unwrap();
-        fs::write(&token, save(&format!("{TOKEN}\n"))).unwrap();
+        crate::support::write_secret(&token, save(&format!("{TOKEN}\n")));
     };
     for save in ways {
         save_both(save);
@@ -217,7 +217,7 @@ fn released_config_file_keeps_its_meaning() {
     let authority = Authority::new("agents");
     let files = Files::new(&authority.certify(&["node1.example"]), &[&authority]);
     fs::write(files.path("agent.toml"), SETTINGS).unwrap();
-    fs::write(files.path("token"), "a-token-of-some-length\n").unwrap();
+    crate::support::write_secret(files.path("token"), "a-token-of-some-length\n");
     let mut command = command(&["agent", "--config", "agent.toml", "--print-config"], &[]);
     let output = command.current_dir(files.path("")).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

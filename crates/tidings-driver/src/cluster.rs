@@ -114,7 +114,6 @@ impl<R> Cluster<R> {
     /// The node keeps the value until its last handle is dropped. So the value must not own a `Cluster`, or the node
     /// would run for ever.
     #[must_use]
-    #[doc(hidden)]
     pub fn extension<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
         self.handle.extensions.get_or_default()
     }

@@ -89,6 +89,7 @@ Only `key` is on by default.
 | describe this node | [`name`](#method.name), [`id`](#method.id), [`run`](#method.run), [`local_addr`](#method.local_addr), [`config`](#method.config), [`dialect`](#method.dialect), [`now`](#method.now), [`is_running`](#method.is_running) |
 | diagnose a problem | [`stats`](#method.stats), [`seeds`](#method.seeds), [`recent_exchanges`](#method.recent_exchanges), [`reachable_ratio`](#method.reachable_ratio), [`conflicts`](#method.conflicts), [`held_members`](#method.held_members), [`busy_for`](#method.busy_for), [`throttled_for`](#method.throttled_for), [`congested_for`](#method.congested_for), [`phi`](#method.phi) |
 | store a handle without the runtime's type | [`to_any`](#method.to_any) |
+| attach your own state to the node | [`extension`](#method.extension) |
 | stop without telling anyone | [`shutdown`](#method.shutdown) |
 "
     };

@@ -19,6 +19,7 @@ PROTOCOL = "a part of the argument protocol"
 HANDLE_LACKS = {
     "builder": "the constructor takes the settings",
     "delete_after_ttl": "it is for aiocluster's programs, which have tidings.aiocluster; set takes a lifetime",
+    "extension": "stores a Rust library's state under its type",
     "force_set_keys": "set_keys(force=True)",
     "local_addr": "address",
     "node_state": "member(name).state",

@@ -72,7 +72,7 @@ mod tests {
         folder
     }
 
-    /// A file as the first released version wrote it.
+    /// A file of format 1.
     const FORMAT_1: &str = "tidings members 1
 10.0.0.1:7000
 [fe80::1]:7002

@@ -42,7 +42,7 @@ impl Authority {
         let mut options = fs::OpenOptions::new();
         #[cfg(unix)]
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-        options.write(true).create_new(true).open(&key)?.write_all(pair.serialize_pem().as_bytes())?;
+        options.write(true).create(true).truncate(true).open(&key)?.write_all(pair.serialize_pem().as_bytes())?;
         fs::write(&authorities, &trusted.pem)?;
         Ok(Tls::from_pem_files(certificate, key, authorities))
     }

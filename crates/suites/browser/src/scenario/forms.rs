@@ -64,12 +64,15 @@ pub(super) fn twice(stage: &Stage) -> Result<()> {
         agent.api.call("PUT", &format!("{path}/kept"), "v")?;
         let button = format!("#{prefix}key-rows [data-key=kept] button");
         tab.shows(&button, "delete")?;
+        // The question ends after some seconds, which a busy machine may take for one step.
+        let find = format!("const button = document.querySelector({button:?})");
+        let note = "new MutationObserver(() => labels.push(button.textContent)).observe(button, { childList: true })";
+        tab.ask(&format!("{find}; window.labels = []; {note}"))?;
         tab.double_click(&button)?;
-        tab.holds("the question holds", &format!("document.querySelector({button:?})?.textContent === 'sure?'"))?;
-        tab.shows(&button, "delete")?;
+        tab.until("the question has come and gone", "labels.join() === 'sure?,delete'")?;
         // A key causes clicks without a count.
-        tab.ask(&format!("const button = document.querySelector({button:?}); button.click(); button.click()"))?;
-        tab.holds("also for keys", &format!("document.querySelector({button:?})?.textContent === 'sure?'"))?;
+        let label = tab.ask(&format!("{find}; button.click(); button.click(); return button.textContent"))?;
+        ensure!(label == "sure?", "two presses of a key have answered the question");
 
         // The second press comes after the answer, and then before it.
         let answer = format!("#{prefix}set-answer");

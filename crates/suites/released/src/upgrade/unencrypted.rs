@@ -107,3 +107,16 @@ fn shell(program: &Program, folder: &Path, api: &str, script: &str) -> Result<()
     ensure!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_are_those_of_the_changelog() {
+        let changelog = include_str!("../../../../../CHANGELOG.md");
+        for command in [CREATE_KEY, PUT_KEY_FIRST, REMOVE_PLAINTEXT] {
+            assert!(changelog.lines().any(|line| line.trim() == command), "{command}");
+        }
+    }
+}

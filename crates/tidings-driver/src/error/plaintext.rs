@@ -80,7 +80,8 @@ impl fmt::Display for PlaintextError {
         )?;
         writeln!(
             f,
-            "2. Certificates, with a name that this node's certificate contains.{}\n       {tls}",
+            "2. Certificates, with a name that this node's certificate contains. Give each seed by the name in its \
+             certificate.{}\n       {tls}",
             lacking(cfg!(feature = "tls-no-provider"), "tls")
         )?;
         f.write_str("3. No encryption, if only those whom you trust can reach the node.")?;

@@ -191,7 +191,8 @@ fn authorized(name: &str, tokens: &AcceptedTokens, generated: Option<&Path>, req
         let detail = match generated.filter(|_| named_host(request).is_ok()) {
             Some(file) => {
                 let advice = format!(
-                    "The token is in {}, for the agent's user. For other users, start the agent with http.token_file",
+                    "The token is in {}, for the agent's user. If that file or its lock was deleted, restart the agent. \
+                     For other users, start the agent with http.token_file",
                     file.display()
                 );
                 warn!("the API refused a request without its token. {advice}");

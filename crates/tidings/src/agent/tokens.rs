@@ -83,7 +83,13 @@ impl Tokens {
 
     /// Takes the full token from the file in which the agent has generated it.
     pub(super) fn add_generated(&mut self, path: &Path) -> Result<(), ConfigError> {
-        let token = from_file("the file of the generated token", path, self.allows_world_readable)?;
+        let subject = "the file of the generated token";
+        let token = from_file(subject, path, self.allows_world_readable).map_err(|_| ConfigError::Value {
+            subject: subject.to_owned(),
+            value: shown_path(path),
+            advice: "it is damaged, or other users can read it; delete it, and the agent generates another token"
+                .into(),
+        })?;
         self.accepted.send_modify(|accepted| accepted.full = vec![token]);
         lock(&self.files)[0] = Some(path.to_owned());
         self.generated_file = Some(path.to_owned());

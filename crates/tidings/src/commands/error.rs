@@ -104,6 +104,11 @@ impl CommandError {
         }
     }
 
+    /// The same, at an address where the agent has answered before. Another server may take a stopped agent's port.
+    pub(crate) fn may_end_with_a_restart(&self) -> bool {
+        self.is_worth_another_try() || matches!(self, CommandError::NotAnAgent { .. })
+    }
+
     /// Returns whether to exit without a message, because the reader closed the output pipe.
     pub(crate) fn is_silent(&self) -> bool {
         matches!(self, CommandError::Output(error) if error.kind() == io::ErrorKind::BrokenPipe)

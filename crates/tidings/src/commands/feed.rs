@@ -85,12 +85,13 @@ impl<'a> Feed<'a> {
     }
 
     async fn reconnect(&mut self) -> Result<(), CommandError> {
-        self.stream = None;
+        let was_open = self.stream.take().is_some();
+        let may_pass = if was_open { CommandError::may_end_with_a_restart } else { CommandError::is_worth_another_try };
         let mut pause = FIRST_PAUSE;
         loop {
             tokio::time::sleep(pause).await;
             match self.connect().await {
-                Err(error) if error.is_worth_another_try() => pause = (2 * pause).min(LONGEST_PAUSE),
+                Err(error) if may_pass(&error) => pause = (2 * pause).min(LONGEST_PAUSE),
                 connected => return connected,
             }
         }

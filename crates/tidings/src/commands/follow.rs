@@ -158,7 +158,7 @@ impl Follower<'_> {
                     return Ok(list);
                 }
                 Ok(Err(obstacle)) => obstacle.to_owned(),
-                Err(error) if error.is_worth_another_try() => error.to_string(),
+                Err(error) if error.may_end_with_a_restart() => error.to_string(),
                 Err(error) => return Err(error),
             };
             if let Some(list) = self.held.take() {

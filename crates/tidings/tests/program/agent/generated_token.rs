@@ -1,7 +1,7 @@
 //! Tests of the token that an agent generates by default. Each user here is a temporary home.
 
 use std::fs;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
@@ -63,14 +63,15 @@ impl Stranger {
         Stranger(listener)
     }
 
-    /// Reads requests and hangs up, until each of `paths` has been asked for. Returns all their lines.
+    /// Answers requests as an ordinary web server does, until each of `paths` has been asked for. Returns all their lines.
     fn hears(&self, paths: &[&str]) -> String {
         let mut heard = String::new();
         eventually("request for each path", || {
             while let Ok((stream, _)) = self.0.accept() {
                 stream.set_nonblocking(false).unwrap();
                 stream.set_read_timeout(Some(DEADLINE)).unwrap();
-                heard.extend(BufReader::new(stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()));
+                heard.extend(BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()));
+                let _ = (&stream).write_all(b"HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n");
             }
             paths.iter().all(|path| heard.contains(path)).then_some(())
         });
@@ -210,6 +211,24 @@ fn start_without_a_writable_home_names_the_ways_out() {
     agent.token = Some(EXPLICIT.into());
     agent.get("/v1/state");
     Running::start_with(&flags[..5], &env).line("an agent without an API", |line| line.starts_with("event=ready"));
+}
+
+#[test]
+fn unusable_generated_token_is_refused_with_advice_that_works() {
+    let (user, http) = (User::new(), own_address());
+    let file = user.token_file(&http);
+    for (text, mode) in [("", 0o600), ("\0\0\0\0", 0o600), (EXPLICIT, 0o644)] {
+        let mut agent = user.agent("one", &["--http", &http]);
+        agent.process.signal(Signal::TERM);
+        agent.process.wait();
+
+        fs::write(&file, text).unwrap();
+        fs::set_permissions(&file, fs::Permissions::from_mode(mode)).unwrap();
+        let flags = ["agent", "--name", "one", "--listen", "127.0.0.1:0", "--http", &http];
+        user.run(&flags).failed(2, &[file.to_str().unwrap(), "delete it"]);
+        fs::remove_file(&file).unwrap();
+    }
+    user.agent("one", &["--http", &http]).get("/v1/state");
 }
 
 #[test]

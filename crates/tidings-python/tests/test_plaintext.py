@@ -37,7 +37,7 @@ def test_addresses_off_loopback_are_refused(kind: type[Cluster]) -> None:
     for settings in (EVERYWHERE, {"listen": "[::]:0"}, {"advertise": "192.0.2.1:7000"}, {"seeds": ["192.0.2.1:7000"]}):
         with pytest.raises(SettingError, match=r"is not on loopback(?s:.*)allow_plaintext=True"):
             kind("one", **settings).check()
-        with pytest.raises(SettingError, match='\n +cluster_id="default-cluster"\n'):
+        with pytest.raises(SettingError, match=r'\n +cluster_id="default-cluster"\n'):
             kind("one", **settings, allow_plaintext=True).check()
     kind("one", seeds=["localhost:7000"]).check()
 

@@ -12,7 +12,7 @@ use tidings_conformance::certificates::{Authority, Files};
 use tidings_conformance::key::OLD;
 use tidings_sim::runtime::{self, Builder, Runtime, Sim, Simulated};
 use tidings_tokio::network::{BoundSockets, DatagramSocket, Destination, Network, NetworkStream};
-use tidings_tokio::{Cluster, StartError, Tls, Tokio};
+use tidings_tokio::{Cluster, StartError, Tls};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -86,10 +86,10 @@ impl DatagramSocket for Socket {
 }
 
 /// A simulation with a node on the host `far`, whose address is 10.0.0.2.
-fn with_far_node() -> Sim {
+fn with_far_node(advertised: &'static str) -> Sim {
     let mut sim = Sim::new(1);
-    sim.host("far", || async {
-        let node = runtime::Cluster::builder("far").listen("far:7000").start().await.expect("the node starts");
+    sim.host("far", move || async move {
+        let node = runtime::Cluster::builder("far").listen(advertised).start().await.expect("the node starts");
         node.wait_until_stopped().await;
     });
     sim
@@ -147,7 +147,7 @@ fn key_or_allow_plaintext_with_a_cluster_id_starts_anywhere() {
     ];
     for (_, setting) in OFF_LOOPBACK {
         for way in ways {
-            Sim::new(1).block_on(MINUTE, way(setting(Watched::default().node("a"))).start()).unwrap();
+            let _node = Sim::new(1).block_on(MINUTE, way(setting(Watched::default().node("a"))).start()).unwrap();
         }
     }
 }
@@ -173,7 +173,7 @@ fn refusal_never_advises_to_replace_a_cluster_id() {
 #[tokio::test]
 async fn bound_sockets_are_judged_by_their_address() {
     for (address, may_start) in [("0.0.0.0:0", false), ("127.0.0.1:0", true)] {
-        let sockets = BoundSockets::<Tokio>::new(TcpListener::bind(address).unwrap(), None).unwrap();
+        let sockets = BoundSockets::new(TcpListener::bind(address).unwrap(), None).unwrap();
         let started = Cluster::builder("a").network(sockets).advertise("127.0.0.1:0").start().await;
         assert_eq!(matches!(started, Err(StartError::Plaintext(_))), !may_start, "{started:?}");
     }
@@ -183,7 +183,7 @@ async fn bound_sockets_are_judged_by_their_address() {
 #[test]
 fn later_calls_and_resolved_names_do_not_leave_loopback() {
     for allows_plaintext in [false, true] {
-        with_far_node().block_on(5 * MINUTE, async move {
+        with_far_node("far:7000").block_on(5 * MINUTE, async move {
             let network = Watched::default();
             let node = network.node("a").allow_plaintext(allows_plaintext).seed("far:7000").start().await.unwrap();
             let mut errors = Vec::new();
@@ -200,22 +200,22 @@ fn later_calls_and_resolved_names_do_not_leave_loopback() {
     }
 }
 
-/// Runs a node beside a neighbour on its host that knows `far`, then alone with the members that a keyless but free node
-/// has stored. Returns for each run whether the node has left loopback, and whether it has warned of that rule.
-fn hear_of_far_node(setting: Setting) -> [(bool, bool); 2] {
+/// Runs a node beside a neighbour on its host that knows `far`, and then one that has only the neighbour's members file.
+/// Returns for each whether it has left loopback, and whether it has warned that it may not.
+fn hear_of_far_node(far: &'static str, setting: Setting) -> [(bool, bool); 2] {
     let folder = tempfile::tempdir().expect("a folder");
-    let members = folder.path().join("members");
-    let log = fs::File::create(folder.path().join("log")).expect("a file");
+    let (members, log_file) = (folder.path().join("members"), folder.path().join("log"));
+    let log = fs::File::create(&log_file).expect("a file");
     let _guard = tracing::subscriber::set_default(tracing_subscriber::fmt().with_writer(Arc::new(log)).finish());
 
-    with_far_node().block_on(10 * MINUTE, async move {
+    with_far_node(far).block_on(10 * MINUTE, async move {
         let watch = async |name: &str, more: &dyn Fn(Builder) -> Builder| {
-            let network = Watched::default();
+            let warnings = || fs::read_to_string(&log_file).expect("the log").matches("stays on loopback").count();
+            let (network, warnings_before) = (Watched::default(), warnings());
             let node = more(setting(network.node(name))).start().await.expect("the node starts");
-            Simulated::sleep(MINUTE).await;
+            Simulated::sleep(MINUTE / 4).await;
             node.leave().await;
-            let log = fs::read_to_string(folder.path().join("log")).expect("the log");
-            (network.has_left_loopback(), log.lines().any(|it| it.contains(name) && it.contains("stays on loopback")))
+            (network.has_left_loopback(), warnings() > warnings_before)
         };
 
         let neighbour = runtime::Cluster::builder("neighbour").listen("0.0.0.0:7000").advertise("127.0.0.1:7000");
@@ -228,8 +228,11 @@ fn hear_of_far_node(setting: Setting) -> [(bool, bool); 2] {
 
 #[test]
 fn addresses_from_gossip_and_remembered_members_are_reported_and_not_dialled() {
-    assert_eq!(hear_of_far_node(|it| it), [(false, true); 2]);
-    assert_eq!(hear_of_far_node(|it| it.allow_plaintext(true).cluster_id("default-cluster")), [(true, false); 2]);
+    for far in ["10.0.0.2:7000", "far:7000"] {
+        assert_eq!(hear_of_far_node(far, |it| it), [(false, true); 2], "{far}");
+        let allowed: Setting = |it| it.allow_plaintext(true).cluster_id("default-cluster");
+        assert_eq!(hear_of_far_node(far, allowed), [(true, false); 2], "{far}");
+    }
 }
 
 /// The lines name files in the working directory, so the test runs itself again in a directory of its own.

@@ -63,7 +63,7 @@ fn each_way_out_works_as_printed() -> Result<(), Box<dyn Error>> {
         assert!(include_str!("plaintext.rs").contains(line), "{line} is not tried below");
     }
 
-    let key_text = "1".repeat(64);
+    let key_text = format!("{:0>64}", 1);
     for way in 1..=3 {
         let mut config = open();
         if way == 1 {
@@ -103,22 +103,18 @@ fn later_addresses_off_loopback_are_refused_until_the_endpoint_has_a_key() {
 
 #[test]
 fn what_comes_from_off_loopback_is_dropped_and_reported_once() {
-    let mut peer = start(config("127.0.0.1:7001", &["127.0.0.1:7000"])).unwrap();
-    let datagram = |output| if let Output::Datagram { bytes, .. } = output { Some(bytes) } else { None };
-    let question = run(&mut peer).into_iter().find_map(datagram).expect("the peer asks its seed");
-
     for (source, is_heard) in
         [("192.0.2.1:7001", false), ("[::ffff:10.0.0.1]:1", false), ("[::ffff:127.0.0.1]:7001", true)]
     {
         let mut endpoint = start(config("127.0.0.1:7000", &[])).unwrap();
         let source = source.parse().unwrap();
-        endpoint.handle_datagram(Instant::ZERO, source, &mut question.to_vec());
+        endpoint.handle_datagram(Instant::ZERO, source, &mut [0xff; 40]);
         assert_eq!(endpoint.accept(Instant::ZERO, source).is_some(), is_heard, "{source}");
 
         let outputs = run(&mut endpoint);
         let warnings = outputs.iter().filter(|it| matches!(it, Output::Warning { reason: Warning::OffLoopback, .. }));
         assert_eq!(warnings.count(), usize::from(!is_heard), "{source}");
-        assert_eq!(outputs.into_iter().find_map(datagram).is_some(), is_heard, "{source}");
+        assert_eq!(endpoint.node().stats().rejected.malformed, u64::from(is_heard), "{source}");
     }
 }
 

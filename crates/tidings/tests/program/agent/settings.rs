@@ -47,7 +47,7 @@ fn invalid_settings_stop_the_agent_with_a_remedy() {
         (given(&["--log-filter", "inof"]), 2, &["log.filter", "\"inof\" is not a level"]),
         (given(&["--config", "/none.toml"]), 2, &["/none.toml", "can read"]),
         (vec!["agent", "--name", "", "--listen", "127.0.0.1:0"], 2, &["tidings: --name is ", "allowed: text of 1 to"]),
-        (vec!["agent", "--name", "a", "--listen", "0.0.0.0:0"], 2, &["advertise"]),
+        (vec!["agent", "--name", "a", "--cluster-id", "c", "--listen", "0.0.0.0:0"], 2, &["advertise"]),
         (given(&["--gossip-interval", "2h"]), 2, &["tidings: --gossip-interval is 7200s: allowed: 1ms to 3600s"]),
         (given(&["--event-buffer", "0"]), 2, &["tidings: --event-buffer is 0: allowed: from 1"]),
         (
@@ -58,7 +58,7 @@ fn invalid_settings_stop_the_agent_with_a_remedy() {
         (given(&["--set", "tidings.left=1"]), 2, &["tidings: --set: key \"tidings.left\" begins with"]),
         // These settings are valid but do not fit this machine, so the exit code is 1.
         (
-            vec!["agent", "--name", "a", "--listen", "192.0.2.1:0"],
+            vec!["agent", "--name", "a", "--cluster-id", "c", "--listen", "192.0.2.1:0"],
             1,
             &["tidings: the node did not start: listen: cannot listen on 192.0.2.1"],
         ),

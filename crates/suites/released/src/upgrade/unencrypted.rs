@@ -16,7 +16,7 @@ const HOSTS: [&str; 3] = ["one", "two", "three"];
 
 // The changelog's commands.
 const CREATE_KEY: &str = "(umask 077; { echo plaintext; tidings keygen; } > cluster.key)";
-const PUT_KEY_FIRST: &str = "sed -i '1{h;d};2G' cluster.key && tidings reload";
+const PUT_KEY_FIRST: &str = "sed -i -e '$a plaintext' -e '/^plaintext$/d' cluster.key && tidings reload";
 const REMOVE_PLAINTEXT: &str = "sed -i '/^plaintext$/d' cluster.key && tidings reload";
 
 /// Upgrades the cluster, which stays unencrypted. Returns the number of writes.

@@ -86,13 +86,10 @@ fn start(name: &str, variant: Variant, old: &Program) -> Result<Cluster> {
     Ok(cluster)
 }
 
-/// An agent refuses a step until it has heard that all others have made the previous one. Then only the reload is repeated.
+/// An agent refuses a step until it has heard that all others have made the previous one.
 fn change_key_file(program: &Program, folder: &Path, api: &str, step: &str) -> Result<()> {
-    if shell(program, folder, api, step).is_ok() {
-        return Ok(());
-    }
     Wait { timeout: PATIENCE, interval: Duration::from_secs(1) }.poll(|| {
-        Ok(match shell(program, folder, api, "tidings reload") {
+        Ok(match shell(program, folder, api, step) {
             Ok(()) => Attempt::Done(()),
             Err(error) => Attempt::NotYet(format!("{error:#}")),
         })

@@ -44,7 +44,7 @@ class Session {
   }
 
   /** The API's address, as `--api` takes it. Behind a proxy or a tunnel, only the browser knows it. */
-  get #url() {
+  get #location() {
     return urlOf(this.node.api).href.replace(/\/$/, "");
   }
 
@@ -98,7 +98,7 @@ class Session {
   async #look() {
     const others = this.witnesses.slice(1).filter(({ name }) => !this.#absent.has(name)).map((node) => this.#exchanges(node).catch(() => []));
     /** @type {Promise<MemberList>} */
-    const listed = this.request(`/v1/members?problems=true&api=${segment(this.#url)}${this.listener.query()}`);
+    const listed = this.request(`/v1/members?problems=true&api=${segment(this.#location)}${this.listener.query()}`);
     const [list, services, ongoing, stats, ...exchanges] = await Promise.all([
       listed,
       this.node.services ? this.request("/v1/services") : null,

@@ -44,7 +44,7 @@ impl Network for Resetting {
 fn repeated_resets_of_accept_are_retried_with_pauses() {
     let mut sim = Sim::new(1);
     let pods = Pods::default();
-    pods.start(&mut sim, "one", |builder| builder.network(Resetting));
+    pods.start(&mut sim, "one", |builder| builder.network(Resetting).allow_plaintext(true).cluster_id("accepting"));
     sim.run_for(MINUTE);
 
     let errors = pods.node("one").stats().driver.accept_errors;

@@ -2,17 +2,14 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
-use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
-use std::{env, fs};
 
-use tidings_conformance::certificates::{Authority, Files};
 use tidings_conformance::key::OLD;
 use tidings_sim::runtime::{self, Builder, Runtime, Sim, Simulated};
 use tidings_tokio::network::{BoundSockets, DatagramSocket, Destination, Network, NetworkStream};
-use tidings_tokio::{Cluster, StartError, Tls};
+use tidings_tokio::{Cluster, StartError};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -239,6 +236,12 @@ fn addresses_from_gossip_and_remembered_members_are_reported_and_not_dialled() {
 #[cfg(unix)]
 #[tokio::test]
 async fn each_way_out_works_as_printed() {
+    use std::process::Command;
+    use std::{env, fs};
+
+    use tidings_conformance::certificates::{Authority, Files};
+    use tidings_tokio::Tls;
+
     let open = |name| Cluster::builder(name).listen("0.0.0.0:0").advertise("127.0.0.1:0").local();
     let error = open("a").start().await.unwrap_err();
 

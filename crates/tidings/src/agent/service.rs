@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 #[cfg(unix)]
 use sd_notify::NotifyState;
 use tidings_http::Api;
+#[cfg(unix)]
 use tidings_http::internal::is_leaving;
 use tidings_tokio::Cluster;
 #[cfg(unix)]

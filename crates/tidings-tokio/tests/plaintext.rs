@@ -1,10 +1,10 @@
 //! Without a key, certificates or `allow_plaintext`, a node stays on loopback. Addresses off loopback are simulated.
 
-use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
+use std::{fs, io};
 
 use tidings_conformance::key::OLD;
 use tidings_sim::runtime::{self, Builder, Runtime, Sim, Simulated};
@@ -236,8 +236,8 @@ fn addresses_from_gossip_and_remembered_members_are_reported_and_not_dialled() {
 #[cfg(unix)]
 #[tokio::test]
 async fn each_way_out_works_as_printed() {
+    use std::env;
     use std::process::Command;
-    use std::{env, fs};
 
     use tidings_conformance::certificates::{Authority, Files};
     use tidings_tokio::Tls;

@@ -50,7 +50,7 @@ pub fn steps(page: &Page) -> Vec<Step> {
 ///
 /// An error names the command and its last output.
 pub fn play(steps: &[Step], program: &Program) -> Result<()> {
-    let folder = tempfile::tempdir()?;
+    let (folder, state) = (tempfile::tempdir()?, tempfile::tempdir()?);
     let mut path = program.path().parent().unwrap_or(Path::new("/")).as_os_str().to_owned();
     path.push(":");
     path.push(env::var_os("PATH").unwrap_or_default());
@@ -62,7 +62,7 @@ pub fn play(steps: &[Step], program: &Program) -> Result<()> {
         .envs(env::vars_os().filter(|(name, _)| !name.to_str().is_some_and(describes_xtask)))
         .env("PATH", path)
         .env("CHECKOUT", repository())
-        .env("XDG_STATE_HOME", folder.path())
+        .env("XDG_STATE_HOME", state.path())
         .current_dir(folder.path())
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

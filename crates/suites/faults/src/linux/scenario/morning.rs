@@ -144,12 +144,15 @@ fn names_each_cause(cluster: &Cluster<'_>) -> Result<()> {
     has(&["host-9"], "cut off: ")?;
     has(&["host-6"], "port refused: ")?;
     has(&["host-3"], "as after a power loss")?;
-    has(&["host-11"], "stopped: ")?;
+    // Clean stops that are close in time form one incident.
+    let mut absences = incidents.iter().filter_map(|incident| incident["absences"].as_array()).flatten();
+    let is_last_stop = |it: &Value| it["member"] == "host-11" && it["cause"] == "stopped" && it["ongoing"] == true;
+    ensure!(absences.any(is_last_stop), "no absence says that host-11 has stopped: {history}");
     has(&["host-7"], "paused: ")?;
     has(&["host-5"], "crash loop, 6 times")?;
     has(&ZONE, "3 members together, all in zone c: 3 silent")?;
     let troubles = incidents.iter().filter(|incident| incident["routine"] == false).count();
-    ensure!(troubles == 7, "{troubles} incidents are not routine, instead of 7");
+    ensure!(troubles == 7, "{troubles} incidents are not routine, instead of 7: {history}");
 
     let (services, members) = (&history["lost_services"], &history["lost_members"]);
     ensure!(services[0]["name"] == "billing" && services[1].is_null() && members == 4, "lost: {services}, {members}");

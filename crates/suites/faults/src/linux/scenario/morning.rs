@@ -151,8 +151,9 @@ fn names_each_cause(cluster: &Cluster<'_>) -> Result<()> {
     has(&["host-7"], "paused: ")?;
     has(&["host-5"], "crash loop, 6 times")?;
     has(&ZONE, "3 members together, all in zone c: 3 silent")?;
-    let troubles = incidents.iter().filter(|incident| incident["routine"] == false).count();
-    ensure!(troubles == 7, "{troubles} incidents are not routine, instead of 7: {history}");
+    let troubles = incidents.iter().filter(|incident| incident["routine"] == false);
+    let (outages, troubles): (Vec<_>, Vec<_>) = troubles.partition(|it| it["absences"][0]["cause"] == "unserved");
+    ensure!((troubles.len(), outages.len()) == (7, 2), "expected 7 troubles, and outages of 2 services: {history}");
 
     let (services, members) = (&history["lost_services"], &history["lost_members"]);
     ensure!(services[0]["name"] == "billing" && services[1].is_null() && members == 4, "lost: {services}, {members}");

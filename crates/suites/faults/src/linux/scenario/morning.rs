@@ -150,7 +150,7 @@ fn names_each_cause(cluster: &Cluster<'_>) -> Result<()> {
     ensure!(absences.any(is_last_stop), "no absence says that host-11 has stopped: {history}");
     has(&["host-7"], "paused: ")?;
     has(&["host-5"], "crash loop, 6 times")?;
-    has(&ZONE, "3 members together, all in zone c: 3 silent")?;
+    has(&ZONE, "3 members of zone c went away together; silent: ")?;
     let troubles = incidents.iter().filter(|incident| incident["routine"] == false);
     let (outages, troubles): (Vec<_>, Vec<_>) = troubles.partition(|it| it["absences"][0]["cause"] == "unserved");
     ensure!((troubles.len(), outages.len()) == (7, 2), "expected 7 troubles, and outages of 2 services: {history}");

@@ -24,6 +24,7 @@ pub use crate::files::{PUBLIC_ADVICE, is_public, read_text, replace_file};
 pub use crate::map::{has_refused_saved, oldest_deletion_age, restore_map};
 pub use crate::node::congestion::LASTING_THROTTLE;
 pub use crate::notices::{Notice, Topic};
+pub use crate::remembered::give_up_local_members;
 pub use crate::shell::{command_line, shell_word};
 pub use crate::text::{QUOTES, holds_secret, is_blank, is_secret_path, plain, shown_path};
 

@@ -6,18 +6,19 @@ mod origin;
 
 use std::collections::BTreeSet;
 use std::hash::RandomState;
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_lite::future::or;
 use indexmap::IndexSet;
-use tidings_core::internal::compact;
+use tidings_core::internal::{compact, is_loopback};
 use tidings_core::{Address, Liveness, Member, Node, NodeId, Outcome, Snapshot};
 use tracing::{info, warn};
 
 use self::hosts::Hosts;
-use self::origin::Origin;
+use self::origin::{Origin, Seeds};
 use crate::exchange::join::dial_all;
 use crate::files::replace_file;
 use crate::group::task::Groups;
@@ -57,7 +58,7 @@ const DEAD_EXTENSION: &str = "dead";
 pub(crate) struct StoredMembers {
     path: PathBuf,
     addresses: Vec<Address>,
-    /// Those of `addresses` whose members were dead and not held. They are dialled, but not expected.
+    /// Those of `addresses` whose members had ended and were not held. They are dialled, but not expected.
     dead: Vec<Address>,
     origin: Option<Origin>,
     hosts: Hosts,
@@ -115,11 +116,27 @@ impl StoredMembers {
     }
 }
 
+/// Makes the node that next starts with the members file at `path` dial them, but not expect them, if they were all on
+/// loopback. Returns whether they were.
+///
+/// # Errors
+///
+/// Returns an error if the files cannot be read or written.
+pub fn give_up_local_members(path: &Path) -> io::Result<bool> {
+    let addresses = file::read(path)?;
+    let are_local = !addresses.is_empty() && addresses.iter().all(is_loopback);
+    if are_local {
+        replace_file(&path.with_added_extension(DEAD_EXTENSION), file::text_of(&addresses))?;
+    }
+    Ok(are_local)
+}
+
 /// A running node's stored members, and its search for them.
 pub(crate) struct Remembered {
     stored: StoredMembers,
-    /// The seeds that this run started with, except its own address.
-    seeds: Vec<String>,
+    /// This run, as it started.
+    start: Origin,
+    seeds: Seeds,
     /// The addresses from the previous run at which this one has listed no member yet.
     missing: Vec<Address>,
     /// The stored addresses whose members this run has seen leave. Their hosts may have joined another cluster.
@@ -139,6 +156,10 @@ pub(crate) async fn remember<R: Runtime>(shared: Arc<Shared>, groups: Arc<Groups
     if remembered.has_members() {
         remembered.stored.hosts.restore(&shared.names, &remembered.stored.addresses);
         or(shared.lifecycle.stopping.wait(), remembered.rejoin::<R>(&shared, round)).await;
+    } else if remembered.stored.origin.is_none() && remembered.start.began_seedless {
+        // The node is a cluster of its own, so any seeds of its next start are new, even if it never has a peer.
+        let new = StoredMembers { origin: Some(remembered.start.clone()), ..remembered.stored.clone() };
+        remembered.stored.replace::<R>(new).await;
     }
 
     loop {
@@ -151,11 +172,14 @@ pub(crate) async fn remember<R: Runtime>(shared: Arc<Shared>, groups: Arc<Groups
 }
 
 impl Remembered {
-    pub(crate) fn new<R: Runtime>(stored: StoredMembers, node: &Node) -> Remembered {
-        let own = node.id().gossip_advertise_addr();
-        let seeds = node.seeds().iter().filter(|it| *it != own).map(Address::to_string).collect();
+    /// `seed_port` is the port of the seeds that name none.
+    pub(crate) fn new<R: Runtime>(stored: StoredMembers, node: &Node, seed_port: Option<u16>) -> Remembered {
+        let start = Origin::of(node);
+        let compare = |origin: &Origin| origin.compare(&start, &stored.addresses, seed_port);
+        let seeds = stored.origin.as_ref().map_or(Seeds::Familiar, compare);
         let mut remembered = Remembered {
             stored,
+            start,
             seeds,
             missing: Vec::new(),
             departed: IndexSet::default(),
@@ -166,11 +190,18 @@ impl Remembered {
             search: Search::new(),
         };
 
-        if !remembered.has_new_seeds() {
-            remembered.missing = remembered.stored.addresses.clone();
-        } else if remembered.stored.origin.as_ref().is_some_and(|origin| origin.has_left) {
-            info!("the node has left and now has other seeds, so it ignores its remembered members");
-            remembered.stored.addresses.clear();
+        let has_left = remembered.stored.origin.as_ref().is_some_and(|origin| origin.has_left);
+        match seeds {
+            Seeds::Familiar => remembered.missing = remembered.stored.addresses.clone(),
+            Seeds::New if has_left => {
+                info!("the node has left and now has other seeds, so it ignores its remembered members");
+                remembered.stored.addresses.clear();
+            }
+            Seeds::New => {}
+            Seeds::Removed => {
+                info!("the node no longer has seeds, so it ignores its remembered members");
+                remembered.stored.addresses.clear();
+            }
         }
         remembered
     }
@@ -184,11 +215,9 @@ impl Remembered {
         !self.stored.addresses.is_empty()
     }
 
-    /// Returns whether the seeds may be those of another cluster: none of them was a seed or a member before.
+    /// Returns whether the seeds suggest that the node is no longer in the cluster of its last run.
     pub(crate) fn has_new_seeds(&self) -> bool {
-        let Some(origin) = &self.stored.origin else { return false };
-        let mut known = origin.seeds.iter().cloned().chain(self.stored.addresses.iter().map(Address::to_string));
-        !self.seeds.is_empty() && !known.any(|address| self.seeds.contains(&address))
+        self.seeds != Seeds::Familiar
     }
 
     /// Gives the seeds a head start, and then asks the remembered members.
@@ -252,10 +281,15 @@ impl Remembered {
             new.addresses = worth_remembering(&snapshot, &self.missing);
             new.dead = self.believed_dead(&snapshot, &new.addresses);
             new.hosts = Hosts::cached(&shared.names, &new.addresses);
-            new.origin = Some(Origin { seeds, has_left });
+            new.origin = Some(Origin { seeds, has_left, ..self.start });
         } else if let Some(origin) = &mut new.origin {
             // The addresses stay, because they are needed to find the cluster again.
             origin.has_left |= has_left;
+
+            // Silence may be a cut, but a goodbye is not.
+            let is_held = |address| self.held.iter().any(|id| id.gossip_advertise_addr() == address);
+            let gone = self.departed.iter().filter(|it| !is_held(*it) && !self.stored.dead.contains(it));
+            new.dead.extend(gone.cloned());
         }
 
         self.checks_since_write = self.checks_since_write.saturating_add(1);
@@ -268,7 +302,7 @@ impl Remembered {
     /// Returns the seeds of the start, and those of the later ones that have answered. A node that has peers seldom needs
     /// a seed, so this dials each new one once if `may_dial`.
     fn proven_seeds(&self, shared: &Shared, may_dial: bool) -> Vec<String> {
-        let mut proven = self.seeds.clone();
+        let mut proven = self.start.seeds.clone();
         for seed in shared.read(|node, _| shared.seeds_of(node)) {
             let address = seed.address.to_string();
             match seed.state {

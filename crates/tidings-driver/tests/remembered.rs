@@ -22,18 +22,28 @@ impl Site {
         Site { sim: Sim::new(1), pods: Pods::default(), folder: tempfile::tempdir().expect("a folder") }
     }
 
-    /// Starts a node, and returns the seed that its next run will have.
+    /// Starts a node, and returns the seed that its next run will have. An empty one stands for none.
     fn start(&mut self, name: &str, seed: &'static str) -> Rc<Cell<&'static str>> {
         let file = self.folder.path().join(name);
         let seed = Rc::new(Cell::new(seed));
         let next_seed = Rc::clone(&seed);
-        self.pods.start(&mut self.sim, name, move |builder| builder.seed(seed.get()).remember_members(&file));
+        self.pods.start(&mut self.sim, name, move |builder| {
+            builder.seeds(Vec::from_iter(seed.get().split_whitespace())).remember_members(&file)
+        });
         next_seed
     }
 
     fn restart(&mut self, name: &str) {
         self.pods.crash(&mut self.sim, name);
         self.sim.restart(name);
+    }
+
+    fn copy_files(&self, original: &str, copy: &str) {
+        let files: Vec<_> = fs::read_dir(&self.folder).expect("a folder").flatten().map(|file| file.path()).collect();
+        for file in files.iter().filter(|file| file.file_stem().is_some_and(|stem| stem == original)) {
+            fs::copy(file, file.with_file_name(copy).with_extension(file.extension().unwrap_or_default()))
+                .expect("a copy");
+        }
     }
 
     fn leave(&mut self, name: &str) {
@@ -113,12 +123,7 @@ fn host_that_left_and_got_other_seeds_does_not_merge_the_clusters() {
 #[test]
 fn copied_files_do_not_merge_the_clusters_while_the_new_seeds_are_late() {
     let (mut site, _) = two_clusters();
-    let files: Vec<_> = fs::read_dir(&site.folder).expect("a folder").flatten().map(|file| file.path()).collect();
-    for file in files.iter().filter(|file| file.file_stem().is_some_and(|stem| stem == "host")) {
-        let copy = file.with_file_name("clone").with_extension(file.extension().unwrap_or_default());
-        fs::copy(file, copy).expect("a copy");
-    }
-
+    site.copy_files("host", "clone");
     site.start("clone", "west");
     site.sim.partition(["clone"], ["west"]);
     site.sim.run_for(20 * SECOND);
@@ -126,6 +131,99 @@ fn copied_files_do_not_merge_the_clusters_while_the_new_seeds_are_late() {
     site.sim.run_for(2 * MINUTE);
 
     assert_eq!([site.live("east"), site.live("west")], ["east host", "clone west"]);
+}
+
+#[test]
+fn copy_without_seeds_stays_alone_and_keeps_the_members_for_its_seeds_return() {
+    let (mut site, _) = two_clusters();
+    site.start("peer", "east");
+    site.sim.run_for(MINUTE);
+    site.copy_files("host", "drill");
+
+    let seed = site.start("drill", "");
+    for _ in 0..2 {
+        site.sim.run_until(SECOND, || site.pods.is_synced("drill"));
+        site.sim.run_for(2 * MINUTE);
+        assert_eq!([site.live("east"), site.live("drill")], ["east host peer", "drill"]);
+        site.restart("drill");
+    }
+
+    site.leave("east");
+    seed.set("east");
+    site.restart("drill");
+    site.sim.run_for(5 * SECOND);
+    assert_eq!(site.live("drill"), "drill host peer");
+}
+
+#[test]
+fn node_that_never_starts_with_seeds_or_is_now_the_only_seed_dials_its_members() {
+    for (first_seed, next_seed) in [("", ""), ("east", "late")] {
+        let (mut site, _) = two_clusters();
+        let seed = site.start("late", first_seed);
+        site.sim.run_for(SECOND);
+        site.pods.node("late").set_seeds(["east"]).expect("a valid seed");
+        site.sim.run_for(MINUTE);
+        site.leave("late");
+
+        seed.set(next_seed);
+        site.restart("late");
+        site.sim.run_for(5 * SECOND);
+        assert_eq!(site.live("late"), "east host late", "after {first_seed:?}");
+    }
+}
+
+#[test]
+fn rolling_change_of_the_port_keeps_one_cluster() {
+    let mut site = Site::new();
+    let ports = FOUR.map(|name| {
+        let (file, port) = (site.folder.path().join(name), Rc::new(Cell::new(7000)));
+        let next_port = Rc::clone(&port);
+        site.pods.start(&mut site.sim, name, move |builder| {
+            builder.listen(format!("{name}:{}", port.get())).seeds(["a", "b"]).remember_members(&file)
+        });
+        next_port
+    });
+    site.sim.run_for(MINUTE);
+
+    for (name, port) in FOUR.into_iter().zip(ports) {
+        site.leave(name);
+        port.set(7100);
+        site.restart(name);
+        site.sim.run_for(5 * SECOND);
+        assert_eq!(site.live(name), "a b c d", "at {name}");
+    }
+}
+
+#[test]
+fn seed_at_another_port_of_the_same_host_may_be_another_clusters() {
+    let (mut site, seed) = two_clusters();
+    site.leave("host");
+    seed.set("east:7100");
+    site.restart("host");
+    site.sim.run_for(2 * MINUTE);
+    assert_eq!(site.live("host"), "host");
+}
+
+#[test]
+fn last_to_leave_does_not_miss_those_that_left_before_it() {
+    for (has_peer_left, is_in_doubt) in [(true, false), (false, true)] {
+        let mut site = Site::new();
+        site.start("first", "");
+        site.start("peer", "first");
+        site.sim.run_for(10 * SECOND);
+        if has_peer_left {
+            site.leave("peer");
+        }
+        site.pods.crash(&mut site.sim, "peer");
+        site.sim.run_for(SECOND);
+        site.leave("first");
+
+        site.restart("first");
+        site.sim.run_for(SECOND);
+        let nobody = site.pods.node("first").group(|_| false).hold(60 * MINUTE);
+        site.sim.run_for(20 * SECOND);
+        assert_eq!(nobody.load().is_inconclusive(), is_in_doubt);
+    }
 }
 
 #[test]

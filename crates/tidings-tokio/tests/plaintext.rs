@@ -219,6 +219,8 @@ fn hear_of_far_node(far: &'static str, setting: Setting) -> [(bool, bool); 2] {
         let neighbour = neighbour.seed("far:7000").remember_members(&members).start().await.expect("the node starts");
         let by_gossip = watch("listener", &|it| it.seed("127.0.0.1:7000")).await;
         neighbour.shutdown().await;
+        // Otherwise the successor would ignore the members, since it lacks the neighbour's seed.
+        fs::remove_file(members.with_extension("seeds")).expect("the neighbour has stored its seeds");
         [by_gossip, watch("successor", &|it| it.remember_members(&members)).await]
     })
 }

@@ -100,10 +100,13 @@ impl<R: Runtime> Builder<R> {
     ///   partition heals even if both sides have restarted.
     /// - **New seeds** may be another cluster's, if none of them was a seed or a stored member before. A node that has
     ///   [left](crate::Cluster::leave) then ignores the file, and any other gives the seeds 60 rounds first. The former
-    ///   seeds are in a second file, with the suffix `.seeds`.
+    ///   seeds are in a second file, with the suffix `.seeds`. Of a seed at this node's own port, only the host counts,
+    ///   so a cluster can change its port.
+    /// - **A node that starts without seeds, but last started with some,** ignores the file. So a copy of it can be
+    ///   tried out without joining the original's cluster.
     /// - A third file, with the suffix `.hosts`, has the last IP addresses of members that advertise host names. So the node
     ///   also rejoins while DNS fails.
-    /// - A fourth, with the suffix `.dead`, names the dead that no group [held](crate::Group::hold). The node does not
+    /// - A fourth, with the suffix `.dead`, names the ended members that no group [held](crate::Group::hold). The node does not
     ///   [wait for them](crate::MemberList::is_inconclusive).
     ///
     /// The file is text and holds up to 128 addresses, of which up to 32 are those of dead members.

@@ -106,7 +106,7 @@ impl<R: Runtime> Builder<R> {
 
         let clock = Clock::start(R::now, R::suspended);
         let (node, protection, seed) = self.node(advertised, config, tls, clock)?;
-        let remembered = stored.map(|stored| Remembered::new::<R>(stored, &node));
+        let remembered = stored.map(|stored| Remembered::new::<R>(stored, &node, seed_port(&listen)));
         let participation = self.participation(&node, remembered.as_ref().is_some_and(Remembered::has_new_seeds));
 
         let mut node = recording::machine(node);

@@ -5,21 +5,63 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use tidings_core::{Address, Node};
+
 use super::file;
 use crate::files::replace_file;
 
 const EXTENSION: &str = "seeds";
 const FIRST_LINE: &str = "tidings seeds 1";
+/// Precedes the seeds that a run without any was given later. It is no address, so it matches no seed.
+const LATER: &str = "later";
 
 /// The run of the node that wrote a members file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Origin {
     /// The seeds that it started with, except its own address, and later ones that answered.
     pub(super) seeds: Vec<String>,
+    /// It started without seeds, not even itself.
+    pub(super) began_seedless: bool,
     pub(super) has_left: bool,
 }
 
+/// How the seeds of a start relate to those of the run that wrote the file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Seeds {
+    /// They lead to the same cluster, as far as anybody can tell.
+    Familiar,
+    /// None of them was a seed or a member before, so they may be another cluster's.
+    New,
+    /// They were taken away, as when a backup is tried out.
+    Removed,
+}
+
 impl Origin {
+    /// Describes the run of `node`, which has just started.
+    pub(super) fn of(node: &Node) -> Origin {
+        let own = node.id().gossip_advertise_addr();
+        let seeds = node.seeds().iter().filter(|it| *it != own).map(Address::to_string).collect();
+        Origin { seeds, began_seedless: node.seeds().is_empty(), has_left: false }
+    }
+
+    /// Judges the seeds of the `next` run. `members` are this run's. A seed that names no port has `default_port`, so it
+    /// changes with the node's own port, and only its host counts.
+    pub(super) fn compare(&self, next: &Origin, members: &[Address], default_port: Option<u16>) -> Seeds {
+        let known = Vec::from_iter(self.seeds.iter().cloned().chain(members.iter().map(Address::to_string)));
+        let is_known = |seed: &String| match default_port.and_then(|port| seed.strip_suffix(&format!(":{port}"))) {
+            Some(host) => known.iter().any(|it| it.rsplit_once(':').is_some_and(|(known, _)| known == host)),
+            None => known.contains(seed),
+        };
+
+        if next.began_seedless && !self.began_seedless && !self.seeds.is_empty() {
+            Seeds::Removed
+        } else if next.seeds.is_empty() || next.seeds.iter().any(is_known) {
+            Seeds::Familiar
+        } else {
+            Seeds::New
+        }
+    }
+
     /// Reads the origin of the file `members`. Returns `None` if that is missing or damaged.
     pub(super) fn read(members: &Path) -> Option<Origin> {
         let file = File::open(members.with_added_extension(EXTENSION)).ok()?;
@@ -31,11 +73,14 @@ impl Origin {
             (FIRST_LINE, "member") => false,
             _ => return None,
         };
-        Some(Origin { seeds: lines.map(str::to_owned).collect(), has_left })
+        let mut lines = lines.peekable();
+        let began_seedless = lines.next_if_eq(&LATER).is_some();
+        Some(Origin { seeds: lines.map(str::to_owned).collect(), began_seedless, has_left })
     }
 
     pub(super) fn write(&self, members: &Path) -> io::Result<()> {
-        let seeds: String = self.seeds.iter().map(|seed| format!("{seed}\n")).collect();
+        let lines = self.began_seedless.then_some(LATER).into_iter().chain(self.seeds.iter().map(String::as_str));
+        let seeds: String = lines.map(|line| format!("{line}\n")).collect();
         let state = if self.has_left { "left" } else { "member" };
         replace_file(&members.with_added_extension(EXTENSION), format!("{FIRST_LINE}\n{seeds}{state}\n"))
     }

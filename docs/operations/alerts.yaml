@@ -338,7 +338,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Half of the nodes saw {{ printf \"%.0f\" $value }} immediate restarts of members in 30 minutes"
-          why: "A member that crashes soon after each start is back before anybody declares it dead, so no other alert fires. Without a data directory, it loses the keys that were set at run time."
+          why: "A member that crashes soon after each start is back before anybody declares it dead, so no other alert fires."
           action: "The log of any node names it. Look at the end of its own log. A rollout that restarts many nodes within half a second raises this alert too."
 
       - alert: TidingsMembersUnreached

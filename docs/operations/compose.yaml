@@ -4,7 +4,8 @@ x-agent: &agent
   environment:
     TIDINGS_HTTP_TOKEN: "${TIDINGS_HTTP_TOKEN:?every caller shows it}"
     TIDINGS_KEY_FILE: /home/nonroot/key
-  volumes: ["key:/home/nonroot:ro"]
+  # Each agent makes a data directory of its own in the volume `state`.
+  volumes: ["key:/home/nonroot:ro", "state:/var/lib/tidings"]
   depends_on: {key: {condition: service_completed_successfully}}
   # On SIGTERM, the agent leaves the cluster within 11 s.
   stop_grace_period: 20s
@@ -16,6 +17,7 @@ x-agent: &agent
 
 volumes:
   key:
+  state:
 
 services:
   # Creates the encryption key at the first start. The image's user owns this folder, and so owns a new volume there.

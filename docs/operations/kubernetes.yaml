@@ -44,8 +44,6 @@ data:
     # Keep the key behind Istio or Linkerd: their mTLS does not cover UDP. See "Opting out" in SECURITY.md.
     # The lifetime of the service's DNS records is 30 s by default.
     resolve_interval = "30s"
-    # After a restart, learn of dead members too, so that services still count them.
-    fetch_ended_within = "1h"
 
     [limits]
     # The limit for all other members' key-values, in bytes. It must fit in the container's memory.
@@ -119,6 +117,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - {name: STATE_DIRECTORY, value: /var/lib/tidings}
           ports:
             - {name: gossip, containerPort: 7000}
             - {name: gossip-udp, containerPort: 7000, protocol: UDP}
@@ -147,6 +146,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
           volumeMounts:
+            - {name: state, mountPath: /var/lib/tidings}
             - {name: config, mountPath: /etc/tidings, readOnly: true}
             - {name: key, mountPath: /etc/tidings-key, readOnly: true}
             - {name: token, mountPath: /etc/tidings-token, readOnly: true}
@@ -161,6 +161,15 @@ spec:
           secret: {secretName: tidings-http-token, defaultMode: 288}
         - name: read-token
           secret: {secretName: tidings-read-token, defaultMode: 288}
+  # For the agent's data directory, from the default storage class. An emptyDir would lose it with the pod.
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata: {name: state}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 1Gi}
 ---
 # Nodes are drained one at a time.
 apiVersion: policy/v1

@@ -91,6 +91,7 @@ class Host:
         token.write_text(secrets.token_hex(32))
         self._headers = {"Authorization": f"Bearer {token.read_text()}"}
         self._environment = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+        self._environment |= {"STATE_DIRECTORY": str(folder)}
         flags = ["--name=agent", f"--listen={self._listen}", "--http=127.0.0.1:0", f"--key-file={key}"]
         flags += ["--cluster-id=production", f"--http-token-file={token}"]
         self.agent = self.start("agent", [os.environ["TIDINGS_PROGRAM"], "agent", *flags])

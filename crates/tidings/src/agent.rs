@@ -126,6 +126,7 @@ async fn run_node(
     let shared_keys = SharedKeys::new(&cluster, data_dir.as_ref());
     let has_new_seeds = data_dir.as_ref().is_some_and(data_dir::DataDir::has_new_seeds);
     let history_file = data_dir.as_ref().map(|data_dir| data_dir.history_file(settings));
+    let services_path = data_dir.as_ref().map(data_dir::DataDir::services_file).filter(|_| settings.remembers_services);
     let writer = Writer::new(cluster.clone(), Arc::clone(&registrations), settings, data_dir);
     let failures = Arc::<reload::ReloadFailures>::default();
     let reconfigurer = Arc::new(Reconfigurer {
@@ -152,7 +153,8 @@ async fn run_node(
         Some((file, history)) => _ = beside.spawn(file.keep_stored(history, restored_history)),
         None => drop(restored_history),
     }
-    let services_file = catalogue_of(&api).and_then(|catalogue| ServicesFile::new(settings, &cluster, catalogue));
+    let services_file = services_path.zip(catalogue_of(&api));
+    let services_file = services_file.map(|(path, catalogue)| ServicesFile::new(path, settings, &cluster, catalogue));
     if let Some(file) = services_file.clone() {
         beside.spawn(file.restore(has_new_seeds).await);
     }

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use tidings_harness::{Agent, Program};
+use tidings_harness::{Agent, Program, STATE_DIRECTORY};
 
 /// The timeout of an HTTP request to an agent.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -24,6 +24,8 @@ pub(crate) struct Launch {
     pub(crate) token: Option<String>,
     /// The home in which the agent generates a token. Without it and a token, anybody may call the agent.
     pub(crate) home: Option<PathBuf>,
+    /// The host's state directory. Without it, each start is that of a new host.
+    pub(crate) state: Option<PathBuf>,
     /// The initial value of the agent's key `role`.
     pub(crate) role: Option<String>,
     /// The agent's checks, as inline TOML.
@@ -46,6 +48,7 @@ impl Launch {
             seed: None,
             token: None,
             home: None,
+            state: None,
             role: None,
             checks: None,
             has_shared_keys: false,
@@ -73,6 +76,7 @@ impl Launch {
         command.args(self.has_shared_keys.then_some("--shared")).args(&self.flags);
         command.env_remove("RUST_LOG").env_remove("TIDINGS_HTTP_TOKEN");
         command.env_remove("XDG_STATE_HOME").envs(self.home.iter().map(|home| ("HOME", home)));
+        command.envs(self.state.iter().map(|state| (STATE_DIRECTORY, state)));
         if let Some(token) = &self.token {
             command.env("TIDINGS_HTTP_TOKEN", token);
         }

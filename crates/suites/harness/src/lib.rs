@@ -19,6 +19,7 @@ mod program;
 mod released;
 #[cfg(feature = "scenarios")]
 pub mod scenarios;
+mod state;
 mod usage;
 mod wait;
 #[cfg(feature = "agent")]
@@ -39,4 +40,5 @@ pub use port::{exclude_spawns, free_port};
 pub use process::{Running, field_of};
 pub use program::Program;
 pub use released::{Release, build_folder, repository};
+pub use state::{STATE_DIRECTORY, with_own_state};
 pub use wait::{Attempt, Wait};

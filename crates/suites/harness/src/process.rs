@@ -10,7 +10,9 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Context, Result, bail};
 #[cfg(unix)]
 use rustix::process::{Pid, Signal, kill_process};
+use tempfile::TempDir;
 
+use crate::state::with_own_state;
 use crate::wait::{Attempt, Wait};
 
 /// How long a process may take to become ready, even on a busy machine.
@@ -25,6 +27,7 @@ pub struct Running {
     log: Arc<Mutex<Vec<String>>>,
     log_reader: Option<JoinHandle<()>>,
     ready: String,
+    _state: Option<TempDir>,
 }
 
 impl Running {
@@ -38,18 +41,19 @@ impl Running {
         Ok(running)
     }
 
-    /// Starts `command` without waiting for a ready line, and captures whichever of its outputs are piped.
+    /// Starts `command` without waiting for a ready line, and captures whichever of its outputs are piped. The process
+    /// gets [a state directory of its own](with_own_state).
     pub fn spawn(command: &mut Command) -> Result<Running> {
         let _turn = crate::port::exclude_spawns();
-        let mut child =
-            command.spawn().with_context(|| format!("{} did not start", command.get_program().display()))?;
+        let (mut child, state) = with_own_state(command, Command::spawn)
+            .with_context(|| format!("{} did not start", command.get_program().display()))?;
         let (sender, lines) = channel();
         if let Some(output) = child.stdout.take() {
             forward_lines(output, sender);
         }
         let log = Arc::default();
         let log_reader = child.stderr.take().map(|output| collect_lines(output, Arc::clone(&log)));
-        Ok(Running { child, lines, log, log_reader, ready: String::new() })
+        Ok(Running { child, lines, log, log_reader, ready: String::new(), _state: state })
     }
 
     /// Returns the value of the field `name=value` in the ready line. The value must not contain spaces.

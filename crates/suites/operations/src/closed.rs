@@ -142,7 +142,9 @@ impl<'a> Visitor<'a> {
     fn start(host: &'a Host, user: &str, name: &str, port: u16, flags: &str) -> Result<Visitor<'a>> {
         let own = format!("--name {name} --listen {0}:{port} --set service.{name}={0}:8080", host.ip);
         let api = "--http 127.0.0.1:8001 --http-allow-anonymous";
-        let agent = host.spawn(name, &format!("exec {user} tidings agent {own} {api} {flags}"))?;
+        // The other user may not write to the directory that the harness provides.
+        let state = "export STATE_DIRECTORY=$(mktemp -d -p /run); chmod 777 $STATE_DIRECTORY";
+        let agent = host.spawn(name, &format!("{state}; exec {user} tidings agent {own} {api} {flags}"))?;
         host.wait_for_output(&format!("tidings members {}", Visitor::API), name)?;
         Ok(Visitor { host, _agent: agent })
     }

@@ -17,6 +17,8 @@ use super::row::{HOUR, Millis, Row, WAS_DRAINED};
 pub(crate) struct Ongoing {
     /// The listed members that are away, by name.
     pub(crate) members: BTreeMap<String, AbsentMember>,
+    /// The members whose deaths only the stored record knows of, each with its time.
+    pub(crate) stored_deaths: BTreeMap<String, Millis>,
     /// The instances that do not serve, by service.
     pub(crate) instances: BTreeMap<String, Vec<AbsentInstance>>,
     /// The services without a serving instance, by name.
@@ -93,6 +95,9 @@ impl History {
                 }
             }
 
+            if record.is_stored_death(row) {
+                ongoing.stored_deaths.insert(row.member.to_string(), start(row));
+            }
             if record.is_listed(&row.member) {
                 let absent = AbsentMember { at_ms: start(row), zone: row.zone.clone(), services: row.services.clone() };
                 ongoing.members.insert(row.member.to_string(), absent);

@@ -353,6 +353,12 @@ impl Record {
             && (row.is_open() || (row.is_end_missed && !self.is_listed(&row.member) && is_latest()))
     }
 
+    /// Returns whether an earlier run has seen this death, and this run has not listed the member.
+    pub(super) fn is_stored_death(&self, row: &Row) -> bool {
+        let is_unseen = self.members.get(&*row.member).map_or(row.is_end_missed, |known| known.listed_end.is_none());
+        is_unseen && row.is_lost() && row.cause != Cause::Missing
+    }
+
     pub(super) fn is_listed(&self, name: &str) -> bool {
         self.members.contains_key(name)
     }

@@ -39,7 +39,7 @@ impl Circumstances<'_> {
                 (Severity::Note, advice.to_owned())
             }
             "members-missing" if self.is_with_connected_seed() => {
-                // This node learns of the deaths during its downtime only if it fetches ended members.
+                // This node learns only of the recent deaths during its downtime.
                 let advice = "they have retired, unless 'tidings status' at a seed lists them as dead; to end the wait, \
                               stop this node, and delete its members file";
                 (Severity::Note, advice.to_owned())
@@ -47,9 +47,8 @@ impl Circumstances<'_> {
             // Each restart of an agent may begin a hold. A dead member has an entry of its own.
             "members-held" => (Severity::Note, or_forget(notice.advice, &mut named)),
             "instances-restored" => (Severity::Warning, or_forget(notice.advice, &mut named)),
-            "settings-differ" | "open-to-all" | "shared-default-id" | "shared-sole-seed" | "throttled" => {
-                (Severity::Note, notice.advice.to_owned())
-            }
+            "settings-differ" | "no-data-dir" | "open-to-all" | "shared-default-id" | "shared-sole-seed"
+            | "throttled" => (Severity::Note, notice.advice.to_owned()),
             _ => (Severity::Warning, notice.advice.to_owned()),
         };
 

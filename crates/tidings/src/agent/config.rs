@@ -143,8 +143,7 @@ impl Loaded {
 
     /// Warns of settings that do nothing without another. A file without a node name is completed elsewhere.
     fn doubt_idle_settings(&mut self) {
-        const NEEDS: [(&str, &str); 5] = [
-            ("remember_services", "data_dir"),
+        const NEEDS: [(&str, &str); 4] = [
             ("tls.watch", "tls.certificates"),
             ("http.token_file", "http.listen"),
             ("dns.domain", "dns.listen"),

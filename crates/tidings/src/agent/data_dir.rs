@@ -6,9 +6,11 @@
 
 mod database;
 mod error;
+mod former;
 mod health;
 mod history_file;
 mod journal;
+mod location;
 mod map_file;
 mod map_origin;
 mod map_store;
@@ -29,7 +31,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-pub(crate) use self::error::DataError;
+pub(crate) use self::error::{DataError, OpenError};
 use self::health::Health;
 use self::history_file::HistoryFile;
 use self::map_origin::MapOrigin;
@@ -65,6 +67,8 @@ struct Directory {
     health: Health,
     map_origin: MapOrigin,
     has_new_seeds: AtomicBool,
+    /// The members of the last run are not expected back. See [`former::give_up_if_abandoned`].
+    was_abandoned: bool,
 }
 
 fn owner(settings: &Settings) -> Owner {
@@ -72,19 +76,29 @@ fn owner(settings: &Settings) -> Owner {
 }
 
 impl DataDir {
-    /// Opens the directory and reads it. Changes no stored key.
-    pub(super) fn open(path: &Path, settings: &Settings) -> Result<DataDir, DataError> {
+    /// Opens the directory that the settings name, or the default one, and reads it. Changes no stored key.
+    pub(super) fn open(settings: &Settings) -> Result<DataDir, OpenError> {
+        let default_of = settings.data_dir.is_none().then(|| owner(settings));
+        let refusal = |path, source| OpenError { path, default_of: default_of.clone(), source };
+
+        let path = settings.data_dir.clone().map_or_else(|| location::default_for(&owner(settings)), Ok);
+        let path = path.map_err(|error| refusal(None, error.into()))?;
+        DataDir::open_at(&path, settings).map_err(|error| refusal(Some(path), error))
+    }
+
+    fn open_at(path: &Path, settings: &Settings) -> Result<DataDir, DataError> {
+        // Opening touches the lock.
+        let idle_for = former::idle_for(path).filter(|_| settings.data_dir.is_none());
         let (store, rows) = Store::open(path, owner(settings))?;
         let now = Now::read();
         let mut table = Table::new(rows, now);
 
-        if let Some(other) = store.other_owner() {
-            if table.has_keys(now) {
-                return Err(DataError::OtherNode(other.clone()));
-            }
-            info!(other.name, other.cluster_id, "data_dir holds no keys of its former node; this node takes it over");
-            store.drop_foreign_members();
+        if let Some(other) = store.other_owner().filter(|_| table.has_keys(now)) {
+            return Err(DataError::OtherNode(other.clone()));
         }
+        former::take_over(path, &store, &owner(settings))?;
+        let was_abandoned = former::give_up_if_abandoned(path, idle_for);
+        info!(path = %path.display(), "the agent keeps its state in data_dir");
 
         table.configure(settings, now);
         let health = Health::of_own_keys();
@@ -96,6 +110,7 @@ impl DataDir {
             health,
             map_origin,
             has_new_seeds: false.into(),
+            was_abandoned,
         });
 
         let open_map = || MapStore::open(Arc::clone(&directory), &settings.protocol.cluster_id);
@@ -105,6 +120,11 @@ impl DataDir {
     /// Returns the file in which the node remembers its members.
     pub(super) fn members_file(&self) -> PathBuf {
         self.directory.path.join(store::MEMBERS)
+    }
+
+    /// Returns the file with the last instances of each service.
+    pub(super) fn services_file(&self) -> PathBuf {
+        self.directory.path.join(store::SERVICES)
     }
 
     pub(super) fn history_file(&self, settings: &Settings) -> Arc<HistoryFile> {
@@ -128,7 +148,7 @@ impl DataDir {
         }
     }
 
-    /// Returns whether the node has started with seeds of which none was a seed or a member before.
+    /// Returns whether the node has started with none of its former seeds or members as a seed.
     pub(super) fn has_new_seeds(&self) -> bool {
         self.directory.has_new_seeds.load(Ordering::SeqCst)
     }

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use tidings_tokio::StartError;
 
 use super::config::ConfigError;
-use super::data_dir::DataError;
+use super::data_dir::OpenError;
 
 #[derive(Debug)]
 pub(crate) enum AgentError {
@@ -30,10 +30,7 @@ pub(crate) enum AgentError {
         address: SocketAddr,
         source: io::Error,
     },
-    DataDir {
-        path: PathBuf,
-        source: DataError,
-    },
+    DataDir(OpenError),
     Start(Box<StartError>),
     Output(io::Error),
 }
@@ -92,7 +89,7 @@ impl fmt::Display for AgentError {
             AgentError::Dns { address, source } => {
                 write!(f, "--dns: cannot listen on {address} ({source}); use a free port above 1023, such as 8600")
             }
-            AgentError::DataDir { path, source } => write!(f, "data_dir {}: {source}", path.display()),
+            AgentError::DataDir(error) => error.fmt(f),
             AgentError::Start(source) => write!(f, "the node did not start: {source}"),
             AgentError::Output(error) => write!(f, "cannot write to the output: {error}"),
         }

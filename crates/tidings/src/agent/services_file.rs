@@ -19,7 +19,6 @@ use super::Settings;
 use super::writer::lock;
 use crate::words;
 
-const FILE_NAME: &str = "services.json";
 /// How often the lists are compared with the file.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a stopping agent waits for the disk.
@@ -47,16 +46,20 @@ pub(super) struct ServicesFile {
 }
 
 impl ServicesFile {
-    /// Returns `None` unless the agent remembers services.
-    pub(super) fn new(settings: &Settings, cluster: &Cluster, catalogue: Catalogue) -> Option<Arc<ServicesFile>> {
-        Some(Arc::new(ServicesFile {
-            path: settings.data_dir.as_ref().filter(|_| settings.remembers_services)?.join(FILE_NAME),
+    pub(super) fn new(
+        path: PathBuf,
+        settings: &Settings,
+        cluster: &Cluster,
+        catalogue: Catalogue,
+    ) -> Arc<ServicesFile> {
+        Arc::new(ServicesFile {
+            path,
             cluster_id: settings.protocol.cluster_id.clone(),
             cluster: cluster.clone(),
             hold: settings.service_hold,
             catalogue,
             is_failing: Mutex::new(false),
-        }))
+        })
     }
 
     /// Restores the stored instances, and returns the task that keeps the file current.
@@ -126,7 +129,7 @@ impl ServicesFile {
         // Of the seeds of a reload, the node remembers only those that answered.
         let has_new_seeds = has_new_seeds && !self.seeds().iter().any(|seed| seeds.contains(seed));
         if cluster_id != self.cluster_id || has_new_seeds {
-            info!("the agent has another cluster_id or entirely new seeds, so it ignores its last instances");
+            info!("the agent has another cluster_id or none of its former seeds, so it ignores its last instances");
             // At the next start, these seeds may no longer be new.
             let _ = fs::remove_file(&self.path);
             return Ok(Saved::default());

@@ -33,13 +33,12 @@ pub(super) async fn check_plaintext(loaded: &Loaded) -> Result<(), AgentError> {
 /// directory nor go unnoticed until a check passes.
 pub(super) fn prepare(loaded: &Loaded) -> Result<Option<DataDir>, AgentError> {
     let settings = &loaded.settings;
-    if settings.data_dir.is_some() || !settings.checks.is_empty() {
+    if settings.has_data_dir() || !settings.checks.is_empty() {
         check(loaded)?;
     } else {
         check_instances(loaded, &[])?;
     }
-    let Some(path) = &settings.data_dir else { return Ok(None) };
-    DataDir::open(path, settings).map(Some).map_err(|source| AgentError::DataDir { path: path.clone(), source })
+    settings.has_data_dir().then(|| DataDir::open(settings).map_err(AgentError::DataDir)).transpose()
 }
 
 /// Starts the node. It has its stored keys and the results of its checks before it dials anybody.

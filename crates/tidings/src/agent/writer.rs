@@ -226,7 +226,17 @@ impl Diagnostics for Writer {
         let misspelt = misspelt.map(|text| Warning::new("mode-misspelt", text, None, advice));
 
         let of_disk = self.data_dir.iter().flat_map(|data_dir| data_dir.diagnostics().notices());
-        of_disk.chain(self.registrations.notice()).chain(misspelt).collect()
+        let forgets = self.data_dir.is_none().then(|| {
+            let text =
+                "this agent has no data_dir, so a restart undoes its drains and the keys that were set at run time";
+            Warning::new(
+                "no-data-dir",
+                text.to_owned(),
+                None,
+                "set data_dir to a directory that the agent may write to",
+            )
+        });
+        of_disk.chain(self.registrations.notice()).chain(misspelt).chain(forgets).collect()
     }
 
     fn metrics(&self, out: &mut MetricsOutput<'_>) -> fmt::Result {

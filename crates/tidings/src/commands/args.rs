@@ -47,7 +47,7 @@ pub(crate) enum AgentCommand {
     },
     /// Stop new requests to the agent's host, to one of its services, or to one instance.
     ///
-    /// Give the proxies a few seconds before you stop anything. With a data directory, a drain outlasts restarts.
+    /// Give the proxies a few seconds before you stop anything. A drain outlasts restarts.
     #[command(after_help = "Examples:\n  \
         tidings drain --reason 'new kernel'\n  \
         tidings drain orders blue --reason deploy")]
@@ -133,8 +133,8 @@ pub(crate) enum AgentCommand {
     Shared(SharedCommand),
     /// List which members and instances were away, when, and why.
     ///
-    /// This is what one agent saw, with the latest at the bottom. A line that begins with ! is trouble. With a
-    /// data directory, the history outlasts restarts.
+    /// This is what one agent saw, with the latest at the bottom. A line that begins with ! is trouble. The
+    /// history outlasts restarts.
     #[command(after_help = "Examples:\n  \
         tidings history --since 12h\n  \
         tidings history web-1 --since 2026-03-01T08:00:00Z --exact\n  \

@@ -24,6 +24,7 @@ mod plaintext;
 mod probes;
 mod reach;
 mod reload;
+mod remembering;
 mod renewal;
 mod replication;
 mod restoring;

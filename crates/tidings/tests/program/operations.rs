@@ -54,9 +54,7 @@ fn operations_files_reference_only_existing_metrics_and_labels() {
         let ready = process.line("agent", |line| line.starts_with("event=ready"));
         (process, ready)
     };
-    let directory = tempfile::tempdir().unwrap();
-    let flags = ["--shared", "--service-hold=0s", "--data-dir", directory.path().to_str().unwrap()];
-    let (_one, ready) = start("one", if cfg!(feature = "data-dir") { &flags } else { &flags[..2] });
+    let (_one, ready) = start("one", &["--shared", "--service-hold=0s"]);
     let (_two, _) = start("two", &["--seed", field(&ready, "address"), "--set", "service.orders=two:80"]);
     let (three, _) = start("three", &["--seed", field(&ready, "address"), "--set", "service.mail=three:25"]);
     eventually("the service that gets lost", || metrics_of(&ready).find("\"mail\""));
@@ -177,6 +175,10 @@ fn agent_accepts_the_compose_commands() {
     // The keygen command must write the file that the agents read as their key.
     let made = &others[0][2];
     assert!(others[0][0] == "keygen" && compose.contains(&format!("TIDINGS_KEY_FILE: {made}\n")), "{others:?}");
+    // The root is read-only, so the image's state directory must be a volume.
+    let image = read("Dockerfile");
+    let state = image.lines().find_map(|line| line.strip_prefix("ENV STATE_DIRECTORY=")).unwrap();
+    assert!(compose.contains(&format!("\"state:{state}\"")), "{state}");
     for command in agents {
         let mut words: Vec<&str> = command.iter().map(String::as_str).collect();
         words.push("--print-config");

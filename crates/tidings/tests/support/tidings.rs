@@ -29,7 +29,8 @@ pub(crate) fn tidings(args: &[&str]) -> Ended {
 /// Runs `command` to completion with `input` on its standard input.
 pub(crate) fn with_input(mut command: Command, input: &[u8]) -> Ended {
     let turn = tidings_harness::exclude_spawns();
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let (mut child, _state) = tidings_harness::with_own_state(&mut command, Command::spawn).unwrap();
     drop(turn);
     // The write can fail if the command exits without reading its input.
     let _ = child.stdin.take().unwrap().write_all(input);

@@ -132,10 +132,10 @@ fn shared_key_outlives_its_writer() {
 #[test]
 fn stored_key_survives_a_kill() {
     let directory = tempfile::tempdir().unwrap();
-    let flags = ["--data-dir", directory.path().to_str().unwrap()];
-    start("one", &flags).set("mode", "maintenance");
+    let start = || Agent::start_with("one", &[], &[("STATE_DIRECTORY", directory.path().to_str().unwrap())]);
+    start().set("mode", "maintenance");
 
-    assert_eq!(start("one", &flags).get("/v1/keys/mode")["value"], "maintenance");
+    assert_eq!(start().get("/v1/keys/mode")["value"], "maintenance");
 }
 
 #[cfg(feature = "key")]

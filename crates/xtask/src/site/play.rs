@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use tidings_harness::{Attempt, Program, Wait, repository};
+use tidings_harness::{Attempt, Program, STATE_DIRECTORY, Wait, repository};
 
 use super::markdown::{Found, Page};
 
@@ -48,9 +48,15 @@ pub fn steps(page: &Page) -> Vec<Step> {
 /// Runs the steps in order in a temporary folder, with `program` as `tidings`. Each command is retried until its output
 /// matches the page, ignoring durations and run ids. All background jobs are killed at the end.
 ///
-/// An error names the command and its last output.
+/// Then it runs them again, since the agents remember the first time. An error names the command and its last output.
 pub fn play(steps: &[Step], program: &Program) -> Result<()> {
     let (folder, state) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    play_in(steps, program, folder.path(), state.path())?;
+    play_in(steps, program, folder.path(), state.path()).context("the second time in the same home")?;
+    all_are_ignored(folder.path())
+}
+
+fn play_in(steps: &[Step], program: &Program, folder: &Path, state: &Path) -> Result<()> {
     let mut path = program.path().parent().unwrap_or(Path::new("/")).as_os_str().to_owned();
     path.push(":");
     path.push(env::var_os("PATH").unwrap_or_default());
@@ -62,8 +68,9 @@ pub fn play(steps: &[Step], program: &Program) -> Result<()> {
         .envs(env::vars_os().filter(|(name, _)| !name.to_str().is_some_and(describes_xtask)))
         .env("PATH", path)
         .env("CHECKOUT", repository())
-        .env("XDG_STATE_HOME", state.path())
-        .current_dir(folder.path())
+        .env("XDG_STATE_HOME", state)
+        .env_remove(STATE_DIRECTORY)
+        .current_dir(folder)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
@@ -98,8 +105,7 @@ pub fn play(steps: &[Step], program: &Program) -> Result<()> {
     });
     drop(input);
     shell.wait()?;
-    played?;
-    all_are_ignored(folder.path())
+    played
 }
 
 /// Fails if `folder` holds a file that the repository's `.gitignore` does not cover.

@@ -81,9 +81,7 @@ pub(super) fn deploy(stage: &Stage) -> Result<()> {
 
 pub(super) fn own_restart(stage: &Stage) -> Result<()> {
     let folder = tempfile::tempdir()?;
-    let data_dir = format!("--data-dir={}", folder.path().display());
-    let flags = [&data_dir, "--remember-services", "--fetch-ended-within=1h"].map(str::to_owned).into();
-    let first = Launch { flags, ..Launch::named("watched") };
+    let first = Launch { state: Some(folder.path().to_owned()), ..Launch::named("watched") };
     let agent = stage.start(&first)?;
     let _web = stage.start(&Launch::joining("web", &agent)?)?;
     let db = stage.start(&Launch::joining("db", &agent)?)?;

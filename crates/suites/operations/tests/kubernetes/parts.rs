@@ -102,6 +102,9 @@ fn mounted_files_match_the_configured_paths() {
         volumes.iter().find(|volume| volume["name"] == name).cloned().expect("a volume")
     };
     assert!(container["args"].to_string().contains(&format!("--config={}/agent.toml", mounted("config"))));
+    let claim = &one("StatefulSet", "tidings")["spec"]["volumeClaimTemplates"][0]["metadata"]["name"];
+    let state = serde_json::json!({"name": "STATE_DIRECTORY", "value": mounted(claim.as_str().expect("a claim"))});
+    assert!(container["env"].as_array().expect("variables").contains(&state), "{state}");
     assert_eq!(volume("config")["configMap"]["name"], one("ConfigMap", "tidings")["metadata"]["name"]);
 
     let config = one("ConfigMap", "tidings");

@@ -38,6 +38,7 @@ pub(crate) struct Settings {
     pub(crate) checks: Vec<Check>,
     pub(crate) service_hold: Duration,
     pub(crate) remembers_services: bool,
+    /// `None` stands for the default directory. See [`has_data_dir`](Settings::has_data_dir).
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) has_shared_keys: bool,
     /// The protocol configuration. Its `node_id` and `seeds` are ignored.
@@ -54,6 +55,13 @@ pub(crate) struct Settings {
     pub(crate) http: HttpSettings,
     pub(crate) dns: DnsSettings,
     pub(crate) log: LogSettings,
+}
+
+impl Settings {
+    /// Returns `false` for `data_dir = "none"`, which is the default of a build without data directories.
+    pub(crate) fn has_data_dir(&self) -> bool {
+        self.data_dir.as_ref().map_or(cfg!(feature = "data-dir"), |path| !path.as_os_str().eq_ignore_ascii_case("none"))
+    }
 }
 
 /// Settings for TLS between nodes.
@@ -142,7 +150,7 @@ impl Default for Settings {
             key_values: Vec::new(),
             checks: Vec::new(),
             service_hold: 3_600 * second,
-            remembers_services: false,
+            remembers_services: true,
             data_dir: None,
             has_shared_keys: false,
             protocol: Config::new(NodeId::new("", 0, listen.clone())),
@@ -153,7 +161,7 @@ impl Default for Settings {
             event_buffer: 10_000,
             replication_interval: second / 5,
             transfer_rate: 64 << 20,
-            fetch_ended_within: Duration::ZERO,
+            fetch_ended_within: 3_600 * second,
             reuses_connections: true,
             tls: TlsSettings { is_watched: true, ..TlsSettings::default() },
             http: HttpSettings {

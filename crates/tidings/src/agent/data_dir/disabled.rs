@@ -1,6 +1,6 @@
 //! Replaces the data directory in a build without the feature `data-dir`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use tidings_http::internal::Diagnostics;
@@ -13,12 +13,17 @@ use super::Settings;
 use super::start::Stored;
 
 pub(crate) type DataError = &'static str;
+pub(crate) type OpenError = &'static str;
 
 pub(super) enum DataDir {}
 
 impl DataDir {
-    pub(super) fn open(_: &Path, _: &Settings) -> Result<DataDir, DataError> {
-        Err("this program was built without data directories; build it with the feature data-dir")
+    pub(super) fn open(_: &Settings) -> Result<DataDir, OpenError> {
+        Err("data_dir: this program was built without data directories; build it with the feature data-dir")
+    }
+
+    pub(super) fn services_file(&self) -> PathBuf {
+        match *self {}
     }
 
     pub(super) fn members_file(&self) -> PathBuf {

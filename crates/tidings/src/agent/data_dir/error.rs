@@ -1,5 +1,6 @@
 //! Why a data directory cannot be used, and the way out.
 
+use std::path::PathBuf;
 use std::{fmt, io};
 
 use rusqlite::ErrorCode;
@@ -16,6 +17,35 @@ pub(crate) enum DataError {
     Damaged(String),
     /// The system refused an operation, for example because the disk is full.
     Io(io::Error),
+}
+
+/// Why the agent cannot start with its data directory.
+#[derive(Debug)]
+pub(crate) struct OpenError {
+    /// `None` if there is no place for the default directory.
+    pub(super) path: Option<PathBuf>,
+    /// The node, if the directory is its default one.
+    pub(super) default_of: Option<Owner>,
+    pub(super) source: DataError,
+}
+
+impl fmt::Display for OpenError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const WAY_OUT: &str = "Set data_dir (--data-dir) to another directory. With data_dir = \"none\", the agent needs \
+                               none, but a restart undoes its drains and the keys that were set at run time";
+
+        f.write_str("data_dir")?;
+        self.path.iter().try_for_each(|path| write!(f, " {}", path.display()))?;
+        match (&self.source, &self.default_of) {
+            (DataError::InUse, Some(Owner { name, cluster_id })) => write!(
+                f,
+                ": another process runs under this node's name, {name:?}, in the cluster {cluster_id:?}; stop it, or \
+                 use another --name. If it belongs to another cluster, give each cluster its own --cluster-id"
+            ),
+            (source @ DataError::Io(_), _) => write!(f, ": {source}. {WAY_OUT}"),
+            (source, _) => write!(f, ": {source}"),
+        }
+    }
 }
 
 impl From<io::Error> for DataError {

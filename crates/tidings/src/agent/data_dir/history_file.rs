@@ -19,7 +19,7 @@ use super::store::Owner;
 use super::{DataError, Directory, database};
 use crate::agent::writer::lock;
 
-const HISTORY: &str = "history.sqlite";
+pub(super) const HISTORY: &str = "history.sqlite";
 /// Appended to the name of a file that is damaged, or another node's.
 const SET_ASIDE: &str = ".old";
 
@@ -74,7 +74,7 @@ impl HistoryFile {
             Err(error) => return warn!(error, "cannot read {HISTORY}; this run keeps its history only in memory"),
         };
 
-        if self.directory.has_new_seeds.load(Ordering::SeqCst) {
+        if self.directory.was_abandoned || self.directory.has_new_seeds.load(Ordering::SeqCst) {
             record.expect_nobody();
         }
         *lock(&self.state) = state;
@@ -150,8 +150,7 @@ impl HistoryFile {
             return verdict;
         }
 
-        let (name, cluster_id) = file.query_row("SELECT name, cluster_id FROM owner", [], |row| row.try_into())?;
-        let owner = Owner { name, cluster_id };
+        let owner = Owner::read(&file)?;
         if owner != self.owner {
             return Err(DataError::OtherNode(owner));
         }

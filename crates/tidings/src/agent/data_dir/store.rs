@@ -1,7 +1,7 @@
 //! The lock of a data directory, and the file with the node's own keys. See [`database`] before changing its format.
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder};
+use std::fs::DirBuilder;
 use std::io;
 use std::io::ErrorKind::{QuotaExceeded, ReadOnlyFilesystem, StorageFull};
 use std::path::{Path, PathBuf};
@@ -14,6 +14,7 @@ use super::database::{self, connect, create_empty, exists, sync_directory};
 pub(super) const KEYS: &str = "keys.sqlite";
 /// The driver's file of remembered members, which has a version of its own.
 pub(super) const MEMBERS: &str = "members";
+pub(super) const SERVICES: &str = "services.json";
 /// An empty file, which the agent locks. A lock on the keys would keep backups out.
 const LOCK: &str = "lock";
 
@@ -101,14 +102,6 @@ impl Store {
         self.other_owner.as_ref()
     }
 
-    /// Removes the remembered members if they are those of another cluster.
-    pub(super) fn drop_foreign_members(&self) {
-        if self.other_owner().is_some_and(|other| other.cluster_id != self.owner.cluster_id) {
-            // If the file stays, its members refuse this node.
-            let _ = fs::remove_file(self.directory.join(MEMBERS));
-        }
-    }
-
     /// Returns once all changes are on the disk. Writes even if there are none, which shows whether the disk works.
     pub(super) fn commit(&mut self, changes: &Changes) -> Result<(), DataError> {
         let keys = self.take_connection()?;
@@ -172,6 +165,13 @@ impl Store {
     }
 }
 
+impl Owner {
+    pub(super) fn read(file: &Connection) -> rusqlite::Result<Owner> {
+        let (name, cluster_id) = file.query_row("SELECT name, cluster_id FROM owner", [], |row| row.try_into())?;
+        Ok(Owner { name, cluster_id })
+    }
+}
+
 impl Row {
     /// Reads [`COLUMNS`]: a row and its stored checksum.
     fn read(columns: &rusqlite::Row<'_>) -> rusqlite::Result<(Row, i64)> {
@@ -219,8 +219,7 @@ fn lock(directory: &Path) -> Result<Connection, DataError> {
 /// Checks the format and the structure, and returns the owner.
 fn verify(keys: &Connection) -> Result<Owner, DataError> {
     database::verify(keys)?;
-    let (name, cluster_id) = keys.query_row("SELECT name, cluster_id FROM owner", [], |row| row.try_into())?;
-    Ok(Owner { name, cluster_id })
+    Ok(Owner::read(keys)?)
 }
 
 fn create_directory(path: &Path) -> io::Result<()> {
@@ -232,6 +231,8 @@ fn create_directory(path: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn owner() -> Owner {

@@ -9,11 +9,11 @@ use super::checks::{Service, answer};
 use super::instances::{PLAIN, TWO, published, states, waits_for};
 use crate::support::eventually;
 
-/// Drains at an agent without a data directory, which warns of that.
 #[track_caller]
 pub(super) fn drain(agent: &Agent, words: &[&str]) {
     let drained = agent.run(&[&["drain"], words].concat());
-    assert!(drained.code == Some(0) && drained.err.contains("ends if the agent restarts"), "{drained:?}");
+    assert_eq!(drained.code, Some(0), "{drained:?}");
+    assert_eq!(drained.err.contains("ends if the agent restarts"), !cfg!(feature = "data-dir"), "{drained:?}");
 }
 
 #[test]
@@ -191,14 +191,15 @@ fn undrain_says_what_changed_and_what_still_drains() {
 
 #[test]
 fn every_drain_is_logged_with_the_lack_of_a_data_directory() {
-    let one = Agent::start("one", &TWO);
+    let one = Agent::start("one", &[&TWO[..], &["--data-dir", "none"]].concat());
     one.set("agent.drain.orders/blue", "by key");
     assert!(one.process.logs("orders/blue is drained").contains("by key"));
     one.process.logs("ends if the agent restarts");
 
     one.run(&["undrain", "orders", "blue"]).done();
     one.process.logs("the drain of orders/blue has ended");
-    drain(&one, &["--force", "--reason", "kernel"]);
+    let drained = one.run(&["drain", "--force", "--reason", "kernel"]);
+    assert!(drained.code == Some(0) && drained.err.contains("ends if the agent restarts"), "{drained:?}");
     assert!(one.process.logs("this host is drained").contains("kernel"));
 }
 
@@ -230,7 +231,7 @@ mod stored {
     #[test]
     fn sample_keeps_its_instances_and_drains() {
         let directory = Directory::from_sample("1-drains");
-        let flags = "--remember-services --service-hold 100years --set agent.instance.orders/red=10.0.0.1:83";
+        let flags = "--service-hold 100years --set agent.instance.orders/red=10.0.0.1:83";
         let one = directory.agent(&Vec::from_iter(flags.split(' ')));
         waits_for(
             &one,

@@ -94,7 +94,8 @@ fn lost_service_outlasts_the_grace_period_and_a_restart_until_it_is_forgotten() 
 #[test]
 fn sample_keeps_its_absences_and_losses() {
     let directory = Directory::from_sample("1-drains");
-    let one = watching(directory.agent(&[]));
+    // Its stored instances are from the future, so they would be held.
+    let one = watching(directory.agent(&["--remember-services=false"]));
 
     let killed = absence(&one, "killed", "port-refused");
     assert_eq!((&killed["at_ms"], &killed["services"]), (&json!(4_954_604_368_511_u64), &json!(["billing"])));
@@ -114,7 +115,7 @@ fn sample_keeps_its_absences_and_losses() {
 fn dead_member_keeps_its_age_through_a_restart_of_the_agent() {
     let directory = Directory::new();
     let witness = Agent::start("witness", &[]);
-    let flags = ["--seed", crate::support::field(&witness.ready, "address"), "--fetch-ended-within", "1h"];
+    let flags = ["--seed", crate::support::field(&witness.ready, "address")];
     let one = watching(directory.agent(&flags));
     drop(join("killed", &one, &ORDERS));
     eventually("some age", || {
@@ -149,7 +150,7 @@ fn sample_keeps_its_lapses_and_outages() {
 #[test]
 fn sample_keeps_the_reason_of_a_crash_and_all_its_other_files() {
     let directory = Directory::from_sample("1-crashes");
-    let one = watching(directory.agent(&["--shared", "--remember-services", "--service-hold", "100years"]));
+    let one = watching(directory.agent(&["--shared", "--service-hold", "100years"]));
 
     let crashed = absence(&one, "a", "lapsed");
     assert_eq!((&crashed["at_ms"], &crashed["instance"]), (&json!(4_952_566_185_712_u64), &json!("w1")));

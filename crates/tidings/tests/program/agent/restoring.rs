@@ -15,7 +15,7 @@ use crate::support::{Running, eventually, field};
 const LIST: &str = "/v1/members?having=service.orders&hold_s=3600";
 
 fn proxy(directory: &Path, more: &[&str]) -> Agent {
-    Agent::start("proxy", &[&["--remember-services", "--data-dir", directory.to_str().unwrap()], more].concat())
+    Agent::start("proxy", &[&["--data-dir", directory.to_str().unwrap()], more].concat())
 }
 
 /// Stops an agent, and returns its log.
@@ -79,7 +79,7 @@ fn killed_agent_holds_its_last_instances_until_it_knows_better() {
 #[test]
 fn sample_with_services_loads_completely() {
     let directory = super::data_dir::Directory::from_sample("1-services");
-    let agent = directory.agent(&["--remember-services", "--service-hold", "100years"]);
+    let agent = directory.agent(&["--service-hold", "100years"]);
     assert_eq!(instances(&agent), json!([["a", "held"], ["b", "held"]]));
     assert_eq!(agent.get("/v1/services/mail")["instances"][0]["address"], "[::1]:25");
 }
@@ -105,8 +105,10 @@ fn file_is_ignored_in_another_cluster_and_without_the_setting() {
     let directory = tempdir().unwrap();
     write_file(directory.path(), "former", 0, &[("a", 0)]);
 
-    let plain = ["--cluster-id", "former", "--data-dir", directory.path().to_str().unwrap()];
-    assert_eq!(instances(&Agent::start("proxy", &plain)), json!([]));
+    assert_eq!(
+        instances(&proxy(directory.path(), &["--cluster-id", "former", "--remember-services=false"])),
+        json!([])
+    );
     assert_eq!(instances(&proxy(directory.path(), &["--cluster-id", "latter"])), json!([]));
 }
 
@@ -177,7 +179,7 @@ fn own_instance_is_served_beside_the_restored_ones_unless_drained() {
 fn instance_goes_if_its_member_withdrew_it_before_leaving() {
     let directory = tempdir().unwrap();
     let seed = Agent::start("seed", &[]);
-    let flags = ["--seed", field(&seed.ready, "address"), "--fetch-ended-within", "1h"];
+    let flags = ["--seed", field(&seed.ready, "address")];
     let backend = stop_with_backend(proxy(directory.path(), &flags), directory.path());
     waits_for(&seed, &json!([["a", "serving"]]));
     assert_eq!(backend.call("DELETE", "/v1/keys/service.orders", b"").status, 200);

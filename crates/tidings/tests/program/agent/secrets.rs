@@ -111,7 +111,7 @@ fn files_in_an_existing_data_directory_are_private() {
     let folder = tempfile::tempdir().unwrap();
     fs::set_permissions(&folder, Permissions::from_mode(0o755)).unwrap();
     let one = Agent::start("one", &["--set", "service.orders=127.0.0.1:80"]);
-    let mut two = Agent::joining("two", &one, &["--data-dir", folder.path().to_str().unwrap(), "--remember-services"]);
+    let mut two = Agent::joining("two", &one, &["--data-dir", folder.path().to_str().unwrap()]);
     crate::support::eventually("members file", || folder.path().join("members").metadata().ok());
     two.run(&["leave"]).done();
     two.process.wait();

@@ -155,7 +155,7 @@ fn restarted_agent_publishes_its_mode_before_its_services() {
 #[test]
 fn agent_that_restarts_while_cut_off_does_not_deny_a_service() {
     let directory = tempfile::tempdir().unwrap();
-    let flags = ["--data-dir", directory.path().to_str().unwrap()];
+    let flags = ["--data-dir", directory.path().to_str().unwrap(), "--remember-services=false"];
     let observer = Agent::start("observer", &flags);
     let backends = ["a", "b", "c"].map(|name| backend(name, &observer, &[]));
     eventually("three remembered members", || {

@@ -274,14 +274,9 @@ fn misplaced_setting_and_relative_path_are_explained() {
 #[test]
 fn setting_that_needs_another_is_warned_of() {
     let warnings = |flags: &[&str]| run(&[&["agent", "--print-config", "--name", "one"], flags].concat()).2;
-    for (flag, needed) in [
-        ("--remember-services", "data_dir"),
-        ("--allow-world-readable-key", "key_file"),
-        ("--dns-ttl=7s", "dns.listen"),
-    ] {
+    for (flag, needed) in [("--allow-world-readable-key", "key_file"), ("--dns-ttl=7s", "dns.listen")] {
         assert!(warnings(&[flag]).contains(&format!("has no effect without {needed}")), "{flag}");
     }
 
-    let folder = tempfile::tempdir().unwrap();
-    assert!(!warnings(&["--remember-services", "--data-dir", folder.path().to_str().unwrap()]).contains("no effect"));
+    assert!(!warnings(&["--dns-ttl=7s", "--dns=127.0.0.1:8600"]).contains("no effect"));
 }

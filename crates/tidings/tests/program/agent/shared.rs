@@ -18,7 +18,7 @@ impl Agent {
         Agent::start(name, &[&["--shared"], more].concat()).opened()
     }
 
-    fn opened(self) -> Agent {
+    pub(super) fn opened(self) -> Agent {
         eventually("readiness", || (self.call("GET", "/readyz", b"").status == 200).then_some(()));
         self
     }
@@ -38,7 +38,7 @@ impl Agent {
     }
 
     /// Returns the shared keys with their values.
-    fn shared(&self) -> Value {
+    pub(super) fn shared(&self) -> Value {
         let keys = self.get("/v1/shared");
         keys.as_object().unwrap().iter().map(|(key, held)| (key.clone(), held["value"].clone())).collect()
     }

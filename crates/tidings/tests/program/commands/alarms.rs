@@ -181,7 +181,7 @@ fn silent_seed_is_a_note_only_if_it_was_a_member() {
     let one = Agent::start("one", &[]);
     let two = Agent::joining("two", &one, &[]);
     let address = field(&two.ready, "address").to_owned();
-    let flags = ["--seed", &address, "--data-dir", directory.path().to_str().unwrap()];
+    let flags = ["--seed", &address, "--fetch-ended-within=0s", "--data-dir", directory.path().to_str().unwrap()];
 
     let three = Agent::joining("three", &one, &flags);
     two.set("service.mail", "10.0.0.5:25");
@@ -191,7 +191,7 @@ fn silent_seed_is_a_note_only_if_it_was_a_member() {
     stop(two);
     stop(three);
 
-    for (flags, severity) in [(&flags[..], "note"), (&flags[..2], "warning")] {
+    for (flags, severity) in [(&flags[..], "note"), (&flags[..3], "warning")] {
         let three = Agent::joining("three", &one, flags);
         three.waits_for("one", "live");
         let is_weighed = |problem: &Value| {

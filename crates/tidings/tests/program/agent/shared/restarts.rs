@@ -93,7 +93,9 @@ fn lone_agent_warns_once_when_its_stored_keys_enter_a_cluster() {
     assert_eq!(lone_key_warnings(lone), 0, "it is still alone");
 
     for warnings in [1, 0] {
-        let joined = join(&directory, &production, &["--shared"]);
+        // With a seed, it would set the keys aside.
+        let joined = directory.agent(&["--shared"]).opened();
+        assert_eq!(joined.call("POST", "/v1/join", field(&production.ready, "address").as_bytes()).status, 200);
         eventually("the merge", || (production.shared()["flag"] == "laptop").then_some(()));
         assert_eq!(lone_key_warnings(joined), warnings);
     }
@@ -137,13 +139,14 @@ fn cluster_with_new_seeds_keeps_its_keys() {
 fn stale_reads_answer_from_the_disk_while_the_seeds_are_away() {
     let directory = Directory::new();
     let read = |agent: &Agent, verb| run(&["shared", verb, "flag", "--stale", "--api", &agent.http()]);
-    let agent = directory.agent(&["--shared"]).opened();
+    let seed = Agent::start("seed", &[]);
+    let agent = join(&directory, &seed, &["--shared"]);
     agent.share("flag", "on");
     assert_eq!(read(&agent, "get").2, "");
     drop(agent);
 
-    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
-    let agent = directory.agent(&["--shared", "--seed", &silent.local_addr().unwrap().to_string()]);
+    seed.process.signal(Signal::STOP);
+    let agent = directory.agent(&["--shared", "--seed", field(&seed.ready, "address")]);
     agent.call("GET", "/v1/shared/flag?stale=false", b"").is_problem(503, "not-ready", "not open");
     agent.call("GET", "/v1/shared/other?stale", b"").is_problem(404, "unknown-shared-key", "stale copy");
     for verb in ["get", "list"] {

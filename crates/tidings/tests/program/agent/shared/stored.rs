@@ -1,7 +1,6 @@
 //! Tests of shared keys in the data directory.
 #![cfg(feature = "data-dir")]
 
-use std::net::TcpListener;
 use std::path::PathBuf;
 use std::time::Duration;
 use std::{fs, thread};
@@ -177,10 +176,12 @@ fn unreadable_file_is_left_alone_and_merged_once_it_can_be_read() {
 #[test]
 fn stale_reads_fail_while_the_file_is_unreadable_or_damaged() {
     let directory = Directory::new();
-    directory.sharing(&[]).share("flag", "on");
-    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let seed = Agent::start("seed", &[]);
+    let flags = ["--shared", "--seed", field(&seed.ready, "address")];
+    directory.agent(&flags).opened().share("flag", "on");
+    seed.process.signal(Signal::STOP);
     let start_refusing = || {
-        let agent = directory.agent(&["--shared", "--seed", &silent.local_addr().unwrap().to_string()]);
+        let agent = directory.agent(&flags);
         for path in ["/v1/shared?stale", "/v1/shared/flag?stale"] {
             agent.call("GET", path, b"").is_problem(503, "not-ready", "not open");
         }

@@ -1,0 +1,257 @@
+//! Tests of what an agent with default settings remembers, and of what it must not.
+#![cfg(feature = "data-dir")]
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::{Duration, SystemTime};
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tidings_harness::STATE_DIRECTORY;
+
+use super::Agent;
+use super::data_dir::values;
+use crate::support::tidings::{Ended, with_input};
+use crate::support::{cluster_id, command, eventually, field, own_address};
+
+/// A user's home on a host with a fixed gossip address.
+struct Host {
+    name: &'static str,
+    home: TempDir,
+    address: String,
+}
+
+impl Host {
+    fn new(name: &'static str) -> Host {
+        Host { name, home: tempfile::tempdir().unwrap(), address: own_address() }
+    }
+
+    fn env(&self) -> [(&str, &str); 2] {
+        [("HOME", self.home.path().to_str().unwrap()), (STATE_DIRECTORY, "")]
+    }
+
+    fn start(&self, more: &[&str]) -> Agent {
+        let flags = [&["--listen", &self.address, "--http-allow-anonymous", "--shared"], more].concat();
+        Agent::start_with(self.name, &flags, &self.env())
+    }
+
+    fn directory(&self) -> PathBuf {
+        self.home.path().join(format!(".local/state/tidings/cluster={}/name={}", cluster_id(), self.name))
+    }
+
+    fn waits_for_file(&self, name: &str, words: &str) {
+        let has_words = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).find(words);
+        eventually(&format!("{words} in {name}"), || has_words(fs::read(self.directory().join(name)).ok()?));
+    }
+}
+
+fn stop(mut agent: Agent) {
+    agent.process.signal(Signal::TERM);
+    agent.process.wait();
+}
+
+/// Runs an agent that is expected to refuse.
+fn refusal(name: &str, env: &[(&str, &str)]) -> Ended {
+    let flags = ["agent", "--name", name, "--cluster-id", &cluster_id(), "--listen", "127.0.0.1:0"];
+    with_input(command(&flags, env), b"")
+}
+
+/// Returns the problems and notes of `tidings status`.
+fn problems(agent: &Agent) -> Vec<Value> {
+    let list: Value = serde_json::from_str(&agent.run(&["status", "--json"]).out).unwrap();
+    list["present"].as_array().unwrap().clone()
+}
+
+fn problem(agent: &Agent, code: &str) -> Option<Value> {
+    problems(agent).into_iter().find(|problem| problem["code"] == code)
+}
+
+#[test]
+fn three_agents_keep_all_that_they_confirmed_through_restarts_without_a_pause() {
+    let hosts = ["a", "b", "c"].map(Host::new);
+    // As in Getting started, the first has no seed.
+    let start = |index: usize| hosts[index].start(&["--seed", &hosts[0].address][..2 * index.min(1)]);
+    let mut agents = [0, 1, 2].map(|index| Some(start(index).opened()));
+
+    // An empty order kills all at once.
+    for (round, order) in [&[0, 1, 2][..], &[], &[2, 1, 0], &[], &[1, 0, 2]].into_iter().enumerate() {
+        for (agent, host) in agents.iter().flatten().zip(&hosts) {
+            agent.set("round", &round.to_string());
+            agent.set(&format!("agent.instance.orders/r{round}"), "127.0.0.1:80");
+            assert_eq!(agent.run(&["drain", "orders", &format!("r{round}"), "--force"]).code, Some(0));
+            agent.share(host.name, &round.to_string());
+        }
+
+        if order.is_empty() {
+            agents.iter().flatten().for_each(|agent| agent.process.signal(Signal::KILL));
+            drop(agents);
+            agents = [0, 1, 2].map(|index| Some(start(index)));
+        }
+        for &index in order {
+            stop(agents[index].take().unwrap());
+            agents[index] = Some(start(index));
+        }
+
+        let shared = Value::from_iter(hosts.iter().map(|host| (host.name, round.to_string())));
+        agents = agents.map(|agent| agent.map(Agent::opened));
+        for agent in agents.iter().flatten() {
+            assert_eq!(values(agent)["round"], round.to_string());
+            eventually("all shared keys", || (agent.shared() == shared).then_some(()));
+            eventually("all drained instances", || {
+                let service = agent.call("GET", "/v1/services/orders", b"").json;
+                let drained = service["instances"].as_array()?.iter().filter(|it| it["state"] == "drained");
+                (drained.count() == 3 * (round + 1)).then_some(())
+            });
+        }
+    }
+}
+
+#[test]
+fn dead_member_is_a_problem_after_any_restart_until_it_is_forgotten() {
+    let hosts = ["a", "b"].map(Host::new);
+    let start = |host: &Host| host.start(&["--seed", &hosts[0].address, "--seed", &hosts[1].address]);
+    let [a, b] = hosts.each_ref().map(start);
+    let dead = Agent::joining("db", &a, &["--set", "service.db=127.0.0.1:5432"]);
+    hosts.iter().for_each(|host| host.waits_for_file("history.sqlite", "present/db"));
+    drop(dead);
+    for agent in [&a, &b] {
+        eventually("the death", || problem(agent, "member-dead"));
+    }
+
+    stop(a);
+    let a = start(&hosts[0]);
+    a.waits_for("db", "dead");
+
+    // Now nobody has the member to hand on.
+    [a, b].into_iter().for_each(stop);
+    let agents = hosts.each_ref().map(start);
+    for agent in &agents {
+        assert_eq!(eventually("the stored death", || problem(agent, "member-dead"))["members"], json!(["db"]));
+    }
+
+    agents[0].run(&["forget", "--everywhere", "db"]).done();
+    for agent in &agents {
+        eventually("a good status", || (agent.run(&["status"]).code == Some(0)).then_some(()));
+    }
+}
+
+#[test]
+fn yesterdays_members_on_this_machine_are_not_missed_but_todays_are() {
+    let host = Host::new("first");
+    let first = host.start(&[]);
+    first.set("kept", "x");
+    let peer = Agent::joining("peer", &first, &[]);
+    host.waits_for_file("members", field(&peer.ready, "address"));
+    host.waits_for_file("history.sqlite", "present/peer");
+    drop((first, peer));
+
+    let status = |agent: &Agent| agent.call("GET", "/v1/services/orders", b"").status;
+    let first = host.start(&[]).opened();
+    assert_eq!(status(&first), 503);
+    drop(first);
+
+    for file in fs::read_dir(host.directory()).unwrap() {
+        let yesterday = SystemTime::now() - Duration::from_hours(24);
+        File::open(file.unwrap().path()).unwrap().set_modified(yesterday).unwrap();
+    }
+    let first = host.start(&[]);
+    eventually("a definite answer", || (status(&first) != 503).then_some(()));
+    eventually("a good status", || (first.run(&["status"]).code == Some(0)).then_some(()));
+    assert_eq!((&first.get("/v1/history")["lost_members"], &values(&first)["kept"]), (&json!(0), &json!("x")));
+}
+
+#[test]
+fn flag_of_a_lone_agent_is_set_aside_in_a_cluster_but_begins_an_empty_map() {
+    for cluster_has_flag in [true, false] {
+        let production = Agent::sharing("production", &[]);
+        if cluster_has_flag {
+            production.share("flag", "production");
+        }
+        let host = Host::new("laptop");
+        host.start(&[]).opened().share("flag", "laptop");
+
+        let joined = host.start(&["--seed", field(&production.ready, "address")]).opened();
+        if cluster_has_flag {
+            eventually("the problem", || problem(&joined, "shared-foreign"));
+            assert_eq!([joined.shared(), production.shared()], [0, 1].map(|_| json!({"flag": "production"})));
+        } else {
+            eventually("the flag", || (production.shared()["flag"] == "laptop").then_some(()));
+        }
+    }
+}
+
+#[test]
+fn second_agent_of_a_name_is_told_of_its_namesake_and_others_start() {
+    let host = Host::new("one");
+    let first = host.start(&[]);
+    first.set("mine", "x");
+    refusal("one", &host.env()).failed(1, &["another process runs under this node's name, \"one\"", "--name"]);
+
+    for (name, id) in [("One", &*cluster_id()), ("../name=one", &cluster_id()), ("one", "../other")] {
+        let other = Agent::start_with(name, &["--cluster-id", id, "--http-allow-anonymous"], &host.env());
+        assert_eq!(values(&other)["mine"], Value::Null);
+    }
+    assert_eq!(fs::read_dir(host.home.path().join(".local/state")).unwrap().count(), 1);
+}
+
+#[test]
+fn directory_of_the_service_manager_comes_before_the_home() {
+    let (host, provided) = (Host::new("one"), tempfile::tempdir().unwrap());
+    let list = format!("{}:/dev/null", provided.path().display());
+    Agent::start_with("one", &["--http-allow-anonymous"], &[host.env()[0], (STATE_DIRECTORY, &list)]).set("k", "v");
+
+    assert!(provided.path().join(format!("cluster={}/name=one/keys.sqlite", cluster_id())).exists());
+    assert_eq!(fs::read_dir(&host.home).unwrap().count(), 0);
+}
+
+#[test]
+fn agent_without_a_writable_directory_starts_only_with_none_and_says_so() {
+    let env = [(STATE_DIRECTORY, "")];
+    refusal("one", &env).failed(1, &["data_dir /dev/null/", "data_dir = \"none\""]);
+
+    let agent = Agent::start_with("one", &["--data-dir", "none"], &env);
+    assert_eq!(problem(&agent, "no-data-dir").unwrap()["severity"], "note");
+    eventually("a good status", || (agent.run(&["status"]).code == Some(0)).then_some(()));
+    assert!(!Path::new("none").exists());
+    assert_eq!(problem(&Agent::start("two", &[]), "no-data-dir"), None);
+}
+
+#[test]
+#[ignore = "runs alone"]
+fn backup_under_another_name_does_not_join_its_original() {
+    let host = Host::new("original");
+    let directory = host.directory();
+    let original = host.start(&["--data-dir", directory.to_str().unwrap()]).opened();
+    original.share("flag", "production");
+    let peer = Agent::joining("peer", &original, &["--set", "service.orders=127.0.0.1:80"]);
+    for (file, words) in [("members", "127.0.0.1"), ("history.sqlite", "original"), ("services.json", "orders")] {
+        host.waits_for_file(file, words);
+    }
+    stop(original);
+
+    // The last is the same node, which has only lost its keys.
+    for (name, has_keys) in [("drill", true), ("drill", false), ("original", false)] {
+        let copy = tempfile::tempdir().unwrap();
+        for file in fs::read_dir(&directory).unwrap().map(Result::unwrap) {
+            if has_keys || file.file_name() != "keys.sqlite" {
+                fs::copy(file.path(), copy.path().join(file.file_name())).unwrap();
+            }
+        }
+
+        let start = || Agent::sharing(name, &["--data-dir", copy.path().to_str().unwrap()]);
+        if name == "original" {
+            start().waits_for("peer", "live");
+            continue;
+        }
+        for _ in 0..2 {
+            let drill = start();
+            assert_eq!(drill.shared()["flag"], "production");
+            thread::sleep(Duration::from_millis(500));
+            peer.call("GET", "/v1/nodes/drill/keys", b"").is_problem(404, "unknown-node", "drill");
+            assert_eq!(drill.get("/v1/services")["services"], json!([]));
+            stop(drill);
+        }
+    }
+}

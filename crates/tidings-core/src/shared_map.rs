@@ -77,6 +77,13 @@ impl MapParticipant {
         self.replica.entries()
     }
 
+    /// The saved values that the map has left out, in order of key. They are older than thousands of deletions that this
+    /// node has missed, and no peer has them, so they may have been deleted. Set or delete a key to take it off this list.
+    #[must_use]
+    pub fn set_aside(&self) -> Vec<SharedEntry> {
+        self.replica.set_aside().cloned().collect()
+    }
+
     /// The map's size and counters.
     #[must_use]
     pub fn stats(&self) -> SharedStats {

@@ -84,6 +84,19 @@ struct Handle {
     extensions: Extensions,
 }
 
+/// Makes the core leave when it is dropped, so that a cancelled [`Cluster::leave`] has left too.
+struct Departure<'a>(&'a Shared);
+
+impl Drop for Departure<'_> {
+    fn drop(&mut self) {
+        self.0.with_node(|node, now| {
+            node.leave(now);
+            // No event says that this node is no longer live.
+            self.0.bus.observers.mark_everyone();
+        });
+    }
+}
+
 impl Drop for Handle {
     fn drop(&mut self) {
         if !self.shared.lifecycle.stopping.is_raised() {
@@ -470,18 +483,27 @@ impl<R> Cluster<R> {
     /// This takes at most the builder's `leave_timeout` plus its `shutdown_timeout`. If you drop the future, the node
     /// has left but keeps running until it is shut down or its last handle is dropped.
     ///
+    /// A participant in the [`SharedMap`] first waits until one that stays has its entries. It gives up after a second
+    /// without an answer.
+    ///
     /// Once peers are notified, open exchanges get `detection.probe_timeout` (500 ms) to finish.
     pub async fn leave(&self) -> LeaveReport {
         let shared = self.shared();
         if self.is_running() {
-            shared.with_node(|node, now| {
+            let deadline = shared.clock.after(shared.timeouts.leave);
+            let is_first_call = shared.with_node(|_, _| {
+                let was_leaving = shared.lifecycle.leaving.is_raised();
                 shared.lifecycle.leaving.raise();
-                node.leave(now);
-                // No event says that this node is no longer live.
-                shared.bus.observers.mark_everyone();
+                !was_leaving
             });
+            if is_first_call {
+                let _departure = Departure(shared);
+                if let Some(map) = &self.handle.map {
+                    map.hand_over().await;
+                }
+            }
             let finished = or(shared.lifecycle.left.wait(), shared.lifecycle.stopping.wait());
-            shared.by(shared.clock.after(shared.timeouts.leave), finished).await;
+            shared.by(deadline, finished).await;
         }
 
         let farewell = shared.lifecycle.farewell.get().copied();

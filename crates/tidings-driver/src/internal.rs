@@ -21,7 +21,9 @@ pub use crate::cluster::internal::{dismiss, may_have_outdated_key, notices, publ
 #[cfg(feature = "tls-no-provider")]
 pub use crate::encryption::tls::pem::certificates_in;
 pub use crate::files::{PUBLIC_ADVICE, is_public, read_text, replace_file};
-pub use crate::map::{has_refused_saved, oldest_deletion_age, restore_map};
+pub use crate::map::{
+    adopt_entries, has_refused_saved, is_map_held, oldest_deletion_age, release_map, restore_map, take_set_aside,
+};
 pub use crate::node::congestion::LASTING_THROTTLE;
 pub use crate::notices::{Notice, Topic};
 pub use crate::remembered::give_up_local_members;

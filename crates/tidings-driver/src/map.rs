@@ -3,6 +3,7 @@
 mod changes;
 mod error;
 mod future_writes;
+mod handover;
 pub(crate) mod participation;
 pub(crate) mod task;
 mod wait;
@@ -92,6 +93,17 @@ impl SharedMap {
         self.participation.view.load().entries()
     }
 
+    /// The [restored](crate::Builder::restore_shared_map) values that the map has left out when it opened, in order of key.
+    /// They are older than thousands of deletions that this node has missed, and no peer has them. So either they were
+    /// deleted, or only this node had them.
+    ///
+    /// [`set`](SharedMap::set) such a key to restore it, or [`delete`](SharedMap::delete) it. Until then, the node warns
+    /// with `shared-set-aside`. [`entries`](SharedMap::entries) does not include these values.
+    #[must_use]
+    pub fn set_aside(&self) -> Vec<SharedEntry> {
+        self.participation.lock().map.set_aside()
+    }
+
     /// Returns a stream of the keys that begin with `prefix`: first their present values, then their changes.
     pub fn changes(&self, prefix: impl Into<String>) -> SharedChanges {
         SharedChanges::new(self.clone(), prefix.into())
@@ -148,6 +160,31 @@ pub fn restore_map(map: &SharedMap, saved: &[SharedEntry], may_be_foreign: bool)
     let mut state = map.participation.lock();
     participation::restore(&mut state.map, saved, may_be_foreign);
     map.participation.flush(&map.node, &mut state);
+}
+
+/// Merges entries that the operator has chosen, however old they are.
+pub fn adopt_entries(map: &SharedMap, entries: &[SharedEntry]) {
+    let mut state = map.participation.lock();
+    state.map.replica.adopt(map.node.clock.now(), entries);
+    map.participation.flush(&map.node, &mut state);
+}
+
+/// Returns the values that were set aside, and leaves them to the agent's disk.
+#[must_use]
+pub fn take_set_aside(map: &SharedMap) -> Vec<SharedEntry> {
+    map.participation.lock().map.replica.take_set_aside()
+}
+
+/// Returns whether the map stays closed because the agent has lost its stored entries, and no peer has supplied any.
+#[must_use]
+pub fn is_map_held(map: &SharedMap) -> bool {
+    !map.is_open() && map.participation.lock().map.replica.is_held()
+}
+
+/// Lets a held map open.
+pub fn release_map(map: &SharedMap) {
+    map.participation.lock().map.replica.set_held(false);
+    map.participation.wake.notify(1);
 }
 
 /// Returns whether the open map has refused withheld entries as another cluster's.

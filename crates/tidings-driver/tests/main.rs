@@ -6,6 +6,7 @@ mod delays;
 mod deploys;
 mod groups;
 mod hooks;
+mod kept_map;
 mod key;
 mod membership;
 mod messages;

@@ -54,6 +54,7 @@ pub mod internal {
     pub use super::page::{PageNode, router as page};
     pub use super::problem::Problem;
     pub use super::routes::{unknown_path, wrong_method};
+    pub use super::shared::recovery::{Decision, LostKeys, LostValue, SharedStore};
     pub use super::warnings::open_to_all;
     pub use super::writer::KeyWriter;
     pub use crate::metrics::output::Output as MetricsOutput;

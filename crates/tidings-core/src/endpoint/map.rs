@@ -32,7 +32,8 @@ use crate::status::event::Event;
 /// Drain [`Endpoint::poll_output`] after each command.
 impl Endpoint {
     /// Takes part in the shared map, starting from the [`entries`](MapParticipant::entries) that an earlier run has
-    /// saved, if any. [`Output::SharedMapOpened`] follows once the node is synced and has fetched the map.
+    /// saved, if any. [`Output::SharedMapOpened`] follows once the node is synced and has fetched the map. Check
+    /// [`set_aside`](MapParticipant::set_aside) then, for saved values that may have been deleted meanwhile.
     ///
     /// From now on, the node refuses your writes of `cluster.shared` and of keys that begin with `cluster.shared/`.
     ///

@@ -8,15 +8,18 @@
 
 mod copies;
 mod entry;
+mod handover;
 mod opening;
 mod participants;
 mod published;
 mod pulls;
+mod saved;
 mod slots;
 mod table;
 mod view;
 mod wire;
 
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -28,6 +31,7 @@ use super::stats::SharedStats;
 use crate::basics::id::NodeId;
 use crate::basics::time::Instant;
 use copies::Confirmation;
+use handover::Handover;
 use opening::Opening;
 use participants::Participants;
 use published::DeferredValues;
@@ -53,7 +57,7 @@ const MAX_AWAITED: usize = 256;
 /// About this many participants make an offer to one that returns. If all did, healing would cost the square of the cluster.
 const OFFERS_ON_RETURN: usize = 4;
 
-/// How often the timeouts of the opening, pulls and confirmations are checked.
+/// How often the timeouts of the opening, pulls, confirmations and the handover are checked.
 const TICK: Duration = Duration::from_millis(250);
 
 /// What a [`Replica`] asks its node to do.
@@ -102,6 +106,10 @@ pub struct Replica {
     has_open_answer: bool,
     skipped_keepers: Vec<NodeId>,
     has_refused_saved: bool,
+    /// The saved values that may have been deleted.
+    set_aside: BTreeMap<Arc<str>, SharedEntry>,
+    /// `Some` once the node is leaving.
+    handover: Option<Handover>,
     deferred: Option<DeferredValues>,
     pulls: Vec<Pull>,
     /// In order of ticket.
@@ -126,6 +134,8 @@ impl Replica {
             has_open_answer: false,
             skipped_keepers: Vec::new(),
             has_refused_saved: false,
+            set_aside: BTreeMap::new(),
+            handover: None,
             deferred: None,
             pulls: Vec::new(),
             confirmations: Vec::new(),
@@ -138,37 +148,6 @@ impl Replica {
         };
         replica.restore(saved);
         replica
-    }
-
-    /// Merges the valid ones of these saved entries.
-    pub fn restore(&mut self, saved: &[SharedEntry]) {
-        for entry in saved.iter().filter(|entry| entry.check().is_ok()) {
-            self.merge(entry);
-        }
-    }
-
-    /// Withholds saved entries until the map is open. Merges them then, if the map is empty, has all of them, or has
-    /// one with a stamp from a clock. Otherwise they are taken for another cluster's.
-    pub fn restore_if_related(&mut self, saved: &[SharedEntry]) {
-        /// Lower stamps are chosen by users, as for the defaults that all their clusters have.
-        const MIN_CLOCK_STAMP: u64 = 1_000_000_000_000;
-
-        let is_held = |entry: &SharedEntry| self.table.view.get(&entry.key) == Some(entry);
-        let is_related =
-            saved.iter().all(is_held) || saved.iter().any(|entry| entry.stamp >= MIN_CLOCK_STAMP && is_held(entry));
-        if let Some(opening) = &mut self.opening {
-            opening.withheld = saved.to_vec();
-        } else if self.table.is_empty() || is_related {
-            self.restore(saved);
-        } else {
-            self.has_refused_saved = true;
-        }
-    }
-
-    /// Returns whether [`restore_if_related`](Replica::restore_if_related) has found its entries unrelated.
-    #[must_use]
-    pub fn has_refused_saved(&self) -> bool {
-        self.has_refused_saved
     }
 
     /// Writes a value or a deletion. Returns the entry that the table then has: the former one if `stamp` loses.
@@ -210,12 +189,17 @@ impl Replica {
             Kind::Tell | Kind::Offer => self.hear_summary(now, from, &message),
             Kind::Fetch => self.serve(from, message),
             Kind::Page | Kind::LastPage => self.hear_page(now, from, &message),
+            // The sender leaves, and looks for a participant that stays.
+            Kind::Store if message.entries.is_empty() && self.handover.is_some() => {}
             Kind::Store => {
                 if self.repair(now, &message.entries) {
                     self.send(from, Message { ticket: message.ticket, ..Message::new(Kind::Stored) });
                 }
             }
-            Kind::Stored => self.hear_stored(from, message.ticket),
+            Kind::Stored => {
+                self.hear_stored(from, message.ticket);
+                self.hear_stayer(now, from, &message);
+            }
             Kind::Unknown => {}
         }
     }
@@ -255,6 +239,7 @@ impl Replica {
         if self.next_tick <= now {
             self.next_tick = now + TICK;
             (0..self.confirmations.len()).for_each(|position| self.ask_for_copies(now, position));
+            self.probe_keepers();
         }
         if self.spreading.take_if(|spreading| spreading.at <= now).is_some() && self.is_open() {
             self.spread();
@@ -273,7 +258,8 @@ impl Replica {
     #[must_use]
     pub fn poll_timeout(&self) -> Instant {
         let is_opening = self.opening.as_ref().is_some_and(Opening::is_synced);
-        let is_waiting = is_opening || !self.pulls.is_empty() || !self.confirmations.is_empty();
+        let is_waiting =
+            is_opening || !self.pulls.is_empty() || !self.confirmations.is_empty() || self.is_handing_over();
         let due = if is_waiting { self.next_offer.min(self.next_tick) } else { self.next_offer };
         self.spreading.as_ref().map_or(due, |spreading| due.min(spreading.at))
     }
@@ -296,7 +282,7 @@ impl Replica {
     /// Returns all entries in order of key.
     #[must_use]
     pub fn entries(&self) -> Vec<SharedEntry> {
-        self.table.view.entries()
+        self.view().entries()
     }
 
     /// Returns whether the map is empty without any open participant having said so.
@@ -311,10 +297,10 @@ impl Replica {
         &self.table.deletions
     }
 
-    /// Returns the present entries.
+    /// Returns the entries that readers see. Until the map is open, these may be only the saved ones.
     #[must_use]
     pub fn view(&self) -> &Arc<View> {
-        &self.table.view
+        self.opening.as_ref().and_then(|opening| opening.saved.view()).unwrap_or(&self.table.view)
     }
 
     /// Returns the sizes and counters.
@@ -350,6 +336,9 @@ impl Replica {
     fn merge(&mut self, entry: &SharedEntry) -> Merged {
         let merged = self.table.merge(entry);
         self.counters.entries_refused += u64::from(merged == Merged::Refused);
+        if merged == Merged::Changed && self.set_aside.get(&entry.key).is_some_and(|aside| !aside.beats(entry)) {
+            self.set_aside.remove(&entry.key);
+        }
         merged
     }
 
@@ -392,7 +381,9 @@ impl Replica {
     }
 
     fn send(&mut self, to: &NodeId, message: Message) {
-        let body = Message { hash: self.table.hash, is_open: self.is_open(), ..message }.encode();
+        // A peer whose hash is the same would not fetch, and so would not learn that entries are missing.
+        let hash = if self.is_held() { !self.table.hash } else { self.table.hash };
+        let body = Message { hash, is_open: self.is_open(), ..message }.encode();
         self.counters.bytes_sent += body.len() as u64;
         self.outputs.push(Output::Send { to: to.clone(), body });
     }

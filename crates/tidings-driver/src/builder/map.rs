@@ -11,7 +11,10 @@ use crate::map::participation::{Participation, restore};
 use crate::runtime::Runtime;
 
 /// See [`withhold_shared_map`].
-pub(super) type WithholdRule = Box<dyn FnOnce(bool) -> bool + Send + Sync>;
+pub(super) struct WithholdRule {
+    may_be_foreign: Box<dyn FnOnce(bool) -> bool + Send + Sync>,
+    is_lost: bool,
+}
 
 impl<R: Runtime> Builder<R> {
     /// Lets this node take part in the [`SharedMap`](crate::SharedMap), which
@@ -26,6 +29,9 @@ impl<R: Runtime> Builder<R> {
 
     /// Turns on the shared map, and starts it from saved [`entries`](crate::SharedMap::entries). Include the deletions, or
     /// deleted values come back from other saved copies.
+    ///
+    /// You can read the entries at once. Values that may have been deleted since are
+    /// [set aside](crate::SharedMap::set_aside) when the map opens.
     pub fn restore_shared_map(mut self, entries: Vec<SharedEntry>) -> Self {
         self.shared_map = Some(entries);
         self
@@ -33,12 +39,15 @@ impl<R: Runtime> Builder<R> {
 
     /// Creates the map's state, if the node has a map.
     pub(super) fn participation(&mut self, node: &Node, has_new_seeds: bool) -> Option<Arc<Participation>> {
-        let may_be_foreign = self.withhold_rule.take().is_some_and(|rule| rule(has_new_seeds));
+        let rule = self.withhold_rule.take();
+        let (is_stored, is_lost) = (rule.is_some(), rule.as_ref().is_some_and(|rule| rule.is_lost));
+        let may_be_foreign = rule.is_some_and(|rule| (rule.may_be_foreign)(has_new_seeds));
         let saved = self.shared_map.as_ref()?;
 
         let mut map = MapParticipant::new(node);
         restore(&mut map, saved, may_be_foreign);
-        Some(Arc::new(Participation::new(map, R::wall_clock)))
+        map.replica.set_held(is_lost);
+        Some(Arc::new(Participation::new(map, R::wall_clock, is_stored)))
     }
 }
 
@@ -66,11 +75,13 @@ pub(super) fn check(node: &Node, saved: &[SharedEntry]) -> Result<(), StartError
 /// Lets the agent decide whether the saved entries may be another cluster's. They are then merged only when the map
 /// opens, and only if it is empty or has one of them.
 ///
-/// `rule` is told whether all seeds are new to the remembered members, before the node overwrites those.
+/// `rule` is told whether all seeds are new to the remembered members, before the node overwrites those. With
+/// `is_lost`, the map stays closed until a peer supplies entries, or the agent calls `release_map`.
 pub fn withhold_shared_map<R>(
     mut builder: Builder<R>,
     rule: impl FnOnce(bool) -> bool + Send + Sync + 'static,
+    is_lost: bool,
 ) -> Builder<R> {
-    builder.withhold_rule = Some(Box::new(rule));
+    builder.withhold_rule = Some(WithholdRule { may_be_foreign: Box::new(rule), is_lost });
     builder
 }

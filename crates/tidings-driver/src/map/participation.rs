@@ -27,6 +27,10 @@ pub(crate) struct Participation {
     /// Wakes the task, because the map has a message or an earlier deadline.
     pub(crate) wake: Arc<Event>,
     pub(super) opened: Signal,
+    /// Raised when a participant that stays has the entries of this one, which leaves.
+    pub(super) handed_over: Signal,
+    /// Whether an agent stores the map, and reports the values that were set aside.
+    pub(super) is_stored: bool,
     /// Raised when the task has ended.
     pub(super) ended: Signal,
     wall_clock: fn() -> SystemTime,
@@ -41,7 +45,7 @@ pub(super) struct State {
 }
 
 impl Participation {
-    pub(crate) fn new(map: MapParticipant, wall_clock: fn() -> SystemTime) -> Participation {
+    pub(crate) fn new(map: MapParticipant, wall_clock: fn() -> SystemTime, is_stored: bool) -> Participation {
         Participation {
             view: ArcSwap::new(Arc::clone(map.replica.view())),
             state: Mutex::new(State { map, waits: LiteMap::new(), armed: Instant::ZERO }),
@@ -49,6 +53,8 @@ impl Participation {
             other_dialect: Event::new(),
             wake: Arc::default(),
             opened: Signal::default(),
+            handed_over: Signal::default(),
+            is_stored,
             ended: Signal::default(),
             wall_clock,
         }
@@ -118,6 +124,9 @@ impl Participation {
             }
             info!(parent: &shared.span, values = map.stats().values, "the shared map is open");
             self.opened.raise();
+        }
+        if map.replica.handover().is_some_and(|handover| handover.is_done) {
+            self.handed_over.raise();
         }
         if map.replica.poll_timeout() < *armed {
             self.wake.notify(1);

@@ -21,7 +21,8 @@ struct Task {
 /// Returns the map's task, which ends with the node. `has_memory` says whether the node remembers members.
 pub(crate) fn run(map: SharedMap, has_memory: bool) -> impl Future<Output = ()> + Send {
     let events = Subscription::new(&map.node, Some(MARKER_KEY.to_owned()));
-    Task { map, events, warnings: Warnings::new(has_memory) }.run()
+    let warnings = Warnings::new(has_memory, map.participation.is_stored);
+    Task { map, events, warnings }.run()
 }
 
 impl Task {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tidings_core::internal::is_loopback;
 use tidings_core::internal::shared_map::HARD_CAP_FACTOR;
-use tidings_core::{Config, Instant, MapParticipant, Node, NodeId};
+use tidings_core::{Config, Instant, MapParticipant, Node, NodeId, SharedEntry};
 
 use super::future_writes::{FutureWrites, MAX_LEAD};
 use crate::encryption::Protection;
@@ -28,6 +28,8 @@ const FUTURE_WRITE: Topic = Topic {
     advice: "correct the clock of its writer or of this host, and then write the key again; if its stamps are \
              positions, add 2^42 to them",
 };
+const SET_ASIDE: Topic =
+    Topic { code: "shared-set-aside", advice: "list them with the map's set_aside(), and set or delete each key" };
 const SILENT_PARTICIPANT: Topic = Topic {
     code: "shared-silent-participant",
     advice: "check the firewall and the advertised address there, since each start waits for that answer",
@@ -42,6 +44,7 @@ const LINGER: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(super) struct Warnings {
     has_memory: bool,
+    is_stored: bool,
     next_check: Instant,
     refusals: Recent,
     skipped_keepers: Recent,
@@ -49,10 +52,11 @@ pub(super) struct Warnings {
 }
 
 impl Warnings {
-    pub(super) fn new(has_memory: bool) -> Warnings {
+    pub(super) fn new(has_memory: bool, is_stored: bool) -> Warnings {
         let never = Recent { count: 0, until: Instant::ZERO };
         Warnings {
             has_memory,
+            is_stored,
             next_check: Instant::ZERO,
             refusals: never,
             skipped_keepers: never,
@@ -79,6 +83,16 @@ impl Warnings {
             format!("the shared map has opened late, and without an answer from {names}")
         };
         set(SILENT_PARTICIPANT, self.skipped_keepers.has_risen(now, skipped.len() as u64).then(text));
+
+        let mut set_aside = map.replica.set_aside();
+        let count = set_aside.len();
+        let text = |first: &SharedEntry| {
+            format!(
+                "the shared map has set aside restored values that may have been deleted: {count}, such as that of {:?}",
+                first.key
+            )
+        };
+        set(SET_ASIDE, set_aside.next().filter(|_| !self.is_stored).map(text));
 
         let is_refusing = self.refusals.has_risen(now, map.stats().entries_refused);
         let text = || format!("the shared map is at {HARD_CAP_FACTOR} times its limits, and refuses peers' entries");

@@ -21,6 +21,7 @@ use super::inbox::Inbox;
 use super::large::LargeAnswers;
 use super::problem::Problem;
 use super::runtime::NodeRuntime;
+use super::shared::recovery::SharedStore;
 use super::views::Views;
 use super::writer::SharedWriter;
 use crate::Metrics;
@@ -29,10 +30,6 @@ use crate::Metrics;
 pub(super) type OnLeave = Box<dyn Fn() + Send + Sync>;
 /// The application's callback for `POST /v1/reload`.
 pub(super) type OnReload = Box<dyn Fn(ReloadRequest) -> Boxed<Result<serde_json::Value, String>> + Send + Sync>;
-/// The agent's callback that returns once its disk has all writes so far, or with the reason why it has not.
-pub(super) type StoreShared = Box<dyn Fn() -> Boxed<Result<(), String>> + Send + Sync>;
-/// The agent's callback that says why the map lacks its stored keys, if it does.
-pub(super) type StaleObstacle = Box<dyn Fn() -> Option<&'static str> + Send + Sync>;
 
 /// The parameters of `POST /v1/reload`.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
@@ -71,8 +68,7 @@ pub(crate) struct Inner {
     pub(super) offers: OnceLock<Arc<Publisher>>,
     pub(super) writer: Option<SharedWriter>,
     pub(super) shared_map: Option<SharedMap>,
-    pub(super) store_shared: Option<StoreShared>,
-    pub(super) stale_obstacle: Option<StaleObstacle>,
+    pub(super) shared_store: Option<Arc<dyn SharedStore>>,
     pub(super) access: Access,
     pub(super) on_reload: Option<OnReload>,
     pub(super) on_leave: Option<OnLeave>,

@@ -23,6 +23,9 @@ pub(super) struct Copies {
 }
 
 impl Copies {
+    /// One copy, for a write that has no disk.
+    pub(super) const ONE: Copies = Copies { count: 1, timeout: DEFAULT_TIMEOUT };
+
     /// Checks the parameters `copies` and `timeout_s`. Returns `None` if the request has neither.
     pub(super) fn parse(copies: Option<&str>, timeout_s: Option<&str>) -> Result<Option<Copies>, Problem> {
         let Some(copies) = copies else {

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 use self::agent::AgentOptions;
 use super::access::{self, Access};
-use super::api::{ClusterApi, Inner, OnLeave, OnReload, StaleObstacle, StoreShared};
+use super::api::{ClusterApi, Inner, OnLeave, OnReload};
 use super::diagnostics::Diagnostics;
 use super::events::EventLog;
 use super::groups::GroupCache;
@@ -31,6 +31,7 @@ use super::page::{self, PageNode};
 use super::problem::Problem;
 use super::routes::{routes, unknown_path, wrong_method};
 use super::runtime::NodeRuntime;
+use super::shared::recovery::SharedStore;
 use super::token::{Fault, Token, TokenError};
 use super::view::problem_metrics;
 use super::views::{PORT_KEY, Views};
@@ -82,8 +83,7 @@ impl Api {
             registrations: None,
             writer: None,
             shared_map: None,
-            store_shared: None,
-            stale_obstacle: None,
+            shared_store: None,
         }
     }
 
@@ -166,8 +166,7 @@ pub struct ApiBuilder {
     registrations: Option<Arc<Registrations>>,
     writer: Option<SharedWriter>,
     shared_map: Option<SharedMap>,
-    store_shared: Option<StoreShared>,
-    stale_obstacle: Option<StaleObstacle>,
+    shared_store: Option<Arc<dyn SharedStore>>,
 }
 
 impl ApiBuilder {
@@ -234,7 +233,8 @@ impl ApiBuilder {
 
     /// Adds `/v1/shared`, `/v1/shared-events` and the web UI's panel for the node's
     /// [`shared_map`](Cluster::shared_map). Those routes and `/readyz` get the status 503 until the map is open. Only a
-    /// [`writable`](ApiBuilder::writable) API can change it. Default: the API does not have these routes.
+    /// [`writable`](ApiBuilder::writable) API can change it. Unless the node is alone, a write succeeds only once a
+    /// second member has it. Default: the API does not have these routes.
     pub fn shared_map(mut self, map: SharedMap) -> ApiBuilder {
         self.shared_map = Some(map);
         self
@@ -316,8 +316,7 @@ impl ApiBuilder {
             registrations,
             writer,
             shared_map,
-            store_shared,
-            stale_obstacle,
+            shared_store,
         } = self;
         let inbox = if receives_messages { Some(Inbox::start(&cluster)) } else { None };
         ClusterApi(Arc::new_cyclic(|api: &Weak<Inner>| {
@@ -342,8 +341,7 @@ impl ApiBuilder {
                 offers: Default::default(),
                 writer,
                 shared_map,
-                store_shared,
-                stale_obstacle,
+                shared_store,
                 access,
                 on_reload,
                 on_leave,

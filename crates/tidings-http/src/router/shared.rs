@@ -1,5 +1,6 @@
 //! `/v1/shared`: reads and changes the cluster's shared keys.
 
+pub(super) mod recovery;
 mod stream;
 
 use std::collections::BTreeMap;
@@ -15,7 +16,9 @@ use axum::{Json, Router};
 use futures_lite::future;
 use serde::{Deserialize, Serialize};
 use tidings_services::internal::Warning;
-use tidings_tokio::{Dialect, SharedEntry, SharedError, SharedLimit, SharedMap};
+use tidings_tokio::core::internal::shared_map::MARKER_KEY;
+use tidings_tokio::internal::is_map_held;
+use tidings_tokio::{Dialect, Liveness, SeedState, SharedEntry, SharedError, SharedLimit, SharedMap};
 
 use super::api::ClusterApi;
 use super::copies::Copies;
@@ -83,6 +86,7 @@ pub(super) fn routes(api: &ClusterApi) -> Router<ClusterApi> {
         .route("/v1/shared/", key.clone())
         .route("/v1/shared/{*key}", key)
         .route("/v1/shared-events", get(stream::events))
+        .route("/v1/shared-recovery", get(recovery::list).post(recovery::decide))
         .with_state(SharedApi { api: api.clone(), map })
 }
 
@@ -158,7 +162,7 @@ impl SharedApi {
     /// Fails while the map is not open, unless the caller accepts a stale answer. Returns the header that marks one.
     fn require_readable(&self, stale: Option<&str>) -> Result<Option<[(&'static str, &'static str); 1]>, Problem> {
         let Err(problem) = require_open(&self.api) else { return Ok(None) };
-        match self.api.stale_obstacle.as_ref().and_then(|obstacle| obstacle()) {
+        match self.api.shared_store.as_ref().and_then(|store| store.stale_obstacle()) {
             Some(obstacle) => Err(problem.hint(obstacle)),
             None if matches!(stale, Some("" | "true")) => Ok(Some([("tidings-stale", "true")])),
             None => Err(problem.hint("with ?stale or --stale, the node answers from what it has stored")),
@@ -170,24 +174,46 @@ impl SharedApi {
         require_open(&self.api)
     }
 
-    /// Answers a write once it is on the disk, if there is one, and has its copies.
+    /// Answers a write once it has its copies, and is on the disk or at a second member.
     async fn acknowledge(&self, entry: &SharedEntry, copies: Option<Copies>) -> Result<Response, Problem> {
         let stored = async {
-            let Some(store) = &self.api.store_shared else { return Ok(()) };
-            store().await.map_err(|cause| {
+            let Some(store) = &self.api.shared_store else { return Ok(()) };
+            store.store().await.map_err(|cause| {
                 let detail = format!("the write stands and spreads, but it is not on this node's disk: {cause}");
                 Problem::new(StatusCode::INSUFFICIENT_STORAGE, "not-durable", detail)
             })
         };
         let copied = async {
-            let Some(copies) = copies else { return Ok(()) };
-            copies.wait_for_shared(&self.map, entry).await
+            match copies {
+                Some(copies) => copies.wait_for_shared(&self.map, entry).await,
+                None if self.api.shared_store.is_none() => self.wait_for_second_member(entry).await,
+                None => Ok(()),
+            }
         };
 
         // A failing disk must not cut the copies short. Their error comes first, so that a 507 implies them.
         let (stored, copied) = future::zip(stored, copied).await;
         copied.and(stored)?;
         Ok(Json(EntryJson::of(entry)).into_response())
+    }
+
+    /// Waits until another member has a write, unless this node knows no other, and has no other seed.
+    async fn wait_for_second_member(&self, entry: &SharedEntry) -> Result<(), Problem> {
+        if self.map.stats().participants > 1 {
+            return Copies::ONE.wait_for_shared(&self.map, entry).await;
+        }
+
+        let cluster = &self.api.cluster;
+        let snapshot = cluster.snapshot();
+        let others = || snapshot.members.iter().filter(|it| it.id != snapshot.self_id && it.liveness != Liveness::Left);
+        if others().any(|member| member.get(MARKER_KEY).is_some()) {
+            Copies::ONE.wait_for_shared(&self.map, entry).await
+        } else if others().next().is_some() || cluster.seeds().iter().any(|seed| seed.state != SeedState::ThisNode) {
+            // The only participant can get no copy. A member that has its published write shows that it is not cut off.
+            Copies::ONE.wait(cluster, cluster.version()).await
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -199,17 +225,30 @@ pub(super) fn require_open(api: &ClusterApi) -> Result<(), Problem> {
     }
 }
 
-pub(super) fn notice(api: &ClusterApi) -> Option<Warning> {
-    let text = why_not_open(api)?;
+pub(super) fn notices(api: &ClusterApi) -> Vec<Warning> {
+    let Some(map) = &api.shared_map else { return Vec::new() };
+    let is_held = is_map_held(map);
+    // Until the map is open, peers may yet supply what it lacks.
+    if is_held || map.is_open() {
+        return api.shared_store.as_ref().map(|store| store.lost().notices(is_held)).unwrap_or_default();
+    }
+
     let since = api.started.elapsed();
-    let advice = "check that this node reaches its seeds, and that it and the other participants can dial each other";
-    (since >= OPENING_TIME).then(|| Warning::new("shared-not-open", text.to_owned(), since, advice))
+    let advice = "check that this node reaches its seeds, that it and the other participants can dial each other, and \
+                  that none of those has lost its stored keys";
+    let text = why_not_open(api).filter(|_| since >= OPENING_TIME);
+    Vec::from_iter(text.map(|text| Warning::new("shared-not-open", text.to_owned(), since, advice)))
 }
 
 fn why_not_open(api: &ClusterApi) -> Option<&'static str> {
-    api.shared_map.as_ref().filter(|map| !map.is_open())?;
+    let is_undecided = || api.shared_store.as_ref().is_some_and(|store| store.is_undecided());
+    let map = api.shared_map.as_ref().filter(|map| !map.is_open() || is_undecided())?;
 
-    Some(if api.cluster.dialect() == Dialect::Aiocluster {
+    Some(if is_map_held(map) {
+        // `/readyz` needs no token, so this names neither a key nor a cluster id.
+        "the shared keys are not open: this agent cannot use its stored keys, and no other has supplied any; \
+         `tidings status` says what to do"
+    } else if api.cluster.dialect() == Dialect::Aiocluster {
         "the shared keys cannot open while the cluster speaks aiocluster's dialect"
     } else if api.cluster.is_synced() {
         "the shared keys are not open yet: this node is still fetching them from other participants"

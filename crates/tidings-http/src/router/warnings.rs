@@ -35,7 +35,7 @@ pub(crate) fn warnings(api: &ClusterApi, snapshot: &Snapshot, seeds: &[Seed]) ->
         .chain(kept_out(&api.cluster))
         .chain(own_keys(&api.cluster))
         .chain(missing_values(api))
-        .chain(shared::notice(api))
+        .chain(shared::notices(api))
         .chain(of_the_host(api))
         .chain(api.diagnostics.iter().flat_map(|part| part.notices()))
         .chain(slow_links(&api.cluster, (api.runtime.now)()))

@@ -32,7 +32,7 @@ impl Circumstances<'_> {
                 let repair = "nothing needs repair, since only drained members are missing";
                 (Severity::Note, or_forget(repair, &mut self.dead().map(Member::name)))
             }
-            "isolated" => (Severity::Critical, notice.advice.to_owned()),
+            "isolated" | "shared-lost" => (Severity::Critical, notice.advice.to_owned()),
             "seeds-silent" if self.are_silent_seeds_known() => {
                 let advice = "that address is a member's; if its name does not resolve, check DNS; \
                               if it is gone for good, remove it from seeds";

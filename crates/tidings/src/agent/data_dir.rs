@@ -12,6 +12,7 @@ mod history_file;
 mod journal;
 mod location;
 mod map_file;
+mod map_lost;
 mod map_origin;
 mod map_store;
 mod store;
@@ -93,7 +94,8 @@ impl DataDir {
         let now = Now::read();
         let mut table = Table::new(rows, now);
 
-        if let Some(other) = store.other_owner().filter(|_| table.has_keys(now)) {
+        // A node keeps its own keys when only its cluster id changes.
+        if let Some(other) = store.other_owner().filter(|other| other.name != settings.name && table.has_keys(now)) {
             return Err(DataError::OtherNode(other.clone()));
         }
         former::take_over(path, &store, &owner(settings))?;
@@ -113,7 +115,7 @@ impl DataDir {
             was_abandoned,
         });
 
-        let open_map = || MapStore::open(Arc::clone(&directory), &settings.protocol.cluster_id);
+        let open_map = || MapStore::open(Arc::clone(&directory), &settings.protocol.cluster_id, &[]);
         Ok(DataDir { map_store: settings.has_shared_keys.then(open_map), directory })
     }
 

@@ -30,9 +30,7 @@ impl SharedKeys {
 
         let api = api.shared_map(map.clone());
         let Some(store) = self.store.clone() else { return api };
-
-        let reader = Arc::clone(&store);
-        api.stale_obstacle(move || reader.stale_obstacle()).store_shared(move || Arc::clone(&store).store(map.clone()))
+        api.shared_store(store.for_api(map))
     }
 
     /// Stores the writes of other participants in the background.

@@ -50,7 +50,8 @@ pub(super) async fn start(
     let mut builder = protected(loaded)?;
     if let Some(data_dir) = &data_dir {
         builder = builder.remember_members(data_dir.members_file());
-        builder = withhold_shared_map(builder, data_dir.withhold_rule());
+        let is_lost = data_dir.map_store().is_some_and(|store| store.starts_without_keys());
+        builder = withhold_shared_map(builder, data_dir.withhold_rule(), is_lost);
     }
     if let Some(store) = data_dir.and_then(DataDir::map_store) {
         builder = builder.restore_shared_map(store.entries().await);

@@ -1,11 +1,12 @@
 //! Decides when a node has fetched enough for its map to open.
 
 use alloc::vec::Vec;
+use core::mem;
 use core::time::Duration;
 
-use super::entry::SharedEntry;
 use super::participants::{KEEPERS, Participant};
 use super::pulls::Summary;
+use super::saved::Saved;
 use super::wire::{Kind, Message};
 use super::{Output, Replica};
 use crate::basics::id::NodeId;
@@ -31,14 +32,16 @@ pub(super) struct Opening {
     synced_at: Option<Instant>,
     /// When a random participant was last asked.
     source_asked_at: Option<Instant>,
-    /// The peers whose whole tables have been merged.
+    /// The peers whose tables have been merged.
     answers: Vec<(NodeId, Summary)>,
-    /// Saved entries that may be another cluster's.
-    pub(super) withheld: Vec<SharedEntry>,
+    /// See [`Replica::set_held`].
+    is_held: bool,
+    pub(super) saved: Saved,
 }
 
 impl Opening {
     pub(super) fn note_answer(&mut self, peer: NodeId, summary: Summary) {
+        self.is_held &= !summary.is_open || summary.hash == 0;
         self.answers.retain(|(answered, _)| *answered != peer);
         if self.answers.len() == MAX_ANSWERS {
             self.answers.remove(0);
@@ -65,12 +68,26 @@ impl Replica {
         }
     }
 
+    /// Sets whether the node has lost its saved entries. Its map then stays closed until an open participant has supplied
+    /// some, and so do the maps of peers that have none. Otherwise, the lost keys would read as unset.
+    pub fn set_held(&mut self, is_held: bool) {
+        if let Some(opening) = &mut self.opening {
+            opening.is_held = is_held;
+        }
+    }
+
+    /// Returns whether the map stays closed because of [`set_held`](Replica::set_held).
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        self.opening.as_ref().is_some_and(|opening| opening.is_held)
+    }
+
     /// Returns the keepers that the opening waits for.
     #[must_use]
     pub fn silent_keepers(&self) -> Vec<NodeId> {
         let Some(opening) = &self.opening else { return Vec::new() };
-        let keepers = self.participants.keepers();
-        keepers.iter().filter(|keeper| opening.answer_of(keeper).is_none()).map(|keeper| keeper.id.clone()).collect()
+        let keepers = self.participants.keepers().into_iter();
+        keepers.filter(|keeper| opening.answer_of(keeper).is_none_or(|it| it.is_partial)).map(|it| it.id).collect()
     }
 
     /// Returns the keepers without whose answers the map has opened.
@@ -82,31 +99,29 @@ impl Replica {
     /// Opens the map early if it waits only for keepers that cannot be dialled.
     pub(crate) fn skip_keepers(&mut self, now: Instant, is_unreachable: impl Fn(&NodeId) -> bool) {
         let Some(synced_at) = self.opening.as_ref().and_then(|opening| opening.synced_at) else { return };
-        if self.has_open_answer
-            && synced_at + UNREACHABLE_TIMEOUT <= now
-            && self.silent_keepers().iter().all(is_unreachable)
-        {
-            self.open();
+        if self.has_open_answer && synced_at + UNREACHABLE_TIMEOUT <= now {
+            self.try_to_open(now, &is_unreachable);
         }
     }
 
     /// Pulls from a random open participant, so that the keepers do not serve every newcomer the whole map. Then pulls
     /// from the keepers, and opens.
     pub(super) fn advance_opening(&mut self, now: Instant) {
-        let is_fetching = self.is_fetching(now);
-        let mut silent = self.silent_keepers();
-        let Some(opening) = &mut self.opening else { return };
+        let Some(opening) = &self.opening else { return };
         let Some(synced_at) = opening.synced_at else { return };
 
         let lacks_source = !self.has_open_answer && self.participants.open().next().is_some();
         // If all open participants have died without an answer, this node may be the one that is cut off.
         let may_be_cut_off = !self.has_open_answer && opening.source_asked_at.is_some();
-        let is_complete = silent.is_empty() && !may_be_cut_off;
-        if !lacks_source && (is_complete || synced_at + KEEPER_TIMEOUT <= now) {
-            return self.open();
+        let is_late = synced_at + KEEPER_TIMEOUT <= now;
+        if !lacks_source && (is_late || !may_be_cut_off) {
+            self.try_to_open(now, &|_| is_late);
         }
 
-        // A keeper whose answer contradicts its marker would otherwise be asked without a pause.
+        let is_fetching = self.is_fetching(now);
+        let mut silent = self.silent_keepers();
+        let Some(opening) = &mut self.opening else { return };
+        // A keeper whose answer is partial, or contradicts its marker, would otherwise be asked without a pause.
         if now < self.next_tick {
             silent.retain(|keeper| opening.answers.iter().all(|(peer, _)| peer != keeper));
         }
@@ -121,11 +136,34 @@ impl Replica {
         }
     }
 
+    /// Judges the saved values once the keepers have supplied their deletions, and opens once they have supplied all.
+    /// It does not wait for those that are `excused`.
+    fn try_to_open(&mut self, now: Instant, is_excused: &dyn Fn(&NodeId) -> bool) {
+        let Some(opening) = &mut self.opening else { return };
+        let keepers = self.participants.keepers();
+        if opening.is_held || keepers.iter().any(|it| opening.answer_of(it).is_none() && !is_excused(&it.id)) {
+            return;
+        }
+
+        if opening.saved.judge(&mut self.table) {
+            // The peers have left out what this node had. Now they show which of the doubtful values they have too.
+            opening.answers.clear();
+            opening.synced_at = Some(now);
+            return self.pulls.clear();
+        }
+
+        let knows_nothing = self.table.is_empty() && !self.has_open_answer && !opening.saved.has_unverified();
+        let mut partial = keepers.iter().filter(|it| opening.answer_of(it).is_some_and(|answer| answer.is_partial));
+        if partial.all(|keeper| is_excused(&keeper.id) && !knows_nothing) {
+            self.open();
+        }
+    }
+
     /// Opens the map, and offers its table to the keepers that lack some of it.
     fn open(&mut self) {
         self.skipped_keepers = self.silent_keepers();
-        let Some(opening) = self.opening.take() else { return };
-        self.restore_if_related(&opening.withheld);
+        let Some(mut opening) = self.opening.take() else { return };
+        self.settle_saved(mem::take(&mut opening.saved));
         self.merge_deferred();
         self.outputs.push(Output::Opened);
 

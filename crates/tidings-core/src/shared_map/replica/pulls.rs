@@ -5,6 +5,8 @@ use alloc::string::String;
 use core::time::Duration;
 
 use super::Replica;
+use super::entry::SharedEntry;
+use super::saved::Saved;
 use super::wire::{Kind, Message, encoded_len};
 use crate::basics::id::NodeId;
 use crate::basics::time::Instant;
@@ -44,11 +46,13 @@ enum Step {
 pub(super) struct Summary {
     pub(super) hash: u64,
     pub(super) is_open: bool,
+    /// Whether the sender has more entries, which it cannot give yet. It says so with a `Page` that is empty.
+    pub(super) is_partial: bool,
 }
 
 impl Summary {
     fn of(message: &Message) -> Summary {
-        Summary { hash: message.hash, is_open: message.is_open }
+        Summary { hash: message.hash, is_open: message.is_open, is_partial: message.kind == Kind::Page }
     }
 }
 
@@ -82,9 +86,15 @@ impl Replica {
 
     /// Answers a `Fetch` with one page. The request says where to go on, so nothing is kept.
     pub(super) fn serve(&mut self, peer: &NodeId, request: Message) {
-        let mut page = Message::new(Kind::LastPage);
+        let saved = self.opening.as_ref().map(|opening| &opening.saved);
+        let is_held = self.is_held();
+        // A held node gives nothing, and keeps only those peers waiting that have nothing either.
+        let is_partial = if is_held { request.hash == 0 } else { saved.is_some_and(Saved::is_withheld) };
+        let is_given = |entry: &&SharedEntry| !is_held && !saved.is_some_and(|saved| saved.withholds(entry));
+
+        let mut page = Message::new(if is_partial { Kind::Page } else { Kind::LastPage });
         let mut bytes = 0;
-        for entry in self.table.differing(&request.buckets, &request.after) {
+        for entry in self.table.differing(&request.buckets, &request.after).filter(is_given) {
             bytes += encoded_len(entry);
             if bytes > PAGE_BYTES {
                 page.kind = Kind::Page;
@@ -93,8 +103,10 @@ impl Replica {
             page.entries.push(entry.clone());
         }
 
+        let (is_first, is_last) = (request.after.is_empty(), page.kind == Kind::LastPage || page.entries.is_empty());
         page.after = request.after;
         self.send(peer, page);
+        self.note_served(peer, is_first, is_last);
     }
 
     /// Merges a page, and continues or ends its pull.
@@ -154,10 +166,11 @@ impl Replica {
         if tells_back && summary.hash != self.table.hash {
             self.send(&peer, Message::new(Kind::Tell));
         }
-        self.has_open_answer |= summary.is_open;
         if let Some(opening) = &mut self.opening {
             opening.note_answer(peer, summary);
         }
+        // A held node goes on asking.
+        self.has_open_answer |= summary.is_open && !self.is_held();
     }
 
     fn pull_from(&self, peer: &NodeId) -> Option<usize> {

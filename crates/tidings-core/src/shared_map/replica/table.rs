@@ -136,7 +136,7 @@ impl Table {
         }
     }
 
-    fn remove(&mut self, key: &str) {
+    pub(super) fn remove(&mut self, key: &str) {
         let bucket = self.bucket_mut(key);
         let Ok(position) = bucket.position(key) else { return };
         let entry = bucket.entries.remove(position);

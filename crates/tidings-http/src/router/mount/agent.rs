@@ -11,6 +11,7 @@ use super::{Api, ApiBuilder};
 use crate::router::access::TokenSource;
 use crate::router::api::ReloadRequest;
 use crate::router::diagnostics::Diagnostics;
+use crate::router::shared::recovery::SharedStore;
 use crate::router::writer::{KeyWriter, SharedWriter};
 
 /// The agent's options of an [`ApiBuilder`]. They are in a trait, so that they are no part of the builder's public API.
@@ -32,13 +33,8 @@ pub trait AgentOptions {
     /// Adds `/v1/drain` for the registry through which the [`key_writer`](AgentOptions::key_writer) publishes.
     fn registrations(self, registrations: Arc<Registrations>) -> ApiBuilder;
 
-    /// Refuses stale reads while `obstacle` gives a reason why the map lacks the agent's stored keys.
-    fn stale_obstacle(self, obstacle: impl Fn() -> Option<&'static str> + Send + Sync + 'static) -> ApiBuilder;
-
-    /// Makes writes of shared keys wait for the agent's disk.
-    fn store_shared<F>(self, store: impl Fn() -> F + Send + Sync + 'static) -> ApiBuilder
-    where
-        F: Future<Output = Result<(), String>> + Send + 'static;
+    /// Makes writes of shared keys wait for the agent's disk, and reports the keys that the disk has lost or set aside.
+    fn shared_store(self, store: Arc<dyn SharedStore>) -> ApiBuilder;
 
     /// Adds the agent's metric `tidings_log_lines_lost_total`.
     fn log_lines_lost(self, count: fn() -> u64) -> ApiBuilder;
@@ -79,16 +75,8 @@ impl AgentOptions for ApiBuilder {
         self
     }
 
-    fn stale_obstacle(mut self, obstacle: impl Fn() -> Option<&'static str> + Send + Sync + 'static) -> ApiBuilder {
-        self.stale_obstacle = Some(Box::new(obstacle));
-        self
-    }
-
-    fn store_shared<F>(mut self, store: impl Fn() -> F + Send + Sync + 'static) -> ApiBuilder
-    where
-        F: Future<Output = Result<(), String>> + Send + 'static,
-    {
-        self.store_shared = Some(Box::new(move || Box::pin(store())));
+    fn shared_store(mut self, store: Arc<dyn SharedStore>) -> ApiBuilder {
+        self.shared_store = Some(store);
         self
     }
 

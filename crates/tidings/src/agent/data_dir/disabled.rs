@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use tidings_http::internal::Diagnostics;
+use tidings_http::internal::{Diagnostics, SharedStore};
 use tidings_services::internal::history::{History, Record};
 use tidings_services::internal::registry::Registrations;
 use tidings_tokio::{Cluster, Lifetime, SharedEntry, SharedMap};
@@ -100,7 +100,7 @@ impl MapStore {
         match *self {}
     }
 
-    pub(super) fn stale_obstacle(&self) -> Option<&'static str> {
+    pub(super) fn starts_without_keys(&self) -> bool {
         match *self {}
     }
 
@@ -112,7 +112,7 @@ impl MapStore {
         match *self {}
     }
 
-    pub(super) async fn store(self: Arc<Self>, _: SharedMap) -> Result<(), String> {
+    pub(super) fn for_api(self: Arc<Self>, _: SharedMap) -> Arc<dyn SharedStore> {
         match *self {}
     }
 

@@ -1,12 +1,12 @@
 //! The file with the shared keys. See [`database`] before changing its format.
 //!
 //! It is a file of its own, so that its trouble leaves the node's own keys alone. Each row names its cluster: a host
-//! that moves to another brings no keys along, and loses none.
+//! that moves to another brings no keys along unasked, and loses none.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fs, io};
 
 use rusqlite::{Connection, TransactionBehavior};
 use tidings_tokio::SharedEntry;
@@ -16,6 +16,8 @@ use super::{DataError, database};
 pub(super) const SHARED: &str = "shared.sqlite";
 /// Appended to the name of a damaged file's copy.
 pub(super) const DAMAGED: &str = ".damaged";
+/// Appended, with a number, to the name of an unreadable file that the operator has given up.
+const UNREADABLE: &str = ".unreadable-";
 
 const TABLES: &str = "
 CREATE TABLE entries (
@@ -28,15 +30,31 @@ CREATE TABLE entries (
 ) STRICT;
 ";
 
-type Entries = BTreeMap<Arc<str>, SharedEntry>;
+/// Appended to the cluster id in the rows of values that were set aside. So they leave the map in the same transaction,
+/// and versions that do not know them take them for another cluster's.
+const SET_ASIDE: &str = "\0set aside";
+
+/// What a row belongs to.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Section {
+    Map,
+    /// The map has left the value out, since it may have been deleted.
+    SetAside,
+    /// The map of the cluster with this id.
+    Former(Arc<str>),
+    /// That cluster's values that were set aside.
+    FormerSetAside(Arc<str>),
+}
+
+type RowKey = (Section, Arc<str>);
 
 pub(super) struct MapFile {
     path: PathBuf,
     cluster_id: String,
-    /// What the file holds for this cluster.
-    stored: Entries,
-    /// The rows that the next commit writes, or removes.
-    staged: BTreeMap<Arc<str>, Option<SharedEntry>>,
+    /// What the file holds after the next commit.
+    rows: BTreeMap<RowKey, SharedEntry>,
+    /// The rows that the next commit writes or removes, each with what the file holds now.
+    staged: BTreeMap<RowKey, Option<SharedEntry>>,
     /// Whether the next commit has to replace the file.
     is_damaged: bool,
     /// Dropped after an error, so that the next commit notices a file that was moved away.
@@ -48,12 +66,18 @@ impl MapFile {
     ///
     /// Of a damaged file, it keeps the intact rows, and also returns what is wrong.
     pub(super) fn read(directory: &Path, cluster_id: &str) -> Result<(MapFile, Option<String>), DataError> {
+        database::set_foreign_journal_aside(&std::path::absolute(directory)?.join(SHARED))?;
+        MapFile::read_as_guest(directory, cluster_id)
+    }
+
+    /// The same for a directory that this agent has not locked.
+    pub(super) fn read_as_guest(directory: &Path, cluster_id: &str) -> Result<(MapFile, Option<String>), DataError> {
         let path = std::path::absolute(directory)?.join(SHARED);
         let cluster_id = cluster_id.to_owned();
         let mut file = MapFile {
             path,
             cluster_id,
-            stored: Entries::new(),
+            rows: BTreeMap::new(),
             staged: BTreeMap::new(),
             is_damaged: false,
             connection: None,
@@ -62,7 +86,6 @@ impl MapFile {
             return Ok((file, None));
         }
 
-        database::set_foreign_journal_aside(&file.path)?;
         let connection = database::connect_to_read(&file.path)?;
         let verdict = match database::verify(&connection) {
             Ok(()) => file.read_rows(&connection),
@@ -85,26 +108,73 @@ impl MapFile {
         let mut verdict = Ok(());
         while let Some(row) = rows.next()? {
             match intact(row) {
-                Some((cluster_id, entry)) if cluster_id == self.cluster_id => {
-                    self.stored.insert(Arc::clone(&entry.key), entry);
-                }
-                Some(_) => {}
+                Some((label, entry)) => _ = self.rows.insert((self.section(&label), Arc::clone(&entry.key)), entry),
                 None => verdict = Err(DataError::Damaged("a row has a wrong checksum".to_owned())),
             }
         }
         verdict
     }
 
+    /// Parses the column `cluster_id`.
+    fn section(&self, label: &str) -> Section {
+        match label.strip_suffix(SET_ASIDE) {
+            _ if label == self.cluster_id => Section::Map,
+            Some(id) if id == self.cluster_id => Section::SetAside,
+            Some(id) => Section::FormerSetAside(id.into()),
+            None => Section::Former(label.into()),
+        }
+    }
+
+    /// Returns the column `cluster_id`.
+    fn label(&self, section: &Section) -> String {
+        match section {
+            Section::Map => self.cluster_id.clone(),
+            Section::SetAside => format!("{}{SET_ASIDE}", self.cluster_id),
+            Section::Former(id) => id.to_string(),
+            Section::FormerSetAside(id) => format!("{id}{SET_ASIDE}"),
+        }
+    }
+
+    /// Moves a file that cannot be read out of the way, together with its journal.
+    pub(super) fn move_away(directory: &Path) -> io::Result<()> {
+        let path = directory.join(SHARED);
+        let mut number = 1_u64;
+        while database::exists(&database::with_suffix(&path, &format!("{UNREADABLE}{number}")))? {
+            number += 1;
+        }
+
+        for part in ["", "-journal"] {
+            let from = database::with_suffix(&path, part);
+            if database::exists(&from)? {
+                fs::rename(from, database::with_suffix(&path, &format!("{UNREADABLE}{number}{part}")))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the map's entries.
     pub(super) fn entries(&self) -> Vec<SharedEntry> {
-        self.stored.values().cloned().collect()
+        self.rows().take_while(|(section, _)| **section == Section::Map).map(|(_, entry)| entry.clone()).collect()
+    }
+
+    pub(super) fn rows(&self) -> impl DoubleEndedIterator<Item = (&Section, &SharedEntry)> {
+        self.rows.iter().map(|((section, _), entry)| (section, entry))
+    }
+
+    pub(super) fn row(&self, section: &Section, key: &Arc<str>) -> Option<&SharedEntry> {
+        self.rows.get(&(section.clone(), Arc::clone(key)))
     }
 
     /// Plans to store a key's entry, or to remove its row.
-    pub(super) fn stage(&mut self, key: Arc<str>, entry: Option<SharedEntry>) {
-        if self.stored.get(&key) == entry.as_ref() {
-            self.staged.remove(&key);
-        } else {
-            self.staged.insert(key, entry);
+    pub(super) fn stage(&mut self, section: Section, key: Arc<str>, entry: Option<SharedEntry>) {
+        let key = (section, key);
+        let former = match &entry {
+            Some(entry) => self.rows.insert(key.clone(), entry.clone()),
+            None => self.rows.remove(&key),
+        };
+        let stored = self.staged.remove(&key).unwrap_or(former);
+        if stored != entry {
+            self.staged.insert(key, stored);
         }
     }
 
@@ -121,21 +191,15 @@ impl MapFile {
     /// The directory must be locked.
     pub(super) fn commit(&mut self) -> Result<(), DataError> {
         self.write().inspect_err(|error| self.is_damaged |= matches!(error, DataError::Damaged(_)))?;
-
-        for (key, entry) in std::mem::take(&mut self.staged) {
-            match entry {
-                Some(entry) => self.stored.insert(key, entry),
-                None => self.stored.remove(&key),
-            };
-        }
+        self.staged.clear();
         Ok(())
     }
 
-    /// Creates a file with the stored entries.
+    /// Creates a file with all rows.
     pub(super) fn copy_to(&self, path: &Path) -> Result<(), DataError> {
         database::create(path, |connection| {
             connection.execute_batch(TABLES)?;
-            self.insert(connection, self.stored.values())
+            self.insert(connection, self.rows())
         })
     }
 
@@ -147,10 +211,11 @@ impl MapFile {
         let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
         database::write_header(&transaction)?;
 
-        for (key, _) in self.staged.iter().filter(|(_, entry)| entry.is_none()) {
-            transaction.execute("DELETE FROM entries WHERE cluster_id = ?1 AND key = ?2", [&*self.cluster_id, key])?;
+        for (section, key) in self.staged.keys().filter(|key| !self.rows.contains_key(key)) {
+            transaction
+                .execute("DELETE FROM entries WHERE cluster_id = ?1 AND key = ?2", (self.label(section), key))?;
         }
-        self.insert(&transaction, self.staged.values().flatten())?;
+        self.insert(&transaction, self.staged.keys().filter_map(|key| Some((&key.0, self.rows.get(key)?))))?;
 
         transaction.commit()?;
         self.connection = Some(connection);
@@ -166,6 +231,7 @@ impl MapFile {
         if !exists || self.is_damaged {
             self.copy_to(&self.path)?;
             self.is_damaged = false;
+            self.staged.clear();
         }
         self.path.parent().map_or(Ok(()), database::sync_directory)?;
 
@@ -174,11 +240,15 @@ impl MapFile {
         Ok(connection)
     }
 
-    fn insert<'a>(&self, into: &Connection, entries: impl Iterator<Item = &'a SharedEntry>) -> rusqlite::Result<()> {
+    fn insert<'a>(
+        &self,
+        into: &Connection,
+        rows: impl Iterator<Item = (&'a Section, &'a SharedEntry)>,
+    ) -> rusqlite::Result<()> {
         let mut insert = into.prepare("INSERT OR REPLACE INTO entries VALUES (?1, ?2, ?3, ?4, ?5)")?;
-        for entry in entries {
-            let checksum = checksum(&self.cluster_id, entry);
-            insert.execute((&self.cluster_id, &entry.key, &entry.value, entry.stamp.cast_signed(), checksum))?;
+        for (section, entry) in rows {
+            let label = self.label(section);
+            insert.execute((&label, &entry.key, &entry.value, entry.stamp.cast_signed(), checksum(&label, entry)))?;
         }
         Ok(())
     }
@@ -209,7 +279,7 @@ mod tests {
     }
 
     fn commit(file: &mut MapFile, entries: &[SharedEntry]) {
-        entries.iter().for_each(|entry| file.stage(Arc::clone(&entry.key), Some(entry.clone())));
+        entries.iter().for_each(|entry| file.stage(Section::Map, Arc::clone(&entry.key), Some(entry.clone())));
         file.commit().unwrap();
     }
 
@@ -220,7 +290,7 @@ mod tests {
         commit(&mut file, &[entry("a", None, 1), entry("b", Some("x"), 2)]);
 
         let later = vec![entry("b", None, 3), entry("c", Some(""), 4)];
-        file.stage("a".into(), None);
+        file.stage(Section::Map, "a".into(), None);
         commit(&mut file, &later);
         assert_eq!(read(directory.path()).0.entries(), later);
     }

@@ -2,12 +2,19 @@
 //!
 //! The map never waits for the disk, and no trouble with the file stops the agent: other participants have the keys
 //! too. Only the answer to a write waits. Writes that arrive during a commit share the next one.
+//!
+//! If the stored keys cannot be used, the map is *held*: it stays closed until the file can be read, a peer has supplied
+//! entries, or the operator has decided.
 
+mod recovery;
+
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use tidings_tokio::internal::{has_refused_saved, restore_map};
+use tidings_http::internal::LostKeys;
+use tidings_tokio::internal::{has_refused_saved, is_map_held, release_map, restore_map, take_set_aside};
 use tidings_tokio::{Cluster, SharedChange, SharedChanges, SharedEntry, SharedMap};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
@@ -15,8 +22,8 @@ use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
 
 use super::health::Health;
-use super::map_file::{DAMAGED, MapFile, SHARED};
-use super::{DataError, Directory, FLUSH_TIMEOUT, MAX_PAUSE, SYNC_INTERVAL};
+use super::map_file::{DAMAGED, MapFile, SHARED, Section};
+use super::{DataError, Directory, FLUSH_TIMEOUT, MAX_PAUSE, SYNC_INTERVAL, database};
 use crate::agent::writer::lock;
 
 /// The shortest pause between two commits in the background. Each participant stores each write, so they go in batches.
@@ -27,8 +34,11 @@ pub(in crate::agent) struct MapStore {
     cluster_id: String,
     cluster: OnceLock<Cluster>,
     state: Arc<Mutex<State>>,
-    /// The file has been read, and no row was damaged.
-    was_read_whole: AtomicBool,
+    starts_without_keys: bool,
+    /// What the file has and the map lacks, as of the last attempt to store the map.
+    lost: std::sync::Mutex<Arc<LostKeys>>,
+    /// Whether the agent has decided on the stored keys that the map has taken for another cluster's.
+    has_decided: AtomicBool,
     /// The file held entries before the node started.
     had_entries: bool,
     pub(super) health: Health,
@@ -37,26 +47,56 @@ pub(in crate::agent) struct MapStore {
 struct State {
     /// `None` as long as the file cannot be read. It is left alone until then.
     file: Option<MapFile>,
+    /// Why the file could not be read, or only in part.
+    unreadable: Option<String>,
     /// The changes of the map that the file has not staged. `None` until the file may be overwritten.
     changes: Option<SharedChanges>,
     /// When the last attempt to store the map began, and its result.
     last: Option<(Instant, Result<(), String>)>,
 }
 
-impl MapStore {
-    pub(super) fn open(directory: Arc<Directory>, cluster_id: &str) -> Arc<MapStore> {
-        let health = Health::of_shared_keys();
-        let file = read(&directory, cluster_id, &health).ok();
+impl State {
+    /// Returns whether the map would open without keys that the agent has stored.
+    fn lacks_keys(&self) -> bool {
+        self.unreadable.is_some() || self.file.as_ref().is_some_and(MapFile::has_only_former_values)
+    }
 
+    fn lost(&self, map: Option<&SharedMap>) -> LostKeys {
+        let values = self.file.as_ref().map(|file| file.lost_values(map)).unwrap_or_default();
+        LostKeys { unreadable: self.unreadable.clone(), values }
+    }
+}
+
+impl MapStore {
+    /// Reads the file. If there is none yet, it takes the rows of other cluster ids from the files in `former_directories`.
+    pub(super) fn open(directory: Arc<Directory>, cluster_id: &str, former_directories: &[PathBuf]) -> Arc<MapStore> {
+        let health = Health::of_shared_keys();
+        let (mut file, unreadable) = read(&directory, cluster_id, &health);
+        if let Some(file) = &mut file
+            && matches!(database::exists(&directory.path.join(SHARED)), Ok(false))
+        {
+            file.import(former_directories, cluster_id);
+        }
+
+        let state = State { file, unreadable, changes: None, last: None };
+        let (lost, starts_without_keys) = (state.lost(None), state.lacks_keys());
+        log(&lost, starts_without_keys);
         Arc::new(MapStore {
             directory,
             cluster_id: cluster_id.to_owned(),
             cluster: OnceLock::new(),
-            was_read_whole: file.as_ref().is_some_and(MapFile::is_current).into(),
-            had_entries: file.as_ref().is_some_and(|file| !file.entries().is_empty()),
-            state: Arc::new(Mutex::new(State { file, changes: None, last: None })),
+            starts_without_keys,
+            lost: Arc::new(lost).into(),
+            has_decided: false.into(),
+            had_entries: state.file.as_ref().is_some_and(|file| !file.entries().is_empty()),
+            state: Arc::new(Mutex::new(state)),
             health,
         })
+    }
+
+    /// Returns whether the map has to be held.
+    pub(in crate::agent) fn starts_without_keys(&self) -> bool {
+        self.starts_without_keys
     }
 
     /// Names the node whose members tell whether unverified keys belong here.
@@ -67,17 +107,6 @@ impl MapStore {
     /// Returns whether the stored keys may be another cluster's.
     fn is_unverified(&self) -> bool {
         self.directory.map_origin.is_unverified()
-    }
-
-    /// Returns why a map that is not open lacks stored keys, which a reader would take for unset.
-    pub(in crate::agent) fn stale_obstacle(&self) -> Option<&'static str> {
-        if self.is_unverified() {
-            Some("its seeds are new, so it withholds its stored keys until it has reached a cluster")
-        } else if !self.was_read_whole.load(Ordering::SeqCst) {
-            Some("it could not read all of its stored keys, so it gives no stale answer; its log says why")
-        } else {
-            None
-        }
     }
 
     /// Returns the stored entries, or none if the file cannot be read.
@@ -118,7 +147,7 @@ impl MapStore {
     }
 
     /// Returns once the disk has what the map held at the call, or something later.
-    pub(in crate::agent) async fn store(self: Arc<Self>, map: SharedMap) -> Result<(), String> {
+    async fn store(self: Arc<Self>, map: SharedMap) -> Result<(), String> {
         let called = Instant::now();
         let mut state = Arc::clone(&self.state).lock_owned().await;
         if let Some((_, result)) = state.last.as_ref().filter(|(began, _)| *began > called) {
@@ -127,7 +156,7 @@ impl MapStore {
 
         let stored = spawn_blocking(move || {
             let began = Instant::now();
-            let result = self.catch_up(&mut state, &map);
+            let result = self.update(&mut state, &map);
             state.last = Some((began, result.clone()));
             result
         });
@@ -141,18 +170,46 @@ impl MapStore {
         }
     }
 
+    /// Lets the file catch up, and notes what the map then lacks.
+    fn update(&self, state: &mut State, map: &SharedMap) -> Result<(), String> {
+        let result = self.catch_up(state, map);
+        *lock(&self.lost) = Arc::new(state.lost(Some(map)));
+        if !state.lacks_keys() && is_map_held(map) {
+            release_map(map);
+        }
+        result
+    }
+
+    /// Tries again to read the file, which the operator may have mended or replaced.
+    fn read_again(&self, state: &mut State, map: &SharedMap) {
+        let file = if state.file.is_some() {
+            // The damage has been reported.
+            let Ok((file, None)) = MapFile::read(&self.directory.path, &self.cluster_id) else { return };
+            state.unreadable = None;
+            file
+        } else {
+            let (file, unreadable) = read(&self.directory, &self.cluster_id, &self.health);
+            state.unreadable = unreadable;
+            let Some(file) = file else { return };
+            file
+        };
+
+        info!("{SHARED} can be read again");
+        self.has_decided.store(false, Ordering::SeqCst);
+        restore_map(map, &file.entries(), self.is_unverified());
+        state.file = Some(file);
+        state.changes = None;
+    }
+
     fn catch_up(&self, state: &mut State, map: &SharedMap) -> Result<(), String> {
         let origin = &self.directory.map_origin;
-        let file = match &mut state.file {
-            Some(file) => file,
-            None => {
-                let file = read(&self.directory, &self.cluster_id, &self.health)?;
-                restore_map(map, &file.entries(), origin.is_unverified());
-                self.was_read_whole.store(file.is_current(), Ordering::SeqCst);
-                info!("{SHARED} can be read again");
-                state.file.insert(file)
-            }
-        };
+        if state.unreadable.is_some() {
+            self.read_again(state, map);
+        }
+        // A damaged file is replaced only by an open map, so that a restart still knows of the loss.
+        let file = state.file.as_mut().filter(|_| state.unreadable.is_none() || map.is_open());
+        let Some(file) = file else { return Err(state.unreadable.clone().unwrap_or_default()) };
+        state.unreadable = None;
 
         // The map lacks the keys that it withholds.
         if origin.is_unverified() && !map.is_open() {
@@ -167,17 +224,27 @@ impl MapStore {
                         info!("the seeds are new but the members are not, so the agent merges its stored shared keys");
                         restore_map(map, &file.entries(), false);
                     } else {
+                        self.has_decided.store(true, Ordering::SeqCst);
                         self.write(file, |file| origin.set_aside(file))?;
                     }
                 }
+                self.has_decided.store(true, Ordering::SeqCst);
                 // The stream begins with all entries, so only the rows that the map lacks are removed.
-                file.entries().into_iter().for_each(|entry| file.stage(entry.key, None));
+                file.entries().into_iter().for_each(|entry| file.stage(Section::Map, entry.key, None));
                 state.changes.insert(map.changes("").all_entries())
             }
         };
         while let Some(SharedChange { key, value, stamp, .. }) = changes.try_next() {
-            file.stage(Arc::clone(&key), stamp.map(|stamp| SharedEntry::new(key, value, stamp)));
+            file.stage(Section::Map, Arc::clone(&key), stamp.map(|stamp| SharedEntry::new(key, value, stamp)));
         }
+
+        // After the changes, so that no commit removes a value from the map without setting it aside.
+        let set_aside = take_set_aside(map);
+        set_aside.iter().for_each(|entry| file.stage(Section::SetAside, Arc::clone(&entry.key), Some(entry.clone())));
+        if !set_aside.is_empty() {
+            log(&LostKeys { unreadable: None, values: file.lost_values(Some(map)) }, false);
+        }
+        file.prune_lost();
 
         if file.is_current() && !self.health.needs_probe() && !origin.is_unverified() {
             return Ok(());
@@ -203,22 +270,28 @@ impl MapStore {
     }
 }
 
-/// Reads the file. A failure or damage counts against `health`, so that the alert fires.
-fn read(directory: &Directory, cluster_id: &str, health: &Health) -> Result<MapFile, String> {
-    let (file, damage) = match MapFile::read(&directory.path, cluster_id) {
-        Ok(read) => read,
-        Err(error) => return health.observe(|| Err(describe(error))),
-    };
-
-    if let Some(what) = damage {
-        health.count_failure();
-        error!(
-            intact_entries = file.entries().len(),
-            "{SHARED} is damaged ({what}). The agent keeps a copy as {SHARED}{DAMAGED}, and fetches what is missing from \
-             other participants. If there are none, restore the file from a backup"
-        );
+/// Returns the file if it can be read at all, and why it cannot be read whole. Either counts against `health`, so that the
+/// alert fires.
+fn read(directory: &Directory, cluster_id: &str, health: &Health) -> (Option<MapFile>, Option<String>) {
+    match MapFile::read(&directory.path, cluster_id) {
+        Ok((file, None)) => (Some(file), None),
+        Ok((file, Some(what))) => {
+            health.count_failure();
+            error!(
+                intact_entries = file.entries().len(),
+                "{SHARED} is damaged ({what}). The agent fetches what is missing from other participants, and then \
+                 keeps a copy as {SHARED}{DAMAGED}"
+            );
+            (Some(file), Some(format!("{SHARED} is damaged ({what})")))
+        }
+        Err(error) => (None, health.observe(|| Err::<(), _>(describe(error))).err()),
     }
-    Ok(file)
+}
+
+fn log(lost: &LostKeys, is_held: bool) {
+    for notice in lost.notices(is_held) {
+        warn!("{}; 'tidings status' says what to do", notice.text);
+    }
 }
 
 fn describe(error: DataError) -> String {

@@ -164,7 +164,7 @@ fn unusable_store_fails_startup_and_is_left_untouched() {
     directory.refuses(&["--name", "one"], 1, &["in use", "its own directory"]);
     drop(agent);
     directory.refuses(&["--name", "two"], 1, &["belongs to the node \"one\"", "cloned", "no other host"]);
-    directory.refuses(&["--name", "one", "--cluster-id", "other"], 1, &[&format!("{:?}", cluster_id())]);
+    directory.refuses(&["--name", "two", "--cluster-id", "other"], 1, &[&format!("{:?}", cluster_id())]);
     directory.refuses(&["--name", "one", "--limits-decode-max-value-bytes", "8"], 2, &["data_dir", "\"mode\""]);
 
     let intact = fs::read(directory.store()).unwrap();

@@ -1,5 +1,6 @@
 //! Tests of `--shared`: the routes, the stream and readiness.
 
+mod lost;
 mod restarts;
 mod stored;
 

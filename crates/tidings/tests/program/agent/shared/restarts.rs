@@ -12,12 +12,12 @@ use crate::agent::Agent;
 use crate::agent::data_dir::Directory;
 use crate::support::{Running, eventually, field, run};
 
-fn leave(mut agent: Agent) {
+pub(super) fn leave(mut agent: Agent) {
     agent.process.signal(Signal::TERM);
     agent.process.wait();
 }
 
-fn join(directory: &Directory, seed: &Agent, more: &[&str]) -> Agent {
+pub(super) fn join(directory: &Directory, seed: &Agent, more: &[&str]) -> Agent {
     directory.agent(&[&["--seed", field(&seed.ready, "address")], more].concat()).opened()
 }
 

@@ -11,18 +11,18 @@ use serde_json::json;
 
 use crate::agent::Agent;
 use crate::agent::data_dir::{Directory, FULL};
-use crate::support::{DEADLINE, eventually, field, http_client};
+use crate::support::{DEADLINE, cluster_id, eventually, field, http_client};
 
 impl Directory {
-    fn sharing(&self, more: &[&str]) -> Agent {
+    pub(super) fn sharing(&self, more: &[&str]) -> Agent {
         self.agent(&[&["--shared"], more].concat()).opened()
     }
 
-    fn map_file(&self) -> PathBuf {
+    pub(super) fn map_file(&self) -> PathBuf {
         self.store().with_file_name("shared.sqlite")
     }
 
-    fn connect_to_map(&self) -> Connection {
+    pub(super) fn connect_to_map(&self) -> Connection {
         let file = Connection::open(self.map_file()).unwrap();
         file.busy_timeout(DEADLINE).unwrap();
         file
@@ -144,7 +144,9 @@ fn damaged_file_keeps_its_intact_rows_and_does_not_stop_the_start() {
     other_value[intact.windows(11).position(|bytes| bytes == b"maintenance").unwrap()] = b'M';
     for (damaged, mut expected) in [(&other_value[..], json!({"spared": "x"})), (b"not a database", json!({}))] {
         fs::write(directory.map_file(), damaged).unwrap();
-        let agent = directory.sharing(&[]);
+        let agent = directory.agent(&["--shared"]);
+        assert_eq!(agent.call("POST", "/v1/shared-recovery", br#"{"action": "discard"}"#).status, 200);
+        let agent = agent.opened();
         assert_eq!(agent.shared(), expected);
         assert_eq!(agent.metric("tidings_data_dir_failures_total"), 1.0);
         agent.share("new", "y");
@@ -164,13 +166,15 @@ fn unreadable_file_is_left_alone_and_merged_once_it_can_be_read() {
     directory.connect_to_map().pragma_update(None, "user_version", 99).unwrap();
     let before = fs::read(directory.map_file()).unwrap();
 
-    let agent = directory.sharing(&[]);
+    let peer = Agent::sharing("peer", &[]);
+    peer.share("theirs", "z");
+    let agent = directory.sharing(&["--seed", field(&peer.ready, "address")]);
     agent.call("PUT", "/v1/shared/new", b"y").is_problem(507, "not-durable", "format 99");
     assert!(fs::read(directory.map_file()).unwrap() == before);
 
     directory.connect_to_map().pragma_update(None, "user_version", 1).unwrap();
     eventually("the write on the disk", || directory.has_stored("y").then_some(()));
-    assert_eq!(agent.shared(), json!({"stored": "x", "new": "y"}));
+    assert_eq!(agent.shared(), json!({"stored": "x", "new": "y", "theirs": "z"}));
 }
 
 #[test]
@@ -205,8 +209,11 @@ fn stored_keys_belong_to_their_cluster_and_not_to_their_host() {
     let directory = Directory::new();
     directory.sharing(&[]).share("k", "first");
 
-    let elsewhere = directory.sharing(&["--cluster-id", "other"]);
-    assert_eq!(elsewhere.shared(), json!({}));
+    let peer = Agent::sharing("peer", &["--cluster-id", "other"]);
+    peer.share("theirs", "z");
+    let elsewhere = directory.sharing(&["--cluster-id", "other", "--seed", field(&peer.ready, "address")]);
+    assert_eq!(elsewhere.shared(), json!({"theirs": "z"}));
+    assert!(elsewhere.notice("shared-set-aside").unwrap().contains(&cluster_id()));
     elsewhere.share("k", "second");
     drop(elsewhere);
 

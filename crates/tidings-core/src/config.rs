@@ -17,8 +17,8 @@ use crate::basics::id::{Address, DialRule, NodeId, refused_char};
 use crate::config::limits::{Limits, MAX_PAYLOAD_SIZE};
 use crate::config::reach::{Reach, off_loopback};
 
-/// The protocol settings of one [`Node`](crate::Node). [`Config::new`] sets aiocluster's defaults, except for the
-/// failure detector.
+/// The protocol settings of one [`Node`](crate::Node). [`Config::new`] sets the defaults, which are the same for an
+/// [`Endpoint`](crate::Endpoint), the async drivers and the simulator.
 ///
 /// Later versions may add settings, so start from [`Config::new`] and assign the fields:
 ///
@@ -87,6 +87,31 @@ pub struct Config {
     pub detection: DetectionConfig,
     /// Limits on memory and on input from peers.
     pub limits: Limits,
+    /// Whether a killed process is declared dead sooner than a silent host, in [`Dialect::Tidings`]. For that, the node
+    /// keeps an idle connection to one member, and accepts up to three. Default: `true`.
+    pub detect_refusals: bool,
+    /// Whether the node concludes from late timers that it is [CPU-starved](crate::Node::busy_since). Turn it off if
+    /// your loop polls an endpoint at a fixed rate. Default: `true`.
+    pub detect_lateness: bool,
+    /// Whether the node runs many exchanges on one connection where datagrams do not carry them, as with TLS, in
+    /// [`Dialect::Tidings`]. It dials up to 16 such connections, and those that it accepts take up to a quarter of the
+    /// slots for accepted exchanges. Default: `true`.
+    pub reuse_connections: bool,
+    /// The average time between this node's offers of changed key-values while members write steadily, in
+    /// [`Dialect::Tidings`]: 10 ms to 10 s. Halving it shortens the delay of values by about a third, for up to twice the
+    /// bytes. A lone write is passed on at once, whatever the interval. Default: 200 ms.
+    #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::seconds"))]
+    pub replication_interval: Duration,
+    /// The bytes per second that this node serves to members that join or are far behind, in [`Dialect::Tidings`]: 64 KiB
+    /// to 64 GiB. Default: 64 MiB.
+    pub transfer_rate: u64,
+    /// The node also fetches the members that died or left within this time before its start, with their key-values, in
+    /// [`Dialect::Tidings`]: up to 365 days. Default: zero, which fetches none.
+    ///
+    /// They arrive after the node [is synced](crate::Node::is_synced), as far as other members still list them. They are
+    /// listed as dead or left, and cause `KeyChanged` but no `NodeJoined`.
+    #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::seconds"))]
+    pub fetch_ended_within: Duration,
     /// The endpoint or the driver sets this, since only they know whether traffic is encrypted.
     #[cfg_attr(feature = "serde", serde(skip))]
     pub(crate) reach: Reach,
@@ -169,8 +194,7 @@ impl DetectionConfig {
     }
 }
 
-/// Timeouts of an exchange, 1 ms to 24 h each. When one passes, the node ends the exchange and reports it through
-/// [`Node::poll_abort`](crate::Node::poll_abort), so that the caller closes the connection.
+/// Timeouts of an exchange, 1 ms to 24 h each. When one passes, the node ends the exchange and closes its connection.
 ///
 /// Only time during which this process runs counts. After a pause, the node still reads packets that arrived in the
 /// meantime.
@@ -178,17 +202,15 @@ impl DetectionConfig {
 /// In [`Dialect::Tidings`], `connect` and `packet` are upper limits for the exchanges that this node opens. It expects an
 /// exchange to take as long as recent ones, and at least [`DetectionConfig::probe_timeout`]. It waits for that time plus 2 s
 /// for a packet, and for twice that time plus 2 s to connect. So to make it wait longer, raise `probe_timeout` too.
-/// [`Transmit`](crate::Transmit) and [`Abort`](crate::Abort) contain the actual time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default, deny_unknown_fields))]
 #[non_exhaustive]
 pub struct ExchangeTimeouts {
-    /// From a [`Transmit`](crate::Transmit) to [`Node::handle_connected`](crate::Node::handle_connected): resolving
-    /// the host, connecting, and the TLS handshake. Default: 3 s.
+    /// Reaching a peer: resolving its host, connecting, and the TLS handshake. Default: 3 s.
     #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::seconds"))]
     pub connect: Duration,
     /// Each later step: sending our packet and receiving the peer's complete answer. For an accepted exchange, the
-    /// first step starts with [`Node::accept`](crate::Node::accept) and includes the TLS handshake. While peers have
+    /// first step starts when the connection is accepted, and includes the TLS handshake. While peers have
     /// half of [`Limits::max_accepted_exchanges`] open, each of their steps has a third of this time. On Linux, the
     /// drivers also end a dialled connection whose retransmissions fail for this long. Default: 3 s.
     #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::seconds"))]
@@ -323,6 +345,12 @@ impl Config {
             dialect: None,
             detection: DetectionConfig::default(),
             limits: Limits::default(),
+            detect_refusals: true,
+            detect_lateness: true,
+            reuse_connections: true,
+            replication_interval: Duration::from_millis(200),
+            transfer_rate: 64 << 20,
+            fetch_ended_within: Duration::ZERO,
             reach: Reach::Anywhere,
         }
     }
@@ -359,6 +387,9 @@ impl Config {
         within("marked_for_deletion_grace_period", self.marked_for_deletion_grace_period, MILLISECOND..=YEAR)?;
         within("max_payload_size", self.max_payload_size, smallest_payload..=MAX_PAYLOAD_SIZE)?;
         within("max_concurrent_gossip", self.max_concurrent_gossip, 1..=4_096)?;
+        within("replication_interval", self.replication_interval, MILLISECOND * 10..=Duration::from_secs(10))?;
+        within("transfer_rate", self.transfer_rate, 64 << 10..=64 << 30)?;
+        within("fetch_ended_within", self.fetch_ended_within, Duration::ZERO..=YEAR)?;
 
         self.exchange_timeouts.validate()?;
         self.failure_detector.validate()?;
@@ -506,7 +537,7 @@ mod tests {
     #[test]
     fn each_bad_field_is_named_with_its_value_and_range() {
         type Break = (fn(&mut Config), &'static str, &'static str);
-        let breaks: [Break; 39] = [
+        let breaks: [Break; 42] = [
             (|c| c.node_id = NodeId::new("", 1, Address::new("h", 1)), "node_id.name", "\"\""),
             (|c| c.node_id = NodeId::new("a", 1, Address::new("", 1)), "node_id.gossip_advertise_addr.host", "\"\""),
             (|c| c.node_id = NodeId::new("a", 1, Address::new("h", 0)), "node_id.gossip_advertise_addr.port", "0"),
@@ -539,6 +570,9 @@ mod tests {
             (|c| (c.cluster_id, c.max_payload_size) = ("c".repeat(900), 1_000), "max_payload_size", "1000"),
             (|c| c.limits.decode.max_packet_bytes = 65_506, "limits.decode.max_packet_bytes", "65506"),
             (|c| c.max_concurrent_gossip = 0, "max_concurrent_gossip", "0"),
+            (|c| c.replication_interval = Duration::ZERO, "replication_interval", "0ns"),
+            (|c| c.transfer_rate = 5, "transfer_rate", "5"),
+            (|c| c.fetch_ended_within = YEAR + DAY, "fetch_ended_within", "31622400s"),
             (|c| c.exchange_timeouts.connect = Duration::ZERO, "exchange_timeouts.connect", "0ns"),
             (|c| c.exchange_timeouts.packet = Duration::from_nanos(999_999), "exchange_timeouts.packet", "999.999µs"),
             (|c| c.exchange_timeouts.total = DAY + MILLISECOND, "exchange_timeouts.total", "86400.001s"),

@@ -28,7 +28,7 @@ use crate::basics::time::Instant;
 use crate::config::Config;
 use crate::config::reach::Reach;
 use crate::exchange::{Outcome, Rejected, Transmit, Via};
-use crate::node::Node;
+use crate::node::{Carriers, Node, NodeIo};
 use crate::pacer::{Bucket, Handshake};
 use crate::transport::datagrams::{DATAGRAM_INTERVAL, Datagram};
 use crate::transport::lease::Lease;
@@ -47,7 +47,7 @@ const DATAGRAM_BURST: Duration = Duration::from_millis(100);
 /// One member of a cluster, for any event loop: it takes the time and bytes, and says what to do with the sockets. The
 /// [crate's documentation](crate) shows the loop.
 ///
-/// An endpoint is a [`Node`] with a [`Link`] for each connection. It encrypts, frames, enforces all deadlines and
+/// An endpoint is a [`Node`] with its connections. It encrypts, frames, enforces all deadlines and
 /// limits, keeps and reuses connections, and detects killed processes and its own lateness.
 ///
 /// Calls that name a connection which has been closed do nothing, so late results of I/O need no special care.
@@ -61,13 +61,7 @@ const DATAGRAM_BURST: Duration = Duration::from_millis(100);
 /// outputs. If timers run late, the node takes itself for CPU-starved, and reports [`Warning::CpuStarved`].
 ///
 /// A loop that runs at a fixed rate, as in a game, serves the timers late. The node would take itself for CPU-starved, find
-/// dead members later, and report [`Warning::FixedRate`]. In such a loop, turn that detection off:
-///
-/// ```
-/// # fn start(endpoint: &mut tidings_core::Endpoint, now: tidings_core::Instant) {
-/// endpoint.node_mut().detect_lateness(now, false);
-/// # }
-/// ```
+/// dead members later, and report [`Warning::FixedRate`]. In such a loop, turn off [`Config::detect_lateness`].
 pub struct Endpoint {
     node: Node,
     encryption: Encryption,
@@ -114,15 +108,14 @@ impl Endpoint {
         let mut random: Box<dyn CryptoRng + Send> = Box::new(random);
         let mut seed = [0; 32];
         random.fill_bytes(&mut seed);
-        let mut node = Node::new(Config { reach: Reach::Anywhere, ..config.node }, now, seed)?;
+        let encryption = Encryption::new(random);
+        let carriers = carriers(config.channels, config.max_datagram_bytes, &encryption);
+        let mut node = Node::new(Config { reach: Reach::Anywhere, ..config.node }, carriers, now, seed)?;
         node.set_reach(reach);
-        node.detect_refusals(now, true);
-        node.detect_lateness(now, true);
-        node.reuse_connections(now, true);
 
-        let mut endpoint = Endpoint {
+        let endpoint = Endpoint {
             node,
-            encryption: Encryption::new(random),
+            encryption,
             channels: config.channels,
             max_datagram_bytes: config.max_datagram_bytes,
             connections: LiteMap::new(),
@@ -135,10 +128,9 @@ impl Endpoint {
             datagrams_read: Bucket::default(),
             datagrams_refused: 0,
         };
-        endpoint.declare_channels(now);
         #[cfg(feature = "key")]
         if let Some(keys) = config.keys {
-            endpoint.set_first_keys(now, keys)?;
+            return endpoint.with_first_keys(now, keys);
         }
         Ok(endpoint)
     }
@@ -148,7 +140,7 @@ impl Endpoint {
     /// Runs the timers that are due. Call it at the time that [`Endpoint::poll_timeout`] returned; earlier calls do no
     /// harm. If sockets are ready too, read them first.
     ///
-    /// A call that comes late tells the node that it is CPU-starved; see [`Node::detect_lateness`].
+    /// A call that comes late tells the node that it is CPU-starved; see [`Config::detect_lateness`](crate::Config::detect_lateness).
     pub fn handle_timeout(&mut self, now: Instant) {
         let time = self.node.caller_clock_mut().observe_timer(now);
         if self.node.next_due().is_some_and(|due| due <= time) {
@@ -203,7 +195,7 @@ impl Endpoint {
 
     /// Reports that an [`Output::Connect`] has succeeded; start reading from the connection. Further calls do nothing.
     pub fn handle_connected(&mut self, now: Instant, connection: ConnectionId) {
-        let has_handshake = self.handshake() != Handshake::None;
+        let has_handshake = self.carriers().handshake != Handshake::None;
         let is_secured = self.channels == Channels::SecuredStreams;
         self.update(now, connection, |connection, cx, encryption| {
             if connection.stage != Stage::Connecting {
@@ -344,10 +336,6 @@ impl Endpoint {
     /// The node, for commands such as [`set`](Node::set), [`send`](Node::send), [`receive`](Node::receive) and
     /// [`leave`](Node::leave). Drain [`Endpoint::poll_output`] afterwards.
     ///
-    /// Do not call the node's `accept`, `handle_*`, `poll_*`, `set_handshake` or `set_max_datagram_bytes`: the endpoint
-    /// does all that their documentation asks for. It has also turned on `detect_refusals`, `detect_lateness` and
-    /// `reuse_connections`.
-    ///
     /// With an encryption key, the key-value `cluster.key` belongs to the endpoint: setting or deleting it returns
     /// `Ok`, and changes nothing. With the [shared map](Endpoint::enable_shared_map), writes of its keys are refused.
     pub fn node_mut(&mut self) -> &mut Node {
@@ -378,16 +366,8 @@ impl Endpoint {
         self.outputs.push_back(Output::Warning { peer: self.node.id().gossip_advertise_addr().clone(), reason });
     }
 
-    fn handshake(&self) -> Handshake {
-        if self.channels == Channels::SecuredStreams { Handshake::Tls } else { self.encryption.handshake() }
-    }
-
-    /// Tells the node what a connection costs and what a datagram holds. Both depend on the keys.
-    fn declare_channels(&mut self, now: Instant) {
-        self.node.set_handshake(now, self.handshake());
-        if self.channels == Channels::StreamsAndDatagrams {
-            self.node.set_max_datagram_bytes(now, self.max_datagram_bytes - self.encryption.datagram_overhead());
-        }
+    fn carriers(&self) -> Carriers {
+        carriers(self.channels, self.max_datagram_bytes, &self.encryption)
     }
 
     /// Applies an input to a connection, unless the connection is closed.
@@ -463,6 +443,15 @@ impl Endpoint {
         if self.connections.remove(&connection).is_some() {
             self.outputs.push_back(Output::Close { connection });
         }
+    }
+}
+
+/// Returns what a connection costs and what a datagram holds. Both depend on the keys.
+fn carriers(channels: Channels, max_datagram_bytes: usize, encryption: &Encryption) -> Carriers {
+    let has_datagrams = channels == Channels::StreamsAndDatagrams;
+    Carriers {
+        handshake: if channels == Channels::SecuredStreams { Handshake::Tls } else { encryption.handshake() },
+        max_datagram_bytes: if has_datagrams { max_datagram_bytes - encryption.datagram_overhead() } else { 0 },
     }
 }
 

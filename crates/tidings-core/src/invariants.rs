@@ -36,7 +36,7 @@ use crate::config::Dialect;
 use crate::config::limits::DecodeLimits;
 use crate::exchange::MAX_PENDING_ABORTS;
 use crate::exchange::{Reply, Via};
-use crate::node::Node;
+use crate::node::{Node, NodeIo};
 use crate::state::{ENTRY_OVERHEAD, LEFT_KEY, MAX_FAREWELL_BYTES, NodeState, ValueStatus, VersionedValue};
 use crate::status::snapshot::Member;
 use crate::wire::tidings::Versions;

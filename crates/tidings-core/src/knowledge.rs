@@ -4,7 +4,6 @@ pub(crate) mod agreement;
 pub(crate) mod catch_up;
 pub(crate) mod claims;
 pub(crate) mod confirmation;
-mod replication_settings;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -12,8 +11,8 @@ use alloc::vec::Vec;
 use crate::basics::id::hash::{NodeHash, hash_of};
 use crate::basics::id::{NodeId, Run};
 use crate::basics::rng::Random;
-use crate::basics::time::{Instant, Moment};
-use crate::config::settings::Settings;
+use crate::basics::time::{Instant, LastSeen, Moment};
+use crate::config::settings::ReportedSettings;
 use crate::config::{Config, Dialect};
 use crate::exchange::Source;
 use crate::knowledge::agreement::Agreement;
@@ -29,8 +28,16 @@ use crate::suspicion::{Detector, DigestCoverage, LocalHealth};
 use crate::transport::pool::Pool;
 use catch_up::CatchUp;
 use claims::Claims;
-pub use replication_settings::EventRoom;
-use replication_settings::ReplicationSettings;
+
+/// How much more the readers of a node's events can take. See [`Node::set_event_room`](crate::Node::set_event_room).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub struct EventRoom {
+    /// The number of events.
+    pub events: usize,
+    /// The bytes of their keys and values.
+    pub bytes: usize,
+}
 
 /// All that a node knows.
 #[derive(Clone, Debug)]
@@ -48,8 +55,6 @@ pub(crate) struct Knowledge {
     pub(crate) events: EventQueue,
     /// The number of rounds so far.
     pub(crate) rounds: u64,
-    /// See [`Node::detect_refusals`](crate::Node::detect_refusals).
-    pub(crate) detects_refusals: bool,
     /// Counters. They affect no decision, so checkpoints omit them.
     #[cfg_attr(feature = "record", serde(skip))]
     pub(crate) stats: Stats,
@@ -64,7 +69,7 @@ pub(crate) struct Knowledge {
     /// The outcome of peers' claims about this node's own key-values.
     pub(crate) claims: Claims,
     pub(crate) pacer: Pacer,
-    pub(crate) replication_settings: ReplicationSettings,
+    pub(crate) event_room: Option<EventRoom>,
     pub(crate) catch_up: CatchUp,
     pub(crate) pool: Pool,
 }
@@ -82,7 +87,6 @@ impl Knowledge {
             hash_seed,
             events: EventQueue::default(),
             rounds: 0,
-            detects_refusals: false,
             stats: Stats::default(),
             confirmation: Confirmation::default(),
             random,
@@ -91,7 +95,7 @@ impl Knowledge {
             messages: Messages::default(),
             claims: Claims::default(),
             pacer: Pacer::default(),
-            replication_settings: ReplicationSettings::default(),
+            event_room: None,
             catch_up: CatchUp::new(),
             pool: Pool::default(),
             config,
@@ -144,9 +148,15 @@ impl Knowledge {
         self.config.dialect.unwrap_or(self.agreement.dialect())
     }
 
+    /// Returns the time from which on this node fetches ended members, if it does. That may be before its clock began.
+    pub(crate) fn ended_since(&self) -> Option<LastSeen> {
+        let window = self.config.fetch_ended_within;
+        (!window.is_zero()).then(|| LastSeen::reported(self.started_at, window))
+    }
+
     /// Returns the part of its config that this node tells others.
-    pub(crate) fn settings(&self) -> Settings {
-        Settings::of(&self.config, self.dialect())
+    pub(crate) fn settings(&self) -> ReportedSettings {
+        ReportedSettings::of(&self.config, self.dialect())
     }
 
     /// Returns the failure detector's current parameters, adjusted for local health and digest coverage.

@@ -78,11 +78,9 @@
 //!
 //! [`Endpoint::enable_shared_map`] turns on the keys that any participant may write; the loop stays the same.
 //!
-//! # The layer below
+//! # Determinism
 //!
-//! A [`Node`] is the protocol alone, in whole packets without encryption. A [`Link`] turns the bytes of one connection
-//! into such packets. The simulator drives nodes directly, and the async driver runs each link in its own task. On every
-//! layer, the same settings, random numbers and inputs produce the same outputs, byte for byte.
+//! The same settings, random numbers and inputs produce the same outputs, byte for byte.
 //!
 //! # Recording
 //!
@@ -135,18 +133,17 @@ pub use basics::identity::{CertificateNames, PeerIdentity};
 pub use basics::time::Instant;
 pub use basics::work::Work;
 pub use config::limits::{DecodeLimits, Limits, MAX_BROADCAST_BYTES};
-pub use config::settings::{Settings, SettingsRange};
+pub use config::settings::{ReportedSettings, SettingsRange};
 pub use config::{Config, DetectionConfig, Dialect, ExchangeTimeouts, FailureDetectorConfig};
 pub use endpoint::test_network::TestNetwork;
 pub use endpoint::{Channels, ConnectionId, Endpoint, EndpointConfig, Output, Warning};
-pub use exchange::{Abort, Deadline, ExchangeId, Next, Outcome, Rejected, Reply, Transmit, Via};
+pub use exchange::{ExchangeId, Outcome, Rejected};
 pub use knowledge::EventRoom;
 pub use knowledge::confirmation::MAX_COPIES;
 pub use members::conflict::Conflict;
 pub use members::{ForgetError, KeptOut};
 pub use messages::{Message, MessageError, MessageId, MessageKind, Response};
 pub use node::{DialError, Node};
-pub use pacer::Handshake;
 pub use shared_map::{CopiesId, MapError, MapParticipant, SharedChange, SharedEntry, SharedLimit, SharedStats};
 #[cfg(feature = "json")]
 pub use state::JsonError;
@@ -157,10 +154,10 @@ pub use status::event::{Event, EventKind};
 pub use status::snapshot::{Contact, DialFailure, Liveness, Member, Snapshot};
 pub use status::stats::{PacketCounts, RejectedCounts, Stats};
 pub use suspicion::evidence::Evidence;
-pub use transport::datagrams::{Carried, Datagram, Recipient};
+pub use transport::datagrams::Recipient;
 #[cfg(feature = "key")]
 pub use transport::keys::{Keys, KeysError, RotationError};
-pub use transport::link::{Keeping, Link, LinkError, LinkPhase};
+pub use transport::link::LinkError;
 
 /// What the other crates of tidings, the tests and the fuzzer need beyond the public API. Any release may change it.
 #[doc(hidden)]
@@ -172,18 +169,21 @@ pub mod internal {
     pub use crate::config::reach::{Reach, is_loopback};
     pub use crate::endpoint::limits::LimitWarnings;
     pub use crate::endpoint::test_network::{Flight, Input};
-    pub use crate::exchange::caller_network;
+    pub use crate::exchange::{Abort, Deadline, Next, Reply, Transmit, Via, caller_network};
     pub use crate::node::seeds::founding::{outvoting_seeds, seeks_cluster};
     pub use crate::node::seeds::own_seeds::is_alone_at;
+    pub use crate::node::{Carriers, NodeIo};
+    pub use crate::pacer::Handshake;
     pub use crate::reconcile::{Delta, NodeDelta};
     pub use crate::state::{
         ABSENT_KEY, AGENT_KEY, AUTHORITIES_KEY, FORGOTTEN_KEY, KeyValueUpdate, MAX_AGENT_REPORT_BYTES, protect_key,
     };
     pub use crate::status::placement::{Candidates, owners_among};
     pub use crate::suspicion::{Detector, HeartbeatWindow};
-    pub use crate::transport::datagrams::DATAGRAM_INTERVAL;
     pub use crate::transport::datagrams::unheard::INITIAL_TCP_ONLY_TIME;
+    pub use crate::transport::datagrams::{Carried, DATAGRAM_INTERVAL, Datagram};
     pub use crate::transport::lease::{Credentials, LINGER, Lease};
+    pub use crate::transport::link::{Keeping, Link, LinkPhase};
     pub use crate::wire::claim::DialectClaim;
 
     /// The parts that write a recording, and that go through one step by step.

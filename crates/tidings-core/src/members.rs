@@ -10,7 +10,7 @@ use crate::basics::id::{Address, NodeId};
 use crate::basics::time::{Instant, Timers};
 use crate::config::Config;
 use crate::config::limits::Limits;
-use crate::config::settings::Settings;
+use crate::config::settings::ReportedSettings;
 use crate::exchange::Source;
 use crate::state::KeyValueUpdate;
 use crate::state::NodeState;
@@ -136,7 +136,7 @@ pub(crate) struct Members {
     /// The empty state, shared by all peers with no known key-values.
     no_state: Arc<NodeState>,
     /// The settings that a member reported last. Shared, because nearly all members have the same.
-    usual_settings: Arc<Settings>,
+    usual_settings: Arc<ReportedSettings>,
 }
 
 impl Members {

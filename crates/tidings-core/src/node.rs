@@ -18,7 +18,7 @@ use crate::config::reach::{Reach, off_loopback};
 use crate::dialect;
 use crate::dialect::aiocluster::Aiocluster;
 use crate::dialect::tidings::Tidings;
-use crate::exchange::{Abort, Closed, ExchangeId, Exchanges, Outcome, Pending, Purpose, Stage, Timing, Transmit};
+use crate::exchange::{Closed, ExchangeId, Exchanges, Outcome, Pending, Purpose, Stage, Timing, Transmit};
 use crate::knowledge::Knowledge;
 use crate::members::ForgetError;
 use crate::node::caller_clock::CallerClock;
@@ -32,7 +32,7 @@ use crate::node::seeds::verdicts::Verdicts;
 use crate::pacer::backoff::Backoff;
 use crate::pacer::{Carrier, LATE};
 use crate::state::OwnState;
-use crate::status::event::{Event, EventKind};
+use crate::status::event::EventKind;
 use crate::status::stats::Stats;
 use crate::suspicion::{ActiveClock, InputGaps};
 use crate::transport::datagrams::Datagrams;
@@ -44,12 +44,8 @@ const MIN_PAUSE: Duration = Duration::from_millis(250);
 /// quota, the probes of a single case cause pauses of over a second.
 const MAX_STALL: Duration = Duration::from_millis(1_500);
 
-/// The protocol state of one member. Most drivers use an [`Endpoint`](crate::Endpoint), which keeps the contract below
-/// for them, and use its node only to read the cluster and to give commands.
-///
-/// A node takes in the time and packets, and puts out packets and events.
-///
-#[doc = include_str!("node/contract.md")]
+/// The protocol state of one member. An [`Endpoint`](crate::Endpoint) runs it, and hands it out for reading the cluster
+/// and for commands.
 #[derive(Clone)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub struct Node {
@@ -89,7 +85,8 @@ impl Node {
     ///
     /// # Errors
     /// Returns the first field of `config` that is out of range.
-    pub fn new(config: Config, now: Instant, seed: [u8; 32]) -> Result<Node, ConfigError> {
+    #[doc(hidden)]
+    pub fn new(config: Config, carriers: Carriers, now: Instant, seed: [u8; 32]) -> Result<Node, ConfigError> {
         config.validate()?;
 
         let mut random = Random::from_seed(seed);
@@ -98,6 +95,7 @@ impl Node {
         let mut knowledge = Knowledge::new(config, now, random);
         // aiocluster's first heartbeat is 1, and 0 means that none was heard.
         knowledge.own.heartbeat = 1;
+        knowledge.pacer.handshake = carriers.handshake;
         let tidings = dialect::tidings_of(&mut knowledge);
 
         let mut node = Node {
@@ -125,58 +123,15 @@ impl Node {
             leaving: None,
         };
 
+        node.datagrams.set_max_bytes(carriers.max_datagram_bytes);
         node.set_seeds(seeds)?;
         node.plan_first_dial();
         Ok(node)
     }
 
-    // ---- inputs ----
+    // ---- behind the I/O ----
 
-    /// Accepts a connection from a peer at `from`. Returns `None` if a limit is reached; close the connection then.
-    ///
-    /// This raises the heartbeat, as in aiocluster.
-    pub fn accept(&mut self, now: Instant, from: IpAddr) -> Option<ExchangeId> {
-        self.input(now, |node, at| {
-            if node.admits_source(from) { node.accept_after(at, from, node.longest_wait(at)) } else { None }
-        })
-    }
-
-    /// Reports that the connection of a dialled exchange is established, including TLS. Returns `true` if the packet
-    /// of the [`Transmit`] should be sent. The timeout for the first packet starts now.
-    ///
-    /// Returns `false` if the exchange has ended, or if its packet is out of date because this process was paused. In
-    /// that case, close the connection without sending anything, and call [`Node::handle_closed`] with
-    /// [`Outcome::Failed`].
-    #[must_use]
-    pub fn handle_connected(&mut self, now: Instant, exchange: ExchangeId) -> bool {
-        self.input(now, |node, at| {
-            let mut timeouts = node.tidings_timeouts();
-            if !node.knowledge.pool.mark_sent(exchange) {
-                node.exchanges.established(exchange);
-            } else if let Some(timeouts) = &mut timeouts {
-                // The pool decides how long a connection that is used again may be silent.
-                timeouts.packet = timeouts.total;
-            }
-
-            let timing = timing(&node.knowledge.config, at);
-            let timing = timeouts.as_ref().map_or(timing, |timeouts| timing.with(timeouts));
-            let is_to_be_sent = node.exchanges.connected(timing, exchange);
-            if !is_to_be_sent {
-                node.forget_pooled(exchange);
-                node.forget_answer(at, exchange);
-            }
-            is_to_be_sent
-        })
-    }
-
-    /// Reports that an exchange has ended, because its connection is closed or was never established. Call this
-    /// exactly once per exchange. After an [`Abort`] it has no effect.
-    pub fn handle_closed(&mut self, now: Instant, exchange: ExchangeId, outcome: Outcome) {
-        let at = self.observe(now);
-        self.handle_closed_at(at, exchange, outcome);
-    }
-
-    /// Like [`Node::handle_closed`], in the node's own time.
+    /// Like [`NodeIo::handle_closed`], in the node's own time.
     fn handle_closed_at(&mut self, at: Moment, exchange: ExchangeId, outcome: Outcome) {
         self.input_at(at, |node, at| {
             node.lose_pooled(at, exchange, outcome);
@@ -189,67 +144,6 @@ impl Node {
                 tidings.prober(&mut node.knowledge, at).hung_up(member);
             }
         });
-    }
-
-    /// Call this at the time that [`Node::poll_timeout`] returned. Earlier calls have no effect.
-    pub fn handle_timeout(&mut self, now: Instant) {
-        self.caller_clock.observe_timer(now);
-        let deadline = self.next_due().unwrap_or(Instant::FAR_FUTURE);
-        self.input(now, |node, at| {
-            node.clock.timer_came(at.now, deadline, node.knowledge.config.shortest_suspicion() / 4);
-
-            // Where a datagram or a reused connection has brought no answer, ask again on a new connection. Then end the
-            // exchanges and the own key-values whose time is up.
-            node.fall_back_to_connections(at);
-            node.redial_slow_exchanges(at);
-            node.end_overdue(at);
-            node.knowledge.change_own(at, |own, changes| own.expire_lifetimes(at.now, changes));
-
-            if at.now >= node.next_round {
-                // Once per gossip interval: close unneeded connections, gossip, renew the connection whose end reveals a
-                // killed neighbour, and check whether this node is cut off.
-                node.maintain_pool(at);
-                node.run_round(at);
-                node.renew_watch_connection(at);
-                node.update_isolation();
-            } else {
-                // A member whose heartbeats have stopped may time out between two rounds.
-                node.knowledge.refresh_due(at);
-            }
-
-            node.search_seeds(at);
-            node.redial_seeds(at);
-
-            // Count late answers as failures, and act on the probes, verdicts and news that are due.
-            node.run_tidings_timers(at);
-            node.finish_farewell_if_over();
-        });
-    }
-
-    // ---- outputs ----
-
-    /// Returns the next exchange to open. Drain it after every input and command.
-    pub fn poll_transmit(&mut self) -> Option<Transmit> {
-        self.transmits.pop_front().map(|(_, transmit)| transmit)
-    }
-
-    /// Returns the next exchange whose connection must be closed. Drain it after every input and command, after
-    /// [`Node::poll_transmit`].
-    pub fn poll_abort(&mut self) -> Option<Abort> {
-        self.exchanges.next_abort()
-    }
-
-    /// Returns the next event. Drain it after every input and command.
-    pub fn poll_event(&mut self) -> Option<Event> {
-        self.knowledge.events.pop()
-    }
-
-    /// When to call [`Node::handle_timeout`] next. Currently always `Some`. This changes with every input and command.
-    ///
-    /// The time has a resolution of nanoseconds. **Round it up** for a coarser timer or clock, or it never comes.
-    #[must_use]
-    pub fn poll_timeout(&self) -> Option<Instant> {
-        self.next_due().map(|deadline| self.caller_clock.timer_for(deadline))
     }
 
     /// Returns the earliest deadline in the node's time, as of an input at `last_input`.
@@ -427,7 +321,7 @@ impl Node {
         self.now
     }
 
-    /// Like [`Node::poll_timeout`], in the node's time.
+    /// Like [`NodeIo::poll_timeout`], in the node's time.
     pub(crate) fn next_due(&self) -> Option<Instant> {
         self.next_deadline(self.now)
     }
@@ -480,7 +374,7 @@ impl Node {
         self.input_gaps.input(before, self.now);
         let tolerance = self.knowledge.config.gossip_interval.max(MIN_PAUSE);
         // Of several inputs after a stall, only the first is late.
-        let least = if self.knowledge.pacer.detects_lateness { LATE } else { tolerance };
+        let least = if self.knowledge.config.detect_lateness { LATE } else { tolerance };
         if self.now >= before + least
             && let Some(deadline) = self.next_deadline(before)
         {
@@ -509,7 +403,7 @@ impl Node {
             let at = self.last_moment();
             // A node that detects its lateness already gives its dials more time, so its detector can ignore a short
             // stall.
-            let is_short_stall = self.knowledge.pacer.detects_lateness && !is_long;
+            let is_short_stall = self.knowledge.config.detect_lateness && !is_long;
             if !is_short_stall && let Some(tidings) = &mut self.tidings {
                 tidings.woke(&self.knowledge, at, stopped_at);
             }
@@ -693,6 +587,7 @@ mod agreement;
 mod aiocluster;
 mod caller_clock;
 mod connections;
+mod io;
 mod isolation;
 mod leave;
 mod messages;
@@ -704,6 +599,7 @@ pub(crate) mod seeds;
 mod tidings;
 mod write;
 
+pub use io::{Carriers, NodeIo};
 pub use seeds::dial::DialError;
 
 #[cfg(test)]

@@ -45,7 +45,7 @@ const PROBE_BURST: Duration = Duration::from_millis(500);
 const URGENT_ONE_IN: u32 = 5;
 const URGENT_BURST: Duration = Duration::from_secs(2);
 
-/// What a connection needs before its first packet. See [`Node::set_handshake`](crate::Node::set_handshake).
+/// What a connection needs before its first packet. See [`set_handshake`](crate::internal::NodeIo::set_handshake).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
@@ -141,8 +141,6 @@ pub(crate) struct Pacer {
     waves: Waves,
     lateness: Lateness,
     pub(crate) handshake: Handshake,
-    /// See [`Node::detect_lateness`](crate::Node::detect_lateness).
-    pub(crate) detects_lateness: bool,
 }
 
 impl Pacer {

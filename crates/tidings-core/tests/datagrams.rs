@@ -6,9 +6,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use net::{Packet, Rules};
-use tidings_core::{
-    Address, Config, Datagram, Dialect, Instant, Lifetime, Next, Node, NodeId, Outcome, PeerIdentity, Recipient, Via,
-};
+use tidings_core::internal::{Carriers, Datagram, Next, NodeIo, Via};
+use tidings_core::{Address, Config, Dialect, Instant, Lifetime, Node, NodeId, Outcome, PeerIdentity, Recipient};
 
 const MAX_BYTES: usize = 1_160;
 
@@ -57,13 +56,17 @@ fn config(index: usize) -> Config {
 impl Net {
     /// Nodes that use datagrams, where `uses` says so, and know each other.
     fn new(count: usize, uses: fn(usize) -> bool) -> Net {
+        Net::with(count, uses, |_| ())
+    }
+
+    fn with(count: usize, uses: fn(usize) -> bool, change: fn(&mut Config)) -> Net {
         let node = |index| {
             let seed = [u8::try_from(index + 1).expect("few nodes"); 32];
-            let mut node = Node::new(config(index), Instant::ZERO, seed).expect("a valid config");
-            if uses(index) {
-                node.set_max_datagram_bytes(Instant::ZERO, MAX_BYTES);
-            }
-            node
+            let mut config = config(index);
+            change(&mut config);
+            let carriers =
+                Carriers { max_datagram_bytes: if uses(index) { MAX_BYTES } else { 0 }, ..Carriers::PLAIN_TCP };
+            Node::new(config, carriers, Instant::ZERO, seed).expect("a valid config")
         };
         let links =
             Links { arrives: |_, _| true, echo: None, without_tcp: None, connections: 0, datagrams: Vec::new() };
@@ -239,10 +242,9 @@ fn question_that_a_connection_has_repeated_is_not_answered_again() {
 
 #[test]
 fn replay_is_unanswered_after_more_questions_than_a_node_remembers() {
-    let mut net = Net::new(8, |_| true);
+    let mut net = Net::with(8, |_| true, |config| config.replication_interval = Duration::from_millis(10));
     let write = |net: &mut Net| {
         for node in &mut net.nodes {
-            node.set_replication_interval(net.now, Duration::from_millis(10)).expect("a valid interval");
             node.set(net.now, "time", &format!("{:?}", net.now), Lifetime::Forever).expect("a valid key");
         }
         net.run_for(Duration::from_millis(10));

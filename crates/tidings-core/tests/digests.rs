@@ -5,11 +5,11 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::internal::{Delta, DialectClaim, KeyValueUpdate, MAX_VERSION, NodeDelta};
+use tidings_core::internal::{Carriers, Delta, DialectClaim, KeyValueUpdate, MAX_VERSION, NodeDelta, NodeIo, Via};
 use tidings_core::wire::aiocluster::{Digest, Message, NodeDigest, Packet, decode, encode};
 use tidings_core::{
-    Address, Config, DecodeLimits, Dialect, EventKind, Instant, Node, NodeId, Outcome, PeerIdentity, Run, Settings,
-    ValueStatus, Via,
+    Address, Config, DecodeLimits, Dialect, EventKind, Instant, Node, NodeId, Outcome, PeerIdentity, ReportedSettings,
+    Run, ValueStatus,
 };
 
 fn id(name: &str) -> NodeId {
@@ -24,7 +24,7 @@ fn node(change: impl FnOnce(&mut Config)) -> Node {
     let mut config = Config::new(id("node"));
     config.dialect = Some(Dialect::Aiocluster);
     change(&mut config);
-    Node::new(config, Instant::ZERO, [1; 32]).expect("a valid config")
+    Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, [1; 32]).expect("a valid config")
 }
 
 fn entry(id: &NodeId, heartbeat: u64) -> NodeDigest {
@@ -48,7 +48,7 @@ fn digest<'a>(sender: &'a NodeId, others: impl IntoIterator<Item = &'a NodeId>, 
 /// A packet of a tidings node that speaks only the aiocluster dialect.
 fn packet(message: Message) -> Bytes {
     let cluster_id = "default-cluster".into();
-    encode(&Packet { cluster_id, protocol_revision: 1, settings: Settings::default(), dialect: None, message })
+    encode(&Packet { cluster_id, protocol_revision: 1, settings: ReportedSettings::default(), dialect: None, message })
 }
 
 /// Hands the node a message that it must accept, and returns its answer.
@@ -205,7 +205,7 @@ fn minimum_payload_fits_two_entries_and_a_dialect_claim() {
         let longest = Packet {
             cluster_id: config.cluster_id.as_str().into(),
             protocol_revision: 1,
-            settings: Settings::of(&config, Dialect::Aiocluster),
+            settings: ReportedSettings::of(&config, Dialect::Aiocluster),
             dialect: claim,
             message: Message::SynAck { digest, delta: Delta::default() },
         };

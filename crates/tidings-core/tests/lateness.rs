@@ -6,10 +6,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use net::{Mishap, Packet, Rules};
-use tidings_core::{
-    Abort, Address, Config, Datagram, Deadline, Dialect, EventKind, Handshake, Instant, Lifetime, Node, NodeId,
-    Outcome, invariants,
-};
+use tidings_core::internal::{Abort, Carriers, Datagram, Deadline, Handshake, NodeIo};
+use tidings_core::{Address, Config, Dialect, EventKind, Instant, Lifetime, Node, NodeId, Outcome, invariants};
 
 const STEP: Duration = Duration::from_millis(10);
 const SECOND: Duration = Duration::from_secs(1);
@@ -65,19 +63,16 @@ fn socket(index: usize) -> SocketAddr {
 impl Net {
     /// Nodes with a cluster key that know each other. A `datagram_bytes` of 0 turns datagrams off.
     fn new(count: u8, dialect: Dialect, datagram_bytes: usize) -> Net {
-        Net::with_rounds_of(SECOND, count, dialect, datagram_bytes)
+        Net::with(count, dialect, datagram_bytes, |_, _| ())
     }
 
-    fn with_rounds_of(interval: Duration, count: u8, dialect: Dialect, datagram_bytes: usize) -> Net {
+    fn with(count: u8, dialect: Dialect, max_datagram_bytes: usize, change: impl Fn(u8, &mut Config)) -> Net {
         let node = |index: u8| {
             let mut config = Config::new(NodeId::new(format!("node{index}"), 1, Address::from(socket(index.into()))));
             (config.dialect, config.seeds) = (Some(dialect), vec![Address::from(socket(0))]);
-            config.gossip_interval = interval;
-            let mut node = Node::new(config, Instant::ZERO, [index + 1; 32]).expect("a valid config");
-            node.set_max_datagram_bytes(Instant::ZERO, datagram_bytes);
-            node.set_handshake(Instant::ZERO, Handshake::Key);
-            node.detect_lateness(Instant::ZERO, true);
-            node
+            change(index, &mut config);
+            let carriers = Carriers { handshake: Handshake::Key, max_datagram_bytes };
+            Node::new(config, carriers, Instant::ZERO, [index + 1; 32]).expect("a valid config")
         };
         let mut net = Net::of(vec![Host::default(); count.into()], (0..count).map(node));
         net.run(SECOND * 30);
@@ -258,7 +253,7 @@ fn node_reading_answers_late_after_stalls_accuses_nobody() {
 
 #[test]
 fn repeatedly_stalling_node_still_detects_a_dead_member() {
-    let mut net = Net::with_rounds_of(SECOND / 10, 2, Dialect::Tidings, 1_160);
+    let mut net = Net::with(2, Dialect::Tidings, 1_160, |_, config| config.gossip_interval = SECOND / 10);
     net.stop(1, SECOND * 100);
     for _ in 0..10 {
         net.stop(0, SECOND * 2 / 5);
@@ -270,8 +265,7 @@ fn repeatedly_stalling_node_still_detects_a_dead_member() {
 
 #[test]
 fn fixed_rate_polling_is_busy_only_with_lateness_detection() {
-    let mut net = Net::new(2, Dialect::Tidings, 1_160);
-    net.nodes[0].detect_lateness(net.now, false);
+    let mut net = Net::with(2, Dialect::Tidings, 1_160, |index, config| config.detect_lateness = index != 0);
     net.rules.iter_mut().for_each(|host| host.stall = SECOND * 3 / 10);
     net.run(SECOND * 20);
     let is_busy = |node: &Node| node.busy_since(net.now).is_some();

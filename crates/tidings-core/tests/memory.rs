@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use tidings_core::internal::{Carriers, NodeIo};
 use tidings_core::{Address, Config, Instant, Lifetime, Node, NodeId};
 
 const ENTRIES: usize = 100_000;
@@ -21,7 +22,7 @@ fn resident_bytes() -> usize {
 fn node() -> Node {
     let mut config = Config::new(NodeId::new("node", 1, Address::new("10.0.0.1", 7000)));
     config.limits.max_state_bytes_per_node = 1 << 30;
-    Node::new(config, Instant::from_secs(1), [1; 32]).expect("a valid configuration")
+    Node::new(config, Carriers::PLAIN_TCP, Instant::from_secs(1), [1; 32]).expect("a valid configuration")
 }
 
 /// The keys of three bytes, in no order.

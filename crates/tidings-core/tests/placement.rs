@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use tidings_core::internal::Carriers;
 use tidings_core::{Address, Config, Instant, Lifetime, Liveness, Member, Node, NodeId, Snapshot};
 
 const KEYS: usize = 100_000;
@@ -10,7 +11,8 @@ const KEYS: usize = 100_000;
 /// Returns a snapshot in which exactly these members are live.
 fn cluster(names: impl IntoIterator<Item = impl Into<String>>) -> Snapshot {
     let id = |name: String| NodeId::new(name, 1, Address::new("127.0.0.1", 7000));
-    let node = Node::new(Config::new(id("observer".into())), Instant::ZERO, [1; 32]).expect("the config is valid");
+    let node = Node::new(Config::new(id("observer".into())), Carriers::PLAIN_TCP, Instant::ZERO, [1; 32])
+        .expect("the config is valid");
     let mut snapshot = node.snapshot(Instant::ZERO);
     let template = snapshot.members.remove(0);
     for name in names {
@@ -24,7 +26,8 @@ fn cluster(names: impl IntoIterator<Item = impl Into<String>>) -> Snapshot {
 
 /// Replaces the member's key-values with this zone.
 fn put_in_zone(member: &mut Member, zone: &str) {
-    let mut node = Node::new(Config::new(member.id.clone()), Instant::ZERO, [1; 32]).expect("the config is valid");
+    let mut node = Node::new(Config::new(member.id.clone()), Carriers::PLAIN_TCP, Instant::ZERO, [1; 32])
+        .expect("the config is valid");
     node.set(Instant::ZERO, "zone", zone, Lifetime::Forever).expect("the value is short");
     member.state = node.snapshot(Instant::ZERO).members.remove(0).state;
 }

@@ -2,11 +2,10 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use tidings_core::internal::Delta;
+use tidings_core::internal::{Carriers, Delta, Next, NodeIo, Reply, Transmit, Via};
 use tidings_core::wire::aiocluster::{Digest, Message, NodeDigest, Packet, encode};
 use tidings_core::{
-    Address, Config, Dialect, Instant, Next, Node, NodeId, Outcome, PeerIdentity, Reply, Run, Settings, Transmit, Via,
-    Work, invariants,
+    Address, Config, Dialect, Instant, Node, NodeId, Outcome, PeerIdentity, ReportedSettings, Run, Work, invariants,
 };
 
 const PEER: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 9));
@@ -54,7 +53,7 @@ fn packet(message: Message) -> Vec<u8> {
     encode(&Packet {
         cluster_id: "default-cluster".into(),
         protocol_revision: 1,
-        settings: Settings::default(),
+        settings: ReportedSettings::default(),
         dialect: None,
         message,
     })
@@ -64,7 +63,7 @@ fn packet(message: Message) -> Vec<u8> {
 impl Fed {
     fn new(config: Config) -> Fed {
         let now = Instant::from_secs(1_000);
-        let node = Node::new(config, now, [1; 32]).expect("a valid config");
+        let node = Node::new(config, Carriers::PLAIN_TCP, now, [1; 32]).expect("a valid config");
         Fed { node, now, heartbeat: 0, is_bounded: true }
     }
 
@@ -177,7 +176,7 @@ fn short_syn(fed: &mut Fed, what: &'static str, revision: u32, partial: bool, fr
     let packet = encode(&Packet {
         cluster_id: "default-cluster".into(),
         protocol_revision: revision,
-        settings: Settings::default(),
+        settings: ReportedSettings::default(),
         dialect: None,
         message: Message::Syn { digest },
     });
@@ -193,7 +192,7 @@ fn short_syn_ack(fed: &mut Fed, what: &'static str, revision: u32, partial: bool
         let packet = encode(&Packet {
             cluster_id: "default-cluster".into(),
             protocol_revision: revision,
-            settings: Settings::default(),
+            settings: ReportedSettings::default(),
             dialect: None,
             message,
         });
@@ -281,7 +280,7 @@ fn full_packet_work_is_bounded_with_20_000_members() {
         encode(&Packet {
             cluster_id: "default-cluster".into(),
             protocol_revision: revision,
-            settings: Settings::default(),
+            settings: ReportedSettings::default(),
             dialect: None,
             message,
         })

@@ -15,8 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidings_core::{
-    Address, Config, DetectionConfig, DialRule, Dialect, FailureDetectorConfig, NodeId, NodeState, ParseAddressError,
-    SharedEntry,
+    Address, Config, DetectionConfig, DialRule, Dialect, FailureDetectorConfig, ParseAddressError, SharedEntry,
 };
 
 use crate::cluster::Cluster;
@@ -25,7 +24,7 @@ use crate::events::hooks::Hooks;
 use crate::network::Network;
 use crate::network::erased::AnyNetwork;
 use crate::network::host::HostNetwork;
-use crate::node::{LivenessPredicate, Timeouts};
+use crate::node::Timeouts;
 use crate::record;
 use crate::runtime::Runtime;
 use crate::transport::Transport;
@@ -68,16 +67,10 @@ pub struct Builder<R> {
     resolve_interval: Duration,
     transport: Transport,
     max_datagram_bytes: usize,
-    detects_refusals: bool,
-    reuses_connections: bool,
     event_buffer: usize,
-    replication_interval: Option<Duration>,
-    transfer_rate: Option<u64>,
-    fetch_ended_within: Option<Duration>,
     /// The entries that the shared map starts from. `None`: the node has no map.
     shared_map: Option<Vec<SharedEntry>>,
     withhold_rule: Option<map::WithholdRule>,
-    predicate: Option<LivenessPredicate>,
     tls_name: Option<String>,
     #[cfg(feature = "tls-no-provider")]
     tls: Option<crate::encryption::tls::Tls>,
@@ -118,15 +111,9 @@ impl<R: Runtime> Builder<R> {
             resolve_interval: DEFAULT_RESOLVE_INTERVAL,
             transport: Transport::default(),
             max_datagram_bytes: tidings_core::EndpointConfig::DEFAULT_DATAGRAM_BYTES,
-            detects_refusals: true,
-            reuses_connections: true,
             event_buffer: DEFAULT_EVENT_BUFFER,
-            replication_interval: None,
-            transfer_rate: None,
-            fetch_ended_within: None,
             shared_map: None,
             withhold_rule: None,
-            predicate: None,
             tls_name: None,
             #[cfg(feature = "tls-no-provider")]
             tls: None,
@@ -309,16 +296,14 @@ impl<R: Runtime> Builder<R> {
 
     /// Sets whether a killed process is declared dead sooner than a silent host: with default settings after about 2 s
     /// instead of 4 s. For that, the node keeps an idle connection to one member, and accepts up to three. Default: on.
-    pub fn detect_refusals(mut self, is_on: bool) -> Self {
-        self.detects_refusals = is_on;
-        self
+    pub fn detect_refusals(self, is_on: bool) -> Self {
+        self.config(move |config| config.detect_refusals = is_on)
     }
 
     /// Sets whether a node that cannot use datagrams, as with TLS, keeps connections to about six members and runs its
     /// exchanges on those. Otherwise each exchange has its own connection and handshake. Default: on.
-    pub fn reuse_connections(mut self, is_on: bool) -> Self {
-        self.reuses_connections = is_on;
-        self
+    pub fn reuse_connections(self, is_on: bool) -> Self {
+        self.config(move |config| config.reuse_connections = is_on)
     }
 
     /// Limits the time to reach a peer: resolving its host, connecting, and the TLS handshake. Tidings nodes may give up
@@ -356,16 +341,14 @@ impl<R: Runtime> Builder<R> {
     /// Sets the average time between this node's offers of changed key-values while members write steadily, from 10 ms
     /// to 10 s. Halving it shortens the delay of values by about a third, for up to twice the traffic. A single write is
     /// passed on at once, whatever the interval. Default: 200 ms.
-    pub fn replication_interval(mut self, interval: Duration) -> Self {
-        self.replication_interval = Some(interval);
-        self
+    pub fn replication_interval(self, interval: Duration) -> Self {
+        self.config(move |config| config.replication_interval = interval)
     }
 
     /// Limits the rate at which this node sends key-values to members that join or are far behind, in bytes per second,
     /// from 64 KiB to 64 GiB. Default: 64 MiB.
-    pub fn transfer_rate(mut self, bytes_per_second: u64) -> Self {
-        self.transfer_rate = Some(bytes_per_second);
-        self
+    pub fn transfer_rate(self, bytes_per_second: u64) -> Self {
+        self.config(move |config| config.transfer_rate = bytes_per_second)
     }
 
     /// Also fetches the members that died or left within `window` before this node's start, with their key-values. The
@@ -373,9 +356,8 @@ impl<R: Runtime> Builder<R> {
     ///
     /// They arrive after the node is synced, as far as other members still list them. They are listed as dead or left, and
     /// cause `KeyChanged` but no `NodeJoined`. [`Cluster::wait_for_ended_members`] waits for them.
-    pub fn fetch_ended_within(mut self, window: Duration) -> Self {
-        self.fetch_ended_within = Some(window);
-        self
+    pub fn fetch_ended_within(self, window: Duration) -> Self {
+        self.config(move |config| config.fetch_ended_within = window)
     }
 
     /// Limits how long [`Cluster::leave`] spends notifying peers. Default: 5 s.
@@ -388,13 +370,6 @@ impl<R: Runtime> Builder<R> {
     /// inputs cancels exchanges after four fifths of that time, and uses the rest to complete the file.
     pub fn shutdown_timeout(mut self, timeout: Duration) -> Self {
         self.timeouts.shutdown = timeout;
-        self
-    }
-
-    /// Filters the live nodes that [`Cluster::watch_live_nodes`] reports by their key-values, for example to those
-    /// whose key `ready` is `true`. The predicate runs each time a watch is evaluated and affects nothing else.
-    pub fn liveness_predicate(mut self, live: impl Fn(&NodeId, &NodeState) -> bool + Send + Sync + 'static) -> Self {
-        self.predicate = Some(Box::new(live));
         self
     }
 

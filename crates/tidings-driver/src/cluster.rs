@@ -447,29 +447,9 @@ impl<R> Cluster<R> {
         Changes::new(self.shared(), &self.handle.groups, Selector::new(condition))
     }
 
-    /// Watches the set of live nodes, starting with this one. The builder's
-    /// [`liveness_predicate`](crate::Builder::liveness_predicate) filters it.
+    /// Watches the set of live nodes, starting with this one. To filter them, use a [`group`](Cluster::group).
     pub fn watch_live_nodes(&self) -> Watch<Vec<NodeId>> {
         Watch::live_nodes(self.shared())
-    }
-
-    /// Watches the live members for which `is_wanted` returns `true`, with their key-values, in order of name.
-    ///
-    /// After every event, the watch takes a [`snapshot`](Cluster::snapshot) and calls `is_wanted` for all members, since it
-    /// may read the time. In a large or busy cluster, prefer a [`group`](Cluster::group), which looks only at what changed.
-    ///
-    /// ```
-    /// # use tidings_driver::{Cluster, Runtime};
-    /// # async fn example<R: Runtime>(cluster: &Cluster<R>) {
-    /// let mut web = cluster.watch_members(|member| member.state.get("role") == Some("web"));
-    /// while let Some(members) = web.changed().await {
-    ///     let addresses: Vec<_> = members.iter().filter_map(|member| member.state.get("address")).collect();
-    ///     println!("the web is at {addresses:?}");
-    /// }
-    /// # }
-    /// ```
-    pub fn watch_members(&self, is_wanted: impl Fn(&Member) -> bool + Send + Sync + 'static) -> Watch<Vec<Member>> {
-        Watch::members(self.shared(), is_wanted)
     }
 
     /// Watches the values of `key` across all live members. Members without the key are left out. Writes of other

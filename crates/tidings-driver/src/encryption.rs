@@ -9,7 +9,8 @@ use std::fmt;
 use std::io;
 use std::time::Duration;
 
-use tidings_core::{Handshake, Link, PeerIdentity, Transmit};
+use tidings_core::PeerIdentity;
+use tidings_core::internal::{Handshake, Link, Transmit};
 
 use crate::encryption::key::{DATAGRAM_OVERHEAD, Keyring};
 use crate::encryption::tls::Endpoint;

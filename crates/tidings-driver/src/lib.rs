@@ -91,8 +91,8 @@ pub use tidings_core::JsonError;
 pub use tidings_core::{
     Address, Batch, Config, ConfigError, Conflict, Contact, DetectionConfig, DialFailure, DialRule, Dialect, Event,
     EventKind, Evidence, FailureDetectorConfig, ForgetError, KeptOut, Lifetime, Limit, Limits, Liveness, MAX_COPIES,
-    Member, Message, MessageError, MessageKind, NodeId, NodeState, Outcome, Run, SetError, Settings, SettingsRange,
-    SharedChange, SharedEntry, SharedLimit, SharedStats, Snapshot, Stats, ValueStatus, VersionedValue,
+    Member, Message, MessageError, MessageKind, NodeId, NodeState, Outcome, ReportedSettings, Run, SetError,
+    SettingsRange, SharedChange, SharedEntry, SharedLimit, SharedStats, Snapshot, Stats, ValueStatus, VersionedValue,
 };
 
 /// The version of rustls that [`Tls::from_configs`] accepts.

@@ -30,10 +30,9 @@ use std::time::{Duration, Instant};
 use event_listener::Event;
 use futures_lite::future::or;
 use litemap::LiteMap;
-use tidings_core::internal::Credentials;
+use tidings_core::internal::{Credentials, Datagram, NodeIo, Transmit};
 use tidings_core::{
-    Address, ConfigError, Datagram, DialError, EventRoom, ExchangeId, MessageError, MessageId, Node, NodeId, NodeState,
-    Outcome, Response, Transmit,
+    Address, ConfigError, DialError, EventRoom, ExchangeId, MessageError, MessageId, Node, NodeId, Outcome, Response,
 };
 use tracing::{Span, info, warn};
 
@@ -61,9 +60,6 @@ use crate::stats::{Counters, DriverStats};
 /// The lateness of a timer from which the process counts as stalled. Timer granularity causes smaller delays.
 const OVERDUE: Duration = Duration::from_millis(20);
 
-/// The user's filter for [`Cluster::watch_live_nodes`](crate::Cluster::watch_live_nodes).
-pub(crate) type LivenessPredicate = Box<dyn Fn(&NodeId, &NodeState) -> bool + Send + Sync>;
-
 /// The runtime's timer, in a form that a handle can use outside the runtime.
 pub(crate) type Timer = Box<dyn Fn(Instant) -> Sleep + Send + Sync>;
 
@@ -85,7 +81,6 @@ pub(crate) struct Shared {
     pub(crate) max_frame: usize,
     pub(crate) timeouts: Timeouts,
     pub(crate) protection: Protection,
-    pub(crate) predicate: Option<LivenessPredicate>,
     pub(crate) span: Span,
     pub(crate) clock: Clock,
     timer: Timer,
@@ -189,7 +184,6 @@ impl Shared {
             seed_port: settings.seed_port,
             timeouts: settings.timeouts,
             protection: settings.protection,
-            predicate: settings.predicate,
             span,
             clock,
             timer: settings.timer,
@@ -462,7 +456,6 @@ pub(crate) struct SharedSettings {
     pub(crate) names: Names,
     pub(crate) timeouts: Timeouts,
     pub(crate) protection: Protection,
-    pub(crate) predicate: Option<LivenessPredicate>,
     pub(crate) event_buffer: usize,
     /// The number of members of an earlier run that this one expects to find.
     pub(crate) remembered: usize,

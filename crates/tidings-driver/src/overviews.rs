@@ -29,7 +29,7 @@ timing, start with its presets `local`, `lan` and `wan`.
 | [`Config`] | change a limit, or another protocol setting that has no method: pass a closure to `Builder::config` |
 | [`DetectionConfig`] | tune failure detection beyond the presets: pass it to `Builder::detection` |
 | [`FailureDetectorConfig`] | tune the detector that takes over while an aiocluster node is live. Its `dead_node_grace_period` applies in every cluster |
-| [`Settings`] | read the timing that a member reports, in `Member::settings`. It configures nothing |
+| [`ReportedSettings`] | read the timing that a member reports, in `Member::settings`. It configures nothing |
 "
     };
     (features) => {
@@ -76,7 +76,7 @@ Only `key` is on by default.
 | share keys that any member may write | [`shared_map`](#method.shared_map) |
 | read members | [`live_nodes`](#method.live_nodes), [`dead_nodes`](#method.dead_nodes), [`left_nodes`](#method.left_nodes), [`is_live`](#method.is_live), [`node_state`](#method.node_state) |
 | follow every event | [`subscribe`](#method.subscribe), [`subscribe_prefix`](#method.subscribe_prefix) |
-| follow the newest state | [`watch_key`](#method.watch_key), [`watch_members`](#method.watch_members), [`watch_live_nodes`](#method.watch_live_nodes) |
+| follow the newest state | [`watch_key`](#method.watch_key), [`watch_live_nodes`](#method.watch_live_nodes) |
 | wait for a state | [`wait_for_members`](#method.wait_for_members), [`wait_for_ended_members`](#method.wait_for_ended_members), [`wait_until_stopped`](#method.wait_until_stopped), [`wait_for`](#method.wait_for) |
 | know who holds a write | [`wait_for_copies`](#method.wait_for_copies), [`copies`](#method.copies) |
 | slow down a fast writer | [`wait_until_replicated`](#method.wait_until_replicated), [`replicated_version`](#method.replicated_version), [`unconfirmed_for`](#method.unconfirmed_for) |
@@ -123,7 +123,7 @@ Only `start` is required. By default, the node listens on a free loopback port, 
 | use certificates (feature `tls`) | [`tls`](#method.tls), [`tls_name`](#method.tls_name), [`strict_node_names`](#method.strict_node_names) |
 | share keys that any member may write | [`shared_map`](#method.shared_map), [`restore_shared_map`](#method.restore_shared_map) |
 | register callbacks | [`on_join`](#method.on_join), [`on_leave`](#method.on_leave), [`on_died`](#method.on_died), [`on_key_change`](#method.on_key_change), [`weak_handle`](#method.weak_handle) |
-| configure subscriptions and watches | [`event_buffer`](#method.event_buffer), [`liveness_predicate`](#method.liveness_predicate) |
+| configure subscriptions | [`event_buffer`](#method.event_buffer) |
 | tune failure detection | [`lan`](#method.lan), [`gossip_interval`](#method.gossip_interval), [`detection`](#method.detection), [`detect_refusals`](#method.detect_refusals) |
 | tune replication | [`replication_interval`](#method.replication_interval), [`transfer_rate`](#method.transfer_rate), [`fetch_ended_within`](#method.fetch_ended_within) |
 | choose what carries gossip | [`transport`](#method.transport), [`max_datagram_bytes`](#method.max_datagram_bytes), [`reuse_connections`](#method.reuse_connections), [`network`](#method.network) |

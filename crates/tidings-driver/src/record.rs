@@ -174,6 +174,7 @@ fn create(path: &Path) -> io::Result<File> {
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
+    use tidings_core::internal::Carriers;
 
     use std::net::{Ipv4Addr, SocketAddr};
     use std::process;
@@ -203,7 +204,6 @@ mod tests {
             names: Names::new(clock, second, [], 0),
             timeouts,
             protection: Protection::None,
-            predicate: None,
             event_buffer: 1,
             remembered: 0,
             map_wake: None,
@@ -218,7 +218,7 @@ mod tests {
         fs::create_dir_all(&folder).unwrap();
         let target = Target { path: folder.join("slow"), max_bytes: u64::MAX };
         let config = Config::new(NodeId::new("a", 1, Address::new("127.0.0.1", 1)));
-        let mut node = machine(Node::new(config, Instant::ZERO, [1; 32]).unwrap());
+        let mut node = machine(Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, [1; 32]).unwrap());
         let mut file = RecordFile::create(target.clone(), &mut node).unwrap();
         let shared = shared(node, file.recording());
 

@@ -6,8 +6,6 @@
 //!
 //! The feature `router`, which is on by default, provides `Api` and needs tokio. [`Metrics`] works on any runtime.
 
-// The large `json!` objects of `/v1/stats` exceed the default recursion limit.
-#![recursion_limit = "256"]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod metrics;

@@ -140,7 +140,7 @@ pub(crate) fn member<'py>(py: Python<'py>, zero: Zero, member: &Member) -> PyRes
     ))
 }
 
-pub(crate) fn members<'py>(py: Python<'py>, zero: Zero, all: &[Member]) -> PyResult<Bound<'py, PyTuple>> {
+fn members<'py>(py: Python<'py>, zero: Zero, all: &[Member]) -> PyResult<Bound<'py, PyTuple>> {
     PyTuple::new(py, all.iter().map(|one| member(py, zero, one)).collect::<PyResult<Vec<_>>>()?)
 }
 

@@ -6,6 +6,7 @@ use std::time;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use serde::Deserialize;
+use tidings_tokio::core::internal::{Carriers, NodeIo};
 use tidings_tokio::core::{Instant, Node};
 use tidings_tokio::{Address, Lifetime, NodeId};
 
@@ -56,7 +57,7 @@ impl Draft {
         let mut config = settings::protocol(py, preset, protocol)?;
         config.node_id = node_id;
         // A fixed random seed is fine, because a draft never gossips.
-        let node = Node::new(config, Instant::ZERO, [0; 32]).map_err(Error::from)?;
+        let node = Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, [0; 32]).map_err(Error::from)?;
         Ok(Draft { node: Mutex::new(node), zero: Zero::new(Instant::ZERO), created: time::Instant::now() })
     }
 

@@ -478,16 +478,6 @@ impl Running {
         Ok(Feed::new(items, &self.0.get()?.background))
     }
 
-    /// Returns a feed that yields the live members whenever they or their key-values change.
-    fn watch_members(&self, py: Python<'_>) -> PyResult<Feed> {
-        let Inner { zero, background, .. } = self.0.get()?;
-        let zero = *zero;
-        let watch = self.with(py, |cluster| cluster.watch_members(|_| true))?;
-        let items = watch
-            .map(move |members| -> Item { Box::new(move |py| Ok(convert::members(py, zero, &members)?.into_any())) });
-        Ok(Feed::new(items, background))
-    }
-
     /// Returns a feed that yields each live member's value for `key` whenever one changes.
     fn watch_key(&self, py: Python<'_>, key: String) -> PyResult<Feed> {
         let watch = self.with(py, |cluster| cluster.watch_key(key))?;

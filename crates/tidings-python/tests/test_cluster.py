@@ -151,19 +151,15 @@ async def test_cancelled_read_loses_no_event() -> None:
 @in_loop
 async def test_watches_yield_the_latest_state() -> None:
     async with pair() as (one, two):
-        web = one.watch_members(lambda member: member.get("role") == "web")
         roles, live = one.watch_key("role"), one.watch_live_nodes()
-        assert await anext(web) == ()
         assert await anext(roles) == {}
         assert [node.name for node in await anext(live)] == ["one", "two"]
         two.set("other", "x")
         two.set("role", "web")
         async with asyncio.timeout(PATIENCE):
-            assert [member.name for member in await anext(web)] == ["two"]
             assert await anext(roles) == {two.id: "web"}
             await two.leave()
             assert [node.name for node in await anext(live)] == ["one"]
-            assert await anext(web) == ()
         await one.leave()
         assert [change async for change in roles][-1:] in ([], [{}])
 

@@ -42,7 +42,6 @@ BUILDER_LACKS = {
     "failure_detector": PROTOCOL,
     "key_value": "key_values",
     "lan": PRESET,
-    "liveness_predicate": "gossip would wait for the interpreter; changes() and watch_members() take a condition",
     "local": PRESET,
     "packet_timeout": PROTOCOL,
     "record": "recordings are for those who debug the protocol, and the wheel is built without them",

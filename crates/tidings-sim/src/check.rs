@@ -28,6 +28,7 @@ mod violation;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use tidings_core::internal::NodeIo;
 use tidings_core::invariants::{self, Monitor};
 use tidings_core::{Event, EventKind, Instant, Node, NodeId};
 

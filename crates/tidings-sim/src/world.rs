@@ -31,8 +31,9 @@ use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
+use tidings_core::internal::{NodeIo, Transmit};
 use tidings_core::wire::aiocluster::NodeDigest;
-use tidings_core::{Address, Event, Instant, Node, NodeId, Outcome, Response, Transmit, invariants};
+use tidings_core::{Address, Event, Instant, Node, NodeId, Outcome, Response, invariants};
 
 use self::connection::{Connections, Dial};
 use self::event::SimEvent;

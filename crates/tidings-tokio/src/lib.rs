@@ -60,8 +60,8 @@ pub use tidings_driver::core::JsonError;
 pub use tidings_driver::core::{
     Address, Batch, Config, ConfigError, Conflict, Contact, DetectionConfig, DialFailure, DialRule, Dialect, Event,
     EventKind, Evidence, FailureDetectorConfig, ForgetError, KeptOut, Lifetime, Limit, Limits, Liveness, MAX_COPIES,
-    Member, Message, MessageError, MessageKind, NodeId, NodeState, Outcome, Run, SetError, Settings, SettingsRange,
-    Snapshot, Stats, ValueStatus, VersionedValue,
+    Member, Message, MessageError, MessageKind, NodeId, NodeState, Outcome, ReportedSettings, Run, SetError,
+    SettingsRange, Snapshot, Stats, ValueStatus, VersionedValue,
 };
 #[doc(hidden)]
 pub use tidings_driver::internal;

@@ -105,7 +105,7 @@ fn handles_and_futures_can_move_between_threads() {
     fn shared<T: Send + Sync + Clone + 'static>(_: &T) {}
     fn stream<T: Send + Sync + Unpin + 'static>(_: Option<&T>) {}
 
-    send(&real_node::<Tokio>("a").config(|_| {}).liveness_predicate(|_, _| true).start());
+    send(&real_node::<Tokio>("a").config(|_| {}).start());
     let node = runtime().block_on(real_node::<Tokio>("a").start()).unwrap();
     shared(&node);
     send(&node.leave());

@@ -167,26 +167,6 @@ pub async fn the_watch_follows_the_live_nodes<R: Runtime>() {
     }
 }
 
-/// A liveness predicate on a node's state filters the watch, but not `live_nodes`.
-pub async fn a_predicate_narrows_the_watch<R: Runtime>() {
-    let first = start(node::<R>("first").liveness_predicate(|_, state| state.get("ready") == Some("yes"))).await;
-    let mut watch = first.watch_live_nodes();
-    assert_eq!(watch.changed().await, Some(vec![]));
-
-    let second = start(node::<R>("second").seed(first.local_addr().to_string())).await;
-    until::<R>("the second node is alive", || sees(&first, &second)).await;
-    assert_eq!(watch.current(), []);
-
-    second.set("ready", "yes").expect("a short key");
-    assert_eq!(soon::<R, _>("the second is ready", watch.changed()).await, Some(vec![second.id().clone()]));
-    first.set("ready", "yes").expect("a short key");
-    let both = vec![first.id().clone(), second.id().clone()];
-    assert_eq!(soon::<R, _>("the first is ready", watch.changed()).await, Some(both));
-    second.delete("ready").expect("a plain key");
-    assert_eq!(soon::<R, _>("the second is no longer ready", watch.changed()).await, Some(vec![first.id().clone()]));
-    assert!(sees(&first, &second));
-}
-
 /// An unread subscription does not delay a node's leave, and its events can still be read afterwards.
 pub async fn unread_events_do_not_delay_leave<R: Runtime>() {
     let (first, second) = pair_with_patience::<R>().await;

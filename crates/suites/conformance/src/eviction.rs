@@ -7,10 +7,10 @@ use chacha20::ChaCha8Rng;
 use futures_lite::future::zip;
 use futures_lite::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use futures_rustls::TlsConnector;
-use tidings_driver::core::internal::{KeyValueUpdate, NodeDelta};
+use tidings_driver::core::internal::{Keeping, KeyValueUpdate, Link, LinkPhase, Next, NodeDelta, Reply};
 use tidings_driver::core::rand_core::SeedableRng;
 use tidings_driver::core::wire::tidings::{Entry, Kind, Message, Named, Packet, Status, encode, hash_of};
-use tidings_driver::core::{Bytes, Keeping, Keys, Link, LinkPhase, Next, NodeId, Reply, Run, ValueStatus};
+use tidings_driver::core::{Bytes, Keys, NodeId, Run, ValueStatus};
 use tidings_driver::{Builder, Cluster, ClusterKeys, Runtime};
 
 use crate::certificates::{Authority, Identity};

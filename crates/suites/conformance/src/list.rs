@@ -83,7 +83,6 @@ macro_rules! scenarios {
                 a_prefix_selects_key_changes
                 a_slow_subscriber_is_told_what_it_lost
                 the_watch_follows_the_live_nodes
-                a_predicate_narrows_the_watch
                 unread_events_do_not_delay_leave
                 [
                     between_snapshot_and_events_there_is_no_gap

@@ -10,7 +10,7 @@ use tidings_driver::Runtime;
 use tidings_driver::core::internal::Delta;
 use tidings_driver::core::wire::aiocluster::{self, Digest, Message, NodeDigest, Packet};
 use tidings_driver::core::wire::frame::{self, FrameDecoder};
-use tidings_driver::core::{Address, DecodeLimits, NodeId, Settings};
+use tidings_driver::core::{Address, DecodeLimits, NodeId, ReportedSettings};
 
 use crate::wait::soon;
 
@@ -112,7 +112,7 @@ pub(crate) fn packet(cluster_id: &str, message: Message) -> Bytes {
     aiocluster::encode(&Packet {
         cluster_id: Arc::from(cluster_id),
         protocol_revision: 0,
-        settings: Settings::default(),
+        settings: ReportedSettings::default(),
         dialect: None,
         message,
     })

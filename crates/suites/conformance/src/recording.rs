@@ -8,9 +8,10 @@ use std::process;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use tidings_driver::core::internal::Handshake;
 use tidings_driver::core::internal::record::{Input, Recording};
 use tidings_driver::core::record::{End, ReadError, ReplayError, Replayed, replay};
-use tidings_driver::core::{Handshake, Lifetime, PeerIdentity};
+use tidings_driver::core::{Lifetime, PeerIdentity};
 use tidings_driver::{Cluster, Runtime, StartError};
 
 use crate::certificates::Authority;

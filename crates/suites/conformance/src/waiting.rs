@@ -55,33 +55,29 @@ pub async fn timed_out_wait_reports_the_observed_state<R: Runtime>() {
     assert!(matches!(error, WaitError::Stopped { .. }) && error.to_string().contains("3 live members"), "{error}");
 }
 
-/// `watch_members`, `watch_key` and a group yield the current state at once, then each change, until the node stops.
+/// `watch_key` and a group yield the current state at once, then each change, until the node stops.
 pub async fn watches_follow_members_and_keys<R: Runtime>() {
     let (first, second) = pair::<R>().await;
-    let mut web = first.watch_members(|member| member.state.get("role") == Some("web"));
     let mut ports = first.watch_key("port");
     let group = first.group(|member| member.get("role") == Some("web"));
     let nobody = group.load();
-    assert_eq!(web.changed().await.expect("it runs").len(), 0);
     assert_eq!(ports.changed().await, Some(BTreeMap::new()));
 
     first.set("port", 80).expect("a short key");
     let own = BTreeMap::from([(first.id().clone(), "80".into())]);
     assert_eq!(soon::<R, _>("its own port", ports.changed()).await, Some(own.clone()));
     second.set("role", "web").expect("a short key");
-    let members = soon::<R, _>("the web node", web.changed()).await.expect("it runs");
-    assert_eq!(members.iter().map(|member| &member.id).collect::<Vec<_>>(), [&second.id()]);
     let list = soon::<R, _>("the web node in the group", group.changed(&nobody)).await.expect("it runs");
     assert_eq!((nobody.len(), &list[0].id), (0, &second.id()));
     second.set("port", 81).expect("a short key");
-    let members = soon::<R, _>("its port", web.changed()).await.expect("it runs");
-    assert_eq!(members[0].state.get("port"), Some("81"), "a member that matches has changed");
+    let list = soon::<R, _>("its port", group.changed(&list)).await.expect("it runs");
+    assert_eq!(list[0].state.get("port"), Some("81"), "a member that matches has changed");
     let both = BTreeMap::from([(first.id().clone(), "80".into()), (second.id().clone(), "81".into())]);
     assert_eq!(soon::<R, _>("both ports", ports.changed()).await, Some(both));
 
     second.leave().await;
     assert_eq!(soon::<R, _>("the second node is gone", ports.changed()).await, Some(own));
-    assert_eq!(soon::<R, _>("the second node is gone", web.changed()).await.expect("it runs").len(), 0);
+    assert_eq!(soon::<R, _>("the second node is gone", group.changed(&list)).await.expect("it runs").len(), 0);
     first.shutdown().await;
-    assert_eq!((ports.changed().await, web.changed().await.is_none()), (None, true));
+    assert_eq!(ports.changed().await, None);
 }

@@ -10,6 +10,7 @@ use std::{env, fs, io, process};
 
 use tidings_conformance::real_node;
 use tidings_conformance::wait::until;
+use tidings_driver::core::internal::NodeIo;
 use tidings_driver::core::internal::record::{Input, Recording};
 use tidings_driver::core::record::replay;
 use tidings_driver::{Runtime, Transport};

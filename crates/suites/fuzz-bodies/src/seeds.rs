@@ -6,7 +6,7 @@ use bytes::Bytes;
 use tidings_core::internal::{Delta, KeyValueUpdate, MAX_VERSION, NodeDelta};
 use tidings_core::wire::aiocluster::{Digest, Message, NodeDigest, Packet, encode};
 use tidings_core::wire::frame;
-use tidings_core::{Address, NodeId, Settings, ValueStatus};
+use tidings_core::{Address, NodeId, ReportedSettings, ValueStatus};
 
 use crate::corpus::Inputs;
 
@@ -121,7 +121,7 @@ fn packets() -> Vec<(&'static str, Vec<u8>)> {
         encode(&Packet {
             cluster_id: Arc::from("fuzz"),
             protocol_revision: 1,
-            settings: Settings::default(),
+            settings: ReportedSettings::default(),
             dialect: None,
             message,
         })
@@ -136,7 +136,7 @@ fn packets() -> Vec<(&'static str, Vec<u8>)> {
     let mut unmarked = Packet {
         cluster_id: Arc::default(),
         protocol_revision: 0,
-        settings: Settings::default(),
+        settings: ReportedSettings::default(),
         dialect: None,
         message: Message::BadCluster,
     };

@@ -35,7 +35,7 @@ impl Preset {
 /// Timing presets. Each sets `gossip_interval`, `exchange_timeouts`, `detection`, `failure_detector.phi_threshold` and
 /// `failure_detector.initial_interval`.
 ///
-/// With [`Node::detect_refusals`](crate::Node::detect_refusals), a killed process is dead sooner: after about 1.6 s with
+/// With [`Config::detect_refusals`], a killed process is dead sooner: after about 1.6 s with
 /// `local`, 1.7 s with `lan` and 3.3 s with `wan`.
 impl Config {
     /// For nodes on one machine, and for demos and tests. A round takes place every 200 ms, and a member is dead

@@ -7,23 +7,23 @@ use crate::config::{Config, Dialect};
 /// The settings that a node reports about itself. They are informational only.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct Settings {
+pub struct ReportedSettings {
     pub(crate) gossip_interval_ms: u32,
     pub(crate) suspicion_ms: u32,
     pub(crate) grace_ms: u64,
 }
 
-impl Settings {
+impl ReportedSettings {
     /// The settings of a node with this config that speaks `dialect`, rounded down to milliseconds, but at least 1
     /// ms.
     #[must_use]
-    pub fn of(config: &Config, dialect: Dialect) -> Settings {
+    pub fn of(config: &Config, dialect: Dialect) -> ReportedSettings {
         let suspicion = match dialect {
             Dialect::Aiocluster => config.shortest_suspicion(),
             Dialect::Tidings => config.detection.suspicion_time,
         };
         let short = |duration: Duration| u32::try_from(millis(duration)).unwrap_or(u32::MAX);
-        Settings {
+        ReportedSettings {
             gossip_interval_ms: short(config.gossip_interval),
             suspicion_ms: short(suspicion),
             grace_ms: millis(config.failure_detector.dead_node_grace_period),
@@ -31,8 +31,8 @@ impl Settings {
     }
 
     /// Returns `None` if no settings were reported, as with an aiocluster node.
-    pub(crate) fn if_known(self) -> Option<Settings> {
-        if self == Settings::default() { None } else { Some(self) }
+    pub(crate) fn if_known(self) -> Option<ReportedSettings> {
+        if self == ReportedSettings::default() { None } else { Some(self) }
     }
 
     /// The node's `gossip_interval`.
@@ -65,7 +65,7 @@ fn millis(duration: Duration) -> u64 {
 pub struct SettingsRange {
     /// The range of `gossip_interval`.
     pub gossip_interval: (Duration, Duration),
-    /// The range of [`Settings::suspicion_time`].
+    /// The range of [`ReportedSettings::suspicion_time`].
     pub suspicion_time: (Duration, Duration),
     /// The range of `failure_detector.dead_node_grace_period`.
     pub dead_node_grace_period: (Duration, Duration),
@@ -73,7 +73,7 @@ pub struct SettingsRange {
 
 impl SettingsRange {
     /// Returns the range of these settings, or `None` if there are none.
-    pub(crate) fn of(all: impl Iterator<Item = Settings>) -> Option<SettingsRange> {
+    pub(crate) fn of(all: impl Iterator<Item = ReportedSettings>) -> Option<SettingsRange> {
         let both = |value: Duration| (value, value);
         let ranges = all.map(|settings| SettingsRange {
             gossip_interval: both(settings.gossip_interval()),
@@ -112,13 +112,14 @@ mod tests {
         (one.gossip_interval, two.gossip_interval) = (Duration::from_millis(250), Duration::from_secs(1));
         two.failure_detector.dead_node_grace_period = Duration::from_secs(60);
         two.failure_detector.phi_threshold = 3.0;
-        let (one, two) = (Settings::of(&one, Dialect::Aiocluster), Settings::of(&two, Dialect::Aiocluster));
+        let (one, two) =
+            (ReportedSettings::of(&one, Dialect::Aiocluster), ReportedSettings::of(&two, Dialect::Aiocluster));
         let range = SettingsRange::of([one, two].into_iter()).unwrap();
         assert_eq!(range.gossip_interval, (Duration::from_millis(250), Duration::from_secs(1)));
         assert_eq!(range.suspicion_time, (Duration::from_secs(3), Duration::from_secs(6)));
         assert_eq!(range.dead_node_grace_period, (Duration::from_secs(60), Duration::from_secs(3_600)));
         assert!(range.differs() && !SettingsRange::of([one, one].into_iter()).unwrap().differs());
         assert_eq!(SettingsRange::of(core::iter::empty()), None);
-        assert_eq!((Settings::default().if_known(), one.if_known()), (None, Some(one)));
+        assert_eq!((ReportedSettings::default().if_known(), one.if_known()), (None, Some(one)));
     }
 }

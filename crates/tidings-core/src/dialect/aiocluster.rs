@@ -14,7 +14,7 @@ use bytes::Bytes;
 use crate::basics::id::Address;
 use crate::basics::protobuf::Fields;
 use crate::basics::time::{Instant, Moment};
-use crate::config::settings::Settings;
+use crate::config::settings::ReportedSettings;
 use crate::config::{Config, Dialect};
 use crate::knowledge::Knowledge;
 use crate::reconcile::{Budget, Delta, Known, Lengths, News, NodeDelta, Packed, news_of, pack};
@@ -270,7 +270,7 @@ pub(crate) fn apply(knowledge: &mut Knowledge, at: Moment, delta: &Delta, sender
 /// Encodes `message` and counts it as sent. Only a Syn or SynAck carries this node's settings and dialect claim.
 fn packet(knowledge: &mut Knowledge, at: Moment, message: Outgoing<'_>) -> Bytes {
     let introduces_self = matches!(message, Outgoing::Syn(_) | Outgoing::SynAck(..));
-    let settings = if introduces_self { knowledge.settings() } else { Settings::default() };
+    let settings = if introduces_self { knowledge.settings() } else { ReportedSettings::default() };
     let speaks_tidings = knowledge.config.dialect != Some(Dialect::Aiocluster);
     let dialect = if introduces_self && speaks_tidings { Some(knowledge.agreement.claim(at.now)) } else { None };
     knowledge.stats.packets_sent.count(message.kind());
@@ -285,14 +285,14 @@ fn packet(knowledge: &mut Knowledge, at: Moment, message: Outgoing<'_>) -> Bytes
 fn envelope<'a>(
     config: &'a Config,
     message: Outgoing<'a>,
-    settings: Settings,
+    settings: ReportedSettings,
     dialect: Option<DialectClaim>,
 ) -> Envelope<'a> {
     Envelope { cluster_id: &config.cluster_id, message, protocol_revision: PROTOCOL_REVISION, settings, dialect }
 }
 
 /// Returns the length of a packet around an `empty` message, with all length prefixes at their longest.
-fn envelope_len(config: &Config, settings: Settings, empty: Outgoing<'_>) -> usize {
+fn envelope_len(config: &Config, settings: ReportedSettings, empty: Outgoing<'_>) -> usize {
     let dialect = if config.speaks_tidings() { Some(DialectClaim::LONGEST) } else { None };
     envelope(config, empty, settings, dialect).body_len() + size::MAX_PREFIX_GROWTH
 }
@@ -309,7 +309,7 @@ fn room_in_syn_ack(knowledge: &Knowledge) -> usize {
 /// Returns the minimum `max_payload_size`. A digest must hold this node's own entry and another of the same length, or
 /// this node could never ask about a member.
 pub(crate) fn smallest_payload(config: &Config) -> usize {
-    let settings = Settings::of(config, Dialect::Aiocluster);
+    let settings = ReportedSettings::of(config, Dialect::Aiocluster);
     let envelope = envelope_len(config, settings, Outgoing::SynAck(&EncodedDigest::default(), &Delta::default()));
     (envelope + room_for_two(config)).max(512)
 }

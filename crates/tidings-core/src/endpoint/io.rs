@@ -238,7 +238,7 @@ impl fmt::Display for Warning {
             Warning::FixedRate(interval) => write!(
                 f,
                 "handle_timeout is called every {interval:.0?} and timers run late, so dead members are found slowly; \
-                 call it at the time of poll_timeout, or call node_mut().detect_lateness(now, false)"
+                 call it at the time of poll_timeout, or set detect_lateness to false in the Config"
             ),
             Warning::CpuStarved => f.write_str(
                 "timers run late, so dead members are found slowly; either this process lacks processor time, or its \

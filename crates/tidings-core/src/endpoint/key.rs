@@ -13,7 +13,7 @@ use crate::basics::error::ConfigError;
 use crate::basics::time::Instant;
 use crate::config::Config;
 use crate::config::reach::Reach;
-use crate::node::Node;
+use crate::node::{Node, NodeIo};
 use crate::pacer::Handshake;
 use crate::state::Lifetime;
 use crate::transport::keys::{Keys, RotationError};
@@ -51,7 +51,9 @@ impl Endpoint {
         let credentials = Credentials::of_keys(self.encryption.keys.as_ref(), &keys);
         self.encryption.keys = Some(keys);
         self.node.set_reach(Reach::Anywhere);
-        self.declare_channels(now);
+        let carriers = self.carriers();
+        self.node.set_handshake(now, carriers.handshake);
+        self.node.set_max_datagram_bytes(now, carriers.max_datagram_bytes);
         for (id, connection) in &mut self.connections {
             connection.lease.shorten(self.node.last_input(), credentials, self.node.config());
             self.ready.insert(*id);
@@ -66,10 +68,11 @@ impl Endpoint {
         self.encryption.keys.as_ref()
     }
 
-    pub(super) fn set_first_keys(&mut self, now: Instant, keys: Keys) -> Result<(), ConfigError> {
+    pub(super) fn with_first_keys(mut self, now: Instant, keys: Keys) -> Result<Endpoint, ConfigError> {
         let ids = keys.ids();
         self.force_set_keys(now, keys)
-            .map_err(|error| ConfigError::new("keys", ids, format!("keys whose ids fit the limits; {error}")))
+            .map_err(|error| ConfigError::new("keys", ids, format!("keys whose ids fit the limits; {error}")))?;
+        Ok(self)
     }
 }
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use crate::basics::id::{Address, NodeId};
 use crate::exchange::{Deadline, Rejected};
 
-/// Identifies an exchange for as long as the node runs. With [`Node::reuse_connections`](crate::Node::reuse_connections),
+/// Identifies an exchange for as long as the node runs. With [`Config::reuse_connections`](crate::Config::reuse_connections),
 /// later exchanges on the same connection have the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -66,7 +66,7 @@ impl Via {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub struct Transmit {
-    /// The id of the new exchange. If it is that of a [kept](crate::Node::is_kept) connection, use that one.
+    /// The id of the new exchange. If it is that of a [kept](crate::internal::NodeIo::is_kept) connection, use that one.
     pub exchange: ExchangeId,
     /// The address to connect to.
     pub to: Address,
@@ -74,12 +74,12 @@ pub struct Transmit {
     pub tls_name: Option<String>,
     /// The packet, without the length prefix.
     pub packet: Bytes,
-    /// How long connecting may take, until [`Node::handle_connected`](crate::Node::handle_connected).
+    /// How long connecting may take, until [`handle_connected`](crate::internal::NodeIo::handle_connected).
     pub connect_timeout: Duration,
 }
 
 /// A request to close the connection of an exchange that exceeded a deadline, one that is no longer
-/// [kept](crate::Node::is_kept), or one that is [superseded](Deadline::Superseded).
+/// [kept](crate::internal::NodeIo::is_kept), or one that is [superseded](Deadline::Superseded).
 ///
 /// The exchange has already ended. The node rejects any further packets on it and ignores `handle_closed` for it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,11 +8,11 @@ use core::fmt;
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "kebab-case"))]
 #[non_exhaustive]
 pub enum Outcome {
-    /// All packets were sent, the last reply was [`Next::Close`](crate::Next::Close), and no packet was rejected.
+    /// The exchange ran to its end, and no packet was rejected.
     Done,
     /// The connection was refused: the host is up, but nothing listens on the port.
     Refused,
-    /// A deadline passed. The node detects this itself; see [`Abort`](crate::Abort).
+    /// A deadline passed. The node detects this itself.
     TimedOut,
     /// The connection broke, or the peer closed it too early.
     Failed,

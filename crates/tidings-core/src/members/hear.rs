@@ -6,7 +6,7 @@ use crate::basics::id::NodeId;
 use crate::basics::identity::Proof;
 use crate::basics::time::Instant;
 use crate::config::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC, OWN_VERSIONS_STEP};
-use crate::config::settings::Settings;
+use crate::config::settings::ReportedSettings;
 use crate::members::peer::Holding;
 use crate::members::pulse::{LifeSign, UNPROVEN_INTERVALS};
 use crate::members::{Env, Members, NodeReport, Peer, Provenance};
@@ -79,7 +79,7 @@ impl Members {
 
     /// Records the settings that a peer reported in a direct exchange. Once the peer has proved itself, unproved
     /// senders that use its id are ignored.
-    pub(crate) fn hear_settings(&mut self, id: &NodeId, settings: Settings, proof: Proof) {
+    pub(crate) fn hear_settings(&mut self, id: &NodeId, settings: ReportedSettings, proof: Proof) {
         let Some(peer) = self.peers.get(id) else { return };
         let is_heard = Provenance::Own(proof).is_proved() || !peer.has_proved_itself();
         let is_new = is_heard && peer.settings() != settings.if_known();

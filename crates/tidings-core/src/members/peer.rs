@@ -9,7 +9,7 @@ use crate::basics::id::{NodeId, Run};
 use crate::basics::identity::Proof;
 use crate::basics::time::{Instant, LastSeen};
 use crate::config::Config;
-use crate::config::settings::Settings;
+use crate::config::settings::ReportedSettings;
 use crate::members::challenger::Challenger;
 use crate::members::contact::Failure;
 use crate::members::ended::{EndedRun, RunId};
@@ -40,7 +40,7 @@ pub(crate) struct Peer {
     /// The round-trip time of the last answered exchange, in microseconds.
     pub(super) round_trip: Option<NonZeroU32>,
     /// The settings that the peer last reported.
-    pub(super) settings: Option<Arc<Settings>>,
+    pub(super) settings: Option<Arc<ReportedSettings>>,
     pub(crate) pulse: Pulse,
     /// See [`Account`].
     pub(crate) incarnation: u64,
@@ -302,7 +302,7 @@ impl Peer {
     }
 
     /// Returns the settings that the peer last reported.
-    pub(crate) fn settings(&self) -> Option<Settings> {
+    pub(crate) fn settings(&self) -> Option<ReportedSettings> {
         self.settings.as_deref().copied()
     }
 

@@ -11,7 +11,7 @@ use crate::basics::identity::Proof;
 use crate::basics::time::LastSeen;
 use crate::config::FailureDetectorConfig;
 use crate::config::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC};
-use crate::config::settings::Settings;
+use crate::config::settings::ReportedSettings;
 use crate::dialect::aiocluster::Sender;
 use crate::dialect::aiocluster::unmarked::claim_of;
 use crate::members::ForgetError;

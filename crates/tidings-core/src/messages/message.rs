@@ -54,7 +54,7 @@ pub enum MessageKind {
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub struct MessageId(pub(crate) u64);
 
-/// The result of something that this node sent, as returned by [`Node::poll_response`](crate::Node::poll_response).
+/// The result of something that this node sent, in an [`Output::Response`](crate::Output::Response).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]

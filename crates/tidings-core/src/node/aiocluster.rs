@@ -8,7 +8,7 @@ use super::packet::Incoming;
 use crate::basics::id::{Address, NodeId};
 use crate::basics::identity::Proof;
 use crate::basics::time::Moment;
-use crate::config::settings::Settings;
+use crate::config::settings::ReportedSettings;
 use crate::dialect::aiocluster::{self, ReceivedDigest, Sender};
 use crate::exchange::{Rejected, Reply, Stage, Via};
 use crate::reconcile::Delta;
@@ -19,7 +19,7 @@ use crate::wire::claim::DialectClaim;
 #[derive(Clone, Copy)]
 struct Header {
     via: Via,
-    settings: Settings,
+    settings: ReportedSettings,
     dialect: Option<DialectClaim>,
 }
 

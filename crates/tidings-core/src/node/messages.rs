@@ -7,7 +7,7 @@ use crate::basics::id::NodeId;
 use crate::basics::time::{Instant, Moment};
 use crate::dialect::tidings::Messenger;
 use crate::exchange::{Priority, Purpose};
-use crate::messages::{Message, MessageError, MessageId, Response};
+use crate::messages::{Message, MessageError, MessageId};
 use crate::pacer::Dial;
 
 /// # Messages
@@ -27,7 +27,7 @@ use crate::pacer::Dial;
 /// sender whose timeout is far above the default can deliver a message twice.
 impl Node {
     /// Sends a message to one member, and retries until it is acknowledged or times out. The timeout is that of an
-    /// exchange, 10 s by default. [`poll_response`](Node::poll_response) returns the result. Messages to the same
+    /// exchange, 10 s by default. A [`Response`](crate::Response) has the result. Messages to the same
     /// member arrive in order, unless one of them fails.
     ///
     /// An acknowledgement means that the message is in the member's inbox, not that its program has read it. A member
@@ -105,11 +105,6 @@ impl Node {
     #[must_use]
     pub fn unread_messages(&self) -> usize {
         self.knowledge.messages.unread()
-    }
-
-    /// Returns the next result of a message or query. Drain it after every input and command.
-    pub fn poll_response(&mut self) -> Option<Response> {
-        self.knowledge.messages.next_response()
     }
 
     /// Runs `act` as an input. Returns an error instead if this node has left, or speaks aiocluster's dialect.

@@ -28,23 +28,7 @@ pub(super) struct Incoming<'a> {
 }
 
 impl Node {
-    /// Handles a packet on an open exchange. `peer` is what the connection proves about the peer's identity. Do what
-    /// the reply says.
-    pub fn handle_packet(&mut self, now: Instant, via: Via, packet: &[u8], peer: &PeerIdentity) -> Reply {
-        let at = self.observe(now);
-        self.handle_packet_at(at, via, packet, peer)
-    }
-
-    /// Reports that the peer's packet exceeds `limits.decode.max_packet_bytes`, as [`Link`](crate::Link) says with
-    /// [`FrameError::TooLong`](crate::wire::frame::FrameError::TooLong). Then close the connection as usual.
-    ///
-    /// The node stops asking for what does not fit, and lists its owner in [`Node::kept_out`]. Without this call, it
-    /// asks for ever.
-    pub fn handle_too_long(&mut self, now: Instant, exchange: ExchangeId) {
-        self.explain_too_long(now, exchange);
-    }
-
-    /// Like [`Node::handle_too_long`]. Returns whether the packet probably held key-values that this node had asked for.
+    /// Like [`handle_too_long`](crate::internal::NodeIo::handle_too_long). Returns whether the packet probably held key-values that this node had asked for.
     pub(crate) fn explain_too_long(&mut self, now: Instant, exchange: ExchangeId) -> bool {
         self.input(now, |node, at| node.hear_too_long(at, exchange))
     }
@@ -56,7 +40,7 @@ impl Node {
         (purpose.is_some() || is_accepted) && tidings.hear_too_long(&mut self.knowledge, at, purpose)
     }
 
-    /// Like [`Node::handle_packet`], in the node's own time.
+    /// Like [`handle_packet`](crate::internal::NodeIo::handle_packet), in the node's own time.
     pub(super) fn handle_packet_at(&mut self, at: Moment, via: Via, packet: &[u8], peer: &PeerIdentity) -> Reply {
         self.input_at(at, |node, at| {
             if let Some(reply) = node.take_resumed(at, via, packet, peer) {

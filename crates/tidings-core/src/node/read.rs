@@ -7,7 +7,6 @@ use core::time::Duration;
 use super::Node;
 use crate::basics::id::{Address, NodeId};
 use crate::basics::time::{Instant, Moment};
-use crate::exchange::ExchangeId;
 use crate::members::Peer;
 use crate::members::conflict::Conflict;
 use crate::state::{LEFT_KEY, NodeState, VersionedValue};
@@ -174,13 +173,6 @@ impl Node {
     #[must_use]
     pub fn unconfirmed_for(&self, now: Instant) -> Option<Duration> {
         self.knowledge.confirmation.waits_for(self.time_of_read(now))
-    }
-
-    /// The peer of an open exchange, once a packet from it has been accepted. Call this before
-    /// [`Node::handle_closed`].
-    #[must_use]
-    pub fn exchange_peer(&self, exchange: ExchangeId) -> Option<&NodeId> {
-        self.exchanges.peer(exchange).or_else(|| self.knowledge.pool.idle_peer(exchange))
     }
 
     fn as_member(&self, now: Instant) -> Member {

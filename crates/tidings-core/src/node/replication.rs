@@ -1,12 +1,10 @@
-//! The settings of replication, and how far it has come.
+//! How far replication has come.
 
 use alloc::vec::Vec;
-use core::time::Duration;
 
 use super::Node;
-use crate::basics::error::{ConfigError, within};
 use crate::basics::protobuf::Fields;
-use crate::basics::time::{Instant, LastSeen, Moment};
+use crate::basics::time::{Instant, Moment};
 use crate::config::Dialect;
 use crate::exchange::{ExchangeId, Outcome, Purpose};
 use crate::knowledge::EventRoom;
@@ -16,54 +14,7 @@ use crate::status::snapshot::Liveness;
 use crate::wire::tidings::{Lists, Versions};
 
 impl Node {
-    /// Sets the average time between this node's offers of changed key-values while members write steadily, 10 ms to
-    /// 10 s. Default: 200 ms. Halving it shortens the delay of values by about a third, for up to twice the bytes. A
-    /// lone write is passed on at once, whatever the interval. Only in [`Dialect::Tidings`](crate::Dialect).
-    ///
-    /// # Errors
-    /// Returns an error if the interval is out of range. Nothing changes in that case.
-    pub fn set_replication_interval(&mut self, now: Instant, interval: Duration) -> Result<(), ConfigError> {
-        within("replication_interval", interval, Duration::from_millis(10)..=Duration::from_secs(10))?;
-        self.input(now, |node, _| node.knowledge.replication_settings.interval = interval);
-        Ok(())
-    }
-
-    /// Sets the bytes per second that this node serves to members that join or are far behind, 64 KiB to 64 GiB, from the
-    /// next round on, or at once before the first. Default: 64 MiB. Only in [`Dialect::Tidings`](crate::Dialect).
-    ///
-    /// # Errors
-    /// Returns an error if the rate is out of range. Nothing changes in that case.
-    pub fn set_transfer_rate(&mut self, now: Instant, bytes_per_second: u64) -> Result<(), ConfigError> {
-        within("transfer_rate", bytes_per_second, 64 << 10..=64 << 30)?;
-        self.input(now, |node, _| {
-            node.knowledge.replication_settings.transfer_rate = bytes_per_second;
-            // Newcomers may ask before the first round.
-            if let Some(tidings) = &mut node.tidings
-                && node.knowledge.rounds == 0
-            {
-                tidings.replication.follow_transfer_rate(&node.knowledge);
-            }
-        });
-        Ok(())
-    }
-
-    /// Has this node fetch the members that died or left within `window` before its start, with their key-values. The
-    /// window is at most 365 days. Default: zero, which fetches none. Call it before the node joins. Only in
-    /// [`Dialect::Tidings`](crate::Dialect).
-    ///
-    /// They arrive after the node [is synced](Node::is_synced), as far as other members still list them. They are listed
-    /// as dead or left, and cause `KeyChanged` but no `NodeJoined`.
-    ///
-    /// # Errors
-    /// Returns an error if the window is out of range. Nothing changes in that case.
-    pub fn fetch_ended_within(&mut self, now: Instant, window: Duration) -> Result<(), ConfigError> {
-        within("fetch_ended_within", window, Duration::ZERO..=Duration::from_secs(365 * 24 * 3_600))?;
-        let since = if window.is_zero() { None } else { Some(LastSeen::reported(self.knowledge.started_at, window)) };
-        self.input(now, |node, _| node.knowledge.replication_settings.ended_since = since);
-        Ok(())
-    }
-
-    /// Whether this node is synced and has finished [fetching ended members](Node::fetch_ended_within): each live member
+    /// Whether this node is synced and has finished [fetching ended members](crate::Config::fetch_ended_within): each live member
     /// that it can dial, up to 16, has listed its ended members, and their key-values have arrived as far as a member
     /// serves them and they fit. It asks one member in each round.
     #[must_use]
@@ -78,7 +29,7 @@ impl Node {
     /// The node then pulls large states no faster than these readers read, but at least 120 KiB a round. Leave out
     /// readers that have stopped or have lost events, because waiting does not help them.
     pub fn set_event_room(&mut self, now: Instant, room: Option<EventRoom>) {
-        self.input(now, |node, _| node.knowledge.replication_settings.event_room = room);
+        self.input(now, |node, _| node.knowledge.event_room = room);
     }
 
     /// Whether this node holds, of each live member, the version that a synced member held when this node joined. Once a
@@ -95,7 +46,7 @@ impl Node {
     /// Declares whether this node has no other node to join, and so is synced at once. This has no effect once it has
     /// found its cluster.
     ///
-    /// [`Node::new`] and [`Node::set_seeds`] assume so if there is no seed but the advertised address. Call this if you
+    /// [`Endpoint::new`](crate::Endpoint::new) and [`Node::set_seeds`] assume so if there is no seed but the advertised address. Call this if you
     /// know better: a seed's name may resolve only to this node, or you may remember members of an earlier run.
     pub fn set_first(&mut self, now: Instant, is_first: bool) {
         self.input(now, |node, _| node.knowledge.catch_up.set_first(is_first));

@@ -14,7 +14,7 @@ use chacha20::rand_core::SeedableRng;
 use super::*;
 use crate::basics::identity::PeerIdentity;
 use crate::config::Dialect;
-use crate::config::settings::Settings;
+use crate::config::settings::ReportedSettings;
 use crate::dialect::aiocluster::PROTOCOL_REVISION;
 use crate::exchange::{Next, Rejected, Reply, Via};
 use crate::reconcile::Delta;
@@ -39,7 +39,7 @@ fn node(name: &str) -> Node {
 }
 
 fn node_with(config: Config) -> Node {
-    Node::new(config, Instant::ZERO, seed(1)).unwrap()
+    Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, seed(1)).unwrap()
 }
 
 fn address(name: &str) -> Address {
@@ -54,7 +54,7 @@ fn packet(cluster_id: &str, message: Message) -> Bytes {
     encode(&Packet {
         cluster_id: cluster_id.into(),
         protocol_revision: PROTOCOL_REVISION,
-        settings: Settings::default(),
+        settings: ReportedSettings::default(),
         dialect: None,
         message,
     })
@@ -93,7 +93,7 @@ impl Net {
             let mut config = config(name);
             config.seeds = vec![address(names[0])];
             tweak(&mut config);
-            Node::new(config, Instant::ZERO, drawn(&mut rng)).unwrap()
+            Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, drawn(&mut rng)).unwrap()
         });
         Net::of(Outages { down: BTreeSet::new(), unreached: Outcome::Refused }, nodes)
     }
@@ -136,7 +136,7 @@ fn rounds_start_within_one_interval_and_then_recur_regularly() {
     let mut firsts = BTreeSet::new();
     for number in 0..50 {
         let start = secs(1_000);
-        let mut node = Node::new(config("a"), start, seed(number)).unwrap();
+        let mut node = Node::new(config("a"), Carriers::PLAIN_TCP, start, seed(number)).unwrap();
         let first = node.poll_timeout().unwrap();
         assert!(first >= start && first < start + Duration::from_secs(1), "{first:?}");
         firsts.insert(first);
@@ -416,7 +416,7 @@ fn past_the_limit_of_accepted_exchanges_a_peer_is_refused() {
 fn the_first_bad_field_of_a_config_is_an_error() {
     let mut config = config("a");
     config.gossip_count = 0;
-    let error = Node::new(config, Instant::ZERO, seed(1)).map(Box::new).unwrap_err();
+    let error = Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, seed(1)).map(Box::new).unwrap_err();
     assert_eq!(error.to_string(), "gossip_count is 0; allowed: 1 to 64");
 }
 
@@ -503,7 +503,7 @@ fn dials_for_invented(dialect: Option<Dialect>, count: u64) -> (usize, usize) {
         let packet = Packet {
             cluster_id: "default-cluster".into(),
             protocol_revision: 0,
-            settings: Settings::default(),
+            settings: ReportedSettings::default(),
             dialect: None,
             message,
         };

@@ -15,25 +15,27 @@ use crate::basics::time::Instant;
 use crate::exchange::{ExchangeId, Outcome, Via};
 use crate::knowledge::EventRoom;
 use crate::messages::{Message, MessageId};
-use crate::node::Node;
+use crate::node::{Node, NodeIo};
 use crate::pacer::Handshake;
 use crate::state::{Batch, Lifetime};
 
 /// A call of one of [`Node`]'s methods, with its arguments except for the time.
+///
+/// Stored recordings number the variants by position, so add new ones at the end, and remove none.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Input<'a> {
-    /// [`Node::accept`].
+    /// [`NodeIo::accept`].
     Accept {
         /// The address that connected.
         from: IpAddr,
     },
-    /// [`Node::handle_connected`].
+    /// [`NodeIo::handle_connected`].
     Connected {
         /// The exchange.
         exchange: ExchangeId,
     },
-    /// [`Node::handle_packet`].
+    /// [`NodeIo::handle_packet`].
     Packet {
         /// The exchange and the node's role in it.
         via: Via,
@@ -43,14 +45,14 @@ pub enum Input<'a> {
         /// What the connection proved about the peer.
         peer: Cow<'a, PeerIdentity>,
     },
-    /// [`Node::handle_closed`].
+    /// [`NodeIo::handle_closed`].
     Closed {
         /// The exchange.
         exchange: ExchangeId,
         /// How it ended.
         outcome: Outcome,
     },
-    /// [`Node::handle_timeout`].
+    /// [`NodeIo::handle_timeout`].
     Timeout,
     /// [`Node::set`].
     Set {
@@ -137,12 +139,12 @@ pub enum Input<'a> {
         /// The query.
         query: MessageId,
     },
-    /// [`Node::set_max_datagram_bytes`].
+    /// [`NodeIo::set_max_datagram_bytes`].
     SetMaxDatagramBytes {
         /// The maximum length in bytes.
         bytes: usize,
     },
-    /// [`Node::handle_datagram`].
+    /// [`NodeIo::handle_datagram`].
     Datagram {
         /// The source address.
         from: SocketAddr,
@@ -150,32 +152,32 @@ pub enum Input<'a> {
         #[serde(serialize_with = "as_bytes")]
         datagram: &'a [u8],
     },
-    /// [`Node::detect_refusals`].
+    /// Sets `detect_refusals`. Only up to format 12.
     DetectRefusals {
         /// Whether the detection is enabled.
         is_on: bool,
     },
-    /// [`Node::detect_lateness`].
+    /// Sets `detect_lateness`. Only up to format 12.
     DetectLateness {
         /// Whether late timers show that the node is short of processor time.
         is_on: bool,
     },
-    /// [`Node::set_handshake`].
+    /// [`NodeIo::set_handshake`].
     SetHandshake {
         /// What connections need before their first packet.
         handshake: Handshake,
     },
-    /// [`Node::handle_established`].
+    /// [`NodeIo::handle_established`].
     Established {
         /// The exchange.
         exchange: ExchangeId,
     },
-    /// [`Node::set_replication_interval`].
+    /// Sets `replication_interval`. Only up to format 12.
     SetReplicationInterval {
         /// The time between offers.
         interval: Duration,
     },
-    /// [`Node::set_transfer_rate`].
+    /// Sets `transfer_rate`. Only up to format 12.
     SetTransferRate {
         /// The bytes per second.
         rate: u64,
@@ -185,7 +187,7 @@ pub enum Input<'a> {
         /// How much more the readers of events can take.
         room: Option<EventRoom>,
     },
-    /// [`Node::reuse_connections`].
+    /// Sets `reuse_connections`. Only up to format 12.
     ReuseConnections {
         /// Whether a connection may carry many exchanges.
         is_on: bool,
@@ -202,7 +204,7 @@ pub enum Input<'a> {
         /// The number of copies.
         count: usize,
     },
-    /// [`Node::fetch_ended_within`].
+    /// Sets `fetch_ended_within`. Only up to format 12.
     FetchEndedWithin {
         /// The time before the node's start.
         window: Duration,
@@ -217,12 +219,12 @@ pub enum Input<'a> {
         /// The report.
         report: &'a str,
     },
-    /// [`Node::handle_too_long`].
+    /// [`NodeIo::handle_too_long`].
     TooLong {
         /// The exchange.
         exchange: ExchangeId,
     },
-    /// [`Node::handle_seed_verdict`].
+    /// [`NodeIo::handle_seed_verdict`].
     SeedVerdict {
         /// The seed.
         seed: Cow<'a, Address>,
@@ -270,8 +272,6 @@ impl Input<'_> {
             Input::EndQuery { query } => Answer::from(&node.end_query(now, *query)),
             Input::SetMaxDatagramBytes { bytes } => Answer::from(&node.set_max_datagram_bytes(now, *bytes)),
             Input::Datagram { from, datagram } => Answer::from(&node.handle_datagram(now, *from, datagram)),
-            Input::DetectRefusals { is_on } => Answer::from(&node.detect_refusals(now, *is_on)),
-            Input::DetectLateness { is_on } => Answer::from(&node.detect_lateness(now, *is_on)),
             Input::SetFirst { is_first } => Answer::from(&node.set_first(now, *is_first)),
             Input::SeedVerdict { seed, address, accepts } => {
                 Answer::from(&node.handle_seed_verdict(now, seed, *address, *accepts))
@@ -279,14 +279,17 @@ impl Input<'_> {
             Input::SetHandshake { handshake } => Answer::from(&node.set_handshake(now, *handshake)),
             Input::Established { exchange } => Answer::from(&node.handle_established(now, *exchange)),
             Input::TooLong { exchange } => Answer::from(&node.handle_too_long(now, *exchange)),
-            Input::SetReplicationInterval { interval } => Answer::from(&node.set_replication_interval(now, *interval)),
-            Input::SetTransferRate { rate } => Answer::from(&node.set_transfer_rate(now, *rate)),
             Input::AskForCopies { version, count } => Answer::from(&node.ask_for_copies(now, *version, *count)),
-            Input::FetchEndedWithin { window } => Answer::from(&node.fetch_ended_within(now, *window)),
             Input::PublishAuthorities { ids } => Answer::from(&node.publish_authorities(now, ids)),
             Input::PublishAgentReport { report } => Answer::from(&node.publish_agent_report(now, report)),
             Input::SetEventRoom { room } => Answer::from(&node.set_event_room(now, *room)),
-            Input::ReuseConnections { is_on } => Answer::from(&node.reuse_connections(now, *is_on)),
+            // The steps of earlier formats are shown, but never applied.
+            Input::DetectRefusals { .. }
+            | Input::DetectLateness { .. }
+            | Input::ReuseConnections { .. }
+            | Input::SetReplicationInterval { .. }
+            | Input::SetTransferRate { .. }
+            | Input::FetchEndedWithin { .. } => Answer::Nothing,
         };
         (answer, None)
     }

@@ -15,7 +15,7 @@ use crate::basics::time::Instant;
 use crate::exchange::{Abort, ExchangeId, Next, Rejected, Reply, Transmit};
 use crate::members::ForgetError;
 use crate::messages::{Message, MessageError, MessageId, Response};
-use crate::node::{DialError, Node};
+use crate::node::{DialError, Node, NodeIo};
 use crate::state::SetError;
 use crate::status::event::Event;
 use crate::transport::datagrams::{Datagram, Recipient};
@@ -26,17 +26,17 @@ use crate::transport::datagrams::{Datagram, Recipient};
 pub struct Output {
     /// The return value of the call.
     pub answer: Answer,
-    /// The exchanges to open, from [`Node::poll_transmit`].
+    /// The exchanges to open, from [`poll_transmit`](crate::internal::NodeIo::poll_transmit).
     pub transmits: Vec<Sent>,
-    /// The exchanges to abort, from [`Node::poll_abort`].
+    /// The exchanges to abort, from [`poll_abort`](crate::internal::NodeIo::poll_abort).
     pub aborts: Vec<Abort>,
-    /// The events, from [`Node::poll_event`].
+    /// The events, from [`poll_event`](crate::internal::NodeIo::poll_event).
     pub events: Vec<Event>,
-    /// The responses, from [`Node::poll_response`].
+    /// The responses, from [`poll_response`](crate::internal::NodeIo::poll_response).
     pub responses: Vec<Response>,
-    /// The next timeout, from [`Node::poll_timeout`].
+    /// The next timeout, from [`poll_timeout`](crate::internal::NodeIo::poll_timeout).
     pub timeout: Option<Instant>,
-    /// The datagrams to send, from [`Node::poll_datagram`].
+    /// The datagrams to send, from [`poll_datagram`](crate::internal::NodeIo::poll_datagram).
     // Stored outputs may lack this field, so it is written separately, after the other fields.
     #[serde(skip)]
     pub datagrams: Vec<SentDatagram>,
@@ -58,11 +58,11 @@ pub struct SentDatagram {
 pub enum Answer {
     /// The method returns nothing.
     Nothing,
-    /// From [`Node::accept`].
+    /// From [`accept`](crate::internal::NodeIo::accept).
     Accepted(Option<ExchangeId>),
-    /// From [`Node::handle_connected`]: whether to send the packet.
+    /// From [`handle_connected`](crate::internal::NodeIo::handle_connected): whether to send the packet.
     Connected(bool),
-    /// From [`Node::handle_packet`].
+    /// From [`handle_packet`](crate::internal::NodeIo::handle_packet).
     Reply {
         /// The answer to the peer.
         packet: Option<Fingerprint>,
@@ -87,7 +87,7 @@ pub enum Answer {
     Sent(Result<Option<MessageId>, String>),
     /// From [`Node::receive`].
     Received(Option<Message>),
-    /// From [`Node::handle_datagram`]: why the packet was rejected.
+    /// From [`handle_datagram`](crate::internal::NodeIo::handle_datagram): why the packet was rejected.
     Datagram(Option<String>),
 }
 

@@ -21,12 +21,13 @@ use crate::exchange::{Abort, ExchangeId, Outcome, Rejected, Reply, Transmit, Via
 use crate::knowledge::EventRoom;
 use crate::members::ForgetError;
 use crate::messages::{Message, MessageError, MessageId, Response};
-use crate::node::{DialError, Node};
+use crate::node::{DialError, Node, NodeIo};
 use crate::pacer::Handshake;
 use crate::shared_map::host::MapHost;
 use crate::state::{Batch, Lifetime, SetError};
 use crate::status::event::Event;
 use crate::transport::datagrams::{Carried, Datagram};
+use crate::transport::link::Keeping;
 
 /// A [`Node`] whose inputs can be recorded. It has the node's methods and dereferences to the node for reading.
 #[derive(Clone, Debug)]
@@ -96,35 +97,7 @@ impl Recorder {
         self.log.as_ref().map(|log| log.buffer.len())
     }
 
-    // ---- the node's methods ----
-
-    /// See [`Node::accept`].
-    pub fn accept(&mut self, now: Instant, from: IpAddr) -> Option<ExchangeId> {
-        self.step(now, || Input::Accept { from }, |node| node.accept(now, from))
-    }
-
-    /// See [`Node::handle_connected`].
-    #[must_use]
-    pub fn handle_connected(&mut self, now: Instant, exchange: ExchangeId) -> bool {
-        self.step(now, || Input::Connected { exchange }, |node| node.handle_connected(now, exchange))
-    }
-
-    /// See [`Node::handle_packet`].
-    pub fn handle_packet(&mut self, now: Instant, via: Via, packet: &[u8], peer: &PeerIdentity) -> Reply {
-        let input = || Input::Packet { via, packet, peer: Cow::Borrowed(peer) };
-        self.step(now, input, |node| node.handle_packet(now, via, packet, peer))
-    }
-
-    /// See [`Node::handle_closed`].
-    pub fn handle_closed(&mut self, now: Instant, exchange: ExchangeId, outcome: Outcome) {
-        let input = || Input::Closed { exchange, outcome };
-        self.step(now, input, |node| node.handle_closed(now, exchange, outcome));
-    }
-
-    /// See [`Node::handle_timeout`].
-    pub fn handle_timeout(&mut self, now: Instant) {
-        self.step(now, || Input::Timeout, |node| node.handle_timeout(now));
-    }
+    // ---- the node's commands ----
 
     /// See [`Node::set`].
     ///
@@ -208,11 +181,6 @@ impl Recorder {
         self.step(now, || Input::Receive, |node| node.receive(now))
     }
 
-    /// See [`Node::poll_response`]. The output is already recorded with the input that caused it.
-    pub fn poll_response(&mut self) -> Option<Response> {
-        self.node.poll_response()
-    }
-
     /// See [`Node::republish`].
     pub fn republish(&mut self, now: Instant) -> usize {
         self.step(now, || Input::Republish, |node| node.republish(now))
@@ -249,68 +217,9 @@ impl Recorder {
         self.step(now, || Input::SetSeeds { seeds: Cow::Borrowed(&seeds) }, |node| node.set_seeds(seeds.clone()))
     }
 
-    /// See [`Node::set_max_datagram_bytes`].
-    pub fn set_max_datagram_bytes(&mut self, now: Instant, bytes: usize) {
-        self.step(now, || Input::SetMaxDatagramBytes { bytes }, |node| node.set_max_datagram_bytes(now, bytes));
-    }
-
-    /// See [`Node::detect_refusals`].
-    pub fn detect_refusals(&mut self, now: Instant, is_on: bool) {
-        self.step(now, || Input::DetectRefusals { is_on }, |node| node.detect_refusals(now, is_on));
-    }
-
-    /// See [`Node::reuse_connections`].
-    pub fn reuse_connections(&mut self, now: Instant, is_on: bool) {
-        self.step(now, || Input::ReuseConnections { is_on }, |node| node.reuse_connections(now, is_on));
-    }
-
-    /// See [`Node::detect_lateness`].
-    pub fn detect_lateness(&mut self, now: Instant, is_on: bool) {
-        self.step(now, || Input::DetectLateness { is_on }, |node| node.detect_lateness(now, is_on));
-    }
-
     /// See [`Node::set_first`].
     pub fn set_first(&mut self, now: Instant, is_first: bool) {
         self.step(now, || Input::SetFirst { is_first }, |node| node.set_first(now, is_first));
-    }
-
-    /// See [`Node::handle_seed_verdict`].
-    pub fn handle_seed_verdict(&mut self, now: Instant, seed: &Address, address: SocketAddr, accepts: bool) {
-        let input = || Input::SeedVerdict { seed: Cow::Borrowed(seed), address, accepts };
-        self.step(now, input, |node| node.handle_seed_verdict(now, seed, address, accepts));
-    }
-
-    /// See [`Node::set_handshake`].
-    pub fn set_handshake(&mut self, now: Instant, handshake: Handshake) {
-        self.step(now, || Input::SetHandshake { handshake }, |node| node.set_handshake(now, handshake));
-    }
-
-    /// See [`Node::set_replication_interval`].
-    ///
-    /// # Errors
-    /// As there.
-    pub fn set_replication_interval(&mut self, now: Instant, interval: Duration) -> Result<(), ConfigError> {
-        self.step(
-            now,
-            || Input::SetReplicationInterval { interval },
-            |node| node.set_replication_interval(now, interval),
-        )
-    }
-
-    /// See [`Node::set_transfer_rate`].
-    ///
-    /// # Errors
-    /// As there.
-    pub fn set_transfer_rate(&mut self, now: Instant, rate: u64) -> Result<(), ConfigError> {
-        self.step(now, || Input::SetTransferRate { rate }, |node| node.set_transfer_rate(now, rate))
-    }
-
-    /// See [`Node::fetch_ended_within`].
-    ///
-    /// # Errors
-    /// As there.
-    pub fn fetch_ended_within(&mut self, now: Instant, window: Duration) -> Result<(), ConfigError> {
-        self.step(now, || Input::FetchEndedWithin { window }, |node| node.fetch_ended_within(now, window))
     }
 
     /// See [`Node::publish_authorities`].
@@ -339,46 +248,6 @@ impl Recorder {
         self.step(now, || Input::SetEventRoom { room }, |node| node.set_event_room(now, room));
     }
 
-    /// See [`Node::handle_established`].
-    pub fn handle_established(&mut self, now: Instant, exchange: ExchangeId) {
-        self.step(now, || Input::Established { exchange }, |node| node.handle_established(now, exchange));
-    }
-
-    /// See [`Node::handle_too_long`].
-    pub fn handle_too_long(&mut self, now: Instant, exchange: ExchangeId) {
-        self.step(now, || Input::TooLong { exchange }, |node| node.handle_too_long(now, exchange));
-    }
-
-    /// See [`Node::handle_datagram`].
-    pub fn handle_datagram(&mut self, now: Instant, from: SocketAddr, datagram: &[u8]) -> Option<Rejected> {
-        self.step(now, || Input::Datagram { from, datagram }, |node| node.handle_datagram(now, from, datagram))
-    }
-
-    /// See [`Node::poll_datagram`]. The output is already recorded with the input that caused it.
-    pub fn poll_datagram(&mut self) -> Option<Datagram> {
-        self.node.poll_datagram()
-    }
-
-    /// See [`Node::poll_carried`]. This is not recorded.
-    pub fn poll_carried(&mut self) -> Option<Carried> {
-        self.node.poll_carried()
-    }
-
-    /// See [`Node::poll_transmit`]. The output is already recorded with the input that caused it.
-    pub fn poll_transmit(&mut self) -> Option<Transmit> {
-        self.node.poll_transmit()
-    }
-
-    /// See [`Node::poll_abort`]. The output is already recorded with the input that caused it.
-    pub fn poll_abort(&mut self) -> Option<Abort> {
-        self.node.poll_abort()
-    }
-
-    /// See [`Node::poll_event`]. The output is already recorded with the input that caused it.
-    pub fn poll_event(&mut self) -> Option<Event> {
-        self.node.poll_event()
-    }
-
     /// Calls `act` on the node, and records the input and its outputs if a recording is running. Every input passes
     /// through here.
     fn step<'a, T>(&mut self, now: Instant, input: impl FnOnce() -> Input<'a>, act: impl FnOnce(&mut Node) -> T) -> T
@@ -392,6 +261,100 @@ impl Recorder {
         let done = act(&mut self.node);
         log.record(|writer, buffer| writer.output(buffer, &before.output_since(&self.node, Answer::from(&done))));
         done
+    }
+}
+
+/// The outputs are already recorded with the input that caused them, so polling records nothing.
+impl NodeIo for Recorder {
+    fn accept(&mut self, now: Instant, from: IpAddr) -> Option<ExchangeId> {
+        self.step(now, || Input::Accept { from }, |node| node.accept(now, from))
+    }
+
+    fn handle_established(&mut self, now: Instant, exchange: ExchangeId) {
+        self.step(now, || Input::Established { exchange }, |node| node.handle_established(now, exchange));
+    }
+
+    fn handle_connected(&mut self, now: Instant, exchange: ExchangeId) -> bool {
+        self.step(now, || Input::Connected { exchange }, |node| node.handle_connected(now, exchange))
+    }
+
+    fn handle_packet(&mut self, now: Instant, via: Via, packet: &[u8], peer: &PeerIdentity) -> Reply {
+        let input = || Input::Packet { via, packet, peer: Cow::Borrowed(peer) };
+        self.step(now, input, |node| node.handle_packet(now, via, packet, peer))
+    }
+
+    fn handle_too_long(&mut self, now: Instant, exchange: ExchangeId) {
+        self.step(now, || Input::TooLong { exchange }, |node| node.handle_too_long(now, exchange));
+    }
+
+    fn handle_closed(&mut self, now: Instant, exchange: ExchangeId, outcome: Outcome) {
+        let input = || Input::Closed { exchange, outcome };
+        self.step(now, input, |node| node.handle_closed(now, exchange, outcome));
+    }
+
+    fn handle_datagram(&mut self, now: Instant, from: SocketAddr, datagram: &[u8]) -> Option<Rejected> {
+        self.step(now, || Input::Datagram { from, datagram }, |node| node.handle_datagram(now, from, datagram))
+    }
+
+    fn handle_seed_verdict(&mut self, now: Instant, seed: &Address, address: SocketAddr, accepts: bool) {
+        let input = || Input::SeedVerdict { seed: Cow::Borrowed(seed), address, accepts };
+        self.step(now, input, |node| node.handle_seed_verdict(now, seed, address, accepts));
+    }
+
+    fn handle_timeout(&mut self, now: Instant) {
+        self.step(now, || Input::Timeout, |node| node.handle_timeout(now));
+    }
+
+    fn set_handshake(&mut self, now: Instant, handshake: Handshake) {
+        self.step(now, || Input::SetHandshake { handshake }, |node| node.set_handshake(now, handshake));
+    }
+
+    fn set_max_datagram_bytes(&mut self, now: Instant, bytes: usize) {
+        self.step(now, || Input::SetMaxDatagramBytes { bytes }, |node| node.set_max_datagram_bytes(now, bytes));
+    }
+
+    fn poll_transmit(&mut self) -> Option<Transmit> {
+        self.node.poll_transmit()
+    }
+
+    fn poll_abort(&mut self) -> Option<Abort> {
+        self.node.poll_abort()
+    }
+
+    fn poll_datagram(&mut self) -> Option<Datagram> {
+        self.node.poll_datagram()
+    }
+
+    fn poll_carried(&mut self) -> Option<Carried> {
+        self.node.poll_carried()
+    }
+
+    fn poll_event(&mut self) -> Option<Event> {
+        self.node.poll_event()
+    }
+
+    fn poll_response(&mut self) -> Option<Response> {
+        self.node.poll_response()
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        self.node.poll_timeout()
+    }
+
+    fn is_kept(&self, exchange: ExchangeId) -> bool {
+        self.node.is_kept(exchange)
+    }
+
+    fn is_reusable(&self, exchange: ExchangeId) -> bool {
+        self.node.is_reusable(exchange)
+    }
+
+    fn keeping(&self, exchange: ExchangeId) -> Keeping {
+        self.node.keeping(exchange)
+    }
+
+    fn exchange_peer(&self, exchange: ExchangeId) -> Option<&NodeId> {
+        self.node.exchange_peer(exchange)
     }
 }
 

@@ -11,7 +11,7 @@ use super::error::ReadError;
 use super::output::{Mark, Output};
 use super::recording::{End, Recording, Step};
 use crate::basics::time::Instant;
-use crate::node::Node;
+use crate::node::{Node, NodeIo};
 
 /// The outputs of a recorded input in a replay.
 #[derive(Clone, Debug, PartialEq)]

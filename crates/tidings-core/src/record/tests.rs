@@ -16,14 +16,14 @@ use super::internal::*;
 use super::*;
 use crate::basics::identity::CertificateNames;
 use crate::exchange::Deadline;
+use crate::internal::{Handshake, Reply, Via};
 use crate::messages::MessageKind;
+use crate::node::{Carriers, NodeIo};
 use crate::status::event::EventKind;
-use crate::testing::net::driven::{Driven, driven};
+use crate::testing::net::driven::Driven;
 use crate::testing::net::{self, Mishap, Rules};
 use crate::testing::{config, drawn, id, secs};
-use crate::{
-    Address, Batch, EventRoom, Handshake, Instant, Lifetime, Message, MessageId, Node, PeerIdentity, Reply, Via,
-};
+use crate::{Address, Batch, EventRoom, Instant, Lifetime, Message, MessageId, Node, PeerIdentity};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 const NO_LIMIT: usize = usize::MAX;
@@ -33,7 +33,11 @@ const HEADER_LEN: usize = 16;
 /// Nodes that all dial the first. The first one can be recorded.
 type Net = net::Net<Peers, Recorder>;
 
-driven!(Recorder);
+impl Driven for Recorder {
+    fn node(&self) -> &Node {
+        self
+    }
+}
 
 /// What every connection proves about the peer.
 struct Peers(PeerIdentity);
@@ -53,7 +57,7 @@ impl Net {
             let mut config = config(name);
             config.seeds = alloc::vec![id(names[0], 1).gossip_advertise_addr().clone()];
             config.marked_for_deletion_grace_period = Duration::from_secs(5);
-            Recorder::new(Node::new(config, Instant::ZERO, drawn(&mut rng)).unwrap())
+            Recorder::new(Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, drawn(&mut rng)).unwrap())
         });
         Net::of(Peers(PeerIdentity::Plaintext), nodes)
     }
@@ -91,7 +95,6 @@ impl Net {
         first.end_query(now, query);
         assert_eq!(first.receive(now), None);
         first.set_max_datagram_bytes(now, 1_200);
-        first.detect_refusals(now, true);
         assert_eq!(first.handle_datagram(now, (LOCALHOST, 7_000).into(), b"no datagram of ours"), None);
         first.set_seeds(alloc::vec![id("c", 1).gossip_advertise_addr().clone(), Address::new("nobody", 1)]).unwrap();
         self.run(12);
@@ -183,21 +186,16 @@ fn recorded_inputs_and_outputs_round_trip() {
         net.nodes[0].handle_too_long(now, accepted);
         net.nodes[0].set_first(now, true);
         net.nodes[0].handle_seed_verdict(now, &Address::new("seed", 1), (LOCALHOST, 1).into(), false);
-        net.nodes[0].detect_lateness(now, true);
         net.nodes[0].set_handshake(now, Handshake::Tls);
-        net.nodes[0].set_replication_interval(now, Duration::from_secs(1)).unwrap();
-        net.nodes[0].set_transfer_rate(now, 0).unwrap_err();
         net.nodes[0].set_event_room(now, Some(EventRoom { events: 1, bytes: 2 }));
-        net.nodes[0].reuse_connections(now, true);
         net.nodes[0].ask_for_copies(now, 1, 2);
         net.nodes[0].publish_authorities(now, "issuers=1 trusted=1").unwrap();
         net.nodes[0].publish_agent_report(now, "software=1").unwrap();
-        net.nodes[0].fetch_ended_within(now, Duration::from_secs(60)).unwrap();
         net.nodes[0].leave(now);
         net.take(&mut bytes);
 
         let mut recording = Recording::new(&bytes).unwrap();
-        let mut kinds = [false; 38];
+        let mut kinds = [false; 32];
         while let Some(step) = recording.next_step().unwrap() {
             kinds[match &step.input {
                 Input::Accept { from } => {
@@ -211,19 +209,14 @@ fn recorded_inputs_and_outputs_round_trip() {
                 Input::Closed { .. } => 2,
                 Input::Timeout => 3,
                 Input::SetFirst { .. } => 31,
-                Input::DetectLateness { .. } => 24,
                 Input::SetHandshake { .. } => 25,
                 Input::Established { .. } => 26,
-                Input::SetReplicationInterval { .. } => 27,
-                Input::SetTransferRate { .. } => 28,
                 Input::SetEventRoom { .. } => 29,
-                Input::ReuseConnections { .. } => 30,
-                Input::AskForCopies { .. } => 32,
-                Input::FetchEndedWithin { .. } => 33,
-                Input::PublishAuthorities { .. } => 34,
-                Input::PublishAgentReport { .. } => 35,
-                Input::TooLong { .. } => 36,
-                Input::SeedVerdict { .. } => 37,
+                Input::AskForCopies { .. } => 23,
+                Input::PublishAuthorities { .. } => 24,
+                Input::PublishAgentReport { .. } => 27,
+                Input::TooLong { .. } => 28,
+                Input::SeedVerdict { .. } => 30,
                 Input::Set { key, value, .. } => {
                     assert!(["kept", "fading", "short", "tidings.no", "gone"].contains(key) && value.len() == 1);
                     4
@@ -282,10 +275,12 @@ fn recorded_inputs_and_outputs_round_trip() {
                     assert_eq!((*from, *datagram), ((LOCALHOST, 7_000).into(), &b"no datagram of ours"[..]));
                     22
                 }
-                Input::DetectRefusals { is_on } => {
-                    assert!(is_on);
-                    23
-                }
+                Input::DetectRefusals { .. }
+                | Input::DetectLateness { .. }
+                | Input::ReuseConnections { .. }
+                | Input::SetReplicationInterval { .. }
+                | Input::SetTransferRate { .. }
+                | Input::FetchEndedWithin { .. } => panic!("only earlier formats have {}", step.input),
                 Input::Write { batch } => {
                     assert_eq!(batch.len(), 2);
                     assert!(matches!(step.output.as_ref().unwrap().answer, Answer::Version(Ok(Some(_)))));
@@ -299,7 +294,7 @@ fn recorded_inputs_and_outputs_round_trip() {
             }] = true;
             assert!(step.output.is_some());
         }
-        assert_eq!(kinds, [true; 38]);
+        assert_eq!(kinds, [true; 32]);
     }
 }
 
@@ -593,7 +588,7 @@ fn disabled_recorder_stores_and_changes_nothing() {
 fn node_that_stays_on_loopback_refuses_the_same_dials_in_a_replay() {
     let mut config = config("a");
     crate::config::reach::Reach::Loopback.apply(&mut config);
-    let node = Recorder::new(Node::new(config, Instant::ZERO, [1; 32]).unwrap());
+    let node = Recorder::new(Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, [1; 32]).unwrap());
     let mut net = Net::of(Peers(PeerIdentity::Plaintext), [node]);
 
     let mut recording = net.begin();

@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use crate::basics::id::{Address, NodeId, Run};
 use crate::basics::time::Instant;
-use crate::config::settings::{Settings, SettingsRange};
+use crate::config::settings::{ReportedSettings, SettingsRange};
 use crate::exchange::Outcome;
 use crate::state::NodeState;
 use crate::suspicion::evidence::Evidence;
@@ -18,7 +18,7 @@ use crate::suspicion::evidence::Evidence;
 /// # use tidings_core::{Address, Config, Instant, Lifetime, Node, NodeId};
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let config = Config::new(NodeId::new("one", 1, Address::new("127.0.0.1", 7001)));
-/// # let mut node = Node::new(config, Instant::ZERO, [7; 32])?;
+/// # let mut node = Node::new(config, tidings_core::internal::Carriers::PLAIN_TCP, Instant::ZERO, [7; 32])?;
 /// node.set(Instant::ZERO, "role", "web", Lifetime::Forever)?;
 /// let snapshot = node.snapshot(Instant::from_secs(60));
 ///
@@ -116,7 +116,7 @@ pub struct Member {
     pub heartbeat: u64,
     /// The settings that the member reported in its last exchange with this node. `None` if it has not reported any,
     /// as for aiocluster nodes.
-    pub settings: Option<Settings>,
+    pub settings: Option<ReportedSettings>,
     /// For how long the member has been CPU-starved; see [`Node::busy_since`](crate::Node::busy_since).
     /// `None` if it is not, or if this node has not heard that it said so within the last 10 s.
     #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::optional_seconds"))]

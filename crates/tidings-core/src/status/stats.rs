@@ -85,7 +85,7 @@ pub struct Stats {
     pub datagrams_unanswered: u64,
     /// Detected pauses of this process.
     pub pauses: u64,
-    /// Timers that ran at least 50 ms late. Only with [`Node::detect_lateness`](crate::Node::detect_lateness).
+    /// Timers that ran at least 50 ms late. Only with [`Config::detect_lateness`](crate::Config::detect_lateness).
     pub timers_late: u64,
     /// Dials that were dropped after waiting for seconds: because this node was CPU-starved, because of
     /// `detection.probe_budget`, or because the member had not answered an earlier connection.

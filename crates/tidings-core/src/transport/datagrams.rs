@@ -26,7 +26,7 @@ use questions::Questions;
 pub(crate) use unheard::Miss;
 use unheard::Unheard;
 
-/// A datagram to send, from [`Node::poll_datagram`](crate::Node::poll_datagram).
+/// A datagram to send, from [`poll_datagram`](crate::internal::NodeIo::poll_datagram).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
@@ -67,7 +67,7 @@ impl fmt::Display for Recipient {
     }
 }
 
-/// An ended exchange that ran entirely in datagrams, from [`Node::poll_carried`](crate::Node::poll_carried).
+/// An ended exchange that ran entirely in datagrams, from [`poll_carried`](crate::internal::NodeIo::poll_carried).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Carried {

@@ -76,12 +76,12 @@ pub enum LinkPhase {
     Finished,
 }
 
-/// Whether a node keeps a connection, from [`Node::keeping`](crate::Node::keeping).
+/// Whether a node keeps a connection, from [`keeping`](crate::internal::NodeIo::keeping).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Keeping {
-    /// See [`Node::is_kept`](crate::Node::is_kept).
+    /// See [`is_kept`](crate::internal::NodeIo::is_kept).
     pub is_kept: bool,
-    /// See [`Node::is_reusable`](crate::Node::is_reusable).
+    /// See [`is_reusable`](crate::internal::NodeIo::is_reusable).
     pub is_reusable: bool,
 }
 
@@ -159,7 +159,7 @@ impl Link {
     }
 
     /// Returns the peer's packet if it is complete and it is the peer's turn. Pass it to
-    /// [`Node::handle_packet`](crate::Node::handle_packet), and the result to [`Link::reply`].
+    /// [`handle_packet`](crate::internal::NodeIo::handle_packet), and the result to [`Link::reply`].
     ///
     /// # Errors
     /// Returns an error if the bytes cannot be decrypted, are not a frame, or come out of turn.
@@ -171,8 +171,8 @@ impl Link {
         self.read_packet().map_err(|error| self.fail(error))
     }
 
-    /// Sends the packet of a [`Transmit`](crate::Transmit), which opens an exchange. Call it once
-    /// [`Node::handle_connected`](crate::Node::handle_connected) has agreed.
+    /// Sends the packet of a [`Transmit`](crate::internal::Transmit), which opens an exchange. Call it once
+    /// [`handle_connected`](crate::internal::NodeIo::handle_connected) has agreed.
     ///
     /// # Errors
     /// Returns an error if the packet cannot be framed, or if it is not this side's turn.
@@ -239,7 +239,7 @@ impl Link {
         }
     }
 
-    /// Returns what to tell [`Node::handle_closed`](crate::Node::handle_closed) about a connection that has ended with
+    /// Returns what to tell [`handle_closed`](crate::internal::NodeIo::handle_closed) about a connection that has ended with
     /// `failure`. However the peer ends an idle connection, no exchange has failed.
     #[must_use]
     pub fn outcome(&self, failure: Outcome) -> Outcome {

@@ -43,8 +43,6 @@ const SPARE_ROUNDS: u32 = 3;
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Pool {
-    /// See [`Node::reuse_connections`](crate::Node::reuse_connections).
-    pub(crate) is_on: bool,
     pub(crate) partners: Partners,
     pub(crate) watch: Watch,
     #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
@@ -180,7 +178,7 @@ impl Pool {
         match self.dialled.iter().find(|(_, it)| it.peer == *member && is_usable(it)) {
             Some((id, Dialled { state: State::Idle, .. })) => Some(Route::Reuse(*id)),
             Some(_) => None,
-            None if self.is_on && self.has_room() && is_wanted() => Some(Route::Offer),
+            None if self.has_room() && is_wanted() => Some(Route::Offer),
             None => None,
         }
     }
@@ -306,7 +304,7 @@ impl Pool {
         slots: (usize, usize),
     ) -> bool {
         let (all, of_caller) = self.count(from, |_| true);
-        let agrees = self.is_on && all < slots.0 / SLOT_SHARE_DIVISOR && of_caller < slots.1 / SLOT_SHARE_DIVISOR;
+        let agrees = all < slots.0 / SLOT_SHARE_DIVISOR && of_caller < slots.1 / SLOT_SHARE_DIVISOR;
         if agrees {
             let accepted = Accepted { peer: peer.clone(), from, opened_at: now, wrote_at: now, is_idle: false };
             self.accepted.insert(connection, accepted);

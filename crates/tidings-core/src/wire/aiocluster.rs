@@ -11,7 +11,7 @@
 use alloc::sync::Arc;
 
 use crate::basics::protobuf::Fields;
-use crate::config::settings::Settings;
+use crate::config::settings::ReportedSettings;
 use crate::reconcile::Delta;
 use crate::wire::claim::DialectClaim;
 
@@ -45,7 +45,7 @@ pub struct Packet {
     /// aiocluster node.
     pub protocol_revision: u32,
     /// The sender's settings, in a Syn or SynAck.
-    pub settings: Settings,
+    pub settings: ReportedSettings,
     /// The sender's claim about the cluster's dialect, in a Syn or SynAck. `None` if the sender speaks only this
     /// dialect.
     pub dialect: Option<DialectClaim>,

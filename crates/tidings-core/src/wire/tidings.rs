@@ -15,7 +15,7 @@ use bytes::Bytes;
 
 use crate::basics::id::{NodeId, Run};
 use crate::basics::time::{Instant, millis};
-use crate::config::settings::Settings;
+use crate::config::settings::ReportedSettings;
 use crate::reconcile::Delta;
 
 mod broadcast_pull;
@@ -128,7 +128,7 @@ pub struct Message {
     /// answer: whether it keeps the connection open.
     pub more: bool,
     /// The sender's settings. Included when it introduces itself, and occasionally.
-    pub settings: Settings,
+    pub settings: ReportedSettings,
     /// How often the cluster has switched its dialect, as far as the sender knows.
     pub dialect_changes: u32,
     /// Application messages for the receiver.
@@ -214,7 +214,7 @@ impl Message {
             cursor: None,
             next: None,
             more: false,
-            settings: Settings::default(),
+            settings: ReportedSettings::default(),
             dialect_changes: 0,
             messages: Vec::new(),
             receipt: None,

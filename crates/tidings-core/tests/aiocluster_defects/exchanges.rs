@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
+use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta, NodeIo, Via};
 use tidings_core::wire::aiocluster::{self, Digest, Message, NodeDigest, Packet};
 use tidings_core::{
     Address, CertificateNames, EventKind, ExchangeId, Instant, Lifetime, Node, NodeId, Outcome, PeerIdentity, Rejected,
-    Settings, ValueStatus, Via,
+    ReportedSettings, ValueStatus,
 };
 
 use crate::python_peer::{
@@ -62,7 +62,7 @@ fn defect_13_peers_cannot_write_own_state() {
             aiocluster::encode(&Packet {
                 cluster_id: Arc::from(CLUSTER_ID),
                 protocol_revision: revision,
-                settings: Settings::default(),
+                settings: ReportedSettings::default(),
                 dialect: None,
                 message,
             })
@@ -187,7 +187,7 @@ fn defect_15_the_cluster_id_is_checked_on_every_packet() {
         aiocluster::encode(&Packet {
             cluster_id: Arc::from("another"),
             protocol_revision: 0,
-            settings: Settings::default(),
+            settings: ReportedSettings::default(),
             dialect: None,
             message,
         })
@@ -220,7 +220,7 @@ fn defect_18_a_node_does_not_gossip_with_itself() {
     let mut dialled = 0;
     for _ in 0..100 {
         now = node.poll_timeout().expect("there is a next round");
-        for tidings_core::Transmit { exchange, to, packet, .. } in dials_of(now, &mut node) {
+        for tidings_core::internal::Transmit { exchange, to, packet, .. } in dials_of(now, &mut node) {
             assert_eq!(to, alias, "by the address it advertises it never dials itself");
             reach_itself(now, &mut node, exchange, &packet);
             dialled += 1;

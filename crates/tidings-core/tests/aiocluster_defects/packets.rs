@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::internal::Delta;
+use tidings_core::internal::{Delta, NodeIo, Via};
 use tidings_core::wire::aiocluster::{self, Digest, Message, NodeDigest, Packet};
 use tidings_core::{
-    EventKind, Instant, Lifetime, Node, NodeId, Outcome, PeerIdentity, SetError, Settings, Via, invariants,
+    EventKind, Instant, Lifetime, Node, NodeId, Outcome, PeerIdentity, ReportedSettings, SetError, invariants,
 };
 
 use crate::python_peer::{
@@ -38,7 +38,7 @@ fn marked(message: Message) -> Bytes {
     aiocluster::encode(&Packet {
         cluster_id: Arc::from(CLUSTER_ID),
         protocol_revision: 1,
-        settings: Settings::default(),
+        settings: ReportedSettings::default(),
         dialect: None,
         message,
     })

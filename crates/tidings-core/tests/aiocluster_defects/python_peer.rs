@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
+use tidings_core::internal::{Carriers, Delta, KeyValueUpdate, Next, NodeDelta, NodeIo, Reply, Transmit, Via};
 use tidings_core::wire::aiocluster::{self, Digest, Message, NodeDigest, Packet};
 use tidings_core::{
-    Address, Config, DecodeLimits, Dialect, EventKind, Instant, Next, Node, NodeId, Outcome, Reply, Settings, Transmit,
-    ValueStatus, Via, invariants,
+    Address, Config, DecodeLimits, Dialect, EventKind, Instant, Node, NodeId, Outcome, ReportedSettings, ValueStatus,
+    invariants,
 };
 
 pub(crate) const CLUSTER_ID: &str = "default-cluster";
@@ -289,7 +289,7 @@ pub(crate) fn ours(name: &str, change: impl FnOnce(&mut Config)) -> Node {
     let mut config = Config::new(NodeId::new(name, 1, address(name)));
     config.dialect = Some(Dialect::Aiocluster);
     change(&mut config);
-    Node::new(config, Instant::ZERO, [1; 32]).expect("a valid config")
+    Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, [1; 32]).expect("a valid config")
 }
 
 /// An unmarked packet.
@@ -297,7 +297,7 @@ pub(crate) fn packet(message: Message) -> Bytes {
     aiocluster::encode(&Packet {
         cluster_id: Arc::from(CLUSTER_ID),
         protocol_revision: 0,
-        settings: Settings::default(),
+        settings: ReportedSettings::default(),
         dialect: None,
         message,
     })

@@ -3,22 +3,28 @@
 use std::time::Duration;
 
 use tidings_core::Channels::{Streams, StreamsAndDatagrams};
-use tidings_core::internal::Input;
+use tidings_core::internal::{Input, NodeIo};
 use tidings_core::{
     Channels, Endpoint, EventKind, Instant, Lifetime, MessageError, MessageKind, Output, TestNetwork, Warning,
 };
 
-use crate::common::{SECOND, add, address, events, live, network, warnings};
+use crate::common::{SECOND, address, config, events, live, network, node_id, start, warnings};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 const UNIX_TIME: Duration = Duration::from_secs(1_800_000_000);
 
 /// Returns a cluster with a shared map, whose clocks have room to step back.
 fn cluster(size: usize, channels: Channels) -> TestNetwork {
+    cluster_with(size, channels, |_| true)
+}
+
+fn cluster_with(size: usize, channels: Channels, detects_lateness: impl Fn(usize) -> bool) -> TestNetwork {
     let mut net = network(1);
     net.stall(HOUR * 10);
     for index in 0..size {
-        add(&mut net, channels, None);
+        let mut config = config(node_id(index), channels, None);
+        config.node.detect_lateness = detects_lateness(index);
+        start(&mut net, config);
         let now = net.now();
         net[index].enable_shared_map(now, &[]).unwrap();
     }
@@ -200,13 +206,11 @@ fn poll(net: &mut TestNetwork, interval: Duration, seconds: u32) {
 #[test]
 fn polling_at_a_fixed_rate_warns_once_and_names_the_cure() {
     for interval in [70, 500, 1_000].map(Duration::from_millis) {
-        let mut net = cluster(3, StreamsAndDatagrams);
-        let now = net.now();
-        net[1].node_mut().detect_lateness(now, false);
+        let mut net = cluster_with(3, StreamsAndDatagrams, |index| index != 1);
         poll(&mut net, interval, 40);
 
         assert_eq!(warnings(&net, 0), [Warning::CpuStarved, Warning::FixedRate(interval)]);
-        assert!(warnings(&net, 0)[1].to_string().contains("detect_lateness(now, false)"));
+        assert!(warnings(&net, 0)[1].to_string().contains("set detect_lateness to false"));
         assert_eq!(warnings(&net, 1), []);
     }
 }
@@ -241,11 +245,7 @@ fn vanished_host_goes_within_a_minute_when_polled_at_a_fixed_rate() {
     for (millis, channels, detects_lateness) in
         [(1_000, StreamsAndDatagrams, true), (500, Streams, true), (1_000, Streams, true), (1_000, Streams, false)]
     {
-        let mut net = cluster(4, channels);
-        let now = net.now();
-        for host in 0..3 {
-            net[host].node_mut().detect_lateness(now, detects_lateness);
-        }
+        let mut net = cluster_with(4, channels, |_| detects_lateness);
         net.crash(3);
         net.flights().clear();
         poll(&mut net, Duration::from_millis(millis), 60);

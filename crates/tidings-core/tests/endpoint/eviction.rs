@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use tidings_core::Channels::StreamsAndDatagrams;
+use tidings_core::internal::{Keeping, Link, LinkPhase, Next, Reply};
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, Packet, Status, encode, hash_of};
-use tidings_core::{ConnectionId, Endpoint, Instant, Keeping, Lifetime, Link, LinkPhase, Next, Output, Reply, Run};
+use tidings_core::{ConnectionId, Endpoint, Instant, Lifetime, Output, Run};
 
 use crate::common::{SECOND, address, config, keys, node_id, random};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::Channels::StreamsAndDatagrams;
-use tidings_core::internal::Input;
+use tidings_core::internal::{Carriers, Input};
 use tidings_core::{Address, Batch, Config, Instant, Keys, Lifetime, Node, TestNetwork};
 
 use crate::common::{SECOND, add, address, formed, keys, live, network, node_id, warnings};
@@ -88,7 +88,7 @@ fn node_whose_seed_name_has_another_address_stays_unsynced() {
 #[test]
 fn debug_text_of_a_node_shows_nothing_of_its_seed_but_the_run() {
     let text = |seed| {
-        let node = Node::new(Config::new(node_id(0)), Instant::ZERO, [seed; 32]).unwrap();
+        let node = Node::new(Config::new(node_id(0)), Carriers::PLAIN_TCP, Instant::ZERO, [seed; 32]).unwrap();
         format!("{node:?}").replace(&format!("{:?}", node.run()), "")
     };
     assert_eq!(text(1), text(2));

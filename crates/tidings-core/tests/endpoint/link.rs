@@ -1,7 +1,8 @@
 //! Two links, face to face.
 
 use proptest::prelude::*;
-use tidings_core::{Bytes, Keeping, Link, LinkError, LinkPhase, Next, Outcome, Reply};
+use tidings_core::internal::{Keeping, Link, LinkPhase, Next, Reply};
+use tidings_core::{Bytes, LinkError, Outcome};
 
 use crate::common::{keys, random};
 

@@ -1,6 +1,7 @@
 //! The heap of an endpoint, and what docs/embedding.md says of it.
 
 use tidings_core::Limit;
+use tidings_core::internal::NodeIo;
 
 use crate::device::fit_small_device;
 use crate::net::{Host, Net, SECOND, usual};

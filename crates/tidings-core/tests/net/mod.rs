@@ -11,10 +11,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 use std::vec::Vec;
 
-use tidings_core::{
-    Abort, Address, Bytes, Datagram, Event, Instant, Next, Node, Outcome, PeerIdentity, Recipient, Rejected, Reply,
-    Transmit, Via,
-};
+use tidings_core::internal::{Abort, Datagram, Next, NodeIo, Reply, Transmit, Via};
+use tidings_core::{Address, Bytes, Event, Instant, Node, Outcome, PeerIdentity, Recipient, Rejected};
 
 use driven::Driven;
 

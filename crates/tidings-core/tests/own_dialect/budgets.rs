@@ -3,9 +3,9 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
+use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta, NodeIo, Via};
 use tidings_core::wire::tidings::{BUCKETS, Entry, Kind, Message, Named, NodeHash, Range, Status};
-use tidings_core::{Lifetime, Outcome, ValueStatus, Via};
+use tidings_core::{Lifetime, Outcome, ValueStatus};
 
 use crate::peers::*;
 

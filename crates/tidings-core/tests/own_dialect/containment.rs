@@ -3,8 +3,9 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
+use tidings_core::internal::{NodeIo, Via};
 use tidings_core::wire::tidings::{Kind, Status};
-use tidings_core::{EventKind, NodeId, PeerIdentity, Via};
+use tidings_core::{EventKind, NodeId, PeerIdentity};
 
 use crate::peers::*;
 
@@ -74,7 +75,6 @@ fn busy_node_verifies_an_old_accusation() {
         world.pass(Duration::from_millis(100));
     };
     accuse_long_ago(&mut world, 100);
-    world.node.detect_lateness(world.now, true);
     (0..8).for_each(|_| stall(&mut world));
     assert!(world.node.busy_since(world.now).is_some());
     assert_eq!(deaths(&mut world), []);

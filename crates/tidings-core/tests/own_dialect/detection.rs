@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use tidings_core::internal::{NodeIo, Via};
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, Status, hash_of};
-use tidings_core::{Address, Config, EventKind, Liveness, NodeId, Run, Via};
+use tidings_core::{Address, Config, EventKind, Liveness, NodeId, Run};
 
 use crate::peers::*;
 

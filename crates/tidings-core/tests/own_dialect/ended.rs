@@ -66,9 +66,7 @@ fn kill_last(world: &mut World) -> Peer {
 }
 
 fn fetching_world() -> World {
-    let mut world = World::with(in_ring_order(2), |config| config.limits.max_nodes = 1_000);
-    world.node.fetch_ended_within(world.now, MINUTE).expect("a valid window");
-    world
+    World::with(in_ring_order(2), |config| (config.limits.max_nodes, config.fetch_ended_within) = (1_000, MINUTE))
 }
 
 fn dead(id: &NodeId) -> Entry {

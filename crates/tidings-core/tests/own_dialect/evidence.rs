@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tidings_core::internal::NodeIo;
 use tidings_core::wire::tidings::{Entry, Kind, Message, Status};
 use tidings_core::{EventKind, ExchangeId, Outcome};
 

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use tidings_core::Lifetime;
+use tidings_core::internal::{NodeIo, Via};
 use tidings_core::wire::tidings::{Broadcast, Kind, Message, Named};
-use tidings_core::{Lifetime, Via};
 
 use crate::peers::*;
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
+use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta, NodeIo, Via};
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Range, Status, hash_of};
-use tidings_core::{EventKind, Lifetime, NodeId, ValueStatus, Via, Work};
+use tidings_core::{EventKind, Lifetime, NodeId, ValueStatus, Work};
 
 use crate::peers::*;
 

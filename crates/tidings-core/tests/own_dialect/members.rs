@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use tidings_core::internal::{NodeIo, Via};
 use tidings_core::wire::tidings::{Kind, Message, Named, hash_of};
 use tidings_core::{
-    Address, CertificateNames, Config, Dialect, EventKind, NodeId, Outcome, PeerIdentity, Settings, Via,
+    Address, CertificateNames, Config, Dialect, EventKind, NodeId, Outcome, PeerIdentity, ReportedSettings,
 };
 
 use crate::peers::*;
@@ -56,7 +57,7 @@ fn member_shows_its_most_recently_announced_settings() {
     let settings = |seconds| {
         let mut config = Config::new(id("any", 1));
         config.gossip_interval = Duration::from_secs(seconds);
-        Settings::of(&config, Dialect::Tidings)
+        ReportedSettings::of(&config, Dialect::Tidings)
     };
     let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
     let mut callers = ["b", "c"].map(|name| Peer::new(id(name, 1), 2));

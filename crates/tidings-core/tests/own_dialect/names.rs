@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use tidings_core::internal::Delta;
+use tidings_core::internal::{Delta, Handshake, NodeIo};
 use tidings_core::wire::tidings::{Entry, Kind, Message, Status};
-use tidings_core::{Address, EventKind, Handshake, Lifetime, NodeId, Run};
+use tidings_core::{Address, EventKind, Lifetime, NodeId, Run};
 
 use crate::peers::*;
 use crate::verdicts::until_dead;
@@ -123,7 +123,6 @@ fn challenged_holder_that_a_peer_does_not_list_is_dialled_at_once() {
 /// dials that process within two rounds, which is before the sweep of so many members reaches it.
 fn dials_challenger(is_starved: bool, lists_holder: bool, generation: u64) -> bool {
     let mut world = World::new(in_ring_order(100).into_iter().chain([Peer::new(id("b", 5), 20)]).collect());
-    world.node.detect_lateness(world.now, true);
     let lateness = Duration::from_millis(if is_starved { 400 } else { 0 });
     world.now = world.node.poll_timeout().expect("a next round") + lateness;
     world.node.handle_timeout(world.now);
@@ -231,7 +230,6 @@ fn lists_caller(handshake: Handshake, is_starved: bool, answers: bool, (generati
     // No accusation results, because the relays report no failed probes.
     let mut world = World::new(in_ring_order(5).into_iter().chain(answers.then_some(holder)).collect());
     world.node.set_handshake(world.now, handshake);
-    world.node.detect_lateness(world.now, true);
     world.peers[0].says = vec![introduction];
     world.call(0);
     world.pass(Duration::from_secs(4));

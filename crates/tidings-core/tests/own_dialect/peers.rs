@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message as _;
-use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
+use tidings_core::internal::{Carriers, Delta, KeyValueUpdate, NodeDelta, NodeIo, Via};
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Packet, Status, decode, encode, hash_of};
 use tidings_core::{
     Address, Config, DecodeLimits, Dialect, EventKind, Instant, Node, NodeId, Outcome, PeerIdentity, Run, ValueStatus,
-    Via, invariants,
+    invariants,
 };
 
 use crate::generated::{TidingsPacketPb, VersionsPb};
@@ -163,7 +163,7 @@ impl World {
         config.seeds = peers.iter().map(|peer| peer.id.gossip_advertise_addr().clone()).collect();
         change(&mut config);
         let now = Instant::from_secs(1_000);
-        let node = Node::new(config, now, [1; 32]).expect("a valid config");
+        let node = Node::new(config, Carriers::PLAIN_TCP, now, [1; 32]).expect("a valid config");
         let mut world = World { node, now, peers, opened: Vec::new() };
         (0..world.peers.len()).for_each(|peer| drop(world.call(peer)));
         world.pass(Duration::from_secs(20));

@@ -1,7 +1,8 @@
 //! What a newcomer takes as its goal.
 
+use tidings_core::internal::{Carriers, NodeIo, Via};
 use tidings_core::wire::tidings::{Entry, Kind, Message};
-use tidings_core::{Address, Config, Dialect, Instant, Node, Via};
+use tidings_core::{Address, Config, Dialect, Instant, Node};
 
 use crate::peers::*;
 
@@ -12,7 +13,7 @@ fn newcomer_awaits_the_seeds_own_keys_even_if_its_table_was_overtaken() {
         config.dialect = Some(Dialect::Tidings);
         // This is not the address that the seed advertises, so its answer proves nothing.
         config.seeds = vec![Address::new("service", 7000)];
-        let mut node = Node::new(config, Instant::ZERO, [1; 32]).expect("a valid config");
+        let mut node = Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, [1; 32]).expect("a valid config");
         let now = node.poll_timeout().expect("a round is due");
         node.handle_timeout(now);
         let dial = node.poll_transmit().expect("the node dials its seed");

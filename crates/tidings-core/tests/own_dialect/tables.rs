@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
+use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta, NodeIo, Via};
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Range, Status, hash_of};
-use tidings_core::{Address, Lifetime, NodeId, ValueStatus, Via};
+use tidings_core::{Address, Lifetime, NodeId, ValueStatus};
 
 use crate::peers::*;
 

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use tidings_core::internal::{NodeIo, Via};
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, NodeHash, ProbeOutcome, Report, Status, hash_of};
-use tidings_core::{Config, ExchangeId, Lifetime, Liveness, Outcome, PeerIdentity, Via};
+use tidings_core::{Config, ExchangeId, Lifetime, Liveness, Outcome, PeerIdentity};
 
 use crate::peers::*;
 
@@ -17,9 +18,7 @@ fn ring(peers: u32) -> World {
 }
 
 fn ring_with(peers: u32, change: impl Fn(&mut Config)) -> World {
-    let mut world = World::with(in_ring_order(peers), change);
-    world.node.detect_refusals(world.now, true);
-    world
+    World::with(in_ring_order(peers), change)
 }
 
 /// The field `refusing` of a packet, with one member in it. It follows the message.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tidings_core::internal::NodeIo;
 use tidings_core::wire::tidings::{Kind, Message, ProbeOutcome, Report};
 use tidings_core::{Address, EventKind, Evidence, Instant, Liveness, NodeId};
 

@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use chacha20::ChaCha8Rng;
 use chacha20::rand_core::{Rng as _, SeedableRng};
+use tidings_core::internal::{Carriers, NodeIo, Reply, Via};
 use tidings_core::invariants::{self, Monitor, Violation};
-use tidings_core::{
-    Address, Config, Dialect, EventKind, Instant, Node, NodeId, Outcome, PeerIdentity, Reply, Via, Work,
-};
+use tidings_core::{Address, Config, Dialect, EventKind, Instant, Node, NodeId, Outcome, PeerIdentity, Work};
 
 use super::net::{Mishap, Net, Packet, Rules};
 
@@ -32,7 +31,7 @@ impl Checks {
     fn new_node(&mut self, now: Instant, index: usize, generation: u64) -> Node {
         let mut seed = [0; 32];
         self.rng.fill_bytes(&mut seed);
-        Node::new((self.make)(index, generation), now, seed).expect("a valid config")
+        Node::new((self.make)(index, generation), Carriers::PLAIN_TCP, now, seed).expect("a valid config")
     }
 }
 

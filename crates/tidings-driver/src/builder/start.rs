@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures_lite::future::Boxed;
-use tidings_core::internal::shared_map;
 use tidings_core::internal::shared_map::MARKER_KEY;
+use tidings_core::internal::{Carriers, shared_map};
 use tidings_core::{Address, Config, EndpointConfig, Lifetime, Node, NodeId, SetError};
 use tracing::{Instrument, warn};
 
@@ -69,7 +69,7 @@ impl<R: Runtime> Builder<R> {
 
         // Port 0 is only replaced by binding a socket, so validate with a placeholder.
         let advertised = advertised_address(config.node_id.gossip_advertise_addr(), listen.port().max(1))?;
-        self.node(advertised, config, tls, Clock::start(R::now, R::suspended)).map(drop)
+        self.node(advertised, config, tls, false, Clock::start(R::now, R::suspended)).map(drop)
     }
 
     /// Implements [`Builder::start`]. The future is boxed, because the compiler would copy its code into each codegen
@@ -105,19 +105,12 @@ impl<R: Runtime> Builder<R> {
         };
 
         let clock = Clock::start(R::now, R::suspended);
-        let (node, protection, seed) = self.node(advertised, config, tls, clock)?;
+        let (node, protection, seed) = self.node(advertised, config, tls, datagrams.is_some(), clock)?;
         let remembered = stored.map(|stored| Remembered::new::<R>(stored, &node, seed_port(&listen)));
         let participation = self.participation(&node, remembered.as_ref().is_some_and(Remembered::has_new_seeds));
 
         let mut node = recording::machine(node);
-        node.detect_refusals(clock.now(), self.detects_refusals);
-        node.reuse_connections(clock.now(), self.reuses_connections);
-        node.detect_lateness(clock.now(), true);
-        node.set_handshake(clock.now(), protection.handshake());
         let max_datagram_bytes = protection.datagram_overhead().map(|overhead| self.max_datagram_bytes - overhead);
-        if let Some(bytes) = max_datagram_bytes.filter(|_| datagrams.is_some()) {
-            node.set_max_datagram_bytes(clock.now(), bytes);
-        }
         let record = self.record.map(|target| RecordFile::create(target, &mut node)).transpose()?;
 
         let own = own_addresses(local_addr, node.id().gossip_advertise_addr());
@@ -132,7 +125,6 @@ impl<R: Runtime> Builder<R> {
                 .restricted_by(node.config().clone()),
             timeouts: self.timeouts,
             protection,
-            predicate: self.predicate,
             event_buffer: self.event_buffer,
             remembered: remembered.as_ref().map_or(0, Remembered::expected),
             map_wake: participation.as_ref().map(|participation| Arc::clone(&participation.wake)),
@@ -262,6 +254,7 @@ impl<R: Runtime> Builder<R> {
         advertised: Address,
         mut config: Config,
         tls: Option<Endpoint>,
+        has_datagrams: bool,
         clock: Clock,
     ) -> Result<(Node, Protection, [u8; 32]), StartError> {
         let id = &config.node_id;
@@ -286,16 +279,10 @@ impl<R: Runtime> Builder<R> {
         };
 
         let seed = R::random_seed().map_err(StartError::Random)?;
-        let mut node = Node::new(config, clock.now(), seed)?;
-        if let Some(interval) = self.replication_interval {
-            node.set_replication_interval(clock.now(), interval)?;
-        }
-        if let Some(rate) = self.transfer_rate {
-            node.set_transfer_rate(clock.now(), rate)?;
-        }
-        if let Some(window) = self.fetch_ended_within {
-            node.fetch_ended_within(clock.now(), window)?;
-        }
+        let overhead = protection.datagram_overhead().filter(|_| has_datagrams);
+        let max_datagram_bytes = overhead.map_or(0, |overhead| self.max_datagram_bytes - overhead);
+        let carriers = Carriers { handshake: protection.handshake(), max_datagram_bytes };
+        let mut node = Node::new(config, carriers, clock.now(), seed)?;
 
         if let Some(saved) = &self.shared_map {
             super::map::check(&node, saved)?;

@@ -2,6 +2,7 @@
 
 use std::sync::PoisonError;
 
+use tidings_core::internal::NodeIo;
 use tidings_core::{Keys, Lifetime};
 
 use super::Cluster;

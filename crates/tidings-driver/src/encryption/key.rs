@@ -7,9 +7,9 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError, RwLock};
 
-use tidings_core::internal::Credentials;
+use tidings_core::Keys;
+use tidings_core::internal::{Credentials, Link};
 use tidings_core::rand_core::{TryCryptoRng, TryRng, utils};
-use tidings_core::{Keys, Link};
 
 pub use list::ClusterKeys;
 

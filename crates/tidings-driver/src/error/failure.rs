@@ -5,7 +5,8 @@ use std::fs::File;
 use std::io;
 use std::time::Duration;
 
-use tidings_core::{Deadline, DialError, LinkError, Outcome};
+use tidings_core::internal::Deadline;
+use tidings_core::{DialError, LinkError, Outcome};
 
 use crate::error::refusal::Refusal;
 use crate::stats::history::ExchangeOutcome;

@@ -2,19 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use event_listener::EventListener;
 use futures_core::Stream;
 use futures_lite::stream;
+use tidings_core::NodeId;
 use tidings_core::internal::compact;
-use tidings_core::{Member, NodeId};
 
 use crate::node::Shared;
-use crate::node::live::{live, live_values};
+use crate::node::live::live_values;
 use crate::node::stale::{Interest, Observer, Stale};
 
 /// A value derived from the cluster's state, with a stream of its changes. It starts with the current value.
@@ -25,17 +23,8 @@ use crate::node::stale::{Interest, Observer, Stale};
 pub struct Watch<T> {
     shared: Arc<Shared>,
     look: Box<dyn Fn(&Shared) -> T + Send + Sync>,
-    is_same: fn(&T, &T) -> bool,
+    update: Update<T>,
     last: Option<T>,
-    trigger: Trigger<T>,
-}
-
-/// When a watch computes its value again.
-enum Trigger<T> {
-    /// After every event, because the user's condition may read anything.
-    AnyEvent(Option<EventListener>),
-    /// When members have become stale.
-    Stale(Update<T>),
 }
 
 /// Computes the next value from the last one. Returns `None` if no member is stale. The next change wakes the waker.
@@ -44,15 +33,9 @@ type Update<T> = Box<dyn Fn(&Shared, Option<&T>, &Waker) -> Option<T> + Send + S
 type Values = BTreeMap<NodeId, Arc<str>>;
 
 impl<T> Watch<T> {
-    /// Creates a watch of the value that `look` computes. `look` runs while the node is unlocked, because it may call
-    /// user code that uses a handle.
-    fn new(
-        shared: &Arc<Shared>,
-        look: impl Fn(&Shared) -> T + Send + Sync + 'static,
-        is_same: fn(&T, &T) -> bool,
-        trigger: Trigger<T>,
-    ) -> Watch<T> {
-        Watch { shared: Arc::clone(shared), look: Box::new(look), is_same, last: None, trigger }
+    /// Creates a watch of the value that `look` computes.
+    fn new(shared: &Arc<Shared>, look: impl Fn(&Shared) -> T + Send + Sync + 'static, update: Update<T>) -> Watch<T> {
+        Watch { shared: Arc::clone(shared), look: Box::new(look), update, last: None }
     }
 
     /// The current value. This locks the node and reads all members; [`Group::load`](crate::Group::load) does neither.
@@ -62,7 +45,7 @@ impl<T> Watch<T> {
     }
 }
 
-impl<T: Clone + Unpin> Watch<T> {
+impl<T: Clone + PartialEq + Unpin> Watch<T> {
     /// Waits until the value differs from the last one returned, and returns it. The first call returns at once.
     /// Returns `None` once the node has stopped.
     pub async fn changed(&mut self) -> Option<T> {
@@ -71,45 +54,13 @@ impl<T: Clone + Unpin> Watch<T> {
 }
 
 impl Watch<Vec<NodeId>> {
-    /// The live nodes accepted by the builder's predicate, starting with this one.
+    /// The live nodes, starting with this one.
     pub(crate) fn live_nodes(shared: &Arc<Shared>) -> Watch<Vec<NodeId>> {
-        if shared.predicate.is_some() {
-            return Watch::new(shared, live_by_predicate, PartialEq::eq, Trigger::AnyEvent(None));
-        }
-
+        let look = |shared: &Shared| shared.read(|node, _| node.live_nodes());
         let observer = shared.bus.observers.add(Interest::default());
         let update: Update<_> =
-            Box::new(move |shared, _, waker| (!observer.take(waker).is_empty()).then(|| live_by_predicate(shared)));
-        Watch::new(shared, live_by_predicate, PartialEq::eq, Trigger::Stale(update))
-    }
-}
-
-/// Returns the live nodes that the liveness predicate accepts. The predicate runs while the node is unlocked.
-fn live_by_predicate(shared: &Shared) -> Vec<NodeId> {
-    let Some(predicate) = &shared.predicate else { return shared.read(|node, _| node.live_nodes()) };
-    let candidates = shared.read(|node, _| {
-        let with_state = |id: NodeId| node.node_state(&id).cloned().map(|state| (id, state));
-        node.live_nodes().into_iter().filter_map(with_state).collect::<Vec<_>>()
-    });
-    candidates.into_iter().filter(|(id, state)| predicate(id, state)).map(|(id, _)| id).collect()
-}
-
-impl Watch<Vec<Member>> {
-    /// The live members for which `is_wanted` returns `true`.
-    pub(crate) fn members(
-        shared: &Arc<Shared>,
-        is_wanted: impl Fn(&Member) -> bool + Send + Sync + 'static,
-    ) -> Watch<Vec<Member>> {
-        let look = move |shared: &Shared| {
-            let snapshot = shared.read(|node, now| node.snapshot(now));
-            live(&snapshot).filter(|member| is_wanted(member)).cloned().collect()
-        };
-        Watch::new(
-            shared,
-            look,
-            |a, b| a.len() == b.len() && a.iter().zip(b).all(|(a, b)| is_same(a, b)),
-            Trigger::AnyEvent(None),
-        )
+            Box::new(move |shared, _, waker| (!observer.take(waker).is_empty()).then(|| look(shared)));
+        Watch::new(shared, look, update)
     }
 }
 
@@ -122,7 +73,7 @@ impl Watch<Values> {
             Box::new(move |shared, last, waker| next_values(shared, &observer, &watched, last, waker));
 
         let look = move |shared: &Shared| shared.read(|node, now| live_values(node, now, &Stale::Everyone, &key));
-        Watch::new(shared, look, PartialEq::eq, Trigger::Stale(update))
+        Watch::new(shared, look, update)
     }
 }
 
@@ -151,38 +102,17 @@ fn next_values(
     Some(values)
 }
 
-/// Returns whether two members look the same to a user. Heartbeats and suspicion levels, which change all the time, are
-/// ignored.
-fn is_same(a: &Member, b: &Member) -> bool {
-    a.id == b.id && a.liveness == b.liveness && (Arc::ptr_eq(&a.state, &b.state) || texts(a).eq(texts(b)))
-}
-
-fn texts(member: &Member) -> impl Iterator<Item = (&str, &Arc<str>)> {
-    member.state.iter().map(|(key, held)| (key, &held.value))
-}
-
-impl<T: Clone + Unpin> Stream for Watch<T> {
+impl<T: Clone + PartialEq + Unpin> Stream for Watch<T> {
     type Item = T;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<T>> {
         let this = &mut *self;
-        let next = match &mut this.trigger {
-            Trigger::Stale(update) => update(&this.shared, this.last.as_ref(), context.waker()),
-            Trigger::AnyEvent(listener) => {
-                // Register the listener before checking the state, so that no change is missed.
-                let changes = &this.shared.bus.changes;
-                while Pin::new(listener.get_or_insert_with(|| changes.listen())).poll(context).is_ready() {
-                    *listener = None;
-                }
-                Some(this.current())
-            }
-        };
+        let next = (this.update)(&this.shared, this.last.as_ref(), context.waker());
         if this.shared.lifecycle.stopped.is_raised() {
             return Poll::Ready(None);
         }
 
-        let is_new = |next: &T| !this.last.as_ref().is_some_and(|last| (this.is_same)(last, next));
-        let Some(next) = next.filter(is_new) else { return Poll::Pending };
+        let Some(next) = next.filter(|next| this.last.as_ref() != Some(next)) else { return Poll::Pending };
         this.last = Some(next.clone());
         Poll::Ready(Some(next))
     }

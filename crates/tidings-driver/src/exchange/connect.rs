@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tidings_core::Transmit;
+use tidings_core::internal::Transmit;
 
 use super::open::OpenExchange;
 use crate::error::failure::Failure;

@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
 
-use tidings_core::{Address, Deadline, DialError, NodeId, Outcome};
+use tidings_core::internal::Deadline;
+use tidings_core::{Address, DialError, NodeId, Outcome};
 
 use crate::node::Shared;
 use crate::node::control::Control;

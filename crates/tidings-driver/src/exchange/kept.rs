@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use futures_lite::future::or;
-use tidings_core::{Outcome, PeerIdentity, Transmit};
+use tidings_core::internal::Transmit;
+use tidings_core::{Outcome, PeerIdentity};
 
 use crate::node::Shared;
 use crate::node::control::Control;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use tidings_core::{Abort, Address, Deadline, ExchangeId, Member, Outcome, Rejected};
+use tidings_core::internal::{Abort, Deadline, NodeIo};
+use tidings_core::{Address, ExchangeId, Member, Outcome, Rejected};
 use tracing::{debug, info, warn};
 
 use crate::error::failure::{Failure, describe_failure};

@@ -4,9 +4,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::internal::Credentials;
+use tidings_core::internal::{Credentials, Handshake, Link, LinkPhase, NodeIo, Transmit, Via};
 use tidings_core::wire::frame::FrameError;
-use tidings_core::{Handshake, Link, LinkError, LinkPhase, Node, Outcome, Rejected, Transmit, Via};
+use tidings_core::{LinkError, Node, Outcome, Rejected};
 use tracing::{debug, warn};
 
 use super::connect::connect;

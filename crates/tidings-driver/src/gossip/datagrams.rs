@@ -7,8 +7,8 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use futures_lite::future::yield_now;
-use tidings_core::internal::DATAGRAM_INTERVAL;
-use tidings_core::{Datagram, Recipient};
+use tidings_core::Recipient;
+use tidings_core::internal::{DATAGRAM_INTERVAL, Datagram, NodeIo};
 use tracing::{debug, warn};
 
 use crate::node::Shared;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidings_core::internal::NodeIo;
 use tracing::info;
 
 use crate::node::Shared;

@@ -6,8 +6,8 @@ use std::time::SystemTime;
 
 use event_listener::Event;
 use futures_lite::future::or;
-use tidings_core::internal::{Credentials, Lease};
-use tidings_core::{Abort, Config, Instant, NodeId, Outcome, Transmit};
+use tidings_core::internal::{Abort, Credentials, Lease, Transmit};
+use tidings_core::{Config, Instant, NodeId, Outcome};
 
 use crate::runtime::Runtime;
 use crate::runtime::clock::Clock;

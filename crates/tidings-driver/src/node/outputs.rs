@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use tidings_core::internal::shared_map;
-use tidings_core::{Address, Carried, Deadline, EventKind, Outcome, Recipient, Via};
+use tidings_core::internal::{Carried, Deadline, NodeIo, Via, shared_map};
+use tidings_core::{Address, EventKind, Outcome, Recipient};
 use tracing::{debug, info, warn};
 
 use crate::node::lifecycle::Farewell;

@@ -4,8 +4,9 @@ use std::io;
 
 use bytes::Bytes;
 use futures_lite::{AsyncReadExt, AsyncWriteExt};
+use tidings_core::LinkError;
+use tidings_core::internal::{Keeping, Link, LinkPhase, Reply};
 use tidings_core::wire::frame::HEADER_LEN;
-use tidings_core::{Keeping, Link, LinkError, LinkPhase, Reply};
 
 use crate::error::failure::Failure;
 use crate::network::stream::Stream;

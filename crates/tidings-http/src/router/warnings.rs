@@ -9,7 +9,7 @@ use tidings_driver::{AnyCluster, Cluster, internal};
 use tidings_services::internal::format_duration;
 use tidings_services::internal::health::{names, reported, slow_links};
 use tidings_services::internal::{Warning, now_ms, seconds};
-use tidings_tokio::{Direction, Liveness, Member, NodeId, Seed, SeedState, Settings, Snapshot};
+use tidings_tokio::{Direction, Liveness, Member, NodeId, ReportedSettings, Seed, SeedState, Snapshot};
 
 use super::api::ClusterApi;
 use super::shared;
@@ -288,13 +288,13 @@ pub fn open_to_all<R>(cluster: &Cluster<R>) -> Option<Warning> {
 }
 
 fn differing_settings(snapshot: &Snapshot) -> Option<Warning> {
-    type Setting = fn(&Settings) -> Duration;
+    type Setting = fn(&ReportedSettings) -> Duration;
 
     let range = snapshot.settings_range().filter(|range| range.differs())?;
     let settings: [(_, _, Setting); 3] = [
-        ("gossip_interval", range.gossip_interval, Settings::gossip_interval),
-        ("time to detect a death", range.suspicion_time, Settings::suspicion_time),
-        ("dead_node_grace_period", range.dead_node_grace_period, Settings::dead_node_grace_period),
+        ("gossip_interval", range.gossip_interval, ReportedSettings::gossip_interval),
+        ("time to detect a death", range.suspicion_time, ReportedSettings::suspicion_time),
+        ("dead_node_grace_period", range.dead_node_grace_period, ReportedSettings::dead_node_grace_period),
     ];
 
     let differ = settings.into_iter().filter(|(_, (least, most), _)| most > least);
@@ -313,7 +313,7 @@ fn differing_settings(snapshot: &Snapshot) -> Option<Warning> {
 }
 
 /// Names the members whose value of a setting is not the most common one, as in `5s at a and b`.
-fn exceptions(snapshot: &Snapshot, setting: fn(&Settings) -> Duration) -> String {
+fn exceptions(snapshot: &Snapshot, setting: fn(&ReportedSettings) -> Duration) -> String {
     const MAX_VALUES: usize = 3;
 
     let mut by_value: BTreeMap<Duration, Vec<&Member>> = BTreeMap::new();

@@ -34,7 +34,7 @@ from tidings._settings import (
     text,
     tls_files,
 )
-from tidings._sources import Conditioned, Distinct, Source
+from tidings._sources import Conditioned, Source
 from tidings._types import (
     Answer,
     Change,
@@ -98,7 +98,7 @@ class Handle(ABC):
         transport: Literal["auto", "tcp", "udp"] | None = None,
         max_datagram_bytes: int | None = None,
         dial_from_listen: bool | None = None,
-        detect_refusals: bool = True,
+        detect_refusals: bool | None = None,
         reuse_connections: bool | None = None,
         replication_interval: Seconds | None = None,
         transfer_rate: int | None = None,
@@ -384,9 +384,6 @@ class Handle(ABC):
     ) -> Source[Change]:
         return Conditioned(condition, lambda matches: self._running.changes(matches, selection, seconds(hold or 0)))
 
-    def _watch_members(self, wanted: Callable[[Member], object]) -> Source[tuple[Member, ...]]:
-        return Distinct(self._running.watch_members(), lambda live: tuple(filter(wanted, live)), _look)
-
     # Callbacks.
 
     def on_join(self, callback: OnNode) -> OnNode:
@@ -522,11 +519,6 @@ def _encoded(body: str | bytes) -> bytes:
     if isinstance(body, bytes | bytearray | memoryview):
         return bytes(body)
     raise TypeError(f"body is {body!r}; allowed: text or bytes, such as json.dumps gives")
-
-
-def _look(members: tuple[Member, ...]) -> object:
-    """Returns a comparison key that changes with the members' ids, liveness or key versions."""
-    return [(member.id, member.liveness, member.state.max_version) for member in members]
 
 
 def _checked_version(version: int) -> int:

@@ -1,6 +1,5 @@
 """The sources from which both the async and the blocking iterators read."""
 
-import threading
 import weakref
 from collections.abc import Callable
 from concurrent.futures import Future
@@ -10,7 +9,6 @@ from tidings._native import Feed
 from tidings._types import Change, Member
 
 T = TypeVar("T")
-U = TypeVar("U")
 T_co = TypeVar("T_co", covariant=True)
 
 
@@ -38,25 +36,6 @@ class Derived(Generic[T]):
 
     def ready(self) -> Future[None]:
         return self._feed.ready()
-
-
-class Distinct(Derived[T], Generic[T, U]):
-    """Applies `convert` to each item, and skips a result whose `look` equals that of the previous one."""
-
-    def __init__(self, feed: Feed[T], convert: Callable[[T], U], look: Callable[[U], object]) -> None:
-        super().__init__(feed)
-        self._convert = convert
-        self._look = look
-        self._last: object = object()
-        self._taking = threading.RLock()
-
-    def take(self) -> U | None:
-        with self._taking:
-            if (taken := self._feed.take()) is None:
-                return None
-            value = self._convert(taken)
-            last, self._last = self._last, self._look(value)
-            return None if self._last == last else value
 
 
 class Conditioned(Derived[Change]):

@@ -305,10 +305,6 @@ class Cluster(Handle):
         """Yields the ids of the live members, first at once and then on every change."""
         return Items(self._running.watch_live_nodes())
 
-    def watch_members(self, wanted: Callable[[Member], bool] = lambda _: True) -> Items[tuple[Member, ...]]:
-        """Yields the live members that satisfy `wanted`, first at once and then when they or their keys change."""
-        return Items(self._watch_members(wanted))
-
     def watch_key(self, key: str) -> Items[dict[NodeId, str]]:
         """Yields each live member's value for `key`, first at once and then on every change."""
         return Items(self._running.watch_key(key))

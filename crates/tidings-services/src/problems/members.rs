@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tidings_driver::{Liveness, Member, NodeId, Outcome, Settings, Snapshot};
+use tidings_driver::{Liveness, Member, NodeId, Outcome, ReportedSettings, Snapshot};
 
 use super::advice::{Remedy, advice};
 use super::problem::{Problem, Severity, before, distinct, first_few};
@@ -62,7 +62,7 @@ pub(super) fn problems(
 
     // If all members restart before they have fetched a dead one from each other, none lists it any longer.
     let settings = snapshot.get(&snapshot.self_id).and_then(|own| own.settings.as_ref());
-    let grace = settings.map(Settings::dead_node_grace_period).unwrap_or_default();
+    let grace = settings.map(ReportedSettings::dead_node_grace_period).unwrap_or_default();
     for (name, at_ms) in &ongoing.stored_deaths {
         if snapshot.member(name).is_none() && Duration::from_millis(at_ms.abs_diff(now_ms)) < grace {
             dead.push(Case { name, why: Some("died before this agent restarted".to_owned()), at_ms: Some(*at_ms) });

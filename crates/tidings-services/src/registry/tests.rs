@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use tidings_driver::core::Node;
+use tidings_driver::core::internal::Carriers;
 use tidings_driver::{Address, Batch, Config, Member, NodeId, SetError};
 
 use self::reference::{Name, Reference};
@@ -31,7 +32,7 @@ struct Host {
 fn new_node(max_keys: usize, max_bytes: usize) -> Node {
     let mut config = Config::new(NodeId::new("one", 1, Address::new("10.0.0.1", 7000)));
     (config.limits.max_keys_per_node, config.limits.max_state_bytes_per_node) = (max_keys, max_bytes);
-    Node::new(config, Instant::ZERO, [1; 32]).unwrap()
+    Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, [1; 32]).unwrap()
 }
 
 fn write(node: &mut Node, now: Instant, changes: &[Change<'_>]) -> Result<u64, SetError> {
@@ -353,7 +354,7 @@ fn lapses_yield_their_room_to_the_users_keys() {
 fn list_that_is_too_long_keeps_out_no_other() {
     let mut config = Config::new(NodeId::new("one", 1, Address::new("10.0.0.1", 7000)));
     config.limits.decode.max_value_bytes = 50;
-    let mut host = Host::new(Node::new(config, Instant::ZERO, [1; 32]).unwrap());
+    let mut host = Host::new(Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, [1; 32]).unwrap());
     let offer = |host: &mut Host, key: &str, ttl| assert!(host.set(&format!("agent.instance.{key}"), "h:1", ttl));
     ["long/a", "long/b", "long/c", "long/d", "short/a"].into_iter().for_each(|key| offer(&mut host, key, None));
     ["long/e", "short/b"].into_iter().for_each(|key| offer(&mut host, key, Some(MINUTE)));

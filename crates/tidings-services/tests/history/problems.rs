@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, UNIX_EPOCH};
 
+use tidings_driver::core::internal::Carriers;
 use tidings_driver::core::{Instant, Lifetime, Node};
 use tidings_driver::{Address, Config, NodeId};
 use tidings_services::internal::Warning;
@@ -244,7 +245,7 @@ fn isolated_node_logs_one_line_for_all_services() {
 #[test]
 fn advice_the_past_and_a_hiccup_do_not_count() {
     let config = Config::new(NodeId::new("one", 1, Address::new("10.0.0.1", 7000)));
-    let snapshot = Node::new(config, Instant::ZERO, [7; 32]).unwrap().snapshot(Instant::ZERO);
+    let snapshot = Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, [7; 32]).unwrap().snapshot(Instant::ZERO);
     let cases = [
         ("open-to-all", None, false),
         ("throttled", Some(3_600), false),

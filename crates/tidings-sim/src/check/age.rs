@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use tidings_core::internal::NodeIo;
 use tidings_core::{Instant, Liveness, NodeId};
 
 use super::runs::Runs;

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use tidings_core::{Dialect, ExchangeId, ExchangeTimeouts, Instant, Node, NodeId, Via};
+use tidings_core::internal::Via;
+use tidings_core::{Dialect, ExchangeId, ExchangeTimeouts, Instant, Node, NodeId};
 
 use super::costs::Handshake;
 use crate::net::Side;

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use tidings_core::internal::NodeIo;
 use tidings_core::{PeerIdentity, Recipient, invariants};
 
 use super::event::SimEvent;

@@ -1,7 +1,8 @@
 //! The events in the world's queue.
 
 use bytes::Bytes;
-use tidings_core::{Instant, Via};
+use tidings_core::Instant;
+use tidings_core::internal::Via;
 
 use super::connection::ConnectionId;
 use super::{Post, Tcp};

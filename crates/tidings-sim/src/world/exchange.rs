@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::{ExchangeId, Next, Outcome, PeerIdentity, Via, invariants};
+use tidings_core::internal::{Next, NodeIo, Via};
+use tidings_core::{ExchangeId, Outcome, PeerIdentity, invariants};
 
 use super::connection::{ConnectionId, Dial, Dialler};
 use super::event::{Arrival, Copy, SimEvent};

@@ -1,9 +1,9 @@
 //! Creates clusters that formed long ago, in which all nodes know each other from the start.
 
 use bytes::Bytes;
-use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
+use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta, NodeIo, Via};
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Packet, Status, encode, hash_of};
-use tidings_core::{Instant, Node, Outcome, Via};
+use tidings_core::{Instant, Node, Outcome};
 
 use super::World;
 

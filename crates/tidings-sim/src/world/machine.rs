@@ -35,35 +35,23 @@ impl World {
 
     fn add_node(&mut self, config: Config, listens: Listens) -> Result<usize, ConfigError> {
         let (index, id) = (self.hosts.len(), config.node_id.clone());
-        let node = Node::new(config, Instant::ZERO, self.random.seed())?;
+        let node = self.new_node(config, index)?;
         self.trace.note(self.now, index, Note::Started { generation: id.generation_id() });
         let address = id.gossip_advertise_addr().clone();
         let advertised = address.host().parse().ok().filter(|_| listens != Listens::Elsewhere);
         self.listeners.add(address, index, listens);
         let program = Program::Node(Box::new(Recorder::new(node)));
         self.hosts.push(Host::new(self.now, program, advertised.unwrap_or_else(|| ip(index))));
-        self.equip(index);
         self.drain(index);
         Ok(index)
     }
 
-    /// Enables the world's optional features, such as datagrams, on a node that has just started.
-    fn equip(&mut self, index: usize) {
-        let now = self.local_now(index);
-        let Some(node) = self.hosts[index].node_mut() else { return };
-        if self.max_datagram_bytes > 0 {
-            node.set_max_datagram_bytes(now, self.max_datagram_bytes);
-        }
-        if self.detects_refusals {
-            node.detect_refusals(now, true);
-        }
-        if self.reuses_connections {
-            node.reuse_connections(now, true);
-        }
-        if self.is_realistic {
-            node.detect_lateness(now, true);
-        }
-        self.declare_handshake(index);
+    /// Creates the node for the host `index`, which need not exist yet.
+    fn new_node(&mut self, mut config: Config, index: usize) -> Result<Node, ConfigError> {
+        config.detect_refusals = self.detects_refusals;
+        config.reuse_connections = self.reuses_connections;
+        config.detect_lateness = self.is_realistic;
+        Node::new(config, self.carriers(index), Instant::ZERO, self.random.seed())
     }
 
     /// Starts a stranger on a new host at the address in its id, and returns its index.
@@ -86,7 +74,7 @@ impl World {
     pub fn set_identity(&mut self, index: usize, identity: PeerIdentity) {
         if let Some(host) = self.hosts.get_mut(index) {
             host.identity = identity;
-            self.declare_handshake(index);
+            self.declare_carriers(index);
         }
     }
 
@@ -197,15 +185,14 @@ impl World {
 
         let generation = id.generation_id();
         config.node_id = id;
+        let mut recorder = Recorder::new(self.new_node(config, index)?);
         let host = &mut self.hosts[index];
-        let mut recorder = Recorder::new(Node::new(config, Instant::ZERO, self.random.seed())?);
         host.recording = host.recording.take().and_then(|_| recorder.begin(usize::MAX).encode());
         host.program = Program::Node(Box::new(recorder));
         host.process = Process::Running;
         host.run += 1;
         host.clock = Clock::started_at(self.now);
         self.trace.note(self.now, index, Note::Started { generation });
-        self.equip(index);
         self.drain(index);
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! Connections that carry many exchanges, and the proxies and NATs that end idle ones.
 
 use bytes::Bytes;
+use tidings_core::internal::NodeIo;
 use tidings_core::{ExchangeId, Instant, Outcome};
 
 use super::World;

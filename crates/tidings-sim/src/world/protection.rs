@@ -1,7 +1,8 @@
 //! The cost of a cluster key or TLS on realistic hosts: a handshake before the first packet, and overhead per packet.
 
 use bytes::Bytes;
-use tidings_core::{Handshake, PeerIdentity};
+use tidings_core::PeerIdentity;
+use tidings_core::internal::{Carriers, Handshake, NodeIo};
 
 use super::connection::{ConnectionId, Content};
 use super::costs::Step;
@@ -30,7 +31,7 @@ const TLS: Framing = Framing { packet: PLAIN.packet + 22, goodbye: 24, ..PLAIN }
 
 impl World {
     fn has_tls(&self, host: usize) -> bool {
-        self.hosts[host].identity != PeerIdentity::Plaintext
+        self.hosts.get(host).is_some_and(|host| host.identity != PeerIdentity::Plaintext)
     }
 
     pub(super) fn framing(&self, host: usize) -> Framing {
@@ -46,12 +47,21 @@ impl World {
         self.is_realistic && (self.has_key || self.has_tls(host))
     }
 
-    /// Informs a host's node of the handshake that its connections use, if any.
-    pub(super) fn declare_handshake(&mut self, host: usize) {
-        let (now, shakes_hands) = (self.local_now(host), self.shakes_hands(host));
-        let handshake = if self.has_tls(host) { Handshake::Tls } else { Handshake::Key };
-        if let Some(node) = self.hosts[host].node_mut().filter(|_| shakes_hands) {
-            node.set_handshake(now, handshake);
+    /// Returns what carries the packets of a host's node. With a certificate, it has no datagrams.
+    pub(super) fn carriers(&self, host: usize) -> Carriers {
+        let handshake = match (self.shakes_hands(host), self.has_tls(host)) {
+            (false, _) => Handshake::None,
+            (true, false) => Handshake::Key,
+            (true, true) => Handshake::Tls,
+        };
+        Carriers { handshake, max_datagram_bytes: self.max_datagram_bytes }
+    }
+
+    /// Informs a host's node that it has got or lost a certificate.
+    pub(super) fn declare_carriers(&mut self, host: usize) {
+        let (now, carriers) = (self.local_now(host), self.carriers(host));
+        if let Some(node) = self.hosts[host].node_mut() {
+            node.set_handshake(now, carriers.handshake);
         }
     }
 

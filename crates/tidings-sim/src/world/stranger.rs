@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidings_core::internal::{Delta, NodeDelta};
 use tidings_core::wire::aiocluster::{self as wire, Digest, Message, NodeDigest, Packet};
-use tidings_core::{Address, DecodeLimits, Instant, NodeId, Run, Settings, ValueStatus};
+use tidings_core::{Address, DecodeLimits, Instant, NodeId, ReportedSettings, Run, ValueStatus};
 
 use crate::random::Random;
 pub(crate) use lie::BEYOND_WHAT_IS_WRITTEN;
@@ -319,7 +319,7 @@ impl Actor {
         wire::encode(&Packet {
             cluster_id,
             protocol_revision: self.revision(),
-            settings: Settings::default(),
+            settings: ReportedSettings::default(),
             dialect: None,
             message,
         })

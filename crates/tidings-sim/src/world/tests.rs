@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use tidings_core::internal::NodeIo;
 use tidings_core::{Config, Instant, NodeId, Recipient};
 
 use super::connection::Dial;

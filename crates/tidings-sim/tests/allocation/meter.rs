@@ -4,7 +4,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use allocation_counter::measure;
-use tidings_core::{Config, Dialect, Instant, Node, NodeId, PeerIdentity, Rejected, Reply, Via};
+use tidings_core::internal::{Carriers, NodeIo, Reply, Via};
+use tidings_core::{Config, Dialect, Instant, Node, NodeId, PeerIdentity, Rejected};
 
 use crate::net::{self, Rules};
 
@@ -76,7 +77,7 @@ impl Net {
             config.seeds = vec![socket(0).into()];
             let mut seed = [0; 32];
             seed[..2].copy_from_slice(&socket(index).port().to_le_bytes());
-            let mut node = Node::new(config, Instant::ZERO, seed).expect("a valid config");
+            let mut node = Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, seed).expect("a valid config");
             node.set_max_datagram_bytes(Instant::ZERO, 1_200);
             node
         };

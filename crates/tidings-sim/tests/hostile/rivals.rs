@@ -3,10 +3,10 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use tidings_core::internal::Delta;
+use tidings_core::internal::{Carriers, Delta, NodeIo, Via};
 use tidings_core::wire::aiocluster::{Digest, Message, NodeDigest, Packet, encode};
 use tidings_core::{
-    Address, Config, Dialect, EventKind, Instant, Node, NodeId, Outcome, PeerIdentity, Run, Settings, Via,
+    Address, Config, Dialect, EventKind, Instant, Node, NodeId, Outcome, PeerIdentity, ReportedSettings, Run,
 };
 
 const HOST: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
@@ -66,14 +66,15 @@ impl Observer {
         config.dialect = Some(Dialect::Aiocluster);
         change(&mut config);
         let now = Instant::from_secs(1_000);
-        Observer { node: Node::new(config, now, [seed; 32]).expect("a valid config"), now }
+        Observer { node: Node::new(config, Carriers::PLAIN_TCP, now, [seed; 32]).expect("a valid config"), now }
     }
 
     /// Passes a message to the node, and ends the exchange.
     fn give(&mut self, via: Via, message: Message) {
         let (Via::Accepted(exchange) | Via::Dialled(exchange)) = via;
         let cluster_id = self.node.config().cluster_id.as_str().into();
-        let packet = Packet { cluster_id, protocol_revision: 1, settings: Settings::default(), dialect: None, message };
+        let packet =
+            Packet { cluster_id, protocol_revision: 1, settings: ReportedSettings::default(), dialect: None, message };
         let reply = self.node.handle_packet(self.now, via, &encode(&packet), &PeerIdentity::default());
         assert_eq!(reply.rejected, None);
         self.node.handle_closed(self.now, exchange, Outcome::Done);

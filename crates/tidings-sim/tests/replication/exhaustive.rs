@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
+use tidings_core::internal::{Carriers, NodeIo};
 use tidings_core::invariants::{self, Monitor};
 use tidings_core::{Config, Dialect, Instant, Lifetime, Node, NodeId, Outcome};
 use tidings_sim::{Random, address};
@@ -49,7 +50,8 @@ impl State {
             config.max_payload_size = 512;
             config
         };
-        let nodes = (0..count).map(|i| Node::new(config(i), Instant::ZERO, random.seed()).expect("a valid config"));
+        let nodes = (0..count)
+            .map(|i| Node::new(config(i), Carriers::PLAIN_TCP, Instant::ZERO, random.seed()).expect("a valid config"));
         Net::of(Past { monitors: vec![Monitor::default(); count], writes: 0 }, nodes)
     }
 

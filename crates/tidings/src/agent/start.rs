@@ -140,6 +140,12 @@ fn protected(loaded: &Loaded) -> Result<Builder, ConfigError> {
 fn builder(settings: &Settings) -> Builder {
     let protocol = settings.protocol.clone();
     let mut builder = Cluster::builder(&settings.name)
+        // This comes first, because it replaces what earlier calls have set.
+        .config(move |config| {
+            let seeds = std::mem::take(&mut config.seeds);
+            *config = protocol;
+            config.seeds = seeds;
+        })
         .listen(&settings.listen)
         .seeds(&settings.seeds)
         .dial_from_listen(settings.dials_from_listen)
@@ -154,12 +160,7 @@ fn builder(settings: &Settings) -> Builder {
         .replication_interval(settings.replication_interval)
         .transfer_rate(settings.transfer_rate as u64)
         .fetch_ended_within(settings.fetch_ended_within)
-        .shared_map(settings.has_shared_keys)
-        .config(move |config| {
-            let seeds = std::mem::take(&mut config.seeds);
-            *config = protocol;
-            config.seeds = seeds;
-        });
+        .shared_map(settings.has_shared_keys);
     builder = plaintext::configure(builder, settings);
     if let Some(advertise) = &settings.advertise {
         builder = builder.advertise(advertise.to_string());

@@ -327,6 +327,7 @@ fn readiness_needs_first_contact_and_survives_isolation() {
     let stats = one.get("/v1/stats");
     specification::is_a("Stats", &stats);
     assert_eq!(stats["reachable_ratio"], 1.0);
+    assert!(stats["core"]["dials_dropped"].is_u64(), "{stats}");
     let grace = &stats["settings"]["dead_node_grace_period"];
     assert_eq!(grace, &json!({"min_ms": 60_000, "max_ms": 3_600_000}), "{stats}");
     assert_eq!(stats["settings"]["differ"], true);

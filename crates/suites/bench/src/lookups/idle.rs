@@ -18,7 +18,7 @@ const SECONDS: u32 = 8;
 /// Starts one reader of a key.
 type Start = fn(&Node, &Meter, &str);
 
-const CASES: [(&str, Start); 7] = [
+const CASES: [(&str, Start); 6] = [
     ("none", |_, _, _| ()),
     ("`watch_key`", |node, meter, key| watch(meter, node.watch_key(key))),
     ("`group` with `ignore_other_keys`", |node, _, key| keep(node.group(has(key)).keys([key]).ignore_other_keys())),
@@ -27,7 +27,6 @@ const CASES: [(&str, Start); 7] = [
     }),
     ("`group`", |node, _, key| keep(node.group(has(key)).keys([key]))),
     ("`changes`", |node, meter, key| follow(meter, node.changes(has(key)).keys([key]))),
-    ("`watch_members`", |node, meter, key| watch(meter, node.watch_members(has(key)))),
 ];
 
 /// The cost of a node with 20 idle readers.

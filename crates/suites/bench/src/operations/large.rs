@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
+use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta, NodeIo};
 use tidings_core::wire::aiocluster::{Digest, Message};
 use tidings_core::{Config, Instant, Lifetime, Node, Snapshot, ValueStatus};
 

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bytes::Bytes;
+use tidings_core::internal::{NodeIo, Via};
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Packet, Status, decode, encode, hash_of};
-use tidings_core::{Address, DecodeLimits, Dialect, Instant, Node, Outcome, PeerIdentity, Run, Via};
+use tidings_core::{Address, DecodeLimits, Dialect, Instant, Node, Outcome, PeerIdentity, Run};
 
 use super::tidings::{CLUSTER, id, node};
 use super::{Subject, ip};

@@ -4,11 +4,11 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
+use tidings_core::internal::{Carriers, Delta, KeyValueUpdate, NodeDelta, NodeIo, Via};
 use tidings_core::wire::aiocluster::{self, Digest, Message, NodeDigest, Packet};
 use tidings_core::{
-    Address, Config, Dialect, ExchangeId, Instant, Node, NodeId, NodeState, Outcome, PeerIdentity, Settings,
-    ValueStatus, Via,
+    Address, Config, Dialect, ExchangeId, Instant, Node, NodeId, NodeState, Outcome, PeerIdentity, ReportedSettings,
+    ValueStatus,
 };
 use tidings_sim::Random;
 
@@ -34,14 +34,14 @@ pub(super) fn node(index: usize, settings: impl FnOnce(&mut Config)) -> anyhow::
     config.limits.decode.max_node_deltas = 100_000;
     config.limits.decode.max_key_values = 1_000_000;
     settings(&mut config);
-    Ok(Node::new(config, Instant::ZERO, Random::from_seed(index as u64).seed())?)
+    Ok(Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, Random::from_seed(index as u64).seed())?)
 }
 
 pub(super) fn encode(message: Message) -> Vec<u8> {
     let packet = Packet {
         cluster_id: CLUSTER.into(),
         protocol_revision: PROTOCOL_REVISION,
-        settings: Settings::default(),
+        settings: ReportedSettings::default(),
         dialect: None,
         message,
     };

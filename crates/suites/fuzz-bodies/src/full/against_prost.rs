@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use prost::Message;
 use tidings_core::wire::{DecodeError, aiocluster, tidings};
-use tidings_core::{Address, DecodeLimits, NodeId, Run, Settings};
+use tidings_core::{Address, DecodeLimits, NodeId, ReportedSettings, Run};
 
 use super::generated::packet_pb::Msg;
 use super::generated::{
@@ -51,7 +51,7 @@ fn valid() -> Vec<u8> {
     let packet = aiocluster::Packet {
         cluster_id: Arc::default(),
         protocol_revision: 1,
-        settings: Settings::default(),
+        settings: ReportedSettings::default(),
         dialect: None,
         message: aiocluster::Message::Syn { digest },
     };

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use tidings_core::internal::NodeIo;
 use tidings_core::{Address, Dialect, Lifetime, Node, NodeId};
 
 use super::world::{self, World};

@@ -4,14 +4,19 @@ use std::net::Ipv6Addr;
 use std::time::Duration;
 
 use tidings_core::internal::record::Recorder;
+use tidings_core::internal::{Carriers, NodeIo};
 use tidings_core::{Address, Batch, Config, Dialect, Instant, Lifetime, MessageKind, Node, NodeId};
 
-use super::net::driven::{Driven, driven};
+use super::net::driven::Driven;
 use super::net::{Mishap, Net, Rules};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-driven!(Recorder);
+impl Driven for Recorder {
+    fn node(&self) -> &Node {
+        self
+    }
+}
 
 struct Lenient;
 
@@ -107,5 +112,7 @@ fn node_with(name: &str, change: impl FnOnce(&mut Config)) -> Recorder {
     change(&mut config);
     config.dialect = Some(Dialect::Tidings);
     config.seeds = vec![Address::new("a", 7_000)];
-    Recorder::new(Node::new(config, Instant::ZERO, [name.as_bytes()[0]; 32]).expect("a valid config"))
+    Recorder::new(
+        Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, [name.as_bytes()[0]; 32]).expect("a valid config"),
+    )
 }

@@ -4,11 +4,11 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use tidings_core::internal::{Delta, KeyValueUpdate, MAX_VERSION, NodeDelta};
+use tidings_core::internal::{Carriers, Delta, KeyValueUpdate, MAX_VERSION, NodeDelta, NodeIo, Via};
 use tidings_core::wire::aiocluster::{Digest, Message, NodeDigest, Packet, encode};
 use tidings_core::{
-    Address, Config, Dialect, ExchangeId, Instant, Node, NodeId, Outcome, PeerIdentity, Run, Settings, ValueStatus,
-    Via, Work, invariants,
+    Address, Config, Dialect, ExchangeId, Instant, Node, NodeId, Outcome, PeerIdentity, ReportedSettings, Run,
+    ValueStatus, Work, invariants,
 };
 
 /// The number of known members, large enough that visiting each one exceeds the fixed work budget of a packet.
@@ -40,7 +40,7 @@ static NODE: LazyLock<(Node, Instant)> = LazyLock::new(|| {
     config.limits.decode.max_packet_bytes = 1 << 20;
     config.seeds = vec![Address::new("h", 7_000)];
     let mut now = Instant::from_secs(1_000);
-    let mut node = Node::new(config, now, [1; 32]).expect("a valid config");
+    let mut node = Node::new(config, Carriers::PLAIN_TCP, now, [1; 32]).expect("a valid config");
     for some in (0..NODES).collect::<Vec<_>>().chunks(1_000) {
         for heartbeat in 1..=4 {
             let entries = some.iter().map(|number| entry(member(*number), heartbeat)).collect();
@@ -96,7 +96,7 @@ fn packet_of_revision(protocol_revision: u32, message: Message) -> Vec<u8> {
     encode(&Packet {
         cluster_id: CLUSTER_ID.into(),
         protocol_revision,
-        settings: Settings::default(),
+        settings: ReportedSettings::default(),
         dialect: None,
         message,
     })

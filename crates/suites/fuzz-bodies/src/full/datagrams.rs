@@ -6,9 +6,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use tidings_core::{
-    Config, Datagram, Dialect, Instant, Lifetime, Node, NodeId, Outcome, PeerIdentity, Recipient, Via, invariants,
-};
+use tidings_core::internal::{Carriers, Datagram, NodeIo, Via};
+use tidings_core::{Config, Dialect, Instant, Lifetime, Node, NodeId, Outcome, PeerIdentity, Recipient, invariants};
 
 use super::net::{self, Flight, Mishap, Rules};
 
@@ -153,7 +152,7 @@ fn node(number: usize, generation: u64, now: Instant) -> Node {
     config.seeds = vec![socket((number + 1) % NODES).into()];
     let mut seed = [u8::try_from(number).expect("few nodes"); 32];
     seed[..8].copy_from_slice(&generation.to_le_bytes());
-    let mut node = Node::new(config, now, seed).expect("a valid config");
+    let mut node = Node::new(config, Carriers::PLAIN_TCP, now, seed).expect("a valid config");
     node.set_max_datagram_bytes(now, MAX_BYTES);
     node
 }

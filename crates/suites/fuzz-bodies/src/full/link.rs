@@ -1,8 +1,9 @@
 //! Feeds a link the bytes of a stranger, or the damaged bytes of a member.
 
 use bytes::Bytes;
+use tidings_core::LinkError;
+use tidings_core::internal::{Keeping, Link, LinkPhase, Next, Reply};
 use tidings_core::wire::frame;
-use tidings_core::{Keeping, Link, LinkError, LinkPhase, Next, Reply};
 
 use super::common::{keys, random};
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidings_core::internal::record::{FORMAT, Recorder};
-use tidings_core::internal::{Delta, KeyValueUpdate, NodeDelta};
+use tidings_core::internal::{Carriers, Delta, KeyValueUpdate, NodeDelta, NodeIo, Via};
 use tidings_core::wire::aiocluster::{Digest, Message, NodeDigest, Packet, encode};
 use tidings_core::{
-    Address, CertificateNames, Config, Dialect, Instant, Lifetime, Node, NodeId, Outcome, PeerIdentity, Settings,
-    ValueStatus, Via,
+    Address, CertificateNames, Config, Dialect, Instant, Lifetime, Node, NodeId, Outcome, PeerIdentity,
+    ReportedSettings, ValueStatus,
 };
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -110,7 +110,7 @@ fn node() -> Recorder {
     config.seeds = vec![Address::new("seed", 1), Address::new("10.0.0.1", 2)];
     config.marked_for_deletion_grace_period = Duration::from_secs(1);
     config.failure_detector.dead_node_grace_period = Duration::from_secs(9);
-    let node = Node::new(config, Instant::ZERO, [1; 32]).expect("a valid config");
+    let node = Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, [1; 32]).expect("a valid config");
     Recorder::new(node)
 }
 
@@ -180,7 +180,7 @@ fn packet(message: Message) -> Vec<u8> {
     encode(&Packet {
         cluster_id: Arc::from("default-cluster"),
         protocol_revision: 1,
-        settings: Settings::default(),
+        settings: ReportedSettings::default(),
         dialect: None,
         message,
     })

@@ -1,5 +1,6 @@
 //! Fuzzes the simulator's scenario files.
 
+use tidings_core::internal::Carriers;
 use tidings_core::{Dialect, Instant, Node};
 use tidings_sim::{Scenario, swarm};
 
@@ -21,7 +22,8 @@ pub fn scenario(data: &[u8]) {
     let read: Scenario = toml::from_str(&written).unwrap_or_else(|error| panic!("{error}\n{written}"));
     assert_eq!(read, scenario, "{written}");
     for index in 0..scenario.nodes.min(NODES) {
-        Node::new(scenario.config(index, 1), Instant::ZERO, [1; 32]).expect("a valid scenario has valid configs");
+        Node::new(scenario.config(index, 1), Carriers::PLAIN_TCP, Instant::ZERO, [1; 32])
+            .expect("a valid scenario has valid configs");
     }
 }
 

@@ -9,7 +9,7 @@ use serde_json::{Value, from_value, json, to_value};
 use crate::basics::id::{Address, NodeId};
 use crate::basics::time::Instant;
 use crate::config::{Config, FailureDetectorConfig};
-use crate::node::Node;
+use crate::node::{Carriers, Node};
 use crate::state::{Lifetime, ValueStatus, VersionedValue};
 use crate::status::event::{Event, EventKind};
 use crate::suspicion::evidence::Evidence;
@@ -21,7 +21,7 @@ fn one() -> NodeId {
 
 #[test]
 fn snapshot_serializes_in_human_readable_form() {
-    let mut node = Node::new(Config::new(one()), secs(1), seed(1)).unwrap();
+    let mut node = Node::new(Config::new(one()), Carriers::PLAIN_TCP, secs(1), seed(1)).unwrap();
     node.set(secs(1), "role", "web", Lifetime::Forever).unwrap();
     let run = node.run().to_string();
     let id = json!({"name": "one", "generation_id": 7, "address": "[fe80::1]:7001"});

@@ -140,7 +140,7 @@ impl Detection {
 
         // Dials from before the pause may time out through no fault of the peer. They still count after a short pause
         // if the node detects its lateness, because it has then extended their timeouts.
-        if is_long || !knowledge.pacer.detects_lateness {
+        if is_long || !knowledge.config.detect_lateness {
             self.woke_at = at.now;
         }
         // The wait for verdicts after an earlier pause does not restart after a short one. Otherwise regular stalls

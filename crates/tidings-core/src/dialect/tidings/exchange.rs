@@ -17,7 +17,7 @@ use bytes::Bytes;
 
 use crate::basics::protobuf::Fields;
 use crate::basics::time::Moment;
-use crate::config::settings::Settings;
+use crate::config::settings::ReportedSettings;
 use crate::exchange::Purpose;
 use crate::knowledge::Knowledge;
 use crate::messages::WIRE_OVERHEAD;
@@ -72,7 +72,7 @@ impl Tidings {
         let has_settings = introduces_self
             || (message.kind == Kind::Answer && message.more)
             || message.counter.is_multiple_of(SETTINGS_ONE_IN);
-        let settings = if has_settings { knowledge.settings() } else { Settings::default() };
+        let settings = if has_settings { knowledge.settings() } else { ReportedSettings::default() };
         let mut packet = Packet { cluster_id, message: Message { settings, ..message } };
 
         let mut extras = self.view().extras(knowledge, at, &packet.message, self.unsynced(knowledge, at));

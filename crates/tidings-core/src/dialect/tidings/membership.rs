@@ -316,7 +316,7 @@ impl Membership {
     /// Returns the member that this node watches: the nearest gossip peer before it in hash order. A node that cannot
     /// detect refusals watches none.
     pub(crate) fn watched(&self, knowledge: &Knowledge) -> Option<HashAndId> {
-        if !knowledge.detects_refusals {
+        if !knowledge.config.detect_refusals {
             return None;
         }
         for (hash, id) in self.table.predecessors(self.own, MAX_NEIGHBOURS_SCANNED) {

@@ -57,11 +57,6 @@ impl Replication {
         replication
     }
 
-    /// Applies a new transfer rate to the rest of this round.
-    pub(crate) fn follow_transfer_rate(&mut self, knowledge: &Knowledge) {
-        self.serving.begin_round(knowledge);
-    }
-
     /// Records whether an offer in a datagram was answered in one.
     pub(crate) fn hear_of_offer(&mut self, is_answered: bool) {
         self.changes.hear_outcome(is_answered);

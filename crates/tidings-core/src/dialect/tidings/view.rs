@@ -226,7 +226,7 @@ impl View<'_> {
                 evidence.is_some_and(|evidence| evidence.port_refuses)
             }
             Status::Live { .. } => {
-                knowledge.detects_refusals
+                knowledge.config.detect_refusals
                     && self.detection.one_way.is_expected_caller(member)
                     && !self.detection.doubts.contains(member)
             }
@@ -256,7 +256,7 @@ impl View<'_> {
 
     /// Returns this node's watcher: the member that it calls in each round, and that keeps a connection to it.
     pub(crate) fn watcher(&self, knowledge: &Knowledge) -> Option<NodeId> {
-        if !knowledge.detects_refusals {
+        if !knowledge.config.detect_refusals {
             return None;
         }
         self.successor(knowledge).map(|(_, id)| id)

@@ -173,7 +173,7 @@ fn version_jump_is_refused_for_a_known_empty_node() {
 #[test]
 fn unproven_sender_cannot_overwrite_a_proven_nodes_settings() {
     let (mut world, a) = (World::new(), id("a", 1));
-    let of = |ms| Settings { gossip_interval_ms: ms, ..Settings::default() };
+    let of = |ms| ReportedSettings { gossip_interval_ms: ms, ..ReportedSettings::default() };
     let told = |world: &World| {
         world.members.get(&id("a", 1)).unwrap().settings().map_or(0, |settings| settings.gossip_interval_ms)
     };

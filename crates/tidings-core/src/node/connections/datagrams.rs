@@ -7,24 +7,16 @@ use core::net::SocketAddr;
 
 use crate::basics::id::Address;
 use crate::basics::identity::PeerIdentity;
-use crate::basics::time::{Instant, Moment};
+use crate::basics::time::Moment;
 use crate::config::ExchangeTimeouts;
 use crate::exchange::{ExchangeId, Next, Outcome, Rejected, Reply, Transmit, Via};
 use crate::node::{Node, timing};
 use crate::pacer::Carrier;
-use crate::transport::datagrams::{Answered, Carried, Datagram, Handover, Miss, Repeated, TRANSIT};
+use crate::transport::datagrams::{Answered, Handover, Miss, Repeated, TRANSIT};
 use crate::wire::datagram::{self, Addressee, Body};
 use crate::wire::tidings::Origin;
 
 impl Node {
-    /// Declares that the caller sends and receives datagrams of up to `max_bytes` from now on, or none if that is 0.
-    /// Until then, [`Node::poll_datagram`] returns nothing.
-    ///
-    /// Datagrams prove nothing about a peer's identity, so don't use them in a cluster with TLS.
-    pub fn set_max_datagram_bytes(&mut self, now: Instant, max_bytes: usize) {
-        self.input(now, |node, _| node.datagrams.set_max_bytes(max_bytes));
-    }
-
     /// Whether short exchanges travel in datagrams: the caller sends them, and the cluster speaks the tidings dialect.
     #[must_use]
     #[doc(hidden)]
@@ -32,26 +24,8 @@ impl Node {
         self.datagrams.is_used() && self.tidings.is_some()
     }
 
-    /// Returns the next datagram to send. Drain it after every input and command. Datagrams may get lost, so ignore
-    /// errors.
-    pub fn poll_datagram(&mut self) -> Option<Datagram> {
-        self.datagrams.next()
-    }
-
-    /// Returns the next exchange that ran entirely in datagrams and has ended, for logs and statistics. If this is not
-    /// drained, the oldest are dropped.
-    pub fn poll_carried(&mut self) -> Option<Carried> {
-        let carried = self.datagrams.next_ended()?;
-        Some(Carried { began: self.caller_clock.caller_time(carried.began), ..carried })
-    }
-
-    /// Handles a datagram that came from `from`. Returns why the packet in it was rejected, if it was. Log this.
-    pub fn handle_datagram(&mut self, now: Instant, from: SocketAddr, datagram: &[u8]) -> Option<Rejected> {
-        self.input(now, |node, at| node.take_datagram(at, from, datagram))
-    }
-
     /// Finds or opens the exchange that a datagram belongs to, and passes its packet on.
-    fn take_datagram(&mut self, at: Moment, from: SocketAddr, datagram: &[u8]) -> Option<Rejected> {
+    pub(in crate::node) fn take_datagram(&mut self, at: Moment, from: SocketAddr, datagram: &[u8]) -> Option<Rejected> {
         self.knowledge.stats.datagrams_received += 1;
 
         if !self.datagrams.is_used() || !self.admits_source(from.ip()) {

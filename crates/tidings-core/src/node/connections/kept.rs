@@ -1,38 +1,14 @@
 //! Opens, accepts and ends the connections that are kept open.
 
 use crate::basics::id::NodeId;
-use crate::basics::time::{Instant, Moment};
-use crate::exchange::{ExchangeId, Purpose, Via};
+use crate::basics::time::Moment;
+use crate::exchange::{Purpose, Via};
 use crate::node::Node;
 use crate::pacer::Dial;
-use crate::transport::link::Keeping;
 use crate::transport::pool::LIFETIME;
 use crate::wire::tidings::Message;
 
 impl Node {
-    /// Lets the node detect killed processes sooner than silent hosts, in [`Dialect::Tidings`](crate::Dialect). Off
-    /// until this is called. An [`Endpoint`](crate::Endpoint) turns it on.
-    ///
-    /// The node then keeps up to four idle connections: their [`Reply`](crate::Reply) says to keep reading, but nothing
-    /// arrives for minutes. Set no timeout of your own on them, and call [`Node::handle_closed`] as soon as one ends.
-    /// Report [`Outcome::Refused`](crate::Outcome::Refused) only if a host has refused the connection.
-    pub fn detect_refusals(&mut self, now: Instant, is_on: bool) {
-        self.input(now, |node, _| node.knowledge.detects_refusals = is_on);
-    }
-
-    /// Returns whether this exchange is complete and its connection stays open; see [`Node::detect_refusals`] and
-    /// [`Node::reuse_connections`]. A shutdown need not wait for it.
-    #[must_use]
-    pub fn is_kept(&self, exchange: ExchangeId) -> bool {
-        self.knowledge.pool.idle_peer(exchange).is_some()
-    }
-
-    /// Returns what [`Link::reply`](crate::Link::reply) needs to know about the connection of this exchange.
-    #[must_use]
-    pub fn keeping(&self, exchange: ExchangeId) -> Keeping {
-        Keeping { is_kept: self.is_kept(exchange), is_reusable: self.is_reusable(exchange) }
-    }
-
     /// Closes kept connections that are obsolete or expired, and dials the watched member if that is due. Called once
     /// per round.
     pub(in crate::node) fn renew_watch_connection(&mut self, at: Moment) {
@@ -68,7 +44,7 @@ impl Node {
         message: &Message,
         answered: Option<Purpose>,
     ) -> bool {
-        if !(self.knowledge.detects_refusals && self.knowledge.members.is_live(sender)) {
+        if !(self.knowledge.config.detect_refusals && self.knowledge.members.is_live(sender)) {
             return false;
         }
 

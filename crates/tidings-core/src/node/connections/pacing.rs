@@ -12,36 +12,11 @@ use crate::exchange::{
     ExchangeId, Exchanges, MAX_PENDING_ABORTS, Outcome, Pending, Priority, Purpose, Transmit, Unanswered,
 };
 use crate::node::{Node, timing};
-use crate::pacer::{Carrier, Dial, Handshake, LATE};
+use crate::pacer::{Carrier, Dial, LATE};
 
 impl Node {
-    /// Lets the node conclude from late timers that it is CPU-starved. Off until this is called.
-    /// An [`Endpoint`](crate::Endpoint) turns it on.
-    ///
-    /// Turn it on if you call [`Node::handle_timeout`] within a few milliseconds of [`Node::poll_timeout`] whenever the
-    /// process can run, and leave it off if you poll the node at a fixed rate. When the process runs again after a
-    /// stall, hand in a few of the packets that wait before you call `handle_timeout`.
-    ///
-    /// A node whose timers run late is CPU-starved, which the API calls *busy*; see [`Node::busy_since`].
-    pub fn detect_lateness(&mut self, now: Instant, is_on: bool) {
-        self.input(now, |node, _| node.knowledge.pacer.detects_lateness = is_on);
-    }
-
-    /// Declares what the caller's connections need before their first packet. By default, nothing. A CPU-starved node
-    /// uses this to weigh connections against datagrams.
-    pub fn set_handshake(&mut self, now: Instant, handshake: Handshake) {
-        self.input(now, |node, _| node.knowledge.pacer.handshake = handshake);
-    }
-
-    /// Reports that the peer's host has accepted the connection of a dialled exchange, before the handshake. Optional,
-    /// and only of use with a handshake: a stalled process never completes one, and the node then opens no second
-    /// connection to it for the same purpose. If several handshakes hang, a link may be full, and the node sends less.
-    pub fn handle_established(&mut self, now: Instant, exchange: ExchangeId) {
-        self.input(now, |node, _| node.exchanges.established(exchange));
-    }
-
     /// Since when this node has been CPU-starved, or `None` if it is not. Requires
-    /// [`Node::detect_lateness`].
+    /// [`Config::detect_lateness`](crate::Config::detect_lateness).
     ///
     /// A node is CPU-starved once its timers have run late by 150 ms in all, until they have been on time for 5 s. It
     /// then dials less, and waits longer before it declares a member dead. In [`Dialect::Tidings`](crate::Dialect) it
@@ -76,7 +51,7 @@ impl Node {
     /// Handles an input that comes `late` after the node's timer was due: peers get that much longer to answer, and
     /// this node may become busy. Does nothing below `LATE`, or unless the node detects lateness.
     pub(in crate::node) fn note_lateness(&mut self, late: Duration) {
-        if late >= LATE && self.knowledge.pacer.detects_lateness {
+        if late >= LATE && self.knowledge.config.detect_lateness {
             self.knowledge.stats.timers_late += 1;
             let becomes_busy = self.knowledge.pacer.ran_late(self.now, late, &self.knowledge.config);
             if becomes_busy && let Some(tidings) = &mut self.tidings {

@@ -8,7 +8,7 @@ use core::time::Duration;
 use crate::basics::id::{Address, NodeId};
 use crate::basics::time::{Instant, Moment};
 use crate::exchange::{ExchangeId, Next, Outcome, Priority, Purpose, Reply, Stage, Transmit, Via};
-use crate::node::{Node, timing};
+use crate::node::{Node, NodeIo, timing};
 use crate::pacer::{Carrier, Dial};
 use crate::transport::pool::{LIFETIME, Route};
 use crate::wire::tidings::{keep_field, with_keep_field};
@@ -22,31 +22,6 @@ pub(in crate::node) struct Pooled {
 }
 
 impl Node {
-    /// Lets the node run many exchanges on one connection where datagrams do not carry them, in
-    /// [`Dialect::Tidings`](crate::Dialect). Off until this is called. That saves nearly all handshakes with peers that
-    /// have it on too. An [`Endpoint`](crate::Endpoint) turns it on.
-    ///
-    /// A connection keeps the [`ExchangeId`] of its first exchange. While [`Node::is_kept`] holds for it, it is idle:
-    ///
-    /// - Keep reading, without a timeout of your own. Pass a packet to [`Node::handle_packet`] as usual, and call
-    ///   [`Node::handle_closed`] as soon as the connection ends.
-    /// - If a [`Transmit`] has its id, do not connect. Call [`Node::handle_connected`], and send the packet on it.
-    /// - You may close it, with [`Outcome::Cancelled`]. Do so when the keys or certificates of its handshake are replaced
-    ///   or expire. If they admit the peer no longer, close its other connections too: a transfer can last for ever.
-    ///
-    /// The node dials up to 16 such connections. Those that it accepts take up to a quarter of the slots for accepted
-    /// exchanges.
-    pub fn reuse_connections(&mut self, now: Instant, is_on: bool) {
-        self.input(now, |node, _| node.knowledge.pool.is_on = is_on);
-    }
-
-    /// Returns whether further exchanges may follow this one on its connection; see [`Node::reuse_connections`]. The
-    /// packet that opens the next one can then arrive right behind the last packet of this one.
-    #[must_use]
-    pub fn is_reusable(&self, exchange: ExchangeId) -> bool {
-        self.knowledge.pool.has(exchange)
-    }
-
     /// Returns what carries most exchanges.
     pub(in crate::node) fn usual_carrier(&self) -> Carrier {
         if self.knowledge.pool.partners.are_used() { Carrier::Reused } else { self.datagrams.usual_carrier() }
@@ -56,7 +31,7 @@ impl Node {
     pub(in crate::node) fn maintain_pool(&mut self, at: Moment) {
         let needs_partners = self.needs_partners(at.now);
         self.knowledge.pool.partners.begin_round(needs_partners, self.knowledge.members.live_len().saturating_add(1));
-        let is_on = self.knowledge.pool.is_on && self.tidings.is_some();
+        let is_on = self.knowledge.config.reuse_connections && self.tidings.is_some();
         let spare = self.knowledge.pool.spare(
             at.now,
             self.knowledge.config.gossip_interval,
@@ -71,7 +46,7 @@ impl Node {
     /// Returns whether connections are reused, and datagrams do not reach this node's successor.
     fn needs_partners(&self, now: Instant) -> bool {
         let Some(tidings) = &self.tidings else { return false };
-        if !self.knowledge.pool.is_on {
+        if !self.knowledge.config.reuse_connections {
             return false;
         }
         if !self.datagrams.is_used() {
@@ -100,7 +75,8 @@ impl Node {
         if self.tidings.is_none() || !dial.purpose.may_share_connection() {
             return None;
         }
-        self.knowledge.pool.route(now, member, || self.is_worth_keeping(now, member, &dial.to))
+        let is_wanted = || self.knowledge.config.reuse_connections && self.is_worth_keeping(now, member, &dial.to);
+        self.knowledge.pool.route(now, member, is_wanted)
     }
 
     /// Sends an opening packet on an idle connection, or on a new one that it offers to keep.
@@ -219,7 +195,7 @@ impl Node {
     /// exchange. Returns whether the packet is the first on an accepted connection and offers to keep it.
     pub(in crate::node) fn before_packet(&mut self, at: Moment, via: Via, packet: &[u8]) -> bool {
         let connection = via.exchange();
-        if !self.knowledge.pool.is_on && !self.knowledge.pool.has(connection) {
+        if !self.knowledge.config.reuse_connections && !self.knowledge.pool.has(connection) {
             return false;
         }
 
@@ -302,6 +278,7 @@ impl Node {
 
         let mut agrees = false;
         if fits
+            && self.knowledge.config.reuse_connections
             && self.knowledge.members.is_live(peer)
             && let Some(from) = self.exchanges.accepted_from(via)
         {

@@ -5,7 +5,6 @@
 //! Protocol: `outvoted`.
 
 use alloc::vec::Vec;
-use core::net::SocketAddr;
 
 use litemap::LiteMap;
 
@@ -43,15 +42,6 @@ struct Verdict {
 }
 
 impl Node {
-    /// Reports that the node at `address`, to which the name of `seed` resolves, has accepted or refused this node's
-    /// encryption key. Report this node's own address as accepting. A report counts for 30 rounds.
-    ///
-    /// While a seed refuses its key, a node founds a cluster only if more addresses of seeds accept it. Without this
-    /// call, a name counts as one address, with the outcome of its last dial.
-    pub fn handle_seed_verdict(&mut self, now: Instant, seed: &Address, address: SocketAddr, accepts: bool) {
-        self.input(now, |node, _| node.note_verdict(seed, &address.into(), accepts));
-    }
-
     /// Records a verdict, unless `seed` is none or this node has found its cluster.
     pub(in crate::node) fn note_verdict(&mut self, seed: &Address, address: &Address, accepts: bool) {
         let verdicts = &mut self.verdicts.list;

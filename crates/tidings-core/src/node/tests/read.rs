@@ -111,7 +111,7 @@ fn lookup_of_own_name_returns_self_despite_duplicates() {
         let mut config = config("a");
         config.node_id = NodeId::new("a", 2, address("elsewhere"));
         (config.seeds, config.dialect) = (vec![address("b")], Some(dialect));
-        let namesake = Node::new(config, net.now, seed(9)).unwrap();
+        let namesake = Node::new(config, Carriers::PLAIN_TCP, net.now, seed(9)).unwrap();
         net.add(namesake);
         let now = net.now;
         for (host, value) in [("a", "first"), ("elsewhere", "second")] {

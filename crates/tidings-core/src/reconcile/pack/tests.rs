@@ -10,7 +10,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::basics::id::NodeId;
-use crate::config::settings::Settings;
+use crate::config::settings::ReportedSettings;
 use crate::state::NodeState;
 use crate::testing::{id, random, secs};
 use crate::wire::aiocluster::size::Sizes;
@@ -75,7 +75,7 @@ fn encoded_len(delta: &Delta) -> usize {
     let packet = |delta: Delta| Packet {
         cluster_id: "c".into(),
         protocol_revision: 1,
-        settings: Settings::default(),
+        settings: ReportedSettings::default(),
         dialect: None,
         message: Message::Ack { delta },
     };

@@ -6,7 +6,7 @@ use super::GREETING;
 use crate::exchange::Outcome;
 use crate::wire::frame::FrameError;
 
-/// Why a [`Link`](crate::Link) cannot continue. The texts are meant to follow the peer's address in a log.
+/// Why a connection cannot continue. The texts are meant to follow the peer's address in a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LinkError {

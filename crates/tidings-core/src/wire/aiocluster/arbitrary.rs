@@ -10,7 +10,7 @@ use proptest::sample::select;
 
 use crate::basics::id::{Address, NodeId, Run, refused_char};
 use crate::config::limits::MAX_VERSION;
-use crate::config::settings::Settings;
+use crate::config::settings::ReportedSettings;
 use crate::reconcile::{Delta, NodeDelta};
 use crate::state::{KeyValueUpdate, ValueStatus};
 use crate::wire::aiocluster::{Digest, NodeDigest};
@@ -40,13 +40,11 @@ fn claim() -> impl Strategy<Value = DialectClaim> {
         .prop_map(|(changes, aiocluster_heard_ms)| DialectClaim { changes, aiocluster_heard_ms })
 }
 
-pub(in crate::wire) fn settings() -> impl Strategy<Value = Settings> {
+pub(in crate::wire) fn settings() -> impl Strategy<Value = ReportedSettings> {
     prop_oneof![
-        Just(Settings::default()),
-        (any::<u32>(), any::<u32>(), any::<u64>()).prop_map(|(gossip_interval_ms, suspicion_ms, grace_ms)| Settings {
-            gossip_interval_ms,
-            suspicion_ms,
-            grace_ms,
+        Just(ReportedSettings::default()),
+        (any::<u32>(), any::<u32>(), any::<u64>()).prop_map(|(gossip_interval_ms, suspicion_ms, grace_ms)| {
+            ReportedSettings { gossip_interval_ms, suspicion_ms, grace_ms }
         }),
     ]
 }

@@ -1,7 +1,7 @@
 //! Decodes and validates packets.
 
 use crate::config::limits::DecodeLimits;
-use crate::config::settings::Settings;
+use crate::config::settings::ReportedSettings;
 use crate::wire::DecodeError;
 use crate::wire::aiocluster::entry::{DeltaReader, DigestReader, KnownIds};
 use crate::wire::aiocluster::{Message, Packet, tag};
@@ -45,7 +45,7 @@ pub(crate) fn decode_known(
     known: KnownIds<'_>,
 ) -> Result<(Decoded, Subjects), DecodeError> {
     let mut protocol_revision = 0;
-    let mut settings = Settings::default();
+    let mut settings = ReportedSettings::default();
     let mut dialect_changes = None;
     let mut aiocluster_heard_ms = None;
     let mut body: Option<Body> = None;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::basics::id::Run;
 use crate::basics::protobuf::{Fields, Sink};
-use crate::config::settings::Settings;
+use crate::config::settings::ReportedSettings;
 use crate::reconcile::{Delta, NodeDelta};
 use crate::state::ValueStatus;
 use crate::wire::aiocluster::{Digest, EncodedDigest, Message, MessageKind, NodeDigest, Packet, tag};
@@ -43,7 +43,7 @@ pub(crate) struct Envelope<'a, D = EncodedDigest> {
     pub(crate) cluster_id: &'a str,
     pub(crate) message: Outgoing<'a, D>,
     pub(crate) protocol_revision: u32,
-    pub(crate) settings: Settings,
+    pub(crate) settings: ReportedSettings,
     pub(crate) dialect: Option<DialectClaim>,
 }
 

@@ -25,7 +25,7 @@ fn fields_are_encoded_in_tag_order() {
     let packet = Packet {
         cluster_id: Arc::from("c"),
         protocol_revision: 1,
-        settings: Settings { gossip_interval_ms: 2, suspicion_ms: 3, grace_ms: 4 },
+        settings: ReportedSettings { gossip_interval_ms: 2, suspicion_ms: 3, grace_ms: 4 },
         dialect: Some(DialectClaim { changes: 5, aiocluster_heard_ms: Some(6) }),
         message: Message::Syn { digest: Digest { entries: vec![], partial: true } },
     };

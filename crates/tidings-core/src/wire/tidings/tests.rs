@@ -39,7 +39,7 @@ fn plain() -> Message {
         cursor: None,
         next: None,
         more: false,
-        settings: Settings::default(),
+        settings: ReportedSettings::default(),
         dialect_changes: 0,
         messages: vec![],
         receipt: None,

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use tidings_core::Link;
+use tidings_core::internal::Link;
 
 pub(crate) const DATAGRAM_OVERHEAD: usize = 0;
 

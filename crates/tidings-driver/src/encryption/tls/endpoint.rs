@@ -7,8 +7,8 @@ use futures_io::{AsyncRead, AsyncWrite};
 use futures_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 use rustls::pki_types::ServerName;
 use rustls::{CommonState, HandshakeKind, ProtocolVersion};
-use tidings_core::internal::Credentials;
-use tidings_core::{Address, Link, LinkError, PeerIdentity};
+use tidings_core::internal::{Credentials, Link};
+use tidings_core::{Address, LinkError, PeerIdentity};
 use tracing::warn;
 use x509_cert::der::Error;
 

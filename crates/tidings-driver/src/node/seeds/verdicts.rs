@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use tidings_core::Address;
-use tidings_core::internal::outvoting_seeds;
+use tidings_core::internal::{NodeIo, outvoting_seeds};
 
 use crate::node::Shared;
 use crate::notices::Topic;

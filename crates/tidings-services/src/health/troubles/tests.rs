@@ -1,3 +1,4 @@
+use tidings_driver::core::internal::Carriers;
 use tidings_driver::core::{Instant, Node};
 use tidings_driver::{Address, Config, Liveness, NodeId, Run};
 
@@ -9,7 +10,7 @@ const NOW: u64 = 1_800_000_000;
 fn cluster(reports: &[&str]) -> Snapshot {
     let alone = |(number, report): (u32, &&str)| {
         let id = NodeId::new(format!("h{number}"), 1, Address::new(format!("10.0.0.{number}"), 7000));
-        let mut node = Node::new(Config::new(id), Instant::ZERO, [7; 32]).unwrap();
+        let mut node = Node::new(Config::new(id), Carriers::PLAIN_TCP, Instant::ZERO, [7; 32]).unwrap();
         node.publish_agent_report(Instant::ZERO, report).unwrap();
 
         let mut snapshot = node.snapshot(Instant::ZERO);
@@ -127,7 +128,7 @@ fn local_trouble_of_other_hosts_is_named() {
 #[test]
 fn failing_check_has_its_own_age() {
     let id = NodeId::new("h1", 1, Address::new("10.0.0.1", 7000));
-    let mut node = Node::new(Config::new(id), Instant::ZERO, [7; 32]).unwrap();
+    let mut node = Node::new(Config::new(id), Carriers::PLAIN_TCP, Instant::ZERO, [7; 32]).unwrap();
     node.set(Instant::from_secs(100), "agent.failing.web", "status 500", tidings_driver::Lifetime::Forever).unwrap();
 
     let [warning] = &reported(&node.snapshot(Instant::from_secs(107)), NOW)[..] else { panic!("not one warning") };

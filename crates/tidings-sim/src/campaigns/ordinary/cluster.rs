@@ -5,9 +5,8 @@ use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::{
-    CertificateNames, Config, EventKind, Handshake, Instant, Lifetime, Node, NodeId, PeerIdentity, invariants,
-};
+use tidings_core::internal::Handshake;
+use tidings_core::{CertificateNames, Config, EventKind, Instant, Lifetime, Node, NodeId, PeerIdentity, invariants};
 
 use super::changes::{Changes, Conditions};
 use super::day::{Day, FORMED, SEEDS, SHORT_VALUE, Step};

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-use tidings_core::{Handshake, Instant};
+use tidings_core::Instant;
+use tidings_core::internal::Handshake;
 
 use crate::net::{Latency, LinkConfig};
 use crate::random::Random;

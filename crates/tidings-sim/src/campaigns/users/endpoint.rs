@@ -73,7 +73,8 @@ impl Program {
         let since_epoch = Simulated::wall_clock().duration_since(UNIX_EPOCH).expect("the clock starts in 2026");
         let generation = u64::try_from(since_epoch.as_nanos()).expect("the clock starts in 2026");
         let id = NodeId::new(history.lock().processes[me].name.as_str(), generation, address.into());
-        let config = history.lock().settings.endpoint_config(id.clone());
+        let mut config = history.lock().settings.endpoint_config(id.clone());
+        config.node.fetch_ended_within = ended_window(me);
         let mut is_first = true;
         for seed in &config.node.seeds {
             is_first &= Simulated::resolve(seed.host(), seed.port()).await.is_ok_and(|all| all == [address]);
@@ -82,7 +83,6 @@ impl Program {
         let generator = ChaCha8Rng::seed_from_u64(random.below(u64::MAX));
         let mut endpoint = Endpoint::new(config, now(), generator).expect("the settings are valid");
         endpoint.node_mut().set_first(now(), is_first);
-        endpoint.node_mut().fetch_ended_within(now(), ended_window(me)).expect("the window is valid");
         let events = Replay::starting_at(&endpoint.node().snapshot(now()));
 
         let endpoint = SharedEndpoint::new(endpoint);

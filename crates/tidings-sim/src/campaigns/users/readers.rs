@@ -27,7 +27,6 @@ pub(super) struct Readings {
     compared: u64,
     changes: Option<Roles>,
     live_nodes: Option<Vec<NodeId>>,
-    members: Option<Vec<Member>>,
     key: Option<Roles>,
     pub(super) is_inbox_empty: bool,
 }
@@ -42,12 +41,9 @@ impl Readings {
             replay.compare(snapshot).map_err(|(_, text)| (Guarantee::Events, format!("finds that {text}")))?;
         }
         let current = roles(snapshot.live());
-        let members = self.members.as_ref().map(roles);
-        for (guarantee, stream, read) in [
-            (Guarantee::Changes, "changes", &self.changes),
-            (Guarantee::Watches, "watch_key", &self.key),
-            (Guarantee::Watches, "watch_members", &members),
-        ] {
+        for (guarantee, stream, read) in
+            [(Guarantee::Changes, "changes", &self.changes), (Guarantee::Watches, "watch_key", &self.key)]
+        {
             let Some(read) = read else { continue };
             if let Some(id) = read.keys().chain(current.keys()).find(|id| read.get(id) != current.get(id)) {
                 return Err((guarantee, format!("has read all of {stream}, and is out of date about {id}")));
@@ -80,7 +76,6 @@ pub(super) fn spawn(client: &mut Client) {
     let watcher = client.fork();
     match client.random.below(3) {
         0 => Simulated::spawn(watcher.read_watch(client.node.watch_live_nodes(), |all| &mut all.live_nodes)),
-        1 => Simulated::spawn(watcher.read_watch(client.node.watch_members(has_role), |all| &mut all.members)),
         _ => Simulated::spawn(watcher.read_watch(client.node.watch_key(ROLE), |all| &mut all.key)),
     }
 }
@@ -160,7 +155,11 @@ impl Client {
         }
     }
 
-    async fn read_watch<T: Clone + Unpin>(mut self, mut watch: Watch<T>, field: fn(&mut Readings) -> &mut Option<T>) {
+    async fn read_watch<T: Clone + PartialEq + Unpin>(
+        mut self,
+        mut watch: Watch<T>,
+        field: fn(&mut Readings) -> &mut Option<T>,
+    ) {
         while let Some(value) = watch.changed().await {
             self.readings(|all| *field(all) = None);
             self.work().await;

@@ -211,6 +211,7 @@ impl Cases {
 mod tests {
     use tidings_tokio::ExchangeOutcome::{Completed, KeyRefused};
     use tidings_tokio::core::Node;
+    use tidings_tokio::core::internal::Carriers;
     use tidings_tokio::{Config, DialFailure, Outcome};
 
     use super::*;
@@ -221,7 +222,7 @@ mod tests {
 
     fn lone_snapshot() -> Snapshot {
         let config = Config::new(NodeId::new("a", 1, Address::new("10.0.0.1", 7000)));
-        Node::new(config, Instant::ZERO, [7; 32]).unwrap().snapshot(Instant::ZERO)
+        Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, [7; 32]).unwrap().snapshot(Instant::ZERO)
     }
 
     fn report(links: &Links) -> Report {

@@ -243,7 +243,7 @@ impl Prober<'_> {
             self.news.note(self.at, hash, Change::Judged);
         }
 
-        let was_shut = self.knowledge.detects_refusals
+        let was_shut = self.knowledge.config.detect_refusals
             && !self.detection.one_way.is_unreachable(hash)
             && peer.shut_at().is_some_and(|then| was_suspected || peer.pulse.last_seen() > LastSeen::at(then));
         if (kept_failing || was_shut) && !self.detection.doubts.contains(hash) {

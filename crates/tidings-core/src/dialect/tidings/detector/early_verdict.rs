@@ -85,7 +85,7 @@ impl Prober<'_> {
     /// Returns whether this node checks a peer's claim of a refusing port without trying a datagram. A busy node would take
     /// seconds to miss the answer. Its own cases always try datagrams, because the member may refuse only TCP.
     pub(super) fn skips_datagram(&self, is_said_to_refuse: bool) -> bool {
-        is_said_to_refuse && self.knowledge.detects_refusals && self.pace(None).is_cpu_starved
+        is_said_to_refuse && self.knowledge.config.detect_refusals && self.pace(None).is_cpu_starved
     }
 
     /// Returns whether this node has a case on a member that has refused its last dial.
@@ -125,7 +125,7 @@ impl Prober<'_> {
 
     /// Returns whether a member refused this node's last dial, and refusals count as evidence.
     pub(super) fn is_refused_by(&self, member: NodeHash) -> bool {
-        self.knowledge.detects_refusals && self.peer(member).and_then(Peer::refused_at).is_some()
+        self.knowledge.config.detect_refusals && self.peer(member).and_then(Peer::refused_at).is_some()
     }
 
     /// Returns whether there are signs that a member's process has ended.
@@ -205,7 +205,7 @@ impl Prober<'_> {
             return;
         } else if self.is_refused_by(member) {
             LIKELY_SUCCESSORS
-        } else if self.knowledge.detects_refusals
+        } else if self.knowledge.config.detect_refusals
             && self.detection.doubts.case(member).is_some_and(Case::is_time_for_watchers)
         {
             1
@@ -294,7 +294,7 @@ impl Prober<'_> {
             return;
         }
 
-        let may_hurry = self.knowledge.detects_refusals && self.may_hurry(member);
+        let may_hurry = self.knowledge.config.detect_refusals && self.may_hurry(member);
         if !may_hurry || self.detection.one_way.is_unreachable(member) {
             return;
         }

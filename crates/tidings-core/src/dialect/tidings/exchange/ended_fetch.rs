@@ -1,5 +1,5 @@
 //! Fetches the members that ended shortly before this node started. See
-//! [`Node::fetch_ended_within`](crate::Node::fetch_ended_within).
+//! [`Config::fetch_ended_within`](crate::Config::fetch_ended_within).
 //!
 //! Any one member may be new itself, so this node asks several. Each request names the members that it has already.
 //!
@@ -65,7 +65,7 @@ impl Tidings {
     /// Protocol: `fetched-slots`.
     pub(in super::super) fn next_page(&mut self, knowledge: &mut Knowledge) -> Option<Purpose> {
         let is_over = self.ended_fetch.is_over();
-        if knowledge.replication_settings.ended_since.is_none() || is_over || !knowledge.catch_up.is_done() {
+        if knowledge.ended_since().is_none() || is_over || !knowledge.catch_up.is_done() {
             return None;
         }
         let has_more = |member| self.ended_fetch.cursor(member).is_some();
@@ -75,7 +75,7 @@ impl Tidings {
 
     /// Returns whether a member has yet to list its ended members, or their key-values have yet to arrive.
     pub(crate) fn is_fetching_ended(&self, knowledge: &Knowledge) -> bool {
-        if knowledge.replication_settings.ended_since.is_none() {
+        if knowledge.ended_since().is_none() {
             return false;
         }
 
@@ -95,7 +95,7 @@ impl Tidings {
 
     /// Returns the request for the next page of `member`.
     pub(super) fn ask_for_page(&self, knowledge: &Knowledge, at: Moment, member: NodeHash) -> Option<Ended> {
-        let since = knowledge.replication_settings.ended_since?;
+        let since = knowledge.ended_since()?;
         let cursor = self.ended_fetch.cursor(member)?;
         let rows = self.membership.table.rows_from(cursor).take(MAX_SCANNED);
         let known = rows.filter(|(_, id)| knowledge.members.get(id).is_some_and(|peer| peer.shown() != Liveness::Live));
@@ -185,7 +185,7 @@ impl Tidings {
             Status::Live { .. } | Status::Suspect { .. } | Status::Replaced { .. } => return,
         };
         let ended_at = from.instant(ended_ms);
-        if knowledge.replication_settings.ended_since.is_none_or(|since| ended_at < since) {
+        if knowledge.ended_since().is_none_or(|since| ended_at < since) {
             return;
         }
 

@@ -73,19 +73,19 @@ pub(in super::super) struct Changes {
 
 /// Returns for how long a change is recent.
 pub(super) fn recent(knowledge: &Knowledge) -> Duration {
-    RECENT.max(knowledge.replication_settings.interval * RECENT_INTERVALS)
+    RECENT.max(knowledge.config.replication_interval * RECENT_INTERVALS)
 }
 
 /// Returns the time between two waves over `carrier`. Offers take at most half of a limited allowance.
 fn pause(knowledge: &Knowledge, carrier: Carrier) -> Duration {
-    knowledge.replication_settings.interval.max(knowledge.pacer.pause_for(1, carrier, &knowledge.config))
+    knowledge.config.replication_interval.max(knowledge.pacer.pause_for(1, carrier, &knowledge.config))
 }
 
 /// Returns the time between two waves that leaves one offer in each round to the round's own call.
 ///
 /// Protocol: `round-as-offer`.
 fn pause_beside_rounds(knowledge: &Knowledge) -> Duration {
-    let interval = knowledge.replication_settings.interval;
+    let interval = knowledge.config.replication_interval;
     match u32::try_from(knowledge.config.gossip_interval.as_millis() / interval.as_millis().max(1)) {
         Ok(offers) if offers >= MIN_OFFERS_PER_ROUND => interval + interval / (offers - 1),
         _ => interval,
@@ -172,7 +172,7 @@ impl Changes {
         let pause = pause(knowledge, carrier);
         let regular = self.waves.opens_at(pause * u32::from(OFFERS_PER_CHANGE - 1));
         // Under a limited allowance, the gap after an early wave could outlast the recent changes.
-        if self.are_lone() || pause > knowledge.replication_settings.interval {
+        if self.are_lone() || pause > knowledge.config.replication_interval {
             return Some(regular.max(coalesced));
         }
 

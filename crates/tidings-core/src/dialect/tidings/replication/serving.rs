@@ -63,9 +63,8 @@ pub(super) struct Serving {
 
 impl Serving {
     pub(super) fn begin_round(&mut self, knowledge: &Knowledge) {
-        let bytes = u128::from(knowledge.replication_settings.transfer_rate)
-            * knowledge.config.gossip_interval.as_micros()
-            / 1_000_000;
+        let bytes =
+            u128::from(knowledge.config.transfer_rate) * knowledge.config.gossip_interval.as_micros() / 1_000_000;
         self.trusted_budget.begin_round(usize::try_from(bytes).unwrap_or(usize::MAX).max(1));
     }
 

@@ -257,7 +257,7 @@ impl Replicator<'_> {
         let transfers = &self.replication.transfers;
         let pulls = MAX_PULLS as usize;
         let bytes = transfers.piece.min(max_bytes);
-        let Some(room) = self.knowledge.replication_settings.event_room else {
+        let Some(room) = self.knowledge.event_room else {
             return Some(PieceSize { bytes, key_values: None });
         };
         if room.events >= pulls && room.bytes >= pulls * SHORT_PIECE {

@@ -9,7 +9,7 @@ use prost::Message as _;
 use super::{nested, wide};
 use crate::basics::id::{Address, NodeId, Run, encoded};
 use crate::config::limits::DecodeLimits;
-use crate::config::settings::Settings;
+use crate::config::settings::ReportedSettings;
 use crate::reconcile::{Delta, NodeDelta};
 use crate::state::{KeyValueUpdate, ValueStatus};
 use crate::wire::DecodeError;
@@ -122,7 +122,7 @@ fn packet_pb(packet: &Packet) -> PacketPb {
         Message::Ack { delta } => Msg::Ack(AckPb { delta: Some(delta_pb(delta)) }),
         Message::BadCluster => Msg::BadCluster(BadClusterPb {}),
     };
-    let Settings { gossip_interval_ms, suspicion_ms, grace_ms } = packet.settings;
+    let ReportedSettings { gossip_interval_ms, suspicion_ms, grace_ms } = packet.settings;
     PacketPb {
         cluster_id: packet.cluster_id.to_string(),
         protocol_revision: packet.protocol_revision,

@@ -354,7 +354,8 @@ impl NodeState {
         };
 
         self.max_version = 0;
-        self.drop_collected(now, 0, claim.last_gc, changes);
+        // An owner that collects early renews the values in their grace period, and a later delta may bring those.
+        self.supersede(between(&self.ending, 0, claim.last_gc).cloned().collect());
         self.last_gc_version = claim.last_gc;
         self.prefix_as_of = claim.as_of;
         self.supersede_unlisted(0, listed_to, key_values);
@@ -379,8 +380,11 @@ impl NodeState {
     fn supersede_unlisted(&mut self, from: u64, up_to: u64, listed: &[KeyValueUpdate]) {
         let is_listed = |version: u64| listed.binary_search_by_key(&version, |update| update.version).is_ok();
         let gone = self.news(from, up_to).filter(|entry| !is_listed(entry.value.version));
-        let gone: Vec<Arc<Entry>> = gone.cloned().collect();
+        self.supersede(gone.cloned().collect());
+    }
 
+    /// Marks the values among these entries as superseded, and removes the tombstones.
+    fn supersede(&mut self, gone: Vec<Arc<Entry>>) {
         for entry in gone {
             if entry.value.is_readable() {
                 self.by_version.remove(&entry.value.version);
@@ -429,17 +433,11 @@ impl NodeState {
         if last_gc <= self.last_gc_version || last_gc > self.knows_deletions_to() {
             return;
         }
-        self.drop_collected(now, self.last_gc_version, last_gc, changes);
-        self.last_gc_version = last_gc;
-    }
-
-    /// Removes all tombstones and all values with a grace period whose versions are in `(from, up_to]`, whatever their
-    /// age here.
-    fn drop_collected(&mut self, now: Instant, from: u64, up_to: u64, changes: &mut Vec<KeyChange>) {
-        let doomed: Vec<Arc<Entry>> = between(&self.ending, from, up_to).cloned().collect();
+        let doomed: Vec<Arc<Entry>> = between(&self.ending, self.last_gc_version, last_gc).cloned().collect();
         for entry in doomed {
             self.remove_with_change(now, &entry.key, changes);
         }
+        self.last_gc_version = last_gc;
     }
 
     /// Returns whether [`NodeState::expire`] has anything to do.
@@ -655,7 +653,7 @@ impl NodeState {
         if self.bytes != self.by_key.iter().map(|entry| entry.bytes()).sum::<usize>() {
             return Err("the byte count is wrong");
         }
-        if self.ending.iter().any(|entry| entry.value.version <= self.last_gc_version) {
+        if between(&self.ending, 0, self.last_gc_version).any(|entry| !self.is_superseded(entry.value.version)) {
             return Err("a tombstone or an expiring value at or below last_gc_version is still held");
         }
         Ok(())

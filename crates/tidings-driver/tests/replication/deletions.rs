@@ -2,7 +2,7 @@
 
 use std::iter;
 
-use tidings_core::EventKind;
+use tidings_core::{EventKind, Lifetime};
 use tidings_sim::runtime::{Carrier, Cluster, Sim};
 
 use super::{MINUTE, SECOND, fill, has_all, held, quiet_cluster, start_with};
@@ -79,4 +79,26 @@ fn reset_in_several_pieces_deletes_only_the_deleted_key() {
     owner.set("service", "new").expect("a valid key");
     sim.run_for(30 * SECOND);
     assert_eq!(deletions_while_catching_up(&mut sim, &reader, &owner), ["gone"]);
+}
+
+#[test]
+fn reset_after_a_flood_of_deletions_keeps_a_value_in_its_grace_period() {
+    let mut sim = Sim::new(1);
+    let [owner, reader] = ["a", "b"].map(|name| {
+        start_with(&mut sim, name, |builder| {
+            builder.key_value("gone", "old").config(|config| config.limits.max_keys_per_node = 100)
+        })
+    });
+    owner.set_with("lease", "held", Lifetime::GracePeriod).expect("a valid key");
+    sim.run_until(MINUTE, || has_all(&reader, &owner));
+
+    sim.partition(["a"], ["b"]);
+    owner.delete("gone").expect("a valid key");
+    fill(&owner, 20, 5_000);
+    for number in 0..150 {
+        owner.set(format!("job{number}"), "").expect("old tombstones make room");
+        owner.delete(format!("job{number}")).expect("a valid key");
+    }
+    assert_eq!(deletions_while_catching_up(&mut sim, &reader, &owner), ["gone"]);
+    assert!(shows(&reader, "lease"));
 }

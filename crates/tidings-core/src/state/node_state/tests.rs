@@ -194,6 +194,27 @@ fn fading_value_outlasts_a_collection_until_the_copy_has_caught_up() {
 }
 
 #[test]
+fn fading_value_outlasts_a_reset_until_the_copy_has_caught_up() {
+    let mut replica = Replica::with(&[fading("a", "1", 1), fading("b", "2", 2)], 2);
+    assert!(replica.apply(Claim { as_of: 12, ..collected(0, 10, 9) }, &[set("c", "3", 10)]).reset);
+    assert_eq!(replica.told(), ["c=3"]);
+    assert_eq!((replica.reads().as_str(), replica.sends().as_str()), ("a=1@1 b=2@2 c=3@10", "c@10"));
+
+    replica.apply(collected(10, 12, 9), &[fading("a", "1", 12)]);
+    assert_eq!(replica.reads(), "a=1@12 c=3@10");
+    assert_eq!(replica.told(), ["-b"], "its owner has not renewed it");
+}
+
+#[test]
+fn fading_value_expires_on_time_during_a_reset() {
+    let mut replica = Replica::with(&[fading("a", "1", 1)], 1);
+    replica.apply(Claim { as_of: 12, ..collected(0, 10, 9) }, &[]);
+    replica.state.expire(secs(1) + HOUR, HOUR, &mut replica.changes);
+    replica.state.check().unwrap();
+    assert_eq!((replica.told(), replica.state.entries()), (vec!["-a".to_string()], 0));
+}
+
+#[test]
 fn collected_tombstones_make_room_for_the_rest_of_their_delta() {
     let mut replica = Replica::with(&[fading("a", "1", 1), deleted("b", 2)], 2);
     replica.limits.max_keys_per_node = 2;

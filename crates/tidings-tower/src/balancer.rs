@@ -7,7 +7,7 @@ pub(crate) mod error;
 #[cfg(feature = "tonic")]
 pub(crate) mod grpc;
 mod pool;
-mod protocol;
+pub(crate) mod protocol;
 mod ranking;
 
 use std::fmt;
@@ -28,7 +28,7 @@ use self::error::{CallError, describe, root_cause};
 #[cfg(feature = "tonic")]
 use self::grpc::Grpc;
 use self::pool::{Call, Pool};
-use self::protocol::Protocol;
+use self::protocol::{Opaque, Protocol};
 
 /// A longer timeout could overflow the clock.
 const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 86_400);
@@ -40,12 +40,15 @@ const PAUSE_BETWEEN_TRIES: Duration = Duration::from_millis(100);
 
 /// A tower service that keeps a connection to each instance of a service, and spreads calls over them.
 ///
+/// [`new`](Balancer::new) alone gives no service. Follow it with `grpc` for a tonic client, and otherwise with
+/// [`failing_if`](Balancer::failing_if) or [`opaque`](Balancer::opaque). They say which responses are failures.
+///
 /// - Connected instances take turns. One that has four open calls since its last answer yields to those with fewer. One
 ///   with more than twice the mean of open calls, plus four, is passed over.
 /// - A call that fails, expires or is dropped ejects its instance, if that has answered nobody meanwhile. An error of the
 ///   connection always does. An ejected instance is the last choice for 1 s. Each repetition doubles that time, up to
 ///   10 s, and an answer ends it. If the remaining instances fail too, at most half stay ejected.
-/// - Every response is an answer, unless `grpc` or [`failing_if`](Balancer::failing_if) makes it a failure.
+/// - Every response that is no failure is an answer.
 /// - If a call gets no response, and its instance has answered nobody meanwhile, the balancer connects again: always
 ///   after an error of the connection, and otherwise at most every 10 s. Success replaces the connection. Failure
 ///   removes it only after such an error.
@@ -69,6 +72,7 @@ const PAUSE_BETWEEN_TRIES: Duration = Duration::from_millis(100);
 /// let orders = Services::new(&node).find("orders")?;
 /// let connect = async |it: Instance| dial(format!("http://{}", it.address())).await;
 /// let balancer = Balancer::new(&node, orders, Duration::from_secs(10), connect);
+/// let balancer = balancer.failing_if(|status: &u16| *status >= 500);
 /// # Ok(())
 /// # }
 /// ```
@@ -153,6 +157,34 @@ impl<S: Clone + Send + 'static> Balancer<S> {
         F: Fn(&Response) -> bool + Clone + Send + 'static,
     {
         Balancer { shared: self.shared, protocol: is_failure }
+    }
+
+    /// Declares that no response shows a failure, so that only errors and timeouts eject an instance.
+    ///
+    /// Use it if the connection returns an error for whatever blames the server. It does not suit HTTP or gRPC: a broken
+    /// server that responds at once would look idle, and get most calls.
+    ///
+    /// ```
+    /// # use tidings_tower::Balancer;
+    /// # type Client = tower::util::BoxCloneService<(), (), std::io::Error>;
+    /// fn serve(service: impl tower::Service<()>) {}
+    /// fn example(balancer: Balancer<Client>) {
+    ///     serve(balancer.opaque());
+    /// }
+    /// ```
+    ///
+    /// Without a choice, the program does not compile:
+    ///
+    /// ```compile_fail,E0277
+    /// # use tidings_tower::Balancer;
+    /// # type Client = tower::util::BoxCloneService<(), (), std::io::Error>;
+    /// # fn serve(service: impl tower::Service<()>) {}
+    /// fn example(balancer: Balancer<Client>) {
+    ///     serve(balancer);
+    /// }
+    /// ```
+    pub fn opaque(self) -> Balancer<S, Opaque> {
+        Balancer { shared: self.shared, protocol: Opaque }
     }
 }
 

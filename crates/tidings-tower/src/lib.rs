@@ -45,7 +45,7 @@ use tracing::warn;
 #[cfg(feature = "tonic")]
 pub use self::balancer::grpc::Grpc;
 #[cfg(feature = "services")]
-pub use self::balancer::{Balancer, error::CallError};
+pub use self::balancer::{Balancer, error::CallError, protocol::Opaque};
 #[cfg(feature = "services")]
 pub use self::service::{DiscoverService, discover_service};
 

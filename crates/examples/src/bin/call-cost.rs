@@ -46,7 +46,7 @@ async fn compare(instances: usize) -> Result<[Duration; 4], BoxError> {
     let service = list_and_stop(&client, instances).await?;
     let (plain, towers_plain) = balancers(&client, &service, || ());
     let (grpc, towers_grpc) = balancers(&client, &service, || Response::new(()));
-    let grpc = grpc.grpc();
+    let (plain, grpc) = (plain.opaque(), grpc.grpc());
     let request = || {
         let mut request = Request::new(());
         request.headers_mut().insert("grpc-timeout", HeaderValue::from_static("10000000u"));

@@ -6,6 +6,10 @@ use super::connection::Outcome;
 use super::error::CallError;
 
 /// The second parameter of a balancer. Users cannot name this trait, so it may change.
+#[diagnostic::on_unimplemented(
+    message = "this `Balancer` does not know which responses are failures",
+    note = "after `Balancer::new`, call `.grpc()` for a tonic client, and otherwise `.failing_if(..)` or `.opaque()`"
+)]
 pub trait Protocol<Request, Response>: Clone + Send + 'static {
     /// Whether any response can be a failure.
     const SEES_FAILURES: bool = true;
@@ -26,7 +30,12 @@ pub trait Protocol<Request, Response>: Clone + Send + 'static {
     }
 }
 
-impl<Request, Response> Protocol<Request, Response> for () {
+/// Marks the type that [`Balancer::opaque`](crate::Balancer::opaque) returns.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Opaque;
+
+impl<Request, Response> Protocol<Request, Response> for Opaque {
     const SEES_FAILURES: bool = false;
 
     fn is_failure(&self, _: &Response) -> bool {

@@ -165,9 +165,9 @@ fn lost_connection_is_unavailable_and_names_its_instance() {
 }
 
 #[test]
-fn plain_balancer_knows_nothing_of_grpc() {
+fn opaque_balancer_knows_nothing_of_grpc() {
     simulate([Healthy], async |site| {
-        let (mut balancer, order) = (plain(&site).await, order(WORK));
+        let (mut balancer, order) = (plain(&site).await.opaque(), order(WORK));
         balancer.call(request(order.clone(), Some("1m"))).await.unwrap();
         assert_eq!(order.timeout.lock().unwrap().as_deref(), Some("1m"));
 

@@ -23,16 +23,19 @@ type Caller = Box<dyn FnMut(Request<Order>) -> BoxFuture<'static, Result<Respons
 
 #[derive(Clone, Copy, Debug)]
 enum Kind {
-    Plain,
+    Opaque,
     FailingIf,
     #[cfg(feature = "tonic")]
     Grpc,
 }
 
 impl Kind {
-    fn caller(self, mut balancer: Balancer<Connection>) -> Caller {
+    fn caller(self, balancer: Balancer<Connection>) -> Caller {
         match self {
-            Kind::Plain => Box::new(move |request| balancer.call(request)),
+            Kind::Opaque => {
+                let mut balancer = balancer.opaque();
+                Box::new(move |request| balancer.call(request))
+            }
             Kind::FailingIf => {
                 let mut balancer = balancer.failing_if(|response: &Response<()>| response.status().is_server_error());
                 Box::new(move |request| balancer.call(request))
@@ -49,7 +52,7 @@ impl Kind {
     fn timeout(self, number: u64) -> Option<Duration> {
         let timeouts = [(7, SECOND / 2), (11, 2 * SECOND), (13, TIMEOUT + SECOND)];
         let (_, timeout) = timeouts.into_iter().find(|(every, _)| number.is_multiple_of(*every))?;
-        (!matches!(self, Kind::Plain | Kind::FailingIf)).then_some(timeout)
+        (!matches!(self, Kind::Opaque | Kind::FailingIf)).then_some(timeout)
     }
 }
 
@@ -237,7 +240,7 @@ fn run(kind: Kind, seed: u64) -> u64 {
 
 #[test]
 fn random_faults_repeat_no_request_and_lose_no_server() {
-    let [first, _, _, again] = [(Kind::FailingIf, 1), (Kind::Plain, 2), (Kind::Plain, 3), (Kind::FailingIf, 1)]
+    let [first, _, _, again] = [(Kind::FailingIf, 1), (Kind::Opaque, 2), (Kind::Opaque, 3), (Kind::FailingIf, 1)]
         .map(|(kind, seed)| run(kind, seed));
     assert_eq!(first, again, "a seed gives the same run each time");
 }
@@ -251,7 +254,7 @@ fn hundred_seeds() {
         run(Kind::Grpc, seed);
     }
     for seed in 101..=110 {
-        run(Kind::Plain, seed);
+        run(Kind::Opaque, seed);
         run(Kind::FailingIf, seed);
     }
 }

@@ -37,7 +37,7 @@ fn successive_calls_on_one_connection_each_expire() {
         let services = Services::new(&node);
         let _offer = services.offer("orders", node.local_addr()).unwrap();
         let connect = async |_| Ok::<_, Infallible>(Stuck);
-        let mut balancer = Balancer::new(&node, services.find("orders").unwrap(), WORK, connect);
+        let mut balancer = Balancer::new(&node, services.find("orders").unwrap(), WORK, connect).opaque();
 
         // On a busy machine, a call can expire before it is sent.
         let mut sent = 0;

@@ -34,7 +34,7 @@ fn restart_inserts_an_instance_again_and_other_changes_do_not() {
         let (a, b) = (serve("a", 7001).await, serve("b", 7002).await);
         assert_eq!(later_changes().await, ["insert a/default", "insert b/default"]);
 
-        a.shutdown().await;
+        drop(a);
         let _a = serve("a", 7001).await;
         assert_eq!(later_changes().await, ["insert a/default"]);
 

@@ -220,7 +220,7 @@ fn node_without_its_seed_says_so_and_any_timeout_works() {
     simulate([Healthy; 3], async |site| {
         let call = |node: &Cluster, timeout| {
             let orders = Services::new(node).find("orders").unwrap();
-            Balancer::new(node, orders, timeout, async |_| io::Result::Ok(Server::default())).call(WORK)
+            Balancer::new(node, orders, timeout, async |_| io::Result::Ok(Server::default())).opaque().call(WORK)
         };
         call(&site.node, Duration::MAX).await.unwrap();
         assert!(!call(&site.node, Duration::ZERO).await.unwrap_err().was_sent());
@@ -234,7 +234,7 @@ fn node_without_its_seed_says_so_and_any_timeout_works() {
 #[test]
 fn balancer_outlives_its_node_and_ends_with_its_last_clone() {
     simulate([Healthy, Refusing, Silent], async |site| {
-        let mut clone = site.balancer.clone();
+        let mut clone = site.balancer.clone().opaque();
         drop(site.balancer);
         site.node.shutdown().await;
         Simulated::sleep(MINUTE).await;

@@ -192,7 +192,7 @@ fn retry_avoids_a_lost_connection_that_has_just_answered() {
 fn first_calls_of_many_clients_are_spread() {
     simulate([Healthy; 3], async |site| {
         for _ in 0..30 {
-            balance(&site.node, site.servers.clone(), Server::connect).call(WORK).await.unwrap();
+            balance(&site.node, site.servers.clone(), Server::connect).opaque().call(WORK).await.unwrap();
         }
         let shares = site.take_shares();
         assert!(shares.iter().all(|share| *share >= 5), "{shares:?}");

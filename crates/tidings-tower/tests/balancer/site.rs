@@ -176,11 +176,11 @@ where
 
 impl<const N: usize> Site<N> {
     pub(crate) fn call(&self, work: Duration) -> BoxFuture<'static, Result<Reply, CallError>> {
-        let mut balancer = self.balancer.clone();
+        let balancer = self.balancer.clone();
         if self.sees_failures {
             balancer.failing_if(|reply: &Reply| *reply == Reply::Error).call(work)
         } else {
-            balancer.call(work)
+            balancer.opaque().call(work)
         }
     }
 

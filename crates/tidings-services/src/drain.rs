@@ -20,13 +20,23 @@ pub fn last_instance(catalogue: &Catalogue, scope: &Scope) -> Option<String> {
     last.map(|service| service.name)
 }
 
-/// Describes the instances that still get requests, although an operator may take a drained `scope` to cover them: those
+/// An instance that still gets requests after a drain.
+#[derive(Debug)]
+pub struct StillServing {
+    /// A sentence that names the instance and its address.
+    pub sentence: String,
+    /// Whether another member serves it on this host, so that work on the host or the service would fail its requests.
+    pub is_other_members_here: bool,
+}
+
+/// Returns the instances that still get requests, although an operator may take a drained `scope` to cover them: those
 /// at the same addresses, and those that other members offer on this host.
 #[must_use]
-pub fn still_serving(catalogue: &Catalogue, scope: &Scope) -> Vec<String> {
+pub fn still_serving(catalogue: &Catalogue, scope: &Scope) -> Vec<StillServing> {
     let services = survey(catalogue, None);
     let mut addresses = BTreeSet::new();
-    let mut hosts = BTreeSet::from([catalogue.cluster().id().gossip_advertise_addr().host().to_ascii_lowercase()]);
+    let own_host = catalogue.cluster().id().gossip_advertise_addr().host().to_ascii_lowercase();
+    let mut hosts = BTreeSet::from([own_host.clone()]);
     for service in &services {
         for instance in &service.instances {
             if is_within(catalogue, scope, &service.name, instance)
@@ -38,7 +48,10 @@ pub fn still_serving(catalogue: &Catalogue, scope: &Scope) -> Vec<String> {
         }
     }
 
-    let mut sentences = Vec::new();
+    // The loopback addresses of other hosts get no requests from here.
+    let is_on_this_host =
+        |address: &Address| hosts.contains(&address.host().to_ascii_lowercase()) || is_loopback(address);
+    let mut found = Vec::new();
     for service in &services {
         for instance in &service.instances {
             let gets_requests = matches!(instance.state, State::Serving | State::Held);
@@ -47,16 +60,21 @@ pub fn still_serving(catalogue: &Catalogue, scope: &Scope) -> Vec<String> {
             }
             let Some(address) = address_of(instance) else { continue };
 
-            // The loopback addresses of other hosts get no requests from here.
-            let is_on_this_host = hosts.contains(address.host()) || is_loopback(&address);
-            let seems_covered = is_on_this_host && scope.id().is_none() && scope.covers(&service.name, &instance.id);
+            let seems_covered =
+                is_on_this_host(&address) && scope.id().is_none() && scope.covers(&service.name, &instance.id);
             if seems_covered || addresses.contains(&address.to_string()) {
+                // Members on several hosts may all register one outside server, which no drain here concerns.
+                let member = catalogue.cluster().member(&instance.member);
+                let runs_here = address.host() == own_host || member.is_some_and(|it| is_on_this_host(it.address()));
                 let name = spelt(&service.name, &instance.id, &instance.member);
-                sentences.push(format!("{address} still gets requests as {name}"));
+                found.push(StillServing {
+                    sentence: format!("{address} still gets requests as {name}"),
+                    is_other_members_here: seems_covered && runs_here && instance.state == State::Serving,
+                });
             }
         }
     }
-    sentences
+    found
 }
 
 fn address_of(instance: &InstanceHealth) -> Option<Address> {

@@ -91,7 +91,7 @@ pub mod internal {
 
     /// What this host offers.
     pub mod registry {
-        pub use crate::drain::{last_instance, still_serving};
+        pub use crate::drain::{StillServing, last_instance, still_serving};
         pub use crate::library::offers::{Publisher, offers_of_key, registry_of};
         pub use crate::registry::registrations::Registrations;
         pub use crate::registry::{Change, Input, Registry, Scope, Source, Step, check_count, ids};

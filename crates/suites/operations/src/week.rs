@@ -81,7 +81,7 @@ pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
     site.follow_advice(&workers)?;
     site.agrees("their advice", &[], &[])?;
 
-    shell(program, &checked, "tidings drain")?;
+    shell(program, &checked, "tidings drain --force")?;
     drop(server);
     WAIT.until("a failing check", || Ok(checked.api.metric::<u32>("tidings_checks_failing")? == 1))?;
     thread::sleep(RENEWAL_INTERVAL);
@@ -96,7 +96,7 @@ pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
     site.follow_advice(&checked)?;
     site.agrees("its advice", &[], &[])?;
 
-    shell(program, &spare, "tidings drain")?;
+    shell(program, &spare, "tidings drain --force")?;
     WAIT.until("a scrape of the drain", || Ok(!query(&site.prometheus, "tidings_drained == 1")?.is_empty()))?;
     drop(spare);
     WAIT.until("the end of the drained host", || {

@@ -25,11 +25,6 @@ const COMMANDS: [(&str, i32, &str); 28] = [
     ("shared delete limit", 0, "deleted limit"),
     ("set agent.instance.orders/blue 127.0.0.1:81", 0, "orders/blue"),
     ("set agent.instance.orders/green 127.0.0.1:82", 0, "orders/green"),
-    ("drain orders blue --reason deploy", 0, "drained orders/blue"),
-    ("services", 0, "orders/blue at one drained (deploy)"),
-    ("services orders", 0, "green"),
-    ("services orders --json", 0, "127.0.0.1:82"),
-    ("undrain orders blue", 0, "orders/blue"),
     ("members", 0, "two is dead"),
     ("members --json", 0, "\"dead\""),
     ("status", 6, "two is dead"),
@@ -41,6 +36,12 @@ const COMMANDS: [(&str, i32, &str); 28] = [
     ("reload --settings", 0, ""),
     ("forget two --everywhere", 0, "two"),
     ("members", 0, "1 live"),
+    // While `two` is listed, a drain waits for its confirmation.
+    ("drain orders blue --reason deploy", 0, "drained orders/blue"),
+    ("services", 0, "orders/blue at one drained (deploy)"),
+    ("services orders", 0, "green"),
+    ("services orders --json", 0, "127.0.0.1:82"),
+    ("undrain orders blue", 0, "orders/blue"),
     ("leave", 0, "leaving"),
 ];
 

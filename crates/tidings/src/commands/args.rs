@@ -47,6 +47,9 @@ pub(crate) enum AgentCommand {
     },
     /// Stop new requests to the agent's host, to one of its services, or to one instance.
     ///
+    /// It fails if no other member confirms the drain, or if another member still serves on this host. The drain stands
+    /// in both cases.
+    ///
     /// Give the proxies a few seconds before you stop anything. A drain outlasts restarts.
     #[command(after_help = "Examples:\n  \
         tidings drain --reason 'new kernel'\n  \
@@ -55,7 +58,7 @@ pub(crate) enum AgentCommand {
         /// Why, in up to 200 characters. Every agent shows it.
         #[arg(long, value_name = "TEXT")]
         reason: Option<String>,
-        /// Drain even the cluster's last serving instance, or a host that has another mode.
+        /// Drain even the cluster's last serving instance, or a host that has another mode or another serving member.
         #[arg(long)]
         force: bool,
         #[command(flatten)]

@@ -17,6 +17,8 @@ use super::services::instances;
 use super::text::visible;
 
 const POLL: Duration = Duration::from_millis(200);
+/// For how long an agent waits until another member confirms a drain.
+const CONFIRMATION: Duration = Duration::from_secs(5);
 
 /// All drains of the agent's host.
 #[derive(Deserialize)]
@@ -35,7 +37,8 @@ struct Drain {
 
 pub(crate) async fn drain(mut args: DrainArgs, reason: Option<String>, force: bool) -> Result<(), CommandError> {
     let body = Bytes::from(reason.unwrap_or_default());
-    let (document, answer) = call(&Client::new(&args.api)?, Method::PUT, &mut args, force, body).await?;
+    let client = Client::new(&args.api)?.waiting_longer(CONFIRMATION);
+    let (document, answer) = call(&client, Method::PUT, &mut args, force, body).await?;
     answer.warnings.iter().for_each(|warning| complain(&visible(warning)));
 
     let target = target(&args, &answer.member);

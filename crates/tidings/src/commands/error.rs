@@ -120,7 +120,7 @@ impl fmt::Display for CommandError {
         match self {
             // The agent has carried out the request, with too little success, so do not call this a refusal.
             CommandError::Refused(Refusal { code, detail, .. })
-                if matches!(&**code, "no-answer" | "copies-unconfirmed" | "not-durable") =>
+                if matches!(&**code, "no-answer" | "copies-unconfirmed" | "not-durable" | "still-serving") =>
             {
                 f.write_str(detail)
             }

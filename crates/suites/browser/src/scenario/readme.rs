@@ -45,7 +45,7 @@ pub(super) fn shop_in_trouble(stage: &Stage, members: usize) -> Result<(Vec<Agen
     tab.shows("#count-serving", &format!("{0} of {0}", members - 1))?;
 
     drop((agents.pop(), worker));
-    agents[2].api.call("PUT", "/v1/drain", "new kernel")?;
+    agents[2].api.call("PUT", "/v1/drain?force=true", "new kernel")?;
     tab.shows("#troubles", "db-2 is dead (for ")?;
     tab.shows("#troubles", "orders at web-3 is failing (for ")?;
     tab.shows("#service-rows", "orders at web-2 drained")?;

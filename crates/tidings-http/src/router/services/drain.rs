@@ -3,6 +3,7 @@
 //! A drain is a key like any other. This route adds the checks that keep a typo or an oversight from doing harm.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::extract::rejection::{BytesRejection, QueryRejection};
@@ -12,7 +13,7 @@ use axum::routing::put;
 use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 use tidings_services::internal::keys::{MAINTENANCE, MODE_KEY, check_id};
-use tidings_services::internal::registry::{Registrations, Scope, Step, last_instance, still_serving};
+use tidings_services::internal::registry::{Registrations, Scope, Step, StillServing, last_instance, still_serving};
 use tidings_services::internal::{Catalogue, MAX_REASON_CHARS};
 use tidings_tokio::Lifetime;
 use tidings_tokio::internal::command_line;
@@ -24,12 +25,14 @@ use crate::router::problem::{MAX_BODY_BYTES, Problem};
 
 /// An answer names this many instances that still get requests beside the drained ones.
 const MAX_STILL_SERVING: usize = 10;
+/// How long a drain waits for another member to confirm it.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 struct Drains {
     api: ClusterApi,
     catalogue: Catalogue,
     registrations: Arc<Registrations>,
-    /// Locked for a whole request, so that two drains do not each count on the other's instance.
+    /// Locked from the checks to the writes, so that two drains do not each count on the other's instance.
     turn: Mutex<()>,
 }
 
@@ -85,7 +88,7 @@ async fn drain(
         return Err(Problem::new(StatusCode::BAD_REQUEST, "bad-value", detail).field("reason"));
     }
 
-    let _turn = drains.turn.lock().await;
+    let turn = drains.turn.lock().await;
     not_leaving(&drains.api)?;
     drains.require_known(&scope)?;
     if !target.force {
@@ -94,6 +97,12 @@ async fn drain(
 
     let changed = !drains.registrations.drains().contains_key(&scope);
     drains.write_all(drains.registrations.drain_steps(&scope, reason)).await?;
+    drop(turn);
+
+    drains.require_confirmed().await?;
+    if !target.force {
+        drains.require_no_other_server(&scope)?;
+    }
     Ok(drains.in_force(changed, drains.warnings(&scope)))
 }
 
@@ -169,6 +178,36 @@ impl Drains {
         Err(Problem::new(StatusCode::CONFLICT, "last-instance", detail))
     }
 
+    /// Fails if there may be other members, and none confirms this node's writes. They would go on sending requests.
+    async fn require_confirmed(&self) -> Result<(), Problem> {
+        let cluster = &self.api.cluster;
+        if cluster.is_synced() && cluster.live_nodes().len() == 1 && cluster.dead_nodes().is_empty() {
+            return Ok(());
+        }
+        cluster.wait_for_copies(cluster.version(), 1, CONFIRMATION_TIMEOUT).await.map_err(|error| {
+            let detail = format!(
+                "the drain stands, but no other member has confirmed it, so requests may still come: {error}. Check the \
+                 network, and repeat the drain. If the other members are gone for good, 'tidings forget' removes them"
+            );
+            Problem::new(StatusCode::GATEWAY_TIMEOUT, "copies-unconfirmed", detail)
+        })
+    }
+
+    /// Fails if another member serves on this host what `scope` seems to cover.
+    fn require_no_other_server(&self, scope: &Scope) -> Result<(), Problem> {
+        let others = still_serving(&self.catalogue, scope).into_iter().filter(|it| it.is_other_members_here);
+        let sentences = sentences(others);
+        if sentences.is_empty() {
+            return Ok(());
+        }
+        let detail = format!(
+            "the drain stands, but covers only this agent's instances: {}. Let those members drain their own, or drain \
+             with --force (?force=true)",
+            sentences.join("; ")
+        );
+        Err(Problem::new(StatusCode::CONFLICT, "still-serving", detail))
+    }
+
     /// Makes the writes in order. If one fails, the keys of those before it are put back.
     async fn write_all(&self, steps: Vec<Step>) -> Result<(), Problem> {
         let mut undo = Vec::new();
@@ -194,10 +233,7 @@ impl Drains {
     }
 
     fn warnings(&self, scope: &Scope) -> Vec<String> {
-        let mut warnings = still_serving(&self.catalogue, scope);
-        if let Some(more) = warnings.len().checked_sub(MAX_STILL_SERVING).filter(|more| *more > 0) {
-            warnings.splice(MAX_STILL_SERVING.., [format!("so do {more} more instances")]);
-        }
+        let mut warnings = sentences(still_serving(&self.catalogue, scope).into_iter());
         if !self.api.writer.as_ref().is_some_and(|writer| writer.keys.is_durable()) {
             warnings.push("the drain ends if the agent restarts, because it has no data directory".to_owned());
         }
@@ -212,4 +248,12 @@ impl Drains {
         });
         Json(DrainsJson { member: self.api.cluster.name().to_owned(), drains: drains.collect(), changed, warnings })
     }
+}
+
+/// Describes the first instances, and counts the rest.
+fn sentences(mut instances: impl Iterator<Item = StillServing>) -> Vec<String> {
+    let mut sentences = Vec::from_iter(instances.by_ref().take(MAX_STILL_SERVING).map(|it| it.sentence));
+    let more = instances.count();
+    sentences.extend((more > 0).then(|| format!("so do {more} more instances")));
+    sentences
 }

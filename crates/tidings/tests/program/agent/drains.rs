@@ -2,6 +2,7 @@
 
 use std::{fs, thread};
 
+use rustix::process::Signal;
 use serde_json::Value;
 
 use super::Agent;
@@ -174,6 +175,43 @@ fn drain_names_what_still_serves_at_its_address() {
 }
 
 #[test]
+fn drain_fails_and_stands_while_no_other_member_confirms_it() {
+    let one = Agent::start("one", &TWO);
+    let two = Agent::joining("two", &one, &[]);
+    one.waits_for("two", "live");
+    waits_for(&two, "blue serving, green serving");
+
+    two.process.signal(Signal::STOP);
+    let unconfirmed = one.run(&["drain", "orders", "blue"]);
+    two.process.signal(Signal::CONT);
+    unconfirmed.failed(1, &["the drain stands", "no other member has confirmed it"]);
+    assert_eq!(states(&one), "blue drained, green serving");
+
+    eventually("a confirmed drain", || (one.run(&["drain", "orders", "blue"]).code == Some(0)).then_some(()));
+    assert_eq!(published(&two, "agent.drain.orders/blue"), "");
+}
+
+#[test]
+fn drain_fails_and_stands_while_another_member_serves_on_its_host() {
+    let one = Agent::start("one", &TWO);
+    let program = Agent::joining("program", &one, &["--set", "service.orders=127.0.0.1:90"]);
+    waits_for(&one, "blue serving, green serving, default serving");
+    assert_eq!(one.run(&["drain", "orders", "blue"]).code, Some(0), "an instance's drain is about nothing else");
+
+    for words in [&["drain", "orders"][..], &["drain"]] {
+        one.run(words)
+            .failed(1, &["the drain stands", "127.0.0.1:90 still gets requests as orders at program", "--force"]);
+        assert_eq!(states(&one), "blue drained, green drained, default serving");
+    }
+    let forced = one.run(&["drain", "--force"]);
+    assert!(forced.code == Some(0) && forced.err.contains("127.0.0.1:90 still gets requests"), "{forced:?}");
+
+    assert_eq!(program.run(&["drain", "--force"]).code, Some(0));
+    waits_for(&one, "blue drained, green drained, default drained");
+    assert_eq!(one.run(&["drain"]).code, Some(0));
+}
+
+#[test]
 fn undrain_says_what_changed_and_what_still_drains() {
     let one = Agent::start("one", &TWO);
     let undrain = || one.run(&["undrain", "orders", "blue"]).out;
@@ -206,8 +244,6 @@ fn every_drain_is_logged_with_the_lack_of_a_data_directory() {
 #[cfg(feature = "data-dir")]
 mod stored {
     use std::time::Duration;
-
-    use rustix::process::Signal;
 
     use super::*;
     use crate::agent::data_dir::{Directory, FULL};

@@ -80,7 +80,9 @@ fn drain_of_a_host_names_what_other_members_serve_there() {
     eventually("both services", || (one.get("/v1/services")["services"][1]["serving"] == 2).then_some(()));
 
     assert!(!one.run(&["drain", "orders"]).err.contains("still gets requests"));
-    let ended = one.run(&["drain"]);
+    one.run(&["drain"]).failed(1, &["10.0.0.1:25 still gets requests as mail at other"]);
+    one.run(&["undrain"]);
+    let ended = one.run(&["drain", "--force"]);
     assert_eq!((ended.code, &*ended.out), (Some(0), "drained the host one\n"));
     assert!(ended.err.contains("10.0.0.1:25 still gets requests as mail at other"), "{ended:?}");
     assert!(!ended.err.contains("10.0.0.2"), "{ended:?}");

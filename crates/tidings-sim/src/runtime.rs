@@ -17,7 +17,8 @@
 //! for name in ["web-1", "web-2", "web-3"] {
 //!     // What the host runs: at once, and again after each restart. Hosts are reached by their names.
 //!     sim.host(name, move || async move {
-//!         let _node = Cluster::builder(name).listen(format!("{name}:7000")).seed("web-1:7000").start().await?;
+//!         let seeds = ["web-1:7000", "web-2:7000"];
+//!         let _node = Cluster::builder(name).listen(format!("{name}:7000")).seeds(seeds).start().await?;
 //!         pending::<Result<(), tidings_driver::StartError>>().await
 //!     });
 //! }
@@ -41,6 +42,8 @@
 //! assert!(!left.timed_out);
 //! ```
 //!
+//! [`each_seed`] runs a test on many seeds, and [`Sim::print_log`] shows what the hosts did.
+//!
 //! # What is simulated
 //!
 //! - **Time**: [`Simulated::now`](Runtime::now), [`sleep`](Runtime::sleep) and [`timeout`](Runtime::timeout), and a
@@ -63,6 +66,9 @@
 
 mod engine;
 mod executor;
+mod faults;
+mod log;
+mod seeds;
 pub(crate) mod sim;
 mod sleep;
 mod socket;
@@ -79,6 +85,7 @@ use std::time::{Duration, Instant, SystemTime};
 pub use engine::Carrier;
 #[cfg(feature = "cli")]
 pub(crate) use executor::panic_message;
+pub use seeds::each_seed;
 pub use sim::Sim;
 pub use socket::{Listener, Stream};
 use tidings_driver::DatagramSocket;
@@ -119,8 +126,20 @@ pub async fn stop_requested() {
 ///
 /// Panics if this thread has no [`Sim`], or if there is no such host.
 #[must_use]
+#[track_caller]
 pub fn is_running(name: &str) -> bool {
-    engine::existing(|engine| engine.hosts[engine.host_named(name)].is_running())
+    let host = engine::host_named(name);
+    engine::existing(|engine| engine.hosts[host].is_running())
+}
+
+/// The name of the host whose code is running. For the test's own code, that is `test`.
+///
+/// # Panics
+///
+/// Panics if this thread has no [`Sim`].
+#[must_use]
+pub fn current_host() -> String {
+    engine::existing(|engine| engine.hosts[engine.host].name.clone())
 }
 
 /// The time since the start of this thread's simulation.

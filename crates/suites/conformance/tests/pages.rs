@@ -192,7 +192,7 @@ async fn tokio_readme_snippet_runs() -> Result {
 mod testing {
     use std::time::Duration;
 
-    use tidings_sim::runtime::{Sim, Simulated};
+    use tidings_sim::runtime::{Simulated, each_seed};
 
     #[allow(unreachable_pub, reason = "on the page it is a library")]
     mod service {
@@ -229,15 +229,17 @@ mod testing {
 
     #[test]
     fn three_servers_run_in_virtual_time() {
-        let mut sim = Sim::new(1);
-        for name in ["web-1", "web-2", "web-3"] {
-            sim.host(name, move || async move {
-                let server = Service::<Simulated>::start(name, &format!("{name}:7000"), &["web-1:7000"]).await?;
-                server.run().await
-            });
-        }
-        sim.set_loss(0.3);
-        sim.run_for(Duration::from_secs(30));
-        sim.crash("web-3");
+        each_seed(0..20, |sim| {
+            for name in ["web-1", "web-2", "web-3"] {
+                sim.host(name, move || async move {
+                    let seeds = ["web-1:7000", "web-2:7000", "web-3:7000"];
+                    Service::<Simulated>::start(name, &format!("{name}:7000"), &seeds).await?.run().await
+                });
+            }
+            sim.set_loss(0.3);
+            let wait = sim.random().duration(Duration::ZERO, Duration::from_secs(30));
+            sim.run_for(wait);
+            sim.crash("web-3");
+        });
     }
 }

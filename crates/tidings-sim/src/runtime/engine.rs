@@ -130,6 +130,16 @@ fn look<T>(act: impl FnOnce(&mut Engine) -> T) -> Option<T> {
     Some(result)
 }
 
+/// Returns the index of the host with this name, or panics.
+#[track_caller]
+pub(super) fn host_named(name: &str) -> usize {
+    let Some(host) = existing(|engine| engine.hosts.iter().position(|host| host.name == name)) else {
+        let hosts: Vec<String> = existing(|engine| engine.hosts.iter().map(|host| host.name.clone()).collect());
+        panic!("there is no host {name:?}; the hosts are {hosts:?}");
+    };
+    host
+}
+
 /// Returns the error for a call from a thread without a simulation.
 pub(super) fn outside() -> io::Error {
     io::Error::other(
@@ -189,7 +199,11 @@ impl Engine {
     }
 
     pub(super) fn wall_clock(&self) -> SystemTime {
-        self.wall_clocks.get(&self.host).copied().unwrap_or(UNIX_EPOCH + BEGINNING) + self.elapsed()
+        self.wall_clock_of(self.host)
+    }
+
+    pub(super) fn wall_clock_of(&self, host: usize) -> SystemTime {
+        self.wall_clocks.get(&host).copied().unwrap_or(UNIX_EPOCH + BEGINNING) + self.elapsed()
     }
 
     pub(super) fn random_seed(&mut self) -> [u8; 32] {

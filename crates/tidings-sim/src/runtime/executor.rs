@@ -12,6 +12,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use super::engine::{self, Program};
+use super::log;
 use super::sleep::{self, Sleep};
 use crate::random::Random;
 
@@ -170,6 +171,7 @@ impl Executor {
                 let is_main = self.tasks.remove(&id).is_some_and(|task| task.is_main);
                 if is_main {
                     self.stop(host);
+                    log::process(host, "has ended");
                 }
             }
             engine::existing(|engine| engine.host = 0);

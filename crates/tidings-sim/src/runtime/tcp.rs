@@ -180,13 +180,6 @@ impl Engine {
         index
     }
 
-    /// Returns the index of a host, and panics if there is none with this name.
-    pub(super) fn host_named(&self, name: &str) -> usize {
-        let hosts = self.hosts.iter().map(|host| host.name.as_str());
-        let index = hosts.clone().position(|host| host == name);
-        index.unwrap_or_else(|| panic!("there is no host {name:?}; the hosts are {:?}", hosts.collect::<Vec<_>>()))
-    }
-
     /// Gives a host an address that no host has had, and returns it.
     pub(super) fn change_address(&mut self, host: usize) -> IpAddr {
         let ip = &mut self.hosts[host].ip;

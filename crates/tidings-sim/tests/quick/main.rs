@@ -4,6 +4,7 @@ mod cluster;
 mod conformance;
 #[cfg(feature = "cli")]
 mod limits;
+mod reading;
 mod stopping;
 
 use std::time::Duration;

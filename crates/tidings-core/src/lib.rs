@@ -29,7 +29,7 @@
 //! Each call takes the current [`Instant`] of a monotonic clock, such as `Instant::ZERO + start.elapsed()`. Set
 //! `TCP_NODELAY` on all connections. On Linux, also set `TCP_USER_TIMEOUT` to [`ExchangeTimeouts::packet`] on those that you
 //! dial, or the kernel may deliver an old packet minutes late. For paths with a small MTU, set `TCP_MAXSEG` to
-//! [`EndpointConfig::MAX_SEGMENT_BYTES`] on the listener.
+//! [`EndpointConfig::MAX_SEGMENT_BYTES`] on the listener, and on each socket before it connects.
 //!
 //! Read the cluster through [`Endpoint::node`], and write through [`Endpoint::node_mut`]. To stop, call [`Node::leave`] and
 //! run the loop until [`EventKind::LeaveFinished`].

@@ -18,9 +18,11 @@ use tidings_tokio::{Cluster, ClusterKeys};
 use support::agent::Agent;
 use support::{DEADLINE, Running, eventually, field, own_address};
 
-/// Starts an agent with the example's cluster id and timing, which are the defaults.
+const CLUSTER_ID: &str = "with-mio";
+
+/// Starts an agent with the example's timing, which is the default.
 fn start_agent(name: &str, keys: &KeyFile, more: &[&str]) -> Agent {
-    let flags = ["--gossip-interval", "1s", "--key-file", keys.path().to_str().unwrap()];
+    let flags = ["--cluster-id", CLUSTER_ID, "--gossip-interval", "1s", "--key-file", keys.path().to_str().unwrap()];
     Agent::without_cluster_id(name, &[&flags, more].concat(), &[])
 }
 
@@ -38,7 +40,7 @@ fn start_example(keys: &KeyFile, seed: &str) -> Running {
     assert!(program.exists(), "run `cargo build --example mio` first");
     let mut command = Command::new(program);
     command.args(["--name", "mio", "--listen", &own_address(), "--seed", seed, "--key-file"]).arg(keys.path());
-    command.args(["--share", "by-mio=yes"]).stdout(Stdio::piped());
+    command.args(["--cluster-id", CLUSTER_ID, "--share", "by-mio=yes"]).stdout(Stdio::piped());
     Running::spawn(command)
 }
 
@@ -64,6 +66,10 @@ fn mio_example_joins_an_encrypted_cluster() {
     wait_for_value(&one, "/v1/shared/by-mio", "yes");
     assert_eq!(one.call("PUT", "/v1/shared/by-agent", b"yes").status, 200);
     example.line("shared key", |line| line == "shared key by-agent is Some(\"yes\")");
+
+    // It reads messages.
+    assert_eq!(one.call("POST", "/v1/nodes/mio/send", b"hello").status, 200);
+    example.line("message", |line| line == "one says \"hello\"");
 
     // It sees a kill. A node that the transfer has made busy would rightly wait longer.
     eventually("three members with enough processor time", || {
@@ -102,7 +108,7 @@ fn mio_example_joins_an_encrypted_cluster() {
 fn mio_example_shares_keys_with_a_tokio_node_and_a_released_agent() {
     let program = Release::all().next().unwrap().program().unwrap();
     let keys = KeyFile::new(&[OLD]);
-    let flags = ["--cluster-id", "default-cluster", "--shared", "--key-file", keys.path().to_str().unwrap()];
+    let flags = ["--cluster-id", CLUSTER_ID, "--shared", "--key-file", keys.path().to_str().unwrap()];
     let released = Agent::start_by("released", &flags, |args| {
         let mut command = Command::new(program.path());
         command.args(args).env_clear().stdout(Stdio::piped());
@@ -111,7 +117,7 @@ fn mio_example_shares_keys_with_a_tokio_node_and_a_released_agent() {
     let seed = field(&released.ready, "address");
 
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let builder = Cluster::builder("tokio").seed(seed).key_file(keys.path()).shared_map(true);
+    let builder = Cluster::builder("tokio").cluster_id(CLUSTER_ID).seed(seed).key_file(keys.path()).shared_map(true);
     let node = runtime.block_on(builder.start()).unwrap();
     let map = node.shared_map().unwrap();
     runtime.block_on(map.wait_until_open(DEADLINE)).unwrap();

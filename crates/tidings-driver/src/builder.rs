@@ -3,6 +3,8 @@
 mod addresses;
 pub(crate) mod advertise;
 mod hooks;
+#[cfg(feature = "json")]
+mod json;
 #[cfg(feature = "key")]
 mod key;
 pub(crate) mod map;
@@ -62,6 +64,8 @@ pub struct Builder<R> {
     hooks: Hooks,
     generation: Option<u64>,
     key_values: Vec<(String, String)>,
+    /// The first error of a setter, which `start` returns.
+    mistake: Option<StartError>,
     changes: Vec<ChangeConfig>,
     timeouts: Timeouts,
     resolve_interval: Duration,
@@ -106,6 +110,7 @@ impl<R: Runtime> Builder<R> {
             hooks: Hooks::default(),
             generation: None,
             key_values: Vec::new(),
+            mistake: None,
             changes: Vec::new(),
             timeouts: Timeouts { leave: DEFAULT_END_TIMEOUT, shutdown: DEFAULT_END_TIMEOUT },
             resolve_interval: DEFAULT_RESOLVE_INTERVAL,

@@ -43,7 +43,7 @@ Only `key` is on by default.
 | `key` | encryption with a shared key: `Builder::key_file`, `Builder::keys`, `ClusterKeys` |
 | `tls` | certificates: `Builder::tls`, `Tls`. It uses the cryptography provider ring |
 | `tls-no-provider` | the same, with a cryptography provider that you install |
-| `json` | `Cluster::set_json`, `Cluster::get_json` |
+| `json` | `Builder::key_value_json`, `Cluster::set_json`, `Cluster::get_json` |
 | `serde` | serialising snapshots, events, counters and settings |
 | `record` | `Builder::record` |
 | `dnssrv` | seeds from SRV records |
@@ -117,6 +117,7 @@ Only `start` is required. By default, the node listens on a free loopback port, 
 | task | methods |
 |---|---|
 | describe the node | [`key_values`](#method.key_values), [`generation`](#method.generation) |
+| publish your own types (feature `json`) | [`key_value_json`](#method.key_value_json) |
 | choose where it connects | [`seed`](#method.seed), [`resolve_interval`](#method.resolve_interval), [`dial_allowed`](#method.dial_allowed), [`dial_from_listen`](#method.dial_from_listen) |
 | leave loopback without a key or certificates | [`allow_plaintext`](#method.allow_plaintext) |
 | supply an encryption key (feature `key`) | [`keys`](#method.keys), [`allow_world_readable_key`](#method.allow_world_readable_key) |

@@ -30,6 +30,12 @@ pub async fn printable_types_can_be_written_as_values<R: Runtime>() {
     assert!(error.contains("\"zone\"") && error.contains("line 1"), "{error}");
     let no_json = BTreeMap::from([(vec![1], 1)]);
     assert!(matches!(second.set_json("no", &no_json), Err(WriteError::NotSerializable { key, .. }) if key == "no"));
+
+    let builder = || tidings_driver::Cluster::<R>::builder("third");
+    let third = builder().key_value_json("ports", &[80, 443]).start().await.expect("the node starts");
+    assert_eq!(third.get("ports").as_deref(), Some("[80,443]"));
+    let error = builder().key_value_json("no", &no_json).start().await.expect_err("no JSON").to_string();
+    assert!(error.starts_with("key_value_json: the value of \"no\" (key must be a string)"), "{error}");
 }
 
 /// Another node never sees one key of a batch without the others, however often they change.

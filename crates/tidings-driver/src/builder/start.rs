@@ -182,6 +182,7 @@ impl<R: Runtime> Builder<R> {
 
     /// Validates each setting, and loads the TLS files.
     fn prepare(&mut self) -> Result<Prepared, StartError> {
+        self.mistake.take().map_or(Ok(()), Err)?;
         self.check_driver()?;
         let listen =
             self.listen.clone().transpose().map_err(|source| StartError::Address { field: "listen", source })?;
